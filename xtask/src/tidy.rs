@@ -68,7 +68,7 @@ const CLOCKS: &[&str] = &["Utc::now", "Local::now", "SystemTime", "Instant"];
 
 const FILE_LINES_MAX: usize = 500;
 /// Folders of others, and of what is made.
-const NOT_OURS: &[&str] = &["target", "node_modules", "vendor"];
+const NOT_OURS: &[&str] = &["target", "node_modules"];
 
 /// Everything that breaks a rule, one line each.
 pub(crate) fn faults(root: &Path) -> anyhow::Result<Vec<String>> {
