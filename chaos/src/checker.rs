@@ -64,7 +64,15 @@ fn each(batch: &Batch) -> impl Iterator<Item = (u64, Sent<'_>)> {
         Fate::Acknowledged(at_us) => Some(at_us),
         Fate::Unknown => None,
     };
-    batch.ids.clone().map(move |id| (id, Sent { tenant: &batch.tenant, acknowledged_us }))
+    batch.ids.clone().map(move |id| {
+        (
+            id,
+            Sent {
+                tenant: &batch.tenant,
+                acknowledged_us,
+            },
+        )
+    })
 }
 
 /// Everything that breaks the promise: each acknowledged event once, no other twice, none that was never sent, the same for
@@ -72,7 +80,10 @@ fn each(batch: &Batch) -> impl Iterator<Item = (u64, Sent<'_>)> {
 #[must_use]
 pub fn check(batches: &[Batch], reads: &[Read]) -> Vec<Finding> {
     let events = events(batches);
-    let mut findings: Vec<Finding> = reads.iter().flat_map(|read| set::check(&events, read)).collect();
+    let mut findings: Vec<Finding> = reads
+        .iter()
+        .flat_map(|read| set::check(&events, read))
+        .collect();
     findings.extend(agreement::check(&events, reads));
     findings.extend(density::check(reads));
     findings

@@ -50,8 +50,14 @@ const STATUS_DEADLINE: Duration = Duration::from_secs(2);
 
 /// What a node lists: all but the tenant of its place.
 fn listed(own_tables: &[String], place: usize) -> String {
-    let others = own_tables.iter().enumerate().filter(|(number, _)| *number != place);
-    others.map(|(_, tenant)| tenant.as_str()).collect::<Vec<_>>().join(",")
+    let others = own_tables
+        .iter()
+        .enumerate()
+        .filter(|(number, _)| *number != place);
+    others
+        .map(|(_, tenant)| tenant.as_str())
+        .collect::<Vec<_>>()
+        .join(",")
 }
 
 impl Cluster {
@@ -63,10 +69,22 @@ impl Cluster {
         let (secret, lake) = (dir.join("secret"), dir.join("lake"));
         std::fs::write(&secret, "a secret of a test")?;
         std::fs::create_dir_all(&lake)?;
-        let names: Vec<String> = (0..settings.nodes).map(|place| format!("{}-node-{place}", settings.run)).collect();
-        let addresses = names.iter().map(|name| network.join(name)).collect::<anyhow::Result<Vec<_>>>()?;
-        let seeds: Vec<String> = addresses.iter().map(|address| format!("{address}:{CLUSTER_PORT}")).collect();
-        let mut cluster = Self { nodes: Vec::new(), lake: lake.clone(), network: Arc::clone(network) };
+        let names: Vec<String> = (0..settings.nodes)
+            .map(|place| format!("{}-node-{place}", settings.run))
+            .collect();
+        let addresses = names
+            .iter()
+            .map(|name| network.join(name))
+            .collect::<anyhow::Result<Vec<_>>>()?;
+        let seeds: Vec<String> = addresses
+            .iter()
+            .map(|address| format!("{address}:{CLUSTER_PORT}"))
+            .collect();
+        let mut cluster = Self {
+            nodes: Vec::new(),
+            lake: lake.clone(),
+            network: Arc::clone(network),
+        };
         for (place, (name, address)) in names.into_iter().zip(addresses).enumerate() {
             let environment = [
                 ("CLUSTER_ADDR", seeds[place].clone()),
@@ -81,8 +99,15 @@ impl Cluster {
                 ("LAKE_OWN_TABLES", listed(&settings.own_tables, place)),
                 ("FLUSH_INTERVAL", "2s".to_owned()),
             ];
-            let environment = environment.into_iter().map(|(key, value)| (format!("WATERSHED_{key}"), value)).collect();
-            let place = node::Place { place, name, address };
+            let environment = environment
+                .into_iter()
+                .map(|(key, value)| (format!("WATERSHED_{key}"), value))
+                .collect();
+            let place = node::Place {
+                place,
+                name,
+                address,
+            };
             let node = Node::create(place, settings, environment, dir)?;
             cluster.nodes.push(Arc::new(node));
         }
@@ -96,8 +121,13 @@ impl Cluster {
     /// When a node cannot be started.
     pub fn heal(&self) -> anyhow::Result<()> {
         for node in &self.nodes {
-            let others = self.nodes.iter().filter(|other| other.address() != node.address());
-            others.into_iter().try_for_each(|other| node.mend_way_to(other.address()))?;
+            let others = self
+                .nodes
+                .iter()
+                .filter(|other| other.address() != node.address());
+            others
+                .into_iter()
+                .try_for_each(|other| node.mend_way_to(other.address()))?;
             node.heal()?;
         }
         Ok(())
@@ -111,7 +141,14 @@ impl Cluster {
 
     /// What a node says of itself; `None` when it does not answer.
     pub async fn status(&self, place: usize) -> Option<StatusResponse> {
-        let ask = async { Client::connect(&self.nodes[place].endpoint()).await.ok()?.status().await.ok() };
+        let ask = async {
+            Client::connect(&self.nodes[place].endpoint())
+                .await
+                .ok()?
+                .status()
+                .await
+                .ok()
+        };
         tokio::time::timeout(STATUS_DEADLINE, ask).await.ok()?
     }
 
@@ -123,22 +160,41 @@ impl Cluster {
     /// How each node sees each shard, for people.
     pub async fn described(&self) -> Vec<String> {
         let statuses = self.statuses().await;
-        let lines = statuses.iter().enumerate().flat_map(|(place, status)| match status {
-            None => vec![format!("node {place} does not answer")],
-            Some(status) => status.shards.iter().map(|shard| describe(place, status.node, shard)).collect(),
-        });
+        let lines = statuses
+            .iter()
+            .enumerate()
+            .flat_map(|(place, status)| match status {
+                None => vec![format!("node {place} does not answer")],
+                Some(status) => status
+                    .shards
+                    .iter()
+                    .map(|shard| describe(place, status.node, shard))
+                    .collect(),
+            });
         lines.collect()
     }
 
     /// The place of the node with a number in the cluster.
     #[must_use]
     pub fn place_of(&self, number: u64) -> Option<usize> {
-        self.nodes.iter().position(|node| node.number() == Some(number))
+        self.nodes
+            .iter()
+            .position(|node| node.number() == Some(number))
     }
 }
 
 fn describe(place: usize, number: u64, status: &ShardStatus) -> String {
-    let ShardStatus { shard, role, leader_node, term, voters, archived_seq, staged_seq, tail_seq, .. } = status;
+    let ShardStatus {
+        shard,
+        role,
+        leader_node,
+        term,
+        voters,
+        archived_seq,
+        staged_seq,
+        tail_seq,
+        ..
+    } = status;
     format!(
         "node {place} (number {number}): shard {shard} {role}, leader {leader_node} of term {term}, voters {voters:?}, \
          archived {archived_seq}, staged {staged_seq}, tail {tail_seq}"

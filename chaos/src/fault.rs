@@ -65,7 +65,10 @@ impl FromStr for Kind {
 
     fn from_str(name: &str) -> Result<Self, String> {
         let known = Self::ALL.map(Self::name).join(", ");
-        Self::ALL.into_iter().find(|kind| kind.name() == name).ok_or_else(|| format!("no fault {name:?}, there are {known}"))
+        Self::ALL
+            .into_iter()
+            .find(|kind| kind.name() == name)
+            .ok_or_else(|| format!("no fault {name:?}, there are {known}"))
     }
 }
 
@@ -114,13 +117,25 @@ pub struct Fault {
 
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { at_ms, lasts_ms, kind, target, is_mute } = self;
+        let Self {
+            at_ms,
+            lasts_ms,
+            kind,
+            target,
+            is_mute,
+        } = self;
         let way = match (kind, is_mute) {
             (Kind::Oneway, true) => " (is not heard)",
             (Kind::Oneway, false) => " (does not hear)",
             _ => "",
         };
-        write!(f, "at {:.1} s for {:.1} s: {} {target}{way}", seconds(*at_ms), seconds(*lasts_ms), kind.name())
+        write!(
+            f,
+            "at {:.1} s for {:.1} s: {} {target}{way}",
+            seconds(*at_ms),
+            seconds(*lasts_ms),
+            kind.name()
+        )
     }
 }
 

@@ -28,7 +28,11 @@ pub(crate) struct Flags {
     #[arg(long, default_value = "60s", value_parser = humantime::parse_duration)]
     duration: Duration,
     /// What may happen: kill, stop, partition, oneway, wipe, full, power, restart, committer.
-    #[arg(long, value_delimiter = ',', default_value = "kill,stop,partition,oneway,restart")]
+    #[arg(
+        long,
+        value_delimiter = ',',
+        default_value = "kill,stop,partition,oneway,restart"
+    )]
     faults: Vec<Kind>,
     /// Number of nodes.
     #[arg(long, default_value_t = 3)]
@@ -43,7 +47,12 @@ pub(crate) struct Flags {
     #[arg(long, value_delimiter = ',')]
     own_tables: Vec<String>,
     /// The program `watershed`; for `committer` and `prove` it must be built with fail points.
-    #[arg(long, global = true, value_name = "FILE", default_value = "target/debug/watershed")]
+    #[arg(
+        long,
+        global = true,
+        value_name = "FILE",
+        default_value = "target/debug/watershed"
+    )]
     server: PathBuf,
     /// A Python with PyIceberg, which reads the lake at the end; absent means that only our own SQL does.
     #[arg(long, global = true, value_name = "FILE")]
@@ -75,18 +84,38 @@ const TENANTS: [&str; 3] = ["default", "acme", "globex"];
 impl Flags {
     /// Everything is ended then, whatever it does.
     pub(crate) fn deadline(&self) -> Duration {
-        if self.command.is_some() { PROVE_MAX } else { self.duration + AROUND }
+        if self.command.is_some() {
+            PROVE_MAX
+        } else {
+            self.duration + AROUND
+        }
     }
 
     pub(crate) fn tools(&self) -> anyhow::Result<Tools> {
-        let server = self.server.canonicalize().with_context(|| format!("--server {}", self.server.display()))?;
-        Ok(Tools { server, python: self.python.clone() })
+        let server = self
+            .server
+            .canonicalize()
+            .with_context(|| format!("--server {}", self.server.display()))?;
+        Ok(Tools {
+            server,
+            python: self.python.clone(),
+        })
     }
 
     pub(crate) fn scenario(&self) -> anyhow::Result<Scenario> {
-        let Self { seed, duration, nodes, rate, events_max, .. } = *self;
+        let Self {
+            seed,
+            duration,
+            nodes,
+            rate,
+            events_max,
+            ..
+        } = *self;
         anyhow::ensure!((1..=9).contains(&nodes), "--nodes {nodes}: must be 1 to 9");
-        let stranger = self.own_tables.iter().find(|tenant| !TENANTS.contains(&tenant.as_str()));
+        let stranger = self
+            .own_tables
+            .iter()
+            .find(|tenant| !TENANTS.contains(&tenant.as_str()));
         anyhow::ensure!(
             stranger.is_none(),
             "--own-tables {}: must be of {}",
@@ -110,7 +139,11 @@ impl Flags {
                 shards: SHARDS,
                 high_volume: vec!["globex".to_owned()],
                 own_tables: self.own_tables.clone(),
-                fail_points: FailPoints { drawn_from, has_own_tables: !self.own_tables.is_empty(), ..FailPoints::default() },
+                fail_points: FailPoints {
+                    drawn_from,
+                    has_own_tables: !self.own_tables.is_empty(),
+                    ..FailPoints::default()
+                },
                 run: "drawn".to_owned(),
             },
             load: Load {

@@ -59,7 +59,12 @@ impl History {
     /// Notes a batch before it is sent; its number in here.
     pub fn sent(&self, tenant: &str, ids: Range<u64>, sent_us: u64) -> usize {
         let mut batches = self.batches();
-        batches.push(Batch { tenant: tenant.to_owned(), ids, sent_us, fate: Fate::Unknown });
+        batches.push(Batch {
+            tenant: tenant.to_owned(),
+            ids,
+            sent_us,
+            fate: Fate::Unknown,
+        });
         batches.len() - 1
     }
 
@@ -74,7 +79,9 @@ impl History {
     /// Whether a tenant got an acknowledgement after that time.
     #[must_use]
     pub fn is_acknowledged_since(&self, tenant: &str, since_us: u64) -> bool {
-        let is_so = |batch: &Batch| batch.tenant == tenant && matches!(batch.fate, Fate::Acknowledged(us) if us > since_us);
+        let is_so = |batch: &Batch| {
+            batch.tenant == tenant && matches!(batch.fate, Fate::Acknowledged(us) if us > since_us)
+        };
         self.batches().iter().any(is_so)
     }
 

@@ -34,7 +34,9 @@ fn main() -> ExitCode {
 /// Whether all is as it must be.
 fn play(flags: &Flags) -> anyhow::Result<bool> {
     isolation::end_after(flags.deadline());
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .enable_all()
+        .build()?;
     let done = runtime.block_on(async {
         let mut terminate = signal(SignalKind::terminate())?;
         tokio::select! {
@@ -66,5 +68,6 @@ async fn carry_out(flags: &Flags) -> anyhow::Result<bool> {
 
 fn write(path: Option<&Path>, result: &impl Serialize) -> anyhow::Result<()> {
     let Some(path) = path else { return Ok(()) };
-    std::fs::write(path, serde_json::to_vec_pretty(result)?).with_context(|| path.display().to_string())
+    std::fs::write(path, serde_json::to_vec_pretty(result)?)
+        .with_context(|| path.display().to_string())
 }

@@ -35,7 +35,9 @@ pub async fn run(cluster: &Arc<Cluster>, plan: &[Fault]) -> anyhow::Result<()> {
         say(&format!("over: {} {}", fault.kind.name(), fault.target));
         anyhow::Ok(())
     };
-    futures::future::try_join_all(plan.iter().map(|fault| one(*fault))).await.map(drop)
+    futures::future::try_join_all(plan.iter().map(|fault| one(*fault)))
+        .await
+        .map(drop)
 }
 
 /// Whom it hits now. Who cannot be found is node 0: a fault is never left out.
@@ -63,7 +65,12 @@ async fn leader(cluster: &Cluster, shard: u32) -> Option<usize> {
 /// As most see it.
 async fn committer(cluster: &Cluster) -> Option<usize> {
     let statuses = cluster.statuses().await;
-    let named: Vec<u64> = statuses.iter().flatten().map(|status| status.control_leader_node).filter(|node| *node > 0).collect();
+    let named: Vec<u64> = statuses
+        .iter()
+        .flatten()
+        .map(|status| status.control_leader_node)
+        .filter(|node| *node > 0)
+        .collect();
     let votes = |node: &&u64| named.iter().filter(|other| other == node).count();
     cluster.place_of(*named.iter().max_by_key(votes)?)
 }
@@ -82,7 +89,9 @@ async fn begin(cluster: &Cluster, fault: &Fault, places: &[usize]) -> anyhow::Re
         }
         Kind::Partition | Kind::Oneway => {
             let mut ways = ways(cluster, fault, places).into_iter();
-            ways.try_for_each(|(from, to)| cluster.nodes[from].cut_way_to(cluster.nodes[to].address()))
+            ways.try_for_each(|(from, to)| {
+                cluster.nodes[from].cut_way_to(cluster.nodes[to].address())
+            })
         }
         Kind::Restart => rolling_restart(cluster, places).await,
         Kind::Committer => Ok(()),
@@ -104,7 +113,9 @@ fn end(cluster: &Cluster, fault: &Fault, places: &[usize]) -> anyhow::Result<()>
         }
         Kind::Partition | Kind::Oneway => {
             let mut ways = ways(cluster, fault, places).into_iter();
-            ways.try_for_each(|(from, to)| cluster.nodes[from].mend_way_to(cluster.nodes[to].address()))
+            ways.try_for_each(|(from, to)| {
+                cluster.nodes[from].mend_way_to(cluster.nodes[to].address())
+            })
         }
         Kind::Restart | Kind::Committer => Ok(()),
     }
@@ -113,10 +124,14 @@ fn end(cluster: &Cluster, fault: &Fault, places: &[usize]) -> anyhow::Result<()>
 /// Ways from a node to another on which nothing arrives.
 fn ways(cluster: &Cluster, fault: &Fault, places: &[usize]) -> Vec<(usize, usize)> {
     let cut: BTreeSet<usize> = places.iter().copied().collect();
-    let others: Vec<usize> = (0..cluster.nodes.len()).filter(|place| !cut.contains(place)).collect();
+    let others: Vec<usize> = (0..cluster.nodes.len())
+        .filter(|place| !cut.contains(place))
+        .collect();
     let is_deaf = fault.kind == Kind::Partition || !fault.is_mute;
     let is_mute = fault.kind == Kind::Partition || fault.is_mute;
-    let pairs = cut.iter().flat_map(|place| others.iter().map(|other| (*place, *other)));
+    let pairs = cut
+        .iter()
+        .flat_map(|place| others.iter().map(|other| (*place, *other)));
     pairs
         .flat_map(|(place, other)| [(is_mute, (place, other)), (is_deaf, (other, place))])
         .filter(|(is, _)| *is)
@@ -135,8 +150,15 @@ async fn rolling_restart(cluster: &Cluster, places: &[usize]) -> anyhow::Result<
             began.elapsed().as_secs_f64()
         ));
         cluster.nodes[*place].start()?;
-        let answers = async || cluster.status(*place).await.map(drop).ok_or_else(|| "no answer".to_owned());
-        if let Err(late) = settle::until(&format!("node {place} answers"), READY_MAX, answers).await {
+        let answers = async || {
+            cluster
+                .status(*place)
+                .await
+                .map(drop)
+                .ok_or_else(|| "no answer".to_owned())
+        };
+        if let Err(late) = settle::until(&format!("node {place} answers"), READY_MAX, answers).await
+        {
             say(&late);
         }
     }

@@ -74,7 +74,10 @@ const PROOFS: [Proof; 5] = [
 
 /// Each node is cut off once while clients still reach it: whatever it leads, somebody writes to it.
 fn one_after_the_other() -> Vec<Fault> {
-    let cut = |place: usize| Fault { target: Target::Place(place), ..cut_off(3_000 + 9_000 * place as u64, 6_000) };
+    let cut = |place: usize| Fault {
+        target: Target::Place(place),
+        ..cut_off(3_000 + 9_000 * place as u64, 6_000)
+    };
     (0..3).map(cut).collect()
 }
 
@@ -85,7 +88,13 @@ fn zombie() -> Vec<Fault> {
 }
 
 fn cut_off(at_ms: u64, lasts_ms: u64) -> Fault {
-    Fault { at_ms, lasts_ms, kind: Kind::Partition, target: Target::Committer, is_mute: false }
+    Fault {
+        at_ms,
+        lasts_ms,
+        kind: Kind::Partition,
+        target: Target::Committer,
+        is_mute: false,
+    }
 }
 
 /// The program and the tools.
@@ -102,17 +111,38 @@ pub struct Tools {
 ///
 /// # Errors
 /// When the world cannot be made.
-pub async fn prove(tools: &Tools, dir: &Path, network: &Arc<Network>, only: &str) -> anyhow::Result<(bool, Vec<Report>)> {
+pub async fn prove(
+    tools: &Tools,
+    dir: &Path,
+    network: &Arc<Network>,
+    only: &str,
+) -> anyhow::Result<(bool, Vec<Report>)> {
     let (mut holds, mut reports) = (true, Vec::new());
-    for (number, proof) in PROOFS.iter().enumerate().filter(|(_, proof)| proof.breaks.contains(only)) {
+    for (number, proof) in PROOFS
+        .iter()
+        .enumerate()
+        .filter(|(_, proof)| proof.breaks.contains(only))
+    {
         for is_broken in [false, true] {
             let name = format!("p{number}{}", if is_broken { "b" } else { "w" });
             let dir = dir.join(&name);
             std::fs::create_dir_all(&dir)?;
             let report = run(&scenario(proof, is_broken, name, tools), &dir, network).await?;
             say(&report.summary());
-            let is_right = if is_broken { finds(proof, &report) } else { report.is_content };
-            say(&format!("{}: {}", report.name, if is_right { "as it must be" } else { "NOT as it must be" }));
+            let is_right = if is_broken {
+                finds(proof, &report)
+            } else {
+                report.is_content
+            };
+            say(&format!(
+                "{}: {}",
+                report.name,
+                if is_right {
+                    "as it must be"
+                } else {
+                    "NOT as it must be"
+                }
+            ));
             holds &= is_right;
             reports.push(report);
         }
@@ -122,25 +152,46 @@ pub async fn prove(tools: &Tools, dir: &Path, network: &Arc<Network>, only: &str
 
 /// Not any trouble: the one that this break makes.
 fn finds(proof: &Proof, report: &Report) -> bool {
-    report.findings.iter().any(|finding| finding.trouble == proof.shows)
+    report
+        .findings
+        .iter()
+        .any(|finding| finding.trouble == proof.shows)
 }
 
 const DURATION: Duration = Duration::from_secs(32);
 
 fn scenario(proof: &Proof, is_broken: bool, run: String, tools: &Tools) -> Scenario {
-    let always = is_broken.then(|| proof.breaks.to_owned()).into_iter().collect();
-    let first = proof.first.iter().map(|point| (*point).to_owned()).collect();
+    let always = is_broken
+        .then(|| proof.breaks.to_owned())
+        .into_iter()
+        .collect();
+    let first = proof
+        .first
+        .iter()
+        .map(|point| (*point).to_owned())
+        .collect();
     Scenario {
-        name: format!("{}{}", proof.name, if is_broken { ", broken by " } else { "" })
-            + if is_broken { proof.breaks } else { "" },
+        name: format!(
+            "{}{}",
+            proof.name,
+            if is_broken { ", broken by " } else { "" }
+        ) + if is_broken { proof.breaks } else { "" },
         seed: 1,
         cluster: Settings {
             nodes: 3,
             server: tools.server.clone(),
             shards: 2,
             high_volume: vec!["globex".to_owned()],
-            own_tables: proof.own_tables.iter().map(|tenant| (*tenant).to_owned()).collect(),
-            fail_points: FailPoints { always, first, ..FailPoints::default() },
+            own_tables: proof
+                .own_tables
+                .iter()
+                .map(|tenant| (*tenant).to_owned())
+                .collect(),
+            fail_points: FailPoints {
+                always,
+                first,
+                ..FailPoints::default()
+            },
             run,
         },
         load: Load {

@@ -54,7 +54,11 @@ impl Counts {
         }
         let silence = |(tenant, mut at_us): (&str, Vec<u64>)| {
             at_us.sort_unstable();
-            let longest = at_us.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or_default();
+            let longest = at_us
+                .windows(2)
+                .map(|pair| pair[1] - pair[0])
+                .max()
+                .unwrap_or_default();
             (tenant.to_owned(), longest / 1_000)
         };
         counts.longest_silence_ms = at_us.into_iter().map(silence).collect();
@@ -93,8 +97,13 @@ pub struct Report {
 #[must_use]
 pub fn troubles(findings: &[Finding]) -> BTreeMap<String, u64> {
     let mut troubles = BTreeMap::new();
-    for Finding { trouble, reader, .. } in findings {
-        *troubles.entry(format!("{trouble:?} ({reader})")).or_default() += 1;
+    for Finding {
+        trouble, reader, ..
+    } in findings
+    {
+        *troubles
+            .entry(format!("{trouble:?} ({reader})"))
+            .or_default() += 1;
     }
     troubles
 }
@@ -104,7 +113,9 @@ pub fn troubles(findings: &[Finding]) -> BTreeMap<String, u64> {
 pub fn listed(findings: Vec<Finding>) -> Vec<Finding> {
     let mut taken: BTreeMap<(Trouble, String), usize> = BTreeMap::new();
     let kept = findings.into_iter().filter(|finding| {
-        let taken = taken.entry((finding.trouble, finding.reader.clone())).or_default();
+        let taken = taken
+            .entry((finding.trouble, finding.reader.clone()))
+            .or_default();
         *taken += 1;
         *taken <= SHOWN_MAX
     });
@@ -115,20 +126,57 @@ impl Report {
     /// For people.
     #[must_use]
     pub fn summary(&self) -> String {
-        let Self { name, seed, counts, .. } = self;
-        let mut text = format!("{name}, seed {seed}: {}\n", if self.is_content { "content" } else { "NOT CONTENT" });
-        let Counts { sent, acknowledged, unknown, attempts_failed, sent_again, resumed, queries, longest_silence_ms } = counts;
-        let mut line = |words: String| writeln!(text, "  {words}").expect("invariant: a String takes every write");
-        line(format!("{sent} events sent: {acknowledged} acknowledged, {unknown} unknown; {attempts_failed} attempts failed"));
-        line(format!("{sent_again} batches sent again, {resumed} subscriptions resumed, {queries} queries during the load"));
-        line(format!("{} faults; longest time without an acknowledgement, ms: {longest_silence_ms:?}", self.plan.len()));
+        let Self {
+            name, seed, counts, ..
+        } = self;
+        let mut text = format!(
+            "{name}, seed {seed}: {}\n",
+            if self.is_content {
+                "content"
+            } else {
+                "NOT CONTENT"
+            }
+        );
+        let Counts {
+            sent,
+            acknowledged,
+            unknown,
+            attempts_failed,
+            sent_again,
+            resumed,
+            queries,
+            longest_silence_ms,
+        } = counts;
+        let mut line = |words: String| {
+            writeln!(text, "  {words}").expect("invariant: a String takes every write")
+        };
+        line(format!(
+            "{sent} events sent: {acknowledged} acknowledged, {unknown} unknown; {attempts_failed} attempts failed"
+        ));
+        line(format!(
+            "{sent_again} batches sent again, {resumed} subscriptions resumed, {queries} queries during the load"
+        ));
+        line(format!(
+            "{} faults; longest time without an acknowledgement, ms: {longest_silence_ms:?}",
+            self.plan.len()
+        ));
         line(format!("checked: {}", self.readers.join("; ")));
         self.exits.iter().for_each(|exit| {
-            line(format!("node {} ended by itself: {}, fail points {:?}", exit.place, exit.status, exit.fail_points));
+            line(format!(
+                "node {} ended by itself: {}, fail points {:?}",
+                exit.place, exit.status, exit.fail_points
+            ));
         });
-        self.problems.iter().for_each(|problem| line(format!("problem: {problem}")));
-        self.troubles.iter().for_each(|(trouble, times)| line(format!("{trouble}: {times}")));
-        self.findings.iter().take(SHOWN_MAX).for_each(|finding| line(finding.to_string()));
+        self.problems
+            .iter()
+            .for_each(|problem| line(format!("problem: {problem}")));
+        self.troubles
+            .iter()
+            .for_each(|(trouble, times)| line(format!("{trouble}: {times}")));
+        self.findings
+            .iter()
+            .take(SHOWN_MAX)
+            .for_each(|finding| line(finding.to_string()));
         text
     }
 }

@@ -44,12 +44,27 @@ const LOOK_AFTER: Duration = Duration::from_millis(50);
 ///
 /// # Errors
 /// When the world cannot be made; whatever the cluster does wrong is in the report.
-pub async fn run(scenario: &Scenario, dir: &Path, network: &Arc<Network>) -> anyhow::Result<Report> {
-    say(&format!("{}: {} nodes, seed {}", scenario.name, scenario.cluster.nodes, scenario.seed));
-    scenario.plan.iter().for_each(|fault| say(&format!("planned {fault}")));
+pub async fn run(
+    scenario: &Scenario,
+    dir: &Path,
+    network: &Arc<Network>,
+) -> anyhow::Result<Report> {
+    say(&format!(
+        "{}: {} nodes, seed {}",
+        scenario.name, scenario.cluster.nodes, scenario.seed
+    ));
+    scenario
+        .plan
+        .iter()
+        .for_each(|fault| say(&format!("planned {fault}")));
     let cluster = Arc::new(Cluster::start(&scenario.cluster, dir, network)?);
     let keeper = keep(&cluster);
-    let mut run = Run { scenario, cluster, problems: Vec::new(), described: Vec::new() };
+    let mut run = Run {
+        scenario,
+        cluster,
+        problems: Vec::new(),
+        described: Vec::new(),
+    };
     let report = run.play().await;
     keeper.abort();
     drop(keeper.await);
@@ -81,7 +96,11 @@ struct Run<'a> {
 impl Run<'_> {
     async fn play(&mut self) -> anyhow::Result<Report> {
         let begun = settle::whole(&self.cluster, self.cluster.nodes.len().min(REPLICAS)).await;
-        anyhow::ensure!(begun.is_ok(), "before any fault: {}", begun.err().unwrap_or_default());
+        anyhow::ensure!(
+            begun.is_ok(),
+            "before any fault: {}",
+            begun.err().unwrap_or_default()
+        );
         say("the load begins");
         let shared = Arc::new(Shared::new(self.cluster.endpoints(), self.scenario.seed));
         let mut workload = Workload::start(&self.scenario.load, &shared);
@@ -94,11 +113,23 @@ impl Run<'_> {
         let mut reads = self.read().await;
         let (during, subscribers) = workload.stop().await;
         let queries = during.len() as u64;
-        self.problems.extend(subscribers.iter().flat_map(|followed| followed.complaints()));
+        self.problems.extend(
+            subscribers
+                .iter()
+                .flat_map(|followed| followed.complaints()),
+        );
         reads.extend(during);
         reads.extend(subscribers.iter().map(|followed| followed.read()));
         let resumed = subscribers.iter().map(|followed| followed.resumed()).sum();
-        Ok(self.verdict(&shared, &reads, Counts { queries, resumed, ..Counts::default() }))
+        Ok(self.verdict(
+            &shared,
+            &reads,
+            Counts {
+                queries,
+                resumed,
+                ..Counts::default()
+            },
+        ))
     }
 
     /// Whole again, in use again, and at rest.
@@ -108,7 +139,8 @@ impl Run<'_> {
         self.note(settle::whole(&self.cluster, 1).await).await;
         self.note(settle::writable(shared, workload).await).await;
         workload.stop_senders().await;
-        self.note(settle::quiet(&self.cluster, workload).await).await;
+        self.note(settle::quiet(&self.cluster, workload).await)
+            .await;
         Ok(())
     }
 
@@ -130,13 +162,26 @@ impl Run<'_> {
     /// By everybody, from both tiers and then, if everything got there, from the lake alone.
     async fn read(&mut self) -> Vec<Read> {
         let tenants = &self.scenario.load.tenants;
-        let mut reads = self.note(settle::read_all(&self.cluster, tenants, "hot and lake").await).await;
-        if !self.note(settle::archived(&self.cluster, tenants).await.map(|()| true)).await {
+        let mut reads = self
+            .note(settle::read_all(&self.cluster, tenants, "hot and lake").await)
+            .await;
+        if !self
+            .note(
+                settle::archived(&self.cluster, tenants)
+                    .await
+                    .map(|()| true),
+            )
+            .await
+        {
             return reads;
         }
-        reads.extend(self.note(settle::read_all(&self.cluster, tenants, "lake").await).await);
+        reads.extend(
+            self.note(settle::read_all(&self.cluster, tenants, "lake").await)
+                .await,
+        );
         if let Some(python) = &self.scenario.python {
-            let read = iceberg::read(python, &self.cluster.lake, tenants).map_err(|error| format!("{error:#}"));
+            let read = iceberg::read(python, &self.cluster.lake, tenants)
+                .map_err(|error| format!("{error:#}"));
             reads.extend(self.note(read).await);
         }
         reads
@@ -145,19 +190,32 @@ impl Run<'_> {
     fn verdict(&self, shared: &Shared, reads: &[Read], counts: Counts) -> Report {
         let batches = shared.history.all();
         let findings = checker::check(&batches, reads);
-        let Counts { queries, resumed, .. } = counts;
+        let Counts {
+            queries, resumed, ..
+        } = counts;
         let (attempts_failed, sent_again) = (shared.refused(), shared.resent());
         let readers: BTreeSet<&String> = reads.iter().map(|read| &read.reader).collect();
         Report {
             name: self.scenario.name.clone(),
             seed: self.scenario.seed,
             is_content: findings.is_empty() && self.problems.is_empty(),
-            counts: Counts { queries, resumed, attempts_failed, sent_again, ..Counts::of(&batches) },
+            counts: Counts {
+                queries,
+                resumed,
+                attempts_failed,
+                sent_again,
+                ..Counts::of(&batches)
+            },
             troubles: troubles(&findings),
             findings: listed(findings),
             problems: self.problems.clone(),
             described: self.described.clone(),
-            exits: self.cluster.nodes.iter().flat_map(|node| node.exits()).collect(),
+            exits: self
+                .cluster
+                .nodes
+                .iter()
+                .flat_map(|node| node.exits())
+                .collect(),
             plan: self.scenario.plan.clone(),
             readers: readers.into_iter().cloned().collect(),
         }

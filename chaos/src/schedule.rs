@@ -36,7 +36,11 @@ pub fn plan(seed: u64, bounds: &Bounds) -> Vec<Fault> {
             kinds.retain(|kind| *kind != Kind::Wipe);
         }
         let overlaps = random.once_in(4);
-        at_ms += if overlaps { fault.lasts_ms / 2 } else { fault.lasts_ms } + random.between(1_000, 5_000);
+        at_ms += if overlaps {
+            fault.lasts_ms / 2
+        } else {
+            fault.lasts_ms
+        } + random.between(1_000, 5_000);
         faults.push(fault);
     }
     faults
@@ -51,13 +55,23 @@ fn draw(random: &mut Random, kinds: &[Kind], bounds: &Bounds, at_ms: u64, end_ms
         Kind::Full => (3_000, 10_000),
         Kind::Restart | Kind::Committer => (200, 1_000),
     };
-    let lasts_ms = random.between(least, most).min((bounds.duration_ms / 3).max(least)).min((end_ms - at_ms).max(least));
+    let lasts_ms = random
+        .between(least, most)
+        .min((bounds.duration_ms / 3).max(least))
+        .min((end_ms - at_ms).max(least));
     let target = target(random, kind, bounds);
-    Fault { at_ms, lasts_ms, kind, target, is_mute: random.once_in(2) }
+    Fault {
+        at_ms,
+        lasts_ms,
+        kind,
+        target,
+        is_mute: random.once_in(2),
+    }
 }
 
 fn target(random: &mut Random, kind: Kind, bounds: &Bounds) -> Target {
-    let shard = u32::try_from(random.between(0, u64::from(bounds.shards))).expect("invariant: below a u32");
+    let shard =
+        u32::try_from(random.between(0, u64::from(bounds.shards))).expect("invariant: below a u32");
     let place = random.place(bounds.nodes);
     match (kind, random.between(0, 6)) {
         (Kind::Restart, _) | (Kind::Kill | Kind::Power, 0) => Target::All,
@@ -73,7 +87,12 @@ mod tests {
     use super::*;
 
     fn bounds(duration_ms: u64) -> Bounds {
-        Bounds { duration_ms, kinds: Kind::ALL.to_vec(), nodes: 3, shards: 4 }
+        Bounds {
+            duration_ms,
+            kinds: Kind::ALL.to_vec(),
+            nodes: 3,
+            shards: 4,
+        }
     }
 
     #[test]
@@ -88,7 +107,12 @@ mod tests {
             let faults = plan(seed, &bounds(1_200_000));
             let count = |kind| faults.iter().filter(|fault| fault.kind == kind).count();
             assert!(count(Kind::Wipe) <= 1, "seed {seed}");
-            assert!([Kind::Kill, Kind::Stop, Kind::Partition, Kind::Oneway].iter().all(|kind| count(*kind) > 0), "seed {seed}");
+            assert!(
+                [Kind::Kill, Kind::Stop, Kind::Partition, Kind::Oneway]
+                    .iter()
+                    .all(|kind| count(*kind) > 0),
+                "seed {seed}"
+            );
         }
     }
 
@@ -97,7 +121,12 @@ mod tests {
         for seed in 0..50 {
             let faults = plan(seed, &bounds(60_000));
             assert!(faults.is_sorted_by_key(|fault| fault.at_ms), "seed {seed}");
-            assert!(faults.iter().all(|fault| fault.at_ms + fault.lasts_ms <= 60_000), "seed {seed}: {faults:?}");
+            assert!(
+                faults
+                    .iter()
+                    .all(|fault| fault.at_ms + fault.lasts_ms <= 60_000),
+                "seed {seed}: {faults:?}"
+            );
         }
     }
 
@@ -105,11 +134,22 @@ mod tests {
     #[test]
     fn a_plan_of_each_kind() {
         let kinds = [Kind::Kill, Kind::Stop, Kind::Partition, Kind::Restart];
-        let bounds = Bounds { duration_ms: 40_000, kinds: kinds.to_vec(), nodes: 3, shards: 4 };
+        let bounds = Bounds {
+            duration_ms: 40_000,
+            kinds: kinds.to_vec(),
+            nodes: 3,
+            shards: 4,
+        };
         let has_all = |seed: &u64| {
             let faults = plan(*seed, &bounds);
-            kinds.iter().all(|kind| faults.iter().any(|fault| fault.kind == *kind))
+            kinds
+                .iter()
+                .all(|kind| faults.iter().any(|fault| fault.kind == *kind))
         };
-        assert!(has_all(&14), "{:?}", (0..100).filter(has_all).collect::<Vec<u64>>());
+        assert!(
+            has_all(&14),
+            "{:?}",
+            (0..100).filter(has_all).collect::<Vec<u64>>()
+        );
     }
 }

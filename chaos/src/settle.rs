@@ -22,15 +22,24 @@ const ARCHIVED_MAX: Duration = Duration::from_secs(120);
 const LOOK_AGAIN: Duration = Duration::from_millis(500);
 
 /// Waits for `done`; what is not yet so, when it never comes.
-pub(crate) async fn until(what: &str, most: Duration, mut done: impl AsyncFnMut() -> Result<(), String>) -> Result<(), String> {
+pub(crate) async fn until(
+    what: &str,
+    most: Duration,
+    mut done: impl AsyncFnMut() -> Result<(), String>,
+) -> Result<(), String> {
     let (begin, end) = (Instant::now(), Instant::now() + most);
     loop {
         match done().await {
             Ok(()) => {
-                say(&format!("{what}, after {:.1} s", begin.elapsed().as_secs_f64()));
+                say(&format!(
+                    "{what}, after {:.1} s",
+                    begin.elapsed().as_secs_f64()
+                ));
                 return Ok(());
             }
-            Err(why) if Instant::now() > end => return Err(format!("{what} not within {} s: {why}", most.as_secs())),
+            Err(why) if Instant::now() > end => {
+                return Err(format!("{what} not within {} s: {why}", most.as_secs()));
+            }
             Err(_not_yet) => sleep(LOOK_AGAIN).await,
         }
     }
@@ -43,11 +52,17 @@ pub(crate) async fn until(what: &str, most: Duration, mut done: impl AsyncFnMut(
 pub async fn whole(cluster: &Cluster, voters_min: usize) -> Result<(), String> {
     until("the cluster is whole", WHOLE_MAX, async || {
         for (place, status) in cluster.statuses().await.iter().enumerate() {
-            let status = status.as_ref().ok_or_else(|| format!("node {place} does not answer"))?;
-            let led = |shard: &&watershed_client::ShardStatus| shard.leader_node > 0 && shard.voters.len() >= voters_min;
+            let status = status
+                .as_ref()
+                .ok_or_else(|| format!("node {place} does not answer"))?;
+            let led = |shard: &&watershed_client::ShardStatus| {
+                shard.leader_node > 0 && shard.voters.len() >= voters_min
+            };
             if let Some(shard) = status.shards.iter().find(|shard| !led(shard)) {
                 let (number, leader, voters) = (shard.shard, shard.leader_node, &shard.voters);
-                return Err(format!("node {place}: shard {number} is led by {leader}, voters {voters:?}"));
+                return Err(format!(
+                    "node {place}: shard {number} is led by {leader}, voters {voters:?}"
+                ));
             }
         }
         Ok(())
@@ -62,10 +77,19 @@ pub async fn whole(cluster: &Cluster, voters_min: usize) -> Result<(), String> {
 pub async fn writable(shared: &Shared, workload: &mut Workload) -> Result<(), String> {
     let since_us = shared.clock.us();
     until("writes are acknowledged again", WRITES_MAX, async || {
-        let tenants = workload.subscribers().iter().map(|followed| followed.tenant());
-        let waits: Vec<&str> = tenants.filter(|tenant| !shared.history.is_acknowledged_since(tenant, since_us)).collect();
+        let tenants = workload
+            .subscribers()
+            .iter()
+            .map(|followed| followed.tenant());
+        let waits: Vec<&str> = tenants
+            .filter(|tenant| !shared.history.is_acknowledged_since(tenant, since_us))
+            .collect();
         let waits = waits.join(", ");
-        if waits.is_empty() || workload.senders() == 0 { Ok(()) } else { Err(format!("nothing of {waits}")) }
+        if waits.is_empty() || workload.senders() == 0 {
+            Ok(())
+        } else {
+            Err(format!("nothing of {waits}"))
+        }
     })
     .await
 }
@@ -86,10 +110,16 @@ pub async fn quiet(cluster: &Arc<Cluster>, workload: &Workload) -> Result<(), St
             }
             now.push((followed.tenant().to_owned(), counts));
         }
-        let agree = now.iter().all(|(_, counts)| counts.iter().all(|count| count == &counts[0]));
+        let agree = now
+            .iter()
+            .all(|(_, counts)| counts.iter().all(|count| count == &counts[0]));
         let is_still = now == before;
         before.clone_from(&now);
-        if agree && is_still { Ok(()) } else { Err(format!("subscription and nodes have seen {now:?}")) }
+        if agree && is_still {
+            Ok(())
+        } else {
+            Err(format!("subscription and nodes have seen {now:?}"))
+        }
     })
     .await
 }
@@ -118,13 +148,24 @@ pub async fn archived(cluster: &Arc<Cluster>, tenants: &[String]) -> Result<(), 
 ///
 /// # Errors
 /// Who cannot say.
-pub async fn read_all(cluster: &Arc<Cluster>, tenants: &[String], from: &str) -> Result<Vec<Read>, String> {
+pub async fn read_all(
+    cluster: &Arc<Cluster>,
+    tenants: &[String],
+    from: &str,
+) -> Result<Vec<Read>, String> {
     let mut reads = Vec::new();
     for (place, endpoint) in cluster.endpoints().iter().enumerate() {
         for tenant in tenants {
             let reader = format!("node {place}, {from}");
-            let rows = sql::read(endpoint, tenant).await.map_err(|error| format!("{reader}: {error:#}"))?;
-            reads.push(Read { reader, tenant: tenant.clone(), moment: Moment::Final, rows });
+            let rows = sql::read(endpoint, tenant)
+                .await
+                .map_err(|error| format!("{reader}: {error:#}"))?;
+            reads.push(Read {
+                reader,
+                tenant: tenant.clone(),
+                moment: Moment::Final,
+                rows,
+            });
         }
     }
     Ok(reads)

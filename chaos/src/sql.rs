@@ -28,9 +28,21 @@ pub async fn read(endpoint: &str, tenant: &str) -> anyhow::Result<Vec<Row>> {
 /// # Errors
 /// When the node does not answer in time, or says no.
 pub async fn count(endpoint: &str, tenant: &str, condition: &str) -> anyhow::Result<usize> {
-    let batches = ask(endpoint, tenant, &format!("SELECT count(*) FROM events {condition}")).await?;
-    let first = batches.iter().find(|batch| batch.num_rows() > 0).context("no row")?;
-    Ok(first.column(0).as_primitive::<Int64Type>().value(0).try_into()?)
+    let batches = ask(
+        endpoint,
+        tenant,
+        &format!("SELECT count(*) FROM events {condition}"),
+    )
+    .await?;
+    let first = batches
+        .iter()
+        .find(|batch| batch.num_rows() > 0)
+        .context("no row")?;
+    Ok(first
+        .column(0)
+        .as_primitive::<Int64Type>()
+        .value(0)
+        .try_into()?)
 }
 
 async fn ask(endpoint: &str, tenant: &str, statement: &str) -> anyhow::Result<Vec<RecordBatch>> {
@@ -48,7 +60,9 @@ fn rows(batch: &RecordBatch) -> Vec<Row> {
     let seqs = batch.column(2).as_primitive::<Int64Type>();
     let row = |((id, shard), seq): ((Option<&str>, Option<i32>), Option<i64>)| Row {
         id: id.and_then(id_of).unwrap_or(u64::MAX),
-        shard: shard.and_then(|shard| shard.try_into().ok()).unwrap_or(u32::MAX),
+        shard: shard
+            .and_then(|shard| shard.try_into().ok())
+            .unwrap_or(u32::MAX),
         seq: seq.and_then(|seq| seq.try_into().ok()).unwrap_or_default(),
     };
     ids.iter().zip(shards).zip(seqs).map(row).collect()

@@ -100,7 +100,8 @@ impl Workload {
     /// Starts everybody.
     #[must_use]
     pub fn start(load: &Load, shared: &Arc<Shared>) -> Self {
-        let (mut senders, mut following, mut subscribers) = (JoinSet::new(), JoinSet::new(), Vec::new());
+        let (mut senders, mut following, mut subscribers) =
+            (JoinSet::new(), JoinSet::new(), Vec::new());
         let count = load.senders * load.tenants.len() as u64;
         let pause = Duration::from_micros(1_000_000 * BATCH * count / load.rate.max(1));
         for (place, tenant) in (0..).zip(&load.tenants) {
@@ -109,11 +110,21 @@ impl Workload {
                 senders.spawn(Sender::new(id, tenant, load, Arc::clone(shared)).run(pause));
             }
             let followed = Arc::new(Followed::new(tenant));
-            following.spawn(subscriber::follow(Arc::clone(&followed), place, Arc::clone(shared)));
+            following.spawn(subscriber::follow(
+                Arc::clone(&followed),
+                place,
+                Arc::clone(shared),
+            ));
             subscribers.push(followed);
         }
         let reader = tokio::spawn(reader::read_on(load.tenants.clone(), Arc::clone(shared)));
-        Self { shared: Arc::clone(shared), senders, subscribers, following, reader }
+        Self {
+            shared: Arc::clone(shared),
+            senders,
+            subscribers,
+            following,
+            reader,
+        }
     }
 
     /// How many senders have not come to their end.
@@ -142,6 +153,9 @@ impl Workload {
         self.shared.all_stop.store(true, Ordering::Relaxed);
         self.following.shutdown().await;
         let during = tokio::time::timeout(STOP_DEADLINE, self.reader).await;
-        (during.ok().and_then(Result::ok).unwrap_or_default(), self.subscribers)
+        (
+            during.ok().and_then(Result::ok).unwrap_or_default(),
+            self.subscribers,
+        )
     }
 }

@@ -20,7 +20,11 @@ fn target() -> PathBuf {
 
 /// Why no namespace can be made here.
 fn hindrance() -> Option<String> {
-    match Command::new("unshare").args(["--net", "--mount", "--pid", "--fork", "mount", "-t", "tmpfs", "tmpfs", "/run"]).output()
+    match Command::new("unshare")
+        .args([
+            "--net", "--mount", "--pid", "--fork", "mount", "-t", "tmpfs", "tmpfs", "/run",
+        ])
+        .output()
     {
         Ok(output) if output.status.success() => None,
         Ok(output) => Some(String::from_utf8_lossy(&output.stderr).trim().to_owned()),
@@ -30,7 +34,11 @@ fn hindrance() -> Option<String> {
 
 fn chaos(result: &Path) -> Command {
     let server = target().join("debug/watershed");
-    assert!(server.exists(), "no binary at {}: run `cargo xtask test`", server.display());
+    assert!(
+        server.exists(),
+        "no binary at {}: run `cargo xtask test`",
+        server.display()
+    );
     let mut chaos = Command::new(env!("CARGO_BIN_EXE_watershed-chaos"));
     chaos.arg("--server").arg(server).arg("--json").arg(result);
     let python = target().join("foreign/python/bin/python");
@@ -42,21 +50,47 @@ fn chaos(result: &Path) -> Command {
 
 #[test]
 fn nothing_acknowledged_is_lost_whatever_happens_to_a_node() {
-    run(&["--seed", SEED, "--duration", DURATION, "--faults", FAULTS, "--nodes", "3"]);
+    run(&[
+        "--seed",
+        SEED,
+        "--duration",
+        DURATION,
+        "--faults",
+        FAULTS,
+        "--nodes",
+        "3",
+    ]);
 }
 
 /// Each node takes another tenant for one without a table of its own, and dies or hangs between two steps of archiving, those
 /// between the tables of a commit among them.
 #[test]
 fn nothing_is_lost_or_twice_while_nodes_have_different_lists_of_own_tables() {
-    let Some(said) =
-        run(&["--seed", SEED_OF_OWN, "--duration", DURATION, "--faults", "committer,partition", "--own-tables", "acme,globex"])
-    else {
+    let Some(said) = run(&[
+        "--seed",
+        SEED_OF_OWN,
+        "--duration",
+        DURATION,
+        "--faults",
+        "committer,partition",
+        "--own-tables",
+        "acme,globex",
+    ]) else {
         return;
     };
-    let is_between =
-        |exit: &serde_json::Value| exit["fail_points"].as_str().is_some_and(|point| point.contains("lake::between_tables"));
-    assert!(said["exits"].as_array().expect("a list").iter().any(is_between), "a node died between two tables: {said}");
+    let is_between = |exit: &serde_json::Value| {
+        exit["fail_points"]
+            .as_str()
+            .is_some_and(|point| point.contains("lake::between_tables"))
+    };
+    assert!(
+        said["exits"]
+            .as_array()
+            .expect("a list")
+            .iter()
+            .any(is_between),
+        "a node died between two tables: {said}"
+    );
 }
 
 /// A run whose checker must be content; `None` where there can be none.
@@ -75,7 +109,18 @@ fn run(flags: &[&str]) -> Option<serde_json::Value> {
     let said: serde_json::Value = serde_json::from_str(&said).expect("JSON");
     let count = |name: &str| said["counts"][name].as_u64().expect("a count");
     assert!(count("acknowledged") > 500, "there was a load: {said}");
-    assert!(count("resumed") > 5, "subscriptions went from node to node: {said}");
-    assert_eq!(said["readers"].as_array().expect("readers").iter().filter(|reader| **reader == "subscription").count(), 1);
+    assert!(
+        count("resumed") > 5,
+        "subscriptions went from node to node: {said}"
+    );
+    assert_eq!(
+        said["readers"]
+            .as_array()
+            .expect("readers")
+            .iter()
+            .filter(|reader| **reader == "subscription")
+            .count(),
+        1
+    );
     Some(said)
 }

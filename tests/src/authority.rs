@@ -12,7 +12,10 @@ impl Default for Authority {
     fn default() -> Self {
         let mut params = CertificateParams::new(Vec::new()).expect("no names");
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        Self(CertifiedIssuer::self_signed(params, KeyPair::generate().expect("a key")).expect("signed"))
+        Self(
+            CertifiedIssuer::self_signed(params, KeyPair::generate().expect("a key"))
+                .expect("signed"),
+        )
     }
 }
 
@@ -26,7 +29,13 @@ impl Authority {
         let params = CertificateParams::new(vec![host.to_owned()]).expect("a name");
         let certificate = params.signed_by(&key, &self.0).expect("signed");
         std::fs::create_dir_all(folder).expect("a folder");
-        let files = [("cert.pem", certificate.pem()), ("key.pem", key.serialize_pem()), ("ca.pem", self.0.pem())];
-        files.iter().for_each(|(name, text)| std::fs::write(folder.join(name), text).expect("written"));
+        let files = [
+            ("cert.pem", certificate.pem()),
+            ("key.pem", key.serialize_pem()),
+            ("ca.pem", self.0.pem()),
+        ];
+        files
+            .iter()
+            .for_each(|(name, text)| std::fs::write(folder.join(name), text).expect("written"));
     }
 }

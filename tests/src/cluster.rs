@@ -44,7 +44,11 @@ impl Cluster {
         let (cluster, mut settled) = (self.node(place).client().await.cluster(), None);
         until("everything stands where it should", async || {
             let now = cluster.describe().await.expect("answers");
-            let leaders: Vec<_> = now.replicas.iter().filter(|one| one.shard.is_some() && one.leader == one.node).collect();
+            let leaders: Vec<_> = now
+                .replicas
+                .iter()
+                .filter(|one| one.shard.is_some() && one.leader == one.node)
+                .collect();
             let stands = leaders.len() == SHARDS && leaders.iter().all(|one| one.voters.len() == 3);
             settled = (now.next_step.is_empty() && stands).then_some(now);
             settled.is_some()
@@ -58,7 +62,11 @@ impl Cluster {
     /// # Panics
     /// When one does not start.
     #[must_use]
-    pub fn start_with(dir: &Path, count: usize, environment: &[(&'static str, &'static str)]) -> Self {
+    pub fn start_with(
+        dir: &Path,
+        count: usize,
+        environment: &[(&'static str, &'static str)],
+    ) -> Self {
         std::fs::write(dir.join("secret"), "a secret of a test").expect("a secret");
         Self::start_at(dir, free_addresses(count), environment, BTreeMap::new())
     }
@@ -75,7 +83,11 @@ impl Cluster {
         environment: &[(&'static str, &'static str)],
     ) -> Self {
         std::fs::write(dir.join("secret"), "a secret of a test").expect("a secret");
-        let told = values.iter().map(|value| (name, (*value).to_owned())).enumerate().collect();
+        let told = values
+            .iter()
+            .map(|value| (name, (*value).to_owned()))
+            .enumerate()
+            .collect();
         Self::start_at(dir, free_addresses(values.len()), environment, told)
     }
 
@@ -91,8 +103,11 @@ impl Cluster {
     #[must_use]
     pub fn start_with_tls(dir: &Path, count: u16, authority: &Authority) -> Self {
         let host = |place: u16| format!("127.0.0.{}", 11 + place);
-        (0..count).for_each(|place| authority.sign(&host(place), &dir.join(format!("tls-{place}"))));
-        let addresses = (0..count).map(|place| format!("{}:{}", host(place), free_port())).collect();
+        (0..count)
+            .for_each(|place| authority.sign(&host(place), &dir.join(format!("tls-{place}"))));
+        let addresses = (0..count)
+            .map(|place| format!("{}:{}", host(place), free_port()))
+            .collect();
         Self::start_at(dir, addresses, &[], BTreeMap::new())
     }
 
@@ -102,8 +117,16 @@ impl Cluster {
         environment: &[(&'static str, &'static str)],
         told: BTreeMap<usize, (&'static str, String)>,
     ) -> Self {
-        let (dir, founders, environment) = (dir.to_owned(), addresses.join(","), environment.to_vec());
-        let mut cluster = Self { nodes: Vec::new(), dir, addresses, founders, environment, told };
+        let (dir, founders, environment) =
+            (dir.to_owned(), addresses.join(","), environment.to_vec());
+        let mut cluster = Self {
+            nodes: Vec::new(),
+            dir,
+            addresses,
+            founders,
+            environment,
+            told,
+        };
         let all: Vec<usize> = (0..cluster.addresses.len()).collect();
         cluster.nodes = cluster.start_all(&all);
         cluster
@@ -111,8 +134,14 @@ impl Cluster {
 
     fn start_all(&self, places: &[usize]) -> Vec<Option<Server>> {
         std::thread::scope(|scope| {
-            let starting: Vec<_> = places.iter().map(|place| scope.spawn(|| self.start_node(*place))).collect();
-            starting.into_iter().map(|one| Some(one.join().expect("it starts"))).collect()
+            let starting: Vec<_> = places
+                .iter()
+                .map(|place| scope.spawn(|| self.start_node(*place)))
+                .collect();
+            starting
+                .into_iter()
+                .map(|one| Some(one.join().expect("it starts")))
+                .collect()
         })
     }
 
@@ -125,11 +154,20 @@ impl Cluster {
             ("WATERSHED_LAKE_DIR", lake.to_str().expect("UTF-8")),
             ("WATERSHED_FLUSH_INTERVAL", "2s"),
         ];
-        settings.extend(security.iter().map(|(name, path)| (*name, path.to_str().expect("UTF-8"))));
+        settings.extend(
+            security
+                .iter()
+                .map(|(name, path)| (*name, path.to_str().expect("UTF-8"))),
+        );
         settings.extend(&self.environment);
-        settings.extend(self.told.get(&place).map(|(name, value)| (*name, value.as_str())));
+        settings.extend(
+            self.told
+                .get(&place)
+                .map(|(name, value)| (*name, value.as_str())),
+        );
         let data_dir = self.dir.join(format!("node-{place}"));
-        Server::start_with(&data_dir, &[], &settings).unwrap_or_else(|| panic!("node {place} does not start"))
+        Server::start_with(&data_dir, &[], &settings)
+            .unwrap_or_else(|| panic!("node {place} does not start"))
     }
 
     fn security_of(&self, place: usize) -> Vec<(&'static str, PathBuf)> {
@@ -198,7 +236,9 @@ impl Cluster {
 
     /// Starts those that are down, all at once; returns when they are ready.
     pub fn start_again(&mut self) {
-        let down: Vec<usize> = (0..self.nodes.len()).filter(|place| self.nodes[*place].is_none()).collect();
+        let down: Vec<usize> = (0..self.nodes.len())
+            .filter(|place| self.nodes[*place].is_none())
+            .collect();
         self.start_these(&down);
     }
 
@@ -216,5 +256,7 @@ impl Cluster {
 }
 
 fn free_addresses(count: usize) -> Vec<String> {
-    (0..count).map(|_| format!("127.0.0.1:{}", free_port())).collect()
+    (0..count)
+        .map(|_| format!("127.0.0.1:{}", free_port()))
+        .collect()
 }

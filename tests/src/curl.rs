@@ -21,7 +21,9 @@ impl Answer {
     /// The value of a header; `name` in lower case.
     #[must_use]
     pub fn header(&self, name: &str) -> Option<&str> {
-        self.head.lines().find_map(|line| Some(line.strip_prefix(name)?.strip_prefix(':')?.trim()))
+        self.head
+            .lines()
+            .find_map(|line| Some(line.strip_prefix(name)?.strip_prefix(':')?.trim()))
     }
 }
 
@@ -34,8 +36,11 @@ pub fn post(url: &str, headers: &[&str], body: &[u8]) -> Answer {
     let mut file = tempfile::NamedTempFile::new().expect("a file");
     file.write_all(body).expect("writes");
     let mut curl = curl(url);
-    curl.arg("--data-binary").arg(format!("@{}", file.path().display()));
-    headers.iter().for_each(|header| drop(curl.args(["--header", header]).get_args()));
+    curl.arg("--data-binary")
+        .arg(format!("@{}", file.path().display()));
+    headers
+        .iter()
+        .for_each(|header| drop(curl.args(["--header", header]).get_args()));
     answer(&mut curl)
 }
 
@@ -46,8 +51,17 @@ pub fn post(url: &str, headers: &[&str], body: &[u8]) -> Answer {
 #[must_use]
 pub fn post_bytes(url: &str, headers: &[&str], text: &str) -> Vec<u8> {
     let mut curl = Command::new("curl");
-    curl.args(["--silent", "--show-error", "--fail", "--data-binary", text, url]);
-    headers.iter().for_each(|header| drop(curl.args(["--header", header]).get_args()));
+    curl.args([
+        "--silent",
+        "--show-error",
+        "--fail",
+        "--data-binary",
+        text,
+        url,
+    ]);
+    headers
+        .iter()
+        .for_each(|header| drop(curl.args(["--header", header]).get_args()));
     let output = curl.output().expect("curl runs");
     assert!(output.status.success(), "{output:?}");
     output.stdout
@@ -61,7 +75,12 @@ pub fn post_bytes(url: &str, headers: &[&str], text: &str) -> Vec<u8> {
 pub fn gzip(bytes: &[u8]) -> Vec<u8> {
     let mut file = tempfile::NamedTempFile::new().expect("a file");
     file.write_all(bytes).expect("writes");
-    Command::new("gzip").arg("-c").arg(file.path()).output().expect("gzip runs").stdout
+    Command::new("gzip")
+        .arg("-c")
+        .arg(file.path())
+        .output()
+        .expect("gzip runs")
+        .stdout
 }
 
 /// A GET.
@@ -80,7 +99,9 @@ pub fn get(url: &str) -> Answer {
 #[must_use]
 pub fn get_with(url: &str, headers: &[&str]) -> Answer {
     let mut curl = curl(url);
-    headers.iter().for_each(|header| drop(curl.args(["--header", header]).get_args()));
+    headers
+        .iter()
+        .for_each(|header| drop(curl.args(["--header", header]).get_args()));
     answer(&mut curl)
 }
 
@@ -92,13 +113,22 @@ pub fn get_with(url: &str, headers: &[&str]) -> Answer {
 pub fn options(url: &str, headers: &[&str]) -> Answer {
     let mut curl = curl(url);
     curl.args(["--request", "OPTIONS"]);
-    headers.iter().for_each(|header| drop(curl.args(["--header", header]).get_args()));
+    headers
+        .iter()
+        .for_each(|header| drop(curl.args(["--header", header]).get_args()));
     answer(&mut curl)
 }
 
 fn curl(url: &str) -> Command {
     let mut curl = Command::new("curl");
-    curl.args(["--silent", "--show-error", "--include", "--write-out", "\n%{http_code}", url]);
+    curl.args([
+        "--silent",
+        "--show-error",
+        "--include",
+        "--write-out",
+        "\n%{http_code}",
+        url,
+    ]);
     curl
 }
 
@@ -107,9 +137,17 @@ fn answer(curl: &mut Command) -> Answer {
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     let (text, status) = text.rsplit_once('\n').expect("a status");
     // Before it sends a big body, curl asks whether it may.
-    let text = text.strip_prefix("HTTP/1.1 100 Continue\r\n\r\n").unwrap_or(text);
-    let (head, body) = text.split_once("\r\n\r\n").unwrap_or_else(|| panic!("no head: {text} {output:?}"));
-    Answer { status: status.parse().expect("a number"), head: head.to_lowercase(), body: body.to_owned() }
+    let text = text
+        .strip_prefix("HTTP/1.1 100 Continue\r\n\r\n")
+        .unwrap_or(text);
+    let (head, body) = text
+        .split_once("\r\n\r\n")
+        .unwrap_or_else(|| panic!("no head: {text} {output:?}"));
+    Answer {
+        status: status.parse().expect("a number"),
+        head: head.to_lowercase(),
+        body: body.to_owned(),
+    }
 }
 
 /// An answer that does not end, line by line; curl ends when this is dropped.
@@ -138,7 +176,15 @@ impl Lines {
     #[must_use]
     pub fn post(url: &str, headers: &[&str], body: &str) -> Self {
         let mut curl = Command::new("curl");
-        curl.args(["--silent", "--no-buffer", "--max-time", "60", "--data-binary", body, url]);
+        curl.args([
+            "--silent",
+            "--no-buffer",
+            "--max-time",
+            "60",
+            "--data-binary",
+            body,
+            url,
+        ]);
         for header in headers {
             curl.args(["--header", header]);
         }
@@ -157,7 +203,10 @@ impl Lines {
     /// At the end.
     pub fn next_line(&mut self) -> String {
         let mut line = String::new();
-        assert!(self.lines.read_line(&mut line).expect("reads") > 0, "the answer ended");
+        assert!(
+            self.lines.read_line(&mut line).expect("reads") > 0,
+            "the answer ended"
+        );
         line.trim_end().to_owned()
     }
 }

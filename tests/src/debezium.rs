@@ -29,20 +29,29 @@ pub struct Database {
 
 impl From<&Postgres> for Database {
     fn from(postgres: &Postgres) -> Self {
-        Self { connector: "postgresql", port: postgres.port }
+        Self {
+            connector: "postgresql",
+            port: postgres.port,
+        }
     }
 }
 
 impl From<&Mariadb> for Database {
     fn from(mariadb: &Mariadb) -> Self {
-        Self { connector: "mysql", port: mariadb.port }
+        Self {
+            connector: "mysql",
+            port: mariadb.port,
+        }
     }
 }
 
 /// Settings: whether key and value come in a wrapper that tells their schema, `true` or `false`.
 #[must_use]
 pub fn schemas(with: &str) -> [(&str, &str); 2] {
-    [("key.converter.schemas.enable", with), ("value.converter.schemas.enable", with)]
+    [
+        ("key.converter.schemas.enable", with),
+        ("value.converter.schemas.enable", with),
+    ]
 }
 
 /// A run of `foreign/send_debezium.py`. Killed by its process id when dropped.
@@ -53,8 +62,11 @@ pub struct Engine {
 }
 
 /// Marks of transactions, heartbeats, truncations: all that an engine can send.
-pub const EVERYTHING: [(&str, &str); 3] =
-    [("provide.transaction.metadata", "true"), ("heartbeat.interval.ms", "100"), ("skipped.operations", "none")];
+pub const EVERYTHING: [(&str, &str); 3] = [
+    ("provide.transaction.metadata", "true"),
+    ("heartbeat.interval.ms", "100"),
+    ("skipped.operations", "none"),
+];
 
 /// All changes, as they say it, in the order of the database's log.
 pub const SAID: &str = "SELECT event_name || ' ' || coalesce(db_row_id, '-') || ' ' || coalesce(db_before, '-') || ' ' || \
@@ -72,8 +84,17 @@ pub async fn count(client: &Client) -> i64 {
 pub async fn delivered_again_adds_nothing(client: &Client, sent: String, changes: u64) {
     let before = count(client).await;
     let again = client.send("/v1/cdc", sent.into()).await.expect("taken");
-    assert_eq!((again.accepted, again.rejected), (changes, 0), "{:?}", again.reasons);
-    assert_eq!(count(client).await, before, "delivered again it adds nothing");
+    assert_eq!(
+        (again.accepted, again.rejected),
+        (changes, 0),
+        "{:?}",
+        again.reasons
+    );
+    assert_eq!(
+        count(client).await,
+        before,
+        "delivered again it adds nothing"
+    );
 }
 
 /// The rows of two tables that the tests' traffic inserts in one transaction name one.
@@ -82,7 +103,11 @@ pub async fn delivered_again_adds_nothing(client: &Client, sent: String, changes
 /// When they name two.
 pub async fn silk_and_bob_came_together(client: &Client) {
     let named = "SELECT count(DISTINCT transaction_id) FROM events WHERE db_after LIKE '%silk%' OR db_after LIKE '%bob%'";
-    assert_eq!(number(client, named).await, 1, "two rows of one transaction");
+    assert_eq!(
+        number(client, named).await,
+        1,
+        "two rows of one transaction"
+    );
 }
 
 impl Engine {
@@ -111,23 +136,48 @@ impl Engine {
     /// # Panics
     /// When it cannot be started.
     #[must_use]
-    pub fn start(from: impl Into<Database>, server: &Server, folder: &Path, changes: usize, settings: &[(&str, &str)]) -> Self {
+    pub fn start(
+        from: impl Into<Database>,
+        server: &Server,
+        folder: &Path,
+        changes: usize,
+        settings: &[(&str, &str)],
+    ) -> Self {
         fs::create_dir_all(folder).expect("a folder");
         let Database { connector, port } = from.into();
         let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("foreign/send_debezium.py");
         let mut command = Command::new(crate::target().join("foreign/debezium/bin/python"));
         // It writes a log into its working directory.
-        command.current_dir(folder).arg(script).args([connector, &port.to_string(), &server.http]).arg(folder);
-        command.arg(changes.to_string()).args(settings.iter().map(|(name, value)| format!("{name}={value}")));
-        command.stdout(Stdio::null()).stderr(File::create(folder.join("stderr")).expect("a log"));
-        let child = command.spawn().unwrap_or_else(|error| panic!("{command:?}: {error}: run `cargo xtask prepare`"));
-        Self { child, folder: folder.to_owned() }
+        command
+            .current_dir(folder)
+            .arg(script)
+            .args([connector, &port.to_string(), &server.http])
+            .arg(folder);
+        command.arg(changes.to_string()).args(
+            settings
+                .iter()
+                .map(|(name, value)| format!("{name}={value}")),
+        );
+        command
+            .stdout(Stdio::null())
+            .stderr(File::create(folder.join("stderr")).expect("a log"));
+        let child = command
+            .spawn()
+            .unwrap_or_else(|error| panic!("{command:?}: {error}: run `cargo xtask prepare`"));
+        Self {
+            child,
+            folder: folder.to_owned(),
+        }
     }
 
     /// # Panics
     /// When it ended: whoever waits for what it sends would wait in vain.
     pub fn runs(&mut self) {
-        assert!(self.child.try_wait().expect("it can be asked").is_none(), "the engine ended: {}", self.said());
+        assert!(
+            self.child.try_wait().expect("it can be asked").is_none(),
+            "the engine ended: {}",
+            self.said()
+        );
     }
 
     /// Waits until it has sent what it was to send.
@@ -140,7 +190,11 @@ impl Engine {
             if let Some(status) = self.child.try_wait().expect("it can be asked") {
                 break status;
             }
-            assert!(Instant::now() < end, "the engine waits for more: {}", self.said());
+            assert!(
+                Instant::now() < end,
+                "the engine waits for more: {}",
+                self.said()
+            );
             std::thread::sleep(Duration::from_millis(50));
         };
         assert!(status.success(), "{}", self.said());
@@ -160,7 +214,11 @@ impl Engine {
         let text = |name| fs::read_to_string(self.folder.join(name)).unwrap_or_default();
         let log = text("logs/pydbzengine.log");
         let end: Vec<&str> = log.lines().rev().take(LOG_LINES).collect();
-        format!("{}\n{}", text("stderr"), end.into_iter().rev().collect::<Vec<_>>().join("\n"))
+        format!(
+            "{}\n{}",
+            text("stderr"),
+            end.into_iter().rev().collect::<Vec<_>>().join("\n")
+        )
     }
 }
 

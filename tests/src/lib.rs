@@ -67,8 +67,14 @@ pub async fn answered<T>(ask: impl AsyncFn() -> Result<T, Error>) -> T {
 /// # Panics
 /// When the query fails.
 pub async fn number(client: &Client, sql: &str) -> i64 {
-    let rows = client.query(sql).await.unwrap_or_else(|error| panic!("{sql}: {error}"));
-    let found = rows.iter().find(|batch| batch.num_rows() > 0).unwrap_or_else(|| panic!("{sql}: no row"));
+    let rows = client
+        .query(sql)
+        .await
+        .unwrap_or_else(|error| panic!("{sql}: {error}"));
+    let found = rows
+        .iter()
+        .find(|batch| batch.num_rows() > 0)
+        .unwrap_or_else(|| panic!("{sql}: no row"));
     found.column(0).as_primitive::<Int64Type>().value(0)
 }
 
@@ -77,7 +83,19 @@ pub async fn number(client: &Client, sql: &str) -> i64 {
 /// # Panics
 /// When the query fails.
 pub async fn texts(client: &Client, sql: &str) -> Vec<String> {
-    let rows = client.query(sql).await.unwrap_or_else(|error| panic!("{sql}: {error}"));
+    let rows = client
+        .query(sql)
+        .await
+        .unwrap_or_else(|error| panic!("{sql}: {error}"));
     let text = |value: Option<&str>| value.unwrap_or("-").to_owned();
-    rows.iter().flat_map(|batch| batch.column(0).as_string::<i32>().iter().map(text).collect::<Vec<_>>()).collect()
+    rows.iter()
+        .flat_map(|batch| {
+            batch
+                .column(0)
+                .as_string::<i32>()
+                .iter()
+                .map(text)
+                .collect::<Vec<_>>()
+        })
+        .collect()
 }

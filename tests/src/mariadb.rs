@@ -22,7 +22,12 @@ pub const DATABASE: &str = "store";
 /// MySQL 5.7 it speaks what both understand; from 5.7.20 on its driver asks for a variable that MariaDB 10 names otherwise.
 const AS_VERSION: &str = "--version=5.7.19-log";
 /// The log that the connector reads.
-const LOG: [&str; 4] = ["--log-bin=mysql-bin", "--binlog-format=ROW", "--binlog-row-image=FULL", "--server-id=1"];
+const LOG: [&str; 4] = [
+    "--log-bin=mysql-bin",
+    "--binlog-format=ROW",
+    "--binlog-row-image=FULL",
+    "--server-id=1",
+];
 /// Small, and what is in it need not survive the machine.
 const ALWAYS: [&str; 6] = [
     "--bind-address=127.0.0.1",
@@ -53,14 +58,27 @@ impl Mariadb {
     pub fn start() -> Self {
         let home = tempfile::tempdir().expect("a folder");
         let mut install = command("mariadb-install-db", home.path());
-        install.args(["--auth-root-authentication-method=normal", "--skip-test-db", "--skip-name-resolve", SMALL_LOG]);
+        install.args([
+            "--auth-root-authentication-method=normal",
+            "--skip-test-db",
+            "--skip-name-resolve",
+            SMALL_LOG,
+        ]);
         let output = install.output().expect("run `cargo xtask prepare`");
-        assert!(output.status.success(), "{install:?}: {}", String::from_utf8_lossy(&output.stderr));
+        assert!(
+            output.status.success(),
+            "{install:?}: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
         for _ in 0..PORTS_TRIED {
             let port = free_port();
             let mut server = server(home.path(), port);
             if answers(&mut server, home.path(), port) {
-                return Self { server, _home: home, port };
+                return Self {
+                    server,
+                    _home: home,
+                    port,
+                };
             }
         }
         panic!("MariaDB does not start: {}", log(home.path()))
@@ -72,11 +90,24 @@ impl Mariadb {
     /// When a statement fails.
     pub fn sql(&self, sql: &str) {
         let mut client = client(self.port);
-        client.arg(DATABASE).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped());
+        client
+            .arg(DATABASE)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::null())
+            .stderr(Stdio::piped());
         let mut running = client.spawn().expect("the client runs");
-        running.stdin.take().expect("piped").write_all(sql.as_bytes()).expect("the client reads");
+        running
+            .stdin
+            .take()
+            .expect("piped")
+            .write_all(sql.as_bytes())
+            .expect("the client reads");
         let output = running.wait_with_output().expect("the client ends");
-        assert!(output.status.success(), "{sql}: {}", String::from_utf8_lossy(&output.stderr));
+        assert!(
+            output.status.success(),
+            "{sql}: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
     }
 }
 
@@ -92,7 +123,10 @@ fn command(program: &str, home: &Path) -> Command {
     let mut command = Command::new(program);
     // A server that starts deletes the temporary tables that it finds, also those of another that is being installed.
     command.env("TMPDIR", home);
-    command.current_dir(home).arg("--no-defaults").arg(format!("--datadir={}", home.join("data").display()));
+    command
+        .current_dir(home)
+        .arg("--no-defaults")
+        .arg(format!("--datadir={}", home.join("data").display()));
     if home.metadata().expect("it is there").uid() == 0 {
         command.arg("--user=root");
     }
@@ -102,15 +136,30 @@ fn command(program: &str, home: &Path) -> Command {
 fn server(home: &Path, port: u16) -> Child {
     let mut command = command(SERVER, home);
     let path = |option: &str, name: &str| format!("--{option}={}", home.join(name).display());
-    command.args([format!("--port={port}"), path("socket", "socket"), path("pid-file", "pid")]);
+    command.args([
+        format!("--port={port}"),
+        path("socket", "socket"),
+        path("pid-file", "pid"),
+    ]);
     command.arg(AS_VERSION).args(LOG).args(ALWAYS);
     let log = File::create(home.join("log")).expect("a log");
-    command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log).spawn().expect("run `cargo xtask prepare`")
+    command
+        .stdin(Stdio::null())
+        .stdout(Stdio::null())
+        .stderr(log)
+        .spawn()
+        .expect("run `cargo xtask prepare`")
 }
 
 fn client(port: u16) -> Command {
     let mut command = Command::new("/usr/bin/mariadb");
-    command.args(["--no-defaults", "--protocol=tcp", "--host=127.0.0.1", "--user=root", "--default-character-set=utf8mb4"]);
+    command.args([
+        "--no-defaults",
+        "--protocol=tcp",
+        "--host=127.0.0.1",
+        "--user=root",
+        "--default-character-set=utf8mb4",
+    ]);
     command.arg(format!("--port={port}"));
     command
 }
@@ -120,11 +169,24 @@ fn answers(server: &mut Child, home: &Path, port: u16) -> bool {
     let end = Instant::now() + START_DEADLINE;
     while server.try_wait().expect("it can be asked").is_none() {
         let mut create = client(port);
-        create.args(["--execute", &format!("CREATE DATABASE IF NOT EXISTS {DATABASE}")]).stderr(Stdio::null());
-        if create.status().expect("run `cargo xtask prepare`").success() {
+        create
+            .args([
+                "--execute",
+                &format!("CREATE DATABASE IF NOT EXISTS {DATABASE}"),
+            ])
+            .stderr(Stdio::null());
+        if create
+            .status()
+            .expect("run `cargo xtask prepare`")
+            .success()
+        {
             return true;
         }
-        assert!(Instant::now() < end, "MariaDB does not answer: {}", log(home));
+        assert!(
+            Instant::now() < end,
+            "MariaDB does not answer: {}",
+            log(home)
+        );
         std::thread::sleep(Duration::from_millis(20));
     }
     false

@@ -2,7 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use opentelemetry_proto::tonic::collector::trace::v1::{ExportTraceServiceRequest, ExportTraceServiceResponse};
+use opentelemetry_proto::tonic::collector::trace::v1::{
+    ExportTraceServiceRequest, ExportTraceServiceResponse,
+};
 use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue, any_value};
 use opentelemetry_proto::tonic::resource::v1::Resource;
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
@@ -32,37 +34,60 @@ impl Exporter {
     /// # Panics
     /// When nobody answers.
     pub async fn connect(endpoint: &str) -> Self {
-        Self::over(Channel::from_shared(endpoint.to_owned()).expect("an address").connect().await.expect("connects"))
+        Self::over(
+            Channel::from_shared(endpoint.to_owned())
+                .expect("an address")
+                .connect()
+                .await
+                .expect("connects"),
+        )
     }
 
     /// Sends over a connection that there is.
     #[must_use]
     pub fn over(channel: Channel) -> Self {
-        Self { channel, compression: None, tenant: None }
+        Self {
+            channel,
+            compression: None,
+            tenant: None,
+        }
     }
 
     /// Speaks for a tenant from now on.
     #[must_use]
     pub fn with_tenant(self, tenant: &'static str) -> Self {
-        Self { tenant: Some(tenant), ..self }
+        Self {
+            tenant: Some(tenant),
+            ..self
+        }
     }
 
     /// Sends spans.
     ///
     /// # Errors
     /// What the server says.
-    pub async fn traces(&self, request: ExportTraceServiceRequest) -> Result<ExportTraceServiceResponse, Status> {
+    pub async fn traces(
+        &self,
+        request: ExportTraceServiceRequest,
+    ) -> Result<ExportTraceServiceResponse, Status> {
         let mut grpc = Grpc::new(self.channel.clone()).max_encoding_message_size(64 << 20);
         if let Some(compression) = self.compression {
             grpc = grpc.send_compressed(compression);
         }
-        grpc.ready().await.map_err(|error| Status::unavailable(error.to_string()))?;
+        grpc.ready()
+            .await
+            .map_err(|error| Status::unavailable(error.to_string()))?;
         let codec = tonic_prost::ProstCodec::default();
         let mut request = Request::new(request);
         if let Some(tenant) = self.tenant {
-            request.metadata_mut().insert("x-scope-orgid", MetadataValue::from_static(tenant));
+            request
+                .metadata_mut()
+                .insert("x-scope-orgid", MetadataValue::from_static(tenant));
         }
-        Ok(grpc.unary(request, http::uri::PathAndQuery::from_static(TRACES), codec).await?.into_inner())
+        Ok(grpc
+            .unary(request, http::uri::PathAndQuery::from_static(TRACES), codec)
+            .await?
+            .into_inner())
     }
 
     /// Sends spans, again while a shard has no leader, as an exporter does that is told when to come back. A retry adds nothing.
@@ -73,7 +98,10 @@ impl Exporter {
         // Not [`crate::until`]: senders are tasks of their own, and what it waits with cannot go to another thread.
         let deadline = Instant::now() + PATIENCE;
         while let Err(refused) = self.traces(request.clone()).await {
-            assert!(refused.code() == Code::Unavailable && Instant::now() < deadline, "{refused}");
+            assert!(
+                refused.code() == Code::Unavailable && Instant::now() < deadline,
+                "{refused}"
+            );
             tokio::time::sleep(AGAIN).await;
         }
     }
@@ -83,7 +111,11 @@ impl Exporter {
 #[must_use]
 pub fn text(key: &str, value: &str) -> KeyValue {
     let value = any_value::Value::StringValue(value.to_owned());
-    KeyValue { key: key.to_owned(), value: Some(AnyValue { value: Some(value) }), ..KeyValue::default() }
+    KeyValue {
+        key: key.to_owned(),
+        value: Some(AnyValue { value: Some(value) }),
+        ..KeyValue::default()
+    }
 }
 
 /// Spans `first..first + count`; their numbers stand in their ids, so that each can be told.
@@ -96,11 +128,26 @@ pub fn spans(first: u64, count: u64) -> ExportTraceServiceRequest {
         name: format!("GET /item/{}", n % 10),
         start_time_unix_nano: START + n * 1_000_000,
         end_time_unix_nano: START + n * 1_000_000 + 500_000,
-        attributes: vec![text("http.request.method", "GET"), text("n", &n.to_string())],
+        attributes: vec![
+            text("http.request.method", "GET"),
+            text("n", &n.to_string()),
+        ],
         ..Span::default()
     };
-    let scope_spans = ScopeSpans { spans: (first..first + count).map(span).collect(), ..ScopeSpans::default() };
-    let resource = Resource { attributes: vec![text("service.name", "shop")], ..Resource::default() };
-    let of_resource = ResourceSpans { resource: Some(resource), scope_spans: vec![scope_spans], ..ResourceSpans::default() };
-    ExportTraceServiceRequest { resource_spans: vec![of_resource] }
+    let scope_spans = ScopeSpans {
+        spans: (first..first + count).map(span).collect(),
+        ..ScopeSpans::default()
+    };
+    let resource = Resource {
+        attributes: vec![text("service.name", "shop")],
+        ..Resource::default()
+    };
+    let of_resource = ResourceSpans {
+        resource: Some(resource),
+        scope_spans: vec![scope_spans],
+        ..ResourceSpans::default()
+    };
+    ExportTraceServiceRequest {
+        resource_spans: vec![of_resource],
+    }
 }

@@ -13,13 +13,19 @@ static MINE: Mutex<Vec<TcpListener>> = Mutex::new(Vec::new());
 /// A port that no other test gets while this process lives.
 pub(crate) fn free_port() -> u16 {
     let begin = u16::try_from(std::process::id() % 20_000).expect("below") + PORTS.start;
-    let mine = (begin..PORTS.end).chain(PORTS.start..begin).find_map(reserve);
+    let mine = (begin..PORTS.end)
+        .chain(PORTS.start..begin)
+        .find_map(reserve);
     let (port, reserved) = mine.expect("a free port");
-    MINE.lock().unwrap_or_else(PoisonError::into_inner).push(reserved);
+    MINE.lock()
+        .unwrap_or_else(PoisonError::into_inner)
+        .push(reserved);
     port
 }
 
 fn reserve(port: u16) -> Option<(u16, TcpListener)> {
     let reserved = TcpListener::bind((RESERVED, port)).ok()?;
-    TcpListener::bind((Ipv4Addr::LOCALHOST, port)).ok().map(|_free| (port, reserved))
+    TcpListener::bind((Ipv4Addr::LOCALHOST, port))
+        .ok()
+        .map(|_free| (port, reserved))
 }

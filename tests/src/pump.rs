@@ -16,9 +16,16 @@ impl Pump {
     pub fn start(url: &str, slot: &str, http: &str, flags: &[&str]) -> Self {
         let mut command = Command::new(crate::target().join("debug/watershed"));
         // The URL may hold a password: it does not belong on a command line.
-        command.env("WATERSHED_POSTGRES_URL", url).args(["cdc", "postgres", "--slot", slot, "--to", http]).args(flags);
+        command
+            .env("WATERSHED_POSTGRES_URL", url)
+            .args(["cdc", "postgres", "--slot", slot, "--to", http])
+            .args(flags);
         command.stderr(Stdio::piped()).stdout(Stdio::null());
-        Self(command.spawn().expect("the binary runs: run `cargo xtask test`"))
+        Self(
+            command
+                .spawn()
+                .expect("the binary runs: run `cargo xtask test`"),
+        )
     }
 
     /// `kill -9`.
@@ -36,7 +43,10 @@ impl Pump {
     /// When there is no process.
     #[must_use]
     pub fn terminate(self) -> (ExitStatus, String) {
-        let sent = Command::new("kill").args(["-TERM", &self.0.id().to_string()]).status().expect("kill runs");
+        let sent = Command::new("kill")
+            .args(["-TERM", &self.0.id().to_string()])
+            .status()
+            .expect("kill runs");
         assert!(sent.success());
         self.ended()
     }
@@ -48,7 +58,12 @@ impl Pump {
     #[must_use]
     pub fn ended(mut self) -> (ExitStatus, String) {
         let mut said = String::new();
-        self.0.stderr.take().expect("piped").read_to_string(&mut said).expect("UTF-8");
+        self.0
+            .stderr
+            .take()
+            .expect("piped")
+            .read_to_string(&mut said)
+            .expect("UTF-8");
         (self.0.wait().expect("it ends"), said)
     }
 }

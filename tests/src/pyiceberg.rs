@@ -21,8 +21,18 @@ pub fn read_table(data_dir: &Path, table: &str) -> serde_json::Value {
     let lake = data_dir.canonicalize().expect("a folder").join("lake");
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("foreign/read_lake.py");
     let mut command = Command::new(crate::target().join("foreign/python/bin/python"));
-    command.arg(script).arg(lake.join("catalog.db")).arg(format!("file://{}/warehouse", lake.display())).arg(table);
-    let output = command.output().unwrap_or_else(|error| panic!("{command:?}: {error}: run `cargo xtask prepare`"));
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    command
+        .arg(script)
+        .arg(lake.join("catalog.db"))
+        .arg(format!("file://{}/warehouse", lake.display()))
+        .arg(table);
+    let output = command
+        .output()
+        .unwrap_or_else(|error| panic!("{command:?}: {error}: run `cargo xtask prepare`"));
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     serde_json::from_slice(&output.stdout).expect("JSON")
 }

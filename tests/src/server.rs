@@ -1,6 +1,9 @@
 //! A `watershed serve` process on free ports.
 
-#![expect(clippy::print_stderr, reason = "a failed test shows what the server said")]
+#![expect(
+    clippy::print_stderr,
+    reason = "a failed test shows what the server said"
+)]
 
 use std::io::{BufRead, BufReader};
 use std::path::Path;
@@ -41,14 +44,24 @@ impl Server {
     #[must_use]
     pub fn start_with(dir: &Path, flags: &[&str], environment: &[(&str, &str)]) -> Option<Self> {
         let binary = crate::target().join("debug/watershed");
-        assert!(binary.exists(), "no binary at {}: run `cargo xtask test`", binary.display());
+        assert!(
+            binary.exists(),
+            "no binary at {}: run `cargo xtask test`",
+            binary.display()
+        );
         let mut command = Command::new(binary);
         command.arg("serve").arg("--data-dir").arg(dir);
-        for address in ["--grpc-addr", "--http-addr"].iter().filter(|address| !flags.contains(*address)) {
+        for address in ["--grpc-addr", "--http-addr"]
+            .iter()
+            .filter(|address| !flags.contains(*address))
+        {
             command.args([*address, "127.0.0.1:0"]);
         }
         command.args(flags);
-        command.envs(environment.iter().copied()).stderr(Stdio::piped()).stdout(Stdio::null());
+        command
+            .envs(environment.iter().copied())
+            .stderr(Stdio::piped())
+            .stdout(Stdio::null());
         let mut child = command.spawn().expect("the binary runs");
         let lines = BufReader::new(child.stderr.take().expect("piped"));
         let (tell, told) = mpsc::channel();
@@ -60,7 +73,11 @@ impl Server {
                 eprintln!("server: {line}");
             }
         });
-        let mut server = Self { child, grpc: String::new(), http: String::new() };
+        let mut server = Self {
+            child,
+            grpc: String::new(),
+            http: String::new(),
+        };
         server.grpc = told.recv_timeout(START_DEADLINE).ok()?;
         server.http = told.recv_timeout(START_DEADLINE).ok()?;
         Some(server)
@@ -73,7 +90,11 @@ impl Server {
     #[must_use]
     pub fn cli(&self, words: &[&str]) -> (String, Output) {
         let mut command = Command::new(crate::target().join("debug/watershed"));
-        let output = command.args(words).env("WATERSHED_ENDPOINT", &self.grpc).output().expect("the binary runs");
+        let output = command
+            .args(words)
+            .env("WATERSHED_ENDPOINT", &self.grpc)
+            .output()
+            .expect("the binary runs");
         (String::from_utf8_lossy(&output.stdout).into_owned(), output)
     }
 
@@ -92,7 +113,9 @@ impl Server {
     #[must_use]
     pub fn metric(&self, name: &str) -> f64 {
         let metrics = curl::get(&format!("{}/metrics", self.http)).body;
-        let value = metrics.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
+        let value = metrics
+            .lines()
+            .find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
         value.map_or(0.0, |value| value.parse().expect("a number"))
     }
 
@@ -116,7 +139,10 @@ impl Server {
     /// # Panics
     /// When there is no process.
     pub fn terminate(&self) {
-        let sent = Command::new("kill").args(["-TERM", &self.pid().to_string()]).status().expect("kill runs");
+        let sent = Command::new("kill")
+            .args(["-TERM", &self.pid().to_string()])
+            .status()
+            .expect("kill runs");
         assert!(sent.success());
     }
 

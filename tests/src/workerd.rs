@@ -1,6 +1,9 @@
 //! `workerd`, the runtime of Cloudflare Workers, with a worker and the tail worker behind it.
 
-#![expect(clippy::print_stderr, reason = "a failed test shows what the workers said")]
+#![expect(
+    clippy::print_stderr,
+    reason = "a failed test shows what the workers said"
+)]
 
 use std::io::{BufRead as _, BufReader};
 use std::path::Path;
@@ -28,11 +31,16 @@ impl Workerd {
     #[must_use]
     pub fn start(endpoint: &str) -> Self {
         let config = Path::new(env!("CARGO_MANIFEST_DIR")).join("foreign/workerd/config.capnp");
-        let mut command = Command::new(crate::target().join("foreign/node/node_modules/workerd/bin/workerd"));
+        let mut command =
+            Command::new(crate::target().join("foreign/node/node_modules/workerd/bin/workerd"));
         // The port that it was given comes on standard output, and then what the workers print.
-        command.args(["serve", "--experimental", "--control-fd=1"]).arg(config).env("ENDPOINT", endpoint);
+        command
+            .args(["serve", "--experimental", "--control-fd=1"])
+            .arg(config)
+            .env("ENDPOINT", endpoint);
         let spawned = command.stdout(Stdio::piped()).spawn();
-        let mut child = spawned.unwrap_or_else(|error| panic!("{command:?}: {error}: run `cargo xtask prepare`"));
+        let mut child = spawned
+            .unwrap_or_else(|error| panic!("{command:?}: {error}: run `cargo xtask prepare`"));
         let lines = BufReader::new(child.stdout.take().expect("piped")).lines();
         let (tell, told) = mpsc::channel();
         std::thread::spawn(move || {
@@ -43,7 +51,10 @@ impl Workerd {
                 eprintln!("workerd: {line}");
             }
         });
-        let mut workerd = Self { child, url: String::new() };
+        let mut workerd = Self {
+            child,
+            url: String::new(),
+        };
         let port = told.recv_timeout(START_DEADLINE).expect("workerd listens");
         workerd.url = format!("http://127.0.0.1:{port}");
         workerd
@@ -52,7 +63,9 @@ impl Workerd {
 
 /// Of `{"event":"listen","socket":"http","port":1}`.
 fn port(line: &str) -> Option<String> {
-    serde_json::from_str::<Value>(line).ok()?["port"].as_u64().map(|port| port.to_string())
+    serde_json::from_str::<Value>(line).ok()?["port"]
+        .as_u64()
+        .map(|port| port.to_string())
 }
 
 impl Drop for Workerd {

@@ -59,7 +59,12 @@ impl Set {
             Kind::Track | Kind::Ratio => track::random_events(&mut random, &half_hours),
             Kind::Cohort => cohort::random_events(&mut random, &hours, ""),
         };
-        Self { kind, owner: format!("{kind:?}-{seed}").to_lowercase(), events, random }
+        Self {
+            kind,
+            owner: format!("{kind:?}-{seed}").to_lowercase(),
+            events,
+            random,
+        }
     }
 
     /// Events of these places, each in a trace of its own: that decides where it lies if its owner is spread.
@@ -81,11 +86,17 @@ struct Nodes(Vec<Client>);
 
 impl Nodes {
     async fn of(cluster: &Cluster) -> Self {
-        Self(futures::future::join_all(cluster.nodes.iter().flatten().map(|node| node.client())).await)
+        Self(
+            futures::future::join_all(cluster.nodes.iter().flatten().map(|node| node.client()))
+                .await,
+        )
     }
 
     fn any(&self, set: &mut Set) -> Client {
-        self.of_owner(usize::try_from(set.random.below(self.0.len() as u64)).expect("small"), &set.owner)
+        self.of_owner(
+            usize::try_from(set.random.below(self.0.len() as u64)).expect("small"),
+            &set.owner,
+        )
     }
 
     fn of_owner(&self, place: usize, owner: &str) -> Client {
@@ -93,7 +104,9 @@ impl Nodes {
     }
 
     async fn send(&self, set: &mut Set, half: usize) {
-        let places: Vec<usize> = (0..set.events.len()).filter(|place| place % 2 == half).collect();
+        let places: Vec<usize> = (0..set.events.len())
+            .filter(|place| place % 2 == half)
+            .collect();
         for part in places.chunks(PART) {
             let (client, batch) = (self.any(set), set.batch(part));
             let sent = answered(async || client.publish(batch.clone()).await).await;
@@ -111,13 +124,29 @@ impl Nodes {
     /// The set's events in the order in which they lie; ties in time are broken by it.
     async fn stored(&self, set: &mut Set) -> Vec<Event> {
         let client = self.any(set);
-        let rows = answered(async || client.query("SELECT id, _shard, _seq FROM events").await).await;
+        let rows =
+            answered(async || client.query("SELECT id, _shard, _seq FROM events").await).await;
         let mut places = BTreeMap::new();
         for rows in &rows {
-            let (shards, seqs) = (rows.column(1).as_primitive::<Int32Type>(), rows.column(2).as_primitive::<Int64Type>());
-            for ((id, shard), seq) in rows.column(0).as_string::<i32>().iter().zip(shards.values()).zip(seqs.values()) {
+            let (shards, seqs) = (
+                rows.column(1).as_primitive::<Int32Type>(),
+                rows.column(2).as_primitive::<Int64Type>(),
+            );
+            for ((id, shard), seq) in rows
+                .column(0)
+                .as_string::<i32>()
+                .iter()
+                .zip(shards.values())
+                .zip(seqs.values())
+            {
                 let id: usize = id.expect("an id").parse().expect("a place");
-                places.insert((*shard, *seq), Event { shard: u16::try_from(*shard).expect("small"), ..set.events[id].clone() });
+                places.insert(
+                    (*shard, *seq),
+                    Event {
+                        shard: u16::try_from(*shard).expect("small"),
+                        ..set.events[id].clone()
+                    },
+                );
             }
         }
         assert_eq!(places.len(), set.events.len(), "{}: each once", set.owner);
@@ -126,7 +155,9 @@ impl Nodes {
 }
 
 fn micros(text: &str) -> i64 {
-    DateTime::parse_from_rfc3339(text).expect("a time").timestamp_micros()
+    DateTime::parse_from_rfc3339(text)
+        .expect("a time")
+        .timestamp_micros()
 }
 
 /// Asks one question and holds the answer against the oracle's; where it came from.
@@ -137,13 +168,19 @@ async fn check(nodes: &Nodes, mut set: Set) -> Coverage {
     match set.kind {
         Kind::Funnel => {
             let request = funnel::random_request(&mut set.random);
-            let answer = answered(async || client.funnel("").with_request(request.clone()).await).await;
-            funnel::compare(&answer, &funnel::expected(&events, &request), &about(&request));
+            let answer =
+                answered(async || client.funnel("").with_request(request.clone()).await).await;
+            funnel::compare(
+                &answer,
+                &funnel::expected(&events, &request),
+                &about(&request),
+            );
             answer.coverage
         }
         Kind::Track => {
             let request = track::random_request(&mut set.random);
-            let answer = answered(async || client.track("").with_request(request.clone()).await).await;
+            let answer =
+                answered(async || client.track("").with_request(request.clone()).await).await;
             let coverage = answer.coverage.clone().expect("coverage");
             let expected = track::expected(&events, &request, micros(&coverage.complete_to));
             assert_eq!(track::told(answer), expected, "{}", about(&request));
@@ -152,19 +189,39 @@ async fn check(nodes: &Nodes, mut set: Set) -> Coverage {
         Kind::Cohort => {
             let mut request = cohort::random_request(&mut set.random);
             set.random.pick(&["", TO]).clone_into(&mut request.to);
-            let answer = answered(async || client.cohort("", "").with_request(request.clone()).await).await;
+            let answer =
+                answered(async || client.cohort("", "").with_request(request.clone()).await).await;
             // A period that is not over yet is told as such, so it counts when it was asked.
             let asked_us = micros(&answer.coverage.as_ref().expect("coverage").complete_to);
-            let to = if request.to.is_empty() { asked_us } else { micros(TO) };
-            let inside: Vec<Event> = events.iter().filter(|event| event.at_us <= to).cloned().collect();
-            assert_eq!(cohort::told(&answer), cohort::expected(&inside, &request, to), "{}", about(&request));
+            let to = if request.to.is_empty() {
+                asked_us
+            } else {
+                micros(TO)
+            };
+            let inside: Vec<Event> = events
+                .iter()
+                .filter(|event| event.at_us <= to)
+                .cloned()
+                .collect();
+            assert_eq!(
+                cohort::told(&answer),
+                cohort::expected(&inside, &request, to),
+                "{}",
+                about(&request)
+            );
             answer.coverage
         }
         Kind::Ratio => {
             let request = ratio::random_request(&mut set.random);
-            let answer = answered(async || client.ratio("", "").with_request(request.clone()).await).await;
+            let answer =
+                answered(async || client.ratio("", "").with_request(request.clone()).await).await;
             let expected = ratio::expected(&events, &request);
-            assert_eq!((answer.a, answer.b, answer.value), expected, "{}", about(&request));
+            assert_eq!(
+                (answer.a, answer.b, answer.value),
+                expected,
+                "{}",
+                about(&request)
+            );
             answer.coverage
         }
     }
@@ -172,9 +229,16 @@ async fn check(nodes: &Nodes, mut set: Set) -> Coverage {
 }
 
 fn sets(first: u64) -> Vec<Set> {
-    #[expect(clippy::disallowed_methods, reason = "how many sets is for whoever runs the test")]
-    let count = std::env::var("ANALYTICS_SETS").ok().map_or(SETS, |text| text.parse().expect("a number"));
-    (first..first + count).flat_map(|seed| KINDS.map(|kind| Set::new(kind, seed))).collect()
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "how many sets is for whoever runs the test"
+    )]
+    let count = std::env::var("ANALYTICS_SETS")
+        .ok()
+        .map_or(SETS, |text| text.parse().expect("a number"));
+    (first..first + count)
+        .flat_map(|seed| KINDS.map(|kind| Set::new(kind, seed)))
+        .collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -186,7 +250,10 @@ async fn random_sets_on_three_nodes_are_those_of_the_oracles() {
 #[tokio::test(flavor = "multi_thread")]
 async fn random_sets_on_four_nodes_of_which_each_lacks_shards_are_those_of_the_oracles() {
     let slices = check_all(4, sets(21_000)).await;
-    assert!(slices > sets(0).len() as f64 / 4.0, "{slices} slices were aggregated for other nodes");
+    assert!(
+        slices > sets(0).len() as f64 / 4.0,
+        "{slices} slices were aggregated for other nodes"
+    );
 }
 
 /// Sends the sets, asks a question about each; how often a node was asked for what its events amount to.
@@ -194,23 +261,52 @@ async fn check_all(nodes: usize, mut sets: Vec<Set>) -> f64 {
     let dir = tempfile::tempdir().expect("a folder");
     // Every other tenant of each kind is spread over all shards.
     let is_spread = |place: usize| (place + place / KINDS.len()).is_multiple_of(2);
-    let spread: Vec<&str> = (0..sets.len()).filter(|place| is_spread(*place)).map(|place| sets[place].owner.as_str()).collect();
+    let spread: Vec<&str> = (0..sets.len())
+        .filter(|place| is_spread(*place))
+        .map(|place| sets[place].owner.as_str())
+        .collect();
     let spread: &'static str = spread.join(",").leak();
     // What is asked about is whether answers are right, not how soon they come.
     let patient = ("WATERSHED_QUERY_DEADLINE", "10m");
-    let settings = [("WATERSHED_FLUSH_INTERVAL", "1h"), ("WATERSHED_HIGH_VOLUME_TENANTS", spread), patient];
+    let settings = [
+        ("WATERSHED_FLUSH_INTERVAL", "1h"),
+        ("WATERSHED_HIGH_VOLUME_TENANTS", spread),
+        patient,
+    ];
     let cluster = Cluster::start_with(dir.path(), nodes, &settings);
     cluster.settled(0).await;
     let nodes = Nodes::of(&cluster).await;
-    stream::iter(&mut sets).for_each_concurrent(AT_ONCE, |set| nodes.send(set, 0)).await;
+    stream::iter(&mut sets)
+        .for_each_concurrent(AT_ONCE, |set| nodes.send(set, 0))
+        .await;
     nodes.archive().await;
-    stream::iter(&mut sets).for_each_concurrent(AT_ONCE, |set| nodes.send(set, 1)).await;
+    stream::iter(&mut sets)
+        .for_each_concurrent(AT_ONCE, |set| nodes.send(set, 1))
+        .await;
     let spread = nodes.of_owner(0, &sets[0].owner);
-    assert!(number(&spread, "SELECT count(DISTINCT _shard) FROM events").await > 1, "it is spread");
+    assert!(
+        number(&spread, "SELECT count(DISTINCT _shard) FROM events").await > 1,
+        "it is spread"
+    );
 
     let count = sets.len();
-    let answers: Vec<Coverage> = stream::iter(sets).map(|set| check(&nodes, set)).buffer_unordered(AT_ONCE).collect().await;
-    let of_both = answers.iter().filter(|coverage| coverage.hot_events > 0 && coverage.lake_events > 0).count();
-    assert!(of_both > count / 2, "{of_both} of {count} answers are of hot and lake");
-    cluster.nodes.iter().flatten().map(|node| node.metric("watershed_peer_partials_total")).sum()
+    let answers: Vec<Coverage> = stream::iter(sets)
+        .map(|set| check(&nodes, set))
+        .buffer_unordered(AT_ONCE)
+        .collect()
+        .await;
+    let of_both = answers
+        .iter()
+        .filter(|coverage| coverage.hot_events > 0 && coverage.lake_events > 0)
+        .count();
+    assert!(
+        of_both > count / 2,
+        "{of_both} of {count} answers are of hot and lake"
+    );
+    cluster
+        .nodes
+        .iter()
+        .flatten()
+        .map(|node| node.metric("watershed_peer_partials_total"))
+        .sum()
 }

@@ -34,7 +34,10 @@ async fn flood(endpoint: String, sender: u64, acked: Arc<AtomicU64>) -> Vec<u64>
 /// Numbers that stand in the ids of stored spans; each once.
 async fn stored(client: &Client) -> BTreeSet<u64> {
     let found = texts(client, "SELECT span_id FROM events").await;
-    let numbers: BTreeSet<u64> = found.iter().map(|id| u64::from_str_radix(id, 16).expect("hex") - 1).collect();
+    let numbers: BTreeSet<u64> = found
+        .iter()
+        .map(|id| u64::from_str_radix(id, 16).expect("hex") - 1)
+        .collect();
     assert_eq!(numbers.len(), found.len(), "each once");
     numbers
 }
@@ -49,11 +52,18 @@ async fn kill_9_at_full_speed_loses_and_doubles_nothing() {
         let acked = Arc::new(AtomicU64::new(0));
         let mut senders = JoinSet::new();
         for sender in 0..SENDERS {
-            senders.spawn(flood(server.grpc.clone(), round * SENDERS + sender, Arc::clone(&acked)));
+            senders.spawn(flood(
+                server.grpc.clone(),
+                round * SENDERS + sender,
+                Arc::clone(&acked),
+            ));
         }
         let client = server.client().await;
         follow_some(&client, &mut token, &mut followed, usize::MAX).await;
-        until("two hundred acknowledged batches", async || acked.load(Ordering::Relaxed) > 200).await;
+        until("two hundred acknowledged batches", async || {
+            acked.load(Ordering::Relaxed) > 200
+        })
+        .await;
         server.kill();
         while let Some(mine) = senders.join_next().await {
             acknowledged.extend(mine.expect("the sender ends"));
@@ -63,23 +73,45 @@ async fn kill_9_at_full_speed_loses_and_doubles_nothing() {
     let client = server.client().await;
     let stored = stored(&client).await;
     for first in &acknowledged {
-        assert!((*first..first + BATCH).all(|n| stored.contains(&n)), "acknowledged batch {first} is not whole");
+        assert!(
+            (*first..first + BATCH).all(|n| stored.contains(&n)),
+            "acknowledged batch {first} is not whole"
+        );
     }
     assert!(acknowledged.len() > 600, "it ran at speed");
     while followed.len() < stored.len() {
         follow_some(&client, &mut token, &mut followed, stored.len()).await;
     }
-    assert_eq!(followed, stored, "the subscription saw each stored event once");
-    until("all is archived", async || number(&client, "SELECT count(*) FROM events WHERE _tier = 'hot'").await == 0).await;
-    assert_eq!(self::stored(&client).await, stored, "the same in the lake alone");
+    assert_eq!(
+        followed, stored,
+        "the subscription saw each stored event once"
+    );
+    until("all is archived", async || {
+        number(&client, "SELECT count(*) FROM events WHERE _tier = 'hot'").await == 0
+    })
+    .await;
+    assert_eq!(
+        self::stored(&client).await,
+        stored,
+        "the same in the lake alone"
+    );
 }
 
 /// Goes on from the token, for a few messages or until it has seen enough.
-async fn follow_some(client: &Client, token: &mut Option<bytes::Bytes>, seen: &mut BTreeSet<u64>, enough: usize) {
+async fn follow_some(
+    client: &Client,
+    token: &mut Option<bytes::Bytes>,
+    seen: &mut BTreeSet<u64>,
+    enough: usize,
+) {
     let start = token.clone().map_or(Start::Earliest, Start::Token);
     let mut stream = client.subscribe(Filter::default(), start);
     for _ in 0..5 {
-        let item = stream.try_next().await.expect("follows").expect("does not end");
+        let item = stream
+            .try_next()
+            .await
+            .expect("follows")
+            .expect("does not end");
         assert!(item.lost.is_none(), "no gap");
         for (_, event) in item.events {
             let n = u64::from_str_radix(&event.span_id.expect("a span"), 16).expect("hex") - 1;
@@ -113,14 +145,25 @@ const TENANTS: [(&str, &str); 2] = [("acme", "events_acme"), ("default", "events
 async fn death_between_any_two_steps_of_archiving_leaves_each_event_once() {
     let dir = tempfile::tempdir().expect("a folder");
     // Runs of many shards, small ones: they are joined for the commit.
-    let flags = ["--flush-interval", "1s", "--set", "lake_own_tables=acme", "--set", "high_volume_tenants=default,acme"];
+    let flags = [
+        "--flush-interval",
+        "1s",
+        "--set",
+        "lake_own_tables=acme",
+        "--set",
+        "high_volume_tenants=default,acme",
+    ];
     let mut sent = 0;
     for point in FAIL_POINTS {
         let fail = format!("{point}=panic");
-        let mut server = Server::start_with(dir.path(), &flags, &[("FAILPOINTS", &fail)]).expect("starts");
+        let mut server =
+            Server::start_with(dir.path(), &flags, &[("FAILPOINTS", &fail)]).expect("starts");
         for (tenant, _) in TENANTS {
             let exporter = Exporter::connect(&server.grpc).await.with_tenant(tenant);
-            exporter.traces(spans(sent, BATCH)).await.expect("acknowledged before the archiver dies");
+            exporter
+                .traces(spans(sent, BATCH))
+                .await
+                .expect("acknowledged before the archiver dies");
         }
         sent += BATCH;
         until(point, async || !server.is_running()).await;
@@ -129,8 +172,15 @@ async fn death_between_any_two_steps_of_archiving_leaves_each_event_once() {
     let (all, mut ours): (BTreeSet<u64>, _) = ((0..sent).collect(), Vec::new());
     for (tenant, _) in TENANTS {
         let client = server.client().await.with_tenant(tenant).expect("a name");
-        assert_eq!(stored(&client).await, all, "{tenant}: in hot and lake together");
-        until("all is archived", async || number(&client, "SELECT count(*) FROM events WHERE _tier = 'hot'").await == 0).await;
+        assert_eq!(
+            stored(&client).await,
+            all,
+            "{tenant}: in hot and lake together"
+        );
+        until("all is archived", async || {
+            number(&client, "SELECT count(*) FROM events WHERE _tier = 'hot'").await == 0
+        })
+        .await;
         assert_eq!(stored(&client).await, all, "{tenant}: in the lake alone");
         ours.push(serde_json::json!({
             "rows": number(&client, "SELECT count(*) FROM events").await,
@@ -146,7 +196,10 @@ async fn death_between_any_two_steps_of_archiving_leaves_each_event_once() {
         let theirs = read_table(dir.path(), table);
         for reader in ["iceberg", "parquet"] {
             let seen = &theirs[reader];
-            assert_eq!(seen["places"], seen["rows"], "{table}, {reader}: each shard and seq once");
+            assert_eq!(
+                seen["places"], seen["rows"],
+                "{table}, {reader}: each shard and seq once"
+            );
             let seen = serde_json::json!({
                 "rows": seen["rows"],
                 "distinct": seen["distinct"],

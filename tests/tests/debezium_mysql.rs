@@ -4,7 +4,8 @@ use std::path::Path;
 
 use watershed_client::Client;
 use watershed_tests::debezium::{
-    EVERYTHING, Engine, SAID, count, delivered_again_adds_nothing, schemas, silk_and_bob_came_together,
+    EVERYTHING, Engine, SAID, count, delivered_again_adds_nothing, schemas,
+    silk_and_bob_came_together,
 };
 use watershed_tests::mariadb::Mariadb;
 use watershed_tests::server::Server;
@@ -28,11 +29,22 @@ async fn the_engine_of_debezium_sends_what_it_reads_from_mariadb() {
         engine.until_there(&client, before + 2).await;
         mariadb.sql(CHANGES);
         engine.ended();
-        assert_eq!(count(&client).await, before + 5, "tombstones and schemas are no changes");
+        assert_eq!(
+            count(&client).await,
+            before + 5,
+            "tombstones and schemas are no changes"
+        );
         rows_are_right(&client).await;
         let sent = Engine::sent(&folder);
-        assert!(sent.contains(r#""value":null}"#) && sent.contains(r#""tableChanges":"#), "both are sent: {sent}");
-        assert_eq!(sent.contains(r#""schema":{"#), with_schemas == "true", "{sent}");
+        assert!(
+            sent.contains(r#""value":null}"#) && sent.contains(r#""tableChanges":"#),
+            "both are sent: {sent}"
+        );
+        assert_eq!(
+            sent.contains(r#""schema":{"#),
+            with_schemas == "true",
+            "{sent}"
+        );
         delivered_again_adds_nothing(&client, sent, 5).await;
     }
 }
@@ -41,14 +53,17 @@ async fn the_engine_of_debezium_sends_what_it_reads_from_mariadb() {
 async fn rows_are_right(client: &Client) {
     let sql = "SELECT event_name || ' ' || db_system || ' ' || db_name || '.' || db_table || ' ' || db_operation || ' ' || db_row_id || \
                ' ' || coalesce(db_before, '-') || ' ' || coalesce(db_after, '-') FROM events ORDER BY db_lsn DESC, db_row_id DESC LIMIT 5";
-    let (row, then) =
-        (r#"{"id":3,"total":"12345678901234567890.50","note":"c"}"#, r#"{"id":3,"total":"12345678901234567890.50","note":"cc"}"#);
+    let (row, then) = (
+        r#"{"id":3,"total":"12345678901234567890.50","note":"c"}"#,
+        r#"{"id":3,"total":"12345678901234567890.50","note":"cc"}"#,
+    );
     let expected = [
         format!("orders.DELETE mysql store.orders DELETE 3 {then} -"),
         format!("orders.UPDATE mysql store.orders UPDATE 3 {row} {then}"),
         format!("orders.INSERT mysql store.orders INSERT 3 - {row}"),
         r#"orders.READ mysql store.orders READ 2 - {"id":2,"total":null,"note":null}"#.to_owned(),
-        r#"orders.READ mysql store.orders READ 1 - {"id":1,"total":"1.10","note":"ünï"}"#.to_owned(),
+        r#"orders.READ mysql store.orders READ 1 - {"id":1,"total":"1.10","note":"ünï"}"#
+            .to_owned(),
     ];
     assert_eq!(texts(client, sql).await, expected);
     let places = "SELECT DISTINCT regexp_replace(db_lsn, '[0-9]+', 'N', 'g') FROM events";
@@ -56,13 +71,15 @@ async fn rows_are_right(client: &Client) {
 }
 
 /// Tables with a key of two columns and without any.
-const TABLES: &str = "CREATE TABLE parts (order_id int, part int, sku text, PRIMARY KEY (order_id, part));
+const TABLES: &str =
+    "CREATE TABLE parts (order_id int, part int, sku text, PRIMARY KEY (order_id, part));
     CREATE TABLE visits (who text);
     INSERT INTO parts VALUES (1, 1, 'wool'), (1, 2, 'pins');
     INSERT INTO visits VALUES ('amy'), ('ann');";
 /// A transaction over two tables, a key that changes (for Debezium a row goes, another comes), equal rows of one event of the
 /// log, another schema, a truncation.
-const TRAFFIC: &str = "BEGIN; INSERT INTO parts VALUES (2, 1, 'silk'); INSERT INTO visits VALUES ('bob'); COMMIT;
+const TRAFFIC: &str =
+    "BEGIN; INSERT INTO parts VALUES (2, 1, 'silk'); INSERT INTO visits VALUES ('bob'); COMMIT;
     UPDATE parts SET part = 7 WHERE order_id = 1 AND part = 2;
     INSERT INTO visits VALUES ('eve'), ('eve');
     DELETE FROM visits WHERE who = 'bob';
@@ -81,18 +98,43 @@ async fn an_engine_on_mariadb_that_forgets_where_it_was_sends_everything_again()
     let kept = dir.path().join("kept");
     std::fs::create_dir(&kept).expect("a folder");
     restore(&folder, &kept);
-    let mut engine = Engine::start(&mariadb, &server, &folder, usize::MAX, &with(&schemas("true")));
+    let mut engine = Engine::start(
+        &mariadb,
+        &server,
+        &folder,
+        usize::MAX,
+        &with(&schemas("true")),
+    );
     mariadb.sql(TRAFFIC);
     engine.until_there(&client, 4 + 8).await;
     drop(engine);
     restore(&kept, &folder);
     let before = Engine::sent(&folder).len();
-    let mut engine = Engine::start(&mariadb, &server, &folder, usize::MAX, &with(&schemas("false")));
-    let marks = [r#""status":"BEGIN""#, r#"{"serverName":"shop"}"#, r#""ddl":"ALTER"#, r#""silk""#, r#""op":"t""#];
+    let mut engine = Engine::start(
+        &mariadb,
+        &server,
+        &folder,
+        usize::MAX,
+        &with(&schemas("false")),
+    );
+    let marks = [
+        r#""status":"BEGIN""#,
+        r#"{"serverName":"shop"}"#,
+        r#""ddl":"ALTER"#,
+        r#""silk""#,
+        r#""op":"t""#,
+    ];
     engine.until_sent(before, &marks).await;
     drop(engine);
-    assert!(!Engine::sent(&folder)[before..].contains(r#""schema":{"#), "without schemas");
-    assert_eq!(count(&client).await, 4 + 8, "in another form and other requests it adds nothing");
+    assert!(
+        !Engine::sent(&folder)[before..].contains(r#""schema":{"#),
+        "without schemas"
+    );
+    assert_eq!(
+        count(&client).await,
+        4 + 8,
+        "in another form and other requests it adds nothing"
+    );
     traffic_is_right(&client).await;
 }
 

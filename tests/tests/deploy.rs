@@ -11,17 +11,33 @@ use watershed_tests::target;
 const PLAYABLE: [&str; 2] = ["single", "three-nodes"];
 
 fn rendered(overlay: &str) -> String {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/k8s/overlays").join(overlay);
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("../deploy/k8s/overlays")
+        .join(overlay);
     let kubectl = target().join("foreign/python/bin/kubectl");
-    assert!(kubectl.exists(), "no kubectl at {}: run `cargo xtask test`", kubectl.display());
-    let output = Command::new(kubectl).arg("kustomize").arg(folder).output().expect("kubectl runs");
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    assert!(
+        kubectl.exists(),
+        "no kubectl at {}: run `cargo xtask test`",
+        kubectl.display()
+    );
+    let output = Command::new(kubectl)
+        .arg("kustomize")
+        .arg(folder)
+        .output()
+        .expect("kubectl runs");
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     String::from_utf8(output.stdout).expect("text")
 }
 
 fn settings_file(manifests: &Manifests, folder: &Path) -> PathBuf {
     let path = folder.join("watershed.toml");
-    let [map] = manifests.config_maps.as_slice() else { panic!("one ConfigMap is wanted") };
+    let [map] = manifests.config_maps.as_slice() else {
+        panic!("one ConfigMap is wanted")
+    };
     std::fs::write(&path, &map.data["watershed.toml"]).expect("written");
     path
 }
@@ -31,14 +47,33 @@ fn the_node_takes_the_settings_of_its_manifests() {
     for overlay in PLAYABLE {
         let manifests = Manifests::parse(&rendered(overlay)).expect("manifests");
         let dir = tempfile::tempdir().expect("a folder");
-        let container = &manifests.stateful_set().expect("one").spec.template.spec.containers[0];
-        let variables = environment::resolve(&container.env, &manifests, &Identity::default()).expect("resolves");
+        let container = &manifests
+            .stateful_set()
+            .expect("one")
+            .spec
+            .template
+            .spec
+            .containers[0];
+        let variables = environment::resolve(&container.env, &manifests, &Identity::default())
+            .expect("resolves");
         let mut command = Command::new(target().join("debug/watershed"));
-        command.arg("config").arg("--config").arg(settings_file(&manifests, dir.path())).envs(variables);
+        command
+            .arg("config")
+            .arg("--config")
+            .arg(settings_file(&manifests, dir.path()))
+            .envs(variables);
         let output = command.output().expect("the binary runs");
         let said = String::from_utf8_lossy(&output.stdout);
-        assert!(output.status.success(), "{overlay}: {}", String::from_utf8_lossy(&output.stderr));
-        for line in ["data_dir = \"/var/lib/watershed\"", "grpc_addr = \"0.0.0.0:4317\"", "http_addr = \"0.0.0.0:4318\""] {
+        assert!(
+            output.status.success(),
+            "{overlay}: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
+        for line in [
+            "data_dir = \"/var/lib/watershed\"",
+            "grpc_addr = \"0.0.0.0:4317\"",
+            "http_addr = \"0.0.0.0:4318\"",
+        ] {
             assert!(said.contains(line), "{overlay}: {line} is not in\n{said}");
         }
     }
@@ -56,11 +91,24 @@ fn play_under_load(overlay: &str, steps: impl Fn(&Client) -> Vec<String>) {
 /// Plays `overlay` with flags and steps; what was said.
 fn play(overlay: &str, steps: impl Fn(&Client) -> Vec<String>) -> String {
     let dir = tempfile::tempdir().expect("a folder");
-    let (manifests, watershed) = (dir.path().join("manifests.yaml"), target().join("debug/watershed"));
+    let (manifests, watershed) = (
+        dir.path().join("manifests.yaml"),
+        target().join("debug/watershed"),
+    );
     std::fs::write(&manifests, rendered(overlay)).expect("written");
     let mut kubelet = Command::new(target().join("debug/kubelet"));
-    kubelet.arg("--manifests").arg(&manifests).arg("--binary").arg(&watershed).arg("--data").arg(dir.path());
-    let output = kubelet.args(["--deadline", "240"]).args(steps(&Client(watershed))).output().expect("kubelet runs");
+    kubelet
+        .arg("--manifests")
+        .arg(&manifests)
+        .arg("--binary")
+        .arg(&watershed)
+        .arg("--data")
+        .arg(dir.path());
+    let output = kubelet
+        .args(["--deadline", "240"])
+        .args(steps(&Client(watershed)))
+        .output()
+        .expect("kubelet runs");
     let said = String::from_utf8_lossy(&output.stderr).into_owned();
     assert!(output.status.success(), "{said}");
     said
@@ -71,7 +119,10 @@ struct Client(PathBuf);
 
 impl Client {
     fn run(&self, words: &str) -> String {
-        format!("{} {words} --endpoint http://watershed.watershed.svc:4317", self.0.display())
+        format!(
+            "{} {words} --endpoint http://watershed.watershed.svc:4317",
+            self.0.display()
+        )
     }
 
     fn send(&self) -> String {
@@ -79,11 +130,17 @@ impl Client {
     }
 
     fn stored(&self) -> String {
-        format!("{} --format csv 'SELECT count(*) AS n FROM events'", self.run("query"))
+        format!(
+            "{} --format csv 'SELECT count(*) AS n FROM events'",
+            self.run("query")
+        )
     }
 
     fn count(&self, events: u32) -> String {
-        format!("exec=test \"$({})\" = \"$(printf 'n\\n{events}')\"", self.stored())
+        format!(
+            "exec=test \"$({})\" = \"$(printf 'n\\n{events}')\"",
+            self.stored()
+        )
     }
 
     /// Sends without a pause until there is a file `stop`, then says in `sent` what was acknowledged and what was tried.
@@ -97,26 +154,48 @@ impl Client {
 
     fn all_is_there(&self, dir: &Path) -> String {
         let dir = dir.display();
-        let told = format!("touch {dir}/stop; until [ -e {dir}/sent ]; do sleep 0.1; done; read acked tried <{dir}/sent");
-        let stored = format!("stored=$({} | tail -1); echo $acked acknowledged of $tried, $stored stored >&2", self.stored());
-        format!("exec={told}; {stored}; [ $acked -gt 200 ] && [ $stored -ge $acked ] && [ $stored -le $tried ]")
+        let told = format!(
+            "touch {dir}/stop; until [ -e {dir}/sent ]; do sleep 0.1; done; read acked tried <{dir}/sent"
+        );
+        let stored = format!(
+            "stored=$({} | tail -1); echo $acked acknowledged of $tried, $stored stored >&2",
+            self.stored()
+        );
+        format!(
+            "exec={told}; {stored}; [ $acked -gt 200 ] && [ $stored -ge $acked ] && [ $stored -le $tried ]"
+        )
     }
 }
 
 /// The pod gets another address each time; clients only know the service.
 #[test]
 fn a_pod_that_is_restarted_and_killed_keeps_what_it_acknowledged() {
-    let steps =
-        |client: &Client| vec![client.send(), "restart".to_owned(), client.send(), "signal=0:KILL".to_owned(), client.count(40)];
+    let steps = |client: &Client| {
+        vec![
+            client.send(),
+            "restart".to_owned(),
+            client.send(),
+            "signal=0:KILL".to_owned(),
+            client.count(40),
+        ]
+    };
     let said = play("single", steps);
-    assert!(said.contains("is ready") && said.contains("ended with exit status: 0"), "{said}");
+    assert!(
+        said.contains("is ready") && said.contains("ended with exit status: 0"),
+        "{said}"
+    );
 }
 
 #[test]
 fn three_pods_become_five_and_three_again() {
     let steps = |client: &Client| {
         let drain = |pod: &str| format!("exec={}", client.run(&format!("cluster drain {pod}.")));
-        vec!["scale=5".to_owned(), drain("watershed-4"), drain("watershed-3"), "scale=3".to_owned()]
+        vec![
+            "scale=5".to_owned(),
+            drain("watershed-4"),
+            drain("watershed-3"),
+            "scale=3".to_owned(),
+        ]
     };
     play_under_load("three-nodes", steps);
 }
@@ -125,10 +204,13 @@ fn three_pods_become_five_and_three_again() {
 fn three_pods_are_restarted_one_by_one_and_killed() {
     let steps = |client: &Client| {
         let signals = ["signal=0:KILL", "restart", "signal=2:KILL", "delete=1"].map(str::to_owned);
-        let steps = signals
-            .into_iter()
-            .enumerate()
-            .flat_map(|(done, step)| [client.send(), step, client.count(20 * (u32::try_from(done).expect("small") + 1))]);
+        let steps = signals.into_iter().enumerate().flat_map(|(done, step)| {
+            [
+                client.send(),
+                step,
+                client.count(20 * (u32::try_from(done).expect("small") + 1)),
+            ]
+        });
         steps.collect()
     };
     play("three-nodes", steps);

@@ -14,23 +14,46 @@ use tonic_reflection::pb::v1::server_reflection_response::MessageResponse;
 use watershed_tests::server::Server;
 
 async fn connect(server: &Server) -> Channel {
-    Channel::from_shared(server.grpc.clone()).expect("an address").connect().await.expect("connects")
+    Channel::from_shared(server.grpc.clone())
+        .expect("an address")
+        .connect()
+        .await
+        .expect("connects")
 }
 
 /// The answer to one question of reflection.
 async fn reflect(server: &Server, question: MessageRequest) -> MessageResponse {
-    let request = ServerReflectionRequest { host: String::new(), message_request: Some(question) };
+    let request = ServerReflectionRequest {
+        host: String::new(),
+        message_request: Some(question),
+    };
     let mut client = ServerReflectionClient::new(connect(server).await);
-    let mut answers = client.server_reflection_info(futures::stream::iter([request])).await.expect("answers").into_inner();
-    answers.next().await.expect("an answer").expect("is no error").message_response.expect("says something")
+    let mut answers = client
+        .server_reflection_info(futures::stream::iter([request]))
+        .await
+        .expect("answers")
+        .into_inner();
+    answers
+        .next()
+        .await
+        .expect("an answer")
+        .expect("is no error")
+        .message_response
+        .expect("says something")
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_node_as_a_whole_is_serving() {
     let dir = tempfile::tempdir().expect("a folder");
     let server = Server::start(dir.path(), &[]);
-    let question = HealthCheckRequest { service: String::new() };
-    let answer = HealthClient::new(connect(&server).await).check(question).await.expect("answers").into_inner();
+    let question = HealthCheckRequest {
+        service: String::new(),
+    };
+    let answer = HealthClient::new(connect(&server).await)
+        .check(question)
+        .await
+        .expect("answers")
+        .into_inner();
     assert_eq!(answer.status(), ServingStatus::Serving);
 }
 
@@ -38,10 +61,16 @@ async fn the_node_as_a_whole_is_serving() {
 async fn reflection_names_every_service() {
     let dir = tempfile::tempdir().expect("a folder");
     let server = Server::start(dir.path(), &[]);
-    let MessageResponse::ListServicesResponse(list) = reflect(&server, MessageRequest::ListServices(String::new())).await else {
+    let MessageResponse::ListServicesResponse(list) =
+        reflect(&server, MessageRequest::ListServices(String::new())).await
+    else {
         panic!("no list");
     };
-    let listed: BTreeSet<String> = list.service.into_iter().map(|service| service.name).collect();
+    let listed: BTreeSet<String> = list
+        .service
+        .into_iter()
+        .map(|service| service.name)
+        .collect();
     let expected = [
         "grpc.health.v1.Health",
         "grpc.reflection.v1.ServerReflection",
@@ -69,7 +98,14 @@ async fn what_reflection_names_it_describes() {
         "opentelemetry.proto.common.v1.InstrumentationScope",
         "watershed.v1.Event",
     ] {
-        let answer = reflect(&server, MessageRequest::FileContainingSymbol(symbol.to_owned())).await;
-        assert!(matches!(answer, MessageResponse::FileDescriptorResponse(_)), "{symbol}: {answer:?}");
+        let answer = reflect(
+            &server,
+            MessageRequest::FileContainingSymbol(symbol.to_owned()),
+        )
+        .await;
+        assert!(
+            matches!(answer, MessageResponse::FileDescriptorResponse(_)),
+            "{symbol}: {answer:?}"
+        );
     }
 }

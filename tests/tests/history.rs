@@ -16,7 +16,14 @@ use watershed_tests::server::Server;
 use watershed_tests::{number, until};
 
 /// Archived within a second and let go of soon after: the dedupe window would keep it for ten minutes.
-const FLAGS: [&str; 6] = ["--shards", "2", "--flush-interval", "1s", "--hot-retention", "1s"];
+const FLAGS: [&str; 6] = [
+    "--shards",
+    "2",
+    "--flush-interval",
+    "1s",
+    "--hot-retention",
+    "1s",
+];
 const TRIMS: (&str, &str) = ("FAILPOINTS", "trim::without_dedupe_window=return");
 const DEADLINE: Duration = Duration::from_secs(60);
 
@@ -46,9 +53,16 @@ impl Seen {
             assert_eq!(item.lost, None, "nothing is lost");
             let seqs = self.seqs.entry(item.shard).or_default();
             for (seq, event) in item.events {
-                assert!(seqs.last().is_none_or(|last| *last < seq), "shard {}: {seq} after {seqs:?}", item.shard);
+                assert!(
+                    seqs.last().is_none_or(|last| *last < seq),
+                    "shard {}: {seq} after {seqs:?}",
+                    item.shard
+                );
                 seqs.push(seq);
-                assert!(self.ids.insert(event.id.clone().expect("an id")), "{seq} came twice");
+                assert!(
+                    self.ids.insert(event.id.clone().expect("an id")),
+                    "{seq} came twice"
+                );
             }
             self.token = item.resume_token;
         }
@@ -77,7 +91,10 @@ fn log() -> EventBatch {
 async fn trimmed(client: &Client) {
     until("it is trimmed", async || {
         let shards = client.status().await.expect("answers").shards;
-        shards.iter().filter(|shard| shard.tail_seq > 1).all(|shard| shard.trimmed_seq == shard.tail_seq)
+        shards
+            .iter()
+            .filter(|shard| shard.tail_seq > 1)
+            .all(|shard| shard.trimmed_seq == shard.tail_seq)
     })
     .await;
 }
@@ -90,7 +107,12 @@ async fn from_the_lake_then_the_log_then_live() {
     send(&server.grpc, 0, 60).await;
     // A token of before most of it came, and went.
     let mut early = Seen::default();
-    early.until(&mut client.subscribe(Filter::default(), Start::Earliest), 60).await;
+    early
+        .until(
+            &mut client.subscribe(Filter::default(), Start::Earliest),
+            60,
+        )
+        .await;
     send(&server.grpc, 60, 340).await;
     trimmed(&client).await;
     send(&server.grpc, 400, 200).await;
@@ -104,9 +126,16 @@ async fn from_the_lake_then_the_log_then_live() {
 
     let mut resumed = client.subscribe(Filter::default(), Start::Token(early.token.clone()));
     early.until(&mut resumed, 700).await;
-    assert_eq!(early.ids, seen.ids, "behind the token is what was missing, and nothing else");
+    assert_eq!(
+        early.ids, seen.ids,
+        "behind the token is what was missing, and nothing else"
+    );
     for (shard, seqs) in &seen.seqs {
-        assert_eq!(*seqs, (1..=seqs.len() as u64).collect::<Vec<_>>(), "shard {shard}");
+        assert_eq!(
+            *seqs,
+            (1..=seqs.len() as u64).collect::<Vec<_>>(),
+            "shard {shard}"
+        );
     }
 }
 
@@ -134,7 +163,10 @@ async fn while_rows_come_and_are_trimmed_over_connections_that_are_cut() {
     }
     sender.await.expect("sent");
     assert_eq!(seen.count(), COUNT);
-    assert_eq!(number(&client, "SELECT count(*) FROM events").await, i64::try_from(COUNT).expect("small"));
+    assert_eq!(
+        number(&client, "SELECT count(*) FROM events").await,
+        i64::try_from(COUNT).expect("small")
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -149,23 +181,47 @@ async fn every_filter_holds_for_the_lake_too() {
     send(&server.grpc, 200, 200).await;
     let nines = |name: &str| name.ends_with("/9");
     let cases = [
-        Filter { topics: vec!["trace.GET__item_9".into()], ..Filter::default() },
-        Filter { where_sql: "event_name LIKE '%9'".into(), ..Filter::default() },
-        Filter { event_types: vec!["trace".into()], where_sql: "event_name = 'GET /item/9'".into(), ..Filter::default() },
-        Filter { service_names: vec!["shop".into()], topics: vec!["trace.GET__item_9".into()], ..Filter::default() },
+        Filter {
+            topics: vec!["trace.GET__item_9".into()],
+            ..Filter::default()
+        },
+        Filter {
+            where_sql: "event_name LIKE '%9'".into(),
+            ..Filter::default()
+        },
+        Filter {
+            event_types: vec!["trace".into()],
+            where_sql: "event_name = 'GET /item/9'".into(),
+            ..Filter::default()
+        },
+        Filter {
+            service_names: vec!["shop".into()],
+            topics: vec!["trace.GET__item_9".into()],
+            ..Filter::default()
+        },
     ];
     for filter in cases {
         let (mut seen, mut stream) = (0, client.subscribe(filter.clone(), Start::Earliest));
         while seen < 40 {
-            let item = tokio::time::timeout(DEADLINE, stream.next()).await.unwrap_or_else(|_late| panic!("{seen} of {filter:?}"));
+            let item = tokio::time::timeout(DEADLINE, stream.next())
+                .await
+                .unwrap_or_else(|_late| panic!("{seen} of {filter:?}"));
             let item = item.expect("does not end").expect("without a hole");
-            assert!(item.events.iter().all(|(_, event)| nines(event.event_name.as_deref().expect("a name"))), "{filter:?}");
+            assert!(
+                item.events
+                    .iter()
+                    .all(|(_, event)| nines(event.event_name.as_deref().expect("a name"))),
+                "{filter:?}"
+            );
             seen += item.events.len();
         }
         assert_eq!(seen, 40, "{filter:?}");
     }
     // The tenant's events are all in one shard: whatever is told before the only log would be of another type.
-    let logs = Filter { event_types: vec!["log".into()], ..Filter::default() };
+    let logs = Filter {
+        event_types: vec!["log".into()],
+        ..Filter::default()
+    };
     let mut stream = client.subscribe(logs, Start::Earliest);
     send(&server.grpc, 400, 20).await;
     client.publish(log()).await.expect("acknowledged");
@@ -174,7 +230,11 @@ async fn every_filter_holds_for_the_lake_too() {
     assert_eq!(seen.ids, BTreeSet::from(["the log".to_owned()]));
 
     let mut others = Seen::default();
-    let mut stream = client.clone().with_tenant("other").expect("a name").subscribe(Filter::default(), Start::Earliest);
+    let mut stream = client
+        .clone()
+        .with_tenant("other")
+        .expect("a name")
+        .subscribe(Filter::default(), Start::Earliest);
     others.until(&mut stream, 50).await;
 }
 
@@ -188,17 +248,26 @@ async fn from_a_time_that_only_the_lake_remembers() {
     send(&server.grpc, 200, 40).await;
     // Spans are a millisecond apart.
     let from_us = 1_760_000_000_000_000 + 150 * 1_000;
-    let late = format!("SELECT count(*) FROM events WHERE timestamp >= to_timestamp_micros({from_us})");
+    let late =
+        format!("SELECT count(*) FROM events WHERE timestamp >= to_timestamp_micros({from_us})");
     let expected = u64::try_from(number(&client, &late).await).expect("small");
     assert_eq!(expected, 90);
     let mut seen = Seen::default();
-    seen.until(&mut client.subscribe(Filter::default(), Start::TimestampUs(from_us)), expected).await;
+    seen.until(
+        &mut client.subscribe(Filter::default(), Start::TimestampUs(from_us)),
+        expected,
+    )
+    .await;
     // Trimmed altogether, and from a time behind all of it.
     trimmed(&client).await;
     let mut stream = client.subscribe(Filter::default(), Start::TimestampUs(from_us + 1_000_000));
     let mut seen = Seen::default();
     let ahead = spans(10_000, 20);
-    Exporter::connect(&server.grpc).await.traces(ahead).await.expect("acknowledged");
+    Exporter::connect(&server.grpc)
+        .await
+        .traces(ahead)
+        .await
+        .expect("acknowledged");
     seen.until(&mut stream, 20).await;
 }
 
@@ -211,23 +280,41 @@ async fn a_websocket_and_curl_read_the_same() {
     trimmed(&client).await;
     send(&server.grpc, 100, 20).await;
     let mut expected = Seen::default();
-    expected.until(&mut client.subscribe(Filter::default(), Start::Earliest), 120).await;
+    expected
+        .until(
+            &mut client.subscribe(Filter::default(), Start::Earliest),
+            120,
+        )
+        .await;
 
     let ids = |message: &Value| -> Vec<String> {
         let events = message["events"].as_array().cloned().unwrap_or_default();
-        events.iter().map(|event| event["id"].as_str().expect("an id").to_owned()).collect()
+        events
+            .iter()
+            .map(|event| event["id"].as_str().expect("an id").to_owned())
+            .collect()
     };
     let address = format!("{}/v1/stream", server.http.replacen("http", "ws", 1));
     let mut socket = connect_async(address).await.expect("connects").0;
     let subscribe = r#"{"type":"subscribe","from":"earliest"}"#;
-    futures::SinkExt::send(&mut socket, tokio_tungstenite::tungstenite::Message::text(subscribe)).await.expect("sends");
+    futures::SinkExt::send(
+        &mut socket,
+        tokio_tungstenite::tungstenite::Message::text(subscribe),
+    )
+    .await
+    .expect("sends");
     let mut by_socket = BTreeSet::new();
     while by_socket.len() < 120 {
-        let frame =
-            tokio::time::timeout(DEADLINE, socket.next()).await.expect("it says something").expect("open").expect("whole");
+        let frame = tokio::time::timeout(DEADLINE, socket.next())
+            .await
+            .expect("it says something")
+            .expect("open")
+            .expect("whole");
         let message: Value = serde_json::from_str(frame.to_text().expect("text")).expect("JSON");
         assert_ne!(message["type"], "gap");
-        ids(&message).into_iter().for_each(|id| assert!(by_socket.insert(id), "none twice"));
+        ids(&message)
+            .into_iter()
+            .for_each(|id| assert!(by_socket.insert(id), "none twice"));
     }
     assert_eq!(by_socket, expected.ids);
 
@@ -236,7 +323,9 @@ async fn a_websocket_and_curl_read_the_same() {
     while by_events.len() < 120 {
         if let Some(data) = stream.next_line().strip_prefix("data: ") {
             let message: Value = serde_json::from_str(data).expect("JSON");
-            ids(&message).into_iter().for_each(|id| assert!(by_events.insert(id), "none twice"));
+            ids(&message)
+                .into_iter()
+                .for_each(|id| assert!(by_events.insert(id), "none twice"));
         }
     }
     assert_eq!(by_events, expected.ids);
@@ -245,8 +334,15 @@ async fn a_websocket_and_curl_read_the_same() {
 #[tokio::test(flavor = "multi_thread")]
 async fn in_a_cluster_any_node_reads_the_lake_of_all() {
     let dir = tempfile::tempdir().expect("a folder");
-    let cluster =
-        Cluster::start_with(dir.path(), 3, &[TRIMS, ("WATERSHED_HOT_RETENTION", "1s"), ("WATERSHED_FLUSH_INTERVAL", "1s")]);
+    let cluster = Cluster::start_with(
+        dir.path(),
+        3,
+        &[
+            TRIMS,
+            ("WATERSHED_HOT_RETENTION", "1s"),
+            ("WATERSHED_FLUSH_INTERVAL", "1s"),
+        ],
+    );
     send(&cluster.node(0).grpc, 0, 400).await;
     for place in 0..3 {
         trimmed(&cluster.node(place).client().await).await;
@@ -254,7 +350,11 @@ async fn in_a_cluster_any_node_reads_the_lake_of_all() {
     send(&cluster.node(1).grpc, 400, 100).await;
     for place in 0..3 {
         let mut seen = Seen::default();
-        let mut stream = cluster.node(place).client().await.subscribe(Filter::default(), Start::Earliest);
+        let mut stream = cluster
+            .node(place)
+            .client()
+            .await
+            .subscribe(Filter::default(), Start::Earliest);
         seen.until(&mut stream, 500).await;
     }
 }

@@ -56,18 +56,30 @@ struct Plan {
 }
 
 impl Plan {
-    #[expect(clippy::disallowed_methods, reason = "no setting of a node: how long a person wants this test to be")]
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "no setting of a node: how long a person wants this test to be"
+    )]
     fn read() -> Self {
         let words = std::env::var("WATERSHED_FAULTS").unwrap_or_default();
         let number = |place: usize, default: u64| {
-            words.split(' ').nth(place).filter(|word| !word.is_empty()).map_or(default, |word| word.parse().expect("a number"))
+            words
+                .split(' ')
+                .nth(place)
+                .filter(|word| !word.is_empty())
+                .map_or(default, |word| word.parse().expect("a number"))
         };
         let faults = usize::try_from(number(1, 200)).expect("not so many");
-        Self { seed: number(0, 7), faults, time: Duration::from_secs(number(2, 150)) }
+        Self {
+            seed: number(0, 7),
+            faults,
+            time: Duration::from_secs(number(2, 150)),
+        }
     }
 
     fn is_enough(&self, injected: &BTreeMap<String, usize>) -> bool {
-        let is_there = |(kind, least): &(&str, usize)| injected.get(*kind).is_some_and(|count| count >= least);
+        let is_there =
+            |(kind, least): &(&str, usize)| injected.get(*kind).is_some_and(|count| count >= least);
         injected.values().sum::<usize>() >= self.faults && KINDS.iter().all(is_there)
     }
 }
@@ -75,7 +87,11 @@ impl Plan {
 /// A tenant's sender: batch after batch until it is told to end.
 async fn send(endpoint: String, tenant: &'static str, history: Arc<History>, clock: Clock) {
     let exporter = Exporter::connect(&endpoint).await.with_tenant(tenant);
-    let first = TENANTS.iter().position(|other| *other == tenant).expect("one of them") as u64 * 1_000_000_000;
+    let first = TENANTS
+        .iter()
+        .position(|other| *other == tenant)
+        .expect("one of them") as u64
+        * 1_000_000_000;
     for batch in 0.. {
         let from = first + batch * BATCH;
         let number = history.sent(tenant, from..from + BATCH, clock.us());
@@ -89,12 +105,21 @@ async fn send(endpoint: String, tenant: &'static str, history: Arc<History>, clo
 /// A tenant's reader; a query that the lake's faults make impossible says nothing.
 async fn read(endpoint: &str, tenant: &str, moment: Moment) -> Option<Read> {
     let rows = sql::read(endpoint, tenant).await.ok()?;
-    Some(Read { reader: "SQL".to_owned(), tenant: tenant.to_owned(), moment, rows })
+    Some(Read {
+        reader: "SQL".to_owned(),
+        tenant: tenant.to_owned(),
+        moment,
+        rows,
+    })
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nothing_is_lost_or_doubled_while_storage_and_catalog_go_wrong() {
-    let (plan, world, dir) = (Plan::read(), World::start().await, tempfile::tempdir().expect("a folder"));
+    let (plan, world, dir) = (
+        Plan::read(),
+        World::start().await,
+        tempfile::tempdir().expect("a folder"),
+    );
     let upkeep = [
         ("WATERSHED_LAKE_OWN_TABLES", "acme"),
         ("WATERSHED_LAKE_COMPACTION_INTERVAL", "1s"),
@@ -112,7 +137,11 @@ async fn nothing_is_lost_or_doubled_while_storage_and_catalog_go_wrong() {
     }
     let (mut reads, mut asked) = (Vec::new(), 0);
     while !plan.is_enough(&world.injected()) {
-        assert!(began.elapsed() < plan.time, "too slow: {:#?}", world.injected());
+        assert!(
+            began.elapsed() < plan.time,
+            "too slow: {:#?}",
+            world.injected()
+        );
         for tenant in TENANTS {
             asked += 1;
             reads.extend(read(&node.grpc, tenant, Moment::During(clock.us())).await);
@@ -123,11 +152,20 @@ async fn nothing_is_lost_or_doubled_while_storage_and_catalog_go_wrong() {
     let during = reads.len();
     world.calm();
     for tenant in TENANTS {
-        let in_hot = async || sql::count(&node.grpc, tenant, "WHERE _tier = 'hot'").await.ok() == Some(0);
+        let in_hot = async || {
+            sql::count(&node.grpc, tenant, "WHERE _tier = 'hot'")
+                .await
+                .ok()
+                == Some(0)
+        };
         until("everything is archived", in_hot).await;
         reads.extend(read(&node.grpc, tenant, Moment::Final).await);
     }
-    assert_eq!(reads.len(), during + TENANTS.len(), "it answers once all is calm");
+    assert_eq!(
+        reads.len(),
+        during + TENANTS.len(),
+        "it answers once all is calm"
+    );
     let compacted = node.metric("watershed_compaction_rounds_total");
     let expired = node.metric("watershed_snapshots_expired_total");
     node.terminate();
@@ -141,8 +179,15 @@ async fn nothing_is_lost_or_doubled_while_storage_and_catalog_go_wrong() {
         batches.len(),
         began.elapsed()
     );
-    assert_eq!(check(&batches, &reads), [], "lost, doubled, or in one reader alone");
-    assert!(compacted >= 1.0 && expired >= 1.0, "upkeep went on: {compacted} compactions, {expired} snapshots");
+    assert_eq!(
+        check(&batches, &reads),
+        [],
+        "lost, doubled, or in one reader alone"
+    );
+    assert!(
+        compacted >= 1.0 && expired >= 1.0,
+        "upkeep went on: {compacted} compactions, {expired} snapshots"
+    );
     assert!(plan.is_enough(&injected), "{injected:#?}");
     assert!(during >= 3, "{during} of {asked} reads were answered");
 }

@@ -37,30 +37,49 @@ impl Seen {
 
     /// Whether there were rows.
     fn take(&mut self, said: &Value) -> bool {
-        assert_eq!((&said["late"], &said["lost"]), (&json!(0), &json!(0)), "{said}");
-        said["token"].as_str().expect("a token").clone_into(&mut self.token);
+        assert_eq!(
+            (&said["late"], &said["lost"]),
+            (&json!(0), &json!(0)),
+            "{said}"
+        );
+        said["token"]
+            .as_str()
+            .expect("a token")
+            .clone_into(&mut self.token);
         let rows = said["rows"].as_array().expect("rows");
         for row in rows {
             let text = |key: &str| row[key].as_str().expect("a text").to_owned();
-            let before = self.counts.insert((text("window_start"), text("event_name")), row["n"].as_i64().expect("a number"));
+            let before = self.counts.insert(
+                (text("window_start"), text("event_name")),
+                row["n"].as_i64().expect("a number"),
+            );
             assert_eq!(before, None, "each window is told once: {row}");
         }
         !rows.is_empty()
     }
 
     fn from(&self) -> &str {
-        if self.token.is_empty() { "earliest" } else { &self.token }
+        if self.token.is_empty() {
+            "earliest"
+        } else {
+            &self.token
+        }
     }
 
     async fn by_socket(&mut self, server: &Server) {
         let address = format!("{}/v1/stream", server.http.replacen("http", "ws", 1));
         let mut socket = connect_async(address).await.expect("connects").0;
-        let subscribe =
-            json!({ "type": "subscribe", "id": "q", "sql": SQL, "every": "1s", "lateness": "4s", "from": self.from() });
-        socket.send(Message::text(subscribe.to_string())).await.expect("sends");
+        let subscribe = json!({ "type": "subscribe", "id": "q", "sql": SQL, "every": "1s", "lateness": "4s", "from": self.from() });
+        socket
+            .send(Message::text(subscribe.to_string()))
+            .await
+            .expect("sends");
         loop {
-            let frame =
-                tokio::time::timeout(PATIENCE, socket.next()).await.expect("it says something").expect("open").expect("whole");
+            let frame = tokio::time::timeout(PATIENCE, socket.next())
+                .await
+                .expect("it says something")
+                .expect("open")
+                .expect("whole");
             let said: Value = serde_json::from_str(frame.to_text().expect("text")).expect("JSON");
             match said["type"].as_str().expect("a type") {
                 "connected" => {}
@@ -78,7 +97,9 @@ impl Seen {
         let mut lines = curl::Lines::open(&format!("{}/v1/stream?{query}", server.http));
         loop {
             let line = lines.next_line();
-            let Some(data) = line.strip_prefix("data: ") else { continue };
+            let Some(data) = line.strip_prefix("data: ") else {
+                continue;
+            };
             let said: Value = serde_json::from_str(data).expect("JSON");
             if said["type"] == "rows" && self.take(&said) {
                 return;
@@ -89,17 +110,32 @@ impl Seen {
 
     async fn by_grpc(&mut self, server: &Server) {
         let start: Start = self.from().parse().expect("a start");
-        let query = LiveQuery { every: EVERY, lateness: LATENESS, start, ..LiveQuery::new(SQL) };
+        let query = LiveQuery {
+            every: EVERY,
+            lateness: LATENESS,
+            start,
+            ..LiveQuery::new(SQL)
+        };
         let client = server.client().await;
         let mut live = answered(async || client.live(query.clone()).await).await;
         loop {
-            let told = tokio::time::timeout(PATIENCE, live.try_next()).await.expect("something comes").expect("goes on");
+            let told = tokio::time::timeout(PATIENCE, live.try_next())
+                .await
+                .expect("something comes")
+                .expect("goes on");
             let told = told.expect("does not end");
             let mut rows = arrow::json::ArrayWriter::new(Vec::new());
-            told.windows.iter().try_for_each(|window| rows.write(window)).and_then(|()| rows.finish()).expect("JSON");
-            let rows: Value = serde_json::from_slice(&rows.into_inner()).unwrap_or_else(|_empty| json!([]));
+            told.windows
+                .iter()
+                .try_for_each(|window| rows.write(window))
+                .and_then(|()| rows.finish())
+                .expect("JSON");
+            let rows: Value =
+                serde_json::from_slice(&rows.into_inner()).unwrap_or_else(|_empty| json!([]));
             let token = URL_SAFE_NO_PAD.encode(&told.resume_token);
-            if self.take(&json!({ "rows": rows, "late": told.late, "lost": told.lost, "token": token })) {
+            if self.take(
+                &json!({ "rows": rows, "late": told.late, "lost": told.lost, "token": token }),
+            ) {
                 return;
             }
         }
@@ -115,15 +151,26 @@ fn url_encoded(text: &str) -> String {
 async fn send(endpoints: Vec<String>) {
     for batch in (0..BATCHES).map(|place| place / 20 * 20 + (place + 10) % 20) {
         let endpoint = &endpoints[usize::try_from(batch).expect("small") % endpoints.len()];
-        Exporter::connect(endpoint).await.until_taken(spans(batch * 100, 100)).await;
+        Exporter::connect(endpoint)
+            .await
+            .until_taken(spans(batch * 100, 100))
+            .await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_connection_is_cut_after_each_window_and_no_event_is_lost_or_counted_twice() {
     let dir = tempfile::tempdir().expect("a folder");
-    let server = Server::start_with(dir.path(), &[], &[("WATERSHED_HIGH_VOLUME_TENANTS", "default")]).expect("starts");
-    let (sending, mut seen) = (tokio::spawn(send(vec![server.grpc.clone()])), Seen::default());
+    let server = Server::start_with(
+        dir.path(),
+        &[],
+        &[("WATERSHED_HIGH_VOLUME_TENANTS", "default")],
+    )
+    .expect("starts");
+    let (sending, mut seen) = (
+        tokio::spawn(send(vec![server.grpc.clone()])),
+        Seen::default(),
+    );
     for face in (0..3).cycle() {
         match face {
             0 => seen.by_socket(&server).await,
@@ -135,18 +182,39 @@ async fn a_connection_is_cut_after_each_window_and_no_event_is_lost_or_counted_t
         }
     }
     sending.await.expect("sent");
-    assert_eq!(seen.counts.len(), 10 * 9, "ten seconds, nine names: {:?}", seen.counts);
-    assert!(seen.counts.values().all(|count| *count == 100), "{:?}", seen.counts);
+    assert_eq!(
+        seen.counts.len(),
+        10 * 9,
+        "ten seconds, nine names: {:?}",
+        seen.counts
+    );
+    assert!(
+        seen.counts.values().all(|count| *count == 100),
+        "{:?}",
+        seen.counts
+    );
     let client = server.client().await;
-    assert!(number(&client, "SELECT count(DISTINCT _shard) FROM events").await > 1, "they are of several shards");
+    assert!(
+        number(&client, "SELECT count(DISTINCT _shard) FROM events").await > 1,
+        "they are of several shards"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn another_node_goes_on_where_one_was_killed() {
     let dir = tempfile::tempdir().expect("a folder");
-    let mut cluster = Cluster::start_with(dir.path(), 3, &[("WATERSHED_HIGH_VOLUME_TENANTS", "default")]);
+    let mut cluster = Cluster::start_with(
+        dir.path(),
+        3,
+        &[("WATERSHED_HIGH_VOLUME_TENANTS", "default")],
+    );
     let mut seen = Seen::default();
-    send((0..3).map(|place| cluster.node(place).grpc.clone()).collect()).await;
+    send(
+        (0..3)
+            .map(|place| cluster.node(place).grpc.clone())
+            .collect(),
+    )
+    .await;
     seen.by_socket(cluster.node(0)).await;
     let told = seen.counts.len();
     assert!(seen.events() < EVENTS, "windows are open");
@@ -154,5 +222,9 @@ async fn another_node_goes_on_where_one_was_killed() {
     while seen.events() < EVENTS {
         seen.by_grpc(cluster.node(1)).await;
     }
-    assert!(told < seen.counts.len() && seen.counts.values().all(|count| *count == 100), "{:?}", seen.counts);
+    assert!(
+        told < seen.counts.len() && seen.counts.values().all(|count| *count == 100),
+        "{:?}",
+        seen.counts
+    );
 }

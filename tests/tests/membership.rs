@@ -16,32 +16,58 @@ const TENANTS: [&str; 4] = ["default", "acme", "globex", "initech"];
 const COUNT: &str = "SELECT count(DISTINCT span_id) FROM events";
 
 async fn client(cluster: &Cluster, place: usize, tenant: &str) -> Client {
-    cluster.node(place).client().await.with_tenant(tenant).expect("a name")
+    cluster
+        .node(place)
+        .client()
+        .await
+        .with_tenant(tenant)
+        .expect("a name")
 }
 
 async fn describe(cluster: &Cluster, place: usize) -> DescribeClusterResponse {
-    cluster.node(place).client().await.cluster().describe().await.expect("answers")
+    cluster
+        .node(place)
+        .client()
+        .await
+        .cluster()
+        .describe()
+        .await
+        .expect("answers")
 }
 
 /// Shards that a node votes in.
 async fn holds(cluster: &Cluster, place: usize, node: u64) -> usize {
     let replicas = describe(cluster, place).await.replicas;
-    let leaders = replicas.iter().filter(|one| one.shard.is_some() && one.leader == one.node);
+    let leaders = replicas
+        .iter()
+        .filter(|one| one.shard.is_some() && one.leader == one.node);
     leaders.filter(|one| one.voters.contains(&node)).count()
 }
 
 fn watershed(words: &[&str], cluster: &Cluster, place: usize) -> (bool, String) {
     let mut command = Command::new(target().join("debug/watershed"));
-    let output = command.args(words).args(["--endpoint", &cluster.node(place).grpc]).output().expect("the binary runs");
+    let output = command
+        .args(words)
+        .args(["--endpoint", &cluster.node(place).grpc])
+        .output()
+        .expect("the binary runs");
     let said = [output.stdout, output.stderr].concat();
-    (output.status.success(), String::from_utf8_lossy(&said).into_owned())
+    (
+        output.status.success(),
+        String::from_utf8_lossy(&said).into_owned(),
+    )
 }
 
 /// Sends 20 spans of each tenant to a node, another 20 each round.
 async fn send(cluster: &Cluster, place: usize, round: u64) {
     for tenant in TENANTS {
-        let exporter = Exporter::connect(&cluster.node(place).grpc).await.with_tenant(tenant);
-        exporter.traces(spans(round * 20, 20)).await.expect("acknowledged");
+        let exporter = Exporter::connect(&cluster.node(place).grpc)
+            .await
+            .with_tenant(tenant);
+        exporter
+            .traces(spans(round * 20, 20))
+            .await
+            .expect("acknowledged");
     }
 }
 
@@ -49,7 +75,11 @@ async fn everything_is_there(cluster: &Cluster, rounds: i64) {
     for place in (0..cluster.nodes.len()).filter(|place| cluster.nodes[*place].is_some()) {
         for tenant in TENANTS {
             let client = client(cluster, place, tenant).await;
-            assert_eq!(number(&client, COUNT).await, rounds * 20, "{tenant} on node {place}");
+            assert_eq!(
+                number(&client, COUNT).await,
+                rounds * 20,
+                "{tenant} on node {place}"
+            );
         }
     }
 }
@@ -62,11 +92,18 @@ async fn a_fourth_node_takes_its_share_and_one_that_drains_gives_its_own_away() 
     send(&cluster, 0, 0).await;
     let fourth = cluster.add();
     send(&cluster, fourth, 1).await;
-    until("it holds replicas", async || holds(&cluster, 0, 4).await > 0).await;
+    until("it holds replicas", async || {
+        holds(&cluster, 0, 4).await > 0
+    })
+    .await;
     cluster.settled(fourth).await;
     everything_is_there(&cluster, 2).await;
     for tenant in TENANTS {
-        assert_eq!(followed(&client(&cluster, fourth, tenant).await, 40).await, 40, "a subscription through the new node");
+        assert_eq!(
+            followed(&client(&cluster, fourth, tenant).await, 40).await,
+            40,
+            "a subscription through the new node"
+        );
     }
 
     let (drained, said) = watershed(&["cluster", "drain", "1"], &cluster, fourth);
@@ -81,7 +118,10 @@ async fn a_fourth_node_takes_its_share_and_one_that_drains_gives_its_own_away() 
     everything_is_there(&cluster, 4).await;
     cluster.settled(1).await;
     let (_, said) = watershed(&["cluster", "status"], &cluster, 1);
-    assert!(said.contains("removed") && said.contains("everything stands where it should"), "{said}");
+    assert!(
+        said.contains("removed") && said.contains("everything stands where it should"),
+        "{said}"
+    );
 }
 
 /// Its own are given up only after five minutes of silence, unless somebody says that it is gone.
@@ -92,13 +132,24 @@ async fn a_dead_node_that_is_removed_is_replaced_at_once() {
     cluster.settled(0).await;
     send(&cluster, 0, 0).await;
     cluster.add();
-    until("it holds replicas", async || holds(&cluster, 0, 4).await > 0).await;
+    until("it holds replicas", async || {
+        holds(&cluster, 0, 4).await > 0
+    })
+    .await;
     cluster.settled(0).await;
     let nodes = describe(&cluster, 0).await.nodes;
-    let victim = nodes.iter().find(|node| node.address == cluster.addresses()[1]).expect("known").node;
+    let victim = nodes
+        .iter()
+        .find(|node| node.address == cluster.addresses()[1])
+        .expect("known")
+        .node;
     cluster.kill(1);
     until("the others miss it", async || {
-        describe(&cluster, 0).await.nodes.iter().any(|node| node.node == victim && !node.reachable)
+        describe(&cluster, 0)
+            .await
+            .nodes
+            .iter()
+            .any(|node| node.node == victim && !node.reachable)
     })
     .await;
     let (removed, said) = watershed(&["cluster", "remove", &victim.to_string()], &cluster, 0);
@@ -118,13 +169,19 @@ async fn a_founder_that_gave_a_shard_away_does_not_take_it_again() {
     cluster.settled(0).await;
     send(&cluster, 0, 0).await;
     cluster.add();
-    until("the founder holds less than all", async || holds(&cluster, 3, 1).await < 4).await;
+    until("the founder holds less than all", async || {
+        holds(&cluster, 3, 1).await < 4
+    })
+    .await;
     cluster.settled(3).await;
-    let gone: Vec<_> =
-        (0..4).map(|shard| cluster.replicas(0).join(format!("shard-{shard}.db"))).filter(|file| !file.exists()).collect();
+    let gone: Vec<_> = (0..4)
+        .map(|shard| cluster.replicas(0).join(format!("shard-{shard}.db")))
+        .filter(|file| !file.exists())
+        .collect();
     assert!(!gone.is_empty(), "what is elsewhere is deleted");
     cluster.kill(0);
-    gone.iter().for_each(|file| std::fs::create_dir(file).expect("a folder"));
+    gone.iter()
+        .for_each(|file| std::fs::create_dir(file).expect("a folder"));
     cluster.start_again();
     send(&cluster, 0, 1).await;
     everything_is_there(&cluster, 2).await;
@@ -142,7 +199,9 @@ async fn a_node_that_comes_back_elsewhere_is_found() {
     let address = cluster.addresses()[2].clone();
     until("the others know where it is", async || {
         let nodes = describe(&cluster, 0).await.nodes;
-        nodes.iter().any(|node| node.address == address && node.reachable)
+        nodes
+            .iter()
+            .any(|node| node.address == address && node.reachable)
     })
     .await;
     cluster.settled(2).await;
@@ -154,7 +213,9 @@ async fn followed(client: &Client, count: usize) -> usize {
     let mut stream = client.subscribe(Filter::default(), Start::Earliest);
     let mut seen = BTreeSet::new();
     while seen.len() < count {
-        let item = tokio::time::timeout(Duration::from_secs(30), stream.try_next()).await.expect("it goes on");
+        let item = tokio::time::timeout(Duration::from_secs(30), stream.try_next())
+            .await
+            .expect("it goes on");
         for (_, event) in item.expect("follows").expect("does not end").events {
             assert!(seen.insert(event.span_id.expect("a span")), "each once");
         }
@@ -170,15 +231,28 @@ async fn commands_that_make_no_sense_are_refused_by_name() {
     for (words, wanted) in [
         (&["cluster", "drain", "9"][..], "node: 9 is not known"),
         (&["cluster", "drain", "b:1"], "no address begins with b:1"),
-        (&["cluster", "drain", "127."], "several addresses begin with 127."),
+        (
+            &["cluster", "drain", "127."],
+            "several addresses begin with 127.",
+        ),
         (&["cluster", "remove", "2"], "drain it first"),
-        (&["cluster", "transfer-leader", "--shard", "4", "--to", "1"], "shard: 4, must be below 4"),
-        (&["cluster", "transfer-leader", "--shard", "0", "--to", "9"], "9"),
+        (
+            &["cluster", "transfer-leader", "--shard", "4", "--to", "1"],
+            "shard: 4, must be below 4",
+        ),
+        (
+            &["cluster", "transfer-leader", "--shard", "0", "--to", "9"],
+            "9",
+        ),
     ] {
         let (done, said) = watershed(words, &cluster, 1);
         assert!(!done && said.contains(wanted), "{words:?}: {said}");
     }
-    let (done, said) = watershed(&["cluster", "transfer-leader", "--shard", "0", "--to", "2"], &cluster, 2);
+    let (done, said) = watershed(
+        &["cluster", "transfer-leader", "--shard", "0", "--to", "2"],
+        &cluster,
+        2,
+    );
     assert!(done, "{said}");
     let (done, said) = watershed(&["cluster", "rebalance"], &cluster, 2);
     assert!(done, "{said}");
@@ -186,7 +260,10 @@ async fn commands_that_make_no_sense_are_refused_by_name() {
 
 #[test]
 fn a_folder_of_another_cluster_is_refused() {
-    let (here, there) = (tempfile::tempdir().expect("a folder"), tempfile::tempdir().expect("a folder"));
+    let (here, there) = (
+        tempfile::tempdir().expect("a folder"),
+        tempfile::tempdir().expect("a folder"),
+    );
     let cluster = Cluster::start(here.path(), 1);
     Cluster::start(there.path(), 1).end(0);
     let secret = here.path().join("secret");
@@ -194,14 +271,31 @@ fn a_folder_of_another_cluster_is_refused() {
         ("WATERSHED_CLUSTER_ADDR", "127.0.0.1:0"),
         ("WATERSHED_ADVERTISE_ADDR", "127.0.0.1:9"),
         ("WATERSHED_JOIN", cluster.addresses()[0].as_str()),
-        ("WATERSHED_CLUSTER_SECRET_FILE", secret.to_str().expect("UTF-8")),
+        (
+            "WATERSHED_CLUSTER_SECRET_FILE",
+            secret.to_str().expect("UTF-8"),
+        ),
         ("WATERSHED_LAKE_CATALOG", "none"),
     ];
     let mut command = Command::new(target().join("debug/watershed"));
-    command.args(["serve", "--grpc-addr", "127.0.0.1:0", "--http-addr", "127.0.0.1:0", "--data-dir"]);
-    let output = command.arg(there.path().join("node-0")).envs(settings).output().expect("the binary runs");
+    command.args([
+        "serve",
+        "--grpc-addr",
+        "127.0.0.1:0",
+        "--http-addr",
+        "127.0.0.1:0",
+        "--data-dir",
+    ]);
+    let output = command
+        .arg(there.path().join("node-0"))
+        .envs(settings)
+        .output()
+        .expect("the binary runs");
     let said = String::from_utf8_lossy(&output.stderr);
-    assert!(!output.status.success() && said.contains("data folder of another cluster"), "{said}");
+    assert!(
+        !output.status.success() && said.contains("data folder of another cluster"),
+        "{said}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -218,24 +312,54 @@ async fn nodes_with_certificates_form_a_cluster() {
 
     let file = |name: &str| dir.path().join("tls-0").join(name);
     let mut command = Command::new(target().join("debug/watershed"));
-    command.args(["serve", "--data-dir"]).arg(dir.path().join("node-9"));
-    command.envs([("WATERSHED_CLUSTER_ADDR", "127.0.0.1:0"), ("WATERSHED_ADVERTISE_ADDR", "127.0.0.99:9")]);
-    command.envs([("WATERSHED_JOIN", cluster.addresses()[0].as_str()), ("WATERSHED_LAKE_CATALOG", "none")]);
+    command
+        .args(["serve", "--data-dir"])
+        .arg(dir.path().join("node-9"));
+    command.envs([
+        ("WATERSHED_CLUSTER_ADDR", "127.0.0.1:0"),
+        ("WATERSHED_ADVERTISE_ADDR", "127.0.0.99:9"),
+    ]);
+    command.envs([
+        ("WATERSHED_JOIN", cluster.addresses()[0].as_str()),
+        ("WATERSHED_LAKE_CATALOG", "none"),
+    ]);
     for name in ["cert", "key", "ca"] {
-        command.env(format!("WATERSHED_CLUSTER_TLS_{}_FILE", name.to_uppercase()), file(&format!("{name}.pem")));
+        command.env(
+            format!("WATERSHED_CLUSTER_TLS_{}_FILE", name.to_uppercase()),
+            file(&format!("{name}.pem")),
+        );
     }
     let output = command.output().expect("the binary runs");
     let said = String::from_utf8_lossy(&output.stderr);
-    assert!(!output.status.success() && said.contains("the certificate is not for 127.0.0.99"), "{said}");
+    assert!(
+        !output.status.success() && said.contains("the certificate is not for 127.0.0.99"),
+        "{said}"
+    );
 }
 
 #[test]
 fn nodes_that_join_need_what_they_share() {
     let dir = tempfile::tempdir().expect("a folder");
-    let alone = [("WATERSHED_JOIN", "127.0.0.1:9"), ("WATERSHED_ADVERTISE_ADDR", "127.0.0.1:9")];
-    assert!(Server::start_with(dir.path(), &[], &alone).is_none(), "no secret");
+    let alone = [
+        ("WATERSHED_JOIN", "127.0.0.1:9"),
+        ("WATERSHED_ADVERTISE_ADDR", "127.0.0.1:9"),
+    ];
+    assert!(
+        Server::start_with(dir.path(), &[], &alone).is_none(),
+        "no secret"
+    );
     let secret = dir.path().join("secret");
     std::fs::write(&secret, "0123456789abcdef").expect("written");
-    let own_lake = [alone[0], alone[1], ("WATERSHED_CLUSTER_SECRET_FILE", secret.to_str().expect("UTF-8"))];
-    assert!(Server::start_with(dir.path(), &[], &own_lake).is_none(), "a lake of its own");
+    let own_lake = [
+        alone[0],
+        alone[1],
+        (
+            "WATERSHED_CLUSTER_SECRET_FILE",
+            secret.to_str().expect("UTF-8"),
+        ),
+    ];
+    assert!(
+        Server::start_with(dir.path(), &[], &own_lake).is_none(),
+        "a lake of its own"
+    );
 }

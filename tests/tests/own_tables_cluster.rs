@@ -22,16 +22,26 @@ const BEFORE: [&str; 3] = ["", "acme", "acme,globex,initech"];
 const AFTER: &str = "acme,globex";
 /// Two tenants lie on all shards, so that each node archives them into what it takes for their table.
 const SPREAD: (&str, &str) = ("WATERSHED_HIGH_VOLUME_TENANTS", "acme,globex");
-const TRIMS: [(&str, &str); 2] = [("WATERSHED_HOT_RETENTION", "1s"), ("FAILPOINTS", "trim::without_dedupe_window=return")];
+const TRIMS: [(&str, &str); 2] = [
+    ("WATERSHED_HOT_RETENTION", "1s"),
+    ("FAILPOINTS", "trim::without_dedupe_window=return"),
+];
 
 async fn client(cluster: &Cluster, place: usize, tenant: &str) -> Client {
-    cluster.node(place).client().await.with_tenant(tenant).expect("a name")
+    cluster
+        .node(place)
+        .client()
+        .await
+        .with_tenant(tenant)
+        .expect("a name")
 }
 
 /// A run of every tenant through a node.
 async fn send(cluster: &Cluster, place: usize, run: u64) {
     for tenant in TENANTS {
-        let exporter = Exporter::connect(&cluster.node(place).grpc).await.with_tenant(tenant);
+        let exporter = Exporter::connect(&cluster.node(place).grpc)
+            .await
+            .with_tenant(tenant);
         exporter.until_taken(spans(run * RUN, RUN)).await;
     }
 }
@@ -46,27 +56,56 @@ async fn count(client: &Client, sql: &str) -> Option<i64> {
 /// Every row is there once, from every node: at any time, in whichever tier, and when all is in the lake.
 async fn once(cluster: &Cluster, runs: u64, is_archived: bool) {
     let expected = runs * RUN;
-    for (place, tenant) in (0..cluster.nodes.len()).flat_map(|place| TENANTS.map(|tenant| (place, tenant))) {
+    for (place, tenant) in
+        (0..cluster.nodes.len()).flat_map(|place| TENANTS.map(|tenant| (place, tenant)))
+    {
         let client = client(cluster, place, tenant).await;
         if is_archived {
-            until("it is archived", async || count(&client, IN_HOT).await == Some(0)).await;
+            until("it is archived", async || {
+                count(&client, IN_HOT).await == Some(0)
+            })
+            .await;
         }
-        until("it answers", async || count(&client, IN_HOT).await.is_some()).await;
+        until("it answers", async || {
+            count(&client, IN_HOT).await.is_some()
+        })
+        .await;
         let ids = texts(&client, IDS).await;
         let distinct = ids.iter().collect::<BTreeSet<_>>().len() as u64;
-        assert_eq!((ids.len() as u64, distinct), (expected, expected), "{tenant} asked of node {place}");
+        assert_eq!(
+            (ids.len() as u64, distinct),
+            (expected, expected),
+            "{tenant} asked of node {place}"
+        );
     }
 }
 
 /// Rows of each table, as PyIceberg sees them, which are of the tenants that it may be of.
 fn rows(dir: &Path) -> [u64; 4] {
-    let tables = [("events", None), ("events_acme", Some("acme")), ("events_globex", Some("globex"))];
-    let tables = tables.into_iter().chain([("events_initech", Some("initech"))]);
+    let tables = [
+        ("events", None),
+        ("events_acme", Some("acme")),
+        ("events_globex", Some("globex")),
+    ];
+    let tables = tables
+        .into_iter()
+        .chain([("events_initech", Some("initech"))]);
     let mut rows = tables.map(|(table, tenant)| {
         let found = &read_table(dir, table)["iceberg"];
-        assert_eq!(found["rows"], found["places"], "{table}: no place is twice in it");
-        let tenants: Vec<&str> = found["tenants"].as_array().expect("a list").iter().filter_map(|one| one.as_str()).collect();
-        assert!(tenant.is_none() || tenants.iter().all(|one| Some(*one) == tenant), "{table}: {tenants:?}");
+        assert_eq!(
+            found["rows"], found["places"],
+            "{table}: no place is twice in it"
+        );
+        let tenants: Vec<&str> = found["tenants"]
+            .as_array()
+            .expect("a list")
+            .iter()
+            .filter_map(|one| one.as_str())
+            .collect();
+        assert!(
+            tenant.is_none() || tenants.iter().all(|one| Some(*one) == tenant),
+            "{table}: {tenants:?}"
+        );
         found["rows"].as_u64().expect("a number")
     });
     std::array::from_fn(|_| rows.next().expect("four tables"))
@@ -84,9 +123,16 @@ async fn nodes_with_different_lists_archive_each_row_once() {
         once(&cluster, runs, place > 0).await;
     }
     let before = rows(dir.path());
-    assert_eq!(before.iter().sum::<u64>(), TENANTS.len() as u64 * runs * RUN, "no row is in two tables: {before:?}");
+    assert_eq!(
+        before.iter().sum::<u64>(),
+        TENANTS.len() as u64 * runs * RUN,
+        "no row is in two tables: {before:?}"
+    );
     // A node that has no list archived rows of tenants that others archived elsewhere.
-    assert!(before[0] > runs * RUN && before[1] > 0 && before[2] > 0, "{before:?}");
+    assert!(
+        before[0] > runs * RUN && before[1] > 0 && before[2] > 0,
+        "{before:?}"
+    );
 
     for place in [2, 0, 1] {
         cluster.end(place);
@@ -99,11 +145,23 @@ async fn nodes_with_different_lists_archive_each_row_once() {
     }
     once(&cluster, runs, true).await;
     let all = rows(dir.path());
-    assert_eq!(all.iter().sum::<u64>(), TENANTS.len() as u64 * runs * RUN, "no row is in two tables: {all:?}");
+    assert_eq!(
+        all.iter().sum::<u64>(),
+        TENANTS.len() as u64 * runs * RUN,
+        "no row is in two tables: {all:?}"
+    );
     send(&cluster, 0, runs).await;
     runs += 1;
     once(&cluster, runs, true).await;
     let grown = rows(dir.path());
-    let more: Vec<u64> = grown.iter().zip(all).map(|(now, before)| now - before).collect();
-    assert_eq!(more, [2 * RUN, RUN, RUN, 0], "all nodes have the new list: of two tenants each has a table");
+    let more: Vec<u64> = grown
+        .iter()
+        .zip(all)
+        .map(|(now, before)| now - before)
+        .collect();
+    assert_eq!(
+        more,
+        [2 * RUN, RUN, RUN, 0],
+        "all nodes have the new list: of two tenants each has a table"
+    );
 }

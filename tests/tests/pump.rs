@@ -18,16 +18,28 @@ async fn streaming(postgres: &Postgres) {
 
 async fn arrived(client: &Client, condition: &str, wanted: i64) {
     let sql = format!("SELECT count(*) FROM events WHERE event_type = 'cdc' AND {condition}");
-    until(&format!("{wanted} changes where {condition}"), async || number(client, &sql).await >= wanted).await;
+    until(&format!("{wanted} changes where {condition}"), async || {
+        number(client, &sql).await >= wanted
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn changes_become_rows_with_their_key_values_and_place() {
-    let (postgres, dir) = (Postgres::start(&LOGICAL), tempfile::tempdir().expect("a folder"));
+    let (postgres, dir) = (
+        Postgres::start(&LOGICAL),
+        tempfile::tempdir().expect("a folder"),
+    );
     let server = Server::start(dir.path(), &[]);
     postgres.psql("CREATE TABLE orders (id int PRIMARY KEY, total numeric, note text); CREATE TABLE other (id int PRIMARY KEY);");
     postgres.psql("ALTER TABLE orders REPLICA IDENTITY FULL");
-    let flags = ["--create-slot", "--table", "public.orders", "--tenant", "acme"];
+    let flags = [
+        "--create-slot",
+        "--table",
+        "public.orders",
+        "--tenant",
+        "acme",
+    ];
     let pump = Pump::start(&postgres.url, SLOT, &server.http, &flags);
     streaming(&postgres).await;
     postgres.psql("INSERT INTO orders VALUES (1, 12345678901234567890.10, 'ünï'); INSERT INTO other VALUES (1);");
@@ -47,7 +59,14 @@ async fn changes_become_rows_with_their_key_values_and_place() {
             "orders.TRUNCATE public.orders - - -".to_owned(),
         ]
     );
-    assert_eq!(number(&client, "SELECT count(DISTINCT db_lsn) FROM events WHERE db_system = 'postgresql'").await, 4);
+    assert_eq!(
+        number(
+            &client,
+            "SELECT count(DISTINCT db_lsn) FROM events WHERE db_system = 'postgresql'"
+        )
+        .await,
+        4
+    );
     let (status, said) = pump.terminate();
     assert!(status.success() && said.contains("4 changes"), "{said}");
 }
@@ -56,17 +75,26 @@ async fn changes_become_rows_with_their_key_values_and_place() {
 #[tokio::test(flavor = "multi_thread")]
 async fn every_committed_row_is_there_once_whoever_is_killed() {
     const ROWS: i64 = 8_000;
-    let (mut postgres, dir) = (Postgres::start(&LOGICAL), tempfile::tempdir().expect("a folder"));
+    let (mut postgres, dir) = (
+        Postgres::start(&LOGICAL),
+        tempfile::tempdir().expect("a folder"),
+    );
     let mut server = Server::start(dir.path(), &[]);
     let http = server.http.trim_start_matches("http://").to_owned();
-    postgres.psql("CREATE TABLE item (id bigserial PRIMARY KEY, of int); CREATE TABLE heap (of int);");
+    postgres
+        .psql("CREATE TABLE item (id bigserial PRIMARY KEY, of int); CREATE TABLE heap (of int);");
     let mut pump = Pump::start(&postgres.url, SLOT, &server.http, &CREATE);
     streaming(&postgres).await;
     // Small transactions, one that takes several requests, and rows without a key that share a place in the log.
     let write = |round: i64| {
         postgres.psql(&format!("INSERT INTO item (of) VALUES ({round}); ").repeat(200));
-        postgres.psql(&format!("INSERT INTO item (of) SELECT {round} FROM generate_series(1, 1800)"));
-        postgres.psql(&format!("COPY heap FROM stdin;\n{}\\.\n", format!("{round}\n").repeat(50)));
+        postgres.psql(&format!(
+            "INSERT INTO item (of) SELECT {round} FROM generate_series(1, 1800)"
+        ));
+        postgres.psql(&format!(
+            "COPY heap FROM stdin;\n{}\\.\n",
+            format!("{round}\n").repeat(50)
+        ));
     };
     write(0);
     pump.kill();
@@ -78,10 +106,15 @@ async fn every_committed_row_is_there_once_whoever_is_killed() {
     write(2);
     // The pump is given it all and cannot have it answered: nothing of it may be confirmed.
     let written = postgres.psql("SELECT pg_current_wal_lsn()");
-    let sent = format!("SELECT coalesce(max(sent_lsn), '0/0') >= '{written}' FROM pg_stat_replication");
+    let sent =
+        format!("SELECT coalesce(max(sent_lsn), '0/0') >= '{written}' FROM pg_stat_replication");
     until("all is sent", async || postgres.psql(&sent) == "t").await;
     let kept = format!("SELECT confirmed_flush_lsn <= '{before}' FROM pg_replication_slots");
-    assert_eq!(postgres.psql(&kept), "t", "what was not answered is confirmed");
+    assert_eq!(
+        postgres.psql(&kept),
+        "t",
+        "what was not answered is confirmed"
+    );
     pump.kill();
     server = Server::start(dir.path(), &["--http-addr", &http]);
     pump = Pump::start(&postgres.url, SLOT, &server.http, &[]);
@@ -95,14 +128,26 @@ async fn every_committed_row_is_there_once_whoever_is_killed() {
     let (status, said) = pump.terminate();
     assert!(status.success(), "{said}");
     let counted = async |sql: &str| number(&client, sql).await;
-    assert_eq!(counted("SELECT count(*) FROM events WHERE db_table = 'item'").await, ROWS);
-    assert_eq!(counted("SELECT count(DISTINCT db_row_id) FROM events WHERE db_table = 'item'").await, ROWS);
-    assert_eq!(counted("SELECT count(*) FROM events WHERE db_table = 'heap'").await, 200);
+    assert_eq!(
+        counted("SELECT count(*) FROM events WHERE db_table = 'item'").await,
+        ROWS
+    );
+    assert_eq!(
+        counted("SELECT count(DISTINCT db_row_id) FROM events WHERE db_table = 'item'").await,
+        ROWS
+    );
+    assert_eq!(
+        counted("SELECT count(*) FROM events WHERE db_table = 'heap'").await,
+        200
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_slot_goes_on_from_what_was_confirmed() {
-    let (postgres, dir) = (Postgres::start(&LOGICAL), tempfile::tempdir().expect("a folder"));
+    let (postgres, dir) = (
+        Postgres::start(&LOGICAL),
+        tempfile::tempdir().expect("a folder"),
+    );
     let server = Server::start(dir.path(), &[]);
     postgres.psql("CREATE TABLE item (id bigserial PRIMARY KEY)");
     let pump = Pump::start(&postgres.url, SLOT, &server.http, &CREATE);
@@ -116,8 +161,12 @@ async fn the_slot_goes_on_from_what_was_confirmed() {
     let pump = Pump::start(&postgres.url, SLOT, &server.http, &[]);
     arrived(&client, "true", 13).await;
     let (_, said) = pump.terminate();
-    assert!(said.contains("3 changes"), "what was confirmed is not sent again: {said}");
-    let kept = "SELECT pg_current_wal_lsn() - confirmed_flush_lsn < 100000 FROM pg_replication_slots";
+    assert!(
+        said.contains("3 changes"),
+        "what was confirmed is not sent again: {said}"
+    );
+    let kept =
+        "SELECT pg_current_wal_lsn() - confirmed_flush_lsn < 100000 FROM pg_replication_slots";
     assert_eq!(postgres.psql(kept), "t", "the server may forget");
 }
 
@@ -129,15 +178,60 @@ fn what_cannot_work_is_told_and_ends_it() {
     let without = format!("{}?sslmode=require", postgres.url);
     let node = "http://127.0.0.1:9";
     for (url, slot, to, flags, code, words) in [
-        ("mysql://db", "s", node, &CREATE[..], 2, "must begin with postgres://"),
+        (
+            "mysql://db",
+            "s",
+            node,
+            &CREATE[..],
+            2,
+            "must begin with postgres://",
+        ),
         (without.as_str(), "s", node, &CREATE[..], 2, "no TLS"),
-        (postgres.url.as_str(), "S-1", node, &CREATE[..], 2, "slot: must be 1 to 63"),
-        (postgres.url.as_str(), "s", "https://n", &CREATE[..], 2, "no TLS"),
-        (postgres.url.as_str(), "absent", node, &[][..], 1, "there is no slot `absent`"),
-        (postgres.url.as_str(), "theirs", node, &CREATE[..], 1, "is of test_decoding"),
-        (plain.as_str(), "s", node, &CREATE[..], 1, "it needs REPLICATION"),
+        (
+            postgres.url.as_str(),
+            "S-1",
+            node,
+            &CREATE[..],
+            2,
+            "slot: must be 1 to 63",
+        ),
+        (
+            postgres.url.as_str(),
+            "s",
+            "https://n",
+            &CREATE[..],
+            2,
+            "no TLS",
+        ),
+        (
+            postgres.url.as_str(),
+            "absent",
+            node,
+            &[][..],
+            1,
+            "there is no slot `absent`",
+        ),
+        (
+            postgres.url.as_str(),
+            "theirs",
+            node,
+            &CREATE[..],
+            1,
+            "is of test_decoding",
+        ),
+        (
+            plain.as_str(),
+            "s",
+            node,
+            &CREATE[..],
+            1,
+            "it needs REPLICATION",
+        ),
     ] {
         let (status, said) = Pump::start(url, slot, to, flags).ended();
-        assert!(status.code() == Some(code) && said.contains(words), "{url} {slot}: {status} {said}");
+        assert!(
+            status.code() == Some(code) && said.contains(words),
+            "{url} {slot}: {status} {said}"
+        );
     }
 }

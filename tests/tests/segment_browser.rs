@@ -14,7 +14,8 @@ fn word(value: &Value) -> String {
 #[tokio::test(flavor = "multi_thread")]
 async fn every_call_has_a_path_of_its_own() {
     let called = Called::on_a_page(&[]).await;
-    let paths = ["/v1/p", "/v1/t", "/v1/i", "/v1/g", "/v1/s", "/v1/a"].map(|path| json!([path, "text/plain", 200]));
+    let paths = ["/v1/p", "/v1/t", "/v1/i", "/v1/g", "/v1/s", "/v1/a"]
+        .map(|path| json!([path, "text/plain", 200]));
     assert_eq!(called.said["paths"], json!(paths));
     called.rows_are_right().await;
 }
@@ -39,19 +40,34 @@ impl Called {
         let dir = tempfile::tempdir().expect("a folder");
         let server = Server::start(dir.path(), &[]);
         let said = browser::run("segment.mjs", &[&[server.http.as_str()], options].concat());
-        Self { client: server.client().await, _server: server, _dir: dir, said }
+        Self {
+            client: server.client().await,
+            _server: server,
+            _dir: dir,
+            said,
+        }
     }
 
     async fn rows_are_right(&self) {
-        let sent: BTreeSet<String> = self.said["sent"].as_array().expect("a list").iter().map(|pair| word(&pair[1])).collect();
+        let sent: BTreeSet<String> = self.said["sent"]
+            .as_array()
+            .expect("a list")
+            .iter()
+            .map(|pair| word(&pair[1]))
+            .collect();
         let stored = self.all("id").await;
-        assert_eq!((stored.len(), stored.into_iter().collect()), (6, sent), "each once");
+        assert_eq!(
+            (stored.len(), stored.into_iter().collect()),
+            (6, sent),
+            "each once"
+        );
         self.what_is_in_every_row().await;
         self.what_each_call_says().await;
     }
 
     async fn what_is_in_every_row(&self) {
-        let [anonymous, url, agent] = ["anonymousId", "url", "userAgent"].map(|name| word(&self.said[name]));
+        let [anonymous, url, agent] =
+            ["anonymousId", "url", "userAgent"].map(|name| word(&self.said[name]));
         let search = url.split_once('?').expect("a query").1;
         let every = format!(
             "SELECT count(*) FROM events WHERE event_source = 'segment' AND anonymous_id = '{anonymous}' \
@@ -80,18 +96,33 @@ impl Called {
             r#"{"total":0,"currency":"EUR","vip":false,"note":""}"#,
             "what is nothing is a value"
         );
-        assert_eq!(self.of("identify", "actor_name || traits").await, r#"Ann{"name":"Ann","plan":"free"}"#);
-        assert_eq!(self.of("group", "resource_id || traits").await, r#"group-1{"seats":5}"#);
-        assert!(self.of("alias", "data").await.contains(r#""previousId":"visitor-8""#));
+        assert_eq!(
+            self.of("identify", "actor_name || traits").await,
+            r#"Ann{"name":"Ann","plan":"free"}"#
+        );
+        assert_eq!(
+            self.of("group", "resource_id || traits").await,
+            r#"group-1{"seats":5}"#
+        );
+        assert!(
+            self.of("alias", "data")
+                .await
+                .contains(r#""previousId":"visitor-8""#)
+        );
     }
 
     /// Of every row, as they were called.
     async fn all(&self, column: &str) -> Vec<String> {
-        texts(&self.client, &format!("SELECT {column} FROM events ORDER BY timestamp, id")).await
+        texts(
+            &self.client,
+            &format!("SELECT {column} FROM events ORDER BY timestamp, id"),
+        )
+        .await
     }
 
     async fn of(&self, name: &str, column: &str) -> String {
-        let sql = format!("SELECT arrow_cast({column}, 'Utf8') FROM events WHERE event_name = '{name}'");
+        let sql =
+            format!("SELECT arrow_cast({column}, 'Utf8') FROM events WHERE event_name = '{name}'");
         texts(&self.client, &sql).await.pop().expect("a row")
     }
 }

@@ -27,11 +27,18 @@ fn start(dir: &Path, settings: &[&str]) -> Server {
 }
 
 async fn send(server: &Server, first: u64) {
-    Exporter::connect(&server.grpc).await.traces(spans(first, RUN)).await.expect("acknowledged");
+    Exporter::connect(&server.grpc)
+        .await
+        .traces(spans(first, RUN))
+        .await
+        .expect("acknowledged");
 }
 
 async fn archived(client: &Client) {
-    until("everything is archived", async || number(client, IN_HOT).await == 0).await;
+    until("everything is archived", async || {
+        number(client, IN_HOT).await == 0
+    })
+    .await;
 }
 
 /// A lake of many small files.
@@ -63,7 +70,10 @@ async fn small_files_become_few_and_every_reader_says_the_same() {
 
     let server = start(dir.path(), &["lake_compaction_interval=1s"]);
     let client = server.client().await;
-    until("a round", async || server.metric("watershed_compaction_rounds_total") >= 1.0).await;
+    until("a round", async || {
+        server.metric("watershed_compaction_rounds_total") >= 1.0
+    })
+    .await;
     assert_eq!(texts(&client, ROWS).await, rows);
     assert!(server.metric("watershed_compaction_files_replaced_total") >= RUNS as f64);
     assert!(server.metric("watershed_compaction_bytes_written_total") > 0.0);
@@ -73,7 +83,11 @@ async fn small_files_become_few_and_every_reader_says_the_same() {
     // Archiving and compaction in turn.
     for run in RUNS..2 * RUNS {
         send(&server, run * RUN).await;
-        assert_eq!(texts(&client, ROWS).await.len() as u64, (run + 1) * RUN, "in the lake, in both tiers or hot: each row once");
+        assert_eq!(
+            texts(&client, ROWS).await.len() as u64,
+            (run + 1) * RUN,
+            "in the lake, in both tiers or hot: each row once"
+        );
     }
     archived(&client).await;
     let rows = texts(&client, ROWS).await;
@@ -81,14 +95,27 @@ async fn small_files_become_few_and_every_reader_says_the_same() {
     server.terminate();
     assert!(server.ended().success());
     let seen = read_lake(dir.path());
-    assert_eq!((&seen["iceberg"]["rows"], &seen["iceberg"]["places"]), (&Value::from(rows.len()), &Value::from(rows.len())));
+    assert_eq!(
+        (&seen["iceberg"]["rows"], &seen["iceberg"]["places"]),
+        (&Value::from(rows.len()), &Value::from(rows.len()))
+    );
 }
 
 /// Parquet files in the folder.
 fn data_files(folder: &Path) -> Vec<PathBuf> {
-    let entries = std::fs::read_dir(folder).expect("a folder").map(|entry| entry.expect("an entry").path());
-    let inside = entries.flat_map(|path| if path.is_dir() { data_files(&path) } else { vec![path] });
-    inside.filter(|path| path.extension().is_some_and(|ending| ending == "parquet")).collect()
+    let entries = std::fs::read_dir(folder)
+        .expect("a folder")
+        .map(|entry| entry.expect("an entry").path());
+    let inside = entries.flat_map(|path| {
+        if path.is_dir() {
+            data_files(&path)
+        } else {
+            vec![path]
+        }
+    });
+    inside
+        .filter(|path| path.extension().is_some_and(|ending| ending == "parquet"))
+        .collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -101,19 +128,49 @@ async fn old_snapshots_and_orphans_go_when_somebody_asks() {
     let orphan = files[0].with_file_name("9-1-2-3.parquet");
     std::fs::copy(&files[0], &orphan).expect("copies");
     let old = SystemTime::now() - Duration::from_secs(2 * 24 * 3_600);
-    File::open(&orphan).and_then(|file| file.set_modified(old)).expect("grows old");
+    File::open(&orphan)
+        .and_then(|file| file.set_modified(old))
+        .expect("grows old");
 
-    let server = start(dir.path(), &["lake_compaction=false", "lake_snapshot_retention=0s", "lake_snapshots_kept=1"]);
+    let server = start(
+        dir.path(),
+        &[
+            "lake_compaction=false",
+            "lake_snapshot_retention=0s",
+            "lake_snapshots_kept=1",
+        ],
+    );
     let client = server.client().await;
     let dry = client.maintain(true).await.expect("looks");
     assert_eq!(dry.len(), 1, "{dry:?}");
-    assert!(dry[0].job == "orphans" && dry[0].names.len() == 1 && dry[0].names[0].ends_with("/9-1-2-3.parquet"), "{dry:?}");
+    assert!(
+        dry[0].job == "orphans"
+            && dry[0].names.len() == 1
+            && dry[0].names[0].ends_with("/9-1-2-3.parquet"),
+        "{dry:?}"
+    );
     assert_eq!(data_files(dir.path()).len() as u64, RUNS + 1, "only looked");
     let done = client.maintain(false).await.expect("works");
     assert!(done.iter().all(|step| step.failed.is_empty()), "{done:?}");
-    let of = |job: &str| done.iter().filter(|step| step.job == job).cloned().collect::<Vec<_>>();
-    assert_eq!((of("compaction")[0].files_removed, of("compaction")[0].files_added), (RUNS, 1), "{done:?}");
-    assert_eq!(of("expiry")[0].snapshots_removed, RUNS, "all but the newest: {done:?}");
+    let of = |job: &str| {
+        done.iter()
+            .filter(|step| step.job == job)
+            .cloned()
+            .collect::<Vec<_>>()
+    };
+    assert_eq!(
+        (
+            of("compaction")[0].files_removed,
+            of("compaction")[0].files_added
+        ),
+        (RUNS, 1),
+        "{done:?}"
+    );
+    assert_eq!(
+        of("expiry")[0].snapshots_removed,
+        RUNS,
+        "all but the newest: {done:?}"
+    );
     assert_eq!(of("orphans")[0].files_removed, 1, "{done:?}");
     assert_eq!(data_files(dir.path()).len(), 1);
     assert_eq!(texts(&client, ROWS).await, rows);
@@ -130,21 +187,45 @@ async fn a_tenants_rows_go_from_both_tiers() {
     let theirs = server.client().await.with_tenant("acme").expect("a name");
     let exporter = Exporter::connect(&server.grpc).await.with_tenant("acme");
     send(&server, 0).await;
-    exporter.traces(spans(1_000, RUN)).await.expect("acknowledged");
+    exporter
+        .traces(spans(1_000, RUN))
+        .await
+        .expect("acknowledged");
     archived(&theirs).await;
-    exporter.traces(spans(2_000, RUN)).await.expect("acknowledged");
+    exporter
+        .traces(spans(2_000, RUN))
+        .await
+        .expect("acknowledged");
     let rows = texts(&ours, ROWS).await;
     assert_eq!(number(&theirs, COUNT).await, 2 * OF_RUN);
     let none = theirs.delete_rows(Some("nobody")).await.expect("looks");
-    assert!(none.iter().all(|step| step.rows_removed == 0 && step.failed.is_empty()), "{none:?}");
+    assert!(
+        none.iter()
+            .all(|step| step.rows_removed == 0 && step.failed.is_empty()),
+        "{none:?}"
+    );
     let done = theirs.delete_rows(None).await.expect("deletes");
-    assert_eq!(done.iter().map(|step| step.rows_removed).sum::<u64>(), 2 * RUN, "{done:?}");
+    assert_eq!(
+        done.iter().map(|step| step.rows_removed).sum::<u64>(),
+        2 * RUN,
+        "{done:?}"
+    );
     assert_eq!(number(&theirs, COUNT).await, 0);
     assert_eq!(texts(&ours, ROWS).await, rows);
-    exporter.traces(spans(3_000, RUN)).await.expect("acknowledged");
+    exporter
+        .traces(spans(3_000, RUN))
+        .await
+        .expect("acknowledged");
     archived(&theirs).await;
-    assert_eq!(number(&theirs, COUNT).await, OF_RUN, "what comes later is kept");
+    assert_eq!(
+        number(&theirs, COUNT).await,
+        OF_RUN,
+        "what comes later is kept"
+    );
     server.terminate();
     assert!(server.ended().success());
-    assert_eq!(read_lake(dir.path())["iceberg"]["rows"], Value::from(2 * RUN));
+    assert_eq!(
+        read_lake(dir.path())["iceberg"]["rows"],
+        Value::from(2 * RUN)
+    );
 }

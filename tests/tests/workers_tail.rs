@@ -14,14 +14,25 @@ async fn invocations_of_every_kind_arrive_from_a_real_tail_worker() {
     let dir = tempfile::tempdir().expect("a folder");
     let server = Server::start(dir.path(), &[]);
     let workerd = Workerd::start(&format!("{}/v1/tail", server.http));
-    let call = |path: &str, headers: &[&str]| curl::get_with(&format!("{}{path}", workerd.url), headers).status;
-    let from_the_edge = [TRACEPARENT, EDGE, "CF-Ray: 8f00000000000001-AMS", "Authorization: Bearer hunter2"];
+    let call = |path: &str, headers: &[&str]| {
+        curl::get_with(&format!("{}{path}", workerd.url), headers).status
+    };
+    let from_the_edge = [
+        TRACEPARENT,
+        EDGE,
+        "CF-Ray: 8f00000000000001-AMS",
+        "Authorization: Bearer hunter2",
+    ];
     assert_eq!(call("/cart?wool=1", &from_the_edge), 201);
     assert_eq!(call("/fail", &[]), 500);
     assert_eq!(call("/everything", &[]), 201);
     let client = server.client().await;
-    let count = "SELECT count(*) FROM events WHERE event_type = 'tail' AND event_source = 'workers_tail'";
-    until("all invocations", async || number(&client, count).await >= 9).await;
+    let count =
+        "SELECT count(*) FROM events WHERE event_type = 'tail' AND event_source = 'workers_tail'";
+    until("all invocations", async || {
+        number(&client, count).await >= 9
+    })
+    .await;
     kinds_and_outcomes_are_right(&client).await;
     the_request_is_right(&client, &workerd.url).await;
     what_failed_says_why(&client).await;
@@ -32,7 +43,11 @@ async fn invocations_of_every_kind_arrive_from_a_real_tail_worker() {
 async fn kinds_and_outcomes_are_right(client: &Client) {
     let of = "event_name || ' ' || outcome || coalesce(' ' || http_path || ' ' || cast(http_status AS varchar), '') \
               || coalesce(' ' || rpc_method, '') || coalesce(' ' || msg_destination || ' ' || cast(msg_batch_size AS varchar), '')";
-    let invocations = texts(client, &format!("SELECT arrow_cast({of}, 'Utf8') AS said FROM events ORDER BY said")).await;
+    let invocations = texts(
+        client,
+        &format!("SELECT arrow_cast({of}, 'Utf8') AS said FROM events ORDER BY said"),
+    )
+    .await;
     let expected = [
         "workers.alarm success",
         "workers.fetch error",
@@ -69,15 +84,30 @@ async fn what_failed_says_why(client: &Client) {
 async fn details_are_kept_and_secrets_are_not(client: &Client) {
     for (name, detail) in [
         ("workers.fetch", r#""message":["asked for","/fail"]"#),
-        ("workers.scheduled", r#""cron":"*/5 * * * *","scheduledTime":1790000000000"#),
-        ("workers.rpc", r#""message":["price of",{"thing":"wool"},0]"#),
+        (
+            "workers.scheduled",
+            r#""cron":"*/5 * * * *","scheduledTime":1790000000000"#,
+        ),
+        (
+            "workers.rpc",
+            r#""message":["price of",{"thing":"wool"},0]"#,
+        ),
         ("workers.rpc", r#""executionModel":"durableObject""#),
         ("workers.alarm", r#""message":["restocked"]"#),
         ("workers.alarm", r#""scheduledTime":"20"#),
         ("workers.queue", r#""message":["messages",2]"#),
     ] {
-        let sql = format!("SELECT count(*) FROM events WHERE event_name = '{name}' AND strpos(data, '{detail}') > 0");
+        let sql = format!(
+            "SELECT count(*) FROM events WHERE event_name = '{name}' AND strpos(data, '{detail}') > 0"
+        );
         assert_eq!(number(client, &sql).await, 1, "{name}: {detail}");
     }
-    assert_eq!(number(client, "SELECT count(*) FROM events WHERE data LIKE '%hunter2%'").await, 0);
+    assert_eq!(
+        number(
+            client,
+            "SELECT count(*) FROM events WHERE data LIKE '%hunter2%'"
+        )
+        .await,
+        0
+    );
 }

@@ -28,36 +28,69 @@ pub(crate) fn check(root: &Path) -> anyhow::Result<()> {
         let yaml = render(root, &root.join("deploy/k8s/overlays").join(overlay))?;
         validate(root, &folder.join(format!("{overlay}.yaml")), &yaml)?;
         faults.extend(
-            self::faults(&Manifests::parse(&yaml)?, &known, &dockerfile)?.into_iter().map(|one| format!("{overlay}: {one}")),
+            self::faults(&Manifests::parse(&yaml)?, &known, &dockerfile)?
+                .into_iter()
+                .map(|one| format!("{overlay}: {one}")),
         );
     }
     let monitored = Manifests::parse(&render(root, &monitored(&folder, root)?)?)?;
-    faults.extend(network::monitor_faults(&monitored).into_iter().map(|one| format!("{MONITOR}: {one}")));
-    anyhow::ensure!(faults.is_empty(), "deploy: {} faults\n{}", faults.len(), faults.join("\n"));
-    crate::report(&format!("deploy: {} are fit for Kubernetes {KUBERNETES}", OVERLAYS.join(", ")));
+    faults.extend(
+        network::monitor_faults(&monitored)
+            .into_iter()
+            .map(|one| format!("{MONITOR}: {one}")),
+    );
+    anyhow::ensure!(
+        faults.is_empty(),
+        "deploy: {} faults\n{}",
+        faults.len(),
+        faults.join("\n")
+    );
+    crate::report(&format!(
+        "deploy: {} are fit for Kubernetes {KUBERNETES}",
+        OVERLAYS.join(", ")
+    ));
     Ok(())
 }
 
-fn faults(manifests: &Manifests, known: &settings::Known, dockerfile: &str) -> anyhow::Result<Vec<String>> {
+fn faults(
+    manifests: &Manifests,
+    known: &settings::Known,
+    dockerfile: &str,
+) -> anyhow::Result<Vec<String>> {
     let set = manifests.stateful_set()?;
-    let [container] = set.spec.template.spec.containers.as_slice() else { anyhow::bail!("one container is wanted") };
+    let [container] = set.spec.template.spec.containers.as_slice() else {
+        anyhow::bail!("one container is wanted")
+    };
     let config = settings::Config::of(manifests, container)?;
     let mut faults = known.strangers(&config);
     faults.extend(config.address_faults(set, container));
     faults.extend(network::faults(manifests, set, container));
     faults.extend(pod::faults(manifests, set, container, &config));
-    faults.extend(pod::image_faults(&set.spec.template.spec, container, dockerfile));
+    faults.extend(pod::image_faults(
+        &set.spec.template.spec,
+        container,
+        dockerfile,
+    ));
     Ok(faults)
 }
 
 fn tool(root: &Path, name: &str) -> anyhow::Result<Command> {
-    let path = crate::prepare::target(root).join("foreign/python/bin").join(name);
-    anyhow::ensure!(fs::exists(&path)?, "no {name} at {}: run `cargo xtask prepare`", path.display());
+    let path = crate::prepare::target(root)
+        .join("foreign/python/bin")
+        .join(name);
+    anyhow::ensure!(
+        fs::exists(&path)?,
+        "no {name} at {}: run `cargo xtask prepare`",
+        path.display()
+    );
     Ok(Command::new(path))
 }
 
 fn render(root: &Path, folder: &Path) -> anyhow::Result<String> {
-    let output = tool(root, "kubectl")?.arg("kustomize").arg(folder).output()?;
+    let output = tool(root, "kubectl")?
+        .arg("kustomize")
+        .arg(folder)
+        .output()?;
     anyhow::ensure!(
         output.status.success(),
         "kubectl kustomize {}: {}",
@@ -69,9 +102,17 @@ fn render(root: &Path, folder: &Path) -> anyhow::Result<String> {
 
 fn validate(root: &Path, file: &Path, yaml: &str) -> anyhow::Result<()> {
     fs::write(file, yaml)?;
-    let output = tool(root, "kubernetes-validate")?.args(["-k", KUBERNETES, "--strict", "--quiet"]).arg(file).output()?;
-    let said = String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);
-    anyhow::ensure!(output.status.success(), "kubernetes-validate {}:\n{said}", file.display());
+    let output = tool(root, "kubernetes-validate")?
+        .args(["-k", KUBERNETES, "--strict", "--quiet"])
+        .arg(file)
+        .output()?;
+    let said = String::from_utf8_lossy(&output.stdout).into_owned()
+        + &String::from_utf8_lossy(&output.stderr);
+    anyhow::ensure!(
+        output.status.success(),
+        "kubernetes-validate {}:\n{said}",
+        file.display()
+    );
     Ok(())
 }
 
@@ -82,14 +123,20 @@ fn monitored(folder: &Path, root: &Path) -> anyhow::Result<std::path::PathBuf> {
     let up = "../".repeat(place.components().count() - 1);
     let root = fs::canonicalize(root)?;
     let k8s = format!("{up}{}/deploy/k8s", root.strip_prefix("/")?.display());
-    let text = format!("resources: [{k8s}/overlays/single]\ncomponents: [{k8s}/components/{MONITOR}]\n");
-    fs::write(place.join("kustomization.yaml"), text).context("a kustomization for the component")?;
+    let text =
+        format!("resources: [{k8s}/overlays/single]\ncomponents: [{k8s}/components/{MONITOR}]\n");
+    fs::write(place.join("kustomization.yaml"), text)
+        .context("a kustomization for the component")?;
     Ok(place)
 }
 
 /// The number of the port of that name.
 fn port(container: &Container, name: &str) -> Option<u16> {
-    container.ports.iter().find(|port| port.name == name).map(|port| port.container_port)
+    container
+        .ports
+        .iter()
+        .find(|port| port.name == name)
+        .map(|port| port.container_port)
 }
 
 #[cfg(test)]

@@ -45,7 +45,10 @@ fn report(line: &str) {
 }
 
 fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("invariant: xtask lies in the workspace").to_owned()
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+        .parent()
+        .expect("invariant: xtask lies in the workspace")
+        .to_owned()
 }
 
 /// Cargo without what it told this program of its own package: `ring` and all that stands on it are built anew when that changes.
@@ -74,12 +77,24 @@ fn verify() -> anyhow::Result<()> {
 fn lint() -> anyhow::Result<()> {
     cargo(&["fmt", "--all", "--check"])?;
     tidy()?;
-    cargo(&["clippy", "--workspace", "--all-targets", "--", "-D", "warnings"])
+    cargo(&[
+        "clippy",
+        "--workspace",
+        "--all-targets",
+        "--",
+        "-D",
+        "warnings",
+    ])
 }
 
 fn tidy() -> anyhow::Result<()> {
     let faults = tidy::faults(&root())?;
-    anyhow::ensure!(faults.is_empty(), "tidy: {} faults\n{}", faults.len(), faults.join("\n"));
+    anyhow::ensure!(
+        faults.is_empty(),
+        "tidy: {} faults\n{}",
+        faults.len(),
+        faults.join("\n")
+    );
     Ok(())
 }
 
@@ -107,17 +122,55 @@ fn test() -> anyhow::Result<()> {
     prepare::prepare(&root())?;
     deploy()?;
     // Together: tests have features of their own, and everything below them would be built once with and once without.
-    cargo(&["build", "--workspace", "--bins", "--tests", "--features", FAILPOINTS])?;
-    cargo(&["test", "--workspace", "--doc", "--quiet", "--features", FAILPOINTS])?;
-    let nextest = Command::new(env!("CARGO")).args(["nextest", "--version"]).output().is_ok_and(|output| output.status.success());
+    cargo(&[
+        "build",
+        "--workspace",
+        "--bins",
+        "--tests",
+        "--features",
+        FAILPOINTS,
+    ])?;
+    cargo(&[
+        "test",
+        "--workspace",
+        "--doc",
+        "--quiet",
+        "--features",
+        FAILPOINTS,
+    ])?;
+    let nextest = Command::new(env!("CARGO"))
+        .args(["nextest", "--version"])
+        .output()
+        .is_ok_and(|output| output.status.success());
     if nextest {
-        cargo(&["nextest", "run", "--workspace", "--no-fail-fast", "--features", FAILPOINTS])
+        cargo(&[
+            "nextest",
+            "run",
+            "--workspace",
+            "--no-fail-fast",
+            "--features",
+            FAILPOINTS,
+        ])
     } else {
-        cargo(&["test", "--workspace", "--tests", "--no-fail-fast", "--features", FAILPOINTS])
+        cargo(&[
+            "test",
+            "--workspace",
+            "--tests",
+            "--no-fail-fast",
+            "--features",
+            FAILPOINTS,
+        ])
     }
 }
 
 fn fix() -> anyhow::Result<()> {
-    cargo(&["clippy", "--workspace", "--all-targets", "--fix", "--allow-dirty", "--allow-staged"])?;
+    cargo(&[
+        "clippy",
+        "--workspace",
+        "--all-targets",
+        "--fix",
+        "--allow-dirty",
+        "--allow-staged",
+    ])?;
     cargo(&["fmt", "--all"])
 }

@@ -12,11 +12,23 @@ pub(crate) fn prepare(root: &Path) -> anyhow::Result<()> {
     let folder = target(root).join("foreign");
     debian()?;
     python(root)?;
-    environment(&root.join("tests/foreign/requirements-debezium.txt"), &folder.join("debezium"))?;
-    environment(&root.join("tests/foreign/requirements-readers.txt"), &folder.join("readers"))?;
+    environment(
+        &root.join("tests/foreign/requirements-debezium.txt"),
+        &folder.join("debezium"),
+    )?;
+    environment(
+        &root.join("tests/foreign/requirements-readers.txt"),
+        &folder.join("readers"),
+    )?;
     catalog(&folder.join("rustberg"))?;
-    node(&root.join("tests/foreign/package.json"), &folder.join("node"))?;
-    node(&root.join("tests/foreign/browser/package.json"), &folder.join("browser"))
+    node(
+        &root.join("tests/foreign/package.json"),
+        &folder.join("node"),
+    )?;
+    node(
+        &root.join("tests/foreign/browser/package.json"),
+        &folder.join("browser"),
+    )
 }
 
 pub(crate) fn target(root: &Path) -> PathBuf {
@@ -25,15 +37,24 @@ pub(crate) fn target(root: &Path) -> PathBuf {
 
 /// Clients in Python, and what manifests are checked with.
 pub(crate) fn python(root: &Path) -> anyhow::Result<()> {
-    environment(&root.join("tests/foreign/requirements.txt"), &target(root).join("foreign/python"))
+    environment(
+        &root.join("tests/foreign/requirements.txt"),
+        &target(root).join("foreign/python"),
+    )
 }
 
 fn environment(pins: &Path, folder: &Path) -> anyhow::Result<()> {
     install(pins, folder, || {
         run(Command::new("python3").args(["-m", "venv"]).arg(folder))?;
-        run(Command::new(folder.join("bin/python")).args(["-m", "pip", "install", "--quiet", "uv"]))?;
+        run(
+            Command::new(folder.join("bin/python")).args(["-m", "pip", "install", "--quiet", "uv"])
+        )?;
         let mut uv = Command::new(folder.join("bin/uv"));
-        run(uv.args(["pip", "install", "--quiet", "--python"]).arg(folder.join("bin/python")).arg("-r").arg(pins))
+        run(uv
+            .args(["pip", "install", "--quiet", "--python"])
+            .arg(folder.join("bin/python"))
+            .arg("-r")
+            .arg(pins))
     })
 }
 
@@ -43,13 +64,26 @@ const RUSTBERG: &str = "rustberg@0.3.0";
 /// It is built once: 13 minutes of one core, so without optimisation and without what debuggers need.
 fn catalog(folder: &Path) -> anyhow::Result<()> {
     let bin = folder.join("bin/rustberg");
-    if fs::exists(&bin)? && fs::read_to_string(folder.join(MARK)).is_ok_and(|installed| installed == RUSTBERG) {
+    if fs::exists(&bin)?
+        && fs::read_to_string(folder.join(MARK)).is_ok_and(|installed| installed == RUSTBERG)
+    {
         return Ok(());
     }
     let build = folder.join("build");
     let mut install = Command::new(env!("CARGO"));
-    install.args(["install", RUSTBERG, "--quiet", "--debug", "--force", "--no-default-features"]);
-    install.args(["--features", "cli,storage-s3", "--root"]).arg(folder).arg("--target-dir").arg(&build);
+    install.args([
+        "install",
+        RUSTBERG,
+        "--quiet",
+        "--debug",
+        "--force",
+        "--no-default-features",
+    ]);
+    install
+        .args(["--features", "cli,storage-s3", "--root"])
+        .arg(folder)
+        .arg("--target-dir")
+        .arg(&build);
     run(install.env("CARGO_PROFILE_DEV_DEBUG", "0"))?;
     fs::remove_dir_all(build)?;
     Ok(fs::write(folder.join(MARK), RUSTBERG)?)
@@ -58,7 +92,9 @@ fn catalog(folder: &Path) -> anyhow::Result<()> {
 fn node(pins: &Path, folder: &Path) -> anyhow::Result<()> {
     install(pins, folder, || {
         fs::copy(pins, folder.join("package.json"))?;
-        run(Command::new("npm").args(["install", "--no-audit", "--no-fund", "--silent"]).current_dir(folder))
+        run(Command::new("npm")
+            .args(["install", "--no-audit", "--no-fund", "--silent"])
+            .current_dir(folder))
     })
 }
 
@@ -67,7 +103,10 @@ fn node(pins: &Path, folder: &Path) -> anyhow::Result<()> {
 const PROGRAMS: [(&str, &[&str]); 6] = [
     ("/usr/bin/chromium", &["chromium", "fonts-dejavu-core"]),
     ("/usr/lib/postgresql/15/bin/postgres", &["postgresql-15"]),
-    ("/usr/lib/postgresql/15/lib/wal2json.so", &["postgresql-15-wal2json"]),
+    (
+        "/usr/lib/postgresql/15/lib/wal2json.so",
+        &["postgresql-15-wal2json"],
+    ),
     // Those without `core` would start a service.
     ("/usr/sbin/mariadbd", &["mariadb-server-core"]),
     ("/usr/bin/mariadb", &["mariadb-client-core"]),
@@ -75,8 +114,12 @@ const PROGRAMS: [(&str, &[&str]); 6] = [
 ];
 
 fn debian() -> anyhow::Result<()> {
-    let absent = PROGRAMS.iter().filter(|(path, _)| !Path::new(path).exists());
-    let packages: Vec<&str> = absent.flat_map(|(_, packages)| packages.iter().copied()).collect();
+    let absent = PROGRAMS
+        .iter()
+        .filter(|(path, _)| !Path::new(path).exists());
+    let packages: Vec<&str> = absent
+        .flat_map(|(_, packages)| packages.iter().copied())
+        .collect();
     if packages.is_empty() {
         return Ok(());
     }
@@ -90,7 +133,11 @@ fn debian() -> anyhow::Result<()> {
 const MARK: &str = ".installed";
 
 /// A copy of the pins beside what was installed says that it is whole.
-fn install(pins: &Path, folder: &Path, run: impl FnOnce() -> anyhow::Result<()>) -> anyhow::Result<()> {
+fn install(
+    pins: &Path,
+    folder: &Path,
+    run: impl FnOnce() -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
     let (wanted, mark) = (fs::read(pins)?, folder.join(MARK));
     if fs::read(&mark).is_ok_and(|installed| installed == wanted) {
         return Ok(());

@@ -9,7 +9,9 @@ pub(super) fn check(events: &Events<'_>, reads: &[Read]) -> Vec<Finding> {
     let mut findings = Vec::new();
     for read in reads.iter().filter(|read| read.moment == Moment::Final) {
         let rows: BTreeSet<Row> = read.rows.iter().copied().collect();
-        let (against, theirs) = first.entry(&read.tenant).or_insert_with(|| (read, rows.clone()));
+        let (against, theirs) = first
+            .entry(&read.tenant)
+            .or_insert_with(|| (read, rows.clone()));
         let disputed = rows.symmetric_difference(theirs).map(|row| Finding {
             trouble: Trouble::Disputed,
             reader: format!("{} against {}", read.reader, against.reader),

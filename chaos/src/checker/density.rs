@@ -9,7 +9,11 @@ pub(super) fn check(reads: &[Read]) -> Vec<Finding> {
     for read in reads.iter().filter(|read| read.moment == Moment::Final) {
         let shards = readers.entry(&read.reader).or_default();
         for row in &read.rows {
-            *shards.entry(row.shard).or_default().entry(row.seq).or_default() += 1;
+            *shards
+                .entry(row.shard)
+                .or_default()
+                .entry(row.seq)
+                .or_default() += 1;
         }
     }
     let mut findings = Vec::new();
@@ -21,12 +25,23 @@ pub(super) fn check(reads: &[Read]) -> Vec<Finding> {
                 Some(1) => None,
                 Some(_) => Some((Trouble::Shared, seq)),
             };
-            findings.extend((1..=last).filter_map(trouble).map(|(trouble, seq)| place(trouble, reader, (shard, seq))));
+            findings.extend(
+                (1..=last)
+                    .filter_map(trouble)
+                    .map(|(trouble, seq)| place(trouble, reader, (shard, seq))),
+            );
         }
     }
     findings
 }
 
 fn place(trouble: Trouble, reader: &str, place: (u32, u64)) -> Finding {
-    Finding { trouble, reader: reader.to_owned(), tenant: String::new(), id: None, places: vec![place], acknowledged_us: None }
+    Finding {
+        trouble,
+        reader: reader.to_owned(),
+        tenant: String::new(),
+        id: None,
+        places: vec![place],
+        acknowledged_us: None,
+    }
 }

@@ -41,7 +41,14 @@ pub struct Finding {
 
 impl fmt::Display for Finding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { trouble, reader, tenant, id, places, acknowledged_us } = self;
+        let Self {
+            trouble,
+            reader,
+            tenant,
+            id,
+            places,
+            acknowledged_us,
+        } = self;
         write!(f, "{trouble:?}: {reader}")?;
         if let Some(id) = id {
             write!(f, ", event {id:#x} of {tenant}")?;
@@ -50,7 +57,12 @@ impl fmt::Display for Finding {
             write!(f, ", shard {shard} seq {seq}")?;
         }
         match acknowledged_us {
-            Some(us) => write!(f, ", acknowledged at {}.{:03} s", us / 1_000_000, us / 1_000 % 1_000),
+            Some(us) => write!(
+                f,
+                ", acknowledged at {}.{:03} s",
+                us / 1_000_000,
+                us / 1_000 % 1_000
+            ),
             None => Ok(()),
         }
     }

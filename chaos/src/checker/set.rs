@@ -25,7 +25,11 @@ pub(super) fn check(events: &Events<'_>, read: &Read) -> Vec<Finding> {
 }
 
 /// Acknowledged before the read began, and not in it.
-fn lost<'a>(events: &'a Events<'_>, read: &'a Read, found: &'a BTreeMap<u64, Places>) -> impl Iterator<Item = Finding> + 'a {
+fn lost<'a>(
+    events: &'a Events<'_>,
+    read: &'a Read,
+    found: &'a BTreeMap<u64, Places>,
+) -> impl Iterator<Item = Finding> + 'a {
     let due = |sent: &Sent<'_>| match (sent.acknowledged_us, read.moment) {
         (Some(_), Moment::Final) => true,
         (Some(at_us), Moment::During(began_us)) => at_us < began_us,
@@ -33,11 +37,19 @@ fn lost<'a>(events: &'a Events<'_>, read: &'a Read, found: &'a BTreeMap<u64, Pla
     };
     events
         .iter()
-        .filter(move |(id, sent)| sent.tenant == read.tenant && due(sent) && !found.contains_key(id))
+        .filter(move |(id, sent)| {
+            sent.tenant == read.tenant && due(sent) && !found.contains_key(id)
+        })
         .map(|(id, sent)| finding(Trouble::Lost, read, *id, Some(sent), Vec::new()))
 }
 
-fn finding(trouble: Trouble, read: &Read, id: u64, sent: Option<&Sent<'_>>, places: Places) -> Finding {
+fn finding(
+    trouble: Trouble,
+    read: &Read,
+    id: u64,
+    sent: Option<&Sent<'_>>,
+    places: Places,
+) -> Finding {
     Finding {
         trouble,
         reader: read.reader.clone(),

@@ -25,7 +25,10 @@ impl Disk {
         fs::create_dir_all(&at)?;
         let image = dir.join(format!("{name}.ext4"));
         match format(&image, &at) {
-            Ok(()) => Ok(Self { at, image: Some(image) }),
+            Ok(()) => Ok(Self {
+                at,
+                image: Some(image),
+            }),
             Err(error) => {
                 say(&format!("{name}: its disk is a folder: {error:#}"));
                 Ok(Self { at, image: None })
@@ -57,9 +60,16 @@ impl Disk {
 
     /// As after the start of the machine. No process may have a file in it open.
     pub(super) fn remount(&self) -> anyhow::Result<()> {
-        let Some(image) = &self.image else { return Ok(()) };
+        let Some(image) = &self.image else {
+            return Ok(());
+        };
         finish(Command::new("umount").arg(&self.at))?;
-        finish(Command::new("mount").args(["-o", "loop"]).arg(image).arg(&self.at))
+        finish(
+            Command::new("mount")
+                .args(["-o", "loop"])
+                .arg(image)
+                .arg(&self.at),
+        )
     }
 
     /// Empty, as a new one. No process may have a file in it open.
@@ -86,12 +96,30 @@ impl Disk {
 
 fn format(image: &Path, at: &Path) -> anyhow::Result<()> {
     fs::File::create(image)?.set_len(IMAGE_BYTES)?;
-    finish(Command::new("mkfs.ext4").args(["-q", "-F", "-m", "0"]).arg(image))?;
-    finish(Command::new("mount").args(["-o", "loop"]).arg(image).arg(at))?;
+    finish(
+        Command::new("mkfs.ext4")
+            .args(["-q", "-F", "-m", "0"])
+            .arg(image),
+    )?;
+    finish(
+        Command::new("mount")
+            .args(["-o", "loop"])
+            .arg(image)
+            .arg(at),
+    )?;
     run(&format!("rmdir {}/lost+found", at.display()))
 }
 
 fn grow(ballast: &Path, bytes: u64) -> anyhow::Result<()> {
     let from = fs::metadata(ballast).map_or(0, |file| file.len());
-    finish(Command::new("fallocate").args(["--offset", &from.to_string(), "--length", &bytes.to_string()]).arg(ballast))
+    finish(
+        Command::new("fallocate")
+            .args([
+                "--offset",
+                &from.to_string(),
+                "--length",
+                &bytes.to_string(),
+            ])
+            .arg(ballast),
+    )
 }

@@ -30,7 +30,12 @@ pub struct Node {
 const NOBODY: &str = "02:00:00:00:00:01";
 
 impl Node {
-    pub(super) fn create(at: Place, settings: &Settings, environment: Vec<(String, String)>, dir: &Path) -> anyhow::Result<Self> {
+    pub(super) fn create(
+        at: Place,
+        settings: &Settings,
+        environment: Vec<(String, String)>,
+        dir: &Path,
+    ) -> anyhow::Result<Self> {
         let name = format!("node-{}", at.place);
         let disk = Disk::create(dir, &name)?;
         let launch = Launch {
@@ -42,7 +47,11 @@ impl Node {
             fail_points: settings.fail_points.clone(),
             log: dir.join(format!("{name}.log")),
         };
-        Ok(Self { at, disk, process: Process::new(launch) })
+        Ok(Self {
+            at,
+            disk,
+            process: Process::new(launch),
+        })
     }
 
     /// Name of its namespace.

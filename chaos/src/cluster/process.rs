@@ -64,7 +64,10 @@ const TICK: Duration = Duration::from_millis(20);
 
 impl Process {
     pub(super) fn new(launch: Launch) -> Self {
-        Self { launch, state: Mutex::default() }
+        Self {
+            launch,
+            state: Mutex::default(),
+        }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -74,21 +77,43 @@ impl Process {
     pub(super) fn start(&self) -> anyhow::Result<()> {
         let mut state = self.state();
         state.is_wanted = true;
-        if state.child.is_none() { self.spawn(&mut state) } else { Ok(()) }
+        if state.child.is_none() {
+            self.spawn(&mut state)
+        } else {
+            Ok(())
+        }
     }
 
     /// Not `ip netns exec`: that would keep mounts of the others' disks.
     fn spawn(&self, state: &mut State) -> anyhow::Result<()> {
-        let Launch { place, namespace, server, data_dir, environment, fail_points, log } = &self.launch;
+        let Launch {
+            place,
+            namespace,
+            server,
+            data_dir,
+            environment,
+            fail_points,
+            log,
+        } = &self.launch;
         let log = OpenOptions::new().create(true).append(true).open(log)?;
         let points = fail_points.of(*place, state.life, state.is_healed);
         let mut command = Command::new("nsenter");
-        command.arg(format!("--net=/run/netns/{namespace}")).arg(server).arg("serve").arg("--data-dir").arg(data_dir);
-        command.envs(environment.iter().cloned()).env("NO_COLOR", "1");
+        command
+            .arg(format!("--net=/run/netns/{namespace}"))
+            .arg(server)
+            .arg("serve")
+            .arg("--data-dir")
+            .arg(data_dir);
+        command
+            .envs(environment.iter().cloned())
+            .env("NO_COLOR", "1");
         if !points.is_empty() {
             command.env("FAILPOINTS", &points);
         }
-        command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
+        command
+            .stdin(Stdio::null())
+            .stdout(log.try_clone()?)
+            .stderr(log);
         state.child = Some(command.spawn().context("nsenter")?);
         state.life += 1;
         (state.fail_points, state.is_told, state.start_again) = (points, false, None);
@@ -101,7 +126,12 @@ impl Process {
         if !state.is_wanted {
             return Ok(());
         }
-        let ended = state.child.as_mut().map(Child::try_wait).transpose()?.flatten();
+        let ended = state
+            .child
+            .as_mut()
+            .map(Child::try_wait)
+            .transpose()?
+            .flatten();
         if let Some(status) = ended {
             state.child = None;
             if !state.is_told {
@@ -109,13 +139,25 @@ impl Process {
             }
         }
         let is_due = state.start_again.is_none_or(|at| Instant::now() >= at);
-        if state.child.is_none() && is_due { self.spawn(&mut state) } else { Ok(()) }
+        if state.child.is_none() && is_due {
+            self.spawn(&mut state)
+        } else {
+            Ok(())
+        }
     }
 
     fn note(&self, state: &mut State, status: &str) {
-        let (place, life, fail_points) = (self.launch.place, state.life - 1, state.fail_points.clone());
-        say(&format!("node {place}: ended by itself: {status} (fail points: {fail_points:?})"));
-        state.exits.push(Exit { place, life, status: status.to_owned(), fail_points });
+        let (place, life, fail_points) =
+            (self.launch.place, state.life - 1, state.fail_points.clone());
+        say(&format!(
+            "node {place}: ended by itself: {status} (fail points: {fail_points:?})"
+        ));
+        state.exits.push(Exit {
+            place,
+            life,
+            status: status.to_owned(),
+            fail_points,
+        });
         state.start_again = Some(Instant::now() + START_AGAIN);
     }
 
@@ -160,8 +202,12 @@ impl Process {
         if state.life != life {
             return Ok(Some(true));
         }
-        let Some(child) = &mut state.child else { return Ok(Some(true)) };
-        let Some(status) = child.try_wait()? else { return Ok(None) };
+        let Some(child) = &mut state.child else {
+            return Ok(Some(true));
+        };
+        let Some(status) = child.try_wait()? else {
+            return Ok(None);
+        };
         state.child = None;
         Ok(Some(status.success()))
     }

@@ -20,17 +20,28 @@ pub(super) async fn read_on(tenants: Vec<String>, shared: Arc<Shared>) -> Vec<Re
     let (mut random, mut reads) = (Random::new(shared.seed, STREAM), Vec::new());
     let mut failed = 0;
     while !shared.senders_stop.load(Ordering::Relaxed) {
-        let (node, tenant) = (random.place(shared.endpoints.len()), &tenants[random.place(tenants.len())]);
+        let (node, tenant) = (
+            random.place(shared.endpoints.len()),
+            &tenants[random.place(tenants.len())],
+        );
         let began_us = shared.clock.us();
         match sql::read(&shared.endpoints[node], tenant).await {
             Ok(rows) => {
                 let reader = format!("node {node} during the load");
-                reads.push(Read { reader, tenant: tenant.clone(), moment: Moment::During(began_us), rows });
+                reads.push(Read {
+                    reader,
+                    tenant: tenant.clone(),
+                    moment: Moment::During(began_us),
+                    rows,
+                });
             }
             Err(_failed) => failed += 1,
         }
         sleep(PAUSE).await;
     }
-    say(&format!("{} queries answered during the load, {failed} not", reads.len()));
+    say(&format!(
+        "{} queries answered during the load, {failed} not",
+        reads.len()
+    ));
     reads
 }

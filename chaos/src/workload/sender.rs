@@ -30,7 +30,11 @@ impl Sender {
     /// Ids of sender `id` are its own.
     pub(super) fn new(id: u64, tenant: &str, load: &Load, shared: Arc<Shared>) -> Self {
         Self {
-            exporters: shared.endpoints.iter().map(|endpoint| Exporter::new(endpoint, tenant)).collect(),
+            exporters: shared
+                .endpoints
+                .iter()
+                .map(|endpoint| Exporter::new(endpoint, tenant))
+                .collect(),
             tenant: tenant.to_owned(),
             random: Random::new(shared.seed, STREAM + id),
             next: id << 32,
@@ -55,7 +59,10 @@ impl Sender {
     }
 
     async fn batch(&mut self, ids: Range<u64>) {
-        let number = self.shared.history.sent(&self.tenant, ids.clone(), self.shared.clock.us());
+        let number = self
+            .shared
+            .history
+            .sent(&self.tenant, ids.clone(), self.shared.clock.us());
         let gives_up = self.random.once_in(self.give_up_once_in);
         while !self.send(ids.clone()).await {
             if gives_up || self.has_to_stop() {
@@ -63,7 +70,9 @@ impl Sender {
             }
             sleep(RETRY_PAUSE).await;
         }
-        self.shared.history.acknowledged(number, self.shared.clock.us());
+        self.shared
+            .history
+            .acknowledged(number, self.shared.clock.us());
         if self.random.once_in(self.again_once_in) {
             self.shared.resent.fetch_add(1, Ordering::Relaxed);
             self.send(ids).await;

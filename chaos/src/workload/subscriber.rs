@@ -40,7 +40,10 @@ struct State {
 
 impl Followed {
     pub(super) fn new(tenant: &str) -> Self {
-        Self { tenant: tenant.to_owned(), state: Mutex::default() }
+        Self {
+            tenant: tenant.to_owned(),
+            state: Mutex::default(),
+        }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -69,15 +72,26 @@ impl Followed {
     #[must_use]
     pub fn complaints(&self) -> Vec<String> {
         let state = self.state();
-        let errors = state.errors.iter().map(|(error, times)| format!("{error} ({times} times)"));
-        errors.chain(state.gaps.iter().cloned()).map(|said| format!("subscription of {}: {said}", self.tenant)).collect()
+        let errors = state
+            .errors
+            .iter()
+            .map(|(error, times)| format!("{error} ({times} times)"));
+        errors
+            .chain(state.gaps.iter().cloned())
+            .map(|said| format!("subscription of {}: {said}", self.tenant))
+            .collect()
     }
 
     /// For the checker.
     #[must_use]
     pub fn read(&self) -> Read {
         let rows = self.state().rows.clone();
-        Read { reader: "subscription".to_owned(), tenant: self.tenant.clone(), moment: Moment::Final, rows }
+        Read {
+            reader: "subscription".to_owned(),
+            tenant: self.tenant.clone(),
+            moment: Moment::Final,
+            rows,
+        }
     }
 
     fn start(&self) -> Start {
@@ -89,10 +103,19 @@ impl Followed {
     fn take(&self, item: Item) {
         let mut state = self.state();
         if let Some(lost) = item.lost {
-            state.gaps.push(format!("a gap in shard {}: {lost:?}", item.shard));
+            state
+                .gaps
+                .push(format!("a gap in shard {}: {lost:?}", item.shard));
         }
-        let row = |(seq, id): (u64, Option<u64>)| Row { id: id.unwrap_or(u64::MAX), shard: item.shard, seq };
-        let seen = item.events.into_iter().map(|(seq, event)| (seq, event.span_id.as_deref().and_then(id_of)));
+        let row = |(seq, id): (u64, Option<u64>)| Row {
+            id: id.unwrap_or(u64::MAX),
+            shard: item.shard,
+            seq,
+        };
+        let seen = item
+            .events
+            .into_iter()
+            .map(|(seq, event)| (seq, event.span_id.as_deref().and_then(id_of)));
         state.rows.extend(seen.map(row));
         state.token = Some(item.resume_token);
     }
@@ -110,7 +133,9 @@ pub(super) async fn follow(followed: Arc<Followed>, number: u64, shared: Arc<Sha
         // It leaves a good node, too: going on elsewhere must always work.
         let leaves = Instant::now() + Duration::from_secs(random.between(4, 12));
         if let Ok(Ok(client)) = timeout(CONNECT_DEADLINE, Client::connect(endpoint)).await {
-            let client = client.with_tenant(&followed.tenant).expect("invariant: a tenant's name is ASCII");
+            let client = client
+                .with_tenant(&followed.tenant)
+                .expect("invariant: a tenant's name is ASCII");
             follow_one(&followed, &client, leaves).await;
         }
         sleep(PAUSE).await;

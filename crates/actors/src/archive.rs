@@ -48,7 +48,9 @@ pub(crate) enum ArchiveError {
     LetterChanged(String),
     #[error("encoder thread: {0}")]
     Thread(#[source] io::Error),
-    #[error("shard {0}: the lake is ahead of this data folder: it belongs to another cluster, or the folder was lost")]
+    #[error(
+        "shard {0}: the lake is ahead of this data folder: it belongs to another cluster, or the folder was lost"
+    )]
     LakeAhead(ShardId),
 }
 
@@ -102,12 +104,21 @@ impl Actor for ArchiverActor {
     type State = Archiver;
     type Arguments = Archiver;
 
-    async fn pre_start(&self, myself: ActorRef<Message>, archiver: Archiver) -> Result<Archiver, ActorProcessingErr> {
+    async fn pre_start(
+        &self,
+        myself: ActorRef<Message>,
+        archiver: Archiver,
+    ) -> Result<Archiver, ActorProcessingErr> {
         drop(myself.send_interval(TICK, || Message::Tick));
         Ok(archiver)
     }
 
-    async fn handle(&self, _: ActorRef<Message>, message: Message, archiver: &mut Archiver) -> Result<(), ActorProcessingErr> {
+    async fn handle(
+        &self,
+        _: ActorRef<Message>,
+        message: Message,
+        archiver: &mut Archiver,
+    ) -> Result<(), ActorProcessingErr> {
         match message {
             Message::Tick => archiver.tick().await,
             Message::Flush(reply) => {
@@ -115,18 +126,39 @@ impl Actor for ArchiverActor {
                 drop(reply.send(done));
             }
             Message::Replay(names, reply) => {
-                drop(reply.send(Box::pin(archiver.replay(&names)).await.map_err(|error| error.to_string())));
+                drop(
+                    reply.send(
+                        Box::pin(archiver.replay(&names))
+                            .await
+                            .map_err(|error| error.to_string()),
+                    ),
+                );
             }
             Message::Purge(names, reply) => {
-                drop(reply.send(archiver.purge(&names).await.map_err(|error| error.to_string())));
+                drop(
+                    reply.send(
+                        archiver
+                            .purge(&names)
+                            .await
+                            .map_err(|error| error.to_string()),
+                    ),
+                );
             }
-            Message::Forget(doomed, reply) => drop(reply.send(Box::pin(archiver.forget(&doomed)).await)),
-            Message::Upkeep(jobs, steps, reply) => drop(reply.send(archiver.ask_for_upkeep(jobs, &steps))),
+            Message::Forget(doomed, reply) => {
+                drop(reply.send(Box::pin(archiver.forget(&doomed)).await))
+            }
+            Message::Upkeep(jobs, steps, reply) => {
+                drop(reply.send(archiver.ask_for_upkeep(jobs, &steps)))
+            }
         }
         Ok(())
     }
 
-    async fn post_stop(&self, _: ActorRef<Message>, archiver: &mut Archiver) -> Result<(), ActorProcessingErr> {
+    async fn post_stop(
+        &self,
+        _: ActorRef<Message>,
+        archiver: &mut Archiver,
+    ) -> Result<(), ActorProcessingErr> {
         archiver.upkeep.end().await;
         Ok(())
     }
@@ -152,7 +184,11 @@ impl Archiver {
                 self.failures += 1;
                 self.wait = (1 << self.failures.min(6)).min(WAIT_MAX_TICKS) + jitter(self.failures);
                 metrics::counter!("watershed_archive_failures_total").increment(1);
-                self.control.route().gateway.backlog().failed(error.to_string());
+                self.control
+                    .route()
+                    .gateway
+                    .backlog()
+                    .failed(error.to_string());
                 tracing::warn!(%error, again_in_seconds = self.wait, "archiving failed, it is tried again");
             }
         }
@@ -189,9 +225,12 @@ impl Archiver {
 
     fn ask_for_upkeep(&mut self, jobs: Vec<Job>, steps: &Steps) -> Result<(), UpkeepError> {
         if !self.control.is_leader() {
-            return Err(UpkeepError::NotCommitter { committer: self.control.me_and_leader().1 });
+            return Err(UpkeepError::NotCommitter {
+                committer: self.control.me_and_leader().1,
+            });
         }
-        jobs.into_iter().for_each(|job| self.upkeep.ask(job, steps.clone()));
+        jobs.into_iter()
+            .for_each(|job| self.upkeep.ask(job, steps.clone()));
         Ok(())
     }
 
@@ -203,7 +242,9 @@ impl Archiver {
 
 /// Up to a quarter more, so that nodes do not come back together.
 fn jitter(failures: u32) -> u32 {
-    let nanos = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).map_or(0, |now| now.subsec_nanos());
+    let nanos = std::time::SystemTime::now()
+        .duration_since(std::time::UNIX_EPOCH)
+        .map_or(0, |now| now.subsec_nanos());
     nanos % (1 + (1 << failures.min(6)) / 4)
 }
 
@@ -223,8 +264,13 @@ impl ArchiverHandle {
         settings: &Settings,
         supervisor: &ActorCell,
     ) -> Result<Self, StartError> {
-        let Settings { flush_interval: interval, archive_rows: rows, archive_bytes: bytes, archive_attempts: attempts, .. } =
-            *settings;
+        let Settings {
+            flush_interval: interval,
+            archive_rows: rows,
+            archive_bytes: bytes,
+            archive_attempts: attempts,
+            ..
+        } = *settings;
         letters::tell_of_former(&settings.data_dir);
         let upkeep = Rounds::new(Arc::clone(&lake), shards.clone(), settings.upkeep.clone());
         let archiver = Archiver {
@@ -232,40 +278,61 @@ impl ArchiverHandle {
             control: control.clone(),
             lake: Arc::clone(&lake),
             // It ends with the snapshot: files are begun before.
-            due: Due { interval: interval - interval / 12, rows, bytes, attempts },
+            due: Due {
+                interval: interval - interval / 12,
+                rows,
+                bytes,
+                attempts,
+            },
             refused: BTreeMap::new(),
             upkeep,
             failures: 0,
             wait: 0,
             recovered: false,
         };
-        let (actor, _joined) = ArchiverActor::spawn_linked(None, ArchiverActor, archiver, supervisor.clone()).await?;
-        Ok(Self { actor, shards, control, lake })
+        let (actor, _joined) =
+            ArchiverActor::spawn_linked(None, ArchiverActor, archiver, supervisor.clone()).await?;
+        Ok(Self {
+            actor,
+            shards,
+            control,
+            lake,
+        })
     }
 
     async fn replay_here(&self, names: Vec<String>) -> Result<Vec<Replayed>, UpkeepError> {
-        self.called(|reply| Message::Replay(names, reply)).await?.map_err(UpkeepError::Not)
+        self.called(|reply| Message::Replay(names, reply))
+            .await?
+            .map_err(UpkeepError::Not)
     }
 
     async fn purge_here(&self, names: Vec<String>) -> Result<Vec<Purged>, UpkeepError> {
-        self.called(|reply| Message::Purge(names, reply)).await?.map_err(UpkeepError::Not)
+        self.called(|reply| Message::Purge(names, reply))
+            .await?
+            .map_err(UpkeepError::Not)
     }
 
     async fn forget_letters(&self, doomed: PeerDoomed) -> Result<Vec<UpkeepStep>, UpkeepError> {
         self.called(|reply| Message::Forget(doomed, reply)).await
     }
 
-    async fn called<T: Send + 'static>(&self, message: impl FnOnce(RpcReplyPort<T>) -> Message) -> Result<T, UpkeepError> {
+    async fn called<T: Send + 'static>(
+        &self,
+        message: impl FnOnce(RpcReplyPort<T>) -> Message,
+    ) -> Result<T, UpkeepError> {
         match self.actor.call(message, None).await {
             Ok(CallResult::Success(done)) => Ok(done),
-            Ok(CallResult::Timeout | CallResult::SenderError) | Err(_) => Err(UpkeepError::Not(STOPPING.to_owned())),
+            Ok(CallResult::Timeout | CallResult::SenderError) | Err(_) => {
+                Err(UpkeepError::Not(STOPPING.to_owned()))
+            }
         }
     }
 
     /// Has this node's archiver do these.
     async fn jobs(&self, jobs: Vec<Job>) -> Result<Vec<UpkeepStep>, UpkeepError> {
         let (steps, mut told) = mpsc::channel(STEPS_MAX);
-        self.called(|reply| Message::Upkeep(jobs, steps, reply)).await??;
+        self.called(|reply| Message::Upkeep(jobs, steps, reply))
+            .await??;
         let mut done = Vec::new();
         while let Some(step) = told.recv().await {
             done.push(step);
@@ -274,7 +341,10 @@ impl ArchiverHandle {
     }
 
     pub(crate) async fn flush(&self) -> bool {
-        matches!(self.actor.call(Message::Flush, None).await, Ok(CallResult::Success(true)))
+        matches!(
+            self.actor.call(Message::Flush, None).await,
+            Ok(CallResult::Success(true))
+        )
     }
 
     pub(crate) async fn stop(&self) {

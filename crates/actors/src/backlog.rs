@@ -44,8 +44,15 @@ impl Backlog {
     /// At most about so many bytes: an entry that is on its way may go beyond.
     #[must_use]
     pub fn new(bytes_max: u64) -> Self {
-        let inner = Inner { bytes_max, used: AtomicU64::new(0), refusals: AtomicU64::new(0), failing: Mutex::default() };
-        Self { inner: Arc::new(inner) }
+        let inner = Inner {
+            bytes_max,
+            used: AtomicU64::new(0),
+            refusals: AtomicU64::new(0),
+            failing: Mutex::default(),
+        };
+        Self {
+            inner: Arc::new(inner),
+        }
     }
 
     /// Bytes of the log that are in no snapshot of the lake, of all replicas here.
@@ -77,19 +84,29 @@ impl Backlog {
             return Ok(());
         }
         metrics::counter!("watershed_archive_backlog_refusals_total").increment(1);
-        let why = self.failing().map_or_else(String::new, |failing| format!(": archiving fails: {}", failing.reason));
-        Err(Full { used: self.used(), bytes_max: self.inner.bytes_max, why, retry_after: self.retry_after() })
+        let why = self.failing().map_or_else(String::new, |failing| {
+            format!(": archiving fails: {}", failing.reason)
+        });
+        Err(Full {
+            used: self.used(),
+            bytes_max: self.inner.bytes_max,
+            why,
+            retry_after: self.retry_after(),
+        })
     }
 
     fn retry_after(&self) -> Duration {
         let refusals = self.inner.refusals.fetch_add(1, Ordering::Relaxed);
-        let spread = (refusals.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 40) as f64 / (1u64 << 24) as f64;
+        let spread =
+            (refusals.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 40) as f64 / (1u64 << 24) as f64;
         RETRY_AFTER.mul_f64(1.0 + spread)
     }
 
     pub(crate) fn failed(&self, reason: String) {
         let mut failing = self.lock();
-        let since = failing.as_ref().map_or_else(Instant::now, |failing| failing.since);
+        let since = failing
+            .as_ref()
+            .map_or_else(Instant::now, |failing| failing.since);
         *failing = Some(Failing { reason, since });
     }
 
@@ -98,7 +115,10 @@ impl Backlog {
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<Failing>> {
-        self.inner.failing.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner
+            .failing
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -119,7 +139,10 @@ impl Share {
     }
 
     pub(crate) fn set(&mut self, bytes: u64) {
-        self.backlog.inner.used.fetch_add(bytes.wrapping_sub(self.bytes), Ordering::AcqRel);
+        self.backlog
+            .inner
+            .used
+            .fetch_add(bytes.wrapping_sub(self.bytes), Ordering::AcqRel);
         self.bytes = bytes;
     }
 }
@@ -145,7 +168,10 @@ mod tests {
         backlog.failed("no catalog".to_owned());
         let full = backlog.check().expect_err("is full");
         assert!(full.retry_after >= RETRY_AFTER);
-        assert_eq!(full.to_string(), "100 bytes wait for the lake, archive_backlog is 100: archiving fails: no catalog");
+        assert_eq!(
+            full.to_string(),
+            "100 bytes wait for the lake, archive_backlog is 100: archiving fails: no catalog"
+        );
         one.set(10);
         backlog.worked();
         assert_eq!((backlog.used(), backlog.check()), (50, Ok(())));

@@ -53,7 +53,9 @@ impl Budget {
             refusals: AtomicU64::new(0),
             since: Instant::now(),
         };
-        Self { inner: Arc::new(inner) }
+        Self {
+            inner: Arc::new(inner),
+        }
     }
 
     /// Claims bytes. One request bigger than the whole budget is admitted when nothing else is in flight.
@@ -62,15 +64,27 @@ impl Budget {
     /// [`Busy`] when they do not fit.
     pub fn admit(&self, bytes: usize) -> Result<Permit, Busy> {
         self.claim(0, bytes)?;
-        Ok(Permit { budget: self.clone(), bytes })
+        Ok(Permit {
+            budget: self.clone(),
+            bytes,
+        })
     }
 
     /// Claims `more` for a request that has `mine` already.
     fn claim(&self, mine: usize, more: usize) -> Result<(), Busy> {
         let bytes_max = self.inner.bytes_max;
-        let fits = |used: usize| (used == mine || used.saturating_add(more) <= bytes_max).then_some(used + more);
-        let claimed = self.inner.used.fetch_update(Ordering::AcqRel, Ordering::Acquire, fits);
-        claimed.map(drop).map_err(|used| Busy { used, bytes_max, retry_after: self.retry_after() })
+        let fits = |used: usize| {
+            (used == mine || used.saturating_add(more) <= bytes_max).then_some(used + more)
+        };
+        let claimed = self
+            .inner
+            .used
+            .fetch_update(Ordering::AcqRel, Ordering::Acquire, fits);
+        claimed.map(drop).map_err(|used| Busy {
+            used,
+            bytes_max,
+            retry_after: self.retry_after(),
+        })
     }
 
     /// Bytes in flight now.
@@ -89,9 +103,14 @@ impl Budget {
     #[must_use]
     pub fn retry_after(&self) -> Duration {
         let drained = self.inner.drained.load(Ordering::Relaxed).max(1);
-        let wait = self.inner.since.elapsed().mul_f64((self.used() as f64 / drained as f64).min(1e3));
+        let wait = self
+            .inner
+            .since
+            .elapsed()
+            .mul_f64((self.used() as f64 / drained as f64).min(1e3));
         let refusals = self.inner.refusals.fetch_add(1, Ordering::Relaxed);
-        let spread = (refusals.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 40) as f64 / (1u64 << 24) as f64;
+        let spread =
+            (refusals.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 40) as f64 / (1u64 << 24) as f64;
         wait.clamp(RETRY_MIN, RETRY_MAX).mul_f64(1.0 + spread / 2.0)
     }
 }
@@ -111,8 +130,14 @@ impl Permit {
 
 impl Drop for Permit {
     fn drop(&mut self) {
-        self.budget.inner.used.fetch_sub(self.bytes, Ordering::AcqRel);
-        self.budget.inner.drained.fetch_add(self.bytes as u64, Ordering::Relaxed);
+        self.budget
+            .inner
+            .used
+            .fetch_sub(self.bytes, Ordering::AcqRel);
+        self.budget
+            .inner
+            .drained
+            .fetch_add(self.bytes as u64, Ordering::Relaxed);
     }
 }
 
@@ -135,7 +160,10 @@ mod tests {
     #[test]
     fn a_request_that_unfolds_claims_what_it_became() {
         let budget = Budget::new(100);
-        let (mut small, other) = (budget.admit(10).expect("fits"), budget.admit(50).expect("fits"));
+        let (mut small, other) = (
+            budget.admit(10).expect("fits"),
+            budget.admit(50).expect("fits"),
+        );
         small.grow_to(5).expect("smaller is no growth");
         small.grow_to(50).expect("fits");
         assert_eq!(small.grow_to(51).expect_err("does not fit").used, 100);

@@ -41,12 +41,24 @@ impl ControlHandle {
     pub(crate) async fn open(opening: &Opening, is_founder: bool) -> Result<Self, StartError> {
         let failed = |error: &dyn std::fmt::Display| StartError::Control(error.to_string());
         let path = opening.data_dir.join("control.db");
-        let store = Store::open(&path, watershed_hot::Options::default()).map_err(|error| failed(&error))?;
+        let store = Store::open(&path, watershed_hot::Options::default())
+            .map_err(|error| failed(&error))?;
         let (control, view) = Control::new();
         let disk = Disk::new(store);
-        let group = opening.group(GroupId::CONTROL, &disk, Box::new(control), is_founder).await;
-        let route = Route::new(GroupId::CONTROL, opening.gateway.clone(), Arc::clone(&opening.peers), None);
-        Ok(Self { route, group: group.map_err(|error| failed(&error))?, view })
+        let group = opening
+            .group(GroupId::CONTROL, &disk, Box::new(control), is_founder)
+            .await;
+        let route = Route::new(
+            GroupId::CONTROL,
+            opening.gateway.clone(),
+            Arc::clone(&opening.peers),
+            None,
+        );
+        Ok(Self {
+            route,
+            group: group.map_err(|error| failed(&error))?,
+            view,
+        })
     }
 
     /// Follows the cluster.
@@ -60,15 +72,26 @@ impl ControlHandle {
     }
 
     /// Waits until the cluster is as wanted.
-    pub(crate) async fn wait_for(&self, wanted: impl FnMut(&Arc<ControlView>) -> bool) -> Option<Arc<ControlView>> {
-        self.view.clone().wait_for(wanted).await.ok().map(|view| Arc::clone(&view))
+    pub(crate) async fn wait_for(
+        &self,
+        wanted: impl FnMut(&Arc<ControlView>) -> bool,
+    ) -> Option<Arc<ControlView>> {
+        self.view
+            .clone()
+            .wait_for(wanted)
+            .await
+            .ok()
+            .map(|view| Arc::clone(&view))
     }
 
     /// The cluster with everything that was decided before now.
     pub(crate) async fn fresh(&self) -> Result<Arc<ControlView>, GroupError> {
         let end = Instant::now() + FRESH_DEADLINE;
-        let wanted =
-            if self.is_leader() { self.group.read_index().await.map(|()| None)? } else { Some(self.leaders_index().await?) };
+        let wanted = if self.is_leader() {
+            self.group.read_index().await.map(|()| None)?
+        } else {
+            Some(self.leaders_index().await?)
+        };
         while self.group.status().applied < wanted {
             if Instant::now() > end {
                 return Err(GroupError::NoLeader(FRESH_DEADLINE));
@@ -81,17 +104,28 @@ impl ControlHandle {
     async fn leaders_index(&self) -> Result<Lsn, GroupError> {
         let nobody = || GroupError::NotLeader { leader: None };
         let attempt = |leader, left| async move {
-            let asked = self.route.ask(leader, Ask::ReadIndex, Bytes::new(), left).await;
-            let positions = asked.map_err(|_elsewhere| nobody())?.positions.unwrap_or_default();
+            let asked = self
+                .route
+                .ask(leader, Ask::ReadIndex, Bytes::new(), left)
+                .await;
+            let positions = asked
+                .map_err(|_elsewhere| nobody())?
+                .positions
+                .unwrap_or_default();
             Ok(Lsn(positions.tail_seq))
         };
-        self.route.until_led(FRESH_DEADLINE, nobody, attempt, |_| true).await
+        self.route
+            .until_led(FRESH_DEADLINE, nobody, attempt, |_| true)
+            .await
     }
 
     /// Says where this node is, unless the cluster knows it, as soon as there is a leader.
     pub(crate) fn tell_move(&self, me: NodeId, who: JoinNode) {
-        let known =
-            |view: &ControlView| view.nodes.get(&me).is_some_and(|node| node.address == who.address && node.zone == who.zone);
+        let known = |view: &ControlView| {
+            view.nodes
+                .get(&me)
+                .is_some_and(|node| node.address == who.address && node.zone == who.zone)
+        };
         if known(&self.view()) {
             return;
         }
@@ -106,21 +140,36 @@ impl ControlHandle {
 
     /// Has tenants spread over all shards; returns when the log says so.
     pub(crate) async fn spread(&self, tenants: &[TenantId]) -> Result<(), StartError> {
-        for tenant in tenants.iter().filter(|tenant| !self.view().spread.contains(*tenant)) {
-            let command = Command::Spread(SpreadTenant { tenant: tenant.as_str().to_owned() });
+        for tenant in tenants
+            .iter()
+            .filter(|tenant| !self.view().spread.contains(*tenant))
+        {
+            let command = Command::Spread(SpreadTenant {
+                tenant: tenant.as_str().to_owned(),
+            });
             while let Err(error) = self.propose(command.clone()).await {
                 tracing::info!(%tenant, %error, "waiting for the control group");
                 tokio::time::sleep(TELL_AGAIN).await;
             }
         }
-        let all = self.wait_for(|view| tenants.iter().all(|tenant| view.spread.contains(tenant))).await;
-        all.map(drop).ok_or_else(|| StartError::Control("the replica stopped".to_owned()))
+        let all = self
+            .wait_for(|view| tenants.iter().all(|tenant| view.spread.contains(tenant)))
+            .await;
+        all.map(drop)
+            .ok_or_else(|| StartError::Control("the replica stopped".to_owned()))
     }
 
     /// Puts a command into the log, on the leader; the node that it was about, `None` when it was refused.
     pub(crate) async fn propose(&self, command: Command) -> Result<Option<NodeId>, GroupError> {
-        let payload = Bytes::from(ControlCommand { command: Some(command) }.encode_to_vec());
-        Ok(Control::answered(&propose(&self.route, EntryKind::Control, payload).await?))
+        let payload = Bytes::from(
+            ControlCommand {
+                command: Some(command),
+            }
+            .encode_to_vec(),
+        );
+        Ok(Control::answered(
+            &propose(&self.route, EntryKind::Control, payload).await?,
+        ))
     }
 
     pub(crate) fn route(&self) -> &Route {
@@ -143,13 +192,20 @@ impl ControlHandle {
 
     /// Whether nobody else votes.
     pub(crate) fn is_alone(&self) -> bool {
-        self.group.status().voters.iter().all(|voter| *voter == self.route.me)
+        self.group
+            .status()
+            .voters
+            .iter()
+            .all(|voter| *voter == self.route.me)
     }
 
     /// Founds the cluster unless it was founded before.
     pub(crate) async fn found(&self, found: Command) -> Result<(), StartError> {
         let failed = |error: GroupError| StartError::Control(error.to_string());
-        self.group.wait_leader(FOUND_DEADLINE).await.map_err(failed)?;
+        self.group
+            .wait_leader(FOUND_DEADLINE)
+            .await
+            .map_err(failed)?;
         self.group.read_index().await.map_err(failed)?;
         if self.view().cluster_id.is_empty() {
             self.propose(found).await.map_err(failed)?;
@@ -176,7 +232,14 @@ impl ControlHandle {
     pub(crate) fn others(&self) -> BTreeMap<NodeId, Option<String>> {
         let view = self.view();
         let others = view.nodes.iter().filter(|(id, _)| **id != self.route.me);
-        others.map(|(id, node)| (*id, (node.state != NodeState::Removed).then(|| node.address.clone()))).collect()
+        others
+            .map(|(id, node)| {
+                (
+                    *id,
+                    (node.state != NodeState::Removed).then(|| node.address.clone()),
+                )
+            })
+            .collect()
     }
 
     /// Whether a shard stands on this node alone, as it does until others join. The view alone does not say so: at the

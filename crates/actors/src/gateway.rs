@@ -40,7 +40,14 @@ impl Gateway {
     /// Nothing is here yet; appends of others count against `budget`, what is committed here against `backlog`.
     #[must_use]
     pub fn new(me: NodeId, budget: Budget, backlog: Backlog) -> Self {
-        Self { inner: Arc::new(Inner { me, budget, backlog, here: RwLock::default() }) }
+        Self {
+            inner: Arc::new(Inner {
+                me,
+                budget,
+                backlog,
+                here: RwLock::default(),
+            }),
+        }
     }
 
     pub(crate) fn me(&self) -> NodeId {
@@ -56,11 +63,17 @@ impl Gateway {
     }
 
     fn here(&self) -> RwLockReadGuard<'_, Here> {
-        self.inner.here.read().unwrap_or_else(PoisonError::into_inner)
+        self.inner
+            .here
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     fn change(&self) -> RwLockWriteGuard<'_, Here> {
-        self.inner.here.write().unwrap_or_else(PoisonError::into_inner)
+        self.inner
+            .here
+            .write()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn open_group(&self, id: GroupId, group: Group) {

@@ -35,11 +35,20 @@ impl Actor for IngestActor {
     type State = Arc<Shards>;
     type Arguments = Arc<Shards>;
 
-    async fn pre_start(&self, _: ActorRef<Job>, shards: Arc<Shards>) -> Result<Arc<Shards>, ActorProcessingErr> {
+    async fn pre_start(
+        &self,
+        _: ActorRef<Job>,
+        shards: Arc<Shards>,
+    ) -> Result<Arc<Shards>, ActorProcessingErr> {
         Ok(shards)
     }
 
-    async fn handle(&self, _: ActorRef<Job>, Job(work): Job, shards: &mut Arc<Shards>) -> Result<(), ActorProcessingErr> {
+    async fn handle(
+        &self,
+        _: ActorRef<Job>,
+        Job(work): Job,
+        shards: &mut Arc<Shards>,
+    ) -> Result<(), ActorProcessingErr> {
         work(Arc::clone(shards));
         Ok(())
     }
@@ -52,12 +61,28 @@ pub(crate) struct Ingest {
 }
 
 impl Ingest {
-    pub(crate) async fn start(count: usize, shards: &Arc<Shards>, supervisor: &ActorCell) -> Result<Self, ractor::SpawnErr> {
+    pub(crate) async fn start(
+        count: usize,
+        shards: &Arc<Shards>,
+        supervisor: &ActorCell,
+    ) -> Result<Self, ractor::SpawnErr> {
         let mut actors = Vec::new();
         for _ in 0..count.max(1) {
-            actors.push(IngestActor::spawn_linked(None, IngestActor, Arc::clone(shards), supervisor.clone()).await?.0);
+            actors.push(
+                IngestActor::spawn_linked(
+                    None,
+                    IngestActor,
+                    Arc::clone(shards),
+                    supervisor.clone(),
+                )
+                .await?
+                .0,
+            );
         }
-        Ok(Self { actors, next: AtomicUsize::new(0) })
+        Ok(Self {
+            actors,
+            next: AtomicUsize::new(0),
+        })
     }
 
     /// Decodes on an ingest actor, then appends; `None` when the node stops.

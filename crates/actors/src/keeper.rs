@@ -22,15 +22,23 @@ pub(crate) struct Keeper {
 
 impl Keeper {
     pub(crate) fn new(opening: Opening, control: ControlHandle) -> Self {
-        Self { opening, control, settled: None }
+        Self {
+            opening,
+            control,
+            settled: None,
+        }
     }
 
     /// Opens what is missing.
     pub(crate) async fn open(&self) -> Result<(), StartError> {
         let (view, me) = (self.control.view(), self.opening.me);
-        let missing = view.shards_of(me).filter(|shard| self.opening.gateway.replica(*shard).is_none());
+        let missing = view
+            .shards_of(me)
+            .filter(|shard| self.opening.gateway.replica(*shard).is_none());
         for shard in missing.collect::<Vec<_>>() {
-            self.opening.shard(shard, self.control.holds_alone(shard)).await?;
+            self.opening
+                .shard(shard, self.control.holds_alone(shard))
+                .await?;
         }
         Ok(())
     }
@@ -40,7 +48,9 @@ impl Keeper {
         if self.surplus(&self.control.view()).is_empty() {
             return Ok(());
         }
-        let Ok(view) = self.control.fresh().await else { return Ok(()) };
+        let Ok(view) = self.control.fresh().await else {
+            return Ok(());
+        };
         for shard in self.surplus(&view) {
             tracing::info!(%shard, "this node holds no replica any more");
             self.opening.drop_shard(shard).await?;
@@ -50,7 +60,9 @@ impl Keeper {
 
     fn surplus(&self, view: &ControlView) -> Vec<ShardId> {
         let replicas = self.opening.gateway.replicas();
-        let elsewhere = replicas.iter().filter(|replica| !view.replicas_of(replica.id()).contains(&self.opening.me));
+        let elsewhere = replicas
+            .iter()
+            .filter(|replica| !view.replicas_of(replica.id()).contains(&self.opening.me));
         elsewhere.map(|replica| replica.id()).collect()
     }
 }
@@ -60,7 +72,11 @@ impl Tick for Keeper {
 
     async fn tick(&mut self) -> Result<(), ActorProcessingErr> {
         let view = self.control.view();
-        if self.settled.as_ref().is_some_and(|settled| Arc::ptr_eq(settled, &view)) {
+        if self
+            .settled
+            .as_ref()
+            .is_some_and(|settled| Arc::ptr_eq(settled, &view))
+        {
             return Ok(());
         }
         self.open().await?;

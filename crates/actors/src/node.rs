@@ -23,7 +23,9 @@ use crate::keeper::Keeper;
 use crate::operator::Operator;
 use crate::peers::Alone;
 use crate::route::Route;
-use crate::shard::{AppendError, Appended, Opening, ReadError, Replica, ShardHandle, ShardSettings};
+use crate::shard::{
+    AppendError, Appended, Opening, ReadError, Replica, ShardHandle, ShardSettings,
+};
 use crate::subscriber::{Cursor, Filter, Hub, OnLag, Subscriber};
 use crate::supervisor::{self, Supervisor};
 use crate::tick::{Now, Tick as _};
@@ -76,7 +78,11 @@ impl Membership {
     /// A cluster of one node, with a budget of so many bytes in flight.
     #[must_use]
     pub fn alone(cluster_id: &str, shards: u16, budget_bytes: usize) -> Self {
-        let founder = JoinNode { join_id: cluster_id.to_owned(), address: String::new(), zone: String::new() };
+        let founder = JoinNode {
+            join_id: cluster_id.to_owned(),
+            address: String::new(),
+            zone: String::new(),
+        };
         let founding = FoundCluster {
             cluster_id: cluster_id.to_owned(),
             shards: u32::from(shards),
@@ -85,7 +91,13 @@ impl Membership {
         };
         let me = NodeId(1);
         let gateway = Gateway::new(me, Budget::new(budget_bytes), Backlog::new(u64::MAX));
-        Self { me, gateway, peers: Arc::new(Alone), founding: Some(founding), who: founder }
+        Self {
+            me,
+            gateway,
+            peers: Arc::new(Alone),
+            founding: Some(founding),
+            who: founder,
+        }
     }
 }
 
@@ -144,15 +156,27 @@ impl Node {
     ///
     /// # Errors
     /// [`StartError`] when a file, folder or actor does not come up.
-    pub async fn start(settings: Settings, cluster: Membership, lake: Option<Arc<Lake>>) -> Result<Self, StartError> {
+    pub async fn start(
+        settings: Settings,
+        cluster: Membership,
+        lake: Option<Arc<Lake>>,
+    ) -> Result<Self, StartError> {
         std::fs::create_dir_all(&settings.data_dir)?;
         let (tell, failed) = watch::channel(None);
         let supervisor = Supervisor::spawn(None, Supervisor, tell).await?.0;
-        let Membership { me, gateway, peers, founding, who } = cluster;
+        let Membership {
+            me,
+            gateway,
+            peers,
+            founding,
+            who,
+        } = cluster;
         let opening = Opening {
             me,
             data_dir: settings.data_dir.clone().into(),
-            settings: ShardSettings { hot_retention: settings.hot_retention },
+            settings: ShardSettings {
+                hot_retention: settings.hot_retention,
+            },
             peers,
             gateway: gateway.clone(),
             supervisor: supervisor.get_cell(),
@@ -165,14 +189,18 @@ impl Node {
         let keeper = keeper.start(supervisor.get_cell()).await?;
         let shards = Arc::new(Shards::new(&opening, &control));
         let operator = Operator::new(control.clone(), shards.handles.clone());
-        let controller = Controller::new(control.clone(), operator.clone()).start(supervisor.get_cell()).await?;
+        let controller = Controller::new(control.clone(), operator.clone())
+            .start(supervisor.get_cell())
+            .await?;
         control.spread(&settings.high_volume).await?;
         shards.ready().await;
         let archiver = match lake {
             Some(lake) => {
                 let shards = shards.handles.clone();
                 let cell = supervisor.get_cell();
-                let archiver = Arc::new(ArchiverHandle::start(shards, control.clone(), lake, &settings, &cell).await?);
+                let archiver = Arc::new(
+                    ArchiverHandle::start(shards, control.clone(), lake, &settings, &cell).await?,
+                );
                 gateway.open_lake(Arc::clone(&archiver));
                 Some(archiver)
             }
@@ -180,8 +208,22 @@ impl Node {
         };
         let hub = Hub::start(shards.handles.clone(), supervisor.get_cell()).await?;
         let ingest = Ingest::start(settings.ingest_actors, &shards, &supervisor.get_cell()).await?;
-        let inner = Inner { gateway, control, keeper, controller, operator, shards, ingest, hub, archiver, supervisor, failed };
-        Ok(Self { inner: Arc::new(inner) })
+        let inner = Inner {
+            gateway,
+            control,
+            keeper,
+            controller,
+            operator,
+            shards,
+            ingest,
+            hub,
+            archiver,
+            supervisor,
+            failed,
+        };
+        Ok(Self {
+            inner: Arc::new(inner),
+        })
     }
 
     /// Bytes in flight.
@@ -225,7 +267,11 @@ impl Node {
     /// # Errors
     /// When the control group has no leader.
     pub async fn fresh_ring(&self) -> Result<Arc<Ring>, ReadError> {
-        self.inner.control.fresh().await.map_err(|error| ReadError::NoLeader(error.to_string()))?;
+        self.inner
+            .control
+            .fresh()
+            .await
+            .map_err(|error| ReadError::NoLeader(error.to_string()))?;
         Ok(self.ring())
     }
 
@@ -262,8 +308,19 @@ impl Node {
     ///
     /// `filter` says what is worth waking it for: steps hold other events, too.
     #[must_use]
-    pub fn subscribe(&self, tenant: TenantId, filter: Arc<Filter>, on_lag: OnLag, cursors: &[Cursor]) -> Subscriber {
-        Subscriber::new(self.inner.hub.clone(), self.shards(), (tenant, filter, on_lag), cursors)
+    pub fn subscribe(
+        &self,
+        tenant: TenantId,
+        filter: Arc<Filter>,
+        on_lag: OnLag,
+        cursors: &[Cursor],
+    ) -> Subscriber {
+        Subscriber::new(
+            self.inner.hub.clone(),
+            self.shards(),
+            (tenant, filter, on_lag),
+            cursors,
+        )
     }
 
     /// From now on other nodes may have events aggregated here.
@@ -274,8 +331,14 @@ impl Node {
     /// Returns with the reason when an actor failed: the process should end.
     pub async fn failed(&self) -> String {
         let mut failed = self.inner.failed.clone();
-        let reason = failed.wait_for(Option::is_some).await.map(|reason| reason.clone());
-        reason.ok().flatten().unwrap_or_else(|| "supervisor is gone".to_owned())
+        let reason = failed
+            .wait_for(Option::is_some)
+            .await
+            .map(|reason| reason.clone());
+        reason
+            .ok()
+            .flatten()
+            .unwrap_or_else(|| "supervisor is gone".to_owned())
     }
 
     /// Finishes what is in flight and ends every actor; what is committed and not archived stays in the log.
@@ -297,13 +360,18 @@ impl Node {
 }
 
 /// The control group, once it knows this node and this node knows all that it decided: nothing is opened by an old entry.
-async fn join(opening: &Opening, founding: Option<FoundCluster>) -> Result<ControlHandle, StartError> {
+async fn join(
+    opening: &Opening,
+    founding: Option<FoundCluster>,
+) -> Result<ControlHandle, StartError> {
     let control = ControlHandle::open(opening, founding.is_some()).await?;
     if let Some(found) = founding.filter(|_| control.is_alone()) {
         control.found(Command::Found(found)).await?;
     }
     opening.gateway.open_door(control.clone());
-    let known = control.wait_for(|view| view.nodes.contains_key(&opening.me)).await;
+    let known = control
+        .wait_for(|view| view.nodes.contains_key(&opening.me))
+        .await;
     known.ok_or_else(|| StartError::Control("the replica stopped".to_owned()))?;
     control.tell_peers().await;
     while let Err(error) = control.fresh().await {
@@ -318,10 +386,22 @@ impl Shards {
         let view = control.view();
         let handle = |shard: u16| {
             let (gateway, peers) = (opening.gateway.clone(), Arc::clone(&opening.peers));
-            ShardHandle::new(ShardId(shard), Route::new(GroupId::of_shard(ShardId(shard)), gateway, peers, Some(control.watch())))
+            ShardHandle::new(
+                ShardId(shard),
+                Route::new(
+                    GroupId::of_shard(ShardId(shard)),
+                    gateway,
+                    peers,
+                    Some(control.watch()),
+                ),
+            )
         };
         let shards = u16::try_from(view.shards.len()).unwrap_or(u16::MAX);
-        Self { view: control.watch(), ring: Mutex::new(Arc::new(Ring::new(shards))), handles: (0..shards).map(handle).collect() }
+        Self {
+            view: control.watch(),
+            ring: Mutex::new(Arc::new(Ring::new(shards))),
+            handles: (0..shards).map(handle).collect(),
+        }
     }
 
     /// With every tenant that is spread by now; none ever comes back together.
@@ -346,21 +426,36 @@ impl Shards {
         }
     }
 
-    pub(crate) async fn append(&self, batch: EventBatch, permit: Permit) -> Result<Appended, AppendError> {
+    pub(crate) async fn append(
+        &self,
+        batch: EventBatch,
+        permit: Permit,
+    ) -> Result<Appended, AppendError> {
         let permit = Arc::new(permit);
-        let append = |(shard, part): (ShardId, EventBatch)| self.handles[usize::from(shard.0)].append(part, Arc::clone(&permit));
+        let append = |(shard, part): (ShardId, EventBatch)| {
+            self.handles[usize::from(shard.0)].append(part, Arc::clone(&permit))
+        };
         let done = try_join_all(split(&self.ring(), batch).into_iter().map(append)).await?;
         let sum = |field: fn(&Appended) -> u64| done.iter().map(field).sum();
-        Ok(Appended { events: sum(|one| one.events), duplicates: sum(|one| one.duplicates) })
+        Ok(Appended {
+            events: sum(|one| one.events),
+            duplicates: sum(|one| one.duplicates),
+        })
     }
 }
 
 /// The routing key of an event: trace, else session, else actor, else the event itself.
 fn key_of<'a>(row: &Row<'a>) -> &'a str {
-    [Column::TraceId, Column::SessionId, Column::ActorId, Column::AnonymousId, Column::Id]
-        .into_iter()
-        .find_map(|column| row.get(column).ok().flatten().and_then(Value::as_str))
-        .unwrap_or("")
+    [
+        Column::TraceId,
+        Column::SessionId,
+        Column::ActorId,
+        Column::AnonymousId,
+        Column::Id,
+    ]
+    .into_iter()
+    .find_map(|column| row.get(column).ok().flatten().and_then(Value::as_str))
+    .unwrap_or("")
 }
 
 fn split(ring: &Ring, batch: EventBatch) -> Vec<(ShardId, EventBatch)> {
@@ -370,7 +465,13 @@ fn split(ring: &Ring, batch: EventBatch) -> Vec<(ShardId, EventBatch)> {
     }
     let mut parts = BTreeMap::<ShardId, Vec<usize>>::new();
     for (index, row) in batch.rows().enumerate() {
-        parts.entry(ring.shard(&tenant, key_of(&row).as_bytes())).or_default().push(index);
+        parts
+            .entry(ring.shard(&tenant, key_of(&row).as_bytes()))
+            .or_default()
+            .push(index);
     }
-    parts.into_iter().filter_map(|(shard, rows)| Some((shard, batch.select(&rows)?))).collect()
+    parts
+        .into_iter()
+        .filter_map(|(shard, rows)| Some((shard, batch.select(&rows)?)))
+        .collect()
 }

@@ -52,18 +52,26 @@ impl Ask {
     #[must_use]
     pub fn from_number(number: u8) -> Option<Self> {
         use Ask::{
-            Append, Heads, Join, Letters, Partial, Propose, ReadIndex, Replicas, Scan, Stage, Staged, Tail, Transfer, Upkeep,
-            Voters,
+            Append, Heads, Join, Letters, Partial, Propose, ReadIndex, Replicas, Scan, Stage,
+            Staged, Tail, Transfer, Upkeep, Voters,
         };
-        let shards = [Append, ReadIndex, Propose, Voters, Transfer, Join, Scan, Heads, Tail, Staged, Replicas];
-        shards.into_iter().chain([Upkeep, Stage, Partial, Letters]).find(|ask| *ask as u8 == number)
+        let shards = [
+            Append, ReadIndex, Propose, Voters, Transfer, Join, Scan, Heads, Tail, Staged, Replicas,
+        ];
+        shards
+            .into_iter()
+            .chain([Upkeep, Stage, Partial, Letters])
+            .find(|ask| *ask as u8 == number)
     }
 
     /// Whether its answer may be large.
     #[must_use]
     pub fn is_bulky(self) -> bool {
         use Ask::{Heads, Letters, Partial, Replicas, Scan, Staged, Upkeep};
-        matches!(self, Scan | Heads | Staged | Replicas | Upkeep | Letters | Partial)
+        matches!(
+            self,
+            Scan | Heads | Staged | Replicas | Upkeep | Letters | Partial
+        )
     }
 }
 

@@ -47,7 +47,9 @@ impl Unanswered {
     /// Whether nothing happened and another node, or the same one later, may do it.
     pub(crate) fn is_elsewhere(&self) -> bool {
         match self {
-            Self::Refused(refusal) => matches!(refusal.reason(), Reason::NotLeader | Reason::Stopped),
+            Self::Refused(refusal) => {
+                matches!(refusal.reason(), Reason::NotLeader | Reason::Stopped)
+            }
             Self::Unreachable(_) => true,
             Self::Unknown(_) => false,
         }
@@ -70,7 +72,14 @@ impl Route {
         peers: Arc<dyn Peers>,
         view: Option<watch::Receiver<Arc<ControlView>>>,
     ) -> Self {
-        Self { me: gateway.me(), id, gateway, peers, view, guess: Arc::default() }
+        Self {
+            me: gateway.me(),
+            id,
+            gateway,
+            peers,
+            view,
+            guess: Arc::default(),
+        }
     }
 
     /// This node's replica.
@@ -82,13 +91,21 @@ impl Route {
     /// been taken out: what others say counts more.
     pub(crate) fn leader(&self) -> Option<NodeId> {
         let group = self.group();
-        let (here, votes) = (group.as_ref().and_then(Group::leader), group.is_some_and(|group| group.votes()));
-        let known = if votes { here.or_else(|| self.told()) } else { self.told().or(here) };
+        let (here, votes) = (
+            group.as_ref().and_then(Group::leader),
+            group.is_some_and(|group| group.votes()),
+        );
+        let known = if votes {
+            here.or_else(|| self.told())
+        } else {
+            self.told().or(here)
+        };
         known.or_else(|| self.holder_after(None))
     }
 
     pub(crate) fn is_leader(&self) -> bool {
-        self.group().is_some_and(|group| group.leader() == Some(self.me))
+        self.group()
+            .is_some_and(|group| group.leader() == Some(self.me))
     }
 
     fn told(&self) -> Option<NodeId> {
@@ -98,11 +115,19 @@ impl Route {
     /// The next of the other nodes with a replica, those with a connection first.
     fn holder_after(&self, node: Option<NodeId>) -> Option<NodeId> {
         let view = self.view.as_ref()?.borrow().clone();
-        let others: Vec<NodeId> =
-            view.replicas_of(self.id.shard()?).iter().copied().filter(|holder| *holder != self.me).collect();
-        let at = node.and_then(|node| others.iter().position(|other| *other == node)).map_or(0, |at| at + 1);
+        let others: Vec<NodeId> = view
+            .replicas_of(self.id.shard()?)
+            .iter()
+            .copied()
+            .filter(|holder| *holder != self.me)
+            .collect();
+        let at = node
+            .and_then(|node| others.iter().position(|other| *other == node))
+            .map_or(0, |at| at + 1);
         let in_turn = || others.iter().cycle().skip(at).take(others.len()).copied();
-        in_turn().find(|other| self.peers.is_connected(*other)).or_else(|| in_turn().next())
+        in_turn()
+            .find(|other| self.peers.is_connected(*other))
+            .or_else(|| in_turn().next())
     }
 
     /// Whom to ask next, after this one answered so.
@@ -110,10 +135,14 @@ impl Route {
         let next = match answer {
             Ok(_) => Some(from),
             // Whether this node leads it knows best.
-            Err(Unanswered::Refused(refusal)) if refusal.leader > 0 && refusal.leader != self.me.0 => {
+            Err(Unanswered::Refused(refusal))
+                if refusal.leader > 0 && refusal.leader != self.me.0 =>
+            {
                 Some(NodeId(refusal.leader))
             }
-            Err(error) if error.is_elsewhere() || matches!(error, Unanswered::Unknown(_)) => self.holder_after(Some(from)),
+            Err(error) if error.is_elsewhere() || matches!(error, Unanswered::Unknown(_)) => {
+                self.holder_after(Some(from))
+            }
             Err(_) => return,
         };
         *self.guess.lock().unwrap_or_else(PoisonError::into_inner) = next;
@@ -122,7 +151,8 @@ impl Route {
     /// Waits for another leader than `not`, a little while.
     async fn news(&self, not: Option<NodeId>) {
         if let Some(mut watch) = self.group().map(|group| group.watch_leader()) {
-            let other = async { while watch.current().leader == not && watch.changed().await.is_some() {} };
+            let other =
+                async { while watch.current().leader == not && watch.changed().await.is_some() {} };
             if timeout(LOOK_AGAIN, other).await.is_ok() && not.is_none() {
                 return;
             }
@@ -131,25 +161,49 @@ impl Route {
     }
 
     /// Asks a node that may lead.
-    pub(crate) async fn ask(&self, to: NodeId, ask: Ask, body: Bytes, deadline: Duration) -> Result<PeerAnswer, Unanswered> {
+    pub(crate) async fn ask(
+        &self,
+        to: NodeId,
+        ask: Ask,
+        body: Bytes,
+        deadline: Duration,
+    ) -> Result<PeerAnswer, Unanswered> {
         let answer = self.asked(to, ask, body, deadline).await;
         self.learn(to, &answer);
         answer
     }
 
     /// Asks a node, whether it leads or not.
-    pub(crate) async fn asked(&self, to: NodeId, ask: Ask, body: Bytes, deadline: Duration) -> Result<PeerAnswer, Unanswered> {
-        let question = Question { ask, group: self.id, body, deadline };
-        let answered = self.peers.ask(to, question).await.map_err(|error| match error {
-            TransportError::Unreachable(reason) => Unanswered::Unreachable(reason),
-            error @ TransportError::TooLarge { .. } => Unanswered::Refused(PeerRefusal {
-                reason: Reason::Invalid.into(),
-                text: error.to_string(),
-                ..PeerRefusal::default()
-            }),
-            TransportError::Unknown(reason) | TransportError::Refused(reason) => Unanswered::Unknown(reason),
-        })?;
-        let answer = PeerAnswer::decode(answered).map_err(|error| Unanswered::Unknown(error.to_string()))?;
+    pub(crate) async fn asked(
+        &self,
+        to: NodeId,
+        ask: Ask,
+        body: Bytes,
+        deadline: Duration,
+    ) -> Result<PeerAnswer, Unanswered> {
+        let question = Question {
+            ask,
+            group: self.id,
+            body,
+            deadline,
+        };
+        let answered = self
+            .peers
+            .ask(to, question)
+            .await
+            .map_err(|error| match error {
+                TransportError::Unreachable(reason) => Unanswered::Unreachable(reason),
+                error @ TransportError::TooLarge { .. } => Unanswered::Refused(PeerRefusal {
+                    reason: Reason::Invalid.into(),
+                    text: error.to_string(),
+                    ..PeerRefusal::default()
+                }),
+                TransportError::Unknown(reason) | TransportError::Refused(reason) => {
+                    Unanswered::Unknown(reason)
+                }
+            })?;
+        let answer =
+            PeerAnswer::decode(answered).map_err(|error| Unanswered::Unknown(error.to_string()))?;
         match answer.refusal {
             Some(refusal) => Err(Unanswered::Refused(refusal)),
             None => Ok(answer),
@@ -177,7 +231,9 @@ impl Route {
                 None => Err(nobody()),
             };
             match done {
-                Err(error) if may_try_again(&error) && Instant::now() < end => self.news(leader).await,
+                Err(error) if may_try_again(&error) && Instant::now() < end => {
+                    self.news(leader).await
+                }
                 done => return done,
             }
         }

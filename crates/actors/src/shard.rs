@@ -17,7 +17,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ractor::{Actor as _, ActorCell};
-use watershed_cluster::{Call, Group, GroupError, Pulse, Replica as GroupReplica, StateMachine, Transport, TransportError};
+use watershed_cluster::{
+    Call, Group, GroupError, Pulse, Replica as GroupReplica, StateMachine, Transport,
+    TransportError,
+};
 use watershed_hot::Store;
 use watershed_schema::{GroupId, NodeId, ShardId};
 
@@ -51,11 +54,20 @@ impl Opening {
     /// Opens a shard's file, joins its Raft group and starts its actor. `is_founder`: this node holds it alone.
     pub(crate) async fn shard(&self, id: ShardId, is_founder: bool) -> Result<(), StartError> {
         let failed = |reason: String| StartError::Shard { shard: id, reason };
-        let store = Store::open(&self.file(id), watershed_hot::Options::default()).map_err(|error| failed(error.to_string()))?;
-        let (disk, committed) = (Disk::new(store.clone()), Arc::new(machine::Committed::new(self.gateway.backlog().clone())));
-        let state = Box::new(machine::Machine { committed: Arc::clone(&committed), store: store.clone() });
-        let group =
-            self.group(GroupId::of_shard(id), &disk, state, is_founder).await.map_err(|error| failed(error.to_string()))?;
+        let store = Store::open(&self.file(id), watershed_hot::Options::default())
+            .map_err(|error| failed(error.to_string()))?;
+        let (disk, committed) = (
+            Disk::new(store.clone()),
+            Arc::new(machine::Committed::new(self.gateway.backlog().clone())),
+        );
+        let state = Box::new(machine::Machine {
+            committed: Arc::clone(&committed),
+            store: store.clone(),
+        });
+        let group = self
+            .group(GroupId::of_shard(id), &disk, state, is_founder)
+            .await
+            .map_err(|error| failed(error.to_string()))?;
         let arguments = actor::ShardArguments {
             id,
             me: self.me,
@@ -63,17 +75,33 @@ impl Opening {
             committed: Arc::clone(&committed),
             settings: self.settings,
         };
-        let (actor, _joined) =
-            actor::ShardActor::spawn_linked(None, actor::ShardActor, arguments, self.supervisor.clone()).await?;
+        let (actor, _joined) = actor::ShardActor::spawn_linked(
+            None,
+            actor::ShardActor,
+            arguments,
+            self.supervisor.clone(),
+        )
+        .await?;
         drop(actor.send_interval(TRIM_INTERVAL, || actor::Message::Trim));
         let backlog = self.gateway.backlog().clone();
-        self.gateway.open_replica(Replica { id, me: self.me, actor, group, store, disk, committed, backlog });
+        self.gateway.open_replica(Replica {
+            id,
+            me: self.me,
+            actor,
+            group,
+            store,
+            disk,
+            committed,
+            backlog,
+        });
         Ok(())
     }
 
     /// Ends a replica and deletes its file: its events are elsewhere.
     pub(crate) async fn drop_shard(&self, id: ShardId) -> std::io::Result<()> {
-        let Some(replica) = self.gateway.close_replica(id) else { return Ok(()) };
+        let Some(replica) = self.gateway.close_replica(id) else {
+            return Ok(());
+        };
         replica.stop().await;
         drop(replica);
         let file = self.file(id);
@@ -100,7 +128,15 @@ impl Opening {
         let store = Arc::new(GroupStore(Arc::clone(disk)));
         let transport: Arc<dyn Transport> = Arc::new(ByPeers(Arc::clone(&self.peers)));
         let pulse = self.pulse.clone();
-        let group = Group::open(GroupReplica { group: id, node: self.me, store, state, transport, pulse }).await?;
+        let group = Group::open(GroupReplica {
+            group: id,
+            node: self.me,
+            store,
+            state,
+            transport,
+            pulse,
+        })
+        .await?;
         self.gateway.open_group(id, group.clone());
         // A founder that others have joined since waits for an election like them.
         if is_founder && group.status().voters.iter().all(|voter| *voter == self.me) {

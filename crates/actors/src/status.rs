@@ -13,13 +13,19 @@ pub(crate) fn replicas(gateway: &Gateway) -> Vec<ReplicaStatus> {
         hot_bytes: replica.hot_bytes(),
         ..of(gateway.me(), &replica.status(), &replica.positions())
     };
-    let control = gateway.group(GroupId::CONTROL).map(|group| of(gateway.me(), &group.status(), &Positions::default()));
-    control.into_iter().chain(gateway.replicas().iter().map(of_shard)).collect()
+    let control = gateway
+        .group(GroupId::CONTROL)
+        .map(|group| of(gateway.me(), &group.status(), &Positions::default()));
+    control
+        .into_iter()
+        .chain(gateway.replicas().iter().map(of_shard))
+        .collect()
 }
 
 fn of(me: NodeId, group: &Status, positions: &Positions) -> ReplicaStatus {
     let lsn = |lsn: Option<Lsn>| lsn.map_or(0, |lsn| lsn.0);
-    let numbers = |nodes: &std::collections::BTreeSet<NodeId>| nodes.iter().map(|node| node.0).collect();
+    let numbers =
+        |nodes: &std::collections::BTreeSet<NodeId>| nodes.iter().map(|node| node.0).collect();
     ReplicaStatus {
         node: me.0,
         shard: None,

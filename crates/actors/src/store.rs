@@ -39,7 +39,11 @@ enum Write {
 
 impl Disk {
     pub(crate) fn new(store: Store) -> Arc<Self> {
-        Arc::new(Self { store, full: AtomicBool::new(false), queue: Mutex::default() })
+        Arc::new(Self {
+            store,
+            full: AtomicBool::new(false),
+            queue: Mutex::default(),
+        })
     }
 
     pub(crate) fn is_full(&self) -> bool {
@@ -72,7 +76,8 @@ impl Disk {
     fn write(self: &Arc<Self>, write: Write, done: Done) {
         let disk = Arc::clone(self);
         let again = write.clone();
-        let finish = Box::new(move |result: Result<(), HotError>| disk.finished(again, done, result));
+        let finish =
+            Box::new(move |result: Result<(), HotError>| disk.finished(again, done, result));
         self.submit(write, finish);
     }
 
@@ -82,7 +87,8 @@ impl Disk {
             Write::Truncate(from) => self.store.truncate_from(from, finish),
             Write::Meta(key, value) => self.store.put_meta(&key, value, finish),
             Write::Install(Base { lsn, next_seq }, values) => {
-                self.store.install(watershed_hot::Base { lsn, next_seq }, values, finish);
+                self.store
+                    .install(watershed_hot::Base { lsn, next_seq }, values, finish);
             }
         }
     }
@@ -117,11 +123,22 @@ impl ReplicaStore for GroupStore {
     }
 
     fn purge_upto(&self, lsn_inclusive: Lsn) -> io::Result<()> {
-        self.0.store.purge_upto_inclusive(lsn_inclusive).map_err(io::Error::other)
+        self.0
+            .store
+            .purge_upto_inclusive(lsn_inclusive)
+            .map_err(io::Error::other)
     }
 
-    fn records(&self, from: Lsn, to_exclusive: Lsn, bytes_max: usize) -> io::Result<Vec<LogRecord>> {
-        self.0.store.records(from, to_exclusive, bytes_max).map_err(io::Error::other)
+    fn records(
+        &self,
+        from: Lsn,
+        to_exclusive: Lsn,
+        bytes_max: usize,
+    ) -> io::Result<Vec<LogRecord>> {
+        self.0
+            .store
+            .records(from, to_exclusive, bytes_max)
+            .map_err(io::Error::other)
     }
 
     fn last(&self) -> io::Result<Option<(Lsn, Term)>> {

@@ -109,11 +109,25 @@ impl Subscriber {
         cursors: &[Cursor],
     ) -> Self {
         let follow = |cursor: &Cursor| {
-            let shard = shards.iter().find(|shard| shard.id() == cursor.shard)?.clone();
-            Some(Follow { shard, next: cursor.next })
+            let shard = shards
+                .iter()
+                .find(|shard| shard.id() == cursor.shard)?
+                .clone();
+            Some(Follow {
+                shard,
+                next: cursor.next,
+            })
         };
         let follows: Box<[Follow]> = cursors.iter().filter_map(follow).collect();
-        Self { hub, tenant, filter, on_lag, follows: Vec::from(follows).into(), place: None, passed: VecDeque::new() }
+        Self {
+            hub,
+            tenant,
+            filter,
+            on_lag,
+            follows: Vec::from(follows).into(),
+            place: None,
+            passed: VecDeque::new(),
+        }
     }
 
     /// Waits for the next step. Dropped, it has taken nothing that is not read again.
@@ -138,15 +152,32 @@ impl Subscriber {
     /// The next event of a shard that it has not seen.
     #[must_use]
     pub fn position(&self, shard: ShardId) -> Option<Seq> {
-        self.follows.iter().find(|follow| follow.shard.id() == shard).map(|follow| follow.next)
+        self.follows
+            .iter()
+            .find(|follow| follow.shard.id() == shard)
+            .map(|follow| follow.next)
     }
 
     /// Until there is something that the filter wants, or somebody has read on without this stream.
     async fn sleep(&mut self) -> Result<(), ReadError> {
         let (wake, woken) = oneshot::channel();
-        let cursors = self.follows.iter().map(|follow| Cursor { shard: follow.shard.id(), next: follow.next }).collect();
-        let sleeper = Sleeper { tenant: self.tenant.clone(), filter: Arc::clone(&self.filter), cursors, wake };
-        let place = self.place.get_or_insert_with(|| self.hub.place(self.tenant.clone()));
+        let cursors = self
+            .follows
+            .iter()
+            .map(|follow| Cursor {
+                shard: follow.shard.id(),
+                next: follow.next,
+            })
+            .collect();
+        let sleeper = Sleeper {
+            tenant: self.tenant.clone(),
+            filter: Arc::clone(&self.filter),
+            cursors,
+            wake,
+        };
+        let place = self
+            .place
+            .get_or_insert_with(|| self.hub.place(self.tenant.clone()));
         if !Box::pin(place.sleep(sleeper)).await? {
             tokio::task::yield_now().await;
             return Ok(());
@@ -160,11 +191,22 @@ impl Subscriber {
 
     /// Nothing that is wanted lies before the cursor.
     fn move_on(&mut self, cursor: &Cursor) {
-        let Some(follow) = self.follows.iter_mut().find(|follow| follow.shard.id() == cursor.shard) else { return };
+        let Some(follow) = self
+            .follows
+            .iter_mut()
+            .find(|follow| follow.shard.id() == cursor.shard)
+        else {
+            return;
+        };
         let (shard, from, to) = (cursor.shard, follow.next, cursor.next);
         follow.next = to;
         if to.0 - from.0 >= PASSED_OVER_MAX {
-            self.passed.push_back(Step::Events { shard, from, to, blocks: Vec::new() });
+            self.passed.push_back(Step::Events {
+                shard,
+                from,
+                to,
+                blocks: Vec::new(),
+            });
         }
     }
 }
@@ -178,9 +220,12 @@ impl Follow {
             return Ok(None);
         }
         let step = match on_lag {
-            OnLag::Drop { events } if tail.0 - from.0 > events => {
-                Step::Gap { shard, from, to: tail, reason: GapReason::PassedOver }
-            }
+            OnLag::Drop { events } if tail.0 - from.0 > events => Step::Gap {
+                shard,
+                from,
+                to: tail,
+                reason: GapReason::PassedOver,
+            },
             // In a box, as going to sleep is: a stream that sleeps should not hold room for what it did before.
             OnLag::CatchUp | OnLag::Drop { .. } => Box::pin(self.read(tenant)).await?,
         };
@@ -192,10 +237,22 @@ impl Follow {
 
     async fn read(&self, tenant: &TenantId) -> Result<Step, ReadError> {
         let (shard, from) = (self.shard.id(), self.next);
-        let request = ScanRequest { tenant: Some(tenant.clone()), ..ScanRequest::from(from) };
+        let request = ScanRequest {
+            tenant: Some(tenant.clone()),
+            ..ScanRequest::from(from)
+        };
         match self.shard.read(request).await {
-            Ok(page) => Ok(Step::Events { shard, from, to: page.next, blocks: page.blocks }),
-            Err(ReadError::Trimmed { first }) => Ok(Step::Trimmed { shard, from, to: first }),
+            Ok(page) => Ok(Step::Events {
+                shard,
+                from,
+                to: page.next,
+                blocks: page.blocks,
+            }),
+            Err(ReadError::Trimmed { first }) => Ok(Step::Trimmed {
+                shard,
+                from,
+                to: first,
+            }),
             Err(error) => Err(error),
         }
     }

@@ -22,7 +22,11 @@ impl Actor for Supervisor {
     type State = watch::Sender<Option<String>>;
     type Arguments = watch::Sender<Option<String>>;
 
-    async fn pre_start(&self, _: ActorRef<Message>, failed: Self::Arguments) -> Result<Self::State, ActorProcessingErr> {
+    async fn pre_start(
+        &self,
+        _: ActorRef<Message>,
+        failed: Self::Arguments,
+    ) -> Result<Self::State, ActorProcessingErr> {
         Ok(failed)
     }
 

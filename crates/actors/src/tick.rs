@@ -15,8 +15,17 @@ pub(crate) trait Tick: Sized + Send + Sync + 'static {
     fn tick(&mut self) -> impl Future<Output = Result<(), ActorProcessingErr>> + Send;
 
     /// Starts it under `supervisor`.
-    fn start(self, supervisor: ActorCell) -> impl Future<Output = Result<ActorRef<Now>, SpawnErr>> + Send {
-        async { Ok(Ticking::spawn_linked(None, Ticking(PhantomData), self, supervisor).await?.0) }
+    fn start(
+        self,
+        supervisor: ActorCell,
+    ) -> impl Future<Output = Result<ActorRef<Now>, SpawnErr>> + Send {
+        async {
+            Ok(
+                Ticking::spawn_linked(None, Ticking(PhantomData), self, supervisor)
+                    .await?
+                    .0,
+            )
+        }
     }
 }
 
@@ -36,7 +45,12 @@ impl<T: Tick> Actor for Ticking<T> {
         Ok(state)
     }
 
-    async fn handle(&self, _: ActorRef<Now>, Now: Now, state: &mut T) -> Result<(), ActorProcessingErr> {
+    async fn handle(
+        &self,
+        _: ActorRef<Now>,
+        Now: Now,
+        state: &mut T,
+    ) -> Result<(), ActorProcessingErr> {
         Box::pin(state.tick()).await
     }
 }

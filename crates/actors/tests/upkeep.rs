@@ -15,7 +15,16 @@ const DEADLINE: Duration = Duration::from_secs(60);
 
 async fn catalog(dir: &Path) -> Arc<SqliteCatalog> {
     let warehouse = format!("file://{}/warehouse", dir.display());
-    Arc::new(SqliteCatalog::open(&dir.join("catalog.db"), "watershed", &warehouse, storage::local()).await.expect("opens"))
+    Arc::new(
+        SqliteCatalog::open(
+            &dir.join("catalog.db"),
+            "watershed",
+            &warehouse,
+            storage::local(),
+        )
+        .await
+        .expect("opens"),
+    )
 }
 
 async fn start(dir: &Path, lake: Lake, upkeep: Upkeep) -> Node {
@@ -31,7 +40,13 @@ async fn start(dir: &Path, lake: Lake, upkeep: Upkeep) -> Node {
         archive_attempts: 5,
         upkeep,
     };
-    Node::start(settings, Membership::alone("test", 1, 1 << 20), Some(Arc::new(lake))).await.expect("starts")
+    Node::start(
+        settings,
+        Membership::alone("test", 1, 1 << 20),
+        Some(Arc::new(lake)),
+    )
+    .await
+    .expect("starts")
 }
 
 fn batch(run: u64) -> EventBatch {
@@ -56,7 +71,12 @@ async fn archived(node: &Node, run: u64) -> Duration {
     node.append(batch, permit).await.expect("commits");
     let mut positions = node.shards()[0].watch();
     let all = positions.wait_for(|now| now.archived() == now.tail());
-    drop(timeout(DEADLINE, all).await.expect("it is archived").expect("the shard goes on"));
+    drop(
+        timeout(DEADLINE, all)
+            .await
+            .expect("it is archived")
+            .expect("the shard goes on"),
+    );
     since.elapsed()
 }
 
@@ -69,7 +89,13 @@ async fn until(what: &str, mut done: impl AsyncFnMut() -> bool) {
 }
 
 async fn files_and_rows(lake: &Lake) -> (usize, u64) {
-    let files = lake.pin().await.expect("pins").files(&FileFilter::default()).await.expect("lists");
+    let files = lake
+        .pin()
+        .await
+        .expect("pins")
+        .files(&FileFilter::default())
+        .await
+        .expect("lists");
     (files.len(), files.iter().map(|file| file.rows).sum())
 }
 
@@ -79,27 +105,46 @@ async fn lake(dir: &Path) -> Lake {
     let way_in = Arc::clone(&catalog);
     let updates = updates_by(move |table, requirements, updates| {
         let catalog = Arc::clone(&way_in);
-        async move { catalog.commit_updates(&table, requirements, updates).await.map(drop) }
+        async move {
+            catalog
+                .commit_updates(&table, requirements, updates)
+                .await
+                .map(drop)
+        }
     });
-    Lake::open(catalog).await.expect("opens").with_updates(updates)
+    Lake::open(catalog)
+        .await
+        .expect("opens")
+        .with_updates(updates)
 }
 
 fn compaction() -> Upkeep {
-    Upkeep { compaction_interval: Some(Duration::from_secs(1)), ..Upkeep::default() }
+    Upkeep {
+        compaction_interval: Some(Duration::from_secs(1)),
+        ..Upkeep::default()
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_catalog_that_never_answers_upkeep_does_not_stop_archiving() {
     let dir = tempfile::tempdir().expect("a folder");
-    let lake =
-        Lake::open(catalog(dir.path()).await).await.expect("opens").with_updates(updates_by(|_, _, _| std::future::pending()));
-    let upkeep = Upkeep { deadline: Duration::from_secs(3), ..compaction() };
+    let lake = Lake::open(catalog(dir.path()).await)
+        .await
+        .expect("opens")
+        .with_updates(updates_by(|_, _, _| std::future::pending()));
+    let upkeep = Upkeep {
+        deadline: Duration::from_secs(3),
+        ..compaction()
+    };
     let node = start(dir.path(), lake.clone(), upkeep).await;
     let mut longest = Duration::ZERO;
     for run in 0..8 {
         longest = longest.max(archived(&node, run).await);
     }
-    assert!(longest > Duration::from_secs(2), "a commit has waited for a round: {longest:?}");
+    assert!(
+        longest > Duration::from_secs(2),
+        "a commit has waited for a round: {longest:?}"
+    );
     assert_eq!(files_and_rows(&lake).await, (8, 8 * ROWS));
     node.stop().await;
 }
@@ -117,8 +162,14 @@ async fn compaction_and_archiving_take_turns() {
     let steps = node.maintain(false).await.expect("is the committer");
     assert!(steps.iter().all(|step| step.failed.is_empty()), "{steps:?}");
     assert_eq!(files_and_rows(&lake).await, (1, 6 * ROWS));
-    let gone = node.delete(&TenantId::default(), None).await.expect("is the committer");
-    assert_eq!(gone.iter().map(|step| step.rows_removed).sum::<u64>(), 6 * ROWS);
+    let gone = node
+        .delete(&TenantId::default(), None)
+        .await
+        .expect("is the committer");
+    assert_eq!(
+        gone.iter().map(|step| step.rows_removed).sum::<u64>(),
+        6 * ROWS
+    );
     assert_eq!(files_and_rows(&lake).await, (0, 0));
     node.stop().await;
 }
@@ -131,7 +182,10 @@ async fn what_is_too_old_goes_by_itself_and_snapshots_after_it() {
     let upkeep = Upkeep {
         retention: Some(Duration::from_secs(3_600)),
         retention_interval: second,
-        snapshots: SnapshotRetention { age: Duration::ZERO, count: 1 },
+        snapshots: SnapshotRetention {
+            age: Duration::ZERO,
+            count: 1,
+        },
         expiry_interval: second,
         ..Upkeep::default()
     };
@@ -139,8 +193,19 @@ async fn what_is_too_old_goes_by_itself_and_snapshots_after_it() {
     for run in 0..2 {
         archived(&node, run).await;
     }
-    until("rows of 2023 go", async || files_and_rows(&lake).await == (0, 0)).await;
-    let snapshots = async || lake.pin().await.expect("pins").table.metadata().snapshots().len();
+    until("rows of 2023 go", async || {
+        files_and_rows(&lake).await == (0, 0)
+    })
+    .await;
+    let snapshots = async || {
+        lake.pin()
+            .await
+            .expect("pins")
+            .table
+            .metadata()
+            .snapshots()
+            .len()
+    };
     until("old snapshots go", async || snapshots().await == 1).await;
     node.stop().await;
 }

@@ -54,7 +54,9 @@ impl Db {
         off_thread(move || {
             let mut connection = db.lock().unwrap_or_else(PoisonError::into_inner);
             let behavior = rusqlite::TransactionBehavior::Immediate;
-            let transaction = connection.transaction_with_behavior(behavior).map_err(|e| broken(&e))?;
+            let transaction = connection
+                .transaction_with_behavior(behavior)
+                .map_err(|e| broken(&e))?;
             let done = work(&transaction)?;
             transaction.commit().map_err(|e| broken(&e))?;
             Ok(done)
@@ -78,7 +80,10 @@ fn begin_wal(connection: &Connection) -> Result<()> {
     let end = Instant::now() + BUSY;
     loop {
         match connection.pragma_update(None, "journal_mode", "WAL") {
-            Err(error) if error.sqlite_error_code() == Some(ErrorCode::DatabaseBusy) && Instant::now() < end => {
+            Err(error)
+                if error.sqlite_error_code() == Some(ErrorCode::DatabaseBusy)
+                    && Instant::now() < end =>
+            {
                 std::thread::sleep(BUSY_AGAIN);
             }
             done => return done.map_err(|e| broken(&e)),
@@ -90,14 +95,27 @@ fn begin_wal(connection: &Connection) -> Result<()> {
 fn refuse_foreign(connection: &Connection) -> Result<()> {
     let sql = "SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT GLOB 'sqlite_*'";
     let tables: Vec<String> = all(connection, sql, [], |row| row.get(0))?;
-    let ours = |name: &String| matches!(name.as_str(), "iceberg_tables" | "iceberg_namespace_properties");
+    let ours = |name: &String| {
+        matches!(
+            name.as_str(),
+            "iceberg_tables" | "iceberg_namespace_properties"
+        )
+    };
     if tables.is_empty() || tables.iter().any(ours) {
         return Ok(());
     }
-    Err(Error::new(ErrorKind::DataInvalid, format!("catalog file: is another database, with tables {}", tables.join(", "))))
+    Err(Error::new(
+        ErrorKind::DataInvalid,
+        format!(
+            "catalog file: is another database, with tables {}",
+            tables.join(", ")
+        ),
+    ))
 }
 
-async fn off_thread<T: Send + 'static>(work: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
+async fn off_thread<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T> + Send + 'static,
+) -> Result<T> {
     tokio::task::spawn_blocking(work)
         .await
         .map_err(|e| Error::new(ErrorKind::Unexpected, "catalog thread died").with_source(e))?
@@ -115,7 +133,9 @@ pub(crate) fn first<T>(
     params: impl Params,
     read: impl FnOnce(&Row<'_>) -> rusqlite::Result<T>,
 ) -> Result<Option<T>> {
-    db.query_row(sql, params, read).optional().map_err(|e| broken(&e))
+    db.query_row(sql, params, read)
+        .optional()
+        .map_err(|e| broken(&e))
 }
 
 /// All rows.
@@ -127,7 +147,8 @@ pub(crate) fn all<T>(
 ) -> Result<Vec<T>> {
     let mut statement = db.prepare(sql).map_err(|e| broken(&e))?;
     let rows = statement.query_map(params, read).map_err(|e| broken(&e))?;
-    rows.collect::<rusqlite::Result<Vec<T>>>().map_err(|e| broken(&e))
+    rows.collect::<rusqlite::Result<Vec<T>>>()
+        .map_err(|e| broken(&e))
 }
 
 fn broken(error: &rusqlite::Error) -> Error {

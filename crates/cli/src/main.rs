@@ -14,7 +14,10 @@ use tokio::signal::unix::{SignalKind, signal};
 use watershed_client::Client;
 
 use commands::analytics::{cohort, funnel, ratio, track};
-use commands::{bench, cdc, cluster, demo, doctor, lake, query, send, serve, settings, sources, status, tail, trace};
+use commands::{
+    bench, cdc, cluster, demo, doctor, lake, query, send, serve, settings, sources, status, tail,
+    trace,
+};
 use out::Failure;
 
 #[global_allocator]
@@ -22,7 +25,10 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 /// The allocator's settings; `MALLOC_CONF` overrides them. Archiving frees memory in blocks of all sizes: two arenas that return
 /// it within a second keep a small node small.
-#[expect(unsafe_code, reason = "jemalloc reads its settings from a symbol of this name")]
+#[expect(
+    unsafe_code,
+    reason = "jemalloc reads its settings from a symbol of this name"
+)]
 #[unsafe(export_name = "malloc_conf")]
 static ALLOCATOR_SETTINGS: &[u8; 70] =
     b"narenas:2,dirty_decay_ms:1000,muzzy_decay_ms:0,background_thread:true\0";
@@ -103,7 +109,12 @@ enum Command {
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Target {
     /// gRPC address of a node.
-    #[arg(long, env = "WATERSHED_ENDPOINT", default_value = "http://127.0.0.1:4317", value_name = "URL")]
+    #[arg(
+        long,
+        env = "WATERSHED_ENDPOINT",
+        default_value = "http://127.0.0.1:4317",
+        value_name = "URL"
+    )]
     pub(crate) endpoint: String,
     /// Tenant to speak for.
     #[arg(long, env = "WATERSHED_TENANT", value_name = "NAME")]
@@ -151,7 +162,9 @@ fn run(command: Command) -> Result<(), Failure> {
 }
 
 fn runtime() -> std::io::Result<tokio::runtime::Runtime> {
-    tokio::runtime::Builder::new_multi_thread().enable_all().build()
+    tokio::runtime::Builder::new_multi_thread()
+        .enable_all()
+        .build()
 }
 
 /// SIGTERM ends the work by dropping it: a node that it started ends with it.

@@ -44,12 +44,19 @@ impl Sender {
         if let Some(compression) = self.compression {
             grpc = grpc.send_compressed(compression);
         }
-        grpc.ready().await.map_err(|error| Status::unavailable(error.to_string()))?;
+        grpc.ready()
+            .await
+            .map_err(|error| Status::unavailable(error.to_string()))?;
         let mut request = Request::new(message);
         if let Some(tenant) = &self.tenant {
-            let value = tenant.parse().map_err(|_bad| Status::invalid_argument("tenant cannot stand in a header"))?;
+            let value = tenant
+                .parse()
+                .map_err(|_bad| Status::invalid_argument("tenant cannot stand in a header"))?;
             request.metadata_mut().insert("x-scope-orgid", value);
         }
-        Ok(grpc.unary(request, method.path(), tonic_prost::ProstCodec::default()).await?.into_inner())
+        Ok(grpc
+            .unary(request, method.path(), tonic_prost::ProstCodec::default())
+            .await?
+            .into_inner())
     }
 }

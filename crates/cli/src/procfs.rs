@@ -35,7 +35,9 @@ fn status_bytes(pid: u32, key: &str) -> Option<u64> {
 pub(crate) fn machine() -> serde_json::Value {
     let value = |path: &str, key: &str| {
         let text = fs::read_to_string(path).unwrap_or_default();
-        text.lines().find(|line| line.starts_with(key)).and_then(|line| Some(line.split_once(':')?.1.trim().to_owned()))
+        text.lines()
+            .find(|line| line.starts_with(key))
+            .and_then(|line| Some(line.split_once(':')?.1.trim().to_owned()))
     };
     serde_json::json!({
         "cpu": value("/proc/cpuinfo", "model name"),

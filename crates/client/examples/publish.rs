@@ -6,7 +6,9 @@ use watershed_schema::{BatchBuilder, Column, TenantId};
 #[tokio::main]
 #[expect(clippy::print_stdout, reason = "an example shows what it gets")]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let client = Client::connect("http://127.0.0.1:4317").await?.with_tenant("shop")?;
+    let client = Client::connect("http://127.0.0.1:4317")
+        .await?
+        .with_tenant("shop")?;
     let mut batch = BatchBuilder::new(TenantId::new("shop")?, 1024);
     batch.row(None, |row| {
         row.str(Column::Id, "order-1-placed");

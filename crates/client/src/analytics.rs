@@ -71,20 +71,37 @@ pub struct Ratio {
 }
 
 fn step(event: &str, filters: &[&str]) -> proto::EventStep {
-    proto::EventStep { event: event.to_owned(), filters: filters.iter().map(|filter| (*filter).to_owned()).collect() }
+    proto::EventStep {
+        event: event.to_owned(),
+        filters: filters.iter().map(|filter| (*filter).to_owned()).collect(),
+    }
 }
 
 impl Client {
     /// Counts events of a name (empty: all), or takes another aggregate of them.
     pub fn track(&self, event: &str) -> Track {
-        let request = proto::TrackRequest { event: event.to_owned(), ..Default::default() };
-        Track { service: self.analytics_service(), request, watch: None }
+        let request = proto::TrackRequest {
+            event: event.to_owned(),
+            ..Default::default()
+        };
+        Track {
+            service: self.analytics_service(),
+            request,
+            watch: None,
+        }
     }
 
     /// How many actors take some steps in order; `within` is a duration such as `1h`.
     pub fn funnel(&self, within: &str) -> Funnel {
-        let request = proto::FunnelRequest { within: within.to_owned(), ..Default::default() };
-        Funnel { service: self.analytics_service(), request, watch: None }
+        let request = proto::FunnelRequest {
+            within: within.to_owned(),
+            ..Default::default()
+        };
+        Funnel {
+            service: self.analytics_service(),
+            request,
+            watch: None,
+        }
     }
 
     /// How many of those who began with `anchor` come back for `activity`; eight weeks unless told otherwise.
@@ -95,13 +112,25 @@ impl Client {
             periods: 8,
             ..Default::default()
         };
-        Cohort { service: self.analytics_service(), request, watch: None }
+        Cohort {
+            service: self.analytics_service(),
+            request,
+            watch: None,
+        }
     }
 
     /// Events named `a` for each named `b`.
     pub fn ratio(&self, a: &str, b: &str) -> Ratio {
-        let request = proto::RatioRequest { a: Some(step(a, &[])), b: Some(step(b, &[])), ..Default::default() };
-        Ratio { service: self.analytics_service(), request, watch: None }
+        let request = proto::RatioRequest {
+            a: Some(step(a, &[])),
+            b: Some(step(b, &[])),
+            ..Default::default()
+        };
+        Ratio {
+            service: self.analytics_service(),
+            request,
+            watch: None,
+        }
     }
 }
 
@@ -128,7 +157,10 @@ macro_rules! narrowed {
             }
 
             /// Calls `watch` with how far it is, every half a second until the answer is there.
-            pub fn on_progress(mut self, watch: impl Fn(&proto::Progress) + Send + Sync + 'static) -> Self {
+            pub fn on_progress(
+                mut self,
+                watch: impl Fn(&proto::Progress) + Send + Sync + 'static,
+            ) -> Self {
                 self.watch = Some(Watch(Arc::new(watch)));
                 self
             }
@@ -146,8 +178,13 @@ macro_rules! narrowed {
 
             fn into_future(mut self) -> Self::IntoFuture {
                 Box::pin(async move {
-                    let Some(watch) = self.watch else { return Ok(self.service.$call(self.request).await?.into_inner()) };
-                    match watch.answer(self.service, Question::$question(self.request)).await? {
+                    let Some(watch) = self.watch else {
+                        return Ok(self.service.$call(self.request).await?.into_inner());
+                    };
+                    match watch
+                        .answer(self.service, Question::$question(self.request))
+                        .await?
+                    {
                         Said::$question(answer) => Ok(answer),
                         _ => Err(Error::Protocol("an answer to another question")),
                     }

@@ -15,7 +15,10 @@ use crate::services::ingest_service_client::IngestServiceClient;
 use crate::services::lake_service_client::LakeServiceClient;
 use crate::services::query_service_client::QueryServiceClient;
 use crate::services::subscribe_service_client::SubscribeServiceClient;
-use crate::{Error, Filter, LiveQuery, LiveStream, OnLag, QueryStream, Start, Subscriber, Subscription, Subscriptions};
+use crate::{
+    Error, Filter, LiveQuery, LiveStream, OnLag, QueryStream, Start, Subscriber, Subscription,
+    Subscriptions,
+};
 
 /// Largest message either way, bytes: a full batch fits.
 pub const MESSAGE_BYTES_MAX: usize = limits::BATCH_BYTES_MAX;
@@ -41,13 +44,24 @@ pub struct Published {
 }
 
 impl From<proto::PublishResponse> for Published {
-    fn from(proto::PublishResponse { accepted, rejected, reasons }: proto::PublishResponse) -> Self {
-        Self { accepted, rejected, reasons }
+    fn from(
+        proto::PublishResponse {
+            accepted,
+            rejected,
+            reasons,
+        }: proto::PublishResponse,
+    ) -> Self {
+        Self {
+            accepted,
+            rejected,
+            reasons,
+        }
     }
 }
 
 fn request_of(batch: &EventBatch) -> proto::PublishRequest {
-    let batch = prost::Message::decode(batch.body().clone()).expect("invariant: a batch is an encoded EventBatch");
+    let batch = prost::Message::decode(batch.body().clone())
+        .expect("invariant: a batch is an encoded EventBatch");
     proto::PublishRequest { batch: Some(batch) }
 }
 
@@ -67,9 +81,14 @@ fn outcome(ack: proto::PublishAck) -> Result<Published, Error> {
 pub(crate) struct Tenant(Option<MetadataValue<Ascii>>);
 
 impl Interceptor for Tenant {
-    fn call(&mut self, mut request: tonic::Request<()>) -> Result<tonic::Request<()>, tonic::Status> {
+    fn call(
+        &mut self,
+        mut request: tonic::Request<()>,
+    ) -> Result<tonic::Request<()>, tonic::Status> {
         if let Some(tenant) = &self.0 {
-            request.metadata_mut().insert("x-scope-orgid", tenant.clone());
+            request
+                .metadata_mut()
+                .insert("x-scope-orgid", tenant.clone());
         }
         Ok(request)
     }
@@ -83,10 +102,14 @@ impl Client {
     /// # Errors
     /// [`Error::Endpoint`] for a bad address, [`Error::Unreachable`] when nobody answers.
     pub async fn connect(endpoint: &str) -> Result<Self, Error> {
-        let address = Endpoint::from_shared(endpoint.to_owned()).map_err(|_invalid| Error::Endpoint(endpoint.to_owned()))?;
+        let address = Endpoint::from_shared(endpoint.to_owned())
+            .map_err(|_invalid| Error::Endpoint(endpoint.to_owned()))?;
         let address = address.connect_timeout(CONNECT_TIMEOUT).tcp_nodelay(true);
         let channel = address.connect().await.map_err(Error::Unreachable)?;
-        Ok(Self { channel, tenant: Tenant::default() })
+        Ok(Self {
+            channel,
+            tenant: Tenant::default(),
+        })
     }
 
     /// Speaks for `tenant` from now on.
@@ -94,7 +117,9 @@ impl Client {
     /// # Errors
     /// [`Error::Tenant`] when the name cannot stand in a header.
     pub fn with_tenant(mut self, tenant: &str) -> Result<Self, Error> {
-        let value = tenant.parse().map_err(|_invalid| Error::Tenant(tenant.to_owned()))?;
+        let value = tenant
+            .parse()
+            .map_err(|_invalid| Error::Tenant(tenant.to_owned()))?;
         self.tenant = Tenant(Some(value));
         Ok(self)
     }
@@ -120,7 +145,12 @@ impl Client {
     /// # Errors
     /// [`Error::Status`]; when [`Error::is_retryable`], publishing the same batch again is safe.
     pub async fn publish(&self, batch: EventBatch) -> Result<Published, Error> {
-        Ok(self.ingest_service().publish(request_of(&batch)).await?.into_inner().into())
+        Ok(self
+            .ingest_service()
+            .publish(request_of(&batch))
+            .await?
+            .into_inner()
+            .into())
     }
 
     /// Publishes batch after batch over one stream without waiting for each; the answers come in the order of the batches.
@@ -128,13 +158,20 @@ impl Client {
     ///
     /// # Errors
     /// [`Error::Status`] when the stream cannot begin.
-    pub async fn publish_all<S>(&self, batches: S) -> Result<impl Stream<Item = Result<Published, Error>> + use<S>, Error>
+    pub async fn publish_all<S>(
+        &self,
+        batches: S,
+    ) -> Result<impl Stream<Item = Result<Published, Error>> + use<S>, Error>
     where
         S: Stream<Item = EventBatch> + Send + 'static,
     {
         use futures::StreamExt as _;
         let requests = batches.map(|batch| request_of(&batch));
-        let acks = self.ingest_service().publish_stream(requests).await?.into_inner();
+        let acks = self
+            .ingest_service()
+            .publish_stream(requests)
+            .await?
+            .into_inner();
         Ok(acks.map(|ack| outcome(ack?)))
     }
 
@@ -143,8 +180,16 @@ impl Client {
     /// # Errors
     /// [`Error::Status`]; when [`Error::is_retryable`], sending the same bytes again is safe.
     pub async fn send(&self, path: &str, body: Vec<u8>) -> Result<Published, Error> {
-        let request = proto::SendRequest { path: path.to_owned(), body: body.into() };
-        Ok(self.ingest_service().send(request).await?.into_inner().into())
+        let request = proto::SendRequest {
+            path: path.to_owned(),
+            body: body.into(),
+        };
+        Ok(self
+            .ingest_service()
+            .send(request)
+            .await?
+            .into_inner()
+            .into())
     }
 
     /// Follows events; reconnects by itself.
@@ -208,8 +253,13 @@ impl Client {
     /// # Errors
     /// [`Error::Status`] when the server refuses the statement.
     pub async fn query_stream(&self, sql: &str) -> Result<QueryStream, Error> {
-        let request = proto::SqlRequest { sql: sql.to_owned(), deadline_ms: 0 };
-        Ok(QueryStream::new(self.query_service().sql(request).await?.into_inner()))
+        let request = proto::SqlRequest {
+            sql: sql.to_owned(),
+            deadline_ms: 0,
+        };
+        Ok(QueryStream::new(
+            self.query_service().sql(request).await?.into_inner(),
+        ))
     }
 
     /// Follows aggregates of events: rows for each window when it closes. The first item has none, it says that the server
@@ -246,8 +296,15 @@ impl Client {
     /// # Errors
     /// [`Error::Status`].
     pub async fn get_trace(&self, trace_id: &str) -> Result<Vec<proto::Event>, Error> {
-        let request = proto::GetTraceRequest { trace_id: trace_id.to_owned() };
-        Ok(self.query_service().get_trace(request).await?.into_inner().events)
+        let request = proto::GetTraceRequest {
+            trace_id: trace_id.to_owned(),
+        };
+        Ok(self
+            .query_service()
+            .get_trace(request)
+            .await?
+            .into_inner()
+            .events)
     }
 
     /// All events of a session, ordered by time.
@@ -255,8 +312,15 @@ impl Client {
     /// # Errors
     /// [`Error::Status`].
     pub async fn get_session(&self, session_id: &str) -> Result<Vec<proto::Event>, Error> {
-        let request = proto::GetSessionRequest { session_id: session_id.to_owned() };
-        Ok(self.query_service().get_session(request).await?.into_inner().events)
+        let request = proto::GetSessionRequest {
+            session_id: session_id.to_owned(),
+        };
+        Ok(self
+            .query_service()
+            .get_session(request)
+            .await?
+            .into_inner()
+            .events)
     }
 
     /// Version and shard positions of the node.
@@ -264,7 +328,11 @@ impl Client {
     /// # Errors
     /// [`Error::Status`].
     pub async fn status(&self) -> Result<proto::StatusResponse, Error> {
-        Ok(self.query_service().status(proto::StatusRequest {}).await?.into_inner())
+        Ok(self
+            .query_service()
+            .status(proto::StatusRequest {})
+            .await?
+            .into_inner())
     }
 
     /// Keeps the lake in shape now: what was done, round by round. `dry_run`: only looks for orphans.
@@ -272,7 +340,12 @@ impl Client {
     /// # Errors
     /// [`Error::Status`]; a round that failed says so in its step.
     pub async fn maintain(&self, dry_run: bool) -> Result<Vec<proto::UpkeepStep>, Error> {
-        Ok(self.lake_service().maintain(proto::MaintainRequest { dry_run }).await?.into_inner().steps)
+        Ok(self
+            .lake_service()
+            .maintain(proto::MaintainRequest { dry_run })
+            .await?
+            .into_inner()
+            .steps)
     }
 
     /// Takes the tenant's rows out of the lake, or those of one actor: what was done, round by round.
@@ -280,8 +353,15 @@ impl Client {
     /// # Errors
     /// [`Error::Status`]; a round that failed says so in its step.
     pub async fn delete_rows(&self, actor: Option<&str>) -> Result<Vec<proto::UpkeepStep>, Error> {
-        let request = proto::DeleteRowsRequest { actor: actor.unwrap_or_default().to_owned() };
-        Ok(self.lake_service().delete_rows(request).await?.into_inner().steps)
+        let request = proto::DeleteRowsRequest {
+            actor: actor.unwrap_or_default().to_owned(),
+        };
+        Ok(self
+            .lake_service()
+            .delete_rows(request)
+            .await?
+            .into_inner()
+            .steps)
     }
 
     /// What is in the lake.
@@ -293,7 +373,10 @@ impl Client {
     /// What the cluster is made of, and changes of it.
     #[must_use]
     pub fn cluster(&self) -> ClusterAdmin {
-        ClusterAdmin::new(ClusterServiceClient::with_interceptor(self.channel.clone(), self.tenant.clone()))
+        ClusterAdmin::new(ClusterServiceClient::with_interceptor(
+            self.channel.clone(),
+            self.tenant.clone(),
+        ))
     }
 
     fn ingest_service(&self) -> IngestServiceClient<Service> {

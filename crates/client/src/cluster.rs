@@ -1,6 +1,8 @@
 //! The cluster: what it is made of, and what people have it do.
 
-use watershed_schema::proto::{DescribeClusterRequest, DescribeClusterResponse, NodeRequest, TransferLeaderRequest};
+use watershed_schema::proto::{
+    DescribeClusterRequest, DescribeClusterResponse, NodeRequest, TransferLeaderRequest,
+};
 
 use crate::Error;
 use crate::client::Service;
@@ -22,7 +24,12 @@ impl ClusterAdmin {
     /// # Errors
     /// [`Error::Status`].
     pub async fn describe(&self) -> Result<DescribeClusterResponse, Error> {
-        Ok(self.service.clone().describe(DescribeClusterRequest {}).await?.into_inner())
+        Ok(self
+            .service
+            .clone()
+            .describe(DescribeClusterRequest {})
+            .await?
+            .into_inner())
     }
 
     /// Has a node give its replicas away; it can be ended when it holds none.
@@ -57,7 +64,10 @@ impl ClusterAdmin {
     /// # Errors
     /// [`Error::Status`]: the shard is not known, or the node does not take over.
     pub async fn transfer_leader(&self, shard: u32, to: u64) -> Result<(), Error> {
-        self.service.clone().transfer_leader(TransferLeaderRequest { shard, to }).await?;
+        self.service
+            .clone()
+            .transfer_leader(TransferLeaderRequest { shard, to })
+            .await?;
         Ok(())
     }
 }

@@ -41,7 +41,10 @@ impl Error {
         match self {
             Self::Unreachable(_) => true,
             Self::Status(status) => {
-                matches!(status.code(), Code::Unavailable | Code::ResourceExhausted | Code::Aborted) || is_cut(status)
+                matches!(
+                    status.code(),
+                    Code::Unavailable | Code::ResourceExhausted | Code::Aborted
+                ) || is_cut(status)
             }
             _ => false,
         }

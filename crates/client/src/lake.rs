@@ -15,13 +15,19 @@ pub struct LakeReader {
 
 impl LakeReader {
     pub(crate) fn new(service: LakeServiceClient<Service>) -> Self {
-        Self { service: service.max_decoding_message_size(ANSWER_BYTES_MAX), table: String::new() }
+        Self {
+            service: service.max_decoding_message_size(ANSWER_BYTES_MAX),
+            table: String::new(),
+        }
     }
 
     /// The same for a tenant's own table, as `events_acme`; empty: the one that all others share.
     #[must_use]
     pub fn table(self, name: &str) -> Self {
-        Self { table: name.to_owned(), ..self }
+        Self {
+            table: name.to_owned(),
+            ..self
+        }
     }
 
     /// Snapshots that are not expired, newest first.
@@ -29,17 +35,35 @@ impl LakeReader {
     /// # Errors
     /// [`Error::Status`].
     pub async fn snapshots(&self) -> Result<Vec<proto::LakeSnapshot>, Error> {
-        let request = proto::ListSnapshotsRequest { table: self.table.clone() };
-        Ok(self.service.clone().list_snapshots(request).await?.into_inner().snapshots)
+        let request = proto::ListSnapshotsRequest {
+            table: self.table.clone(),
+        };
+        Ok(self
+            .service
+            .clone()
+            .list_snapshots(request)
+            .await?
+            .into_inner()
+            .snapshots)
     }
 
     /// Files of a snapshot (0: the newest) whose partition begins like this; at most `limit` of them (0: 1 000).
     ///
     /// # Errors
     /// [`Error::Status`].
-    pub async fn files(&self, snapshot_id: i64, partition_prefix: &str, limit: u32) -> Result<proto::ListFilesResponse, Error> {
+    pub async fn files(
+        &self,
+        snapshot_id: i64,
+        partition_prefix: &str,
+        limit: u32,
+    ) -> Result<proto::ListFilesResponse, Error> {
         let (partition_prefix, table) = (partition_prefix.to_owned(), self.table.clone());
-        let request = proto::ListFilesRequest { snapshot_id, partition_prefix, limit, table };
+        let request = proto::ListFilesRequest {
+            snapshot_id,
+            partition_prefix,
+            limit,
+            table,
+        };
         Ok(self.service.clone().list_files(request).await?.into_inner())
     }
 
@@ -48,8 +72,16 @@ impl LakeReader {
     /// # Errors
     /// [`Error::Status`].
     pub async fn partitions(&self, snapshot_id: i64) -> Result<proto::DescribeLakeResponse, Error> {
-        let request = proto::DescribeLakeRequest { snapshot_id, table: self.table.clone() };
-        Ok(self.service.clone().describe_lake(request).await?.into_inner())
+        let request = proto::DescribeLakeRequest {
+            snapshot_id,
+            table: self.table.clone(),
+        };
+        Ok(self
+            .service
+            .clone()
+            .describe_lake(request)
+            .await?
+            .into_inner())
     }
 }
 

@@ -36,13 +36,14 @@ pub use start::{NoStart, Start};
 pub use subscription::{Item, Lost, Subscription};
 pub use subscriptions::{Change, Subscriber, Subscriptions};
 pub use watershed_schema::proto::{
-    CohortEntry, CohortRequest, CohortResponse, Coverage, EventStep, FunnelGroup, FunnelRequest, FunnelResponse, FunnelStep,
-    Progress, RatioRequest, RatioResponse, TrackPoint, TrackRequest, TrackResponse,
+    CohortEntry, CohortRequest, CohortResponse, Coverage, EventStep, FunnelGroup, FunnelRequest,
+    FunnelResponse, FunnelStep, Progress, RatioRequest, RatioResponse, TrackPoint, TrackRequest,
+    TrackResponse,
 };
 pub use watershed_schema::proto::{
-    DeadLetter, DeadLetterRow, DescribeClusterResponse, DescribeLakeResponse, Event, Filter, GapReason, LakeFile, LakePartition,
-    LakeRange, LakeSnapshot, ListFilesResponse, NodeStatus, OnLag, Purged, Replayed, ReplicaStatus, ShardStatus, StatusResponse,
-    UpkeepStep,
+    DeadLetter, DeadLetterRow, DescribeClusterResponse, DescribeLakeResponse, Event, Filter,
+    GapReason, LakeFile, LakePartition, LakeRange, LakeSnapshot, ListFilesResponse, NodeStatus,
+    OnLag, Purged, Replayed, ReplicaStatus, ShardStatus, StatusResponse, UpkeepStep,
 };
 
 /// Stubs of the services of `proto/`; the servers are there for tests and for whoever wants to stand in for us.

@@ -36,7 +36,13 @@ impl LiveQuery {
     #[must_use]
     pub fn new(sql: impl Into<String>) -> Self {
         let (every, lateness) = (Duration::from_secs(1), Duration::from_secs(5));
-        Self { sql: sql.into(), every, lateness, filter: Filter::default(), start: Start::Now }
+        Self {
+            sql: sql.into(),
+            every,
+            lateness,
+            filter: Filter::default(),
+            start: Start::Now,
+        }
     }
 
     pub(crate) fn into_request(self) -> proto::LiveRequest {
@@ -48,7 +54,13 @@ impl LiveQuery {
         };
         let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         let (every_ms, lateness_ms) = (millis(self.every), millis(self.lateness));
-        proto::LiveRequest { sql: self.sql, every_ms, lateness_ms, filter: Some(self.filter), start: Some(start) }
+        proto::LiveRequest {
+            sql: self.sql,
+            every_ms,
+            lateness_ms,
+            filter: Some(self.filter),
+            start: Some(start),
+        }
     }
 }
 
@@ -85,11 +97,25 @@ impl Stream for LiveStream {
 }
 
 impl LiveStream {
-    pub(crate) async fn open(mut service: QueryServiceClient<Service>, query: LiveQuery) -> Result<Self, Error> {
-        let pieces = service.live(query.clone().into_request()).await?.into_inner();
+    pub(crate) async fn open(
+        mut service: QueryServiceClient<Service>,
+        query: LiveQuery,
+    ) -> Result<Self, Error> {
+        let pieces = service
+            .live(query.clone().into_request())
+            .await?
+            .into_inner();
         let connection = Some((pieces, StreamDecoder::new()));
-        let follower = Follower { service, query, connection, backoff: Backoff::default(), failed: false };
-        Ok(Self { rows: Box::pin(futures::stream::unfold(follower, Follower::step)) })
+        let follower = Follower {
+            service,
+            query,
+            connection,
+            backoff: Backoff::default(),
+            failed: false,
+        };
+        Ok(Self {
+            rows: Box::pin(futures::stream::unfold(follower, Follower::step)),
+        })
     }
 }
 
@@ -132,12 +158,20 @@ impl Follower {
         let (pieces, decoder) = match self.connection.take() {
             Some(connection) => self.connection.insert(connection),
             None => {
-                let pieces = self.service.live(self.query.clone().into_request()).await?.into_inner();
+                let pieces = self
+                    .service
+                    .live(self.query.clone().into_request())
+                    .await?
+                    .into_inner();
                 self.connection.insert((pieces, StreamDecoder::new()))
             }
         };
-        let Some(proto::LiveResponse { arrow_ipc, late_events: late, lost_events: lost, resume_token }) =
-            pieces.message().await?
+        let Some(proto::LiveResponse {
+            arrow_ipc,
+            late_events: late,
+            lost_events: lost,
+            resume_token,
+        }) = pieces.message().await?
         else {
             return Ok(None);
         };
@@ -145,7 +179,12 @@ impl Follower {
         while !buffer.is_empty() {
             windows.extend(decoder.decode(&mut buffer)?);
         }
-        Ok(Some(LiveRows { windows, late, lost, resume_token }))
+        Ok(Some(LiveRows {
+            windows,
+            late,
+            lost,
+            resume_token,
+        }))
     }
 
     async fn lost(&mut self) {

@@ -19,7 +19,12 @@ pub(crate) struct Position {
 
 impl Position {
     pub(crate) fn new(filter: Filter, start: Start, on_lag: OnLag) -> Self {
-        Self { filter, start, on_lag, continuity: Continuity::default() }
+        Self {
+            filter,
+            start,
+            on_lag,
+            continuity: Continuity::default(),
+        }
     }
 
     /// What to ask for to go on.
@@ -32,9 +37,15 @@ impl Position {
     }
 
     /// Checks a message, remembers its token, and makes an item of it unless it only sets up the stream.
-    pub(crate) fn take(&mut self, response: proto::SubscribeResponse) -> Result<Option<Item>, Error> {
+    pub(crate) fn take(
+        &mut self,
+        response: proto::SubscribeResponse,
+    ) -> Result<Option<Item>, Error> {
         let resume_token = response.resume_token;
-        let item = match response.message.ok_or(Error::Protocol("an empty message"))? {
+        let item = match response
+            .message
+            .ok_or(Error::Protocol("an empty message"))?
+        {
             Message::Subscribed(_) => None,
             Message::Delivery(delivery) => Some(self.delivered(delivery, resume_token.clone())?),
             Message::Gap(gap) => Some(self.gap(&gap, resume_token.clone())?),
@@ -51,30 +62,55 @@ impl Position {
         self.continuity.advance(shard, covered, &delivery.seqs)?;
         let events = merged(delivery.batch.unwrap_or_default())?;
         if events.len() != delivery.seqs.len() {
-            return Err(Error::Protocol("a delivery with more or fewer seqs than events"));
+            return Err(Error::Protocol(
+                "a delivery with more or fewer seqs than events",
+            ));
         }
-        Ok(Item { shard, events: delivery.seqs.into_iter().zip(events).collect(), lost: None, resume_token })
+        Ok(Item {
+            shard,
+            events: delivery.seqs.into_iter().zip(events).collect(),
+            lost: None,
+            resume_token,
+        })
     }
 
     fn gap(&mut self, gap: &proto::Gap, resume_token: Bytes) -> Result<Item, Error> {
         let lost = gap.from_seq_inclusive..gap.to_seq_exclusive;
         self.continuity.advance(gap.shard, lost.clone(), &[])?;
-        let lost = Lost { seqs: lost, reason: gap.reason() };
-        Ok(Item { shard: gap.shard, events: Vec::new(), lost: Some(lost), resume_token })
+        let lost = Lost {
+            seqs: lost,
+            reason: gap.reason(),
+        };
+        Ok(Item {
+            shard: gap.shard,
+            events: Vec::new(),
+            lost: Some(lost),
+            resume_token,
+        })
     }
 }
 
 /// Events with their shared parts merged in, as protobuf merges: the event's own fields win.
 fn merged(batch: proto::EventBatch) -> Result<Vec<Event>, Error> {
     let shared = batch.shared;
-    batch.events.into_iter().map(|event| merge(&shared, event)).collect()
+    batch
+        .events
+        .into_iter()
+        .map(|event| merge(&shared, event))
+        .collect()
 }
 
 fn merge(shared: &[Event], mut event: Event) -> Result<Event, Error> {
-    let Some(number) = event.shared.take() else { return Ok(event) };
+    let Some(number) = event.shared.take() else {
+        return Ok(event);
+    };
     let index = (number as usize).wrapping_sub(1);
-    let mut whole = shared.get(index).cloned().ok_or(Error::Protocol("an event whose shared part does not exist"))?;
+    let mut whole = shared
+        .get(index)
+        .cloned()
+        .ok_or(Error::Protocol("an event whose shared part does not exist"))?;
     let own = prost::Message::encode_to_vec(&event);
-    prost::Message::merge(&mut whole, own.as_slice()).map_err(|_damaged| Error::Protocol("a damaged event"))?;
+    prost::Message::merge(&mut whole, own.as_slice())
+        .map_err(|_damaged| Error::Protocol("a damaged event"))?;
     Ok(whole)
 }

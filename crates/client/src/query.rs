@@ -23,7 +23,12 @@ pub struct QueryStream {
 
 impl QueryStream {
     pub(crate) fn new(pieces: tonic::Streaming<proto::SqlResponse>) -> Self {
-        Self { pieces, decoder: StreamDecoder::new(), ready: VecDeque::new(), ended: false }
+        Self {
+            pieces,
+            decoder: StreamDecoder::new(),
+            ready: VecDeque::new(),
+            ended: false,
+        }
     }
 
     fn take(&mut self, piece: proto::SqlResponse) -> Result<(), Error> {

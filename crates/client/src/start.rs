@@ -38,9 +38,13 @@ impl FromStr for Start {
         }
         if let Ok(at) = humantime::parse_rfc3339_weak(text) {
             let since = at.duration_since(UNIX_EPOCH).unwrap_or_default();
-            return Ok(Self::TimestampUs(i64::try_from(since.as_micros()).unwrap_or(i64::MAX)));
+            return Ok(Self::TimestampUs(
+                i64::try_from(since.as_micros()).unwrap_or(i64::MAX),
+            ));
         }
-        let token = URL_SAFE_NO_PAD.decode(text).map_err(|_no_token| NoStart(text.to_owned()))?;
+        let token = URL_SAFE_NO_PAD
+            .decode(text)
+            .map_err(|_no_token| NoStart(text.to_owned()))?;
         Ok(Self::Token(token.into()))
     }
 }
@@ -63,8 +67,17 @@ mod tests {
     #[test]
     fn starts() {
         assert_eq!("now".parse(), Ok(Start::Now));
-        assert_eq!("1970-01-01T00:00:01Z".parse(), Ok(Start::TimestampUs(1_000_000)));
-        assert_eq!("AAEC".parse(), Ok(Start::Token(Bytes::from_static(&[0, 1, 2]))));
-        assert_eq!("yesterday!".parse::<Start>(), Err(NoStart("yesterday!".to_owned())));
+        assert_eq!(
+            "1970-01-01T00:00:01Z".parse(),
+            Ok(Start::TimestampUs(1_000_000))
+        );
+        assert_eq!(
+            "AAEC".parse(),
+            Ok(Start::Token(Bytes::from_static(&[0, 1, 2])))
+        );
+        assert_eq!(
+            "yesterday!".parse::<Start>(),
+            Err(NoStart("yesterday!".to_owned()))
+        );
     }
 }

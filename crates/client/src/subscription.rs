@@ -55,7 +55,12 @@ impl Stream for Subscription {
 }
 
 impl Subscription {
-    pub(crate) fn new(service: SubscribeServiceClient<Service>, filter: Filter, start: Start, on_lag: OnLag) -> Self {
+    pub(crate) fn new(
+        service: SubscribeServiceClient<Service>,
+        filter: Filter,
+        start: Start,
+        on_lag: OnLag,
+    ) -> Self {
         let follower = Follower {
             service,
             position: Position::new(filter, start, on_lag),
@@ -63,7 +68,9 @@ impl Subscription {
             backoff: Backoff::default(),
             failed: false,
         };
-        Self { items: Box::pin(futures::stream::unfold(follower, Follower::step)) }
+        Self {
+            items: Box::pin(futures::stream::unfold(follower, Follower::step)),
+        }
     }
 }
 

@@ -72,7 +72,11 @@ impl Subscriber {
 
     /// Like [`Self::subscribe`], and says what happens when the stream falls behind.
     pub async fn subscribe_with(&self, id: &str, filter: Filter, start: Start, on_lag: OnLag) {
-        self.tell(Command::Subscribe(id.to_owned(), Box::new(Position::new(filter, start, on_lag)))).await;
+        self.tell(Command::Subscribe(
+            id.to_owned(),
+            Box::new(Position::new(filter, start, on_lag)),
+        ))
+        .await;
     }
 
     /// Follows these no longer.
@@ -97,7 +101,12 @@ pub(crate) fn open(service: SubscribeServiceClient<Service>) -> (Subscriber, Sub
         backoff: Backoff::default(),
         failed: false,
     };
-    (Subscriber { commands }, Subscriptions { changes: Box::pin(futures::stream::unfold(follower, Follower::step)) })
+    (
+        Subscriber { commands },
+        Subscriptions {
+            changes: Box::pin(futures::stream::unfold(follower, Follower::step)),
+        },
+    )
 }
 
 struct Follower {
@@ -175,15 +184,24 @@ impl Follower {
                 .try_send(subscribe(id, position))
                 .map_err(|_full| Error::Protocol("more requests than there is room for"))?;
         }
-        let responses = self.service.follow(ReceiverStream::new(told)).await?.into_inner();
-        Ok(Connection { requests, responses })
+        let responses = self
+            .service
+            .follow(ReceiverStream::new(told))
+            .await?
+            .into_inner();
+        Ok(Connection {
+            requests,
+            responses,
+        })
     }
 
     /// What is known at once.
     async fn obey(&mut self, command: Command) -> Option<(String, Change)> {
         match command {
             Command::Subscribe(id, _) if self.open.contains_key(&id) => {
-                let status = tonic::Status::invalid_argument(format!("id: there is a subscription `{id}` already"));
+                let status = tonic::Status::invalid_argument(format!(
+                    "id: there is a subscription `{id}` already"
+                ));
                 Some((id, Change::Refused(status.into())))
             }
             Command::Subscribe(id, position) => {
@@ -197,7 +215,10 @@ impl Follower {
                     return Some((id, Change::Unsubscribed));
                 }
                 self.closing.insert(id.clone());
-                self.send(FollowRequest { command: Some(Wire::Unsubscribe(id)) }).await;
+                self.send(FollowRequest {
+                    command: Some(Wire::Unsubscribe(id)),
+                })
+                .await;
                 None
             }
         }
@@ -212,37 +233,52 @@ impl Follower {
 
     async fn take(&mut self, response: FollowResponse) -> Result<Option<(String, Change)>, Error> {
         let id = response.id;
-        Ok(match response.said.ok_or(Error::Protocol("an empty message"))? {
-            Said::Unsubscribed(_) => {
-                self.closing.remove(&id);
-                Some((id, Change::Unsubscribed))
-            }
-            Said::Refused(refused) => {
-                let error = Error::from(tonic::Status::new(tonic::Code::from_i32(refused.code), refused.message));
-                self.closing.remove(&id);
-                if let Some(position) = self.open.get(&id).filter(|_| error.is_retryable()) {
-                    let again = subscribe(&id, position);
-                    self.backoff.wait().await;
-                    self.send(again).await;
-                    return Ok(None);
+        Ok(
+            match response.said.ok_or(Error::Protocol("an empty message"))? {
+                Said::Unsubscribed(_) => {
+                    self.closing.remove(&id);
+                    Some((id, Change::Unsubscribed))
                 }
-                self.open.remove(&id);
-                Some((id, Change::Refused(error)))
-            }
-            Said::Told(told) => {
-                // What was on its way when it was closed.
-                let Some(position) = self.open.get_mut(&id) else { return Ok(None) };
-                let change = position.take(told)?.map_or(Change::Subscribed, Change::Events);
-                self.backoff = Backoff::default();
-                Some((id, change))
-            }
-        })
+                Said::Refused(refused) => {
+                    let error = Error::from(tonic::Status::new(
+                        tonic::Code::from_i32(refused.code),
+                        refused.message,
+                    ));
+                    self.closing.remove(&id);
+                    if let Some(position) = self.open.get(&id).filter(|_| error.is_retryable()) {
+                        let again = subscribe(&id, position);
+                        self.backoff.wait().await;
+                        self.send(again).await;
+                        return Ok(None);
+                    }
+                    self.open.remove(&id);
+                    Some((id, Change::Refused(error)))
+                }
+                Said::Told(told) => {
+                    // What was on its way when it was closed.
+                    let Some(position) = self.open.get_mut(&id) else {
+                        return Ok(None);
+                    };
+                    let change = position
+                        .take(told)?
+                        .map_or(Change::Subscribed, Change::Events);
+                    self.backoff = Backoff::default();
+                    Some((id, change))
+                }
+            },
+        )
     }
 }
 
 fn subscribe(id: &str, position: &Position) -> FollowRequest {
-    let asked = FollowSubscribe { id: id.to_owned(), request: Some(position.request()), acks: false };
-    FollowRequest { command: Some(Wire::Subscribe(asked)) }
+    let asked = FollowSubscribe {
+        id: id.to_owned(),
+        request: Some(position.request()),
+        acks: false,
+    };
+    FollowRequest {
+        command: Some(Wire::Subscribe(asked)),
+    }
 }
 
 async fn next_command(commands: &mut Option<mpsc::Receiver<Command>>) -> Option<Command> {
@@ -252,7 +288,9 @@ async fn next_command(commands: &mut Option<mpsc::Receiver<Command>>) -> Option<
     }
 }
 
-async fn next_response(connection: &mut Option<Connection>) -> Result<Option<FollowResponse>, Error> {
+async fn next_response(
+    connection: &mut Option<Connection>,
+) -> Result<Option<FollowResponse>, Error> {
     match connection {
         Some(connection) => Ok(connection.responses.message().await?),
         None => std::future::pending().await,

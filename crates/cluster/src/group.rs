@@ -121,15 +121,35 @@ impl Group {
     /// # Errors
     /// [`GroupError::Stopped`] when the store or the state cannot be read.
     pub async fn open(replica: Replica) -> Result<Self, GroupError> {
-        let Replica { group, node, store, state, transport, pulse } = replica;
+        let Replica {
+            group,
+            node,
+            store,
+            state,
+            transport,
+            pulse,
+        } = replica;
         let point = machine::SnapshotPoint::default();
         let opened = machine::Machine::open(Arc::clone(&store), state, point.clone());
         let machine = opened.map_err(|error| stopped(&error))?;
         let peers = network::Peers::new(transport, group);
-        let raft = Raft::new(node.0, Arc::new(config(group)), peers, log::Log::new(store), machine).await;
+        let raft = Raft::new(
+            node.0,
+            Arc::new(config(group)),
+            peers,
+            log::Log::new(store),
+            machine,
+        )
+        .await;
         let raft = raft.map_err(|error| stopped(&error))?;
         let heart = pulse.join(raft.clone());
-        Ok(Self { raft, inbound: inbound::Inbound::default(), point, heart, purging: Arc::default() })
+        Ok(Self {
+            raft,
+            inbound: inbound::Inbound::default(),
+            point,
+            heart,
+            purging: Arc::default(),
+        })
     }
 
     /// Founds the group, unless it was founded before. Any or all of the founders may call it, with the same voters. A
@@ -138,14 +158,26 @@ impl Group {
     /// # Errors
     /// [`GroupError::NotMember`] when this node is not among the voters, [`GroupError::Stopped`].
     pub async fn bootstrap(&self, voters: &[NodeId]) -> Result<(), GroupError> {
-        if self.raft.is_initialized().await.map_err(|error| stopped(&error))? {
-            return self.raft.trigger().elect(true).await.map_err(|error| stopped(&error));
+        if self
+            .raft
+            .is_initialized()
+            .await
+            .map_err(|error| stopped(&error))?
+        {
+            return self
+                .raft
+                .trigger()
+                .elect(true)
+                .await
+                .map_err(|error| stopped(&error));
         }
         match self.raft.initialize(Self::founders(voters)).await {
             // Another founder was faster.
             Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
             Err(RaftError::APIError(InitializeError::NotInMembers(not))) => {
-                Err(GroupError::NotMember { node: NodeId(not.node_id) })
+                Err(GroupError::NotMember {
+                    node: NodeId(not.node_id),
+                })
             }
             Err(error) => Err(stopped(&error)),
         }
@@ -156,7 +188,11 @@ impl Group {
     /// # Errors
     /// [`GroupError::NoLeader`] after `deadline`.
     pub async fn wait_leader(&self, deadline: Duration) -> Result<NodeId, GroupError> {
-        let waited = self.raft.wait(Some(deadline)).metrics(|metrics| metrics.current_leader.is_some(), "a leader").await;
+        let waited = self
+            .raft
+            .wait(Some(deadline))
+            .metrics(|metrics| metrics.current_leader.is_some(), "a leader")
+            .await;
         let leader = waited.ok().and_then(|metrics| metrics.current_leader);
         leader.map(NodeId).ok_or(GroupError::NoLeader(deadline))
     }
@@ -168,7 +204,14 @@ impl Group {
     /// [`GroupError::NotLeader`]: nothing was written. [`GroupError::Unknown`] and [`GroupError::Stopped`] leave the
     /// outcome open.
     pub async fn propose(&self, kind: EntryKind, payload: Bytes) -> Result<Applied, GroupError> {
-        self.raft.client_write(Command { kind: kind as u8, payload }).await.map(applied).map_err(members::refused)
+        self.raft
+            .client_write(Command {
+                kind: kind as u8,
+                payload,
+            })
+            .await
+            .map(applied)
+            .map_err(members::refused)
     }
 
     /// Like [`Self::propose`], only if this node still leads in `term`: what was known when leadership was confirmed in it
@@ -176,12 +219,28 @@ impl Group {
     ///
     /// # Errors
     /// As [`Self::propose`]; [`GroupError::NotLeader`] may name this node, which then leads in another term.
-    pub async fn propose_in(&self, term: Term, kind: EntryKind, payload: Bytes) -> Result<Applied, GroupError> {
+    pub async fn propose_in(
+        &self,
+        term: Term,
+        kind: EntryKind,
+        payload: Bytes,
+    ) -> Result<Applied, GroupError> {
         let (responder, completed) = ProgressResponder::complete_only();
-        let write = self.raft.write(Command { kind: kind as u8, payload }).with_leader(types::leader_of(term));
-        write.responder(responder).await.map_err(|error| stopped(&error))?;
+        let write = self
+            .raft
+            .write(Command {
+                kind: kind as u8,
+                payload,
+            })
+            .with_leader(types::leader_of(term));
+        write
+            .responder(responder)
+            .await
+            .map_err(|error| stopped(&error))?;
         let written = completed.await.map_err(|_gone| stopped(&"no answer"))?;
-        written.map(applied).map_err(|error| members::refused(RaftError::APIError(error)))
+        written
+            .map(applied)
+            .map_err(|error| members::refused(RaftError::APIError(error)))
     }
 
     /// Confirms leadership with a quorum and waits until everything committed before is applied here. Only the leader
@@ -193,9 +252,13 @@ impl Group {
         let confirmed = self.raft.ensure_linearizable(ReadPolicy::ReadIndex).await;
         confirmed.map(drop).map_err(|error| match error {
             RaftError::APIError(LinearizableReadError::ForwardToLeader(forward)) => {
-                GroupError::NotLeader { leader: forward.leader_id.map(NodeId) }
+                GroupError::NotLeader {
+                    leader: forward.leader_id.map(NodeId),
+                }
             }
-            RaftError::APIError(LinearizableReadError::QuorumNotEnough(_)) => GroupError::NotLeader { leader: None },
+            RaftError::APIError(LinearizableReadError::QuorumNotEnough(_)) => {
+                GroupError::NotLeader { leader: None }
+            }
             RaftError::Fatal(error) => stopped(&error),
         })
     }
@@ -209,26 +272,59 @@ impl Group {
         let _one_at_a_time = self.purging.lock().await;
         self.kept_here(lsn).await?;
         self.point.set(lsn);
-        self.raft.trigger().snapshot().await.map_err(|error| stopped(&error))?;
-        self.reached("a snapshot", move |metrics| metrics.snapshot.is_some_and(|last| last.index >= lsn.0)).await?;
-        self.raft.trigger().purge_log(lsn.0).await.map_err(|error| stopped(&error))?;
-        self.reached("a purge", move |metrics| metrics.purged.is_some_and(|last| last.index >= lsn.0)).await
+        self.raft
+            .trigger()
+            .snapshot()
+            .await
+            .map_err(|error| stopped(&error))?;
+        self.reached("a snapshot", move |metrics| {
+            metrics.snapshot.is_some_and(|last| last.index >= lsn.0)
+        })
+        .await?;
+        self.raft
+            .trigger()
+            .purge_log(lsn.0)
+            .await
+            .map_err(|error| stopped(&error))?;
+        self.reached("a purge", move |metrics| {
+            metrics.purged.is_some_and(|last| last.index >= lsn.0)
+        })
+        .await
     }
 
     /// Committed entries are applied when others have them, also before they are on this disk: their numbers are there.
     async fn kept_here(&self, lsn: Lsn) -> Result<(), GroupError> {
-        let late = || stopped(&format!("entry {lsn} is not durable here within {PURGE_DEADLINE:?}"));
-        self.reached("the entry", move |metrics| metrics.last_applied.is_some_and(|last| last.index >= lsn.0)).await?;
+        let late = || {
+            stopped(&format!(
+                "entry {lsn} is not durable here within {PURGE_DEADLINE:?}"
+            ))
+        };
+        self.reached("the entry", move |metrics| {
+            metrics.last_applied.is_some_and(|last| last.index >= lsn.0)
+        })
+        .await?;
         let mut progress = self.raft.watch_log_progress();
         let durable = progress.wait_until(|flushed| {
             let last = flushed.as_ref().and_then(|flushed| flushed.last_log_id);
             last.is_some_and(|last| last.index >= lsn.0)
         });
-        tokio::time::timeout(PURGE_DEADLINE, durable).await.map_err(|_late| late())?.map(drop).map_err(|_gone| late())
+        tokio::time::timeout(PURGE_DEADLINE, durable)
+            .await
+            .map_err(|_late| late())?
+            .map(drop)
+            .map_err(|_gone| late())
     }
 
-    async fn reached(&self, what: &str, goal: impl Fn(&openraft::RaftMetrics<Types>) -> bool + Send) -> Result<(), GroupError> {
-        let waited = self.raft.wait(Some(PURGE_DEADLINE)).metrics(goal, what).await;
+    async fn reached(
+        &self,
+        what: &str,
+        goal: impl Fn(&openraft::RaftMetrics<Types>) -> bool + Send,
+    ) -> Result<(), GroupError> {
+        let waited = self
+            .raft
+            .wait(Some(PURGE_DEADLINE))
+            .metrics(goal, what)
+            .await;
         waited.map(drop).map_err(|error| stopped(&error))
     }
 
@@ -248,7 +344,10 @@ impl Group {
 }
 
 fn applied(written: ClientWriteResponse<Types>) -> Applied {
-    Applied { lsn: Lsn(written.log_id.index), answer: written.data.0 }
+    Applied {
+        lsn: Lsn(written.log_id.index),
+        answer: written.data.0,
+    }
 }
 
 fn config(group: GroupId) -> Config {
@@ -271,7 +370,9 @@ fn config(group: GroupId) -> Config {
         max_in_snapshot_log_to_keep: u64::MAX,
         ..Config::default()
     };
-    config.validate().expect("invariant: the timing above is consistent")
+    config
+        .validate()
+        .expect("invariant: the timing above is consistent")
 }
 
 fn stopped(error: &impl ToString) -> GroupError {

@@ -20,8 +20,15 @@ pub fn place(shard: ShardId, members: &[Member], replicas: usize) -> Vec<NodeId>
     let mut ranked: Vec<&Member> = members.iter().collect();
     ranked.sort_by_key(|member| std::cmp::Reverse((score(shard, member.node), member.node)));
     let mut zones = BTreeSet::new();
-    let (first_of_zone, others): (Vec<_>, Vec<_>) = ranked.into_iter().partition(|member| zones.insert(member.zone.as_str()));
-    first_of_zone.into_iter().chain(others).take(replicas).map(|member| member.node).collect()
+    let (first_of_zone, others): (Vec<_>, Vec<_>) = ranked
+        .into_iter()
+        .partition(|member| zones.insert(member.zone.as_str()));
+    first_of_zone
+        .into_iter()
+        .chain(others)
+        .take(replicas)
+        .map(|member| member.node)
+        .collect()
 }
 
 fn score(shard: ShardId, node: NodeId) -> u64 {
@@ -36,18 +43,31 @@ mod tests {
     use super::*;
 
     fn members(nodes: u64, zones: u64) -> Vec<Member> {
-        (1..=nodes).map(|node| Member { node: NodeId(node), zone: format!("z{}", node % zones) }).collect()
+        (1..=nodes)
+            .map(|node| Member {
+                node: NodeId(node),
+                zone: format!("z{}", node % zones),
+            })
+            .collect()
     }
 
     fn all(members: &[Member]) -> Vec<BTreeSet<NodeId>> {
-        (0..256).map(|shard| place(ShardId(shard), members, 3).into_iter().collect()).collect()
+        (0..256)
+            .map(|shard| place(ShardId(shard), members, 3).into_iter().collect())
+            .collect()
     }
 
     #[test]
     fn replicas_stand_on_different_nodes_and_zones() {
         let members = members(9, 3);
         for nodes in all(&members) {
-            let zone = |node: &NodeId| &members.iter().find(|member| member.node == *node).expect("known").zone;
+            let zone = |node: &NodeId| {
+                &members
+                    .iter()
+                    .find(|member| member.node == *node)
+                    .expect("known")
+                    .zone
+            };
             assert_eq!(nodes.iter().map(zone).collect::<BTreeSet<_>>().len(), 3);
         }
     }
@@ -61,8 +81,16 @@ mod tests {
     #[test]
     fn a_new_node_takes_about_its_share() {
         let (before, after) = (all(&members(4, 1)), all(&members(5, 1)));
-        let moved: usize = before.iter().zip(&after).map(|(old, new)| new.difference(old).count()).sum();
+        let moved: usize = before
+            .iter()
+            .zip(&after)
+            .map(|(old, new)| new.difference(old).count())
+            .sum();
         let share = 256 * 3 / 5;
-        assert!(moved > share * 7 / 10 && moved < share * 13 / 10, "{moved} of {} replicas moved", 256 * 3);
+        assert!(
+            moved > share * 7 / 10 && moved < share * 13 / 10,
+            "{moved} of {} replicas moved",
+            256 * 3
+        );
     }
 }

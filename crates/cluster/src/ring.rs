@@ -75,7 +75,12 @@ pub struct Ring {
 
 impl std::fmt::Debug for Ring {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Ring({} shards, {} high-volume tenants)", self.shards, self.high_volume.len())
+        write!(
+            f,
+            "Ring({} shards, {} high-volume tenants)",
+            self.shards,
+            self.high_volume.len()
+        )
     }
 }
 
@@ -88,9 +93,18 @@ impl Ring {
     pub fn new(shards: u16) -> Self {
         assert!(shards > 0, "invariant: a cluster has a shard");
         let mut points = HashRing::with_hasher(FixedHash);
-        let of_shard = |shard| (0..VIRTUAL_POINTS).map(move |number| Point { shard: ShardId(shard), number });
+        let of_shard = |shard| {
+            (0..VIRTUAL_POINTS).map(move |number| Point {
+                shard: ShardId(shard),
+                number,
+            })
+        };
         points.batch_add((0..shards).flat_map(of_shard).collect());
-        Self { points, shards, high_volume: BTreeSet::new() }
+        Self {
+            points,
+            shards,
+            high_volume: BTreeSet::new(),
+        }
     }
 
     /// From now on the tenant's events are spread over all shards by trace.
@@ -109,7 +123,11 @@ impl Ring {
     /// `key` = trace id, else session id, else actor or anonymous id, else event id.
     #[must_use]
     pub fn shard(&self, tenant: &TenantId, key: &[u8]) -> ShardId {
-        let key = if self.is_high_volume(tenant) { key } else { b"" };
+        let key = if self.is_high_volume(tenant) {
+            key
+        } else {
+            b""
+        };
         self.owner(tenant, key)
     }
 
@@ -126,8 +144,14 @@ impl Ring {
     }
 
     fn owner(&self, tenant: &TenantId, key: &[u8]) -> ShardId {
-        let key = Key { tenant: tenant.as_str(), key };
-        self.points.get(&key).expect("invariant: the ring has points").shard
+        let key = Key {
+            tenant: tenant.as_str(),
+            key,
+        };
+        self.points
+            .get(&key)
+            .expect("invariant: the ring has points")
+            .shard
     }
 }
 
@@ -168,15 +192,22 @@ mod tests {
     #[test]
     fn a_low_volume_tenant_has_one_home() {
         let ring = spread(16);
-        let homes: BTreeSet<_> = (0..100u32).map(|key| ring.shard(&tenant("small"), &key.to_le_bytes())).collect();
-        assert_eq!(homes.into_iter().collect::<Vec<_>>(), ring.query_shards(&tenant("small"), None));
+        let homes: BTreeSet<_> = (0..100u32)
+            .map(|key| ring.shard(&tenant("small"), &key.to_le_bytes()))
+            .collect();
+        assert_eq!(
+            homes.into_iter().collect::<Vec<_>>(),
+            ring.query_shards(&tenant("small"), None)
+        );
     }
 
     #[test]
     fn shards_get_equal_shares() {
         let ring = spread(16);
         let mut counts = [0u32; 16];
-        (0..160_000u32).for_each(|key| counts[usize::from(ring.shard(&tenant("big"), &key.to_le_bytes()).0)] += 1);
+        (0..160_000u32).for_each(|key| {
+            counts[usize::from(ring.shard(&tenant("big"), &key.to_le_bytes()).0)] += 1
+        });
         let max = counts.iter().max().expect("16 shards");
         assert!(*max < 10_000 * 13 / 10, "{counts:?}");
     }
@@ -185,11 +216,23 @@ mod tests {
     fn one_more_shard_moves_only_its_share() {
         let (before, after) = (spread(16), spread(17));
         let moved: Vec<_> = (0..10_000u32)
-            .map(|key| (before.shard(&tenant("big"), &key.to_le_bytes()), after.shard(&tenant("big"), &key.to_le_bytes())))
+            .map(|key| {
+                (
+                    before.shard(&tenant("big"), &key.to_le_bytes()),
+                    after.shard(&tenant("big"), &key.to_le_bytes()),
+                )
+            })
             .filter(|(old, new)| old != new)
             .collect();
-        assert!(moved.iter().all(|(_, new)| *new == ShardId(16)), "keys move to the new shard only");
-        assert!((300..900).contains(&moved.len()), "{} of 10000 moved", moved.len());
+        assert!(
+            moved.iter().all(|(_, new)| *new == ShardId(16)),
+            "keys move to the new shard only"
+        );
+        assert!(
+            (300..900).contains(&moved.len()),
+            "{} of 10000 moved",
+            moved.len()
+        );
     }
 
     proptest! {

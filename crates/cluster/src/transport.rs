@@ -35,14 +35,25 @@ impl RaftCall {
     #[must_use]
     pub fn from_number(number: u8) -> Option<Self> {
         use RaftCall::{Append, AppendBulk, Heartbeat, PreVote, Snapshot, TransferLeader, Vote};
-        let all = [Append, AppendBulk, Heartbeat, Vote, PreVote, Snapshot, TransferLeader];
+        let all = [
+            Append,
+            AppendBulk,
+            Heartbeat,
+            Vote,
+            PreVote,
+            Snapshot,
+            TransferLeader,
+        ];
         all.into_iter().find(|call| *call as u8 == number)
     }
 
     /// Whether it is tiny and must not wait behind data: it needs no byte permits.
     #[must_use]
     pub fn is_urgent(self) -> bool {
-        matches!(self, Self::Heartbeat | Self::Vote | Self::PreVote | Self::TransferLeader)
+        matches!(
+            self,
+            Self::Heartbeat | Self::Vote | Self::PreVote | Self::TransferLeader
+        )
     }
 }
 
@@ -98,6 +109,8 @@ pub struct NoPeers;
 #[async_trait::async_trait]
 impl Transport for NoPeers {
     async fn call(&self, _to: NodeId, _call: Call) -> Result<Bytes, TransportError> {
-        Err(TransportError::Unreachable("this node has no peers".to_owned()))
+        Err(TransportError::Unreachable(
+            "this node has no peers".to_owned(),
+        ))
     }
 }

@@ -17,9 +17,21 @@ const BATCH: usize = 512;
 
 fn entry() -> Bytes {
     let request = watershed_sample::traces(&mut Random::new(1), BATCH).encode_to_vec();
-    let context = Context { tenant: TenantId::default(), received_at_us: 1_790_000_000_000_000, batch_id: "b".into() };
-    let batch = transform(Signal::Traces, &request, &context).unwrap().batch.unwrap();
-    Bytes::from(proto::LogAppend { batches: vec![batch.seal()] }.encode_to_vec())
+    let context = Context {
+        tenant: TenantId::default(),
+        received_at_us: 1_790_000_000_000_000,
+        batch_id: "b".into(),
+    };
+    let batch = transform(Signal::Traces, &request, &context)
+        .unwrap()
+        .batch
+        .unwrap();
+    Bytes::from(
+        proto::LogAppend {
+            batches: vec![batch.seal()],
+        }
+        .encode_to_vec(),
+    )
 }
 
 fn append(criterion: &mut Criterion) {
@@ -29,15 +41,26 @@ fn append(criterion: &mut Criterion) {
     let mut lsn = 0;
     let mut group = criterion.benchmark_group("durable append");
     group.throughput(Throughput::Elements(BATCH as u64));
-    group.bench_function(format!("an entry of 512 spans, {} B each", payload.len() / BATCH), |bench| {
-        bench.iter(|| {
-            lsn += 1;
-            let (tell, told) = mpsc::sync_channel(1);
-            let record = LogRecord { lsn: Lsn(lsn), term: Term(1), kind: EntryKind::Append, payload: payload.clone() };
-            store.append(vec![record], Box::new(move |result| drop(tell.send(result))));
-            told.recv().unwrap().unwrap();
-        });
-    });
+    group.bench_function(
+        format!("an entry of 512 spans, {} B each", payload.len() / BATCH),
+        |bench| {
+            bench.iter(|| {
+                lsn += 1;
+                let (tell, told) = mpsc::sync_channel(1);
+                let record = LogRecord {
+                    lsn: Lsn(lsn),
+                    term: Term(1),
+                    kind: EntryKind::Append,
+                    payload: payload.clone(),
+                };
+                store.append(
+                    vec![record],
+                    Box::new(move |result| drop(tell.send(result))),
+                );
+                told.recv().unwrap().unwrap();
+            });
+        },
+    );
     group.finish();
 }
 

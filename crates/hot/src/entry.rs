@@ -22,20 +22,44 @@ impl Head {
     /// The head of an entry; empty for everything but appends.
     pub(crate) fn of(record: &LogRecord) -> Result<Self, HotError> {
         if record.kind != EntryKind::Append {
-            return Ok(Self { min_ts: i64::MAX, max_ts: i64::MIN, ..Self::default() });
+            return Ok(Self {
+                min_ts: i64::MAX,
+                max_ts: i64::MIN,
+                ..Self::default()
+            });
         }
-        let invalid = |reason: &str| HotError::Invalid { lsn: record.lsn, reason: reason.to_owned() };
-        let append = LogAppend::decode(record.payload.clone()).map_err(|error| invalid(&error.to_string()))?;
-        let headers: Option<Vec<_>> = append.batches.into_iter().map(|batch| batch.header).collect();
-        Ok(Self::joined(headers.ok_or_else(|| invalid("a batch has no header"))?))
+        let invalid = |reason: &str| HotError::Invalid {
+            lsn: record.lsn,
+            reason: reason.to_owned(),
+        };
+        let append = LogAppend::decode(record.payload.clone())
+            .map_err(|error| invalid(&error.to_string()))?;
+        let headers: Option<Vec<_>> = append
+            .batches
+            .into_iter()
+            .map(|batch| batch.header)
+            .collect();
+        Ok(Self::joined(
+            headers.ok_or_else(|| invalid("a batch has no header"))?,
+        ))
     }
 
     fn joined(headers: Vec<BatchHeader>) -> Self {
         Self {
             rows: headers.iter().map(|header| u64::from(header.rows)).sum(),
-            min_ts: headers.iter().map(|header| header.min_timestamp_us).min().unwrap_or(i64::MAX),
-            max_ts: headers.iter().map(|header| header.max_timestamp_us).max().unwrap_or(i64::MIN),
-            types: headers.iter().fold(0, |types, header| types | header.event_types),
+            min_ts: headers
+                .iter()
+                .map(|header| header.min_timestamp_us)
+                .min()
+                .unwrap_or(i64::MAX),
+            max_ts: headers
+                .iter()
+                .map(|header| header.max_timestamp_us)
+                .max()
+                .unwrap_or(i64::MIN),
+            types: headers
+                .iter()
+                .fold(0, |types, header| types | header.event_types),
             headers,
         }
     }
@@ -44,7 +68,9 @@ impl Head {
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut out = vec![0; CRC_BYTES];
         for header in &self.headers {
-            header.encode_length_delimited(&mut out).expect("invariant: a vector takes everything");
+            header
+                .encode_length_delimited(&mut out)
+                .expect("invariant: a vector takes everything");
         }
         let crc = crc32fast::hash(&out[CRC_BYTES..]);
         out[..CRC_BYTES].copy_from_slice(&crc.to_le_bytes());

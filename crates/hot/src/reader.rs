@@ -13,20 +13,32 @@ use crate::entry::{Head, checksum};
 use crate::{Block, HotError, ScanPage, ScanRequest};
 
 pub(crate) fn open(path: &Path) -> Result<Connection, HotError> {
-    let connection = Connection::open_with_flags(path, OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX)?;
+    let connection = Connection::open_with_flags(
+        path,
+        OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX,
+    )?;
     connection.busy_timeout(Duration::from_secs(5))?;
     Ok(connection)
 }
 
 pub(crate) fn meta(connection: &Connection, key: &str) -> Result<Option<Bytes>, HotError> {
-    let value = connection.query_row("SELECT value FROM meta WHERE key = ?1", [key], |row| row.get::<_, Vec<u8>>(0));
+    let value = connection.query_row("SELECT value FROM meta WHERE key = ?1", [key], |row| {
+        row.get::<_, Vec<u8>>(0)
+    });
     Ok(value.optional()?.map(Bytes::from))
 }
 
 pub(crate) fn last(connection: &Connection) -> Result<Option<(Lsn, Term)>, HotError> {
-    let last = connection.query_row("SELECT lsn, term FROM log ORDER BY lsn DESC LIMIT 1", [], |row| {
-        Ok((Lsn(row.get::<_, i64>(0)?.cast_unsigned()), Term(row.get::<_, i64>(1)?.cast_unsigned())))
-    });
+    let last = connection.query_row(
+        "SELECT lsn, term FROM log ORDER BY lsn DESC LIMIT 1",
+        [],
+        |row| {
+            Ok((
+                Lsn(row.get::<_, i64>(0)?.cast_unsigned()),
+                Term(row.get::<_, i64>(1)?.cast_unsigned()),
+            ))
+        },
+    );
     Ok(last.optional()?)
 }
 
@@ -42,7 +54,8 @@ pub(crate) fn next_seq(connection: &Connection) -> Result<Seq, HotError> {
 }
 
 pub(crate) fn next_seq_after(connection: &Connection, lsn: Lsn) -> Result<Seq, HotError> {
-    const LAST: &str = "SELECT first_seq + rows FROM heads WHERE lsn <= ?1 ORDER BY lsn DESC LIMIT 1";
+    const LAST: &str =
+        "SELECT first_seq + rows FROM heads WHERE lsn <= ?1 ORDER BY lsn DESC LIMIT 1";
     let next = connection.query_row(LAST, [lsn.0.cast_signed()], |row| row.get::<_, i64>(0));
     match next.optional()? {
         Some(next) => Ok(Seq(next.cast_unsigned())),
@@ -50,10 +63,16 @@ pub(crate) fn next_seq_after(connection: &Connection, lsn: Lsn) -> Result<Seq, H
     }
 }
 
-pub(crate) fn records(connection: &Connection, from: Lsn, to: Lsn, bytes_max: usize) -> Result<Vec<LogRecord>, HotError> {
+pub(crate) fn records(
+    connection: &Connection,
+    from: Lsn,
+    to: Lsn,
+    bytes_max: usize,
+) -> Result<Vec<LogRecord>, HotError> {
     let to = i64::try_from(to.0).unwrap_or(i64::MAX);
-    let mut statement =
-        connection.prepare_cached("SELECT lsn, term, kind, crc, payload FROM log WHERE lsn >= ?1 AND lsn < ?2 ORDER BY lsn")?;
+    let mut statement = connection.prepare_cached(
+        "SELECT lsn, term, kind, crc, payload FROM log WHERE lsn >= ?1 AND lsn < ?2 ORDER BY lsn",
+    )?;
     let mut rows = statement.query([from.0.cast_signed(), to])?;
     let (mut records, mut bytes) = (Vec::new(), 0);
     while let Some(row) = rows.next()? {
@@ -75,7 +94,12 @@ fn checked(row: &Row<'_>) -> Result<LogRecord, HotError> {
     let payload = Bytes::from(row.get::<_, Vec<u8>>(4)?);
     let known = EntryKind::from_number(kind).filter(|_| checksum(lsn, term, kind, &payload) == crc);
     let kind = known.ok_or(HotError::Corrupt { lsn })?;
-    Ok(LogRecord { lsn, term, kind, payload })
+    Ok(LogRecord {
+        lsn,
+        term,
+        kind,
+        payload,
+    })
 }
 
 const HEADS: &str = "
@@ -88,7 +112,10 @@ const PAYLOAD: &str = "SELECT lsn, term, kind, crc, payload FROM log WHERE lsn =
 pub(crate) fn scan(connection: &Connection, request: &ScanRequest) -> Result<ScanPage, HotError> {
     let mut statement = connection.prepare_cached(HEADS)?;
     let mut rows = statement.query(range(connection, request)?)?;
-    let mut page = ScanPage { blocks: Vec::new(), next_seq: request.from_seq };
+    let mut page = ScanPage {
+        blocks: Vec::new(),
+        next_seq: request.from_seq,
+    };
     let mut bytes = 0;
     while request.from_seq < request.to_seq_exclusive
         && let Some(row) = rows.next()?
@@ -107,11 +134,17 @@ fn range(connection: &Connection, request: &ScanRequest) -> Result<[i64; 2], Hot
     if request.from_seq < first {
         return Err(HotError::Trimmed { first });
     }
-    Ok([request.from_seq.0.cast_signed(), i64::try_from(request.to_seq_exclusive.0).unwrap_or(i64::MAX)])
+    Ok([
+        request.from_seq.0.cast_signed(),
+        i64::try_from(request.to_seq_exclusive.0).unwrap_or(i64::MAX),
+    ])
 }
 
 /// Headers of matching batches with the number of their first event; no payload is read.
-pub(crate) fn heads(connection: &Connection, request: &ScanRequest) -> Result<Vec<(Seq, BatchHeader)>, HotError> {
+pub(crate) fn heads(
+    connection: &Connection,
+    request: &ScanRequest,
+) -> Result<Vec<(Seq, BatchHeader)>, HotError> {
     let mut statement = connection.prepare_cached(HEADS)?;
     let mut rows = statement.query(range(connection, request)?)?;
     let mut heads = Vec::new();
@@ -139,17 +172,27 @@ fn entry(row: &Row<'_>) -> Result<(Lsn, Seq, Seq, Vec<BatchHeader>), HotError> {
 }
 
 /// Adds an entry's matching batches; returns the bytes that were read.
-fn visit(connection: &Connection, row: &Row<'_>, request: &ScanRequest, page: &mut ScanPage) -> Result<usize, HotError> {
+fn visit(
+    connection: &Connection,
+    row: &Row<'_>,
+    request: &ScanRequest,
+    page: &mut ScanPage,
+) -> Result<usize, HotError> {
     let (lsn, first, end, headers) = entry(row)?;
     page.next_seq = page.next_seq.max(end.min(request.to_seq_exclusive));
     if end <= request.from_seq || !headers.iter().any(|header| request.may_match(header)) {
         return Ok(0);
     }
     let mut payload = connection.prepare_cached(PAYLOAD)?;
-    let found = payload.query_row([lsn.0.cast_signed()], |row| Ok(checked(row))).optional()?;
+    let found = payload
+        .query_row([lsn.0.cast_signed()], |row| Ok(checked(row)))
+        .optional()?;
     // Within one statement's snapshot this cannot happen; if it does, the entry was trimmed.
-    let Some(record) = found.transpose()? else { return Err(HotError::Trimmed { first: end }) };
-    let append = LogAppend::decode(record.payload.clone()).map_err(|_damaged| HotError::Corrupt { lsn })?;
+    let Some(record) = found.transpose()? else {
+        return Err(HotError::Trimmed { first: end });
+    };
+    let append =
+        LogAppend::decode(record.payload.clone()).map_err(|_damaged| HotError::Corrupt { lsn })?;
     let mut next = first;
     for (batch, header) in append.batches.into_iter().zip(&headers) {
         let first_seq = next;

@@ -46,10 +46,17 @@ impl ScanRequest {
     /// Whether a batch with this header may hold a wanted event.
     #[must_use]
     pub fn may_match(&self, header: &BatchHeader) -> bool {
-        let tenant = self.tenant.as_ref().is_none_or(|tenant| tenant.as_str() == header.tenant);
+        let tenant = self
+            .tenant
+            .as_ref()
+            .is_none_or(|tenant| tenant.as_str() == header.tenant);
         let types = self.types == 0 || self.types & header.event_types != 0;
-        let late_enough = self.min_ts_us.is_none_or(|min| header.max_timestamp_us >= min);
-        let early_enough = self.max_ts_us.is_none_or(|max| header.min_timestamp_us <= max);
+        let late_enough = self
+            .min_ts_us
+            .is_none_or(|min| header.max_timestamp_us >= min);
+        let early_enough = self
+            .max_ts_us
+            .is_none_or(|max| header.min_timestamp_us <= max);
         tenant && types && late_enough && early_enough && self.may_hold(&header.filter)
     }
 
@@ -58,7 +65,8 @@ impl ScanRequest {
             return true;
         }
         let filter = KeyFilter::open(filter);
-        let any = |wanted: &[u64]| wanted.is_empty() || wanted.iter().any(|key| filter.may_hold(*key));
+        let any =
+            |wanted: &[u64]| wanted.is_empty() || wanted.iter().any(|key| filter.may_hold(*key));
         any(&self.keys) && any(&self.names)
     }
 }

@@ -39,7 +39,9 @@ pub struct Options {
 
 impl Default for Options {
     fn default() -> Self {
-        Self { queue_bytes_max: 64 * 1024 * 1024 }
+        Self {
+            queue_bytes_max: 64 * 1024 * 1024,
+        }
     }
 }
 
@@ -92,7 +94,14 @@ impl Store {
             .spawn(move || writer::run(connection, next_seq, &of_thread))
             .map_err(|error| HotError::Sqlite(error.to_string()))?;
         let writer = Mutex::new(Some(writer));
-        Ok(Self { inner: Arc::new(Inner { path: path.to_owned(), queue, readers: Mutex::default(), writer }) })
+        Ok(Self {
+            inner: Arc::new(Inner {
+                path: path.to_owned(),
+                queue,
+                readers: Mutex::default(),
+                writer,
+            }),
+        })
     }
 
     /// Appends entries; `done` is called when they are durable. Calls are carried out in order.
@@ -107,7 +116,9 @@ impl Store {
 
     /// Keeps a value beside the log, in order with the appends.
     pub fn put_meta(&self, key: &str, value: Bytes, done: Done) {
-        self.inner.queue.push(Write::PutMeta(key.to_owned(), value), done);
+        self.inner
+            .queue
+            .push(Write::PutMeta(key.to_owned(), value), done);
     }
 
     /// Removes entries up to and with `lsn`; returns when that is durable.
@@ -148,7 +159,12 @@ impl Store {
     ///
     /// # Errors
     /// [`HotError::Corrupt`] for a wrong checksum.
-    pub fn records(&self, from: Lsn, to_exclusive: Lsn, bytes_max: usize) -> Result<Vec<LogRecord>, HotError> {
+    pub fn records(
+        &self,
+        from: Lsn,
+        to_exclusive: Lsn,
+        bytes_max: usize,
+    ) -> Result<Vec<LogRecord>, HotError> {
         self.read(|connection| reader::records(connection, from, to_exclusive, bytes_max))
     }
 
@@ -181,9 +197,17 @@ impl Store {
     /// # Errors
     /// What SQLite says.
     pub fn stats(&self) -> Result<Stats, HotError> {
-        let (first_seq, next_seq) =
-            self.read(|connection| Ok((reader::first_seq(connection)?, reader::next_seq(connection)?)))?;
-        Ok(Stats { first_seq, next_seq, bytes: self.bytes() })
+        let (first_seq, next_seq) = self.read(|connection| {
+            Ok((
+                reader::first_seq(connection)?,
+                reader::next_seq(connection)?,
+            ))
+        })?;
+        Ok(Stats {
+            first_seq,
+            next_seq,
+            bytes: self.bytes(),
+        })
     }
 
     /// Bytes of the files; asks the file system only.
@@ -197,7 +221,10 @@ impl Store {
         size("") + size("-wal")
     }
 
-    fn read<T>(&self, with: impl FnOnce(&Connection) -> Result<T, HotError>) -> Result<T, HotError> {
+    fn read<T>(
+        &self,
+        with: impl FnOnce(&Connection) -> Result<T, HotError>,
+    ) -> Result<T, HotError> {
         let pooled = self.readers().pop();
         let connection = pooled.map_or_else(|| reader::open(&self.inner.path), Ok)?;
         let result = with(&connection);
@@ -206,15 +233,24 @@ impl Store {
     }
 
     fn readers(&self) -> std::sync::MutexGuard<'_, Vec<Connection>> {
-        self.inner.readers.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner
+            .readers
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Drop for Inner {
     fn drop(&mut self) {
         self.queue.close();
-        let writer = self.writer.lock().unwrap_or_else(PoisonError::into_inner).take();
-        if writer.is_some_and(|writer| writer.thread().id() != std::thread::current().id() && writer.join().is_err()) {
+        let writer = self
+            .writer
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .take();
+        if writer.is_some_and(|writer| {
+            writer.thread().id() != std::thread::current().id() && writer.join().is_err()
+        }) {
             tracing::error!("the writer thread of a shard panicked");
         }
     }
@@ -223,11 +259,18 @@ impl Drop for Inner {
 fn prepare(connection: &Connection) -> Result<(), HotError> {
     let number = |name| connection.pragma_query_value(None, name, |row| row.get::<_, i32>(0));
     let foreign = |error: rusqlite::Error| HotError::Foreign(error.to_string());
-    let (id, version) = (number("application_id").map_err(foreign)?, number("user_version").map_err(foreign)?);
-    let tables: i64 = connection.query_row("SELECT count(*) FROM sqlite_schema", [], |row| row.get(0)).map_err(foreign)?;
+    let (id, version) = (
+        number("application_id").map_err(foreign)?,
+        number("user_version").map_err(foreign)?,
+    );
+    let tables: i64 = connection
+        .query_row("SELECT count(*) FROM sqlite_schema", [], |row| row.get(0))
+        .map_err(foreign)?;
     let new = (id, version, tables) == (0, 0, 0);
     if !new && (id, version) != (APPLICATION_ID, VERSION) {
-        return Err(HotError::Foreign(format!("application id {id:#x}, version {version}")));
+        return Err(HotError::Foreign(format!(
+            "application id {id:#x}, version {version}"
+        )));
     }
     connection.pragma_update(None, "page_size", PAGE_BYTES)?;
     connection.pragma_update(None, "journal_mode", "WAL")?;

@@ -50,11 +50,16 @@ impl Cache {
         let bytes_max = bytes_max as u64;
         let quarter = bytes_max / SHARE;
         let part = quarter / SHARE;
-        let metadata = Kept::builder().weigher(|path: &String, bytes: &Bytes| weight(path, bytes.len()));
-        let footers = Kept::builder().weigher(|path: &String, footer: &Arc<ParquetMetaData>| weight(path, footer.memory_size()));
-        let filters = Kept::builder().weigher(|(path, _): &(String, &str), of: &Arc<OfColumn>| weight(path, bytes_of(of)));
-        let owners =
-            Kept::builder().weigher(|path: &String, of: &Option<Arc<str>>| weight(path, of.as_ref().map_or(0, |of| of.len())));
+        let metadata =
+            Kept::builder().weigher(|path: &String, bytes: &Bytes| weight(path, bytes.len()));
+        let footers = Kept::builder().weigher(|path: &String, footer: &Arc<ParquetMetaData>| {
+            weight(path, footer.memory_size())
+        });
+        let filters = Kept::builder()
+            .weigher(|(path, _): &(String, &str), of: &Arc<OfColumn>| weight(path, bytes_of(of)));
+        let owners = Kept::builder().weigher(|path: &String, of: &Option<Arc<str>>| {
+            weight(path, of.as_ref().map_or(0, |of| of.len()))
+        });
         Self {
             metadata: metadata.max_capacity(quarter).build(),
             footers: footers.max_capacity(quarter).build(),
@@ -66,7 +71,12 @@ impl Cache {
     }
 
     /// Keeps the filters of a file that was written just now, of which this is the end: nobody need read them again.
-    pub(crate) async fn keep_written(&self, key: Key, (tail, from): (&Bytes, u64), footer: &ParquetMetaData) {
+    pub(crate) async fn keep_written(
+        &self,
+        key: Key,
+        (tail, from): (&Bytes, u64),
+        footer: &ParquetMetaData,
+    ) {
         if let Some(disk) = &self.disk
             && let Some(filters) = OfFile::in_tail(tail, from, footer)
         {
@@ -91,7 +101,11 @@ fn weight(path: &str, bytes: usize) -> u32 {
 }
 
 fn bytes_of(filters: &OfColumn) -> usize {
-    filters.iter().flatten().map(|filter| filter.num_blocks() * BLOCK_BYTES).sum()
+    filters
+        .iter()
+        .flatten()
+        .map(|filter| filter.num_blocks() * BLOCK_BYTES)
+        .sum()
 }
 
 #[cfg(test)]
@@ -104,14 +118,22 @@ mod tests {
     async fn no_more_is_kept_than_was_said() {
         let cache = Cache::new(40_000);
         for n in 0..100 {
-            cache.metadata.insert(format!("m{n}"), Bytes::from(vec![0; 1_000])).await;
+            cache
+                .metadata
+                .insert(format!("m{n}"), Bytes::from(vec![0; 1_000]))
+                .await;
             let filter = Sbbf::new_with_num_of_bytes(1_024);
-            cache.filters.insert((format!("f{n}"), "id"), Arc::new(vec![Some(filter)])).await;
+            cache
+                .filters
+                .insert((format!("f{n}"), "id"), Arc::new(vec![Some(filter)]))
+                .await;
         }
         let held = cache.bytes().await;
         assert!((20_000..=40_000).contains(&held), "{held}");
         let none = Cache::new(0);
-        none.metadata.insert("m".to_owned(), Bytes::from_static(b"x")).await;
+        none.metadata
+            .insert("m".to_owned(), Bytes::from_static(b"x"))
+            .await;
         assert_eq!(none.bytes().await, 0);
     }
 }

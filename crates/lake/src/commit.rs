@@ -83,7 +83,10 @@ impl Lake {
     /// unknown: come again with the same `commit_id`.
     pub async fn commit(&self, request: &CommitRequest) -> Result<Committed, LakeError> {
         unmixed(&request.ranges)?;
-        (|| self.attempt(request)).retry(waits::commit()).when(LakeError::is_retryable).await
+        (|| self.attempt(request))
+            .retry(waits::commit())
+            .when(LakeError::is_retryable)
+            .await
     }
 
     async fn attempt(&self, request: &CommitRequest) -> Result<Committed, LakeError> {
@@ -98,10 +101,16 @@ impl Lake {
         self.commit_own(&shared, request).await?;
         fail::fail_point!("lake::before_commit");
         let marks = marks(request, &watermark)?;
-        let files = request.ranges.iter().flat_map(|range| &range.files.shared).chain(&request.replayed.shared);
+        let files = request
+            .ranges
+            .iter()
+            .flat_map(|range| &range.files.shared)
+            .chain(&request.replayed.shared);
         let done = self.shared.append(shared, files, marks).await?;
         fail::fail_point!("lake::after_commit");
-        Ok(Committed { snapshot_id: done.metadata().current_snapshot_id() })
+        Ok(Committed {
+            snapshot_id: done.metadata().current_snapshot_id(),
+        })
     }
 }
 
@@ -116,12 +125,22 @@ impl EventTable {
         let Joined { files, replaced } = joined(&table, files, &self.files).await;
         fail::fail_point!("lake::after_join");
         let transaction = Transaction::new(&table);
-        let append = transaction.fast_append().with_check_duplicate(false).add_data_files(files);
-        let transaction = append.set_snapshot_properties(marks.clone()).apply(transaction)?;
+        let append = transaction
+            .fast_append()
+            .with_check_duplicate(false)
+            .add_data_files(files);
+        let transaction = append
+            .set_snapshot_properties(marks.clone())
+            .apply(transaction)?;
         let properties = transaction.update_table_properties();
-        let properties = marks.into_iter().fold(properties, |action, (key, value)| action.set(key, value));
+        let properties = marks
+            .into_iter()
+            .fold(properties, |action, (key, value)| action.set(key, value));
         let transaction = properties.apply(transaction)?;
-        let catalog = PinnedCatalog { inner: Arc::clone(&self.catalog), table };
+        let catalog = PinnedCatalog {
+            inner: Arc::clone(&self.catalog),
+            table,
+        };
         let done = transaction.commit(&catalog).await?;
         remove(&done, replaced).await;
         Ok(done)
@@ -140,7 +159,9 @@ async fn remove(table: &Table, paths: BTreeSet<String>) {
 pub(crate) fn applied(table: &Table, id: Uuid) -> Option<Committed> {
     let (id, metadata) = (id.to_string(), table.metadata());
     let ours = |properties: &HashMap<String, String>| properties.get(COMMIT_ID) == Some(&id);
-    let snapshot = metadata.snapshots().find(|snapshot| ours(&snapshot.summary().additional_properties));
+    let snapshot = metadata
+        .snapshots()
+        .find(|snapshot| ours(&snapshot.summary().additional_properties));
     let snapshot_id = snapshot.map(|snapshot| snapshot.snapshot_id());
     (snapshot_id.is_some() || ours(metadata.properties())).then_some(Committed { snapshot_id })
 }
@@ -179,7 +200,11 @@ fn continues(range: &StagedRange, watermark: Seq) -> Result<(), LakeError> {
     if is_next || !goes_by_watermark() {
         return Ok(());
     }
-    Err(LakeError::NotContiguous { shard: range.shard, from: range.from_seq, watermark })
+    Err(LakeError::NotContiguous {
+        shard: range.shard,
+        from: range.from_seq,
+        watermark,
+    })
 }
 
 fn marks(request: &CommitRequest, next: &Watermark) -> Result<HashMap<String, String>, LakeError> {

@@ -61,8 +61,16 @@ const THREADS_MAX: usize = 2;
 impl Default for CompactionLimits {
     fn default() -> Self {
         let mib = 1 << 20;
-        let threads = thread::available_parallelism().map_or(1, usize::from).min(THREADS_MAX);
-        Self { target_bytes: 128 * mib, files_max: 256, bytes_max: 256 * mib, decoded_bytes_max: 64 << 20, threads }
+        let threads = thread::available_parallelism()
+            .map_or(1, usize::from)
+            .min(THREADS_MAX);
+        Self {
+            target_bytes: 128 * mib,
+            files_max: 256,
+            bytes_max: 256 * mib,
+            decoded_bytes_max: 64 << 20,
+            threads,
+        }
     }
 }
 
@@ -91,11 +99,18 @@ impl EventTable {
     /// [`LakeError::Overtaken`] when another commit came first and [`LakeError::Fenced`]: nothing is changed.
     /// [`LakeError::NotCompactable`] for a table that others have given deletes, or a catalog without [`Updates`].
     /// [`LakeError::Iceberg`] may mean unknown: the next round sees what is the case.
-    pub async fn compact(&self, limits: &CompactionLimits, epoch: Epoch) -> Result<Option<Compacted>, LakeError> {
+    pub async fn compact(
+        &self,
+        limits: &CompactionLimits,
+        epoch: Epoch,
+    ) -> Result<Option<Compacted>, LakeError> {
         let updates = self.way_in()?;
         let table = self.load().await?;
         fence(&table, epoch)?;
-        let groups = pick::groups(live::small_files(&table, limits.target_bytes / 2).await?, limits);
+        let groups = pick::groups(
+            live::small_files(&table, limits.target_bytes / 2).await?,
+            limits,
+        );
         if groups.is_empty() {
             return Ok(None);
         }
@@ -104,8 +119,15 @@ impl EventTable {
             Ok(done) => done,
             Err(error) => return Err(written.remove_after(error).await),
         };
-        let replaced = groups.iter().flat_map(|group| &group.files).map(|file| file.path.clone()).collect();
-        let next = match Replacement::new(&table, replaced, added, &written).snapshot(Operation::Replace).await {
+        let replaced = groups
+            .iter()
+            .flat_map(|group| &group.files)
+            .map(|file| file.path.clone())
+            .collect();
+        let next = match Replacement::new(&table, replaced, added, &written)
+            .snapshot(Operation::Replace)
+            .await
+        {
             Ok(next) => next,
             Err(error) => return Err(written.remove_after(error).await),
         };
@@ -124,14 +146,21 @@ async fn merged(
     let (mut round, mut added) = (Compacted::default(), Vec::new());
     for group in groups {
         let rewritten = rewrite(table, group, limits, written).await?;
-        round.decoded_bytes_peak = rewritten.iter().map(|one| one.decoded_bytes_peak).fold(round.decoded_bytes_peak, usize::max);
+        round.decoded_bytes_peak = rewritten
+            .iter()
+            .map(|one| one.decoded_bytes_peak)
+            .fold(round.decoded_bytes_peak, usize::max);
         let files: Vec<DataFile> = rewritten.into_iter().map(|one| one.file).collect();
         round.files_before += group.files.len();
         round.bytes_before += group.bytes();
         round.files_after += files.len();
         round.bytes_after += files.iter().map(DataFile::file_size_in_bytes).sum::<u64>();
         round.rows += same_rows(group, &files)?;
-        added.extend(files.into_iter().map(|file| (table.metadata().default_partition_spec().clone(), file)));
+        added.extend(
+            files
+                .into_iter()
+                .map(|file| (table.metadata().default_partition_spec().clone(), file)),
+        );
     }
     Ok((round, added))
 }
@@ -144,15 +173,29 @@ async fn rewrite(
 ) -> Result<Option<Rewritten>, LakeError> {
     let rewrite = Rewrite::open(table, &group.files, limits, written).await?;
     let order = rewrite.merged().await?;
-    rewrite.write(&order, (table.metadata().default_partition_spec(), group.partition.clone())).await
+    rewrite
+        .write(
+            &order,
+            (
+                table.metadata().default_partition_spec(),
+                group.partition.clone(),
+            ),
+        )
+        .await
 }
 
 /// What the manifests say of the replaced files must be true of the new ones: rows are never lost by a merge.
 fn same_rows(group: &Group, files: &[DataFile]) -> Result<u64, LakeError> {
-    let (before, after) = (group.rows(), files.iter().map(DataFile::record_count).sum::<u64>());
+    let (before, after) = (
+        group.rows(),
+        files.iter().map(DataFile::record_count).sum::<u64>(),
+    );
     if before == after {
         return Ok(after);
     }
     let first = group.files.first().map_or("", |file| file.path.as_str());
-    Err(LakeError::NotCompactable(format!("{after} rows were read of {before} in {} files, {first} first", group.files.len())))
+    Err(LakeError::NotCompactable(format!(
+        "{after} rows were read of {before} in {} files, {first} first",
+        group.files.len()
+    )))
 }

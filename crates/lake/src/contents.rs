@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use iceberg::spec::{DataContentType, DataFile, Datum, ManifestEntry, PartitionSpec, PrimitiveLiteral};
+use iceberg::spec::{
+    DataContentType, DataFile, Datum, ManifestEntry, PartitionSpec, PrimitiveLiteral,
+};
 use watershed_schema::Column;
 
 use crate::LakeError;
@@ -55,12 +57,31 @@ impl Pinned {
     /// When manifests cannot be read.
     pub async fn contents(&self, partition_prefix: &str) -> Result<Vec<FileInfo>, LakeError> {
         let mut files = Vec::new();
-        let Some(snapshot) = self.snapshot_id.and_then(|id| self.table.metadata().snapshot_by_id(id)) else { return Ok(files) };
-        for manifest in self.table.manifest_list_reader(snapshot).load().await?.entries() {
-            let spec = self.table.metadata().partition_spec_by_id(manifest.partition_spec_id);
-            let spec = spec.ok_or_else(|| LakeError::Foreign(format!("no partition spec {}", manifest.partition_spec_id)))?;
+        let Some(snapshot) = self
+            .snapshot_id
+            .and_then(|id| self.table.metadata().snapshot_by_id(id))
+        else {
+            return Ok(files);
+        };
+        for manifest in self
+            .table
+            .manifest_list_reader(snapshot)
+            .load()
+            .await?
+            .entries()
+        {
+            let spec = self
+                .table
+                .metadata()
+                .partition_spec_by_id(manifest.partition_spec_id);
+            let spec = spec.ok_or_else(|| {
+                LakeError::Foreign(format!("no partition spec {}", manifest.partition_spec_id))
+            })?;
             let entries = manifest.load_manifest(self.table.file_io()).await?;
-            let alive = entries.entries().iter().filter(|entry: &&std::sync::Arc<ManifestEntry>| entry.is_alive());
+            let alive = entries
+                .entries()
+                .iter()
+                .filter(|entry: &&std::sync::Arc<ManifestEntry>| entry.is_alive());
             let told = alive.map(|entry| info(entry.data_file(), spec));
             files.extend(told.filter(|file| file.partition.starts_with(partition_prefix)));
         }
@@ -83,16 +104,27 @@ pub fn partitions(files: &[FileInfo]) -> Vec<PartitionInfo> {
             one.delete_files += 1;
         }
     }
-    all.into_iter().map(|(partition, one)| PartitionInfo { partition: partition.to_owned(), ..one }).collect()
+    all.into_iter()
+        .map(|(partition, one)| PartitionInfo {
+            partition: partition.to_owned(),
+            ..one
+        })
+        .collect()
 }
 
 fn info(file: &DataFile, spec: &PartitionSpec) -> FileInfo {
     let range = |column: Column| {
-        let (from, to) = (file.lower_bounds().get(&id(column))?, file.upper_bounds().get(&id(column))?);
+        let (from, to) = (
+            file.lower_bounds().get(&id(column))?,
+            file.upper_bounds().get(&id(column))?,
+        );
         number(from).zip(number(to))
     };
     let names = || {
-        let (from, to) = (file.lower_bounds().get(&id(Column::Ns))?, file.upper_bounds().get(&id(Column::Ns))?);
+        let (from, to) = (
+            file.lower_bounds().get(&id(Column::Ns))?,
+            file.upper_bounds().get(&id(Column::Ns))?,
+        );
         text(from).zip(text(to))
     };
     FileInfo {

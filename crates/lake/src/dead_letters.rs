@@ -60,10 +60,17 @@ impl Lake {
             reason: why.reason[..why.reason.floor_char_boundary(REASON_BYTES_MAX)].to_owned(),
             attempts: why.attempts,
             since_us: why.since_us,
-            tenants: rows.tenants().into_iter().take(TENANTS_MAX).map(str::to_owned).collect(),
+            tenants: rows
+                .tenants()
+                .into_iter()
+                .take(TENANTS_MAX)
+                .map(str::to_owned)
+                .collect(),
         };
         let (io, path) = self.letter_file(&letter).await?;
-        io.new_output(&path)?.write(file::encode(&letter, rows)).await?;
+        io.new_output(&path)?
+            .write(file::encode(&letter, rows))
+            .await?;
         Ok(letter)
     }
 
@@ -74,14 +81,21 @@ impl Lake {
     pub async fn letter(&self, letter: &DeadLetter) -> Result<Rows, LakeError> {
         let (io, path) = self.letter_file(letter).await?;
         let bytes = io.new_input(&path)?.read().await?;
-        file::decode(bytes).map_err(|reason| LakeError::Letter { name: letter.name.clone(), reason })
+        file::decode(bytes).map_err(|reason| LakeError::Letter {
+            name: letter.name.clone(),
+            reason,
+        })
     }
 
     /// Writes a letter again without rows that go. The file of before stays: who names the new one in the log removes it.
     ///
     /// # Errors
     /// As [`Lake::letter`] and [`Lake::put_letter`].
-    pub async fn strike(&self, letter: &DeadLetter, goes: impl Fn(&Row<'_>) -> bool + Send) -> Result<Struck, LakeError> {
+    pub async fn strike(
+        &self,
+        letter: &DeadLetter,
+        goes: impl Fn(&Row<'_>) -> bool + Send,
+    ) -> Result<Struck, LakeError> {
         let rows = self.letter(letter).await?;
         let left = without(&rows, goes);
         let gone = (rows.len() - left.len()) as u64;
@@ -89,9 +103,21 @@ impl Lake {
             let left = (gone == 0).then(|| letter.clone());
             return Ok(Struck { rows: gone, left });
         }
-        let DeadLetter { reason, attempts, since_us, .. } = letter;
-        let why = GivenUp { reason, attempts: *attempts, since_us: *since_us };
-        Ok(Struck { rows: gone, left: Some(self.put_letter(&left, why).await?) })
+        let DeadLetter {
+            reason,
+            attempts,
+            since_us,
+            ..
+        } = letter;
+        let why = GivenUp {
+            reason,
+            attempts: *attempts,
+            since_us: *since_us,
+        };
+        Ok(Struck {
+            rows: gone,
+            left: Some(self.put_letter(&left, why).await?),
+        })
     }
 
     /// Removes a letter's file; one that is gone is fine. Who calls it has told the log before.
@@ -103,7 +129,10 @@ impl Lake {
         Ok(io.delete(&path).await?)
     }
 
-    async fn letter_file(&self, letter: &DeadLetter) -> Result<(iceberg::io::FileIO, String), LakeError> {
+    async fn letter_file(
+        &self,
+        letter: &DeadLetter,
+    ) -> Result<(iceberg::io::FileIO, String), LakeError> {
         let table = self.shared.load().await?;
         let path = path(table.metadata().location(), letter);
         Ok((table.file_io().clone(), path))
@@ -112,20 +141,31 @@ impl Lake {
 
 /// Where a letter of the table at this location lies.
 pub(crate) fn path(location: &str, letter: &DeadLetter) -> String {
-    format!("{}/{FOLDER}/{}", location.trim_end_matches('/'), letter.file)
+    format!(
+        "{}/{FOLDER}/{}",
+        location.trim_end_matches('/'),
+        letter.file
+    )
 }
 
 /// The run's rows that stay. A number is a row's place in its batch, so a batch is cut where rows go.
 fn without(rows: &Rows, goes: impl Fn(&Row<'_>) -> bool) -> Rows {
     let mut blocks = Vec::new();
     for (first, batch) in &rows.blocks {
-        let kept = rows.inside(*first, batch).filter(|row| !goes(&batch.row(*row))).collect::<Vec<_>>();
+        let kept = rows
+            .inside(*first, batch)
+            .filter(|row| !goes(&batch.row(*row)))
+            .collect::<Vec<_>>();
         if kept.len() == batch.len() {
             blocks.push((*first, Arc::clone(batch)));
             continue;
         }
         for run in kept.chunk_by(|one, next| one + 1 == *next) {
-            blocks.extend(batch.select(run).map(|part| (Seq(first.0 + run[0] as u64), part.into())));
+            blocks.extend(
+                batch
+                    .select(run)
+                    .map(|part| (Seq(first.0 + run[0] as u64), part.into())),
+            );
         }
     }
     Rows { blocks, ..*rows }

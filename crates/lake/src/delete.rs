@@ -51,7 +51,12 @@ impl EventTable {
     ///
     /// # Errors
     /// As [`EventTable::compact`].
-    pub async fn delete(&self, doomed: &Doomed, limits: &CompactionLimits, epoch: Epoch) -> Result<Option<Deleted>, LakeError> {
+    pub async fn delete(
+        &self,
+        doomed: &Doomed,
+        limits: &CompactionLimits,
+        epoch: Epoch,
+    ) -> Result<Option<Deleted>, LakeError> {
         let updates = self.way_in()?;
         let table = self.load().await?;
         fence(&table, epoch)?;
@@ -64,9 +69,16 @@ impl EventTable {
             Ok(done) => done,
             Err(error) => return Err(written.remove_after(error).await),
         };
-        let operation = if added.is_empty() { Operation::Delete } else { Operation::Overwrite };
+        let operation = if added.is_empty() {
+            Operation::Delete
+        } else {
+            Operation::Overwrite
+        };
         let taken: BTreeSet<String> = hits.into_iter().map(|hit| hit.file.path).collect();
-        let next = match Replacement::new(&table, taken, added, &written).snapshot(operation).await {
+        let next = match Replacement::new(&table, taken, added, &written)
+            .snapshot(operation)
+            .await
+        {
             Ok(next) => next,
             Err(error) => return Err(written.remove_after(error).await),
         };
@@ -76,13 +88,23 @@ impl EventTable {
 }
 
 /// Files with rows that go, as many as a round may touch.
-async fn hits(table: &Table, doomed: &Doomed, limits: &CompactionLimits) -> Result<Vec<Hit>, LakeError> {
+async fn hits(
+    table: &Table,
+    doomed: &Doomed,
+    limits: &CompactionLimits,
+) -> Result<Vec<Hit>, LakeError> {
     live::check_format(table)?;
     let (mut hits, mut bytes_left) = (Vec::new(), limits.bytes_max);
     for manifest in live::manifests(table).await? {
         live::check(&manifest)?;
         let spec = spec_of(table, &manifest)?;
-        for entry in manifest.load_manifest(table.file_io()).await?.entries().iter().filter(|entry| entry.is_alive()) {
+        for entry in manifest
+            .load_manifest(table.file_io())
+            .await?
+            .entries()
+            .iter()
+            .filter(|entry| entry.is_alive())
+        {
             let file = entry.data_file();
             let rows = match doomed.verdict(&Bounds::of(file)) {
                 Verdict::None => 0,
@@ -97,11 +119,17 @@ async fn hits(table: &Table, doomed: &Doomed, limits: &CompactionLimits) -> Resu
             }
             let is_written = rows < file.record_count();
             let file = LiveFile::of(file, &spec, table);
-            if hits.len() >= limits.files_max || is_written && !hits.is_empty() && file.bytes > bytes_left {
+            if hits.len() >= limits.files_max
+                || is_written && !hits.is_empty() && file.bytes > bytes_left
+            {
                 return Ok(hits);
             }
             bytes_left = bytes_left.saturating_sub(if is_written { file.bytes } else { 0 });
-            hits.push(Hit { file, spec: spec.clone(), rows });
+            hits.push(Hit {
+                file,
+                spec: spec.clone(),
+                rows,
+            });
         }
     }
     Ok(hits)
@@ -110,7 +138,11 @@ async fn hits(table: &Table, doomed: &Doomed, limits: &CompactionLimits) -> Resu
 fn spec_of(table: &Table, manifest: &ManifestFile) -> Result<PartitionSpecRef, LakeError> {
     let id = manifest.partition_spec_id;
     let unknown = || LakeError::NotCompactable(format!("the table has no partition spec {id}"));
-    table.metadata().partition_spec_by_id(id).cloned().ok_or_else(unknown)
+    table
+        .metadata()
+        .partition_spec_by_id(id)
+        .cloned()
+        .ok_or_else(unknown)
 }
 
 /// The files in place of those that were hit, each of the spec of the one it comes from.
@@ -134,7 +166,10 @@ async fn rewritten(
         let kept: u64 = files.iter().map(DataFile::record_count).sum();
         if kept + hit.rows != hit.file.rows {
             let (path, rows) = (&hit.file.path, hit.file.rows);
-            return Err(LakeError::NotCompactable(format!("{path} has {rows} rows: {} go, {kept} were kept", hit.rows)));
+            return Err(LakeError::NotCompactable(format!(
+                "{path} has {rows} rows: {} go, {kept} were kept",
+                hit.rows
+            )));
         }
         round.files_after += files.len();
         round.bytes_after += files.iter().map(DataFile::file_size_in_bytes).sum::<u64>();

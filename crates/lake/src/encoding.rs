@@ -13,9 +13,19 @@ const LEVEL: i32 = 3;
 const LEVEL_OF_TEXT: i32 = 1;
 
 /// Texts that are those of the row before, or begin like them, when rows are sorted by trace.
-const PREFIXED: [Column; 4] = [Column::SessionId, Column::ActorId, Column::HttpUrl, Column::HttpQuery];
+const PREFIXED: [Column; 4] = [
+    Column::SessionId,
+    Column::ActorId,
+    Column::HttpUrl,
+    Column::HttpQuery,
+];
 /// Ids; zstd finds what a trace's rows share as well as prefixes do.
-const DISTINCT: [Column; 4] = [Column::Id, Column::TraceId, Column::SpanId, Column::ParentId];
+const DISTINCT: [Column; 4] = [
+    Column::Id,
+    Column::TraceId,
+    Column::SpanId,
+    Column::ParentId,
+];
 /// Texts that are different in every row and alike.
 const ALIKE: [Column; 3] = [Column::Attributes, Column::LogMessage, Column::Data];
 /// Whole numbers that differ in every row and lie near each other.
@@ -52,7 +62,11 @@ pub(crate) const GROUP_ROWS_MAX: u64 = 1 << 20;
 /// For a file of at most so many rows, in pages of about so many bytes, with something in the columns that are filled.
 /// Filters begin as long as all different values would make them and are folded to what the values need when they are
 /// written; they lie together before the footer.
-pub(crate) fn settings(rows_max: u64, page_bytes: usize, is_filled: impl Fn(Column) -> bool) -> WriterProperties {
+pub(crate) fn settings(
+    rows_max: u64,
+    page_bytes: usize,
+    is_filled: impl Fn(Column) -> bool,
+) -> WriterProperties {
     let mut settings = WriterProperties::builder()
         .set_compression(zstd(LEVEL))
         .set_data_page_size_limit(page_bytes)
@@ -99,7 +113,9 @@ mod tests {
         for (columns, encoding, _) in ENCODINGS {
             for column in columns {
                 let fits = match encoding {
-                    Encoding::DELTA_BINARY_PACKED => matches!(column.kind(), Kind::Int | Kind::Int32 | Kind::Time),
+                    Encoding::DELTA_BINARY_PACKED => {
+                        matches!(column.kind(), Kind::Int | Kind::Int32 | Kind::Time)
+                    }
                     Encoding::BYTE_STREAM_SPLIT => column.kind() == Kind::Float,
                     _ => matches!(column.kind(), Kind::Text | Kind::Json | Kind::Payload),
                 };

@@ -132,11 +132,27 @@ impl LakeError {
     pub fn is_permanent(&self) -> bool {
         match self {
             Self::Row(_) => true,
-            Self::Iceberg(error) => matches!(error.kind(), ErrorKind::DataInvalid | ErrorKind::FeatureUnsupported),
-            Self::Parquet(_) | Self::Arrow(_) | Self::Watermark(_) | Self::Fenced { .. } | Self::NotContiguous { .. } => false,
-            Self::NotArchived { .. } | Self::Letter { .. } | Self::Foreign(_) | Self::Property(_) => false,
-            Self::Mixed { .. } | Self::NoTable(_) | Self::TableName(_) | Self::UnknownTable { .. } => false,
-            Self::Overtaken | Self::NotCompactable(_) | Self::NotPartitionable { .. } | Self::NoSnapshot { .. } => false,
+            Self::Iceberg(error) => matches!(
+                error.kind(),
+                ErrorKind::DataInvalid | ErrorKind::FeatureUnsupported
+            ),
+            Self::Parquet(_)
+            | Self::Arrow(_)
+            | Self::Watermark(_)
+            | Self::Fenced { .. }
+            | Self::NotContiguous { .. } => false,
+            Self::NotArchived { .. }
+            | Self::Letter { .. }
+            | Self::Foreign(_)
+            | Self::Property(_) => false,
+            Self::Mixed { .. }
+            | Self::NoTable(_)
+            | Self::TableName(_)
+            | Self::UnknownTable { .. } => false,
+            Self::Overtaken
+            | Self::NotCompactable(_)
+            | Self::NotPartitionable { .. }
+            | Self::NoSnapshot { .. } => false,
         }
     }
 }

@@ -45,7 +45,11 @@ impl EventTable {
     /// [`LakeError::Overtaken`] when another commit needs what was to go and [`LakeError::Fenced`]: nothing is changed.
     /// [`LakeError::NotCompactable`] for a table whose `gc.enabled` is off, or a catalog without [`Updates`].
     /// [`LakeError::Iceberg`] may mean unknown: then no file is deleted.
-    pub async fn expire(&self, retention: &SnapshotRetention, epoch: Epoch) -> Result<Option<Expired>, LakeError> {
+    pub async fn expire(
+        &self,
+        retention: &SnapshotRetention,
+        epoch: Epoch,
+    ) -> Result<Option<Expired>, LakeError> {
         let updates = self.way_in()?;
         let table = self.load().await?;
         fence(&table, epoch)?;
@@ -57,11 +61,20 @@ impl EventTable {
         self.forget(updates, &plan, retention, epoch).await?;
         fail::fail_point!("lake::after_expire");
         let now = self.load().await?;
-        if plan.iter().any(|id| now.metadata().snapshot_by_id(*id).is_some()) {
-            return Err(LakeError::NotCompactable("snapshots that were removed are there again".to_owned()));
+        if plan
+            .iter()
+            .any(|id| now.metadata().snapshot_by_id(*id).is_some())
+        {
+            return Err(LakeError::NotCompactable(
+                "snapshots that were removed are there again".to_owned(),
+            ));
         }
         let (files, files_left) = gone.delete(&now).await?;
-        Ok(Some(Expired { snapshots: plan.len(), files, files_left }))
+        Ok(Some(Expired {
+            snapshots: plan.len(),
+            files,
+            files_left,
+        }))
     }
 
     async fn forget(
@@ -72,7 +85,10 @@ impl EventTable {
         epoch: Epoch,
     ) -> Result<(), LakeError> {
         let attempt = || self.try_forget(updates, plan, retention, epoch);
-        attempt.retry(waits::commit()).when(LakeError::is_retryable).await
+        attempt
+            .retry(waits::commit())
+            .when(LakeError::is_retryable)
+            .await
     }
 
     async fn try_forget(
@@ -83,7 +99,10 @@ impl EventTable {
         epoch: Epoch,
     ) -> Result<(), LakeError> {
         let table = self.load().await?;
-        if ids.iter().all(|id| table.metadata().snapshot_by_id(*id).is_none()) {
+        if ids
+            .iter()
+            .all(|id| table.metadata().snapshot_by_id(*id).is_none())
+        {
             return Ok(());
         }
         fence(&table, epoch)?;
@@ -92,13 +111,16 @@ impl EventTable {
         if !ids.iter().all(|id| unneeded.contains(id)) {
             return Err(LakeError::Overtaken);
         }
-        updates.update(&self.ident, requirements(&table), changes(&table, ids)).await?;
+        updates
+            .update(&self.ident, requirements(&table), changes(&table, ids))
+            .await?;
         Ok(())
     }
 
     /// The way into the catalog.
     pub(crate) fn way_in(&self) -> Result<&dyn Updates, LakeError> {
-        let without = || LakeError::NotCompactable("the catalog takes no updates of ours".to_owned());
+        let without =
+            || LakeError::NotCompactable("the catalog takes no updates of ours".to_owned());
         self.updates.as_deref().ok_or_else(without)
     }
 }
@@ -106,32 +128,58 @@ impl EventTable {
 fn plan(table: &Table, retention: &SnapshotRetention) -> Result<Vec<i64>, LakeError> {
     collectable(table)?;
     let refs = history::refs(table.metadata())?;
-    Ok(history::unneeded(table.metadata(), &refs, retention, chrono::Utc::now().timestamp_millis()))
+    Ok(history::unneeded(
+        table.metadata(),
+        &refs,
+        retention,
+        chrono::Utc::now().timestamp_millis(),
+    ))
 }
 
 /// Whether anything of the table may be deleted: its owner can forbid it.
 pub(crate) fn collectable(table: &Table) -> Result<(), LakeError> {
-    let allowed = table.metadata().properties().get("gc.enabled").is_none_or(|value| !value.eq_ignore_ascii_case("false"));
-    if allowed { Ok(()) } else { Err(LakeError::NotCompactable("the table's property gc.enabled is false".to_owned())) }
+    let allowed = table
+        .metadata()
+        .properties()
+        .get("gc.enabled")
+        .is_none_or(|value| !value.eq_ignore_ascii_case("false"));
+    if allowed {
+        Ok(())
+    } else {
+        Err(LakeError::NotCompactable(
+            "the table's property gc.enabled is false".to_owned(),
+        ))
+    }
 }
 
 /// Nobody has committed since: no snapshot can have come to need one of the removed.
 fn requirements(table: &Table) -> Vec<TableRequirement> {
-    let (uuid, snapshot_id) = (table.metadata().uuid(), table.metadata().current_snapshot_id());
+    let (uuid, snapshot_id) = (
+        table.metadata().uuid(),
+        table.metadata().current_snapshot_id(),
+    );
     vec![
         TableRequirement::UuidMatch { uuid },
-        TableRequirement::RefSnapshotIdMatch { r#ref: MAIN_BRANCH.to_owned(), snapshot_id },
+        TableRequirement::RefSnapshotIdMatch {
+            r#ref: MAIN_BRANCH.to_owned(),
+            snapshot_id,
+        },
     ]
 }
 
 fn changes(table: &Table, plan: &[i64]) -> Vec<TableUpdate> {
     let metadata = table.metadata();
-    let mut changes = vec![TableUpdate::RemoveSnapshots { snapshot_ids: plan.to_vec() }];
+    let mut changes = vec![TableUpdate::RemoveSnapshots {
+        snapshot_ids: plan.to_vec(),
+    }];
     for snapshot_id in plan.iter().copied() {
         if metadata.statistics_for_snapshot(snapshot_id).is_some() {
             changes.push(TableUpdate::RemoveStatistics { snapshot_id });
         }
-        if metadata.partition_statistics_for_snapshot(snapshot_id).is_some() {
+        if metadata
+            .partition_statistics_for_snapshot(snapshot_id)
+            .is_some()
+        {
             changes.push(TableUpdate::RemovePartitionStatistics { snapshot_id });
         }
     }

@@ -23,7 +23,10 @@ impl Fenced {
 
     fn add(&mut self, epoch: Epoch, table: &str) {
         if self.epoch != Some(epoch) {
-            *self = Self { epoch: Some(epoch), tables: BTreeSet::new() };
+            *self = Self {
+                epoch: Some(epoch),
+                tables: BTreeSet::new(),
+            };
         }
         self.tables.insert(table.to_owned());
     }
@@ -35,7 +38,13 @@ impl Lake {
     pub(crate) async fn fence_all(&self, shared: &Table, epoch: Epoch) -> Result<bool, LakeError> {
         fence(shared, epoch)?;
         let own = self.shared.own_tables(shared)?;
-        let is_new = |table: &EventTable| !self.fenced.lock().unwrap_or_else(PoisonError::into_inner).holds(epoch, table.name());
+        let is_new = |table: &EventTable| {
+            !self
+                .fenced
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .holds(epoch, table.name())
+        };
         if !own.iter().any(is_new) {
             return Ok(false);
         }
@@ -43,7 +52,10 @@ impl Lake {
         for table in [&self.shared].into_iter().chain(&own) {
             if is_new(table) {
                 table.hold(epoch).await?;
-                self.fenced.lock().unwrap_or_else(PoisonError::into_inner).add(epoch, table.name());
+                self.fenced
+                    .lock()
+                    .unwrap_or_else(PoisonError::into_inner)
+                    .add(epoch, table.name());
             }
         }
         Ok(true)

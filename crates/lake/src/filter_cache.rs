@@ -74,21 +74,32 @@ impl FilterCache {
         if path.extension().is_some_and(|ending| ending == UNFINISHED) {
             remove(path);
         }
-        let name = u64::from_str_radix(path.file_name()?.to_str()?, 16).ok().filter(|name| self.at(*name) == path)?;
+        let name = u64::from_str_radix(path.file_name()?.to_str()?, 16)
+            .ok()
+            .filter(|name| self.at(*name) == path)?;
         let found = fs::metadata(path).ok()?;
         Some((found.modified().ok()?, name, found.len()))
     }
 
     /// Whether a file may hold one value of each; none when that is not known here.
-    pub(crate) async fn may_hold(self: &Arc<Self>, key: Key, wanted: &Arc<[Wanted]>) -> Option<bool> {
+    pub(crate) async fn may_hold(
+        self: &Arc<Self>,
+        key: Key,
+        wanted: &Arc<[Wanted]>,
+    ) -> Option<bool> {
         let (cache, wanted) = (Arc::clone(self), Arc::clone(wanted));
-        spawn_blocking(move || cache.ask(&key, &wanted)).await.ok().flatten()
+        spawn_blocking(move || cache.ask(&key, &wanted))
+            .await
+            .ok()
+            .flatten()
     }
 
     /// Keeps what a file's filters are, and says whether it did.
     pub(crate) async fn keep(self: &Arc<Self>, key: Key, filters: Arc<OfFile>) -> bool {
         let cache = Arc::clone(self);
-        spawn_blocking(move || cache.write(&key, &filters)).await.unwrap_or(false)
+        spawn_blocking(move || cache.write(&key, &filters))
+            .await
+            .unwrap_or(false)
     }
 
     /// For a data file that is no more.
@@ -105,7 +116,8 @@ impl FilterCache {
 
     fn ask(&self, key: &Key, wanted: &[Wanted]) -> Option<bool> {
         let name = name(&key.path);
-        let asked = Entry::open(&self.at(name), key).and_then(|entry| Ok((entry.may_hold(wanted)?, entry)));
+        let asked =
+            Entry::open(&self.at(name), key).and_then(|entry| Ok((entry.may_hold(wanted)?, entry)));
         match asked {
             Ok((answer, entry)) => {
                 self.used(name, &entry);
@@ -146,7 +158,10 @@ impl FilterCache {
         }
         // Room first: the bound holds while it is written, too.
         self.add(name, bytes, SystemTime::now());
-        let unfinished = self.folder.join(format!("{name:016x}-{}.{UNFINISHED}", self.writes.fetch_add(1, Ordering::Relaxed)));
+        let unfinished = self.folder.join(format!(
+            "{name:016x}-{}.{UNFINISHED}",
+            self.writes.fetch_add(1, Ordering::Relaxed)
+        ));
         let written = File::create(&unfinished).and_then(|file| entry::write(file, key, filters));
         match written.and_then(|()| fs::rename(&unfinished, self.at(name))) {
             Ok(()) => *lock(&self.failed) = None,
@@ -192,7 +207,9 @@ fn name(path: &str) -> u64 {
 
 fn remove(path: &Path) {
     match fs::remove_file(path) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => tracing::debug!(path = %path.display(), %error, "stays"),
+        Err(error) if error.kind() != io::ErrorKind::NotFound => {
+            tracing::debug!(path = %path.display(), %error, "stays")
+        }
         _ => {}
     }
 }

@@ -51,20 +51,36 @@ impl Wanted {
             let place = FILTERED.iter().position(|filtered| filtered == column)?;
             let mut values: Vec<Value> = values.iter().map(|text| Value::of(text)).collect();
             values.sort_unstable_by_key(|value| value.hash);
-            Some(Self { column: *column, place, values })
+            Some(Self {
+                column: *column,
+                place,
+                values,
+            })
         };
         ids.iter().filter_map(of).collect()
     }
 
     /// Whether a file with these filters may hold one of the values.
-    pub(crate) fn may_be_in<'a>(&self, mut filters: impl Iterator<Item = Option<&'a Sbbf>>) -> bool {
-        filters.any(|filter| filter.is_none_or(|filter| self.values.iter().any(|value| filter.check(value.text.as_str()))))
+    pub(crate) fn may_be_in<'a>(
+        &self,
+        mut filters: impl Iterator<Item = Option<&'a Sbbf>>,
+    ) -> bool {
+        filters.any(|filter| {
+            filter.is_none_or(|filter| {
+                self.values
+                    .iter()
+                    .any(|value| filter.check(value.text.as_str()))
+            })
+        })
     }
 }
 
 impl Value {
     fn of(text: &str) -> Self {
-        Self { hash: XxHash64::oneshot(SEED, text.as_bytes()), text: text.to_owned() }
+        Self {
+            hash: XxHash64::oneshot(SEED, text.as_bytes()),
+            text: text.to_owned(),
+        }
     }
 
     /// Which block of so many is the value's.
@@ -82,7 +98,11 @@ impl OfFile {
     /// From the end of a file that begins at `from`; none when they do not lie there as the footer says.
     pub(crate) fn in_tail(tail: &Bytes, from: u64, footer: &ParquetMetaData) -> Option<Self> {
         let slice = |range: &Range<u64>| {
-            let at = |of: u64| usize::try_from(of.checked_sub(from)?).ok().filter(|at| *at <= tail.len());
+            let at = |of: u64| {
+                usize::try_from(of.checked_sub(from)?)
+                    .ok()
+                    .filter(|at| *at <= tail.len())
+            };
             let (start, end) = (at(range.start)?, at(range.end)?);
             (start <= end).then(|| tail.slice(start..end))
         };
@@ -100,30 +120,50 @@ impl OfFile {
         let mut groups = Vec::with_capacity(footer.num_row_groups());
         for group in footer.row_groups() {
             let ranges = FILTERED.map(|column| range_in(group.columns(), column));
-            groups.push(ranges.into_iter().map(&mut filter).collect::<Result<_, _>>()?);
+            groups.push(
+                ranges
+                    .into_iter()
+                    .map(&mut filter)
+                    .collect::<Result<_, _>>()?,
+            );
         }
         Ok(Self { groups })
     }
 
     pub(crate) fn may_hold(&self, wanted: &[Wanted]) -> bool {
-        wanted.iter().all(|wanted| wanted.may_be_in(self.groups.iter().map(|group| group[wanted.place].as_ref())))
+        wanted.iter().all(|wanted| {
+            wanted.may_be_in(self.groups.iter().map(|group| group[wanted.place].as_ref()))
+        })
     }
 
     /// Those of one column.
     pub(crate) fn column(&self, place: usize) -> OfColumn {
-        self.groups.iter().map(|group| group[place].clone()).collect()
+        self.groups
+            .iter()
+            .map(|group| group[place].clone())
+            .collect()
     }
 }
 
 /// Where all filters of a file lie.
 pub(crate) fn ranges(footer: &ParquetMetaData) -> Vec<Range<u64>> {
-    let of_group = |columns| FILTERED.into_iter().filter_map(move |column| range_in(columns, column));
-    footer.row_groups().iter().flat_map(|group| of_group(group.columns())).collect()
+    let of_group = |columns| {
+        FILTERED
+            .into_iter()
+            .filter_map(move |column| range_in(columns, column))
+    };
+    footer
+        .row_groups()
+        .iter()
+        .flat_map(|group| of_group(group.columns()))
+        .collect()
 }
 
 /// Where a column's filter lies in a row group; writers of old do not say how long it is.
 pub(crate) fn range_in(columns: &[ColumnChunkMetaData], column: Column) -> Option<Range<u64>> {
-    let chunk = columns.iter().find(|chunk| chunk.column_path().string() == column.name())?;
+    let chunk = columns
+        .iter()
+        .find(|chunk| chunk.column_path().string() == column.name())?;
     let from = u64::try_from(chunk.bloom_filter_offset()?).ok()?;
     let bytes = u64::try_from(chunk.bloom_filter_length()?).ok()?;
     Some(from..from + bytes)
@@ -146,7 +186,11 @@ mod tests {
                 let value = Value::of(&format!("trace {n}"));
                 let from = usize::try_from(value.block(count)).unwrap() * BLOCK_BYTES;
                 let said = value.may_be_in_block(&blocks[from..from + BLOCK_BYTES]);
-                assert_eq!(said, filter.check(value.text.as_str()), "{n} of {bytes} bytes");
+                assert_eq!(
+                    said,
+                    filter.check(value.text.as_str()),
+                    "{n} of {bytes} bytes"
+                );
                 assert!(said || n >= bytes / 4, "{n} was put in");
             }
         }

@@ -16,11 +16,20 @@ pub(crate) async fn manifests(
     table: &Table,
     snapshots: impl IntoIterator<Item = &SnapshotRef>,
 ) -> Result<BTreeMap<String, ManifestFile>, LakeError> {
-    let readers: Vec<_> = snapshots.into_iter().map(|snapshot| table.manifest_list_reader(snapshot)).collect();
-    let mut lists = stream::iter(readers).map(|reader| async move { reader.load().await }).buffer_unordered(READS);
+    let readers: Vec<_> = snapshots
+        .into_iter()
+        .map(|snapshot| table.manifest_list_reader(snapshot))
+        .collect();
+    let mut lists = stream::iter(readers)
+        .map(|reader| async move { reader.load().await })
+        .buffer_unordered(READS);
     let mut found = BTreeMap::new();
     while let Some(list) = lists.try_next().await? {
-        found.extend(list.consume_entries().into_iter().map(|manifest| (manifest.manifest_path.clone(), manifest)));
+        found.extend(
+            list.consume_entries()
+                .into_iter()
+                .map(|manifest| (manifest.manifest_path.clone(), manifest)),
+        );
     }
     Ok(found)
 }
@@ -36,7 +45,11 @@ pub(crate) async fn files(
     let load = |manifest: ManifestFile| async move { manifest.load_manifest(io).await };
     let mut loaded = stream::iter(manifests).map(load).buffer_unordered(READS);
     while let Some(manifest) = loaded.try_next().await? {
-        manifest.entries().iter().filter(|entry| entry.is_alive()).for_each(|entry| each(entry.file_path()));
+        manifest
+            .entries()
+            .iter()
+            .filter(|entry| entry.is_alive())
+            .for_each(|entry| each(entry.file_path()));
     }
     Ok(())
 }

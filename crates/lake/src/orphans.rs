@@ -96,17 +96,33 @@ impl EventTable {
         for other in tables.iter().filter(|other| other.ident != self.ident) {
             names.of_other(&other.load().await?).await?;
         }
-        let found = Listing { root: &names.root, rule }.orphans(&mut names.known).await?;
+        let found = Listing {
+            root: &names.root,
+            rule,
+        }
+        .orphans(&mut names.known)
+        .await?;
         names.check_seen()?;
         let shown = |key: &Path| {
-            let name = key.as_ref().trim_start_matches(names.root.key.as_ref()).trim_start_matches('/');
-            if self.tenant.is_none() { name.to_owned() } else { format!("{}: {name}", self.name()) }
+            let name = key
+                .as_ref()
+                .trim_start_matches(names.root.key.as_ref())
+                .trim_start_matches('/');
+            if self.tenant.is_none() {
+                name.to_owned()
+            } else {
+                format!("{}: {name}", self.name())
+            }
         };
         let mut orphans = Orphans {
             files: found.len(),
             bytes: found.iter().map(|(_, bytes)| bytes).sum(),
             files_left: 0,
-            names: found.iter().take(TOLD_MAX).map(|(key, _)| shown(key)).collect(),
+            names: found
+                .iter()
+                .take(TOLD_MAX)
+                .map(|(key, _)| shown(key))
+                .collect(),
         };
         if !rule.dry_run {
             orphans.files_left = remove(&names.root, found).await;
@@ -133,7 +149,9 @@ async fn remove(root: &Place, found: Vec<(Path, u64)>) -> usize {
 fn path_of(file: &StagedFile) -> Result<String, LakeError> {
     let value: serde_json::Value = serde_json::from_str(&file.0)?;
     let path = value.get("file_path").and_then(serde_json::Value::as_str);
-    Ok(path.ok_or_else(|| LakeError::NotCompactable("a staged file has no path".to_owned()))?.to_owned())
+    Ok(path
+        .ok_or_else(|| LakeError::NotCompactable("a staged file has no path".to_owned()))?
+        .to_owned())
 }
 
 /// Hashes of names: of two with the same hash, both stay.
@@ -163,8 +181,15 @@ struct Names<'a> {
 
 impl<'a> Names<'a> {
     fn new(owner: &'a EventTable, table: &'a Table) -> Result<Self, LakeError> {
-        let root = owner.files.find(table.file_io(), table.metadata().location())?;
-        Ok(Self { owner, table, root, known: Known::new() })
+        let root = owner
+            .files
+            .find(table.file_io(), table.metadata().location())?;
+        Ok(Self {
+            owner,
+            table,
+            root,
+            known: Known::new(),
+        })
     }
 
     fn add(&mut self, path: &str, seen: Seen) -> Result<(), LakeError> {
@@ -183,17 +208,28 @@ impl<'a> Names<'a> {
     /// All that the table names, in whatever snapshot.
     async fn of_table(&mut self, table: &Table) -> Result<(), LakeError> {
         let metadata = table.metadata();
-        for path in
-            table.metadata_location().into_iter().chain(metadata.metadata_log().iter().map(|log| log.metadata_file.as_str()))
-        {
+        for path in table.metadata_location().into_iter().chain(
+            metadata
+                .metadata_log()
+                .iter()
+                .map(|log| log.metadata_file.as_str()),
+        ) {
             self.may_be(path)?;
         }
         let statistics = metadata.statistics_iter().map(|file| &file.statistics_path);
-        for path in statistics.chain(metadata.partition_statistics_iter().map(|file| &file.statistics_path)) {
+        for path in statistics.chain(
+            metadata
+                .partition_statistics_iter()
+                .map(|file| &file.statistics_path),
+        ) {
             self.may_be(path)?;
         }
         let manifests = named::manifests(table, metadata.snapshots()).await?;
-        for path in metadata.snapshots().map(|snapshot| snapshot.manifest_list()).chain(manifests.keys().map(String::as_str)) {
+        for path in metadata
+            .snapshots()
+            .map(|snapshot| snapshot.manifest_list())
+            .chain(manifests.keys().map(String::as_str))
+        {
             self.add(path, Seen::NotYet)?;
         }
         let mut failed = Ok(());
@@ -208,14 +244,26 @@ impl<'a> Names<'a> {
 
     /// What another table names, if it lies in this one's folder.
     async fn of_other(&mut self, other: &Table) -> Result<(), LakeError> {
-        let place = self.owner.files.find(other.file_io(), other.metadata().location())?;
-        let is_inside = place.bucket == self.root.bucket && place.key.prefix_matches(&self.root.key);
-        if is_inside { self.of_table(other).await } else { Ok(()) }
+        let place = self
+            .owner
+            .files
+            .find(other.file_io(), other.metadata().location())?;
+        let is_inside =
+            place.bucket == self.root.bucket && place.key.prefix_matches(&self.root.key);
+        if is_inside {
+            self.of_table(other).await
+        } else {
+            Ok(())
+        }
     }
 
     /// A listing that lacks a file which is named spells names otherwise, or is not the table's: not to be trusted.
     fn check_seen(&self) -> Result<(), LakeError> {
-        let missing = self.known.values().filter(|seen| **seen == Seen::NotYet).count();
+        let missing = self
+            .known
+            .values()
+            .filter(|seen| **seen == Seen::NotYet)
+            .count();
         if missing == 0 {
             return Ok(());
         }

@@ -27,12 +27,21 @@ pub fn table_name(tenant: &TenantId) -> Result<String, TableNameTooLong> {
             other => name.push_str(&format!("_{other:02x}")),
         }
     }
-    if name.len() <= NAME_BYTES_MAX { Ok(name) } else { Err(TableNameTooLong { tenant: tenant.clone(), bytes: name.len() }) }
+    if name.len() <= NAME_BYTES_MAX {
+        Ok(name)
+    } else {
+        Err(TableNameTooLong {
+            tenant: tenant.clone(),
+            bytes: name.len(),
+        })
+    }
 }
 
 /// A tenant whose name is too long for a table.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("tenant {tenant}: the name of its table would have {bytes} bytes, at most {NAME_BYTES_MAX} are allowed")]
+#[error(
+    "tenant {tenant}: the name of its table would have {bytes} bytes, at most {NAME_BYTES_MAX} are allowed"
+)]
 pub struct TableNameTooLong {
     /// The tenant.
     pub tenant: TenantId,
@@ -44,14 +53,23 @@ impl EventTable {
     /// A table beside this one.
     pub(crate) fn beside(&self, name: &str, tenant: TenantId) -> Self {
         let ident = TableIdent::new(self.ident.namespace().clone(), name.to_owned());
-        Self { ident, tenant: Some(tenant), ..self.clone() }
+        Self {
+            ident,
+            tenant: Some(tenant),
+            ..self.clone()
+        }
     }
 
     /// Tables of single tenants that this one, as it was read, names; by name.
     pub(crate) fn own_tables(&self, shared: &Table) -> Result<Vec<Self>, LakeError> {
-        let named = shared.metadata().properties().iter().filter_map(|(key, tenant)| Some((key.strip_prefix(OWN)?, tenant)));
+        let named = shared
+            .metadata()
+            .properties()
+            .iter()
+            .filter_map(|(key, tenant)| Some((key.strip_prefix(OWN)?, tenant)));
         let table = |(name, tenant): (&str, &String)| {
-            let tenant = TenantId::new(tenant).map_err(|error| LakeError::Foreign(format!("{OWN}{name}: {error}")))?;
+            let tenant = TenantId::new(tenant)
+                .map_err(|error| LakeError::Foreign(format!("{OWN}{name}: {error}")))?;
             Ok(self.beside(name, tenant))
         };
         let mut tables = named.map(table).collect::<Result<Vec<_>, LakeError>>()?;
@@ -60,23 +78,40 @@ impl EventTable {
     }
 
     /// The table of a tenant, if this one, as it was read, names one.
-    pub(crate) fn own_of(&self, shared: &Table, tenant: &TenantId) -> Result<Option<Self>, LakeError> {
-        let Ok(name) = table_name(tenant) else { return Ok(None) };
-        let Some(named) = shared.metadata().properties().get(&format!("{OWN}{name}")) else { return Ok(None) };
+    pub(crate) fn own_of(
+        &self,
+        shared: &Table,
+        tenant: &TenantId,
+    ) -> Result<Option<Self>, LakeError> {
+        let Ok(name) = table_name(tenant) else {
+            return Ok(None);
+        };
+        let Some(named) = shared.metadata().properties().get(&format!("{OWN}{name}")) else {
+            return Ok(None);
+        };
         if named != tenant.as_str() {
-            return Err(LakeError::Foreign(format!("{OWN}{name} is {named}, it should be {tenant}")));
+            return Err(LakeError::Foreign(format!(
+                "{OWN}{name} is {named}, it should be {tenant}"
+            )));
         }
         Ok(Some(self.beside(&name, tenant.clone())))
     }
 
     /// Names a table of a single tenant, once it is there.
     pub(crate) async fn name_own(&self, own: &Self) -> Result<(), LakeError> {
-        let (shared, tenant) = (self.load().await?, own.tenant.as_ref().map_or("", TenantId::as_str));
+        let (shared, tenant) = (
+            self.load().await?,
+            own.tenant.as_ref().map_or("", TenantId::as_str),
+        );
         let key = format!("{OWN}{}", own.name());
         if shared.metadata().properties().contains_key(&key) {
             return Ok(());
         }
-        tracing::info!(tenant, table = own.name(), "the tenant has a table of its own");
+        tracing::info!(
+            tenant,
+            table = own.name(),
+            "the tenant has a table of its own"
+        );
         self.set(shared, &[(key.as_str(), tenant)]).await
     }
 }

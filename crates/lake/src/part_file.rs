@@ -40,21 +40,46 @@ pub(crate) struct PartFile {
 
 impl PartFile {
     /// For at most so many rows, with something in these columns.
-    pub(crate) fn open(table: &Schema, rows_max: usize, filled: &[Column]) -> Result<Self, LakeError> {
+    pub(crate) fn open(
+        table: &Schema,
+        rows_max: usize,
+        filled: &[Column],
+    ) -> Result<Self, LakeError> {
         let schema = Arc::new(schema_to_arrow_schema(table)?);
-        let settings = encoding::settings(rows_max as u64, PAGE_BYTES, |column| filled.contains(&column));
-        let (file, groups) = ArrowWriter::try_new(Vec::new(), Arc::clone(&schema), Some(settings))?.into_serialized_writer()?;
-        let places = filled.iter().map(|column| schema.index_of(column.name())).collect::<Result<_, _>>()?;
-        let fractions = Column::ALL.iter().filter(|column| is_fraction(&schema, **column));
-        let nans = fractions.map(|column| (i32::from(column.id()), 0)).collect();
-        Ok(Self { file, writers: groups.create_column_writers(0)?, places, schema, rows: 0, nans })
+        let settings = encoding::settings(rows_max as u64, PAGE_BYTES, |column| {
+            filled.contains(&column)
+        });
+        let (file, groups) = ArrowWriter::try_new(Vec::new(), Arc::clone(&schema), Some(settings))?
+            .into_serialized_writer()?;
+        let places = filled
+            .iter()
+            .map(|column| schema.index_of(column.name()))
+            .collect::<Result<_, _>>()?;
+        let fractions = Column::ALL
+            .iter()
+            .filter(|column| is_fraction(&schema, **column));
+        let nans = fractions
+            .map(|column| (i32::from(column.id()), 0))
+            .collect();
+        Ok(Self {
+            file,
+            writers: groups.create_column_writers(0)?,
+            places,
+            schema,
+            rows: 0,
+            nans,
+        })
     }
 
     /// Adds rows: the filled columns, in the order in which they were named.
     pub(crate) fn write(&mut self, rows: &RecordBatch) -> Result<(), LakeError> {
         for (place, column) in self.places.iter().zip(rows.columns()) {
             let field = self.schema.field(*place);
-            write(&mut self.writers[*place], field, &cast(column, field.data_type())?)?;
+            write(
+                &mut self.writers[*place],
+                field,
+                &cast(column, field.data_type())?,
+            )?;
             if field.data_type() == &DataType::Float64
                 && let Some(known) = Column::from_name(field.name())
             {
@@ -67,14 +92,21 @@ impl PartFile {
 
     /// Whether it takes more rows: it is one row group, and no longer than files of the table should be.
     pub(crate) fn has_room(&self) -> bool {
-        let bytes: usize = self.places.iter().map(|place| self.writers[*place].get_estimated_total_bytes()).sum();
+        let bytes: usize = self
+            .places
+            .iter()
+            .map(|place| self.writers[*place].get_estimated_total_bytes())
+            .sum();
         (self.rows as u64) < GROUP_ROWS_MAX && bytes < TARGET_BYTES
     }
 
     /// Writes what is missing.
     pub(crate) fn close(mut self) -> Result<Closed, LakeError> {
         let mut group = self.file.next_row_group()?;
-        let mut nothing = Nothing { rows: self.rows, arrays: Vec::new() };
+        let mut nothing = Nothing {
+            rows: self.rows,
+            arrays: Vec::new(),
+        };
         for (place, mut writer) in self.writers.into_iter().enumerate() {
             if !self.places.contains(&place) {
                 let field = self.schema.field(place);
@@ -89,7 +121,11 @@ impl PartFile {
 }
 
 /// Adds values to a column.
-pub(crate) fn write(writer: &mut ArrowColumnWriter, field: &Field, values: &ArrayRef) -> Result<(), LakeError> {
+pub(crate) fn write(
+    writer: &mut ArrowColumnWriter,
+    field: &Field,
+    values: &ArrayRef,
+) -> Result<(), LakeError> {
     for leaf in compute_leaves(field, values)? {
         writer.write(&leaf)?;
     }
@@ -97,7 +133,9 @@ pub(crate) fn write(writer: &mut ArrowColumnWriter, field: &Field, values: &Arra
 }
 
 fn is_fraction(schema: &SchemaRef, column: Column) -> bool {
-    schema.field_with_name(column.name()).is_ok_and(|field| field.data_type() == &DataType::Float64)
+    schema
+        .field_with_name(column.name())
+        .is_ok_and(|field| field.data_type() == &DataType::Float64)
 }
 
 /// Values that are not a number, which Iceberg counts and Parquet does not.

@@ -60,15 +60,24 @@ impl Partitioning {
     }
 
     pub(crate) fn of_transform(transform: Transform) -> Option<Self> {
-        Self::ALL.into_iter().find(|partitioning| partitioning.transform() == transform)
+        Self::ALL
+            .into_iter()
+            .find(|partitioning| partitioning.transform() == transform)
     }
 
     /// The partitioning of a spec, when it is one of ours.
     pub(crate) fn of_spec(spec: &PartitionSpec) -> Option<Self> {
-        let [time, kind] = spec.fields() else { return None };
-        let is_kind = kind.source_id == schema::id(Column::EventType) && kind.transform == Transform::Identity;
+        let [time, kind] = spec.fields() else {
+            return None;
+        };
+        let is_kind = kind.source_id == schema::id(Column::EventType)
+            && kind.transform == Transform::Identity;
         let is_time = time.source_id == schema::id(Column::Timestamp);
-        if is_kind && is_time { Self::of_transform(time.transform) } else { None }
+        if is_kind && is_time {
+            Self::of_transform(time.transform)
+        } else {
+            None
+        }
     }
 
     /// The partition of a time in microseconds since 1970; `None` when it is too far away.
@@ -95,11 +104,20 @@ impl Partitioning {
         let written = match self {
             Self::Hour => {
                 let day = date(value.div_euclid(HOURS_OF_DAY));
-                day.map(|day| format!("{}-{:02}", day.format("%Y-%m-%d"), value.rem_euclid(HOURS_OF_DAY)))
+                day.map(|day| {
+                    format!(
+                        "{}-{:02}",
+                        day.format("%Y-%m-%d"),
+                        value.rem_euclid(HOURS_OF_DAY)
+                    )
+                })
             }
             Self::Day => date(value).map(|day| day.format("%Y-%m-%d").to_string()),
             Self::Month => {
-                let (year, month) = (value.div_euclid(MONTHS_OF_YEAR), value.rem_euclid(MONTHS_OF_YEAR));
+                let (year, month) = (
+                    value.div_euclid(MONTHS_OF_YEAR),
+                    value.rem_euclid(MONTHS_OF_YEAR),
+                );
                 Some(format!("{:04}-{:02}", FIRST_YEAR + year, month + 1))
             }
         };
@@ -111,7 +129,10 @@ impl FromStr for Partitioning {
     type Err = UnknownPartitioning;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        Self::ALL.into_iter().find(|partitioning| partitioning.word() == text).ok_or(UnknownPartitioning)
+        Self::ALL
+            .into_iter()
+            .find(|partitioning| partitioning.word() == text)
+            .ok_or(UnknownPartitioning)
     }
 }
 
@@ -137,29 +158,61 @@ mod tests {
     #[test]
     fn a_time_has_the_partitions_that_iceberg_gives_it() {
         let all = |at: &str| {
-            let us = DateTime::parse_from_rfc3339(at).expect("a time").timestamp_micros();
+            let us = DateTime::parse_from_rfc3339(at)
+                .expect("a time")
+                .timestamp_micros();
             Partitioning::ALL.map(|by| {
-                let transform = iceberg::transform::create_transform_function(&by.transform()).expect("known");
-                let theirs = transform.transform_literal(&iceberg::spec::Datum::timestamptz_micros(us)).expect("transforms");
+                let transform =
+                    iceberg::transform::create_transform_function(&by.transform()).expect("known");
+                let theirs = transform
+                    .transform_literal(&iceberg::spec::Datum::timestamptz_micros(us))
+                    .expect("transforms");
                 let value = by.value(us).expect("near");
                 let theirs = theirs.expect("a value").literal().clone();
-                assert_eq!(theirs, iceberg::spec::PrimitiveLiteral::Int(value), "{at} by {}", by.word());
+                assert_eq!(
+                    theirs,
+                    iceberg::spec::PrimitiveLiteral::Int(value),
+                    "{at} by {}",
+                    by.word()
+                );
                 by.text(value)
             })
         };
-        assert_eq!(all("2026-11-26T13:59:59Z"), ["2026-11-26-13", "2026-11-26", "2026-11"]);
-        assert_eq!(all("1970-01-01T00:00:00Z"), ["1970-01-01-00", "1970-01-01", "1970-01"]);
-        assert_eq!(all("1969-12-31T23:59:59Z"), ["1969-12-31-23", "1969-12-31", "1969-12"]);
-        assert_eq!(all("0001-01-01T00:00:00Z"), ["0001-01-01-00", "0001-01-01", "0001-01"]);
-        assert_eq!(all("9999-12-31T23:00:00Z"), ["9999-12-31-23", "9999-12-31", "9999-12"]);
+        assert_eq!(
+            all("2026-11-26T13:59:59Z"),
+            ["2026-11-26-13", "2026-11-26", "2026-11"]
+        );
+        assert_eq!(
+            all("1970-01-01T00:00:00Z"),
+            ["1970-01-01-00", "1970-01-01", "1970-01"]
+        );
+        assert_eq!(
+            all("1969-12-31T23:59:59Z"),
+            ["1969-12-31-23", "1969-12-31", "1969-12"]
+        );
+        assert_eq!(
+            all("0001-01-01T00:00:00Z"),
+            ["0001-01-01-00", "0001-01-01", "0001-01"]
+        );
+        assert_eq!(
+            all("9999-12-31T23:00:00Z"),
+            ["9999-12-31-23", "9999-12-31", "9999-12"]
+        );
     }
 
     #[test]
     fn a_coarser_partition_is_known_from_a_finer_one_and_not_the_other_way_round() {
-        let hour = Partitioning::Hour.value(1_795_698_000_000_000).expect("near");
-        let day = Partitioning::Day.of_finer(Partitioning::Hour, hour).expect("coarser");
+        let hour = Partitioning::Hour
+            .value(1_795_698_000_000_000)
+            .expect("near");
+        let day = Partitioning::Day
+            .of_finer(Partitioning::Hour, hour)
+            .expect("coarser");
         assert_eq!(Partitioning::Day.text(day), "2026-11-26");
-        assert_eq!(Partitioning::Month.of_finer(Partitioning::Day, day), Partitioning::Month.of_finer(Partitioning::Hour, hour));
+        assert_eq!(
+            Partitioning::Month.of_finer(Partitioning::Day, day),
+            Partitioning::Month.of_finer(Partitioning::Hour, hour)
+        );
         assert_eq!(Partitioning::Hour.of_finer(Partitioning::Day, day), None);
         assert!(Partitioning::Hour < Partitioning::Day && Partitioning::Day < Partitioning::Month);
     }

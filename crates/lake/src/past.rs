@@ -49,7 +49,11 @@ impl EventTable {
     pub async fn snapshots(&self) -> Result<Vec<SnapshotInfo>, LakeError> {
         let table = self.load().await?;
         let current = table.metadata().current_snapshot_id();
-        let mut all = table.metadata().snapshots().map(|one| info(one, current)).collect::<Result<Vec<_>, _>>()?;
+        let mut all = table
+            .metadata()
+            .snapshots()
+            .map(|one| info(one, current))
+            .collect::<Result<Vec<_>, _>>()?;
         all.sort_by_key(|one| std::cmp::Reverse((one.at_ms, one.is_current)));
         Ok(all)
     }
@@ -65,13 +69,24 @@ impl Pinned {
         let id = match moment {
             Moment::Snapshot(id) => Some(id),
             Moment::Time { at_ms } => {
-                let before = metadata.history().iter().filter(|entry| entry.timestamp_ms <= at_ms);
-                before.max_by_key(|entry| entry.timestamp_ms).map(|entry| entry.snapshot_id)
+                let before = metadata
+                    .history()
+                    .iter()
+                    .filter(|entry| entry.timestamp_ms <= at_ms);
+                before
+                    .max_by_key(|entry| entry.timestamp_ms)
+                    .map(|entry| entry.snapshot_id)
             }
         };
-        let found = id.and_then(|id| metadata.snapshot_by_id(id)).ok_or_else(|| self.unknown(moment))?;
+        let found = id
+            .and_then(|id| metadata.snapshot_by_id(id))
+            .ok_or_else(|| self.unknown(moment))?;
         let watermark = watermark(found)?;
-        Ok(Self { snapshot_id: Some(found.snapshot_id()), watermark, ..self.clone() })
+        Ok(Self {
+            snapshot_id: Some(found.snapshot_id()),
+            watermark,
+            ..self.clone()
+        })
     }
 
     /// When a snapshot was made, milliseconds since 1970; `None` when this table has none of that number.
@@ -81,7 +96,11 @@ impl Pinned {
 
     /// Whether the table had nothing yet at a time: it was made afterwards, or its first snapshot was.
     pub(crate) fn is_younger(&self, at_ms: i64) -> bool {
-        let oldest = self.table.metadata().snapshots().min_by_key(|snapshot| snapshot.timestamp_ms());
+        let oldest = self
+            .table
+            .metadata()
+            .snapshots()
+            .min_by_key(|snapshot| snapshot.timestamp_ms());
         let first = oldest.filter(|oldest| oldest.parent_snapshot_id().is_none());
         made_ms(&self.table).is_some_and(|made_ms| at_ms < made_ms)
             || oldest.is_none()
@@ -93,10 +112,20 @@ impl Pinned {
             Moment::Snapshot(id) => format!("with the number {id}"),
             Moment::Time { at_ms } => format!("at {}", time(at_ms)),
         };
-        let oldest = self.table.metadata().snapshots().min_by_key(|snapshot| snapshot.timestamp_ms());
+        let oldest = self
+            .table
+            .metadata()
+            .snapshots()
+            .min_by_key(|snapshot| snapshot.timestamp_ms());
         let oldest = oldest.map_or_else(
             || "there is none".to_owned(),
-            |oldest| format!("the oldest is {} of {}", oldest.snapshot_id(), time(oldest.timestamp_ms())),
+            |oldest| {
+                format!(
+                    "the oldest is {} of {}",
+                    oldest.snapshot_id(),
+                    time(oldest.timestamp_ms())
+                )
+            },
         );
         LakeError::NoSnapshot { asked, oldest }
     }
@@ -104,12 +133,20 @@ impl Pinned {
 
 fn time(at_ms: i64) -> String {
     let time = chrono::DateTime::from_timestamp_millis(at_ms);
-    time.map_or_else(|| at_ms.to_string(), |time| time.to_rfc3339_opts(chrono::SecondsFormat::Millis, true))
+    time.map_or_else(
+        || at_ms.to_string(),
+        |time| time.to_rfc3339_opts(chrono::SecondsFormat::Millis, true),
+    )
 }
 
 fn info(snapshot: &Snapshot, current: Option<i64>) -> Result<SnapshotInfo, LakeError> {
     let summary = snapshot.summary();
-    let count = |name: &str| summary.additional_properties.get(name).and_then(|text| text.parse().ok());
+    let count = |name: &str| {
+        summary
+            .additional_properties
+            .get(name)
+            .and_then(|text| text.parse().ok())
+    };
     Ok(SnapshotInfo {
         id: snapshot.snapshot_id(),
         at_ms: snapshot.timestamp_ms(),
@@ -125,5 +162,8 @@ fn info(snapshot: &Snapshot, current: Option<i64>) -> Result<SnapshotInfo, LakeE
 
 fn watermark(snapshot: &Snapshot) -> Result<Watermark, LakeError> {
     let text = snapshot.summary().additional_properties.get(WATERMARK);
-    text.map_or_else(|| Ok(Watermark::new()), |text| Ok(serde_json::from_str(text)?))
+    text.map_or_else(
+        || Ok(Watermark::new()),
+        |text| Ok(serde_json::from_str(text)?),
+    )
 }

@@ -4,7 +4,9 @@ use std::fmt::Write;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use iceberg::spec::{Literal, PartitionField, PartitionKey, PartitionSpec, PrimitiveLiteral, Struct};
+use iceberg::spec::{
+    Literal, PartitionField, PartitionKey, PartitionSpec, PrimitiveLiteral, Struct,
+};
 use iceberg::writer::file_writer::location_generator::{FileNameGenerator, LocationGenerator};
 use uuid::Uuid;
 use watershed_schema::{Epoch, Seq, ShardId};
@@ -40,14 +42,21 @@ impl LocationGenerator for Folders {
 /// A partition for people: `hour=2026-11-26-13/event_type=trace`.
 pub(crate) fn folder(spec: &PartitionSpec, values: &Struct) -> String {
     let fields = spec.fields().iter().zip(values.iter());
-    fields.map(|(field, value)| part(field, value)).collect::<Vec<_>>().join("/")
+    fields
+        .map(|(field, value)| part(field, value))
+        .collect::<Vec<_>>()
+        .join("/")
 }
 
 fn part(field: &PartitionField, value: Option<&Literal>) -> String {
     let time = Partitioning::of_transform(field.transform);
     match (time, value) {
-        (Some(by), Some(Literal::Primitive(PrimitiveLiteral::Int(time)))) => format!("{}={}", by.word(), by.text(*time)),
-        (None, Some(Literal::Primitive(PrimitiveLiteral::String(text)))) => format!("{}={}", field.name, escape(text)),
+        (Some(by), Some(Literal::Primitive(PrimitiveLiteral::Int(time)))) => {
+            format!("{}={}", by.word(), by.text(*time))
+        }
+        (None, Some(Literal::Primitive(PrimitiveLiteral::String(text)))) => {
+            format!("{}={}", field.name, escape(text))
+        }
         _ => format!("{}=null", field.name),
     }
 }
@@ -76,7 +85,13 @@ impl Names {
 
 impl FileNameGenerator for Names {
     fn generate_file_name(&self) -> String {
-        let FileName { shard, from_seq, to_seq, epoch, apart } = self.0;
+        let FileName {
+            shard,
+            from_seq,
+            to_seq,
+            epoch,
+            apart,
+        } = self.0;
         let apart = apart.map_or_else(String::new, |apart| format!("-{apart}"));
         match self.1.fetch_add(1, Ordering::Relaxed) {
             0 => format!("{shard}-{from_seq}-{to_seq}-{epoch}{apart}.parquet"),

@@ -5,7 +5,10 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use iceberg::table::Table;
-use iceberg::{Catalog, Error, ErrorKind, Namespace, NamespaceIdent, Result, TableCommit, TableCreation, TableIdent};
+use iceberg::{
+    Catalog, Error, ErrorKind, Namespace, NamespaceIdent, Result, TableCommit, TableCreation,
+    TableIdent,
+};
 
 #[derive(Debug)]
 pub(crate) struct PinnedCatalog {
@@ -20,7 +23,10 @@ fn is_unpinned() -> bool {
 }
 
 fn refused<T>() -> Result<T> {
-    Err(Error::new(ErrorKind::FeatureUnsupported, "a pinned catalog only commits"))
+    Err(Error::new(
+        ErrorKind::FeatureUnsupported,
+        "a pinned catalog only commits",
+    ))
 }
 
 #[async_trait]
@@ -34,10 +40,17 @@ impl Catalog for PinnedCatalog {
     async fn update_table(&self, commit: TableCommit) -> Result<Table> {
         self.inner.update_table(commit).await
     }
-    async fn list_namespaces(&self, _parent: Option<&NamespaceIdent>) -> Result<Vec<NamespaceIdent>> {
+    async fn list_namespaces(
+        &self,
+        _parent: Option<&NamespaceIdent>,
+    ) -> Result<Vec<NamespaceIdent>> {
         refused()
     }
-    async fn create_namespace(&self, _name: &NamespaceIdent, _: HashMap<String, String>) -> Result<Namespace> {
+    async fn create_namespace(
+        &self,
+        _name: &NamespaceIdent,
+        _: HashMap<String, String>,
+    ) -> Result<Namespace> {
         refused()
     }
     async fn get_namespace(&self, _namespace: &NamespaceIdent) -> Result<Namespace> {
@@ -46,7 +59,11 @@ impl Catalog for PinnedCatalog {
     async fn namespace_exists(&self, _namespace: &NamespaceIdent) -> Result<bool> {
         refused()
     }
-    async fn update_namespace(&self, _name: &NamespaceIdent, _: HashMap<String, String>) -> Result<()> {
+    async fn update_namespace(
+        &self,
+        _name: &NamespaceIdent,
+        _: HashMap<String, String>,
+    ) -> Result<()> {
         refused()
     }
     async fn drop_namespace(&self, _namespace: &NamespaceIdent) -> Result<()> {
@@ -55,7 +72,11 @@ impl Catalog for PinnedCatalog {
     async fn list_tables(&self, _namespace: &NamespaceIdent) -> Result<Vec<TableIdent>> {
         refused()
     }
-    async fn create_table(&self, _namespace: &NamespaceIdent, _creation: TableCreation) -> Result<Table> {
+    async fn create_table(
+        &self,
+        _namespace: &NamespaceIdent,
+        _creation: TableCreation,
+    ) -> Result<Table> {
         refused()
     }
     async fn drop_table(&self, _table: &TableIdent) -> Result<()> {

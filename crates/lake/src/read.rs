@@ -76,8 +76,16 @@ impl EventTable {
     /// When the catalog or the storage fails.
     pub async fn pin(&self) -> Result<Pinned, LakeError> {
         let table = self.load().await?;
-        let (snapshot_id, watermark) = (table.metadata().current_snapshot_id(), watermark_of(&table)?);
-        Ok(Pinned { snapshot_id, watermark, table, files: self.files.clone() })
+        let (snapshot_id, watermark) = (
+            table.metadata().current_snapshot_id(),
+            watermark_of(&table)?,
+        );
+        Ok(Pinned {
+            snapshot_id,
+            watermark,
+            table,
+            files: self.files.clone(),
+        })
     }
 }
 
@@ -95,8 +103,16 @@ impl Pinned {
     /// # Errors
     /// When manifests cannot be read.
     pub async fn files(&self, filter: &FileFilter) -> Result<Vec<FileToRead>, LakeError> {
-        let Some(snapshot) = self.snapshot_id else { return Ok(Vec::new()) };
-        let scan = self.table.scan().snapshot_id(snapshot).select_empty().with_filter(predicate(filter)).build()?;
+        let Some(snapshot) = self.snapshot_id else {
+            return Ok(Vec::new());
+        };
+        let scan = self
+            .table
+            .scan()
+            .snapshot_id(snapshot)
+            .select_empty()
+            .with_filter(predicate(filter))
+            .build()?;
         let tasks: Vec<FileScanTask> = scan.plan_files().await?.try_collect().await?;
         let files: Vec<_> = tasks.into_iter().map(file).collect();
         let mut files = self.by_bloom_filters(files, &filter.ids).await?;
@@ -120,25 +136,49 @@ impl Pinned {
             return Ok(files);
         }
         let wanted = &wanted;
-        let asked = stream::iter(files)
-            .map(|file| async move { Ok::<_, LakeError>(self.may_hold(&file, wanted).await?.then_some(file)) });
-        let kept: Vec<Option<FileToRead>> = asked.buffer_unordered(FILTERS_AT_ONCE).try_collect().await?;
+        let asked = stream::iter(files).map(|file| async move {
+            Ok::<_, LakeError>(self.may_hold(&file, wanted).await?.then_some(file))
+        });
+        let kept: Vec<Option<FileToRead>> = asked
+            .buffer_unordered(FILTERS_AT_ONCE)
+            .try_collect()
+            .await?;
         Ok(kept.into_iter().flatten().collect())
     }
 }
 
 fn predicate(filter: &FileFilter) -> Predicate {
     let time = || Reference::new(Column::Timestamp.name());
-    let from = filter.from_us.map(|us| time().greater_than_or_equal_to(Datum::timestamptz_micros(us)));
-    let to = filter.to_us.map(|us| time().less_than(Datum::timestamptz_micros(us)));
+    let from = filter
+        .from_us
+        .map(|us| time().greater_than_or_equal_to(Datum::timestamptz_micros(us)));
+    let to = filter
+        .to_us
+        .map(|us| time().less_than(Datum::timestamptz_micros(us)));
     let words = filter.event_types.iter().map(Datum::string);
-    let kinds = (!filter.event_types.is_empty()).then(|| Reference::new(Column::EventType.name()).is_in(words));
-    let ns = filter.tenant.iter().map(|ns| Reference::new(Column::Ns.name()).equal_to(Datum::string(ns)));
-    let ids = filter.ids.iter().map(|(column, values)| Reference::new(column.name()).is_in(values.iter().map(Datum::string)));
-    [from, to, kinds].into_iter().flatten().chain(ns).chain(ids).fold(Predicate::AlwaysTrue, Predicate::and)
+    let kinds = (!filter.event_types.is_empty())
+        .then(|| Reference::new(Column::EventType.name()).is_in(words));
+    let ns = filter
+        .tenant
+        .iter()
+        .map(|ns| Reference::new(Column::Ns.name()).equal_to(Datum::string(ns)));
+    let ids = filter.ids.iter().map(|(column, values)| {
+        Reference::new(column.name()).is_in(values.iter().map(Datum::string))
+    });
+    [from, to, kinds]
+        .into_iter()
+        .flatten()
+        .chain(ns)
+        .chain(ids)
+        .fold(Predicate::AlwaysTrue, Predicate::and)
 }
 
 fn file(task: FileScanTask) -> FileToRead {
     let rows = task.record_count.unwrap_or_default();
-    FileToRead { path: task.data_file_path, size: task.file_size_in_bytes, rows, owner: None }
+    FileToRead {
+        path: task.data_file_path,
+        size: task.file_size_in_bytes,
+        rows,
+        owner: None,
+    }
 }

@@ -23,13 +23,26 @@ impl Lake {
         if let Some(done) = applied(&shared, commit_id) {
             return Ok(done);
         }
-        let watermark = watermark_of(&shared)?.get(&rows.shard).copied().unwrap_or(Seq::FIRST);
+        let watermark = watermark_of(&shared)?
+            .get(&rows.shard)
+            .copied()
+            .unwrap_or(Seq::FIRST);
         if rows.to_seq > watermark {
-            return Err(LakeError::NotArchived { shard: rows.shard, to: rows.to_seq, watermark });
+            return Err(LakeError::NotArchived {
+                shard: rows.shard,
+                to: rows.to_seq,
+                watermark,
+            });
         }
         let left = self.not_in_own(&shared, rows, commit_id).await?;
         let replayed = self.write_apart(&left, epoch).await?;
-        self.commit(&CommitRequest { ranges: Vec::new(), replayed, epoch, commit_id }).await
+        self.commit(&CommitRequest {
+            ranges: Vec::new(),
+            replayed,
+            epoch,
+            commit_id,
+        })
+        .await
     }
 
     /// Whether a replay of this run came to its end.
@@ -37,15 +50,30 @@ impl Lake {
     /// # Errors
     /// When the catalog or the storage fails.
     pub async fn has_replayed(&self, letter: &DeadLetter) -> Result<bool, LakeError> {
-        let run = (letter.shard, Seq(letter.from_seq_inclusive), Seq(letter.to_seq_exclusive));
+        let run = (
+            letter.shard,
+            Seq(letter.from_seq_inclusive),
+            Seq(letter.to_seq_exclusive),
+        );
         Ok(applied(&self.shared.load().await?, name_of(run)).is_some())
     }
 
     /// Without what an attempt before has brought into own tables, whether or not they are written to by now.
-    async fn not_in_own(&self, shared: &Table, rows: &Rows, commit_id: Uuid) -> Result<Rows, LakeError> {
+    async fn not_in_own(
+        &self,
+        shared: &Table,
+        rows: &Rows,
+        commit_id: Uuid,
+    ) -> Result<Rows, LakeError> {
         let mut left = rows.clone();
         for own in self.shared.own_tables(shared)? {
-            let Some(tenant) = own.tenant.as_ref().filter(|tenant| !left.of(tenant).blocks.is_empty()) else { continue };
+            let Some(tenant) = own
+                .tenant
+                .as_ref()
+                .filter(|tenant| !left.of(tenant).blocks.is_empty())
+            else {
+                continue;
+            };
             if applied(&own.load().await?, commit_id).is_some() {
                 left.blocks.retain(|(_, batch)| batch.tenant() != tenant);
             }

@@ -8,7 +8,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use iceberg::{Catalog, CatalogBuilder, Error, ErrorKind, Result};
-use iceberg_catalog_rest::{REST_CATALOG_PROP_URI, REST_CATALOG_PROP_WAREHOUSE, RestCatalogBuilder};
+use iceberg_catalog_rest::{
+    REST_CATALOG_PROP_URI, REST_CATALOG_PROP_WAREHOUSE, RestCatalogBuilder,
+};
 use reqwest::Client;
 
 use crate::storage::Files;
@@ -59,9 +61,14 @@ pub struct Settings {
 /// # Errors
 /// When the settings cannot be used.
 pub async fn catalog(settings: &Settings, files: &Files) -> Result<Arc<dyn Catalog>> {
-    let builder = RestCatalogBuilder::default().with_client(client(settings)?).with_storage_factory(files.factory());
+    let builder = RestCatalogBuilder::default()
+        .with_client(client(settings)?)
+        .with_storage_factory(files.factory());
     let inner = builder.load("watershed", properties(settings)).await?;
-    Ok(Arc::new(renewing::Renewing { inner, renews: matches!(settings.login, Login::Client { .. }) }))
+    Ok(Arc::new(renewing::Renewing {
+        inner,
+        renews: matches!(settings.login, Login::Client { .. }),
+    }))
 }
 
 /// The way into the same catalog for compaction ([`crate::Lake::with_updates`]).
@@ -69,16 +76,27 @@ pub async fn catalog(settings: &Settings, files: &Files) -> Result<Arc<dyn Catal
 /// # Errors
 /// When the settings cannot be used.
 pub fn updates(settings: &Settings) -> Result<Arc<dyn Updates>> {
-    Ok(Arc::new(updates::RestUpdates { client: client(settings)?, settings: settings.clone() }))
+    Ok(Arc::new(updates::RestUpdates {
+        client: client(settings)?,
+        settings: settings.clone(),
+    }))
 }
 
 fn client(settings: &Settings) -> Result<Client> {
-    let client = Client::builder().timeout(settings.request_timeout).connect_timeout(settings.connect_timeout).build();
-    client.map_err(|error| Error::new(ErrorKind::Unexpected, "catalog: no HTTP client").with_source(error))
+    let client = Client::builder()
+        .timeout(settings.request_timeout)
+        .connect_timeout(settings.connect_timeout)
+        .build();
+    client.map_err(|error| {
+        Error::new(ErrorKind::Unexpected, "catalog: no HTTP client").with_source(error)
+    })
 }
 
 fn properties(settings: &Settings) -> HashMap<String, String> {
-    let mut properties = HashMap::from([(REST_CATALOG_PROP_URI.to_owned(), settings.uri.trim_end_matches('/').to_owned())]);
+    let mut properties = HashMap::from([(
+        REST_CATALOG_PROP_URI.to_owned(),
+        settings.uri.trim_end_matches('/').to_owned(),
+    )]);
     let mut set = |key: &str, value: &Option<String>| {
         if let Some(value) = value {
             properties.insert(key.to_owned(), value.clone());
@@ -86,11 +104,19 @@ fn properties(settings: &Settings) -> HashMap<String, String> {
     };
     set(REST_CATALOG_PROP_WAREHOUSE, &settings.warehouse);
     set("prefix", &settings.prefix);
-    set("header.x-iceberg-access-delegation", &settings.vended.then(|| "vended-credentials".to_owned()));
+    set(
+        "header.x-iceberg-access-delegation",
+        &settings.vended.then(|| "vended-credentials".to_owned()),
+    );
     match &settings.login {
         Login::None => {}
         Login::Token(token) => set("token", &Some(token.reveal().to_owned())),
-        Login::Client { id, secret, token_uri, scope } => {
+        Login::Client {
+            id,
+            secret,
+            token_uri,
+            scope,
+        } => {
             set("credential", &Some(format!("{id}:{}", secret.reveal())));
             set("oauth2-server-uri", token_uri);
             set("scope", scope);

@@ -6,7 +6,9 @@ use std::sync::Arc;
 
 use watershed_schema::arrow::ColumnsBuilder;
 use watershed_schema::wire::Malformed;
-use watershed_schema::{Column, ColumnSet, EventBatch, Projection, Row, Seq, ShardId, TenantId, Value, Walk};
+use watershed_schema::{
+    Column, ColumnSet, EventBatch, Projection, Row, Seq, ShardId, TenantId, Value, Walk,
+};
 
 use crate::partitioning::Partitioning;
 
@@ -45,7 +47,9 @@ pub(crate) struct Part {
 impl Part {
     /// Columns in which a row has anything, and its number.
     pub(crate) fn columns(&self) -> Vec<Column> {
-        let is_filled = |column: &Column| matches!(column, Column::Shard | Column::Sequence) || self.columns.contains(*column);
+        let is_filled = |column: &Column| {
+            matches!(column, Column::Shard | Column::Sequence) || self.columns.contains(*column)
+        };
         Column::ALL.iter().copied().filter(is_filled).collect()
     }
 }
@@ -57,7 +61,10 @@ type Key<'a> = (u128, Option<&'a str>, i64, Place);
 /// How a text begins; texts are in the order of these numbers where they differ.
 fn beginning(text: &str) -> u128 {
     let mut bytes = [0; size_of::<u128>()];
-    bytes.iter_mut().zip(text.bytes()).for_each(|(byte, of_text)| *byte = of_text);
+    bytes
+        .iter_mut()
+        .zip(text.bytes())
+        .for_each(|(byte, of_text)| *byte = of_text);
     u128::from_be_bytes(bytes)
 }
 
@@ -65,7 +72,10 @@ impl Rows {
     /// Number of rows.
     #[must_use]
     pub fn len(&self) -> usize {
-        self.blocks.iter().map(|(first, batch)| self.inside(*first, batch).len()).sum()
+        self.blocks
+            .iter()
+            .map(|(first, batch)| self.inside(*first, batch).len())
+            .sum()
     }
 
     /// Whether there is none.
@@ -77,7 +87,12 @@ impl Rows {
     /// The same run, a tenant's rows alone.
     #[must_use]
     pub fn of(&self, tenant: &TenantId) -> Self {
-        let blocks = self.blocks.iter().filter(|(_, batch)| batch.tenant() == tenant).cloned().collect();
+        let blocks = self
+            .blocks
+            .iter()
+            .filter(|(_, batch)| batch.tenant() == tenant)
+            .cloned()
+            .collect();
         Self { blocks, ..*self }
     }
 
@@ -85,17 +100,32 @@ impl Rows {
     #[must_use]
     pub fn sift(self) -> (Self, Self) {
         let fine = |(first, batch): &(Seq, Arc<EventBatch>)| {
-            ColumnsBuilder::new(Column::ALL).append(self.shard, *first, batch, |_, _| true).is_ok()
+            ColumnsBuilder::new(Column::ALL)
+                .append(self.shard, *first, batch, |_, _| true)
+                .is_ok()
         };
         let (good, bad) = self.blocks.into_iter().partition(fine);
-        let run = |blocks| Self { shard: self.shard, from_seq: self.from_seq, to_seq: self.to_seq, blocks };
+        let run = |blocks| Self {
+            shard: self.shard,
+            from_seq: self.from_seq,
+            to_seq: self.to_seq,
+            blocks,
+        };
         (run(good), run(bad))
     }
 
     /// The partitions with their rows in order.
-    pub(crate) fn partitions(&self, by: Partitioning) -> Result<BTreeMap<Partition, Part>, Malformed> {
+    pub(crate) fn partitions(
+        &self,
+        by: Partitioning,
+    ) -> Result<BTreeMap<Partition, Part>, Malformed> {
         let mut groups = Groups::default();
-        let projection = Projection::new(&[Column::Ns, Column::TraceId, Column::Timestamp, Column::EventType]);
+        let projection = Projection::new(&[
+            Column::Ns,
+            Column::TraceId,
+            Column::Timestamp,
+            Column::EventType,
+        ]);
         let mut walk = Walk::default();
         for (block, (first, batch)) in self.blocks.iter().enumerate() {
             let inside = self.inside(*first, batch);
@@ -104,13 +134,25 @@ impl Rows {
                     batch.row(row + 1).touch();
                 }
                 let mut values = [None; 4];
-                batch.row(row).visit_next(&projection, &mut walk, |slot, value| values[slot] = Some(value))?;
+                batch
+                    .row(row)
+                    .visit_next(&projection, &mut walk, |slot, value| {
+                        values[slot] = Some(value)
+                    })?;
                 let text = |slot: usize| values[slot].and_then(Value::as_str);
-                let at = values[2].and_then(Value::as_int).ok_or(Malformed("row without timestamp"))?;
+                let at = values[2]
+                    .and_then(Value::as_int)
+                    .ok_or(Malformed("row without timestamp"))?;
                 let time = by.value(at).ok_or(Malformed("timestamp out of range"))?;
-                let (columns, keys) = groups.of((time, text(3).unwrap_or(""), text(0).unwrap_or("")));
+                let (columns, keys) =
+                    groups.of((time, text(3).unwrap_or(""), text(0).unwrap_or("")));
                 columns.extend(walk.columns());
-                keys.push((text(1).map_or(0, beginning), text(1), at, Place { block, row }));
+                keys.push((
+                    text(1).map_or(0, beginning),
+                    text(1),
+                    at,
+                    Place { block, row },
+                ));
             }
         }
         Ok(groups.parts())
@@ -118,13 +160,21 @@ impl Rows {
 
     /// Indexes of a block's rows that belong to the run.
     pub(crate) fn inside(&self, first: Seq, batch: &EventBatch) -> Range<usize> {
-        let at = |seq: Seq| usize::try_from(seq.0.saturating_sub(first.0)).unwrap_or(usize::MAX).min(batch.len());
+        let at = |seq: Seq| {
+            usize::try_from(seq.0.saturating_sub(first.0))
+                .unwrap_or(usize::MAX)
+                .min(batch.len())
+        };
         at(self.from_seq)..at(self.to_seq)
     }
 
     pub(crate) fn row(&self, place: Place) -> (ShardId, Seq, Row<'_>) {
         let (first, batch) = &self.blocks[place.block];
-        (self.shard, Seq(first.0 + place.row as u64), batch.row(place.row))
+        (
+            self.shard,
+            Seq(first.0 + place.row as u64),
+            batch.row(place.row),
+        )
     }
 }
 
@@ -160,7 +210,8 @@ impl<'a> Groups<'a> {
             keys.sort_unstable();
             let part = parts.entry((time, kind.to_owned())).or_default();
             part.columns.extend(columns);
-            part.places.extend(keys.into_iter().map(|(_, _, _, place)| place));
+            part.places
+                .extend(keys.into_iter().map(|(_, _, _, place)| place));
         }
         parts
     }
@@ -176,7 +227,18 @@ mod tests {
 
     #[test]
     fn beginnings_are_in_the_order_of_texts() {
-        let texts = ["", "\0", "0", "00f067aa0ba902b7", "00f067aa0ba902b7b", "00f067aa0ba902b8", "ab", "b", "ba", "bä"];
+        let texts = [
+            "",
+            "\0",
+            "0",
+            "00f067aa0ba902b7",
+            "00f067aa0ba902b7b",
+            "00f067aa0ba902b8",
+            "ab",
+            "b",
+            "ba",
+            "bä",
+        ];
         assert!(texts.is_sorted());
         assert!(texts.map(|text| (beginning(text), text)).is_sorted());
     }
@@ -190,7 +252,9 @@ mod tests {
                 row.str(Column::EventName, "n");
                 row.int(Column::Timestamp, *at);
                 row.str(Column::Ns, "default");
-                trace.iter().for_each(|trace| row.str(Column::TraceId, trace));
+                trace
+                    .iter()
+                    .for_each(|trace| row.str(Column::TraceId, trace));
             });
         }
         Arc::new(builder.finish().expect("rows"))
@@ -199,17 +263,62 @@ mod tests {
     #[test]
     fn rows_of_the_run_alone_in_the_tables_order() {
         let blocks = vec![
-            (Seq(5), batch(&[("log", Some("b"), 1), ("log", Some("b"), 9), ("log", None, 3)])),
-            (Seq(8), batch(&[("trace", Some("a"), 2), ("log", Some("a"), 7), ("log", Some("b"), HOUR_US)])),
-            (Seq(11), batch(&[("log", Some("b"), 4), ("log", Some("0"), 1)])),
+            (
+                Seq(5),
+                batch(&[
+                    ("log", Some("b"), 1),
+                    ("log", Some("b"), 9),
+                    ("log", None, 3),
+                ]),
+            ),
+            (
+                Seq(8),
+                batch(&[
+                    ("trace", Some("a"), 2),
+                    ("log", Some("a"), 7),
+                    ("log", Some("b"), HOUR_US),
+                ]),
+            ),
+            (
+                Seq(11),
+                batch(&[("log", Some("b"), 4), ("log", Some("0"), 1)]),
+            ),
         ];
-        let rows = Rows { shard: ShardId(3), from_seq: Seq(6), to_seq: Seq(12), blocks };
+        let rows = Rows {
+            shard: ShardId(3),
+            from_seq: Seq(6),
+            to_seq: Seq(12),
+            blocks,
+        };
         let parts = rows.partitions(Partitioning::Hour).expect("whole");
-        let seqs = |part: &Part| part.places.iter().map(|place| rows.row(*place).1.0).collect::<Vec<_>>();
-        let found: Vec<_> = parts.iter().map(|((hour, kind), part)| (*hour, kind.as_str(), seqs(part))).collect();
-        assert_eq!(found, [(0, "log", vec![7, 9, 11, 6]), (0, "trace", vec![8]), (1, "log", vec![10])]);
-        let has_trace: Vec<_> = parts.values().map(|part| part.columns().contains(&Column::TraceId)).collect();
+        let seqs = |part: &Part| {
+            part.places
+                .iter()
+                .map(|place| rows.row(*place).1.0)
+                .collect::<Vec<_>>()
+        };
+        let found: Vec<_> = parts
+            .iter()
+            .map(|((hour, kind), part)| (*hour, kind.as_str(), seqs(part)))
+            .collect();
+        assert_eq!(
+            found,
+            [
+                (0, "log", vec![7, 9, 11, 6]),
+                (0, "trace", vec![8]),
+                (1, "log", vec![10])
+            ]
+        );
+        let has_trace: Vec<_> = parts
+            .values()
+            .map(|part| part.columns().contains(&Column::TraceId))
+            .collect();
         assert_eq!(has_trace, [true, true, true]);
-        assert!(parts.values().all(|part| !part.columns().contains(&Column::SpanId) && part.columns().contains(&Column::Shard)));
+        assert!(
+            parts
+                .values()
+                .all(|part| !part.columns().contains(&Column::SpanId)
+                    && part.columns().contains(&Column::Shard))
+        );
     }
 }

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use iceberg::Result;
 use iceberg::spec::{
-    NestedField, NullOrder, PrimitiveType, Schema, SortDirection, SortField, SortOrder, Transform, Type, UnboundPartitionSpec,
+    NestedField, NullOrder, PrimitiveType, Schema, SortDirection, SortField, SortOrder, Transform,
+    Type, UnboundPartitionSpec,
 };
 use watershed_schema::{Column, Kind};
 
@@ -33,9 +34,14 @@ pub(crate) fn primitive(kind: Kind) -> PrimitiveType {
 pub fn events() -> Result<Schema> {
     let field = |column: &Column| {
         let kind = Type::Primitive(primitive(column.kind()));
-        Arc::new(NestedField::new(id(*column), column.name(), kind, column.required()).with_doc(column.spec().doc))
+        Arc::new(
+            NestedField::new(id(*column), column.name(), kind, column.required())
+                .with_doc(column.spec().doc),
+        )
     };
-    Schema::builder().with_fields(Column::ALL.iter().map(field)).build()
+    Schema::builder()
+        .with_fields(Column::ALL.iter().map(field))
+        .build()
 }
 
 /// Hour, day or month of timestamp, then event_type.
@@ -58,6 +64,11 @@ pub fn sort_order() -> SortOrder {
         direction: SortDirection::Ascending,
         null_order: NullOrder::First,
     };
-    let fields = [Column::Ns, Column::TraceId, Column::Timestamp].map(field).to_vec();
-    SortOrder { order_id: 1, fields }
+    let fields = [Column::Ns, Column::TraceId, Column::Timestamp]
+        .map(field)
+        .to_vec();
+    SortOrder {
+        order_id: 1,
+        fields,
+    }
 }

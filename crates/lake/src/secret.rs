@@ -52,7 +52,9 @@ impl<'de> Deserialize<'de> for Secret {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = String::deserialize(deserializer)?;
         if text == HIDDEN {
-            Err(D::Error::custom("a secret was printed as <hidden>: put the real one here"))
+            Err(D::Error::custom(
+                "a secret was printed as <hidden>: put the real one here",
+            ))
         } else {
             Ok(Self(text))
         }

@@ -17,19 +17,34 @@ pub(crate) fn under_one_spec<'a>(
     table: Table,
     staged: impl Iterator<Item = &'a StagedFile>,
 ) -> Result<(Table, Vec<DataFile>), LakeError> {
-    let staged = staged.map(Staged::read).collect::<Result<Vec<_>, LakeError>>()?;
+    let staged = staged
+        .map(Staged::read)
+        .collect::<Result<Vec<_>, LakeError>>()?;
     let own = Partitioning::of_spec(table.metadata().default_partition_spec());
-    let own = own.ok_or_else(|| LakeError::Foreign("its partitioning is none of ours".to_owned()))?;
+    let own =
+        own.ok_or_else(|| LakeError::Foreign("its partitioning is none of ours".to_owned()))?;
     let coarsest = staged.iter().map(|file| file.by).fold(own, Ord::max);
-    let table = if coarsest == own { table } else { with_default(&table, coarsest)? };
+    let table = if coarsest == own {
+        table
+    } else {
+        with_default(&table, coarsest)?
+    };
     let metadata = table.metadata();
-    let (spec, kind, schema) =
-        (metadata.default_partition_spec_id(), metadata.default_partition_type(), metadata.current_schema());
+    let (spec, kind, schema) = (
+        metadata.default_partition_spec_id(),
+        metadata.default_partition_type(),
+        metadata.current_schema(),
+    );
     let listed = |file: &Staged<'_>| {
-        let json = file.under(coarsest).ok_or_else(|| LakeError::Foreign("a staged file's partition is no number".to_owned()))?;
+        let json = file.under(coarsest).ok_or_else(|| {
+            LakeError::Foreign("a staged file's partition is no number".to_owned())
+        })?;
         Ok(deserialize_data_file_from_json(&json, spec, kind, schema)?)
     };
-    let files = staged.iter().map(listed).collect::<Result<_, LakeError>>()?;
+    let files = staged
+        .iter()
+        .map(listed)
+        .collect::<Result<_, LakeError>>()?;
     Ok((table, files))
 }
 
@@ -48,9 +63,15 @@ impl<'a> Staged<'a> {
     fn read(file: &'a StagedFile) -> Result<Self, LakeError> {
         let parts = |by| Some((by, file.0.split_once(&begin(by))?));
         let found = Partitioning::ALL.into_iter().find_map(parts);
-        let (by, (before, after)) =
-            found.ok_or_else(|| LakeError::Foreign("a staged file has no partition of ours".to_owned()))?;
-        Ok(Self { by, json: &file.0, before, after })
+        let (by, (before, after)) = found.ok_or_else(|| {
+            LakeError::Foreign("a staged file has no partition of ours".to_owned())
+        })?;
+        Ok(Self {
+            by,
+            json: &file.0,
+            before,
+            after,
+        })
     }
 
     fn under(&self, to: Partitioning) -> Option<Cow<'a, str>> {
@@ -59,7 +80,11 @@ impl<'a> Staged<'a> {
         }
         let (value, rest) = self.after.split_at(self.after.find([',', '}'])?);
         let value = to.of_finer(self.by, value.trim().parse().ok()?)?;
-        Some(Cow::Owned(format!("{}{}{value}{rest}", self.before, begin(to))))
+        Some(Cow::Owned(format!(
+            "{}{}{value}{rest}",
+            self.before,
+            begin(to)
+        )))
     }
 }
 
@@ -69,10 +94,27 @@ fn begin(by: Partitioning) -> String {
 
 fn with_default(table: &Table, by: Partitioning) -> Result<Table, LakeError> {
     let metadata = table.metadata();
-    let spec = metadata.partition_specs_iter().find(|spec| Partitioning::of_spec(spec) == Some(by));
-    let spec = spec.ok_or_else(|| LakeError::Foreign(format!("files are staged by {}, which it never was", by.word())))?;
-    let shown = metadata.clone().into_builder(None).set_default_partition_spec(spec.spec_id())?.build()?.metadata;
-    let shown = Table::builder().metadata(shown).file_io(table.file_io().clone()).identifier(table.identifier().clone());
-    let shown = shown.runtime(iceberg::Runtime::try_current()?).metadata_location(table.metadata_location_result()?);
+    let spec = metadata
+        .partition_specs_iter()
+        .find(|spec| Partitioning::of_spec(spec) == Some(by));
+    let spec = spec.ok_or_else(|| {
+        LakeError::Foreign(format!(
+            "files are staged by {}, which it never was",
+            by.word()
+        ))
+    })?;
+    let shown = metadata
+        .clone()
+        .into_builder(None)
+        .set_default_partition_spec(spec.spec_id())?
+        .build()?
+        .metadata;
+    let shown = Table::builder()
+        .metadata(shown)
+        .file_io(table.file_io().clone())
+        .identifier(table.identifier().clone());
+    let shown = shown
+        .runtime(iceberg::Runtime::try_current()?)
+        .metadata_location(table.metadata_location_result()?);
     Ok(shown.build()?)
 }

@@ -19,7 +19,8 @@ use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt};
 use iceberg::io::{
-    FileIO, FileIOBuilder, FileMetadata, FileRead, FileWrite, InputFile, OutputFile, Storage, StorageConfig, StorageFactory,
+    FileIO, FileIOBuilder, FileMetadata, FileRead, FileWrite, InputFile, OutputFile, Storage,
+    StorageConfig, StorageFactory,
 };
 use iceberg::{Error, ErrorKind, Result};
 use object_store::{ObjectStore, ObjectStoreExt};
@@ -52,20 +53,31 @@ impl Files {
     /// Files of buckets that are reached like this.
     #[must_use]
     pub fn new(s3: S3) -> Self {
-        Self { places: Places::new(s3), ..Self::default() }
+        Self {
+            places: Places::new(s3),
+            ..Self::default()
+        }
     }
 
     /// The same files with another bound of what is kept in memory of them, in bytes; 0 = nothing.
     #[must_use]
     pub fn with_cache(self, bytes_max: usize) -> Self {
-        Self { cache: Cache { disk: self.cache.disk, ..Cache::new(bytes_max) }, ..self }
+        Self {
+            cache: Cache {
+                disk: self.cache.disk,
+                ..Cache::new(bytes_max)
+            },
+            ..self
+        }
     }
 
     /// The same files, of which bloom filters are kept in a folder of this machine, too, so that they outlive the process;
     /// no more than so many bytes, with 0 nothing. A folder that cannot be used is told in the log, and nothing is kept.
     #[must_use]
     pub fn with_filter_cache(mut self, folder: &Path, bytes_max: usize) -> Self {
-        let opened = (bytes_max > 0).then(|| FilterCache::open(folder, bytes_max as u64)).transpose();
+        let opened = (bytes_max > 0)
+            .then(|| FilterCache::open(folder, bytes_max as u64))
+            .transpose();
         let opened = opened.inspect_err(|error| {
             tracing::warn!(folder = %folder.display(), %error, "filters cannot be kept: lookups read them from the lake");
         });
@@ -76,7 +88,10 @@ impl Files {
     /// The same files, those of this machine by way of another store.
     #[must_use]
     pub fn with_local(self, store: Arc<dyn ObjectStore>) -> Self {
-        Self { places: self.places.with_local(store), ..self }
+        Self {
+            places: self.places.with_local(store),
+            ..self
+        }
     }
 
     pub(crate) fn cache(&self) -> &Cache {
@@ -96,7 +111,10 @@ impl Files {
     /// For a catalog that makes a [`FileIO`] for each table, maybe with credentials that it lends.
     #[must_use]
     pub fn factory(&self) -> Arc<dyn StorageFactory> {
-        Arc::new(Factory { places: self.places.clone(), cache: self.cache.clone() })
+        Arc::new(Factory {
+            places: self.places.clone(),
+            cache: self.cache.clone(),
+        })
     }
 
     /// Where a file of a table is, for those who read it by themselves; `io` is the table's.
@@ -121,7 +139,10 @@ struct Factory {
 #[typetag::serde(name = "watershed_files")]
 impl StorageFactory for Factory {
     fn build(&self, config: &StorageConfig) -> Result<Arc<dyn Storage>> {
-        Ok(Arc::new(ObjectStorage { places: self.places.vended(config.props()), cache: self.cache.clone() }))
+        Ok(Arc::new(ObjectStorage {
+            places: self.places.vended(config.props()),
+            cache: self.cache.clone(),
+        }))
     }
 }
 
@@ -157,7 +178,11 @@ impl Storage for ObjectStorage {
 
     async fn metadata(&self, path: &str) -> Result<FileMetadata> {
         let at = self.places.find(path)?;
-        let meta = at.store.head(&at.key).await.map_err(|error| failed(path, error))?;
+        let meta = at
+            .store
+            .head(&at.key)
+            .await
+            .map_err(|error| failed(path, error))?;
         Ok(FileMetadata { size: meta.size })
     }
 
@@ -166,10 +191,17 @@ impl Storage for ObjectStorage {
             return Ok(kept);
         }
         let at = self.places.find(path)?;
-        let got = at.store.get(&at.key).await.map_err(|error| failed(path, error))?;
+        let got = at
+            .store
+            .get(&at.key)
+            .await
+            .map_err(|error| failed(path, error))?;
         let bytes = got.bytes().await.map_err(|error| failed(path, error))?;
         if is_kept(path) {
-            self.cache.metadata.insert(path.to_owned(), bytes.clone()).await;
+            self.cache
+                .metadata
+                .insert(path.to_owned(), bytes.clone())
+                .await;
         }
         Ok(bytes)
     }
@@ -203,8 +235,16 @@ impl Storage for ObjectStorage {
 
     async fn delete_prefix(&self, path: &str) -> Result<()> {
         let at = self.places.find(path)?;
-        let found = at.store.list(Some(&at.key)).map_ok(|meta| meta.location).boxed();
-        let deleted = at.store.delete_stream(found).try_for_each(|_| futures::future::ok(())).await;
+        let found = at
+            .store
+            .list(Some(&at.key))
+            .map_ok(|meta| meta.location)
+            .boxed();
+        let deleted = at
+            .store
+            .delete_stream(found)
+            .try_for_each(|_| futures::future::ok(()))
+            .await;
         deleted.map_err(|error| failed(path, error))
     }
 

@@ -53,7 +53,10 @@ impl EventTable {
 
     /// Makes namespace, table and columns where they are missing. A table of ours stays partitioned as it is.
     pub(crate) async fn open(&self, by: Partitioning) -> Result<(), LakeError> {
-        (|| self.create(by)).retry(waits::commit()).when(LakeError::is_retryable).await?;
+        (|| self.create(by))
+            .retry(waits::commit())
+            .when(LakeError::is_retryable)
+            .await?;
         self.evolve().await
     }
 
@@ -62,13 +65,26 @@ impl EventTable {
             return Ok(());
         }
         let namespace = self.ident.namespace();
-        unless(ErrorKind::NamespaceAlreadyExists, self.catalog.create_namespace(namespace, HashMap::new()).await)?;
-        unless(ErrorKind::TableAlreadyExists, self.catalog.create_table(namespace, self.creation(by)?).await)
+        unless(
+            ErrorKind::NamespaceAlreadyExists,
+            self.catalog
+                .create_namespace(namespace, HashMap::new())
+                .await,
+        )?;
+        unless(
+            ErrorKind::TableAlreadyExists,
+            self.catalog
+                .create_table(namespace, self.creation(by)?)
+                .await,
+        )
     }
 
     fn creation(&self, by: Partitioning) -> iceberg::Result<TableCreation> {
         let now = chrono::Utc::now().timestamp_millis().to_string();
-        let own = self.tenant.iter().flat_map(|tenant| [(TENANT, tenant.as_str()), (MADE, now.as_str())]);
+        let own = self
+            .tenant
+            .iter()
+            .flat_map(|tenant| [(TENANT, tenant.as_str()), (MADE, now.as_str())]);
         let properties = SAYS.into_iter().chain(own);
         Ok(TableCreation::builder()
             .name(self.name().to_owned())
@@ -90,22 +106,47 @@ impl EventTable {
     /// The table as it is now.
     pub(crate) async fn load(&self) -> Result<Table, LakeError> {
         let load = || async { Ok(self.catalog.load_table(&self.ident).await?) };
-        let table = load.retry(waits::read()).when(LakeError::is_passing).await?;
-        let theirs = table.metadata().properties().get(TENANT).map(String::as_str);
+        let table = load
+            .retry(waits::read())
+            .when(LakeError::is_passing)
+            .await?;
+        let theirs = table
+            .metadata()
+            .properties()
+            .get(TENANT)
+            .map(String::as_str);
         if theirs == self.tenant.as_ref().map(TenantId::as_str) {
             return Ok(table);
         }
-        let (name, ours) = (self.name(), self.tenant.as_ref().map_or("nobody's alone", TenantId::as_str));
-        Err(LakeError::Foreign(format!("{name}: its property {TENANT} is {theirs:?}, it should be {ours}")))
+        let (name, ours) = (
+            self.name(),
+            self.tenant
+                .as_ref()
+                .map_or("nobody's alone", TenantId::as_str),
+        );
+        Err(LakeError::Foreign(format!(
+            "{name}: its property {TENANT} is {theirs:?}, it should be {ours}"
+        )))
     }
 
     /// Sets properties of the table as it was read, or nothing.
-    pub(crate) async fn set(&self, table: Table, properties: &[(&str, &str)]) -> Result<(), LakeError> {
+    pub(crate) async fn set(
+        &self,
+        table: Table,
+        properties: &[(&str, &str)],
+    ) -> Result<(), LakeError> {
         let transaction = Transaction::new(&table);
         let update = transaction.update_table_properties();
-        let update = properties.iter().fold(update, |update, (key, value)| update.set((*key).to_owned(), (*value).to_owned()));
+        let update = properties.iter().fold(update, |update, (key, value)| {
+            update.set((*key).to_owned(), (*value).to_owned())
+        });
         let transaction = update.apply(transaction)?;
-        transaction.commit(&PinnedCatalog { inner: Arc::clone(&self.catalog), table }).await?;
+        transaction
+            .commit(&PinnedCatalog {
+                inner: Arc::clone(&self.catalog),
+                table,
+            })
+            .await?;
         Ok(())
     }
 }
@@ -120,7 +161,10 @@ fn unless<T>(fine: ErrorKind, result: iceberg::Result<T>) -> Result<(), LakeErro
 
 pub(crate) fn watermark_of(table: &Table) -> Result<Watermark, LakeError> {
     let text = table.metadata().properties().get(WATERMARK);
-    text.map_or_else(|| Ok(Watermark::new()), |text| Ok(serde_json::from_str(text)?))
+    text.map_or_else(
+        || Ok(Watermark::new()),
+        |text| Ok(serde_json::from_str(text)?),
+    )
 }
 
 pub(crate) fn made_ms(table: &Table) -> Option<i64> {
@@ -128,12 +172,20 @@ pub(crate) fn made_ms(table: &Table) -> Option<i64> {
 }
 
 pub(crate) fn epoch_of(table: &Table) -> Result<Epoch, LakeError> {
-    let Some(text) = table.metadata().properties().get(EPOCH) else { return Ok(Epoch(0)) };
-    text.parse().map(Epoch).map_err(|_no_number: std::num::ParseIntError| LakeError::Property(EPOCH))
+    let Some(text) = table.metadata().properties().get(EPOCH) else {
+        return Ok(Epoch(0));
+    };
+    text.parse()
+        .map(Epoch)
+        .map_err(|_no_number: std::num::ParseIntError| LakeError::Property(EPOCH))
 }
 
 /// Only the newest owner changes the table: its archiver and its upkeep.
 pub(crate) fn fence(table: &Table, ours: Epoch) -> Result<(), LakeError> {
     let stored = epoch_of(table)?;
-    if ours < stored { Err(LakeError::Fenced { ours, stored }) } else { Ok(()) }
+    if ours < stored {
+        Err(LakeError::Fenced { ours, stored })
+    } else {
+        Ok(())
+    }
 }

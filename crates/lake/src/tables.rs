@@ -46,9 +46,20 @@ impl Lake {
     /// Like [`Lake::open`].
     pub async fn open_by(catalog: Arc<dyn Catalog>, by: Partitioning) -> Result<Self, LakeError> {
         let ident = TableIdent::new(NamespaceIdent::new(NAMESPACE.to_owned()), SHARED.to_owned());
-        let shared = EventTable { catalog, ident, tenant: None, files: Files::default(), updates: None };
+        let shared = EventTable {
+            catalog,
+            ident,
+            tenant: None,
+            files: Files::default(),
+            updates: None,
+        };
         shared.open(by).await?;
-        let lake = Self { shared, listed: BTreeSet::new(), by, fenced: Arc::default() };
+        let lake = Self {
+            shared,
+            listed: BTreeSet::new(),
+            by,
+            fenced: Arc::default(),
+        };
         for table in lake.tables().await? {
             table.evolve().await?;
         }
@@ -60,13 +71,19 @@ impl Lake {
     ///
     /// # Errors
     /// Like [`Lake::open`]; [`LakeError::TableName`].
-    pub async fn with_own_tables(self, tenants: impl IntoIterator<Item = TenantId>) -> Result<Self, LakeError> {
+    pub async fn with_own_tables(
+        self,
+        tenants: impl IntoIterator<Item = TenantId>,
+    ) -> Result<Self, LakeError> {
         let listed: BTreeSet<TenantId> = tenants.into_iter().collect();
         for tenant in &listed {
             let name = table_name(tenant)?;
             let own = self.shared.beside(&name, tenant.clone());
             own.open(self.by).await?;
-            (|| self.shared.name_own(&own)).retry(waits::commit()).when(LakeError::is_retryable).await?;
+            (|| self.shared.name_own(&own))
+                .retry(waits::commit())
+                .when(LakeError::is_retryable)
+                .await?;
         }
         Ok(Self { listed, ..self })
     }
@@ -74,13 +91,25 @@ impl Lake {
     /// The same lake for readers of files in buckets that are reached like this ([`crate::Pinned::place`]).
     #[must_use]
     pub fn with_files(self, files: Files) -> Self {
-        Self { shared: EventTable { files, ..self.shared }, ..self }
+        Self {
+            shared: EventTable {
+                files,
+                ..self.shared
+            },
+            ..self
+        }
     }
 
     /// The same lake with the way into its catalog that compaction takes ([`Lake::compact`]).
     #[must_use]
     pub fn with_updates(self, updates: Arc<dyn Updates>) -> Self {
-        Self { shared: EventTable { updates: Some(updates), ..self.shared }, ..self }
+        Self {
+            shared: EventTable {
+                updates: Some(updates),
+                ..self.shared
+            },
+            ..self
+        }
     }
 
     /// Waits until nobody else holds many rows in memory to write files of them: asked for before the rows of a run are read.
@@ -99,7 +128,10 @@ impl Lake {
             if own.catalog.table_exists(&own.ident).await? {
                 tables.push(own);
             } else {
-                tracing::warn!(table = own.name(), "a tenant's table is gone from the catalog: its rows cannot be read");
+                tracing::warn!(
+                    table = own.name(),
+                    "a tenant's table is gone from the catalog: its rows cannot be read"
+                );
             }
         }
         Ok(tables)

@@ -4,8 +4,8 @@ use watershed_schema::Epoch;
 
 use crate::partitioning::Partitioning;
 use crate::{
-    Compacted, CompactionLimits, Deleted, Doomed, EventTable, Expired, Lake, LakeError, Logged, OrphanRule, Orphans,
-    SnapshotInfo, SnapshotRetention,
+    Compacted, CompactionLimits, Deleted, Doomed, EventTable, Expired, Lake, LakeError, Logged,
+    OrphanRule, Orphans, SnapshotInfo, SnapshotRetention,
 };
 
 impl Lake {
@@ -13,7 +13,11 @@ impl Lake {
     ///
     /// # Errors
     /// As [`EventTable::compact`].
-    pub async fn compact(&self, limits: &CompactionLimits, epoch: Epoch) -> Result<Option<Compacted>, LakeError> {
+    pub async fn compact(
+        &self,
+        limits: &CompactionLimits,
+        epoch: Epoch,
+    ) -> Result<Option<Compacted>, LakeError> {
         let mut failed = None;
         for table in self.tables().await? {
             match table.compact(limits, epoch).await {
@@ -30,9 +34,19 @@ impl Lake {
     ///
     /// # Errors
     /// As [`EventTable::delete`].
-    pub async fn delete(&self, doomed: &Doomed, limits: &CompactionLimits, epoch: Epoch) -> Result<Option<Deleted>, LakeError> {
+    pub async fn delete(
+        &self,
+        doomed: &Doomed,
+        limits: &CompactionLimits,
+        epoch: Epoch,
+    ) -> Result<Option<Deleted>, LakeError> {
         let mut failed = None;
-        for table in self.tables().await?.into_iter().filter(|table| may_hold(table, doomed)) {
+        for table in self
+            .tables()
+            .await?
+            .into_iter()
+            .filter(|table| may_hold(table, doomed))
+        {
             match table.delete(doomed, limits, epoch).await {
                 Ok(None) => {}
                 Ok(done) => return Ok(done),
@@ -46,12 +60,21 @@ impl Lake {
     ///
     /// # Errors
     /// As [`EventTable::expire`].
-    pub async fn expire(&self, retention: &SnapshotRetention, epoch: Epoch) -> Result<Option<Expired>, LakeError> {
+    pub async fn expire(
+        &self,
+        retention: &SnapshotRetention,
+        epoch: Epoch,
+    ) -> Result<Option<Expired>, LakeError> {
         let (mut all, mut failed) = (None, None);
         for table in self.tables().await? {
             match table.expire(retention, epoch).await {
                 Ok(done) => {
-                    if let Some(Expired { snapshots, files, files_left }) = done {
+                    if let Some(Expired {
+                        snapshots,
+                        files,
+                        files_left,
+                    }) = done
+                    {
                         let sum = all.get_or_insert(Expired::default());
                         sum.snapshots += snapshots;
                         sum.files += files;
@@ -69,7 +92,12 @@ impl Lake {
     /// # Errors
     /// [`LakeError::Fenced`], [`LakeError::NotCompactable`] for a listing that lacks what a table names or a table whose
     /// `gc.enabled` is off, and [`LakeError::Iceberg`]: then nothing of that table is removed.
-    pub async fn remove_orphans(&self, rule: &OrphanRule, logged: &Logged, epoch: Epoch) -> Result<Orphans, LakeError> {
+    pub async fn remove_orphans(
+        &self,
+        rule: &OrphanRule,
+        logged: &Logged,
+        epoch: Epoch,
+    ) -> Result<Orphans, LakeError> {
         let (tables, mut all, mut failed) = (self.tables().await?, Orphans::default(), None);
         for table in &tables {
             match table.remove_orphans(rule, (logged, &tables), epoch).await {
@@ -105,18 +133,31 @@ impl Lake {
     /// [`LakeError::UnknownTable`]; when the catalog or the storage fails.
     pub async fn table(&self, name: &str) -> Result<EventTable, LakeError> {
         let tables = self.tables().await?;
-        if let Some(table) = tables.iter().find(|table| name.is_empty() || table.name() == name) {
+        if let Some(table) = tables
+            .iter()
+            .find(|table| name.is_empty() || table.name() == name)
+        {
             return Ok(table.clone());
         }
-        let known = tables.iter().map(EventTable::name).collect::<Vec<_>>().join(", ");
-        Err(LakeError::UnknownTable { asked: name.to_owned(), known })
+        let known = tables
+            .iter()
+            .map(EventTable::name)
+            .collect::<Vec<_>>()
+            .join(", ");
+        Err(LakeError::UnknownTable {
+            asked: name.to_owned(),
+            known,
+        })
     }
 }
 
 /// Whether rows of it may have to go: of a tenant's table, nobody else's.
 fn may_hold(table: &EventTable, doomed: &Doomed) -> bool {
     match doomed {
-        Doomed::Tenant { ns, .. } => table.tenant.as_ref().is_none_or(|tenant| tenant.as_str() == ns),
+        Doomed::Tenant { ns, .. } => table
+            .tenant
+            .as_ref()
+            .is_none_or(|tenant| tenant.as_str() == ns),
         Doomed::Older { .. } => true,
     }
 }

@@ -35,7 +35,9 @@ impl Lake {
     pub async fn view(&self, tenant: &TenantId) -> Result<View, LakeError> {
         let mut shared = self.shared.pin().await?;
         loop {
-            let Some(own) = self.shared.own_of(&shared.table, tenant)? else { return Ok(View::of(vec![shared])) };
+            let Some(own) = self.shared.own_of(&shared.table, tenant)? else {
+                return Ok(View::of(vec![shared]));
+            };
             fail::fail_point!("lake::between_pins");
             let own = own.pin().await?;
             if !is_ahead(&own.watermark, &shared.watermark) {
@@ -52,7 +54,8 @@ impl Lake {
 
 /// Whether a table has a shard further than another.
 fn is_ahead(own: &Watermark, shared: &Watermark) -> bool {
-    own.iter().any(|(shard, seq)| *seq > shared.get(shard).copied().unwrap_or(Seq::FIRST))
+    own.iter()
+        .any(|(shard, seq)| *seq > shared.get(shard).copied().unwrap_or(Seq::FIRST))
 }
 
 impl View {
@@ -83,11 +86,22 @@ impl View {
         };
         let there = |table: &&Pinned| at_ms.is_some_and(|at_ms| !table.is_younger(at_ms));
         let at = |table: &Pinned| match (moment, at_ms) {
-            (Moment::Snapshot(id), Some(at_ms)) if table.taken_ms(id).is_none() => table.at(Moment::Time { at_ms }),
+            (Moment::Snapshot(id), Some(at_ms)) if table.taken_ms(id).is_none() => {
+                table.at(Moment::Time { at_ms })
+            }
             _ => table.at(moment),
         };
-        let found = self.tables.iter().filter(there).map(at).collect::<Result<Vec<_>, LakeError>>()?;
-        if found.is_empty() { Ok(Self::of(vec![self.tables[0].at(moment)?])) } else { Ok(Self::of(found)) }
+        let found = self
+            .tables
+            .iter()
+            .filter(there)
+            .map(at)
+            .collect::<Result<Vec<_>, LakeError>>()?;
+        if found.is_empty() {
+            Ok(Self::of(vec![self.tables[0].at(moment)?]))
+        } else {
+            Ok(Self::of(found))
+        }
     }
 
     /// Files that may hold these rows, by their lowest number ([`Pinned::files_of_shard`]).
@@ -98,7 +112,11 @@ impl View {
         let mut files = Vec::new();
         for (table, pinned) in self.tables.iter().enumerate() {
             let of_table = pinned.files_of_shard(wanted).await?;
-            files.extend(of_table.into_iter().map(|of_shard| FileOfView { table, of_shard }));
+            files.extend(
+                of_table
+                    .into_iter()
+                    .map(|of_shard| FileOfView { table, of_shard }),
+            );
         }
         files.sort_by_key(|file| file.of_shard.from);
         Ok(files)

@@ -6,9 +6,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use iceberg::spec::{DataFile, FormatVersion, Literal, PartitionKey, Struct, serialize_data_file_to_json};
+use iceberg::spec::{
+    DataFile, FormatVersion, Literal, PartitionKey, Struct, serialize_data_file_to_json,
+};
 use iceberg::table::Table;
-use iceberg::writer::file_writer::location_generator::{FileNameGenerator as _, LocationGenerator as _};
+use iceberg::writer::file_writer::location_generator::{
+    FileNameGenerator as _, LocationGenerator as _,
+};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 use watershed_schema::Epoch;
@@ -68,17 +72,36 @@ impl Lake {
         self.write_named(rows, epoch, Some(Uuid::now_v7())).await
     }
 
-    async fn write_named(&self, rows: &Rows, epoch: Epoch, apart: Option<Uuid>) -> Result<Staged, LakeError> {
-        let name = FileName { shard: rows.shard, from_seq: rows.from_seq, to_seq: rows.to_seq, epoch, apart };
+    async fn write_named(
+        &self,
+        rows: &Rows,
+        epoch: Epoch,
+        apart: Option<Uuid>,
+    ) -> Result<Staged, LakeError> {
+        let name = FileName {
+            shard: rows.shard,
+            from_seq: rows.from_seq,
+            to_seq: rows.to_seq,
+            epoch,
+            apart,
+        };
         let (mut left, mut own) = (rows.clone(), BTreeMap::new());
         for tenant in &self.listed {
             let theirs = left.of(tenant);
             left.blocks.retain(|(_, batch)| batch.tenant() != tenant);
             let table = self.shared.beside(&table_name(tenant)?, tenant.clone());
-            let files = if theirs.blocks.is_empty() { Vec::new() } else { table.write(&theirs, name).await? };
+            let files = if theirs.blocks.is_empty() {
+                Vec::new()
+            } else {
+                table.write(&theirs, name).await?
+            };
             own.insert(tenant.as_str().to_owned(), files);
         }
-        let shared = if left.blocks.is_empty() { Vec::new() } else { self.shared.write(&left, name).await? };
+        let shared = if left.blocks.is_empty() {
+            Vec::new()
+        } else {
+            self.shared.write(&left, name).await?
+        };
         fail::fail_point!("lake::after_parquet");
         Ok(Staged { shared, own })
     }
@@ -89,11 +112,18 @@ impl EventTable {
         let table = self.load().await?;
         let mut staged = Vec::new();
         let by = Partitioning::of_spec(table.metadata().default_partition_spec());
-        let by = by.ok_or_else(|| LakeError::Foreign("its partitioning is none of ours".to_owned()))?;
+        let by =
+            by.ok_or_else(|| LakeError::Foreign("its partitioning is none of ours".to_owned()))?;
         for (partition, part) in rows.partitions(by)? {
-            for file in write_part((&table, self.files.cache()), partition, rows, &part, name).await? {
+            for file in
+                write_part((&table, self.files.cache()), partition, rows, &part, name).await?
+            {
                 let kind = table.metadata().default_partition_type();
-                staged.push(StagedFile(serialize_data_file_to_json(file, kind, FormatVersion::V2)?));
+                staged.push(StagedFile(serialize_data_file_to_json(
+                    file,
+                    kind,
+                    FormatVersion::V2,
+                )?));
             }
         }
         Ok(staged)
@@ -137,7 +167,10 @@ async fn put(
     file: PartFile,
     names: &Names,
 ) -> Result<DataFile, LakeError> {
-    let (schema, spec) = (table.metadata().current_schema(), table.metadata().default_partition_spec());
+    let (schema, spec) = (
+        table.metadata().current_schema(),
+        table.metadata().default_partition_spec(),
+    );
     let values = Struct::from_iter([Some(Literal::int(*time)), Some(Literal::string(kind))]);
     let key = PartitionKey::new(spec.as_ref().clone(), Arc::clone(schema), values.clone());
     let folders = Folders(table.metadata().location().to_owned());
@@ -148,6 +181,21 @@ async fn put(
     let mut out = table.file_io().new_output(&path)?.writer().await?;
     out.write(content.clone()).await?;
     out.close().await?;
-    cache.keep_written(Key { path: path.clone(), size: bytes }, (&content, 0), &footer).await;
-    Made { path, bytes, footer, nans }.listed(schema, (spec, values))
+    cache
+        .keep_written(
+            Key {
+                path: path.clone(),
+                size: bytes,
+            },
+            (&content, 0),
+            &footer,
+        )
+        .await;
+    Made {
+        path,
+        bytes,
+        footer,
+        nans,
+    }
+    .listed(schema, (spec, values))
 }

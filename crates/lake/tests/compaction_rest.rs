@@ -11,7 +11,10 @@ use std::time::Duration;
 
 use serde_json::json;
 use watershed_lake::storage::Files;
-use watershed_lake::{CompactionLimits, Doomed, GivenUp, Lake, LakeError, Logged, OrphanRule, Orphans, SnapshotRetention, rest};
+use watershed_lake::{
+    CompactionLimits, Doomed, GivenUp, Lake, LakeError, Logged, OrphanRule, Orphans,
+    SnapshotRetention, rest,
+};
 use watershed_schema::{Epoch, ShardId};
 
 use proxy::{Asked, Fault, Proxy};
@@ -33,7 +36,11 @@ async fn lake(moto: &Moto, rest: &Proxy) -> Lake {
     };
     let files = Files::new(moto.s3());
     let catalog = rest::catalog(&settings, &files).await.expect("a catalog");
-    Lake::open(catalog).await.expect("opens").with_files(files).with_updates(rest::updates(&settings).expect("a way in"))
+    Lake::open(catalog)
+        .await
+        .expect("opens")
+        .with_files(files)
+        .with_updates(rest::updates(&settings).expect("a way in"))
 }
 
 /// A table of so many small files, behind a proxy that does nothing yet.
@@ -43,7 +50,12 @@ async fn archived(runs: u64) -> (Moto, Rustberg, Proxy, Lake) {
     let rest = Proxy::start(rustberg.address, |_| None).await;
     let lake = lake(&moto, &rest).await;
     for run in 0..runs {
-        let ours = request(&lake, &rows(ShardId(0), (1 + run * 4, 5 + run * 4), "log"), EPOCH).await;
+        let ours = request(
+            &lake,
+            &rows(ShardId(0), (1 + run * 4, 5 + run * 4), "log"),
+            EPOCH,
+        )
+        .await;
         lake.commit(&ours).await.expect("commits");
     }
     (moto, rustberg, rest, lake)
@@ -64,13 +76,34 @@ async fn a_rest_catalog_takes_a_compaction_once() {
     let (moto, rustberg, rest, lake) = archived(RUNS).await;
     let watermark = lake.watermark().await.expect("reads");
     rest.plan(one_lost_answer());
-    let done = lake.compact(&CompactionLimits::default(), EPOCH).await.expect("compacts").expect("something");
-    assert_eq!((done.files_before, done.files_after, done.rows), (5, 1, RUNS * 4));
-    assert_eq!(rest.injected().values().sum::<usize>(), 1, "an answer was lost");
-    assert_eq!((rows_in(&lake).await, lake.watermark().await.expect("reads")), (RUNS * 4, watermark));
-    let seen = pyiceberg(json!({"type": "rest", "uri": format!("http://{}", rustberg.address)}), Some(&moto));
+    let done = lake
+        .compact(&CompactionLimits::default(), EPOCH)
+        .await
+        .expect("compacts")
+        .expect("something");
+    assert_eq!(
+        (done.files_before, done.files_after, done.rows),
+        (5, 1, RUNS * 4)
+    );
+    assert_eq!(
+        rest.injected().values().sum::<usize>(),
+        1,
+        "an answer was lost"
+    );
+    assert_eq!(
+        (rows_in(&lake).await, lake.watermark().await.expect("reads")),
+        (RUNS * 4, watermark)
+    );
+    let seen = pyiceberg(
+        json!({"type": "rest", "uri": format!("http://{}", rustberg.address)}),
+        Some(&moto),
+    );
     let count = json!(RUNS * 4);
-    assert_eq!((&seen["rows"], &seen["ids"], &seen["places"]), (&count, &count, &count), "{seen}");
+    assert_eq!(
+        (&seen["rows"], &seen["ids"], &seen["places"]),
+        (&count, &count, &count),
+        "{seen}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -81,7 +114,11 @@ async fn a_rest_catalog_refuses_a_compaction_that_is_overtaken() {
     let (asked, mut seen) = tokio::sync::mpsc::channel(1);
     let mut held = Some(Fault::Held(std::sync::Arc::clone(&gate)));
     rest.plan(move |request: &Asked| {
-        let fault = if is_commit(request) { held.take() } else { None };
+        let fault = if is_commit(request) {
+            held.take()
+        } else {
+            None
+        };
         if fault.is_some() {
             asked.try_send(()).expect("the first");
         }
@@ -96,7 +133,10 @@ async fn a_rest_catalog_refuses_a_compaction_that_is_overtaken() {
     });
     assert!(matches!(lost, Err(LakeError::Overtaken)), "{lost:?}");
     assert_eq!(rows_in(&lake).await, 11);
-    lake.compact(&limits, EPOCH).await.expect("compacts").expect("something");
+    lake.compact(&limits, EPOCH)
+        .await
+        .expect("compacts")
+        .expect("something");
     assert_eq!(rows_in(&lake).await, 11);
 }
 
@@ -104,33 +144,94 @@ async fn a_rest_catalog_refuses_a_compaction_that_is_overtaken() {
 async fn a_bucket_keeps_what_is_named_and_nothing_else() {
     let (moto, rustberg, rest, lake) = archived(RUNS).await;
     let written = request(&lake, &rows(ShardId(1), (1, 4), "log"), EPOCH).await;
-    lake.compact(&CompactionLimits::default(), EPOCH).await.expect("compacts").expect("something");
-    let all = OrphanRule { age: Duration::ZERO, with_metadata: false, dry_run: false };
-    let why = GivenUp { reason: "no", attempts: 1, since_us: 0 };
-    let letter = lake.put_letter(&rows(ShardId(1), (4, 9), "log"), why).await.expect("writes");
-    let logged = Logged { files: written.ranges[0].files.shared.clone(), letters: vec![letter.clone()] };
-    assert_eq!(lake.remove_orphans(&all, &logged, EPOCH).await.expect("looks"), Orphans::default(), "all is named");
+    lake.compact(&CompactionLimits::default(), EPOCH)
+        .await
+        .expect("compacts")
+        .expect("something");
+    let all = OrphanRule {
+        age: Duration::ZERO,
+        with_metadata: false,
+        dry_run: false,
+    };
+    let why = GivenUp {
+        reason: "no",
+        attempts: 1,
+        since_us: 0,
+    };
+    let letter = lake
+        .put_letter(&rows(ShardId(1), (4, 9), "log"), why)
+        .await
+        .expect("writes");
+    let logged = Logged {
+        files: written.ranges[0].files.shared.clone(),
+        letters: vec![letter.clone()],
+    };
+    assert_eq!(
+        lake.remove_orphans(&all, &logged, EPOCH)
+            .await
+            .expect("looks"),
+        Orphans::default(),
+        "all is named"
+    );
 
     rest.plan(one_lost_answer());
-    let newest = SnapshotRetention { age: Duration::ZERO, count: 1 };
-    let expired = lake.expire(&newest, EPOCH).await.expect("expires").expect("something");
+    let newest = SnapshotRetention {
+        age: Duration::ZERO,
+        count: 1,
+    };
+    let expired = lake
+        .expire(&newest, EPOCH)
+        .await
+        .expect("expires")
+        .expect("something");
     assert_eq!((expired.snapshots as u64, expired.files_left), (RUNS, 0));
     // A data file, a manifest and a list of each commit.
     assert!(expired.files as u64 >= 3 * RUNS, "{expired:?}");
-    assert_eq!(rest.injected().values().sum::<usize>(), 1, "an answer was lost");
+    assert_eq!(
+        rest.injected().values().sum::<usize>(),
+        1,
+        "an answer was lost"
+    );
     assert_eq!(lake.expire(&newest, EPOCH).await.expect("looks"), None);
 
-    assert_eq!(lake.letter(&letter).await.expect("is in the bucket").len(), 5);
-    let gone = lake.remove_orphans(&all, &Logged::default(), EPOCH).await.expect("removes");
+    assert_eq!(
+        lake.letter(&letter).await.expect("is in the bucket").len(),
+        5
+    );
+    let gone = lake
+        .remove_orphans(&all, &Logged::default(), EPOCH)
+        .await
+        .expect("removes");
     assert!((gone.files, gone.files_left) == (2, 0), "{gone:?}");
-    let never_staged = ["_dead_letters/", "data/"].iter().zip(&gone.names).all(|(folder, name)| name.starts_with(folder));
+    let never_staged = ["_dead_letters/", "data/"]
+        .iter()
+        .zip(&gone.names)
+        .all(|(folder, name)| name.starts_with(folder));
     assert!(never_staged, "{gone:?}");
-    let seen = || pyiceberg(json!({"type": "rest", "uri": format!("http://{}", rustberg.address)}), Some(&moto));
-    assert_eq!((&seen()["rows"], &seen()["ids"]), (&json!(RUNS * 4), &json!(RUNS * 4)));
+    let seen = || {
+        pyiceberg(
+            json!({"type": "rest", "uri": format!("http://{}", rustberg.address)}),
+            Some(&moto),
+        )
+    };
+    assert_eq!(
+        (&seen()["rows"], &seen()["ids"]),
+        (&json!(RUNS * 4), &json!(RUNS * 4))
+    );
 
     rest.plan(one_lost_answer());
-    let doomed = Doomed::Tenant { ns: "default".to_owned(), actor: None };
-    let deleted = lake.delete(&doomed, &CompactionLimits::default(), EPOCH).await.expect("deletes").expect("something");
-    assert_eq!((deleted.rows, deleted.files_after, rows_in(&lake).await), (RUNS * 4, 0, 0));
+    let doomed = Doomed::Tenant {
+        ns: "default".to_owned(),
+        actor: None,
+    };
+    let deleted = lake
+        .delete(&doomed, &CompactionLimits::default(), EPOCH)
+        .await
+        .expect("deletes")
+        .expect("something");
+    assert_eq!(
+        (deleted.rows, deleted.files_after, rows_in(&lake).await),
+        (RUNS * 4, 0, 0)
+    );
     assert_eq!(seen()["rows"], json!(0));
 }

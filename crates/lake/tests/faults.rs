@@ -33,7 +33,9 @@ impl World {
     async fn new() -> Self {
         let dir = tempfile::tempdir().expect("a folder");
         let catalog = Arc::new(Faulty::new(support::catalog(dir.path()).await));
-        let lake = Lake::open(Arc::clone(&catalog) as Arc<dyn Catalog>).await.expect("opens");
+        let lake = Lake::open(Arc::clone(&catalog) as Arc<dyn Catalog>)
+            .await
+            .expect("opens");
         Self { dir, catalog, lake }
     }
 
@@ -41,17 +43,29 @@ impl World {
     async fn committed(&self) -> Vec<String> {
         let pinned = self.lake.pin().await.expect("pins");
         let files = pinned.files(&FileFilter::default()).await.expect("lists");
-        sorted(files.iter().map(|file| name_of(file.path.as_ref())).collect())
+        sorted(
+            files
+                .iter()
+                .map(|file| name_of(file.path.as_ref()))
+                .collect(),
+        )
     }
 
     async fn expect_watermark(&self, shard: ShardId, to: u64) {
-        assert_eq!(self.lake.watermark().await.expect("reads").get(&shard), Some(&Seq(to)), "{shard}");
+        assert_eq!(
+            self.lake.watermark().await.expect("reads").get(&shard),
+            Some(&Seq(to)),
+            "{shard}"
+        );
     }
 
     /// Data files on the disk.
     fn on_disk(&self) -> BTreeSet<String> {
         let files = walk(&self.dir.path().join("warehouse")).into_iter();
-        files.filter(|path| path.extension().is_some_and(|end| end == "parquet")).map(|path| name_of(&path)).collect()
+        files
+            .filter(|path| path.extension().is_some_and(|end| end == "parquet"))
+            .map(|path| name_of(&path))
+            .collect()
     }
 }
 
@@ -61,12 +75,25 @@ fn sorted(mut names: Vec<String>) -> Vec<String> {
 }
 
 fn name_of(path: &Path) -> String {
-    path.file_name().expect("a file").to_string_lossy().into_owned()
+    path.file_name()
+        .expect("a file")
+        .to_string_lossy()
+        .into_owned()
 }
 
 fn walk(folder: &Path) -> Vec<PathBuf> {
-    let entries = std::fs::read_dir(folder).expect("a folder").map(|entry| entry.expect("an entry").path());
-    entries.flat_map(|path| if path.is_dir() { walk(&path) } else { vec![path] }).collect()
+    let entries = std::fs::read_dir(folder)
+        .expect("a folder")
+        .map(|entry| entry.expect("an entry").path());
+    entries
+        .flat_map(|path| {
+            if path.is_dir() {
+                walk(&path)
+            } else {
+                vec![path]
+            }
+        })
+        .collect()
 }
 
 /// Stages `from..to` of a shard.
@@ -79,11 +106,19 @@ async fn survives(faults: Vec<Fault>) {
     let (world, words) = (World::new().await, format!("{faults:?}"));
     let first = request(&world.lake, OURS, (1, 6), EPOCH).await;
     world.catalog.plan(faults);
-    world.lake.commit(&first).await.unwrap_or_else(|error| panic!("{words}: {error}"));
+    world
+        .lake
+        .commit(&first)
+        .await
+        .unwrap_or_else(|error| panic!("{words}: {error}"));
     assert_eq!(world.catalog.planned(), 0, "{words}: all came up");
     assert_eq!(world.committed().await, ["0-1-6-1.parquet"], "{words}");
     world.expect_watermark(OURS, 6).await;
-    world.lake.commit(&request(&world.lake, OURS, (6, 8), EPOCH).await).await.expect("goes on");
+    world
+        .lake
+        .commit(&request(&world.lake, OURS, (6, 8), EPOCH).await)
+        .await
+        .expect("goes on");
     let both = ["0-1-6-1.parquet", "0-6-8-1.parquet"];
     assert_eq!(world.committed().await, both, "{words}");
     assert_eq!(world.on_disk(), both.map(str::to_owned).into(), "{words}");
@@ -113,9 +148,14 @@ async fn a_commit_that_is_overtaken_by_another_shard_is_examined_again() {
     for overtaken in BOTH_MOMENTS {
         let world = World::new().await;
         let ours = request(&world.lake, OURS, (1, 6), EPOCH).await;
-        world.catalog.plan([overtaken(request(&world.lake, THEIRS, (1, 4), EPOCH).await)]);
+        world
+            .catalog
+            .plan([overtaken(request(&world.lake, THEIRS, (1, 4), EPOCH).await)]);
         world.lake.commit(&ours).await.expect("commits after it");
-        assert_eq!(world.committed().await, ["0-1-6-1.parquet", "1-1-4-1.parquet"]);
+        assert_eq!(
+            world.committed().await,
+            ["0-1-6-1.parquet", "1-1-4-1.parquet"]
+        );
         world.expect_watermark(OURS, 6).await;
         world.expect_watermark(THEIRS, 4).await;
     }
@@ -138,10 +178,15 @@ async fn a_commit_that_is_overtaken_by_a_newer_owner_adds_nothing_and_deletes_no
     for overtaken in BOTH_MOMENTS {
         let world = World::new().await;
         let ours = request(&world.lake, OURS, (1, 6), EPOCH).await;
-        world.catalog.plan([overtaken(request(&world.lake, OURS, (1, 9), Epoch(2)).await)]);
+        world.catalog.plan([overtaken(
+            request(&world.lake, OURS, (1, 9), Epoch(2)).await,
+        )]);
         let staged = world.on_disk();
         let refused = world.lake.commit(&ours).await;
-        assert!(matches!(refused, Err(LakeError::Fenced { .. })), "{refused:?}");
+        assert!(
+            matches!(refused, Err(LakeError::Fenced { .. })),
+            "{refused:?}"
+        );
         assert_eq!(world.committed().await, ["0-1-9-2.parquet"]);
         world.expect_watermark(OURS, 9).await;
         assert_eq!(world.on_disk(), staged, "our files stay, as orphans");
@@ -153,9 +198,14 @@ async fn a_commit_that_is_overtaken_on_its_own_range_adds_nothing() {
     for overtaken in BOTH_MOMENTS {
         let world = World::new().await;
         let ours = request(&world.lake, OURS, (1, 6), EPOCH).await;
-        world.catalog.plan([overtaken(request(&world.lake, OURS, (1, 9), EPOCH).await)]);
+        world
+            .catalog
+            .plan([overtaken(request(&world.lake, OURS, (1, 9), EPOCH).await)]);
         let refused = world.lake.commit(&ours).await;
-        assert!(matches!(refused, Err(LakeError::NotContiguous { .. })), "{refused:?}");
+        assert!(
+            matches!(refused, Err(LakeError::NotContiguous { .. })),
+            "{refused:?}"
+        );
         assert_eq!(world.committed().await, ["0-1-9-1.parquet"]);
         world.expect_watermark(OURS, 9).await;
     }
@@ -188,7 +238,11 @@ async fn mixed(world: &World, state: &mut u64, rivals: &mut u64) -> Vec<Fault> {
             moment => {
                 *rivals += 1;
                 let theirs = request(&world.lake, THEIRS, range(*rivals - 1), EPOCH).await;
-                if moment == 4 { Fault::OvertakenEarly(theirs) } else { Fault::OvertakenLate(theirs) }
+                if moment == 4 {
+                    Fault::OvertakenEarly(theirs)
+                } else {
+                    Fault::OvertakenLate(theirs)
+                }
             }
         });
         if matches!(faults.last(), Some(Fault::Applied(_))) {
@@ -202,17 +256,33 @@ async fn run_of_faults(seed: u64) {
     let (world, mut state, mut rivals) = (World::new().await, seed, 0);
     for step in 0..COMMITS {
         let ours = request(&world.lake, OURS, range(step), EPOCH).await;
-        world.catalog.plan(mixed(&world, &mut state, &mut rivals).await);
-        world.lake.commit(&ours).await.unwrap_or_else(|error| panic!("seed {seed}, commit {step}: {error}"));
-        assert_eq!(world.catalog.planned(), 0, "seed {seed}, commit {step}: all came up");
+        world
+            .catalog
+            .plan(mixed(&world, &mut state, &mut rivals).await);
+        world
+            .lake
+            .commit(&ours)
+            .await
+            .unwrap_or_else(|error| panic!("seed {seed}, commit {step}: {error}"));
+        assert_eq!(
+            world.catalog.planned(),
+            0,
+            "seed {seed}, commit {step}: all came up"
+        );
         world.expect_watermark(OURS, range(step).1).await;
     }
     let name = |shard: ShardId| move |(from, to)| format!("{shard}-{from}-{to}-{EPOCH}.parquet");
     let ours = (0..COMMITS).map(range).map(name(OURS));
-    let expected: Vec<String> = ours.chain((0..rivals).map(range).map(name(THEIRS))).collect();
+    let expected: Vec<String> = ours
+        .chain((0..rivals).map(range).map(name(THEIRS)))
+        .collect();
     let expected = sorted(expected);
     assert_eq!(world.committed().await, expected, "seed {seed}");
-    assert_eq!(world.on_disk(), expected.into_iter().collect(), "seed {seed}");
+    assert_eq!(
+        world.on_disk(),
+        expected.into_iter().collect(),
+        "seed {seed}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -21,7 +21,9 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use uuid::Uuid;
 use watershed_lake::storage::Files;
-use watershed_lake::{CommitRequest, CompactionLimits, Lake, LakeError, Rows, Staged, StagedRange, rest};
+use watershed_lake::{
+    CommitRequest, CompactionLimits, Lake, LakeError, Rows, Staged, StagedRange, rest,
+};
 use watershed_schema::{Epoch, Seq, ShardId};
 
 use nemesis::{catalog_faults, storage_faults};
@@ -50,7 +52,12 @@ impl World {
         let rustberg = Rustberg::start(&moto);
         let s3 = Proxy::start(moto.address, fine).await;
         let rest = Proxy::start(rustberg.address, fine).await;
-        Self { moto, rustberg, s3, rest }
+        Self {
+            moto,
+            rustberg,
+            s3,
+            rest,
+        }
     }
 
     /// A lake behind both proxies; each has connections of its own.
@@ -81,34 +88,82 @@ impl World {
 
     fn injected(&self) -> BTreeMap<String, usize> {
         let named = |place: &'static str, proxy: &Proxy| {
-            proxy.injected().into_iter().map(move |(fault, count)| (format!("{place}: {fault}"), count))
+            proxy
+                .injected()
+                .into_iter()
+                .map(move |(fault, count)| (format!("{place}: {fault}"), count))
         };
-        named("s3", &self.s3).chain(named("rest", &self.rest)).collect()
+        named("s3", &self.s3)
+            .chain(named("rest", &self.rest))
+            .collect()
     }
 
     /// Both readers find every row below these numbers once, and nothing else.
     async fn expect_once(&self, lake: &Lake, behind: &[(ShardId, u64)]) {
         let watermark = lake.watermark().await.expect("reads");
-        assert_eq!(watermark, behind.iter().map(|(shard, to)| (*shard, Seq(*to))).collect());
-        let expected: Vec<_> = behind.iter().flat_map(|(shard, to)| (1..*to).map(|seq| (shard.0, seq))).collect();
+        assert_eq!(
+            watermark,
+            behind
+                .iter()
+                .map(|(shard, to)| (*shard, Seq(*to)))
+                .collect()
+        );
+        let expected: Vec<_> = behind
+            .iter()
+            .flat_map(|(shard, to)| (1..*to).map(|seq| (shard.0, seq)))
+            .collect();
         assert_eq!(places(lake).await, expected, "our reader");
-        let seen = pyiceberg(json!({"type": "rest", "uri": format!("http://{}", self.rustberg.address)}), Some(&self.moto));
+        let seen = pyiceberg(
+            json!({"type": "rest", "uri": format!("http://{}", self.rustberg.address)}),
+            Some(&self.moto),
+        );
         let count = json!(expected.len());
-        assert_eq!((&seen["rows"], &seen["places"], &seen["placed"]), (&count, &count, &count), "PyIceberg");
+        assert_eq!(
+            (&seen["rows"], &seen["places"], &seen["placed"]),
+            (&count, &count, &count),
+            "PyIceberg"
+        );
     }
 }
 
 /// Shard and number of every row, in order, read from the Parquet files.
 async fn places(lake: &Lake) -> Vec<(u16, u64)> {
-    let scan = lake.pin().await.expect("pins").table.scan().select(["_shard", "_seq"]).build().expect("a scan");
-    let batches: Vec<_> = scan.to_arrow().await.expect("reads").try_collect().await.expect("reads");
+    let scan = lake
+        .pin()
+        .await
+        .expect("pins")
+        .table
+        .scan()
+        .select(["_shard", "_seq"])
+        .build()
+        .expect("a scan");
+    let batches: Vec<_> = scan
+        .to_arrow()
+        .await
+        .expect("reads")
+        .try_collect()
+        .await
+        .expect("reads");
     let mut places = Vec::new();
     for batch in batches {
-        let shards = batch.column(0).as_any().downcast_ref::<Int32Array>().expect("shards");
-        let seqs = batch.column(1).as_any().downcast_ref::<Int64Array>().expect("numbers");
+        let shards = batch
+            .column(0)
+            .as_any()
+            .downcast_ref::<Int32Array>()
+            .expect("shards");
+        let seqs = batch
+            .column(1)
+            .as_any()
+            .downcast_ref::<Int64Array>()
+            .expect("numbers");
         assert_eq!((shards.null_count(), seqs.null_count()), (0, 0));
         let pairs = shards.values().iter().zip(seqs.values());
-        places.extend(pairs.map(|(shard, seq)| (u16::try_from(*shard).expect("small"), u64::try_from(*seq).expect("positive"))));
+        places.extend(pairs.map(|(shard, seq)| {
+            (
+                u16::try_from(*shard).expect("small"),
+                u64::try_from(*seq).expect("positive"),
+            )
+        }));
     }
     places.sort_unstable();
     places
@@ -119,8 +174,18 @@ async fn written(lake: &Lake, rows: &Rows, epoch: Epoch) -> CommitRequest {
     loop {
         match lake.write(rows, epoch).await {
             Ok(files) => {
-                let range = StagedRange { shard: rows.shard, from_seq: rows.from_seq, to_seq: rows.to_seq, files };
-                return CommitRequest { ranges: vec![range], replayed: Staged::default(), epoch, commit_id: Uuid::now_v7() };
+                let range = StagedRange {
+                    shard: rows.shard,
+                    from_seq: rows.from_seq,
+                    to_seq: rows.to_seq,
+                    files,
+                };
+                return CommitRequest {
+                    ranges: vec![range],
+                    replayed: Staged::default(),
+                    epoch,
+                    commit_id: Uuid::now_v7(),
+                };
             }
             Err(error) => assert!(error.is_retryable(), "{error}"),
         }
@@ -151,14 +216,22 @@ async fn every_row_is_in_the_lake_once_after_hundreds_of_faults() {
     world.s3.plan(storage_faults(7, REQUEST_MAX));
     world.rest.plan(catalog_faults(11, REQUEST_MAX));
     let shards = [0, 1, 2].map(ShardId);
-    let all: JoinSet<_> = shards.into_iter().map(|shard| archive(Arc::clone(&world), shard, 220)).collect();
+    let all: JoinSet<_> = shards
+        .into_iter()
+        .map(|shard| archive(Arc::clone(&world), shard, 220))
+        .collect();
     let mut behind = all.join_all().await;
     behind.sort_unstable();
     world.calm();
     let injected = world.injected();
     println!("{injected:#?}, rows up to {behind:?}");
     assert!(injected.values().sum::<usize>() >= 200, "{injected:?}");
-    for needed in ["s3: applied, answered 500", "rest: applied, answered 500", "rest: refused with 409", "rest: cut after"] {
+    for needed in [
+        "s3: applied, answered 500",
+        "rest: applied, answered 500",
+        "rest: refused with 409",
+        "rest: cut after",
+    ] {
         assert!(injected.contains_key(needed), "{needed}: {injected:?}");
     }
     world.expect_once(&world.lake().await, &behind).await;
@@ -176,7 +249,11 @@ async fn a_zombie_committer_is_fenced() {
     let (mut held, mut looks) = (Some(Fault::Held(Arc::clone(&gate))), 0);
     world.rest.plan(move |asked| {
         looks += usize::from(asked.method == "GET");
-        if asked.method == "POST" || looks == 2 { held.take() } else { None }
+        if asked.method == "POST" || looks == 2 {
+            held.take()
+        } else {
+            None
+        }
     });
     let zombie = tokio::spawn(async move { old.commit(&late).await });
     until(|| world.rest.injected().contains_key("held")).await;
@@ -184,7 +261,16 @@ async fn a_zombie_committer_is_fenced() {
     committed(&new, &taken).await;
     gate.add_permits(1);
     let fenced = zombie.await.expect("no panic");
-    assert!(matches!(fenced, Err(LakeError::Fenced { ours: Epoch(1), stored: Epoch(2) })), "{fenced:?}");
+    assert!(
+        matches!(
+            fenced,
+            Err(LakeError::Fenced {
+                ours: Epoch(1),
+                stored: Epoch(2)
+            })
+        ),
+        "{fenced:?}"
+    );
     world.expect_once(&new, &[(ShardId(0), 7)]).await;
 }
 
@@ -201,7 +287,9 @@ async fn an_expired_token_is_renewed() {
     let world = World::start().await;
     let issuer = issuer::start().await;
     let door = issuer.door();
-    world.rest.plan(move |asked| door(asked).then_some(Fault::Refused(401)));
+    world
+        .rest
+        .plan(move |asked| door(asked).then_some(Fault::Refused(401)));
     let login = rest::Login::Client {
         id: "me".to_owned(),
         secret: watershed_lake::Secret::new("secret"),
@@ -210,14 +298,28 @@ async fn an_expired_token_is_renewed() {
     };
     let lake = world.lake_as(login).await.expect("opens");
     for from in [1, 4, 7] {
-        committed(&lake, &written(&lake, &rows(ShardId(0), (from, from + 3), "log"), Epoch(1)).await).await;
+        committed(
+            &lake,
+            &written(&lake, &rows(ShardId(0), (from, from + 3), "log"), Epoch(1)).await,
+        )
+        .await;
     }
     assert!(issuer.issued() > 2, "{} tokens", issuer.issued());
     let before = issuer.issued();
-    let done = lake.compact(&CompactionLimits::default(), Epoch(1)).await.expect("compacts").expect("something");
+    let done = lake
+        .compact(&CompactionLimits::default(), Epoch(1))
+        .await
+        .expect("compacts")
+        .expect("something");
     assert_eq!((done.files_before, done.files_after), (3, 1));
-    assert!(issuer.issued() > before, "a commit of our own asks for a token of its own");
-    let wrong = world.lake_as(rest::Login::Token(watershed_lake::Secret::new("wrong"))).await.expect_err("refused");
+    assert!(
+        issuer.issued() > before,
+        "a commit of our own asks for a token of its own"
+    );
+    let wrong = world
+        .lake_as(rest::Login::Token(watershed_lake::Secret::new("wrong")))
+        .await
+        .expect_err("refused");
     assert!(wrong.to_string().contains("401"), "{wrong}");
     world.expect_once(&lake, &[(ShardId(0), 10)]).await;
 }
@@ -261,18 +363,25 @@ mod issuer {
                 if newest.swap(now, Ordering::SeqCst) != now {
                     asked_with.store(0, Ordering::SeqCst);
                 }
-                let is_right = asked.authorization.as_deref() == Some(&format!("Bearer token-{now}"));
+                let is_right =
+                    asked.authorization.as_deref() == Some(&format!("Bearer token-{now}"));
                 !is_right || asked_with.fetch_add(1, Ordering::SeqCst) >= REQUESTS_MAX
             }
         }
     }
 
     pub(super) async fn start() -> Issuer {
-        let listener = TcpListener::bind(("127.0.0.1", 0)).await.expect("a free port");
+        let listener = TcpListener::bind(("127.0.0.1", 0))
+            .await
+            .expect("a free port");
         let address = listener.local_addr().expect("an address");
         let issued = Arc::new(AtomicUsize::new(0));
         let task = tokio::spawn(issue(listener, Arc::clone(&issued)));
-        Issuer { address, issued, task }
+        Issuer {
+            address,
+            issued,
+            task,
+        }
     }
 
     async fn issue(listener: TcpListener, issued: Arc<AtomicUsize>) {
@@ -284,9 +393,17 @@ mod issuer {
                 }
             }
             let token = issued.fetch_add(1, Ordering::SeqCst) + 1;
-            let body = format!(r#"{{"access_token":"token-{token}","token_type":"bearer","expires_in":60}}"#);
-            let head = format!("HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: {}\r\n", body.len());
-            client.write_all(format!("{head}Connection: close\r\n\r\n{body}").as_bytes()).await.ok();
+            let body = format!(
+                r#"{{"access_token":"token-{token}","token_type":"bearer","expires_in":60}}"#
+            );
+            let head = format!(
+                "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: {}\r\n",
+                body.len()
+            );
+            client
+                .write_all(format!("{head}Connection: close\r\n\r\n{body}").as_bytes())
+                .await
+                .ok();
         }
     }
 }

@@ -33,8 +33,17 @@ async fn connected() -> Channel {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let incoming = TcpIncoming::from(listener).with_nodelay(Some(true));
-    tokio::spawn(Server::builder().add_routes(Routes::from(method)).serve_with_incoming(incoming));
-    Endpoint::from_shared(format!("http://{address}")).unwrap().tcp_nodelay(true).connect().await.unwrap()
+    tokio::spawn(
+        Server::builder()
+            .add_routes(Routes::from(method))
+            .serve_with_incoming(incoming),
+    );
+    Endpoint::from_shared(format!("http://{address}"))
+        .unwrap()
+        .tcp_nodelay(true)
+        .connect()
+        .await
+        .unwrap()
 }
 
 /// <https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md>: whether it is compressed, its length, itself.
@@ -59,12 +68,22 @@ async fn call(channel: Channel, encoding: &str, frame: Bytes) {
         .header("grpc-encoding", encoding)
         .body(Body::new(Full::new(frame)))
         .unwrap();
-    let answer = channel.oneshot(request).await.unwrap().into_body().collect().await.unwrap();
+    let answer = channel
+        .oneshot(request)
+        .await
+        .unwrap()
+        .into_body()
+        .collect()
+        .await
+        .unwrap();
     assert_eq!(answer.trailers().unwrap()["grpc-status"], "0");
 }
 
 fn requests(criterion: &mut Criterion) {
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap();
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .enable_all()
+        .build()
+        .unwrap();
     let channel = runtime.block_on(connected());
     let plain = watershed_sample::traces(&mut Random::new(1), BATCH).encode_to_vec();
     let packed = gzip(&plain);
@@ -72,9 +91,12 @@ fn requests(criterion: &mut Criterion) {
     group.throughput(Throughput::Elements(BATCH as u64));
     for (encoding, message) in [("identity", &plain), ("gzip", &packed)] {
         let frame = framed(message, encoding != "identity");
-        group.bench_function(format!("{encoding}, {} KiB on the wire", message.len() / 1024), |bench| {
-            bench.iter(|| runtime.block_on(call(channel.clone(), encoding, frame.clone())));
-        });
+        group.bench_function(
+            format!("{encoding}, {} KiB on the wire", message.len() / 1024),
+            |bench| {
+                bench.iter(|| runtime.block_on(call(channel.clone(), encoding, frame.clone())));
+            },
+        );
     }
     group.finish();
 }

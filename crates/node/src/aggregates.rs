@@ -16,18 +16,30 @@ pub(crate) struct Slices {
 impl Slices {
     pub(crate) fn new(engine: Engine) -> Self {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        Self { engine, at_once: Semaphore::new(cores) }
+        Self {
+            engine,
+            at_once: Semaphore::new(cores),
+        }
     }
 }
 
 #[async_trait]
 impl Aggregates for Slices {
     async fn states(&self, shard: ShardId, asked: PeerPartial) -> Result<PeerStates, ReadError> {
-        let _permit = self.at_once.acquire().await.map_err(|_closed| ReadError::Stopped)?;
-        self.engine.states(shard, &asked).await.map_err(|error| match error {
-            QueryError::Hot(HotTierError::Trimmed { first, .. }) => ReadError::Trimmed { first },
-            QueryError::Hot(HotTierError::Unavailable(reason)) => ReadError::NoLeader(reason),
-            error => ReadError::Refused(error.to_string()),
-        })
+        let _permit = self
+            .at_once
+            .acquire()
+            .await
+            .map_err(|_closed| ReadError::Stopped)?;
+        self.engine
+            .states(shard, &asked)
+            .await
+            .map_err(|error| match error {
+                QueryError::Hot(HotTierError::Trimmed { first, .. }) => {
+                    ReadError::Trimmed { first }
+                }
+                QueryError::Hot(HotTierError::Unavailable(reason)) => ReadError::NoLeader(reason),
+                error => ReadError::Refused(error.to_string()),
+            })
     }
 }

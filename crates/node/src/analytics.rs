@@ -19,13 +19,25 @@ use crate::refusal::Refusal;
 const NEWS: Duration = Duration::from_millis(500);
 
 /// The answer.
-pub(crate) async fn answered(engine: &Engine, tenant: &TenantId, question: &Question) -> Result<Said, Refusal> {
+pub(crate) async fn answered(
+    engine: &Engine,
+    tenant: &TenantId,
+    question: &Question,
+) -> Result<Said, Refusal> {
     let now_us = now_us();
     let answer: Result<Said, QueryError> = match question {
-        Question::Track(track) => Box::pin(engine.track(tenant, track, now_us)).await.map(Said::Track),
-        Question::Funnel(funnel) => Box::pin(engine.funnel(tenant, funnel, now_us)).await.map(Said::Funnel),
-        Question::Cohort(cohort) => Box::pin(engine.cohort(tenant, cohort, now_us)).await.map(Said::Cohort),
-        Question::Ratio(ratio) => Box::pin(engine.ratio(tenant, ratio, now_us)).await.map(Said::Ratio),
+        Question::Track(track) => Box::pin(engine.track(tenant, track, now_us))
+            .await
+            .map(Said::Track),
+        Question::Funnel(funnel) => Box::pin(engine.funnel(tenant, funnel, now_us))
+            .await
+            .map(Said::Funnel),
+        Question::Cohort(cohort) => Box::pin(engine.cohort(tenant, cohort, now_us))
+            .await
+            .map(Said::Cohort),
+        Question::Ratio(ratio) => Box::pin(engine.ratio(tenant, ratio, now_us))
+            .await
+            .map(Said::Ratio),
     };
     Ok(answer?)
 }
@@ -51,19 +63,30 @@ pub(crate) fn watched(
     let answer: Answer = Box::pin(async move { answered(&engine, &tenant, &question).await });
     let mut news = interval_at(began + NEWS, NEWS);
     news.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    stream::unfold(Some(Asked { answer, progress, began, news }), |asked| async move {
-        let mut asked = asked?;
-        tokio::select! {
-            biased;
-            answer = &mut asked.answer => Some((answer, None)),
-            _ = asked.news.tick() => Some((Ok(asked.so_far()), Some(asked))),
-        }
-    })
+    stream::unfold(
+        Some(Asked {
+            answer,
+            progress,
+            began,
+            news,
+        }),
+        |asked| async move {
+            let mut asked = asked?;
+            tokio::select! {
+                biased;
+                answer = &mut asked.answer => Some((answer, None)),
+                _ = asked.news.tick() => Some((Ok(asked.so_far()), Some(asked))),
+            }
+        },
+    )
 }
 
 impl Asked {
     fn so_far(&self) -> Said {
         let elapsed_ms = u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX);
-        Said::Progress(watershed_schema::proto::Progress { elapsed_ms, ..self.progress.so_far() })
+        Said::Progress(watershed_schema::proto::Progress {
+            elapsed_ms,
+            ..self.progress.so_far()
+        })
     }
 }

@@ -41,31 +41,57 @@ pub(crate) async fn membership(config: &Config, shards: u16) -> anyhow::Result<M
     });
     let who = who(config, &identity.join_id);
     let me = NodeId(identity.node);
-    let gateway = Gateway::new(me, Budget::new(config.budget.0), Backlog::new(config.archive_backlog.0 as u64));
+    let gateway = Gateway::new(
+        me,
+        Budget::new(config.budget.0),
+        Backlog::new(config.archive_backlog.0 as u64),
+    );
     if config.join.is_empty() {
-        return Ok(Membership { me, gateway, peers: Arc::new(watershed_actors::Alone), founding, who });
+        return Ok(Membership {
+            me,
+            gateway,
+            peers: Arc::new(watershed_actors::Alone),
+            founding,
+            who,
+        });
     }
     let settings = peer_config(config, me, identity.cluster_id)?;
-    let fabric = Fabric::start(settings, Arc::new(Answers::new(gateway.clone()))).await.context("cluster_addr")?;
+    let fabric = Fabric::start(settings, Arc::new(Answers::new(gateway.clone())))
+        .await
+        .context("cluster_addr")?;
     let peers = Arc::new(FabricPeers::new(fabric, me));
-    peers.seek(config.join.clone()).await.with_context(|| format!("data_dir {}", config.data_dir.display()))?;
-    Ok(Membership { me, gateway, peers, founding, who })
+    peers
+        .seek(config.join.clone())
+        .await
+        .with_context(|| format!("data_dir {}", config.data_dir.display()))?;
+    Ok(Membership {
+        me,
+        gateway,
+        peers,
+        founding,
+        who,
+    })
 }
 
 /// The folder has its name before anybody is asked: who dies while it joins is not taken for another node the next time.
 async fn first_start(config: &Config, begun: Option<Identity>) -> anyhow::Result<Identity> {
     let mut identity = begun.unwrap_or_else(Identity::draw);
     identity.write(&config.data_dir)?;
-    (identity.node, identity.cluster_id) = match join::join(config, &who(config, &identity.join_id)).await? {
-        Some((node, cluster_id)) => (node.0, cluster_id),
-        None => (FOUNDER, crate::serve::cluster_id::draw(&config.data_dir)),
-    };
+    (identity.node, identity.cluster_id) =
+        match join::join(config, &who(config, &identity.join_id)).await? {
+            Some((node, cluster_id)) => (node.0, cluster_id),
+            None => (FOUNDER, crate::serve::cluster_id::draw(&config.data_dir)),
+        };
     identity.write(&config.data_dir)?;
     Ok(identity)
 }
 
 fn who(config: &Config, join_id: &str) -> JoinNode {
-    JoinNode { join_id: join_id.to_owned(), address: config.advertise_addr.clone(), zone: config.zone.clone() }
+    JoinNode {
+        join_id: join_id.to_owned(),
+        address: config.advertise_addr.clone(),
+        zone: config.zone.clone(),
+    }
 }
 
 fn peer_config(config: &Config, me: NodeId, cluster_id: String) -> anyhow::Result<PeerConfig> {
@@ -80,13 +106,18 @@ fn peer_config(config: &Config, me: NodeId, cluster_id: String) -> anyhow::Resul
 }
 
 fn security(config: &Config) -> anyhow::Result<Security> {
-    let [cert, key, ca] =
-        [&config.cluster_tls_cert_file, &config.cluster_tls_key_file, &config.cluster_tls_ca_file].map(Clone::clone);
+    let [cert, key, ca] = [
+        &config.cluster_tls_cert_file,
+        &config.cluster_tls_key_file,
+        &config.cluster_tls_ca_file,
+    ]
+    .map(Clone::clone);
     if !cert.as_os_str().is_empty() {
         return Ok(Security::Mtls { cert, key, ca });
     }
     let path = &config.cluster_secret_file;
-    let secret = std::fs::read_to_string(path).with_context(|| format!("cluster_secret_file {}", path.display()))?;
+    let secret = std::fs::read_to_string(path)
+        .with_context(|| format!("cluster_secret_file {}", path.display()))?;
     if secret.starts_with(PLACEHOLDER) {
         tracing::warn!(file = %path.display(), "everybody can read the secret of the example: make one of your own");
     }

@@ -169,8 +169,15 @@ impl Config {
     ///
     /// # Errors
     /// [`ConfigError`] names the setting.
-    pub fn load(file: Option<&Path>, flags: impl IntoIterator<Item = (String, String)>) -> Result<Self, ConfigError> {
-        Self::merge(file, std::env::vars().filter_map(|(name, value)| setting_of(&name).map(|key| (key, value))), flags)
+    pub fn load(
+        file: Option<&Path>,
+        flags: impl IntoIterator<Item = (String, String)>,
+    ) -> Result<Self, ConfigError> {
+        Self::merge(
+            file,
+            std::env::vars().filter_map(|(name, value)| setting_of(&name).map(|key| (key, value))),
+            flags,
+        )
     }
 
     fn merge(
@@ -178,7 +185,8 @@ impl Config {
         environment: impl IntoIterator<Item = (String, String)>,
         flags: impl IntoIterator<Item = (String, String)>,
     ) -> Result<Self, ConfigError> {
-        let mut settings = Table::try_from(Self::default()).expect("invariant: the defaults are TOML");
+        let mut settings =
+            Table::try_from(Self::default()).expect("invariant: the defaults are TOML");
         if let Some(path) = file {
             layers::lay(&mut settings, read(path)?);
         }
@@ -193,7 +201,10 @@ impl Config {
             return range("shards", "must be 1 to 1024");
         }
         if !self.join.is_empty() && self.advertise_addr.is_empty() {
-            return range("advertise_addr", "must be given with join: host:port under which other nodes reach this one");
+            return range(
+                "advertise_addr",
+                "must be given with join: host:port under which other nodes reach this one",
+            );
         }
         self.limits.rates()?;
         self.cluster_security()?;
@@ -219,7 +230,10 @@ impl Config {
 
     pub(crate) fn tenants(&self) -> Result<Vec<TenantId>, ConfigError> {
         let tenant = |name: &String| {
-            TenantId::new(name).map_err(|error| ConfigError::Range { key: "high_volume_tenants", reason: error.to_string() })
+            TenantId::new(name).map_err(|error| ConfigError::Range {
+                key: "high_volume_tenants",
+                reason: error.to_string(),
+            })
         };
         self.high_volume_tenants.iter().map(tenant).collect()
     }
@@ -232,28 +246,45 @@ impl Config {
 }
 
 fn range<T>(key: &'static str, reason: &str) -> Result<T, ConfigError> {
-    Err(ConfigError::Range { key, reason: reason.to_owned() })
+    Err(ConfigError::Range {
+        key,
+        reason: reason.to_owned(),
+    })
 }
 
 /// The setting of an environment variable. Kubernetes adds `WATERSHED_SERVICE_*` and `WATERSHED_PORT*` by itself.
 fn setting_of(name: &str) -> Option<String> {
     let key = name.strip_prefix(ENV_PREFIX)?.to_lowercase();
-    let foreign = ENV_OF_CLIENT.contains(&key.as_str()) || key.starts_with("service_") || key.starts_with("port");
+    let foreign = ENV_OF_CLIENT.contains(&key.as_str())
+        || key.starts_with("service_")
+        || key.starts_with("port");
     (!foreign).then_some(key)
 }
 
 fn read(path: &Path) -> Result<Table, ConfigError> {
-    let text = std::fs::read_to_string(path).map_err(|error| ConfigError::File { path: path.to_owned(), error })?;
-    text.parse().map_err(|error| ConfigError::Toml { path: path.to_owned(), error })
+    let text = std::fs::read_to_string(path).map_err(|error| ConfigError::File {
+        path: path.to_owned(),
+        error,
+    })?;
+    text.parse().map_err(|error| ConfigError::Toml {
+        path: path.to_owned(),
+        error,
+    })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    pub(super) fn with(environment: &[(&str, &str)], flags: &[(&str, &str)]) -> Result<Config, ConfigError> {
+    pub(super) fn with(
+        environment: &[(&str, &str)],
+        flags: &[(&str, &str)],
+    ) -> Result<Config, ConfigError> {
         let own = |pairs: &[(&str, &str)]| -> Vec<(String, String)> {
-            pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
+            pairs
+                .iter()
+                .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
+                .collect()
         };
         Config::merge(None, own(environment), own(flags))
     }
@@ -262,11 +293,27 @@ mod tests {
     fn flags_win_over_the_environment_and_that_over_the_file() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("w.toml");
-        std::fs::write(&path, "shards = 2\nflush_interval = \"5m\"\nbudget = \"16MiB\"\n").unwrap();
+        std::fs::write(
+            &path,
+            "shards = 2\nflush_interval = \"5m\"\nbudget = \"16MiB\"\n",
+        )
+        .unwrap();
         let set = |key: &str, value: &str| vec![(key.to_owned(), value.to_owned())];
         let config = Config::merge(Some(&path), set("shards", "3"), set("shards", "8")).unwrap();
-        assert_eq!((config.shards, config.budget.0, config.flush_interval.0.as_secs()), (8, 16 << 20, 300));
-        assert_eq!(Config::merge(Some(&path), set("shards", "3"), []).unwrap().shards, 3);
+        assert_eq!(
+            (
+                config.shards,
+                config.budget.0,
+                config.flush_interval.0.as_secs()
+            ),
+            (8, 16 << 20, 300)
+        );
+        assert_eq!(
+            Config::merge(Some(&path), set("shards", "3"), [])
+                .unwrap()
+                .shards,
+            3
+        );
         assert_eq!(Config::merge(Some(&path), [], []).unwrap().shards, 2);
     }
 
@@ -276,43 +323,87 @@ mod tests {
         assert!(message(with(&[("shard", "3")], &[])).contains("shard"));
         assert!(message(with(&[], &[("budget", "much")])).contains("much"));
         assert!(message(with(&[], &[("shards", "0")])).contains("shards: must be 1 to 1024"));
-        assert!(message(with(&[], &[("high_volume_tenants", "a b")])).contains("high_volume_tenants"));
+        assert!(
+            message(with(&[], &[("high_volume_tenants", "a b")])).contains("high_volume_tenants")
+        );
     }
 
     #[test]
     fn what_is_printed_can_be_read_again() {
-        let config = with(&[], &[("high_volume_tenants", "a,b"), ("hot_retention", "90s")]).unwrap();
+        let config = with(
+            &[],
+            &[("high_volume_tenants", "a,b"), ("hot_retention", "90s")],
+        )
+        .unwrap();
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("w.toml");
         std::fs::write(&path, config.to_toml()).unwrap();
-        assert_eq!(Config::merge(Some(&path), [], []).unwrap().to_toml(), config.to_toml());
+        assert_eq!(
+            Config::merge(Some(&path), [], []).unwrap().to_toml(),
+            config.to_toml()
+        );
     }
 
     #[test]
     fn settings_of_a_table_are_variables_too_and_keep_those_of_the_file() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("w.toml");
-        std::fs::write(&path, "[lake]\nwarehouse = \"s3://b/p\"\n[lake.s3]\nregion = \"eu\"\n").unwrap();
+        std::fs::write(
+            &path,
+            "[lake]\nwarehouse = \"s3://b/p\"\n[lake.s3]\nregion = \"eu\"\n",
+        )
+        .unwrap();
         let set = |key: &str, value: &str| (key.to_owned(), value.to_owned());
-        let environment = [set("lake_s3_path_style", "false"), set("lake_s3_requests", "9"), set("lake_s3_endpoint", "http://x")];
+        let environment = [
+            set("lake_s3_path_style", "false"),
+            set("lake_s3_requests", "9"),
+            set("lake_s3_endpoint", "http://x"),
+        ];
         let lake = Config::merge(Some(&path), environment, []).unwrap().lake;
-        assert_eq!((lake.warehouse.as_str(), lake.s3.region.as_str()), ("s3://b/p", "eu"));
-        let listed = with(&[("lake_own_tables", "acme,big")], &[]).unwrap().lake.own_tables;
+        assert_eq!(
+            (lake.warehouse.as_str(), lake.s3.region.as_str()),
+            ("s3://b/p", "eu")
+        );
+        let listed = with(&[("lake_own_tables", "acme,big")], &[])
+            .unwrap()
+            .lake
+            .own_tables;
         assert_eq!(listed, ["acme", "big"]);
-        assert_eq!((lake.s3.path_style, lake.s3.requests, lake.s3.endpoint.as_str()), (false, 9, "http://x"));
-        let unknown = with(&[("lake_s3_bukket", "x")], &[]).unwrap_err().to_string();
+        assert_eq!(
+            (
+                lake.s3.path_style,
+                lake.s3.requests,
+                lake.s3.endpoint.as_str()
+            ),
+            (false, 9, "http://x")
+        );
+        let unknown = with(&[("lake_s3_bukket", "x")], &[])
+            .unwrap_err()
+            .to_string();
         assert!(unknown.contains("bukket"), "{unknown}");
     }
 
     #[test]
     fn secrets_are_not_printed_and_what_is_printed_is_no_secret() {
         let secret = |key: &'static str| (key, "do-not-tell");
-        let rest =
-            [("lake_catalog", "rest"), ("lake_uri", "https://x"), ("lake_client_id", "me"), ("lake_s3_access_key_id", "me")];
-        let secrets = ["lake_client_secret", "lake_s3_secret_access_key", "lake_s3_session_token"].map(secret);
+        let rest = [
+            ("lake_catalog", "rest"),
+            ("lake_uri", "https://x"),
+            ("lake_client_id", "me"),
+            ("lake_s3_access_key_id", "me"),
+        ];
+        let secrets = [
+            "lake_client_secret",
+            "lake_s3_secret_access_key",
+            "lake_s3_session_token",
+        ]
+        .map(secret);
         let config = with(&[&rest[..], &secrets[..]].concat(), &[]).unwrap();
         let printed = config.to_toml();
-        assert!(!printed.contains("do-not-tell") && !format!("{config:?}").contains("do-not-tell"), "{printed}");
+        assert!(
+            !printed.contains("do-not-tell") && !format!("{config:?}").contains("do-not-tell"),
+            "{printed}"
+        );
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("w.toml");
         std::fs::write(&path, printed).unwrap();
@@ -322,8 +413,14 @@ mod tests {
 
     #[test]
     fn variables_of_kubernetes_and_of_the_client_are_not_settings() {
-        assert_eq!(setting_of("WATERSHED_DATA_DIR").as_deref(), Some("data_dir"));
+        assert_eq!(
+            setting_of("WATERSHED_DATA_DIR").as_deref(),
+            Some("data_dir")
+        );
         assert_eq!(setting_of("WATERSHED_PORT_4317_TCP"), None);
-        assert_eq!(["WATERSHED_ENDPOINT", "WATERSHED_POSTGRES_URL"].map(setting_of), [None, None]);
+        assert_eq!(
+            ["WATERSHED_ENDPOINT", "WATERSHED_POSTGRES_URL"].map(setting_of),
+            [None, None]
+        );
     }
 }

@@ -27,6 +27,10 @@ impl Drain {
     }
 
     pub(crate) fn refuse_if_begun(&self) -> Result<(), Refusal> {
-        if self.has_begun() { Err(Refusal::Unavailable("the node is draining".to_owned())) } else { Ok(()) }
+        if self.has_begun() {
+            Err(Refusal::Unavailable("the node is draining".to_owned()))
+        } else {
+            Ok(())
+        }
     }
 }

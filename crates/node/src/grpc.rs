@@ -45,17 +45,23 @@ pub(crate) struct Context {
 
 /// Every service of this face but health.
 pub(crate) fn routes(context: &Context) -> anyhow::Result<Routes> {
-    let router = otlp::routes(context).merge(publish::routes(context)).merge(subscribe::routes(context));
+    let router = otlp::routes(context)
+        .merge(publish::routes(context))
+        .merge(subscribe::routes(context));
     let router = router.merge(follow::routes(context));
     let reflection = tonic_reflection::server::Builder::configure()
         .register_encoded_file_descriptor_set(OTLP)
         .register_encoded_file_descriptor_set(watershed_schema::FILE_DESCRIPTOR_SET)
         .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
         .build_v1()?;
-    let query = QueryServiceServer::new(query::Query(context.clone())).max_encoding_message_size(MESSAGE_BYTES_MAX * 4);
+    let query = QueryServiceServer::new(query::Query(context.clone()))
+        .max_encoding_message_size(MESSAGE_BYTES_MAX * 4);
     let lake = LakeServiceServer::new(lake::Keeper(context.node.clone(), context.lake.clone()));
     let analytics = AnalyticsServiceServer::new(analytics::Analytics(context.engine.clone()));
     let cluster = ClusterServiceServer::new(cluster::Cluster(context.node.clone()));
-    let routes = Routes::from(router).add_service(reflection).add_service(query).add_service(analytics);
+    let routes = Routes::from(router)
+        .add_service(reflection)
+        .add_service(query)
+        .add_service(analytics);
     Ok(routes.add_service(lake).add_service(cluster))
 }

@@ -21,28 +21,63 @@ impl std::fmt::Debug for ClusterShards {
 
 #[async_trait]
 impl HotTier for ClusterShards {
-    async fn tails(&self, tenant: &TenantId, trace: Option<&str>) -> Result<Vec<HotRange>, HotTierError> {
+    async fn tails(
+        &self,
+        tenant: &TenantId,
+        trace: Option<&str>,
+    ) -> Result<Vec<HotRange>, HotTierError> {
         let unavailable = |error: ReadError| HotTierError::Unavailable(error.to_string());
-        let homes = self.0.fresh_ring().await.map_err(unavailable)?.query_shards(tenant, trace.map(str::as_bytes));
+        let homes = self
+            .0
+            .fresh_ring()
+            .await
+            .map_err(unavailable)?
+            .query_shards(tenant, trace.map(str::as_bytes));
         let tail = async |shard: &ShardHandle| {
             let now = shard.read_index().await.map_err(unavailable)?;
-            Ok(HotRange { shard: shard.id(), trimmed: now.trimmed(), to: now.tail() })
+            Ok(HotRange {
+                shard: shard.id(),
+                trimmed: now.trimmed(),
+                to: now.tail(),
+            })
         };
-        let shards = self.0.shards().iter().filter(|shard| homes.contains(&shard.id()));
+        let shards = self
+            .0
+            .shards()
+            .iter()
+            .filter(|shard| homes.contains(&shard.id()));
         futures::future::try_join_all(shards.map(tail)).await
     }
 
     async fn page(&self, shard: ShardId, request: &HotRequest) -> Result<HotPage, HotTierError> {
         metrics::counter!("watershed_query_pages_total").increment(1);
         tokio::time::sleep(pause()).await;
-        let page = self.shard(shard)?.read(scan(request)).await.map_err(|error| unreadable(shard, error))?;
-        Ok(HotPage { blocks: page.blocks, next: page.next })
+        let page = self
+            .shard(shard)?
+            .read(scan(request))
+            .await
+            .map_err(|error| unreadable(shard, error))?;
+        Ok(HotPage {
+            blocks: page.blocks,
+            next: page.next,
+        })
     }
 
-    async fn heads(&self, shard: ShardId, request: &HotRequest) -> Result<Vec<HotHead>, HotTierError> {
-        let heads = self.shard(shard)?.heads(scan(request)).await.map_err(|error| unreadable(shard, error))?;
-        let head =
-            |(first_seq, header): (Seq, BatchHeader)| HotHead { first_seq, rows: header.rows, event_types: header.event_types };
+    async fn heads(
+        &self,
+        shard: ShardId,
+        request: &HotRequest,
+    ) -> Result<Vec<HotHead>, HotTierError> {
+        let heads = self
+            .shard(shard)?
+            .heads(scan(request))
+            .await
+            .map_err(|error| unreadable(shard, error))?;
+        let head = |(first_seq, header): (Seq, BatchHeader)| HotHead {
+            first_seq,
+            rows: header.rows,
+            event_types: header.event_types,
+        };
         Ok(heads.into_iter().map(head).collect())
     }
 
@@ -50,8 +85,15 @@ impl HotTier for ClusterShards {
         self.shard(shard).is_ok_and(ShardHandle::is_here)
     }
 
-    async fn states(&self, shard: ShardId, asked: &PeerPartial) -> Result<PeerStates, HotTierError> {
-        self.shard(shard)?.partial(asked).await.map_err(|error| unreadable(shard, error))
+    async fn states(
+        &self,
+        shard: ShardId,
+        asked: &PeerPartial,
+    ) -> Result<PeerStates, HotTierError> {
+        self.shard(shard)?
+            .partial(asked)
+            .await
+            .map_err(|error| unreadable(shard, error))
     }
 }
 
@@ -64,7 +106,9 @@ impl ClusterShards {
 
 /// A test may have each page take its time.
 fn pause() -> Duration {
-    fail::fail_point!("hot_tier::page", |ms| Duration::from_millis(ms.and_then(|ms| ms.parse().ok()).unwrap_or_default()));
+    fail::fail_point!("hot_tier::page", |ms| Duration::from_millis(
+        ms.and_then(|ms| ms.parse().ok()).unwrap_or_default()
+    ));
     Duration::ZERO
 }
 

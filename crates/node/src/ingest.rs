@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Bytes;
-use opentelemetry_proto::tonic::collector::trace::v1::{ExportTracePartialSuccess, ExportTraceServiceResponse};
+use opentelemetry_proto::tonic::collector::trace::v1::{
+    ExportTracePartialSuccess, ExportTraceServiceResponse,
+};
 use uuid::Uuid;
 use watershed_actors::{Appended, Node, Permit};
 use watershed_schema::TenantId;
@@ -42,7 +44,11 @@ pub(crate) fn word(signal: Signal) -> &'static str {
 
 /// What is known of a request that arrives now.
 pub(crate) fn context(tenant: TenantId) -> Context {
-    Context { tenant, received_at_us: now_us(), batch_id: Uuid::now_v7().to_string() }
+    Context {
+        tenant,
+        received_at_us: now_us(),
+        batch_id: Uuid::now_v7().to_string(),
+    }
 }
 
 /// Where requests become rows of the log, without what the tenant does not want stored.
@@ -74,15 +80,34 @@ impl Intake {
             Encoding::Protobuf => otlp::transform(signal, &body, context),
             Encoding::Json => otlp::transform_json(signal, &body, context),
         };
-        let taken = self.take((word(signal), bytes), decode, tenant, permit).await;
+        let taken = self
+            .take((word(signal), bytes), decode, tenant, permit)
+            .await;
         let taken = taken.inspect_err(|refusal| refused(word(signal), refusal))?;
-        Ok(Accepted { rejected: taken.rejects.count, message: message(&taken.rejects.summary(), taken.dropped_attributes) })
+        Ok(Accepted {
+            rejected: taken.rejects.count,
+            message: message(&taken.rejects.summary(), taken.dropped_attributes),
+        })
     }
 
     /// Takes a client's batch of native events.
-    pub(crate) async fn native(&self, batch: Bytes, tenant: TenantId, permit: Permit) -> Result<Counts, Refusal> {
+    pub(crate) async fn native(
+        &self,
+        batch: Bytes,
+        tenant: TenantId,
+        permit: Permit,
+    ) -> Result<Counts, Refusal> {
         let named = ("native", batch.len());
-        counted(self.take(named, move |context| native::transform(&batch, context), tenant, permit).await, named.0)
+        counted(
+            self.take(
+                named,
+                move |context| native::transform(&batch, context),
+                tenant,
+                permit,
+            )
+            .await,
+            named.0,
+        )
     }
 
     /// Takes a request of any source in the registry.
@@ -94,7 +119,16 @@ impl Intake {
         permit: Permit,
     ) -> Result<Counts, Refusal> {
         let named = (source.name, body.len());
-        counted(self.take(named, move |context| endpoint.transform(&body, context), tenant, permit).await, named.0)
+        counted(
+            self.take(
+                named,
+                move |context| endpoint.transform(&body, context),
+                tenant,
+                permit,
+            )
+            .await,
+            named.0,
+        )
     }
 
     async fn take(
@@ -106,8 +140,14 @@ impl Intake {
     ) -> Result<Taken, Refusal> {
         let (since, owner) = (Instant::now(), tenant.clone());
         let (context, redactions) = (context(tenant), Arc::clone(&self.redactions));
-        let split = move || match decode(&context).map(|transformed| redacted(&redactions, &context.tenant, transformed)) {
-            Ok(Transformed { batch, rejects, dropped_attributes }) => (Ok((rejects, dropped_attributes)), batch),
+        let split = move || match decode(&context)
+            .map(|transformed| redacted(&redactions, &context.tenant, transformed))
+        {
+            Ok(Transformed {
+                batch,
+                rejects,
+                dropped_attributes,
+            }) => (Ok((rejects, dropped_attributes)), batch),
             Err(error) => (Err(error), None),
         };
         let stopping = || Refusal::Unavailable("the node stops".to_owned());
@@ -118,16 +158,29 @@ impl Intake {
             .and_then(|appended| appended.as_ref().ok())
             .map_or(0, |done| done.events + done.duplicates);
         self.rates.spent(&owner, events, bytes);
-        let (rejects, dropped_attributes) = ingested.said.map_err(|error| Refusal::Invalid(error.to_string()))?;
+        let (rejects, dropped_attributes) = ingested
+            .said
+            .map_err(|error| Refusal::Invalid(error.to_string()))?;
         let appended = match ingested.appended {
             Some(appended) => appended?,
-            None if rejects.count > 0 => return Err(Refusal::Invalid(format!("no record was taken: {}", rejects.summary()))),
+            None if rejects.count > 0 => {
+                return Err(Refusal::Invalid(format!(
+                    "no record was taken: {}",
+                    rejects.summary()
+                )));
+            }
             None => Appended::default(),
         };
         accepted(signal, appended, since);
-        metrics::counter!("watershed_events_rejected_total", "signal" => signal).increment(rejects.count);
-        metrics::counter!("watershed_attributes_dropped_total", "signal" => signal).increment(dropped_attributes);
-        Ok(Taken { appended, rejects, dropped_attributes })
+        metrics::counter!("watershed_events_rejected_total", "signal" => signal)
+            .increment(rejects.count);
+        metrics::counter!("watershed_attributes_dropped_total", "signal" => signal)
+            .increment(dropped_attributes);
+        Ok(Taken {
+            appended,
+            rejects,
+            dropped_attributes,
+        })
     }
 }
 
@@ -140,8 +193,15 @@ fn redacted(redactions: &Redactions, tenant: &TenantId, transformed: Transformed
 }
 
 fn counted(taken: Result<Taken, Refusal>, source: &'static str) -> Result<Counts, Refusal> {
-    let counts = |Taken { appended, rejects, .. }| Counts { accepted: appended.events + appended.duplicates, rejects };
-    taken.map(counts).inspect_err(|refusal| refused(source, refusal))
+    let counts = |Taken {
+                      appended, rejects, ..
+                  }| Counts {
+        accepted: appended.events + appended.duplicates,
+        rejects,
+    };
+    taken
+        .map(counts)
+        .inspect_err(|refusal| refused(source, refusal))
 }
 
 /// What became of a request.
@@ -153,13 +213,23 @@ struct Taken {
 
 fn message(rejects: &str, dropped: u64) -> String {
     let kept = watershed_schema::limits::ATTRIBUTES_MAX;
-    let attributes = (dropped > 0).then(|| format!("{dropped} attributes beyond {kept} of a record were not kept"));
-    [(!rejects.is_empty()).then(|| rejects.to_owned()), attributes].into_iter().flatten().collect::<Vec<_>>().join("; ")
+    let attributes = (dropped > 0)
+        .then(|| format!("{dropped} attributes beyond {kept} of a record were not kept"));
+    [
+        (!rejects.is_empty()).then(|| rejects.to_owned()),
+        attributes,
+    ]
+    .into_iter()
+    .flatten()
+    .collect::<Vec<_>>()
+    .join("; ")
 }
 
 fn accepted(signal: &'static str, appended: Appended, since: Instant) {
-    metrics::counter!("watershed_events_accepted_total", "signal" => signal).increment(appended.events);
-    metrics::counter!("watershed_events_duplicate_total", "signal" => signal).increment(appended.duplicates);
+    metrics::counter!("watershed_events_accepted_total", "signal" => signal)
+        .increment(appended.events);
+    metrics::counter!("watershed_events_duplicate_total", "signal" => signal)
+        .increment(appended.duplicates);
     metrics::histogram!("watershed_ack_seconds", "signal" => signal).record(since.elapsed());
 }
 

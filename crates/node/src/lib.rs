@@ -37,7 +37,9 @@ mod failing {
     //! Fail points from the environment variable `FAILPOINTS`, for tests.
 
     /// Fail points are on while it lives.
-    pub struct FailScenario(#[expect(dead_code, reason = "held for its drop")] fail::FailScenario<'static>);
+    pub struct FailScenario(
+        #[expect(dead_code, reason = "held for its drop")] fail::FailScenario<'static>,
+    );
 
     /// Reads `FAILPOINTS`.
     #[must_use]

@@ -48,7 +48,12 @@ struct Debt {
 
 impl Rates {
     pub(crate) fn new(usual: Rate, tenants: BTreeMap<TenantId, Rate>, burst: Duration) -> Self {
-        Self(Arc::new(Inner { usual, tenants, burst, debts: Mutex::default() }))
+        Self(Arc::new(Inner {
+            usual,
+            tenants,
+            burst,
+            debts: Mutex::default(),
+        }))
     }
 
     fn of(&self, tenant: &TenantId) -> Rate {
@@ -59,9 +64,14 @@ impl Rates {
     pub(crate) fn check(&self, tenant: &TenantId) -> Result<(), Refusal> {
         let rate = self.of(tenant);
         let debts = self.0.debts.lock().unwrap_or_else(PoisonError::into_inner);
-        let Some(debt) = debts.get(tenant) else { return Ok(()) };
+        let Some(debt) = debts.get(tenant) else {
+            return Ok(());
+        };
         let now = Instant::now();
-        for (what, limit, paid_off) in [("events", rate.events, debt.events), ("bytes", rate.bytes, debt.bytes)] {
+        for (what, limit, paid_off) in [
+            ("events", rate.events, debt.events),
+            ("bytes", rate.bytes, debt.bytes),
+        ] {
             let over = paid_off.saturating_duration_since(now + self.0.burst);
             if limit > 0 && !over.is_zero() {
                 return Err(self.refusal(tenant, what, limit, over.min(RETRY_MAX)));
@@ -70,11 +80,32 @@ impl Rates {
         Ok(())
     }
 
-    fn refusal(&self, tenant: &TenantId, what: &'static str, limit: u64, retry_after: Duration) -> Refusal {
-        let reason = format!("tenant {} sends more than {limit} {what} a second", tenant.as_str());
-        #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a quota for people")]
+    fn refusal(
+        &self,
+        tenant: &TenantId,
+        what: &'static str,
+        limit: u64,
+        retry_after: Duration,
+    ) -> Refusal {
+        let reason = format!(
+            "tenant {} sends more than {limit} {what} a second",
+            tenant.as_str()
+        );
+        #[expect(
+            clippy::cast_possible_truncation,
+            clippy::cast_sign_loss,
+            reason = "a quota for people"
+        )]
         let quota = (limit as f64 * self.0.burst.as_secs_f64()) as u64;
-        Refusal::Limited { reason, retry_after, spent: Spent { what, quota, window: self.0.burst } }
+        Refusal::Limited {
+            reason,
+            retry_after,
+            spent: Spent {
+                what,
+                quota,
+                window: self.0.burst,
+            },
+        }
     }
 
     /// Puts down what a request held.
@@ -88,14 +119,21 @@ impl Rates {
         if debts.len() >= TENANTS_MAX {
             debts.retain(|_, debt| debt.events.max(debt.bytes) > now);
         }
-        let debt = debts.entry(tenant.clone()).or_insert(Debt { events: now, bytes: now });
+        let debt = debts.entry(tenant.clone()).or_insert(Debt {
+            events: now,
+            bytes: now,
+        });
         debt.events = debt.events.max(now) + time_for(events, rate.events);
         debt.bytes = debt.bytes.max(now) + time_for(bytes as u64, rate.bytes);
     }
 }
 
 fn time_for(amount: u64, rate: u64) -> Duration {
-    if rate == 0 { Duration::ZERO } else { Duration::from_secs_f64(amount as f64 / rate as f64) }
+    if rate == 0 {
+        Duration::ZERO
+    } else {
+        Duration::from_secs_f64(amount as f64 / rate as f64)
+    }
 }
 
 #[cfg(test)]
@@ -104,7 +142,14 @@ mod tests {
 
     fn rates() -> Rates {
         let quiet = BTreeMap::from([(tenant("free"), Rate::default())]);
-        Rates::new(Rate { events: 100, bytes: 1_000_000 }, quiet, Duration::from_secs(2))
+        Rates::new(
+            Rate {
+                events: 100,
+                bytes: 1_000_000,
+            },
+            quiet,
+            Duration::from_secs(2),
+        )
     }
 
     fn tenant(name: &str) -> TenantId {
@@ -117,9 +162,19 @@ mod tests {
         rates.spent(&noisy, 200, 0);
         assert_eq!(rates.check(&noisy), Ok(()), "a burst of two seconds");
         rates.spent(&noisy, 300, 0);
-        let Err(Refusal::Limited { reason, retry_after, spent }) = rates.check(&noisy) else { panic!("through") };
+        let Err(Refusal::Limited {
+            reason,
+            retry_after,
+            spent,
+        }) = rates.check(&noisy)
+        else {
+            panic!("through")
+        };
         assert_eq!(reason, "tenant noisy sends more than 100 events a second");
-        assert_eq!((retry_after, spent.what, spent.quota), (Duration::from_secs(3), "events", 200));
+        assert_eq!(
+            (retry_after, spent.what, spent.quota),
+            (Duration::from_secs(3), "events", 200)
+        );
         assert_eq!(rates.check(&tenant("other")), Ok(()));
         tokio::time::advance(Duration::from_secs(3)).await;
         assert_eq!(rates.check(&noisy), Ok(()));
@@ -129,7 +184,12 @@ mod tests {
     async fn bytes_count_too_and_who_has_no_limit_is_free() {
         let rates = rates();
         rates.spent(&tenant("big"), 1, 500_000_000);
-        let Err(Refusal::Limited { retry_after, spent, .. }) = rates.check(&tenant("big")) else { panic!("through") };
+        let Err(Refusal::Limited {
+            retry_after, spent, ..
+        }) = rates.check(&tenant("big"))
+        else {
+            panic!("through")
+        };
         assert_eq!((retry_after, spent.what), (RETRY_MAX, "bytes"));
         rates.spent(&tenant("free"), u64::from(u32::MAX), 1 << 40);
         assert_eq!(rates.check(&tenant("free")), Ok(()));

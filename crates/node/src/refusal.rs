@@ -16,10 +16,17 @@ pub(crate) enum Refusal {
     Invalid(String),
     /// Too much at the moment. Nothing was written.
     #[error("{reason}")]
-    Overloaded { reason: String, retry_after: Duration },
+    Overloaded {
+        reason: String,
+        retry_after: Duration,
+    },
     /// More than the tenant may send. Nothing was written.
     #[error("{reason}")]
-    Limited { reason: String, retry_after: Duration, spent: Spent },
+    Limited {
+        reason: String,
+        retry_after: Duration,
+        spent: Spent,
+    },
     /// Not now; something may have been written, a retry is recognised.
     #[error("{0}")]
     Unavailable(String),
@@ -78,7 +85,9 @@ impl Refusal {
 
     pub(crate) fn retry_after(&self) -> Option<Duration> {
         match self {
-            Self::Overloaded { retry_after, .. } | Self::Limited { retry_after, .. } => Some(*retry_after),
+            Self::Overloaded { retry_after, .. } | Self::Limited { retry_after, .. } => {
+                Some(*retry_after)
+            }
             Self::Unavailable(_) => Some(UNAVAILABLE_RETRY),
             Self::Invalid(_) | Self::Deadline(_) | Self::Internal(_) => None,
         }
@@ -88,8 +97,14 @@ impl Refusal {
 impl Refusal {
     /// The same inside a message of a stream that goes on.
     pub(crate) fn to_proto(&self) -> proto::Refused {
-        let retry_after_ms = self.retry_after().map_or(0, |wait| u64::try_from(wait.as_millis()).unwrap_or(u64::MAX));
-        proto::Refused { code: self.code() as i32, message: self.to_string(), retry_after_ms }
+        let retry_after_ms = self.retry_after().map_or(0, |wait| {
+            u64::try_from(wait.as_millis()).unwrap_or(u64::MAX)
+        });
+        proto::Refused {
+            code: self.code() as i32,
+            message: self.to_string(),
+            retry_after_ms,
+        }
     }
 }
 
@@ -97,7 +112,9 @@ impl From<Refusal> for Status {
     fn from(refusal: Refusal) -> Self {
         let (code, message) = (refusal.code(), refusal.to_string());
         match refusal.retry_after() {
-            Some(wait) => Self::with_error_details(code, message, ErrorDetails::with_retry_info(Some(wait))),
+            Some(wait) => {
+                Self::with_error_details(code, message, ErrorDetails::with_retry_info(Some(wait)))
+            }
             None => Self::new(code, message),
         }
     }
@@ -105,7 +122,10 @@ impl From<Refusal> for Status {
 
 impl From<Busy> for Refusal {
     fn from(busy: Busy) -> Self {
-        Self::Overloaded { reason: busy.to_string(), retry_after: busy.retry_after }
+        Self::Overloaded {
+            reason: busy.to_string(),
+            retry_after: busy.retry_after,
+        }
     }
 }
 
@@ -115,10 +135,13 @@ impl From<AppendError> for Refusal {
         match error {
             AppendError::DiskFull { retry_after, .. }
             | AppendError::Busy { retry_after, .. }
-            | AppendError::ArchiveBehind { retry_after, .. } => Self::Overloaded { reason, retry_after },
-            AppendError::NotLeader { .. } | AppendError::Stopped { .. } | AppendError::Unknown { .. } => {
-                Self::Unavailable(reason)
-            }
+            | AppendError::ArchiveBehind { retry_after, .. } => Self::Overloaded {
+                reason,
+                retry_after,
+            },
+            AppendError::NotLeader { .. }
+            | AppendError::Stopped { .. }
+            | AppendError::Unknown { .. } => Self::Unavailable(reason),
         }
     }
 }

@@ -63,9 +63,19 @@ pub async fn serve(
     node.aggregate_with(Arc::new(Slices::new(engine.clone())));
     let drain = Drain::new();
     let tokens = Tokens::new(cluster_id::number(&node.cluster().cluster_id)?);
-    let intake = Intake { node: node.clone(), redactions, rates };
+    let intake = Intake {
+        node: node.clone(),
+        redactions,
+        rates,
+    };
     let seats = Seats::new(config.streams.limits());
-    let streams = Streams { node: node.clone(), tokens, drain: drain.clone(), seats, engine: engine.clone() };
+    let streams = Streams {
+        node: node.clone(),
+        tokens,
+        drain: drain.clone(),
+        seats,
+        engine: engine.clone(),
+    };
     let http = http::Context {
         node: node.clone(),
         intake: intake.clone(),
@@ -74,7 +84,14 @@ pub async fn serve(
         metrics,
         engine: engine.clone(),
     };
-    let grpc = grpc::Context { node: node.clone(), intake, drain: drain.clone(), streams, engine, lake };
+    let grpc = grpc::Context {
+        node: node.clone(),
+        intake,
+        drain: drain.clone(),
+        streams,
+        engine,
+        lake,
+    };
     let (http, grpc) = (http::router(http), grpc::routes(&grpc)?);
     started(&listeners.started(config.data_dir.clone())?);
     let servers = Servers::spawn(listeners, grpc, http).await;
@@ -84,11 +101,18 @@ pub async fn serve(
     };
     tracing::info!("draining");
     drain.begin();
-    if tokio::time::timeout(RESIGN_DEADLINE, node.operator().resign()).await.is_err() {
+    if tokio::time::timeout(RESIGN_DEADLINE, node.operator().resign())
+        .await
+        .is_err()
+    {
         tracing::info!("not everything was handed over in time");
     }
     servers.stop(config.drain_timeout.0).await;
-    if ended.is_ok() && tokio::time::timeout(config.drain_timeout.0, node.flush()).await.is_err() {
+    if ended.is_ok()
+        && tokio::time::timeout(config.drain_timeout.0, node.flush())
+            .await
+            .is_err()
+    {
         tracing::warn!("not everything was archived in time; the rest stays in the log");
     }
     node.stop().await;
@@ -96,7 +120,11 @@ pub async fn serve(
 }
 
 fn engine(config: &Config, node: &Node, lake: Option<Arc<Lake>>) -> Engine {
-    let limits = Limits { deadline: config.query_deadline.0, memory_bytes: config.query_memory.0, rows_max: config.query_rows };
+    let limits = Limits {
+        deadline: config.query_deadline.0,
+        memory_bytes: config.query_memory.0,
+        rows_max: config.query_rows,
+    };
     Engine::new(Arc::new(ClusterShards(node.clone())), lake, limits)
 }
 
@@ -125,13 +153,22 @@ struct Listeners {
 impl Listeners {
     async fn bind(config: &Config) -> anyhow::Result<Self> {
         let bind = |key, address: SocketAddr| async move {
-            TcpListener::bind(address).await.with_context(|| format!("{key} {address}"))
+            TcpListener::bind(address)
+                .await
+                .with_context(|| format!("{key} {address}"))
         };
-        Ok(Self { grpc: bind("grpc_addr", config.grpc_addr).await?, http: bind("http_addr", config.http_addr).await? })
+        Ok(Self {
+            grpc: bind("grpc_addr", config.grpc_addr).await?,
+            http: bind("http_addr", config.http_addr).await?,
+        })
     }
 
     fn started(&self, data_dir: PathBuf) -> anyhow::Result<Started> {
-        Ok(Started { grpc_addr: self.grpc.local_addr()?, http_addr: self.http.local_addr()?, data_dir })
+        Ok(Started {
+            grpc_addr: self.grpc.local_addr()?,
+            http_addr: self.http.local_addr()?,
+            data_dir,
+        })
     }
 }
 
@@ -148,17 +185,32 @@ impl Servers {
         let (health, health_service) = tonic_health::server::health_reporter();
         health.set_service_status("", ServingStatus::Serving).await;
         let mut ended = tokio::task::JoinSet::new();
-        let incoming = tonic::transport::server::TcpIncoming::from(listeners.grpc).with_nodelay(Some(true));
+        let incoming =
+            tonic::transport::server::TcpIncoming::from(listeners.grpc).with_nodelay(Some(true));
         let server = tonic::transport::Server::builder()
             .http2_keepalive_interval(Some(Duration::from_secs(30)))
             .add_routes(grpc.add_service(health_service));
-        ended.spawn(async move { Ok(server.serve_with_incoming_shutdown(incoming, gone(grpc_stopped)).await?) });
-        ended.spawn(async move { Ok(axum::serve(listeners.http, http).with_graceful_shutdown(gone(http_stopped)).await?) });
-        Self { stop: vec![stop_grpc, stop_http], ended, health }
+        ended.spawn(async move {
+            Ok(server
+                .serve_with_incoming_shutdown(incoming, gone(grpc_stopped))
+                .await?)
+        });
+        ended.spawn(async move {
+            Ok(axum::serve(listeners.http, http)
+                .with_graceful_shutdown(gone(http_stopped))
+                .await?)
+        });
+        Self {
+            stop: vec![stop_grpc, stop_http],
+            ended,
+            health,
+        }
     }
 
     async fn stop(mut self, deadline: Duration) {
-        self.health.set_service_status("", ServingStatus::NotServing).await;
+        self.health
+            .set_service_status("", ServingStatus::NotServing)
+            .await;
         self.stop.clear();
         let all = async {
             while let Some(ended) = self.ended.join_next().await {

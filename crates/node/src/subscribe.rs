@@ -69,27 +69,52 @@ pub(crate) struct Stream {
 
 impl Streams {
     /// Opens a subscription, if there is room for one more.
-    pub(crate) async fn open(&self, tenant: TenantId, asked: proto::SubscribeRequest) -> Result<Stream, Refusal> {
+    pub(crate) async fn open(
+        &self,
+        tenant: TenantId,
+        asked: proto::SubscribeRequest,
+    ) -> Result<Stream, Refusal> {
         self.drain.refuse_if_begun()?;
         let on_lag = match asked.on_lag() {
             proto::OnLag::CatchUp => OnLag::CatchUp,
-            proto::OnLag::Drop => OnLag::Drop { events: DROP_BEHIND },
+            proto::OnLag::Drop => OnLag::Drop {
+                events: DROP_BEHIND,
+            },
         };
         let wanted = asked.filter.unwrap_or_default();
         let filter = Filter::new(&wanted).map_err(|error| Refusal::Invalid(error.to_string()))?;
         let condition = condition(&wanted.where_sql)?;
-        let needs = condition.iter().flat_map(|condition| condition.needs().iter().cloned());
+        let needs = condition
+            .iter()
+            .flat_map(|condition| condition.needs().iter().cloned());
         let filter = Arc::new(filter.narrowed(needs));
         let seat = self.seats.take(&tenant)?;
         let filter_hash = hash(&tenant, &wanted);
         let resume = |token: &[u8]| self.tokens.read(token, filter_hash);
-        let cursors = start::Starts { streams: self, tenant: &tenant }.cursors(asked.start, resume).await?;
+        let cursors = start::Starts {
+            streams: self,
+            tenant: &tenant,
+        }
+        .cursors(asked.start, resume)
+        .await?;
         let history = PastTheHotTier::new(self, &tenant, &filter);
-        let subscriber = self.node.subscribe(tenant, Arc::clone(&filter), on_lag, &cursors);
+        let subscriber = self
+            .node
+            .subscribe(tenant, Arc::clone(&filter), on_lag, &cursors);
         let pace = self.seats.limits().pace();
         let wanted = Wanted { filter, condition };
         let tokens = self.tokens.clone();
-        Ok(Stream { subscriber, history, wanted, filter_hash, tokens, cursors, waiting: None, pace, _seat: seat })
+        Ok(Stream {
+            subscriber,
+            history,
+            wanted,
+            filter_hash,
+            tokens,
+            cursors,
+            waiting: None,
+            pace,
+            _seat: seat,
+        })
     }
 }
 
@@ -97,7 +122,9 @@ fn condition(text: &str) -> Result<Option<Condition>, Refusal> {
     if text.is_empty() {
         return Ok(None);
     }
-    Condition::compile(text).map(Some).map_err(|error| Refusal::Invalid(format!("filter.where_sql: {error}")))
+    Condition::compile(text)
+        .map(Some)
+        .map_err(|error| Refusal::Invalid(format!("filter.where_sql: {error}")))
 }
 
 /// What a resume token is bound to: it resumes the same question only.
@@ -118,9 +145,20 @@ impl Source for Stream {
 
 impl Stream {
     /// The messages, each with the token behind it; ends with a refusal, when the node drains with `Unavailable`.
-    pub(crate) fn messages(self, drain: Drain) -> impl FuturesStream<Item = Result<Message, Refusal>> + Send + 'static {
-        let first = Message { told: Told::Subscribed { shards: self.cursors.len() }, token: self.token() };
-        futures::StreamExt::chain(stream::once(async move { Ok(first) }), until_drained(self, drain))
+    pub(crate) fn messages(
+        self,
+        drain: Drain,
+    ) -> impl FuturesStream<Item = Result<Message, Refusal>> + Send + 'static {
+        let first = Message {
+            told: Told::Subscribed {
+                shards: self.cursors.len(),
+            },
+            token: self.token(),
+        };
+        futures::StreamExt::chain(
+            stream::once(async move { Ok(first) }),
+            until_drained(self, drain),
+        )
     }
 
     /// The next message that has something to say. What was passed over is covered by it: to the client, a step that does
@@ -134,11 +172,29 @@ impl Stream {
                     self.waiting = Some(gap);
                     return Ok(self.deliver(shard, from, Vec::new()));
                 }
-                Step::Gap { shard, from, to, reason } => {
+                Step::Gap {
+                    shard,
+                    from,
+                    to,
+                    reason,
+                } => {
                     self.advance(shard, to);
-                    return Ok(Message { told: Told::Gap { shard, from, to, reason }, token: self.token() });
+                    return Ok(Message {
+                        told: Told::Gap {
+                            shard,
+                            from,
+                            to,
+                            reason,
+                        },
+                        token: self.token(),
+                    });
                 }
-                Step::Events { shard, from, to, blocks } => {
+                Step::Events {
+                    shard,
+                    from,
+                    to,
+                    blocks,
+                } => {
                     let found = self.wanted.found(shard, (from, to), blocks)?;
                     let events = found.iter().map(|one| one.wanted.len()).sum();
                     if events > 0 || to.0 - self.at(shard).0 >= PASSED_OVER_MAX {
@@ -152,13 +208,31 @@ impl Stream {
 
     /// Shards in which there is more than the stream begins with, as far as is known here, and how much.
     fn behind(&self, node: &Node) -> Vec<Cursor> {
-        let tail = |cursor: &&Cursor| Some(node.shards().get(usize::from(cursor.shard.0))?.positions().tail());
+        let tail = |cursor: &&Cursor| {
+            Some(
+                node.shards()
+                    .get(usize::from(cursor.shard.0))?
+                    .positions()
+                    .tail(),
+            )
+        };
         let ahead = |cursor: &Cursor| tail(&cursor).filter(|tail| *tail > cursor.next);
-        self.cursors.iter().filter_map(|cursor| Some(Cursor { shard: cursor.shard, next: ahead(cursor)? })).collect()
+        self.cursors
+            .iter()
+            .filter_map(|cursor| {
+                Some(Cursor {
+                    shard: cursor.shard,
+                    next: ahead(cursor)?,
+                })
+            })
+            .collect()
     }
 
     /// Every step as it is read, also when nothing in it matches; ends with a refusal.
-    fn steps(self, behind: Vec<Cursor>) -> impl FuturesStream<Item = Result<Progress, Refusal>> + Send + 'static {
+    fn steps(
+        self,
+        behind: Vec<Cursor>,
+    ) -> impl FuturesStream<Item = Result<Progress, Refusal>> + Send + 'static {
         stream::unfold(Some((self, behind)), |state| async move {
             let (mut stream, mut behind) = state?;
             match stream.progress(&mut behind).await {
@@ -175,14 +249,36 @@ impl Stream {
                     self.history.begin(shard, from, to).await?;
                     continue;
                 }
-                Step::Gap { shard, from, to, .. } => (shard, Vec::new(), from..to, to),
-                Step::Events { shard, from, to, blocks } => (shard, self.wanted.found(shard, (from, to), blocks)?, to..to, to),
+                Step::Gap {
+                    shard, from, to, ..
+                } => (shard, Vec::new(), from..to, to),
+                Step::Events {
+                    shard,
+                    from,
+                    to,
+                    blocks,
+                } => (
+                    shard,
+                    self.wanted.found(shard, (from, to), blocks)?,
+                    to..to,
+                    to,
+                ),
             };
             let is_behind = |cursor: &Cursor| {
-                self.history.is_reading(cursor.shard) || self.subscriber.position(cursor.shard).is_some_and(|at| at < cursor.next)
+                self.history.is_reading(cursor.shard)
+                    || self
+                        .subscriber
+                        .position(cursor.shard)
+                        .is_some_and(|at| at < cursor.next)
             };
             behind.retain(is_behind);
-            return Ok(Progress { shard, found, lost, to, behind: behind.iter().map(|cursor| cursor.shard).collect() });
+            return Ok(Progress {
+                shard,
+                found,
+                lost,
+                to,
+                behind: behind.iter().map(|cursor| cursor.shard).collect(),
+            });
         }
     }
 
@@ -193,19 +289,32 @@ impl Stream {
         if let Some(step) = self.history.next().await? {
             return Ok(step);
         }
-        self.subscriber.next().await.map_err(|error| Refusal::Unavailable(error.to_string()))
+        self.subscriber
+            .next()
+            .await
+            .map_err(|error| Refusal::Unavailable(error.to_string()))
     }
 
     /// Everything since the last message about the shard, up to `to`.
     fn deliver(&mut self, shard: ShardId, to: Seq, found: Vec<matching::Found>) -> Message {
         let from = self.at(shard);
         self.advance(shard, to);
-        Message { told: Told::Events { shard, from, to, found }, token: self.token() }
+        Message {
+            told: Told::Events {
+                shard,
+                from,
+                to,
+                found,
+            },
+            token: self.token(),
+        }
     }
 
     fn at(&self, shard: ShardId) -> Seq {
         let cursor = self.cursors.iter().find(|cursor| cursor.shard == shard);
-        cursor.expect("invariant: a step is of a shard that is followed").next
+        cursor
+            .expect("invariant: a step is of a shard that is followed")
+            .next
     }
 
     fn advance(&mut self, shard: ShardId, to: Seq) {

@@ -31,7 +31,9 @@ impl fmt::Debug for Security {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Secret(_) => f.write_str("Secret(..)"),
-            Self::Mtls { cert, key, ca } => write!(f, "Mtls {{ cert: {cert:?}, key: {key:?}, ca: {ca:?} }}"),
+            Self::Mtls { cert, key, ca } => {
+                write!(f, "Mtls {{ cert: {cert:?}, key: {key:?}, ca: {ca:?} }}")
+            }
         }
     }
 }
@@ -63,17 +65,30 @@ impl Config {
     pub(crate) fn check(&self) -> Result<(), StartError> {
         let invalid = |field, fault: String| Err(StartError::Invalid { field, fault });
         if self.cluster.is_empty() || self.cluster.len() > CLUSTER_BYTES_MAX {
-            return invalid("cluster", format!("{} bytes, must be 1 to {CLUSTER_BYTES_MAX}", self.cluster.len()));
+            return invalid(
+                "cluster",
+                format!(
+                    "{} bytes, must be 1 to {CLUSTER_BYTES_MAX}",
+                    self.cluster.len()
+                ),
+            );
         }
         if let Some(address) = &self.advertise {
             check_address(address).or_else(|fault| invalid("advertise", fault))?;
         } else if self.listen.ip().is_unspecified() {
-            return invalid("advertise", format!("must be given when listening at {}", self.listen));
+            return invalid(
+                "advertise",
+                format!("must be given when listening at {}", self.listen),
+            );
         }
         match &self.security {
-            Security::Secret(secret) if secret.len() < SECRET_BYTES_MIN => {
-                invalid("secret", format!("{} bytes, must be at least {SECRET_BYTES_MIN}", secret.len()))
-            }
+            Security::Secret(secret) if secret.len() < SECRET_BYTES_MIN => invalid(
+                "secret",
+                format!(
+                    "{} bytes, must be at least {SECRET_BYTES_MIN}",
+                    secret.len()
+                ),
+            ),
             Security::Secret(_) | Security::Mtls { .. } => Ok(()),
         }
     }
@@ -82,9 +97,15 @@ impl Config {
 /// Whether a text can be an address `host:port`.
 pub(crate) fn check_address(address: &str) -> Result<(), String> {
     if address.len() > ADDRESS_BYTES_MAX {
-        return Err(format!("{} bytes, limit {ADDRESS_BYTES_MAX}", address.len()));
+        return Err(format!(
+            "{} bytes, limit {ADDRESS_BYTES_MAX}",
+            address.len()
+        ));
     }
-    let port = address.rsplit_once(':').filter(|(host, _)| !host.is_empty()).and_then(|(_, port)| port.parse::<u16>().ok());
+    let port = address
+        .rsplit_once(':')
+        .filter(|(host, _)| !host.is_empty())
+        .and_then(|(_, port)| port.parse::<u16>().ok());
     match port {
         Some(port) if port > 0 => Ok(()),
         _ => Err(format!("{address:?} is not host:port")),
@@ -94,7 +115,9 @@ pub(crate) fn check_address(address: &str) -> Result<(), String> {
 /// The host of an address `host:port`, without the brackets of IPv6.
 pub(crate) fn host_of(address: &str) -> &str {
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
-    host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host)
+    host.strip_prefix('[')
+        .and_then(|host| host.strip_suffix(']'))
+        .unwrap_or(host)
 }
 
 #[cfg(test)]
@@ -119,17 +142,35 @@ mod tests {
     #[test]
     fn a_fault_names_the_field_and_the_limit() {
         assert!(config().check().is_ok());
-        assert_eq!(fault(&Config { cluster: String::new(), ..config() }), "cluster: 0 bytes, must be 1 to 128");
         assert_eq!(
-            fault(&Config { security: Security::Secret("short".to_owned()), ..config() }),
+            fault(&Config {
+                cluster: String::new(),
+                ..config()
+            }),
+            "cluster: 0 bytes, must be 1 to 128"
+        );
+        assert_eq!(
+            fault(&Config {
+                security: Security::Secret("short".to_owned()),
+                ..config()
+            }),
             "secret: 5 bytes, must be at least 16"
         );
         assert_eq!(
-            fault(&Config { advertise: Some("nowhere".to_owned()), ..config() }),
+            fault(&Config {
+                advertise: Some("nowhere".to_owned()),
+                ..config()
+            }),
             "advertise: \"nowhere\" is not host:port"
         );
         let everywhere = SocketAddr::from(([0, 0, 0, 0], 4319));
-        assert!(fault(&Config { listen: everywhere, ..config() }).starts_with("advertise: must be given"));
+        assert!(
+            fault(&Config {
+                listen: everywhere,
+                ..config()
+            })
+            .starts_with("advertise: must be given")
+        );
     }
 
     #[test]

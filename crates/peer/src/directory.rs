@@ -29,11 +29,20 @@ struct Removed {
 
 impl Directory {
     pub(crate) fn get(&self, node: NodeId) -> Option<Peer> {
-        self.peers.read().unwrap_or_else(PoisonError::into_inner).get(&node).cloned()
+        self.peers
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .get(&node)
+            .cloned()
     }
 
     pub(crate) fn all(&self) -> Vec<Peer> {
-        self.peers.read().unwrap_or_else(PoisonError::into_inner).values().cloned().collect()
+        self.peers
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .values()
+            .cloned()
+            .collect()
     }
 
     /// The peer by its number, also if it was removed before.
@@ -56,38 +65,71 @@ impl Directory {
     }
 
     async fn end(&self, node: NodeId) {
-        let gone = self.peers.write().unwrap_or_else(PoisonError::into_inner).remove(&node);
+        let gone = self
+            .peers
+            .write()
+            .unwrap_or_else(PoisonError::into_inner)
+            .remove(&node);
         if let Some(peer) = gone {
             peer.stop().await;
         }
     }
 
     /// Asks the peer's actor whether this connection may be the one.
-    pub(crate) async fn claim(&self, home: &Arc<Home>, theirs: &Hello, candidate: Candidate) -> Result<Claim, Refusal> {
+    pub(crate) async fn claim(
+        &self,
+        home: &Arc<Home>,
+        theirs: &Hello,
+        candidate: Candidate,
+    ) -> Result<Claim, Refusal> {
         let peer = {
             let changes = self.changes.lock().await;
             self.get_or_start(home, theirs.node(), &changes).await?
         };
         // Made before it is granted: whoever is dropped at the wrong moment gives it back.
-        let claim = Claim { peer, key: candidate.key, is_open: true };
-        claim.peer.claim(candidate, theirs.advertised.clone()).await?;
+        let claim = Claim {
+            peer,
+            key: candidate.key,
+            is_open: true,
+        };
+        claim
+            .peer
+            .claim(candidate, theirs.advertised.clone())
+            .await?;
         Ok(claim)
     }
 
-    async fn get_or_start(&self, home: &Arc<Home>, node: NodeId, changes: &Removed) -> Result<Peer, Refusal> {
+    async fn get_or_start(
+        &self,
+        home: &Arc<Home>,
+        node: NodeId,
+        changes: &Removed,
+    ) -> Result<Peer, Refusal> {
         if changes.stopping {
-            return Err(Refusal::new(RefusalCode::Other, format!("node {} is stopping", home.me)));
+            return Err(Refusal::new(
+                RefusalCode::Other,
+                format!("node {} is stopping", home.me),
+            ));
         }
         if changes.nodes.contains(&node) {
-            return Err(Refusal::new(RefusalCode::Removed, format!("node {node} was removed from the cluster")));
+            return Err(Refusal::new(
+                RefusalCode::Removed,
+                format!("node {node} was removed from the cluster"),
+            ));
         }
         if let Some(peer) = self.get(node) {
             return Ok(peer);
         }
-        let peer = Peer::start(Arc::clone(home), node)
-            .await
-            .map_err(|error| Refusal::new(RefusalCode::Other, format!("node {} is stopping: {error}", home.me)))?;
-        self.peers.write().unwrap_or_else(PoisonError::into_inner).insert(node, peer.clone());
+        let peer = Peer::start(Arc::clone(home), node).await.map_err(|error| {
+            Refusal::new(
+                RefusalCode::Other,
+                format!("node {} is stopping: {error}", home.me),
+            )
+        })?;
+        self.peers
+            .write()
+            .unwrap_or_else(PoisonError::into_inner)
+            .insert(node, peer.clone());
         Ok(peer)
     }
 
@@ -95,8 +137,14 @@ impl Directory {
     pub(crate) async fn stop(&self) {
         let mut changes = self.changes.lock().await;
         changes.stopping = true;
-        let peers = std::mem::take(&mut *self.peers.write().unwrap_or_else(PoisonError::into_inner));
-        futures::future::join_all(peers.into_values().map(|peer| async move { peer.stop().await })).await;
+        let peers =
+            std::mem::take(&mut *self.peers.write().unwrap_or_else(PoisonError::into_inner));
+        futures::future::join_all(
+            peers
+                .into_values()
+                .map(|peer| async move { peer.stop().await }),
+        )
+        .await;
     }
 }
 

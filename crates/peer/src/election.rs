@@ -29,8 +29,14 @@ pub(crate) struct Candidate {
 }
 
 /// Whether a candidate takes the place of the connection that is there.
-pub(crate) fn elect(peer: NodeId, current: Option<&Candidate>, new: &Candidate) -> Result<(), Refusal> {
-    let Some(current) = current else { return Ok(()) };
+pub(crate) fn elect(
+    peer: NodeId,
+    current: Option<&Candidate>,
+    new: &Candidate,
+) -> Result<(), Refusal> {
+    let Some(current) = current else {
+        return Ok(());
+    };
     if current.boot != new.boot {
         let reason = format!(
             "boot {} of node {peer} is connected; boot {} must wait until it is gone or take another number",
@@ -40,7 +46,10 @@ pub(crate) fn elect(peer: NodeId, current: Option<&Candidate>, new: &Candidate) 
     }
     // A node dials only when it has no connection; if it has got one meanwhile, that one is good.
     if new.dialled || new.key <= current.key {
-        return Err(Refusal::new(RefusalCode::Superseded, format!("node {peer} has another connection")));
+        return Err(Refusal::new(
+            RefusalCode::Superseded,
+            format!("node {peer} has another connection"),
+        ));
     }
     Ok(())
 }
@@ -52,11 +61,20 @@ mod tests {
     const PEER: NodeId = NodeId(2);
 
     fn candidate(attempt: u64, dialler: u64, boot: u64) -> Candidate {
-        Candidate { key: Key { attempt, dialler: NodeId(dialler) }, boot: BootId(boot), dialled: dialler == 1 }
+        Candidate {
+            key: Key {
+                attempt,
+                dialler: NodeId(dialler),
+            },
+            boot: BootId(boot),
+            dialled: dialler == 1,
+        }
     }
 
     fn code(current: &Candidate, new: &Candidate) -> Option<RefusalCode> {
-        elect(PEER, Some(current), new).err().map(|refusal| refusal.code)
+        elect(PEER, Some(current), new)
+            .err()
+            .map(|refusal| refusal.code)
     }
 
     #[test]
@@ -74,18 +92,32 @@ mod tests {
     fn connections_that_cross_have_one_winner() {
         // Node 1 claimed (4, 1) and is offered (4, 2); node 2 claimed (4, 2) and is offered (4, 1).
         assert_eq!(code(&candidate(4, 1, 7), &candidate(4, 2, 7)), None);
-        let (claimed, offered) =
-            (Candidate { dialled: true, ..candidate(4, 2, 7) }, Candidate { dialled: false, ..candidate(4, 1, 7) });
+        let (claimed, offered) = (
+            Candidate {
+                dialled: true,
+                ..candidate(4, 2, 7)
+            },
+            Candidate {
+                dialled: false,
+                ..candidate(4, 1, 7)
+            },
+        );
         assert_eq!(code(&claimed, &offered), Some(RefusalCode::Superseded));
     }
 
     #[test]
     fn another_life_must_wait() {
-        assert_eq!(code(&candidate(5, 2, 7), &candidate(9, 2, 8)), Some(RefusalCode::Duplicate));
+        assert_eq!(
+            code(&candidate(5, 2, 7), &candidate(9, 2, 8)),
+            Some(RefusalCode::Duplicate)
+        );
     }
 
     #[test]
     fn an_own_dial_yields_to_what_is_there() {
-        assert_eq!(code(&candidate(5, 2, 7), &candidate(9, 1, 7)), Some(RefusalCode::Superseded));
+        assert_eq!(
+            code(&candidate(5, 2, 7), &candidate(9, 1, 7)),
+            Some(RefusalCode::Superseded)
+        );
     }
 }

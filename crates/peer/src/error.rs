@@ -94,7 +94,10 @@ impl RefusalCode {
             RefusalCode::OtherNode,
             RefusalCode::Malformed,
         ];
-        KNOWN.into_iter().find(|code| *code as u8 == byte).unwrap_or(Self::Other)
+        KNOWN
+            .into_iter()
+            .find(|code| *code as u8 == byte)
+            .unwrap_or(Self::Other)
     }
 }
 
@@ -109,7 +112,10 @@ pub struct Refusal {
 
 impl Refusal {
     pub(crate) fn new(code: RefusalCode, reason: impl Into<String>) -> Self {
-        Self { code, reason: reason.into() }
+        Self {
+            code,
+            reason: reason.into(),
+        }
     }
 }
 
@@ -148,7 +154,9 @@ pub enum DialError {
 impl From<io::Error> for DialError {
     fn from(error: io::Error) -> Self {
         match error.kind() {
-            io::ErrorKind::UnexpectedEof => Self::Network("the peer closed the connection during the handshake".to_owned()),
+            io::ErrorKind::UnexpectedEof => {
+                Self::Network("the peer closed the connection during the handshake".to_owned())
+            }
             _ => Self::Network(error.to_string()),
         }
     }

@@ -25,7 +25,10 @@ use crate::limits::{CALL_DEADLINE_MAX, FRAME_BYTES_MAX, HANDSHAKE_DEADLINE};
 use crate::link::{Arrivals, Events};
 use crate::peer::PeerState;
 use crate::proof::{Secret, token};
-use crate::{CallError, CertificateError, Config, DialError, Request, Service, StartError, listener, socket, tls};
+use crate::{
+    CallError, CertificateError, Config, DialError, Request, Service, StartError, listener, socket,
+    tls,
+};
 
 const STOP_DEADLINE: Duration = Duration::from_secs(10);
 
@@ -47,7 +50,10 @@ impl Fabric {
     /// A setting that is not valid, an address that is taken, certificates that cannot be used, a second fabric.
     pub async fn start(config: Config, service: Arc<dyn Service>) -> Result<Self, StartError> {
         config.check()?;
-        let refuse = |source| StartError::Listen { address: config.listen, source };
+        let refuse = |source| StartError::Listen {
+            address: config.listen,
+            source,
+        };
         let listener = socket::listen(config.listen).map_err(refuse)?;
         let address = listener.local_addr().map_err(refuse)?;
         read_identity(&config.advertised(address), &config.security)?;
@@ -58,7 +64,12 @@ impl Fabric {
         let (home, failed) = started.inspect_err(|_| IS_STARTED.store(false, Ordering::SeqCst))?;
         tracing::info!(node = %home.me, boot = %home.boot, %address, "listening for nodes");
         let listening = tokio::spawn(listener::run(Arc::clone(&home), listener));
-        Ok(Self { home, address, listening, failed })
+        Ok(Self {
+            home,
+            address,
+            listening,
+            failed,
+        })
     }
 
     /// Where this node listens.
@@ -88,7 +99,12 @@ impl Fabric {
         if node == self.home.me {
             return Err(DialError::Address(format!("node {node} is this node")));
         }
-        self.home.directory.admit(&self.home, node).await.map_err(DialError::Refused)?.set_address(address.to_owned());
+        self.home
+            .directory
+            .admit(&self.home, node)
+            .await
+            .map_err(DialError::Refused)?
+            .set_address(address.to_owned());
         Ok(())
     }
 
@@ -108,8 +124,13 @@ impl Fabric {
     /// # Errors
     /// Nobody answers, or one side refuses the other. It is not tried again.
     pub async fn dial_seed(&self, address: &str) -> Result<NodeId, DialError> {
-        let (Dialled::Adopted(node) | Dialled::Superseded(node)) = dial(&self.home, address, None).await?;
-        if self.connected(node, HANDSHAKE_DEADLINE).await { Ok(node) } else { Err(DialError::Timeout(HANDSHAKE_DEADLINE)) }
+        let (Dialled::Adopted(node) | Dialled::Superseded(node)) =
+            dial(&self.home, address, None).await?;
+        if self.connected(node, HANDSHAKE_DEADLINE).await {
+            Ok(node)
+        } else {
+            Err(DialError::Timeout(HANDSHAKE_DEADLINE))
+        }
     }
 
     /// Waits until there is a session with a node; whether there is one.
@@ -124,16 +145,29 @@ impl Fabric {
     ///
     /// # Errors
     /// [`CallError`]; [`CallError::nothing_was_sent`] says whether the peer may have seen the call.
-    pub async fn call(&self, to: NodeId, request: Request, deadline: Duration) -> Result<Bytes, CallError> {
+    pub async fn call(
+        &self,
+        to: NodeId,
+        request: Request,
+        deadline: Duration,
+    ) -> Result<Bytes, CallError> {
         request.check()?;
         let session = self.home.directory.get(to).and_then(|peer| peer.session());
-        session.ok_or(CallError::Unreachable { to })?.call(request, Instant::now() + deadline.min(CALL_DEADLINE_MAX)).await
+        session
+            .ok_or(CallError::Unreachable { to })?
+            .call(request, Instant::now() + deadline.min(CALL_DEADLINE_MAX))
+            .await
     }
 
     /// All nodes that are known, connected or not, by number.
     #[must_use]
     pub fn peers(&self) -> Vec<PeerState> {
-        self.home.directory.all().iter().map(crate::peer::Peer::state).collect()
+        self.home
+            .directory
+            .all()
+            .iter()
+            .map(crate::peer::Peer::state)
+            .collect()
     }
 
     /// Ends all connections and all tasks. Calls under way end with [`CallError::Unknown`].
@@ -146,7 +180,13 @@ impl Fabric {
         }
         self.home.directory.stop().await;
         // Its children, the gateway and the library's server, end with it.
-        for actor in self.home.root.get_children().into_iter().chain([self.home.root.clone()]) {
+        for actor in self
+            .home
+            .root
+            .get_children()
+            .into_iter()
+            .chain([self.home.root.clone()])
+        {
             if let Err(error) = actor.stop_and_wait(None, Some(STOP_DEADLINE)).await {
                 tracing::debug!(%error, "an actor had ended already");
             }
@@ -157,7 +197,11 @@ impl Fabric {
 
 type Started = (Arc<Home>, watch::Receiver<Option<String>>);
 
-async fn start_actors(config: Config, service: Arc<dyn Service>, address: SocketAddr) -> Result<Started, StartError> {
+async fn start_actors(
+    config: Config,
+    service: Arc<dyn Service>,
+    address: SocketAddr,
+) -> Result<Started, StartError> {
     let (failed, failures) = watch::channel(None);
     let (root, _) = Root::spawn(None, Root, failed).await?;
     let (boot, secret) = (BootId(token()), Secret::of(&config.security));
@@ -166,7 +210,10 @@ async fn start_actors(config: Config, service: Arc<dyn Service>, address: Socket
     let sessions = start_library(&config, boot, &secret, root.get_cell()).await?;
     let subscription = Box::new(Events(Arc::clone(&arrivals)));
     sessions
-        .cast(NodeServerMessage::SubscribeToEvents { id: "watershed".to_owned(), subscription })
+        .cast(NodeServerMessage::SubscribeToEvents {
+            id: "watershed".to_owned(),
+            subscription,
+        })
         .map_err(|error| ractor::SpawnErr::StartupFailed(error.to_string().into()))?;
     Gateway::start(service, Arc::clone(&tokens), root.get_cell()).await?;
     let home = Home {
@@ -196,11 +243,20 @@ async fn start_library(
     // A name for each life: a restarted node under its old name is refused while its old session looks alive. The host
     // is the same, for the library takes two nodes with equal host and port for one.
     let name = format!("n{}-{boot}", config.me);
-    let door = IncomingEncryptionMode::Tls(TlsAcceptor::from(tls::closed_door().map_err(CertificateError::Tls)?));
+    let door = IncomingEncryptionMode::Tls(TlsAcceptor::from(
+        tls::closed_door().map_err(CertificateError::Tls)?,
+    ));
     let cookie = secret.cookie(&config.cluster);
-    let server = NodeServer::new(0, cookie, name.clone(), name, Some(door), Some(NodeConnectionMode::Isolated))
-        .with_listen_addr(IpAddr::V4(Ipv4Addr::LOCALHOST))
-        .with_max_inbound_frame_size(FRAME_BYTES_MAX);
+    let server = NodeServer::new(
+        0,
+        cookie,
+        name.clone(),
+        name,
+        Some(door),
+        Some(NodeConnectionMode::Isolated),
+    )
+    .with_listen_addr(IpAddr::V4(Ipv4Addr::LOCALHOST))
+    .with_max_inbound_frame_size(FRAME_BYTES_MAX);
     Ok(NodeServer::spawn_linked(None, server, (), root).await?.0)
 }
 
@@ -216,7 +272,11 @@ impl Actor for Root {
     type State = watch::Sender<Option<String>>;
     type Arguments = watch::Sender<Option<String>>;
 
-    async fn pre_start(&self, _: ActorRef<Nothing>, failed: Self::Arguments) -> Result<Self::State, ActorProcessingErr> {
+    async fn pre_start(
+        &self,
+        _: ActorRef<Nothing>,
+        failed: Self::Arguments,
+    ) -> Result<Self::State, ActorProcessingErr> {
         Ok(failed)
     }
 

@@ -25,13 +25,20 @@ impl ractor::Message for Frame {
     }
 
     fn serialize(self) -> Result<SerializedMessage, BoxedDowncastErr> {
-        Ok(SerializedMessage::Call { variant: String::new(), args: self.0, reply: self.1, metadata: None })
+        Ok(SerializedMessage::Call {
+            variant: String::new(),
+            args: self.0,
+            reply: self.1,
+            metadata: None,
+        })
     }
 
     fn deserialize(message: SerializedMessage) -> Result<Self, BoxedDowncastErr> {
         match message {
             SerializedMessage::Call { args, reply, .. } => Ok(Self(args, reply)),
-            SerializedMessage::Cast { .. } | SerializedMessage::CallReply(..) => Err(BoxedDowncastErr),
+            SerializedMessage::Cast { .. } | SerializedMessage::CallReply(..) => {
+                Err(BoxedDowncastErr)
+            }
         }
     }
 }
@@ -42,22 +49,34 @@ pub(crate) struct Tokens(RwLock<BTreeMap<u64, NodeId>>);
 
 impl Tokens {
     pub(crate) fn give(&self, token: u64, to: NodeId) {
-        self.0.write().unwrap_or_else(PoisonError::into_inner).insert(token, to);
+        self.0
+            .write()
+            .unwrap_or_else(PoisonError::into_inner)
+            .insert(token, to);
     }
 
     pub(crate) fn take(&self, token: u64) {
-        self.0.write().unwrap_or_else(PoisonError::into_inner).remove(&token);
+        self.0
+            .write()
+            .unwrap_or_else(PoisonError::into_inner)
+            .remove(&token);
     }
 
     fn owner(&self, token: u64) -> Option<NodeId> {
-        self.0.read().unwrap_or_else(PoisonError::into_inner).get(&token).copied()
+        self.0
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .get(&token)
+            .copied()
     }
 }
 
 /// The gateway of the node at the other end of a session of the actor library.
 pub(crate) fn behind(session: u64) -> Option<ActorRef<Frame>> {
     let members = pg::get_scoped_members(&SCOPE.to_owned(), &GROUP.to_owned());
-    let found = members.into_iter().find(|cell| matches!(cell.get_id(), ActorId::Remote { node_id, .. } if node_id == session));
+    let found = members.into_iter().find(
+        |cell| matches!(cell.get_id(), ActorId::Remote { node_id, .. } if node_id == session),
+    );
     found.map(ActorRef::from)
 }
 
@@ -88,11 +107,24 @@ impl Actor for Gateway {
     type State = State;
     type Arguments = (Arc<dyn Service>, Arc<Tokens>);
 
-    async fn pre_start(&self, _: ActorRef<Frame>, (service, tokens): Self::Arguments) -> Result<State, ActorProcessingErr> {
-        Ok(State { service, tokens, calls: JoinSet::new() })
+    async fn pre_start(
+        &self,
+        _: ActorRef<Frame>,
+        (service, tokens): Self::Arguments,
+    ) -> Result<State, ActorProcessingErr> {
+        Ok(State {
+            service,
+            tokens,
+            calls: JoinSet::new(),
+        })
     }
 
-    async fn handle(&self, _: ActorRef<Frame>, Frame(frame, reply): Frame, state: &mut State) -> Result<(), ActorProcessingErr> {
+    async fn handle(
+        &self,
+        _: ActorRef<Frame>,
+        Frame(frame, reply): Frame,
+        state: &mut State,
+    ) -> Result<(), ActorProcessingErr> {
         while state.calls.try_join_next().is_some() {}
         let promise = Promise(Some(reply));
         match wire::read(frame.into()) {
@@ -107,9 +139,20 @@ impl Actor for Gateway {
 impl State {
     fn answer(&mut self, token: u64, asked: Asked, promise: Promise) {
         let Some(from) = self.tokens.owner(token) else {
-            return promise.keep(&Answer::Refused(Refused("the call is of a session that is over".to_owned())));
+            return promise.keep(&Answer::Refused(Refused(
+                "the call is of a session that is over".to_owned(),
+            )));
         };
-        let Asked::Call { kind, group, deadline, answer_bytes_max, body } = asked else { return };
+        let Asked::Call {
+            kind,
+            group,
+            deadline,
+            answer_bytes_max,
+            body,
+        } = asked
+        else {
+            return;
+        };
         let service = Arc::clone(&self.service);
         self.calls.spawn(async move {
             let answered = within(deadline, service.call(from, kind, group, body)).await;

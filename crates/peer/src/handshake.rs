@@ -50,7 +50,11 @@ pub(crate) enum Dialled {
 }
 
 /// Dials `address`, where `expected` should answer if it is known who.
-pub(crate) async fn dial(home: &Arc<Home>, address: &str, expected: Option<NodeId>) -> Result<Dialled, DialError> {
+pub(crate) async fn dial(
+    home: &Arc<Home>,
+    address: &str,
+    expected: Option<NodeId>,
+) -> Result<Dialled, DialError> {
     check_address(address).map_err(DialError::Address)?;
     let dialling = async {
         let tcp = connect(address).await?;
@@ -66,7 +70,9 @@ pub(crate) async fn dial(home: &Arc<Home>, address: &str, expected: Option<NodeI
             Err(error) => explain(&mut wire, error, answered).await,
         }
     };
-    timeout(HANDSHAKE_DEADLINE, dialling).await.unwrap_or(Err(DialError::Timeout(HANDSHAKE_DEADLINE)))
+    timeout(HANDSHAKE_DEADLINE, dialling)
+        .await
+        .unwrap_or(Err(DialError::Timeout(HANDSHAKE_DEADLINE)))
 }
 
 /// Takes a connection that somebody made to us.
@@ -84,7 +90,9 @@ pub(crate) async fn accept(home: &Arc<Home>, tcp: TcpStream) -> Result<Dialled, 
             Err(error) => explain(&mut wire, error, dialler).await,
         }
     };
-    timeout(HANDSHAKE_DEADLINE, accepting).await.unwrap_or(Err(DialError::Timeout(HANDSHAKE_DEADLINE)))
+    timeout(HANDSHAKE_DEADLINE, accepting)
+        .await
+        .unwrap_or(Err(DialError::Timeout(HANDSHAKE_DEADLINE)))
 }
 
 type Done = (crate::directory::Claim, Shaken);
@@ -99,12 +107,28 @@ struct Shaken {
 
 impl Shaken {
     fn new(candidate: Candidate, mine: &Hello, theirs: &Hello) -> Self {
-        Self { candidate, peer: theirs.node(), token_out: theirs.token, token_in: mine.token }
+        Self {
+            candidate,
+            peer: theirs.node(),
+            token_out: theirs.token,
+            token_in: mine.token,
+        }
     }
 
     fn with(self, wire: Wire) -> Handshaken {
-        let Self { candidate, peer, token_out, token_in } = self;
-        Handshaken { wire, candidate, peer, token_out, token_in }
+        let Self {
+            candidate,
+            peer,
+            token_out,
+            token_in,
+        } = self;
+        Handshaken {
+            wire,
+            candidate,
+            peer,
+            token_out,
+            token_in,
+        }
     }
 }
 
@@ -115,51 +139,102 @@ async fn as_dialler(
     answered: &mut Option<NodeId>,
 ) -> Result<Done, DialError> {
     let mine = home.hello();
-    let Greeting::Hello(_, my_bytes) = Greeting::hello(&mine) else { unreachable!("invariant: a hello is a hello") };
+    let Greeting::Hello(_, my_bytes) = Greeting::hello(&mine) else {
+        unreachable!("invariant: a hello is a hello")
+    };
     send(wire.stream(), &Greeting::hello(&mine)).await?;
     let (theirs, their_bytes) = hello_of(receive(wire.stream()).await?)?;
     home.has_seen(theirs.attempt);
     let proof = proof_of(receive(wire.stream()).await?)?;
     is_welcome(wire, &theirs, &mine, expected)?;
-    if !home.secret.is_proven(&proof, Role::Acceptor, &my_bytes, &their_bytes) {
+    if !home
+        .secret
+        .is_proven(&proof, Role::Acceptor, &my_bytes, &their_bytes)
+    {
         return Err(wrong_secret(&theirs, &mine));
     }
     *answered = Some(theirs.node());
-    let key = Key { attempt: mine.attempt, dialler: home.me };
-    let candidate = Candidate { key, boot: theirs.boot(), dialled: true };
-    let claim = home.directory.claim(home, &theirs, candidate).await.map_err(DialError::Refused)?;
-    send(wire.stream(), &Greeting::Proof(home.secret.prove(Role::Dialler, &my_bytes, &their_bytes))).await?;
+    let key = Key {
+        attempt: mine.attempt,
+        dialler: home.me,
+    };
+    let candidate = Candidate {
+        key,
+        boot: theirs.boot(),
+        dialled: true,
+    };
+    let claim = home
+        .directory
+        .claim(home, &theirs, candidate)
+        .await
+        .map_err(DialError::Refused)?;
+    send(
+        wire.stream(),
+        &Greeting::Proof(home.secret.prove(Role::Dialler, &my_bytes, &their_bytes)),
+    )
+    .await?;
     match receive(wire.stream()).await? {
         Greeting::Accepted => Ok((claim, Shaken::new(candidate, &mine, &theirs))),
         _ => Err(out_of_order("Accepted")),
     }
 }
 
-async fn as_acceptor(home: &Arc<Home>, wire: &mut Wire, dialler: &mut Option<NodeId>) -> Result<Done, DialError> {
+async fn as_acceptor(
+    home: &Arc<Home>,
+    wire: &mut Wire,
+    dialler: &mut Option<NodeId>,
+) -> Result<Done, DialError> {
     let (theirs, their_bytes) = hello_of(receive(wire.stream()).await?)?;
     home.has_seen(theirs.attempt);
     let mine = home.hello();
     is_welcome(wire, &theirs, &mine, None)?;
     // Before it has proven that: it may have another connection already, and says so in place of the proof.
     *dialler = Some(theirs.node());
-    let Greeting::Hello(_, my_bytes) = Greeting::hello(&mine) else { unreachable!("invariant: a hello is a hello") };
+    let Greeting::Hello(_, my_bytes) = Greeting::hello(&mine) else {
+        unreachable!("invariant: a hello is a hello")
+    };
     send(wire.stream(), &Greeting::hello(&mine)).await?;
-    send(wire.stream(), &Greeting::Proof(home.secret.prove(Role::Acceptor, &their_bytes, &my_bytes))).await?;
+    send(
+        wire.stream(),
+        &Greeting::Proof(home.secret.prove(Role::Acceptor, &their_bytes, &my_bytes)),
+    )
+    .await?;
     let proof = proof_of(receive(wire.stream()).await?)?;
-    if !home.secret.is_proven(&proof, Role::Dialler, &their_bytes, &my_bytes) {
+    if !home
+        .secret
+        .is_proven(&proof, Role::Dialler, &their_bytes, &my_bytes)
+    {
         return Err(wrong_secret(&theirs, &mine));
     }
-    let key = Key { attempt: theirs.attempt, dialler: theirs.node() };
-    let candidate = Candidate { key, boot: theirs.boot(), dialled: false };
-    let claim = home.directory.claim(home, &theirs, candidate).await.map_err(DialError::Refused)?;
+    let key = Key {
+        attempt: theirs.attempt,
+        dialler: theirs.node(),
+    };
+    let candidate = Candidate {
+        key,
+        boot: theirs.boot(),
+        dialled: false,
+    };
+    let claim = home
+        .directory
+        .claim(home, &theirs, candidate)
+        .await
+        .map_err(DialError::Refused)?;
     send(wire.stream(), &Greeting::Accepted).await?;
     Ok((claim, Shaken::new(candidate, &mine, &theirs)))
 }
 
 /// Version and form were checked when the Hello was read; here who it is.
-fn is_welcome(wire: &Wire, theirs: &Hello, mine: &Hello, expected: Option<NodeId>) -> Result<(), DialError> {
+fn is_welcome(
+    wire: &Wire,
+    theirs: &Hello,
+    mine: &Hello,
+    expected: Option<NodeId>,
+) -> Result<(), DialError> {
     theirs.check(mine, expected).map_err(DialError::Refused)?;
-    wire.certificates().map_or(Ok(()), |chain| is_of(chain, &theirs.advertised)).map_err(DialError::Refused)
+    wire.certificates()
+        .map_or(Ok(()), |chain| is_of(chain, &theirs.advertised))
+        .map_err(DialError::Refused)
 }
 
 fn hello_of(greeting: Greeting) -> Result<(Hello, Vec<u8>), DialError> {
@@ -177,18 +252,32 @@ fn proof_of(greeting: Greeting) -> Result<Vec<u8>, DialError> {
 }
 
 fn out_of_order(expected: &str) -> DialError {
-    DialError::Refused(Refusal::new(RefusalCode::Malformed, format!("{expected} was expected, something else came")))
+    DialError::Refused(Refusal::new(
+        RefusalCode::Malformed,
+        format!("{expected} was expected, something else came"),
+    ))
 }
 
 fn wrong_secret(theirs: &Hello, mine: &Hello) -> DialError {
-    let reason = format!("node {} and node {} do not have the same secret", theirs.node, mine.node);
+    let reason = format!(
+        "node {} and node {} do not have the same secret",
+        theirs.node, mine.node
+    );
     DialError::Refused(Refusal::new(RefusalCode::Secret, reason))
 }
 
 /// Tells the peer why it is refused. That another connection is used is no error.
-async fn explain(wire: &mut Wire, error: DialError, peer: Option<NodeId>) -> Result<Dialled, DialError> {
+async fn explain(
+    wire: &mut Wire,
+    error: DialError,
+    peer: Option<NodeId>,
+) -> Result<Dialled, DialError> {
     if let DialError::Refused(refusal) = &error {
-        let told = timeout(REFUSAL_DEADLINE, send(wire.stream(), &Greeting::Refused(refusal.clone()))).await;
+        let told = timeout(
+            REFUSAL_DEADLINE,
+            send(wire.stream(), &Greeting::Refused(refusal.clone())),
+        )
+        .await;
         tracing::debug!(?told, %refusal, "refused");
     }
     match (&error, peer) {

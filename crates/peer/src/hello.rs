@@ -68,10 +68,16 @@ impl Hello {
     pub(crate) fn check(&self, mine: &Self, expected: Option<NodeId>) -> Result<(), Refusal> {
         let refuse = |code, reason| Err(Refusal::new(code, reason));
         if self.cluster != mine.cluster {
-            let reason = format!("node {} is of cluster {:?}, node {} of {:?}", self.node, self.cluster, mine.node, mine.cluster);
+            let reason = format!(
+                "node {} is of cluster {:?}, node {} of {:?}",
+                self.node, self.cluster, mine.node, mine.cluster
+            );
             return refuse(RefusalCode::Cluster, reason);
         }
-        if !self.cluster_id.is_empty() && !mine.cluster_id.is_empty() && self.cluster_id != mine.cluster_id {
+        if !self.cluster_id.is_empty()
+            && !mine.cluster_id.is_empty()
+            && self.cluster_id != mine.cluster_id
+        {
             let reason = format!(
                 "node {} belongs to cluster {}, node {} to {}, both are named {:?}: one has the data folder of another cluster",
                 self.node, self.cluster_id, mine.node, mine.cluster_id, mine.cluster
@@ -79,18 +85,32 @@ impl Hello {
             return refuse(RefusalCode::Cluster, reason);
         }
         if self.node == mine.node && self.boot == mine.boot {
-            return refuse(RefusalCode::Myself, format!("node {} dialled itself", mine.node));
+            return refuse(
+                RefusalCode::Myself,
+                format!("node {} dialled itself", mine.node),
+            );
         }
         if self.node == mine.node {
-            let reason =
-                format!("two processes say that they are node {}: boot {} and boot {}", mine.node, self.boot(), mine.boot());
+            let reason = format!(
+                "two processes say that they are node {}: boot {} and boot {}",
+                mine.node,
+                self.boot(),
+                mine.boot()
+            );
             return refuse(RefusalCode::Duplicate, reason);
         }
         if let Some(expected) = expected.filter(|expected| *expected != self.node()) {
-            return refuse(RefusalCode::OtherNode, format!("node {expected} was dialled, node {} answered", self.node));
+            return refuse(
+                RefusalCode::OtherNode,
+                format!("node {expected} was dialled, node {} answered", self.node),
+            );
         }
-        check_address(&self.advertised)
-            .map_err(|fault| Refusal::new(RefusalCode::Malformed, format!("advertised address of node {}: {fault}", self.node)))
+        check_address(&self.advertised).map_err(|fault| {
+            Refusal::new(
+                RefusalCode::Malformed,
+                format!("advertised address of node {}: {fault}", self.node),
+            )
+        })
     }
 }
 
@@ -116,7 +136,14 @@ impl Greeting {
             Self::Hello(_, bytes) => (1, bytes.clone()),
             Self::Proof(proof) => (2, proof.clone()),
             Self::Accepted => (3, Vec::new()),
-            Self::Refused(refusal) => (4, [&[refusal.code as u8], cut(&refusal.reason, REASON_BYTES_MAX).as_bytes()].concat()),
+            Self::Refused(refusal) => (
+                4,
+                [
+                    &[refusal.code as u8],
+                    cut(&refusal.reason, REASON_BYTES_MAX).as_bytes(),
+                ]
+                .concat(),
+            ),
         }
     }
 
@@ -129,7 +156,9 @@ impl Greeting {
             },
             2 => Ok(Self::Proof(body)),
             3 => Ok(Self::Accepted),
-            _ => Err(malformed(format!("message of kind {kind} in the handshake"))),
+            _ => Err(malformed(format!(
+                "message of kind {kind} in the handshake"
+            ))),
         }
     }
 }
@@ -143,11 +172,18 @@ pub(crate) fn cut(text: &str, bytes_max: usize) -> &str {
     &text[..end]
 }
 
-pub(crate) async fn send(stream: &mut (impl AsyncWrite + Unpin), greeting: &Greeting) -> Result<(), DialError> {
+pub(crate) async fn send(
+    stream: &mut (impl AsyncWrite + Unpin),
+    greeting: &Greeting,
+) -> Result<(), DialError> {
     send_as(stream, PROTOCOL_VERSION, greeting).await
 }
 
-async fn send_as(stream: &mut (impl AsyncWrite + Unpin), version: u16, greeting: &Greeting) -> Result<(), DialError> {
+async fn send_as(
+    stream: &mut (impl AsyncWrite + Unpin),
+    version: u16,
+    greeting: &Greeting,
+) -> Result<(), DialError> {
     let (kind, body) = greeting.encode();
     let length = u32::try_from(body.len()).expect("invariant: messages of the handshake are small");
     let mut frame = Vec::with_capacity(HEAD_BYTES + body.len());
@@ -169,11 +205,18 @@ pub(crate) async fn receive(stream: &mut (impl AsyncRead + Unpin)) -> Result<Gre
     check_magic(&head)?;
     stream.read_exact(&mut head[4..]).await?;
     let version = u16::from_be_bytes([head[4], head[5]]);
-    let (kind, length) = (head[6], u32::from_be_bytes([head[8], head[9], head[10], head[11]]));
+    let (kind, length) = (
+        head[6],
+        u32::from_be_bytes([head[8], head[9], head[10], head[11]]),
+    );
     let length = usize::try_from(length).unwrap_or(usize::MAX);
     if length > HANDSHAKE_BYTES_MAX {
-        let reason = format!("message of {length} bytes in the handshake, limit {HANDSHAKE_BYTES_MAX}");
-        return Err(DialError::Refused(Refusal::new(RefusalCode::Malformed, reason)));
+        let reason =
+            format!("message of {length} bytes in the handshake, limit {HANDSHAKE_BYTES_MAX}");
+        return Err(DialError::Refused(Refusal::new(
+            RefusalCode::Malformed,
+            reason,
+        )));
     }
     let mut body = vec![0; length];
     stream.read_exact(&mut body).await?;
@@ -181,8 +224,13 @@ pub(crate) async fn receive(stream: &mut (impl AsyncRead + Unpin)) -> Result<Gre
         return Err(DialError::RefusedByPeer(refusal(&body)));
     }
     if version != PROTOCOL_VERSION {
-        let reason = format!("the peer speaks protocol version {version}, this node version {PROTOCOL_VERSION}");
-        return Err(DialError::Refused(Refusal::new(RefusalCode::Version, reason)));
+        let reason = format!(
+            "the peer speaks protocol version {version}, this node version {PROTOCOL_VERSION}"
+        );
+        return Err(DialError::Refused(Refusal::new(
+            RefusalCode::Version,
+            reason,
+        )));
     }
     Greeting::decode(kind, body).map_err(DialError::Refused)
 }
@@ -195,12 +243,20 @@ fn check_magic(head: &[u8; HEAD_BYTES]) -> Result<(), DialError> {
         [0x14..=0x17, 0x03] => "the peer speaks TLS, this node uses a shared secret",
         _ => "the peer does not speak the protocol of watershed nodes",
     };
-    Err(DialError::Refused(Refusal::new(RefusalCode::Malformed, reason)))
+    Err(DialError::Refused(Refusal::new(
+        RefusalCode::Malformed,
+        reason,
+    )))
 }
 
 fn refusal(body: &[u8]) -> Refusal {
-    let (code, reason) = body.split_first().map_or((0, &[][..]), |(code, reason)| (*code, reason));
-    Refusal::new(RefusalCode::from_byte(code), cut(&String::from_utf8_lossy(reason), REASON_BYTES_MAX))
+    let (code, reason) = body
+        .split_first()
+        .map_or((0, &[][..]), |(code, reason)| (*code, reason));
+    Refusal::new(
+        RefusalCode::from_byte(code),
+        cut(&String::from_utf8_lossy(reason), REASON_BYTES_MAX),
+    )
 }
 
 #[cfg(test)]

@@ -65,7 +65,10 @@ impl Home {
 }
 
 /// Reads what [`Security::Mtls`] names.
-pub(crate) fn read_identity(advertised: &str, security: &Security) -> Result<Option<Identity>, CertificateError> {
+pub(crate) fn read_identity(
+    advertised: &str,
+    security: &Security,
+) -> Result<Option<Identity>, CertificateError> {
     match security {
         Security::Secret(_) => Ok(None),
         Security::Mtls { cert, key, ca } => Identity::read(advertised, cert, key, ca).map(Some),

@@ -56,10 +56,19 @@ const FRAME_OVERHEAD_BYTES_MAX: usize = 64 * 1024;
 /// Largest frame that a node takes, bytes; a larger one ends the session.
 pub(crate) const FRAME_BYTES_MAX: u64 = (BODY_BYTES_MAX + FRAME_OVERHEAD_BYTES_MAX) as u64;
 
-const _: () = assert!(CONNECT_DEADLINE.as_millis() * 2 < HANDSHAKE_DEADLINE.as_millis(), "a second address must have its turn");
-const _: () = assert!(BODY_BYTES_MAX * 2 + REQUEST_OVERHEAD_BYTES <= IN_FLIGHT_BYTES_MAX, "the largest call must find room");
+const _: () = assert!(
+    CONNECT_DEADLINE.as_millis() * 2 < HANDSHAKE_DEADLINE.as_millis(),
+    "a second address must have its turn"
+);
+const _: () = assert!(
+    BODY_BYTES_MAX * 2 + REQUEST_OVERHEAD_BYTES <= IN_FLIGHT_BYTES_MAX,
+    "the largest call must find room"
+);
 const _: () = assert!(
     URGENT_BYTES_MAX * 2 + REQUEST_OVERHEAD_BYTES <= URGENT_IN_FLIGHT_BYTES_MAX,
     "the largest urgent call must find room"
 );
-const _: () = assert!(REASON_BYTES_MAX < URGENT_BYTES_MAX, "a refusal must fit where an answer does");
+const _: () = assert!(
+    REASON_BYTES_MAX < URGENT_BYTES_MAX,
+    "a refusal must fit where an answer does"
+);

@@ -35,16 +35,27 @@ pub(crate) struct Arrivals(Mutex<BTreeMap<String, watch::Sender<Phase>>>);
 impl Arrivals {
     fn expect(&self, label: &str) -> watch::Receiver<Phase> {
         let (sender, receiver) = watch::channel(Phase::HandedOver);
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(label.to_owned(), sender);
+        self.0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .insert(label.to_owned(), sender);
         receiver
     }
 
     fn forget(&self, label: &str) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).remove(label);
+        self.0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .remove(label);
     }
 
     fn tell(&self, label: &str, phase: Phase) {
-        if let Some(sender) = self.0.lock().unwrap_or_else(PoisonError::into_inner).get(label) {
+        if let Some(sender) = self
+            .0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .get(label)
+        {
             sender.send_replace(phase);
         }
     }
@@ -55,7 +66,8 @@ pub(crate) struct Events(pub(crate) Arc<Arrivals>);
 
 impl NodeEventSubscription for Events {
     fn node_session_opened(&self, session: NodeServerSessionInformation) {
-        self.0.tell(&session.peer_addr, Phase::Opened(session.actor));
+        self.0
+            .tell(&session.peer_addr, Phase::Opened(session.actor));
     }
 
     fn node_session_disconnected(&self, session: NodeServerSessionInformation) {
@@ -65,7 +77,10 @@ impl NodeEventSubscription for Events {
     fn node_session_authenticated(&self, _: NodeServerSessionInformation) {}
 
     fn node_session_ready(&self, session: NodeServerSessionInformation) {
-        self.0.tell(&session.peer_addr, Phase::Ready(session.actor, session.node_id));
+        self.0.tell(
+            &session.peer_addr,
+            Phase::Ready(session.actor, session.node_id),
+        );
     }
 }
 
@@ -78,7 +93,12 @@ pub(crate) struct Link {
 impl Link {
     /// Takes a connection over, after the tasks in `before` have ended: the library chooses by chance between two
     /// sessions of the same pair, so it never sees two.
-    pub(crate) fn start(home: Arc<Home>, peer: Peer, connection: Handshaken, before: Vec<JoinHandle<()>>) -> Self {
+    pub(crate) fn start(
+        home: Arc<Home>,
+        peer: Peer,
+        connection: Handshaken,
+        before: Vec<JoinHandle<()>>,
+    ) -> Self {
         let (stop, stopped) = watch::channel(false);
         let task = tokio::spawn(async move {
             for ended in before {
@@ -101,13 +121,32 @@ impl Link {
 }
 
 /// Keeps a connection until it breaks, its heart stops, or it is told to end. Says why.
-async fn keep(home: &Home, peer: &Peer, connection: Handshaken, mut stopped: watch::Receiver<bool>) -> String {
-    let Handshaken { wire, candidate, peer: node, token_out, token_in } = connection;
-    let label = format!("n{node}-{}#{}.{}", candidate.boot, candidate.key.attempt, candidate.key.dialler);
+async fn keep(
+    home: &Home,
+    peer: &Peer,
+    connection: Handshaken,
+    mut stopped: watch::Receiver<bool>,
+) -> String {
+    let Handshaken {
+        wire,
+        candidate,
+        peer: node,
+        token_out,
+        token_in,
+    } = connection;
+    let label = format!(
+        "n{node}-{}#{}.{}",
+        candidate.boot, candidate.key.attempt, candidate.key.dialler
+    );
     let mut phases = home.arrivals.expect(&label);
     home.tokens.give(token_in, node);
     let (valve, stream) = wire.into_external(label.clone());
-    let handed = home.sessions.cast(NodeServerMessage::ConnectionOpenedExternal { stream, is_server: !candidate.dialled });
+    let handed = home
+        .sessions
+        .cast(NodeServerMessage::ConnectionOpenedExternal {
+            stream,
+            is_server: !candidate.dialled,
+        });
     let why = match handed {
         Err(error) => format!("the actor library is gone: {error}"),
         Ok(()) => tokio::select! {
@@ -121,15 +160,25 @@ async fn keep(home: &Home, peer: &Peer, connection: Handshaken, mut stopped: wat
     why
 }
 
-async fn live(peer: &Peer, phases: &mut watch::Receiver<Phase>, whose: (crate::election::Candidate, u64)) -> String {
+async fn live(
+    peer: &Peer,
+    phases: &mut watch::Receiver<Phase>,
+    whose: (crate::election::Candidate, u64),
+) -> String {
     let (candidate, token) = whose;
     let ready = phases.wait_for(|phase| matches!(phase, Phase::Ready(..) | Phase::Closed));
     let phase = match timeout(HANDSHAKE_DEADLINE, ready).await {
         Ok(Ok(phase)) => phase.clone(),
-        Ok(Err(_)) | Err(_) => return format!("the session was not ready within {HANDSHAKE_DEADLINE:?}"),
+        Ok(Err(_)) | Err(_) => {
+            return format!("the session was not ready within {HANDSHAKE_DEADLINE:?}");
+        }
     };
-    let Phase::Ready(_, number) = phase else { return "the session closed before it was ready".to_owned() };
-    let Some(gateway) = gateway::behind(number) else { return "the peer has no gateway".to_owned() };
+    let Phase::Ready(_, number) = phase else {
+        return "the session closed before it was ready".to_owned();
+    };
+    let Some(gateway) = gateway::behind(number) else {
+        return "the peer has no gateway".to_owned();
+    };
     let session = Arc::new(Session::new(peer.node(), candidate.boot, token, gateway));
     peer.rose(candidate.key, Arc::clone(&session));
     let why = tokio::select! {

@@ -54,7 +54,11 @@ enum Message {
     /// A dial has ended.
     Dialled(Result<Dialled, DialError>),
     /// A connection in the handshake asks for the place.
-    Claim { candidate: Candidate, advertised: String, reply: RpcReplyPort<Result<(), Refusal>> },
+    Claim {
+        candidate: Candidate,
+        advertised: String,
+        reply: RpcReplyPort<Result<(), Refusal>>,
+    },
     /// The handshake failed after the claim.
     Abandon(Key),
     /// The handshake is done.
@@ -87,9 +91,18 @@ impl Peer {
     pub(crate) async fn start(home: Arc<Home>, node: NodeId) -> Result<Self, ractor::SpawnErr> {
         let (view, watched) = watch::channel(View::default());
         let root = home.root.clone();
-        let (actor, _) =
-            actor::PeerActor::spawn_linked(None, actor::PeerActor, (home, node, (view, watched.clone())), root).await?;
-        Ok(Self { node, actor, view: watched })
+        let (actor, _) = actor::PeerActor::spawn_linked(
+            None,
+            actor::PeerActor,
+            (home, node, (view, watched.clone())),
+            root,
+        )
+        .await?;
+        Ok(Self {
+            node,
+            actor,
+            view: watched,
+        })
     }
 
     pub(crate) fn node(&self) -> NodeId {
@@ -102,7 +115,11 @@ impl Peer {
 
     /// Waits until there is a session. `false` when the peer is removed before.
     pub(crate) async fn connected(&self) -> bool {
-        self.view.clone().wait_for(|view| view.session.is_some()).await.is_ok()
+        self.view
+            .clone()
+            .wait_for(|view| view.session.is_some())
+            .await
+            .is_ok()
     }
 
     pub(crate) fn state(&self) -> PeerState {
@@ -113,19 +130,40 @@ impl Peer {
             rtt: session.rtt(),
             misses: session.misses(),
         });
-        PeerState { node: self.node, address: view.address.clone(), session, last_error: view.last_error.clone() }
+        PeerState {
+            node: self.node,
+            address: view.address.clone(),
+            session,
+            last_error: view.last_error.clone(),
+        }
     }
 
     pub(crate) fn set_address(&self, address: String) {
         self.tell(Message::SetAddress(address));
     }
 
-    pub(crate) async fn claim(&self, candidate: Candidate, advertised: String) -> Result<(), Refusal> {
-        match self.actor.call(|reply| Message::Claim { candidate, advertised, reply }, None).await {
+    pub(crate) async fn claim(
+        &self,
+        candidate: Candidate,
+        advertised: String,
+    ) -> Result<(), Refusal> {
+        match self
+            .actor
+            .call(
+                |reply| Message::Claim {
+                    candidate,
+                    advertised,
+                    reply,
+                },
+                None,
+            )
+            .await
+        {
             Ok(CallResult::Success(decision)) => decision,
-            Ok(CallResult::Timeout | CallResult::SenderError) | Err(_) => {
-                Err(Refusal::new(RefusalCode::Removed, format!("node {} was removed", self.node)))
-            }
+            Ok(CallResult::Timeout | CallResult::SenderError) | Err(_) => Err(Refusal::new(
+                RefusalCode::Removed,
+                format!("node {} was removed", self.node),
+            )),
         }
     }
 

@@ -23,18 +23,28 @@ pub(crate) struct Secret(Option<hmac::Key>);
 impl Secret {
     pub(crate) fn of(security: &Security) -> Self {
         match security {
-            Security::Secret(secret) => Self(Some(hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes()))),
+            Security::Secret(secret) => {
+                Self(Some(hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes())))
+            }
             Security::Mtls { .. } => Self(None),
         }
     }
 
     /// The proof of one side; both Hellos as their bytes were on the wire.
     pub(crate) fn prove(&self, role: Role, dialler: &[u8], acceptor: &[u8]) -> Vec<u8> {
-        self.0.as_ref().map_or_else(Vec::new, |key| sign(key, role, dialler, acceptor).as_ref().to_vec())
+        self.0.as_ref().map_or_else(Vec::new, |key| {
+            sign(key, role, dialler, acceptor).as_ref().to_vec()
+        })
     }
 
     /// Whether a proof of the other side is right; compares in constant time.
-    pub(crate) fn is_proven(&self, proof: &[u8], role: Role, dialler: &[u8], acceptor: &[u8]) -> bool {
+    pub(crate) fn is_proven(
+        &self,
+        proof: &[u8],
+        role: Role,
+        dialler: &[u8],
+        acceptor: &[u8],
+    ) -> bool {
         match &self.0 {
             Some(key) => hmac::verify(key, &message(role, dialler, acceptor), proof).is_ok(),
             None => proof.is_empty(),
@@ -43,8 +53,19 @@ impl Secret {
 
     /// The actor library's own secret. Its authentication is weak (a challenge of 32 bits), so it never sees ours.
     pub(crate) fn cookie(&self, cluster: &str) -> String {
-        let tag = self.0.as_ref().map(|key| hmac::sign(key, b"watershed cookie"));
-        tag.map_or_else(|| cluster.to_owned(), |tag| tag.as_ref().iter().map(|byte| format!("{byte:02x}")).collect())
+        let tag = self
+            .0
+            .as_ref()
+            .map(|key| hmac::sign(key, b"watershed cookie"));
+        tag.map_or_else(
+            || cluster.to_owned(),
+            |tag| {
+                tag.as_ref()
+                    .iter()
+                    .map(|byte| format!("{byte:02x}"))
+                    .collect()
+            },
+        )
     }
 }
 
@@ -58,7 +79,9 @@ fn message(role: Role, dialler: &[u8], acceptor: &[u8]) -> Vec<u8> {
         Role::Acceptor => b"watershed acceptor",
     };
     // The length keeps one Hello's end from being the other's beginning.
-    let length = u64::try_from(dialler.len()).expect("invariant: usize fits in u64").to_be_bytes();
+    let length = u64::try_from(dialler.len())
+        .expect("invariant: usize fits in u64")
+        .to_be_bytes();
     [role.as_slice(), &length, dialler, acceptor].concat()
 }
 

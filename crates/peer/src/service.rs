@@ -5,7 +5,9 @@ use bytes::Bytes;
 use watershed_schema::NodeId;
 
 use crate::CallError;
-use crate::limits::{ANSWER_BYTES_DEFAULT, BODY_BYTES_MAX, REQUEST_OVERHEAD_BYTES, URGENT_BYTES_MAX};
+use crate::limits::{
+    ANSWER_BYTES_DEFAULT, BODY_BYTES_MAX, REQUEST_OVERHEAD_BYTES, URGENT_BYTES_MAX,
+};
 
 /// A service says no; the reason goes to the caller, cut to [`crate::limits::REASON_BYTES_MAX`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,7 +21,8 @@ pub trait Service: Send + Sync + 'static {
     ///
     /// # Errors
     /// [`Refused`] goes to the caller as [`CallError::Refused`].
-    async fn call(&self, from: NodeId, kind: u8, group: u32, body: Bytes) -> Result<Bytes, Refused>;
+    async fn call(&self, from: NodeId, kind: u8, group: u32, body: Bytes)
+    -> Result<Bytes, Refused>;
 }
 
 /// One call: its words and the room that it needs on the way.
@@ -41,24 +44,43 @@ impl Request {
     /// A call with room for an answer of [`ANSWER_BYTES_DEFAULT`].
     #[must_use]
     pub fn new(kind: u8, group: u32, body: Bytes) -> Self {
-        Self { kind, group, body, answer_bytes_max: ANSWER_BYTES_DEFAULT, urgent: false }
+        Self {
+            kind,
+            group,
+            body,
+            answer_bytes_max: ANSWER_BYTES_DEFAULT,
+            urgent: false,
+        }
     }
 
     /// With room for an answer of so many bytes.
     #[must_use]
     pub fn answer_bytes_max(self, answer_bytes_max: usize) -> Self {
-        Self { answer_bytes_max, ..self }
+        Self {
+            answer_bytes_max,
+            ..self
+        }
     }
 
     /// Past the bytes that wait.
     #[must_use]
     pub fn urgent(self) -> Self {
-        Self { urgent: true, ..self }
+        Self {
+            urgent: true,
+            ..self
+        }
     }
 
     pub(crate) fn check(&self) -> Result<(), CallError> {
-        let limit = if self.urgent { URGENT_BYTES_MAX } else { BODY_BYTES_MAX };
-        for (what, bytes) in [("request", self.body.len()), ("room for the answer", self.answer_bytes_max)] {
+        let limit = if self.urgent {
+            URGENT_BYTES_MAX
+        } else {
+            BODY_BYTES_MAX
+        };
+        for (what, bytes) in [
+            ("request", self.body.len()),
+            ("room for the answer", self.answer_bytes_max),
+        ] {
             if bytes > limit {
                 return Err(CallError::TooLarge { what, bytes, limit });
             }

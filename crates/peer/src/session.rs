@@ -48,7 +48,9 @@ impl Session {
 
     /// Round trip of the last heartbeat that was answered.
     pub(crate) fn rtt(&self) -> Option<Duration> {
-        Some(self.rtt_micros.load(Ordering::Relaxed)).filter(|micros| *micros > 0).map(Duration::from_micros)
+        Some(self.rtt_micros.load(Ordering::Relaxed))
+            .filter(|micros| *micros > 0)
+            .map(Duration::from_micros)
     }
 
     /// Heartbeats without an answer since the last one with.
@@ -62,7 +64,11 @@ impl Session {
         self.urgent_bytes.close();
     }
 
-    pub(crate) async fn call(&self, request: Request, deadline: Instant) -> Result<Bytes, CallError> {
+    pub(crate) async fn call(
+        &self,
+        request: Request,
+        deadline: Instant,
+    ) -> Result<Bytes, CallError> {
         request.check()?;
         let permit = self.permit(&request, deadline).await?;
         let left = deadline.saturating_duration_since(Instant::now());
@@ -73,12 +79,18 @@ impl Session {
         tokio::spawn(carry(self.gateway.clone(), self.to, frame, permit, done));
         match timeout_at(deadline, answered).await {
             Ok(Ok(answer)) => open(answer?, &request),
-            Ok(Err(_)) => Err(CallError::Unknown { why: "the session ended" }),
+            Ok(Err(_)) => Err(CallError::Unknown {
+                why: "the session ended",
+            }),
             Err(_) => Err(no_answer()),
         }
     }
 
-    async fn permit(&self, request: &Request, deadline: Instant) -> Result<OwnedSemaphorePermit, CallError> {
+    async fn permit(
+        &self,
+        request: &Request,
+        deadline: Instant,
+    ) -> Result<OwnedSemaphorePermit, CallError> {
         let (room, limit) = match request.urgent {
             true => (&self.urgent_bytes, URGENT_IN_FLIGHT_BYTES_MAX),
             false => (&self.bytes, IN_FLIGHT_BYTES_MAX),
@@ -88,14 +100,22 @@ impl Session {
         match timeout_at(deadline, Arc::clone(room).acquire_many_owned(permits)).await {
             Ok(Ok(permit)) => Ok(permit),
             Ok(Err(_)) => Err(CallError::Unreachable { to: self.to }),
-            Err(_) => Err(CallError::Busy { to: self.to, bytes, limit }),
+            Err(_) => Err(CallError::Busy {
+                to: self.to,
+                bytes,
+                limit,
+            }),
         }
     }
 
     /// Asks whether the peer is there; the number of misses in a row.
     pub(crate) async fn heartbeat(&self) -> u32 {
         let asked = Instant::now();
-        let answer = timeout(HEARTBEAT_INTERVAL, ask(&self.gateway, self.to, wire::heartbeat(self.token))).await;
+        let answer = timeout(
+            HEARTBEAT_INTERVAL,
+            ask(&self.gateway, self.to, wire::heartbeat(self.token)),
+        )
+        .await;
         if let Ok(Ok(Answer::Done(_))) = answer {
             let micros = u64::try_from(asked.elapsed().as_micros()).unwrap_or(u64::MAX);
             self.rtt_micros.store(micros.max(1), Ordering::Relaxed);
@@ -108,7 +128,9 @@ impl Session {
 }
 
 fn no_answer() -> CallError {
-    CallError::Unknown { why: "no answer before the deadline" }
+    CallError::Unknown {
+        why: "no answer before the deadline",
+    }
 }
 
 fn open(answer: Answer, request: &Request) -> Result<Bytes, CallError> {
@@ -116,7 +138,10 @@ fn open(answer: Answer, request: &Request) -> Result<Bytes, CallError> {
         Answer::Done(body) => Ok(body),
         Answer::Refused(Refused(reason)) => Err(CallError::Refused(reason)),
         Answer::Expired => Err(no_answer()),
-        Answer::TooLarge(bytes) => Err(CallError::AnswerTooLarge { bytes, limit: request.answer_bytes_max }),
+        Answer::TooLarge(bytes) => Err(CallError::AnswerTooLarge {
+            bytes,
+            limit: request.answer_bytes_max,
+        }),
     }
 }
 
@@ -137,7 +162,9 @@ async fn carry(
 async fn ask(gateway: &ActorRef<Frame>, to: NodeId, frame: Vec<u8>) -> Result<Answer, CallError> {
     match gateway.call(|reply| Frame(frame, reply), None).await {
         Ok(CallResult::Success(answer)) => Answer::decode(answer),
-        Ok(CallResult::Timeout | CallResult::SenderError) => Err(CallError::Unknown { why: "the session ended" }),
+        Ok(CallResult::Timeout | CallResult::SenderError) => Err(CallError::Unknown {
+            why: "the session ended",
+        }),
         // The library's end of the session is gone: it did not take the frame.
         Err(_) => Err(CallError::Unreachable { to }),
     }

@@ -18,7 +18,11 @@ use crate::tls::{Identity, name_of};
 const BACKLOG: i32 = 1024;
 
 pub(crate) fn listen(address: SocketAddr) -> io::Result<TcpListener> {
-    let socket = socket2::Socket::new(socket2::Domain::for_address(address), socket2::Type::STREAM, None)?;
+    let socket = socket2::Socket::new(
+        socket2::Domain::for_address(address),
+        socket2::Type::STREAM,
+        None,
+    )?;
     // A restarted node takes its port although old connections linger.
     socket.set_reuse_address(true)?;
     socket.bind(&address.into())?;
@@ -30,11 +34,17 @@ pub(crate) fn listen(address: SocketAddr) -> io::Result<TcpListener> {
 /// Connects; the host name is resolved anew each time, and its addresses are tried in turn.
 pub(crate) async fn connect(address: &str) -> Result<TcpStream, DialError> {
     let mut last = DialError::Network(format!("{address} has no address"));
-    let resolved = lookup_host(address).await.map_err(|error| DialError::Network(format!("{address}: {error}")))?;
+    let resolved = lookup_host(address)
+        .await
+        .map_err(|error| DialError::Network(format!("{address}: {error}")))?;
     for candidate in resolved {
         match timeout(CONNECT_DEADLINE, TcpStream::connect(candidate)).await {
             Ok(Ok(stream)) => return Ok(stream),
-            Err(_) => last = DialError::Network(format!("{candidate}: no answer within {CONNECT_DEADLINE:?}")),
+            Err(_) => {
+                last = DialError::Network(format!(
+                    "{candidate}: no answer within {CONNECT_DEADLINE:?}"
+                ))
+            }
             Ok(Err(error)) => last = DialError::Network(format!("{candidate}: {error}")),
         }
     }
@@ -44,7 +54,11 @@ pub(crate) async fn connect(address: &str) -> Result<TcpStream, DialError> {
 fn tune(stream: &TcpStream) -> io::Result<()> {
     let socket = SockRef::from(stream);
     socket.set_tcp_nodelay(true)?;
-    socket.set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE_IDLE).with_interval(KEEPALIVE_INTERVAL))?;
+    socket.set_tcp_keepalive(
+        &TcpKeepalive::new()
+            .with_time(KEEPALIVE_IDLE)
+            .with_interval(KEEPALIVE_INTERVAL),
+    )?;
     // Without it a frozen or partitioned peer is not noticed for minutes.
     socket.set_tcp_user_timeout(Some(UNACKNOWLEDGED_MAX))
 }
@@ -63,26 +77,55 @@ pub(crate) struct Wire {
 
 impl Wire {
     /// The side that connected. The host of `address` is sent as the server's name; who answers is checked after the Hello.
-    pub(crate) async fn dialled(tcp: TcpStream, identity: Option<&Identity>, address: &str) -> Result<Self, DialError> {
+    pub(crate) async fn dialled(
+        tcp: TcpStream,
+        identity: Option<&Identity>,
+        address: &str,
+    ) -> Result<Self, DialError> {
         let valve = prepare(&tcp)?;
         let Some(identity) = identity else {
-            return Ok(Self { stream: Box::new(tcp), certificates: None, valve });
+            return Ok(Self {
+                stream: Box::new(tcp),
+                certificates: None,
+                valve,
+            });
         };
         let name = name_of(address).map_err(DialError::Address)?;
-        let tls = TlsConnector::from(identity.client.clone()).connect(name, tcp).await.map_err(tls_error)?;
+        let tls = TlsConnector::from(identity.client.clone())
+            .connect(name, tcp)
+            .await
+            .map_err(tls_error)?;
         let certificates = tls.get_ref().1.peer_certificates().map(<[_]>::to_vec);
-        Ok(Self { stream: Box::new(tls), certificates, valve })
+        Ok(Self {
+            stream: Box::new(tls),
+            certificates,
+            valve,
+        })
     }
 
     /// The side that listened.
-    pub(crate) async fn accepted(tcp: TcpStream, identity: Option<&Identity>) -> Result<Self, DialError> {
+    pub(crate) async fn accepted(
+        tcp: TcpStream,
+        identity: Option<&Identity>,
+    ) -> Result<Self, DialError> {
         let valve = prepare(&tcp)?;
         let Some(identity) = identity else {
-            return Ok(Self { stream: Box::new(tcp), certificates: None, valve });
+            return Ok(Self {
+                stream: Box::new(tcp),
+                certificates: None,
+                valve,
+            });
         };
-        let tls = TlsAcceptor::from(identity.server.clone()).accept(tcp).await.map_err(tls_error)?;
+        let tls = TlsAcceptor::from(identity.server.clone())
+            .accept(tcp)
+            .await
+            .map_err(tls_error)?;
         let certificates = tls.get_ref().1.peer_certificates().map(<[_]>::to_vec);
-        Ok(Self { stream: Box::new(tls), certificates, valve })
+        Ok(Self {
+            stream: Box::new(tls),
+            certificates,
+            valve,
+        })
     }
 
     pub(crate) fn stream(&mut self) -> &mut (impl AsyncRead + AsyncWrite + Unpin) {
@@ -95,7 +138,13 @@ impl Wire {
 
     /// As the actor library takes it; `label` tells its sessions apart.
     pub(crate) fn into_external(self, label: String) -> (Valve, Box<dyn ClusterBidiStream>) {
-        (self.valve, Box::new(External { stream: self.stream, label }))
+        (
+            self.valve,
+            Box::new(External {
+                stream: self.stream,
+                label,
+            }),
+        )
     }
 }
 

@@ -16,7 +16,10 @@ use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::{ClientHello, ParsedCertificate, ResolvesServerCert, WebPkiClientVerifier};
 use rustls::sign::CertifiedKey;
-use rustls::{ClientConfig, DigitallySignedStruct, Error, RootCertStore, ServerConfig, SignatureScheme, version};
+use rustls::{
+    ClientConfig, DigitallySignedStruct, Error, RootCertStore, ServerConfig, SignatureScheme,
+    version,
+};
 
 /// Both sides' settings, read from the files.
 pub(crate) struct Identity {
@@ -27,23 +30,40 @@ pub(crate) struct Identity {
 /// What the certificate of the node at `address` (`host:port`) is for: a DNS name or an IP address.
 pub(crate) fn name_of(address: &str) -> Result<ServerName<'static>, String> {
     let host = host_of(address);
-    ServerName::try_from(host.to_owned()).map_err(|_invalid| format!("{host:?} is no name that a certificate can be for"))
+    ServerName::try_from(host.to_owned())
+        .map_err(|_invalid| format!("{host:?} is no name that a certificate can be for"))
 }
 
 impl Identity {
     /// Reads certificate, key and authority; the certificate must be for the host of the address `me`.
-    pub(crate) fn read(me: &str, cert: &Path, key: &Path, ca: &Path) -> Result<Self, CertificateError> {
+    pub(crate) fn read(
+        me: &str,
+        cert: &Path,
+        key: &Path,
+        ca: &Path,
+    ) -> Result<Self, CertificateError> {
         let chain = certificates(cert)?;
-        let fault = |file: &Path, fault: String| CertificateError::File { file: PathBuf::from(file), fault };
+        let fault = |file: &Path, fault: String| CertificateError::File {
+            file: PathBuf::from(file),
+            fault,
+        };
         is_of(&chain, me).map_err(|refusal| fault(cert, refusal.reason))?;
-        let secret = PrivateKeyDer::from_pem_file(key).map_err(|error| fault(key, format!("private key: {error}")))?;
+        let secret = PrivateKeyDer::from_pem_file(key)
+            .map_err(|error| fault(key, format!("private key: {error}")))?;
         let mut roots = RootCertStore::empty();
         for root in certificates(ca)? {
-            roots.add(root).map_err(|error| fault(ca, error.to_string()))?;
+            roots
+                .add(root)
+                .map_err(|error| fault(ca, error.to_string()))?;
         }
         let (roots, provider) = (Arc::new(roots), Arc::new(aws_lc_rs::default_provider()));
         Ok(Self {
-            server: Arc::new(server(&provider, &roots, chain.clone(), secret.clone_key())?),
+            server: Arc::new(server(
+                &provider,
+                &roots,
+                chain.clone(),
+                secret.clone_key(),
+            )?),
             client: Arc::new(client(provider, roots, chain, secret)?),
         })
     }
@@ -52,19 +72,33 @@ impl Identity {
 /// Whether a certificate chain is that of the node at an address.
 pub(crate) fn is_of(chain: &[CertificateDer<'_>], address: &str) -> Result<(), Refusal> {
     let refuse = |reason: String| Refusal::new(RefusalCode::Identity, reason);
-    let leaf = chain.first().ok_or_else(|| refuse("no certificate".to_owned()))?;
-    let certificate = ParsedCertificate::try_from(leaf).map_err(|error| refuse(error.to_string()))?;
+    let leaf = chain
+        .first()
+        .ok_or_else(|| refuse("no certificate".to_owned()))?;
+    let certificate =
+        ParsedCertificate::try_from(leaf).map_err(|error| refuse(error.to_string()))?;
     let name = name_of(address).map_err(refuse)?;
-    verify_server_name(&certificate, &name)
-        .map_err(|error| refuse(format!("the certificate is not for {}: {error}", name.to_str())))
+    verify_server_name(&certificate, &name).map_err(|error| {
+        refuse(format!(
+            "the certificate is not for {}: {error}",
+            name.to_str()
+        ))
+    })
 }
 
 fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, CertificateError> {
-    let fault = |fault: String| CertificateError::File { file: PathBuf::from(file), fault };
+    let fault = |fault: String| CertificateError::File {
+        file: PathBuf::from(file),
+        fault,
+    };
     let pem = fs::read(file).map_err(|error| fault(error.to_string()))?;
     let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&pem).collect();
     let found = found.map_err(|error| fault(error.to_string()))?;
-    if found.is_empty() { Err(fault("no certificate in it".to_owned())) } else { Ok(found) }
+    if found.is_empty() {
+        Err(fault("no certificate in it".to_owned()))
+    } else {
+        Ok(found)
+    }
 }
 
 fn server(
@@ -73,9 +107,10 @@ fn server(
     chain: Vec<CertificateDer<'static>>,
     key: PrivateKeyDer<'static>,
 ) -> Result<ServerConfig, Error> {
-    let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(roots), Arc::clone(provider))
-        .build()
-        .map_err(|error| Error::General(error.to_string()))?;
+    let verifier =
+        WebPkiClientVerifier::builder_with_provider(Arc::clone(roots), Arc::clone(provider))
+            .build()
+            .map_err(|error| Error::General(error.to_string()))?;
     let mut config = ServerConfig::builder_with_provider(Arc::clone(provider))
         .with_protocol_versions(&[&version::TLS13])?
         .with_client_cert_verifier(verifier)
@@ -91,7 +126,10 @@ fn client(
     chain: Vec<CertificateDer<'static>>,
     key: PrivateKeyDer<'static>,
 ) -> Result<ClientConfig, Error> {
-    let verifier = Arc::new(AnyNode { roots, provider: Arc::clone(&provider) });
+    let verifier = Arc::new(AnyNode {
+        roots,
+        provider: Arc::clone(&provider),
+    });
     let mut config = ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&version::TLS13])?
         .dangerous()
@@ -119,7 +157,13 @@ impl ServerCertVerifier for AnyNode {
     ) -> Result<ServerCertVerified, Error> {
         let certificate = ParsedCertificate::try_from(end_entity)?;
         let algorithms = self.provider.signature_verification_algorithms.all;
-        verify_server_cert_signed_by_trust_anchor(&certificate, &self.roots, intermediates, now, algorithms)?;
+        verify_server_cert_signed_by_trust_anchor(
+            &certificate,
+            &self.roots,
+            intermediates,
+            now,
+            algorithms,
+        )?;
         Ok(ServerCertVerified::assertion())
     }
 
@@ -138,11 +182,18 @@ impl ServerCertVerifier for AnyNode {
         cert: &CertificateDer<'_>,
         dss: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature(message, cert, dss, &self.provider.signature_verification_algorithms)
+        verify_tls13_signature(
+            message,
+            cert,
+            dss,
+            &self.provider.signature_verification_algorithms,
+        )
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.provider.signature_verification_algorithms.supported_schemes()
+        self.provider
+            .signature_verification_algorithms
+            .supported_schemes()
     }
 }
 
@@ -178,8 +229,12 @@ mod tests {
     #[test]
     fn a_certificate_is_for_hosts_whatever_the_port() {
         let is = |name: &str, address: &str| is_of(&chain(name), address).is_ok();
-        assert!(is("w-0.w.ns.svc", "w-0.w.ns.svc:4319") && !is("w-0.w.ns.svc", "w-1.w.ns.svc:4319"));
-        assert!(is("*.w.ns.svc", "w-1.w.ns.svc:4319") && !is("*.w.ns.svc", "w-1.other.ns.svc:4319"));
+        assert!(
+            is("w-0.w.ns.svc", "w-0.w.ns.svc:4319") && !is("w-0.w.ns.svc", "w-1.w.ns.svc:4319")
+        );
+        assert!(
+            is("*.w.ns.svc", "w-1.w.ns.svc:4319") && !is("*.w.ns.svc", "w-1.other.ns.svc:4319")
+        );
         assert!(is("10.0.0.7", "10.0.0.7:1") && !is("10.0.0.7", "10.0.0.8:1"));
         assert!(is("::1", "[::1]:4319"));
         assert!(is_of(&chain("a"), "_:1").is_err());

@@ -66,8 +66,10 @@ impl Batcher {
 
     /// Reads what the plugin wrote at a place.
     pub(crate) fn read(&mut self, at: Lsn, text: &[u8]) -> Result<Record, PumpError> {
-        let head: Head<'_> =
-            serde_json::from_slice(text).map_err(|error| PumpError::NotJson { at, reason: error.to_string() })?;
+        let head: Head<'_> = serde_json::from_slice(text).map_err(|error| PumpError::NotJson {
+            at,
+            reason: error.to_string(),
+        })?;
         Ok(match head.action {
             "B" => Record::Begin,
             "C" => Record::Commit,
@@ -78,7 +80,11 @@ impl Batcher {
 
     /// The change with its origin; where several are at one place, with their number.
     fn line(&mut self, at: Lsn, text: &[u8]) -> Result<Vec<u8>, PumpError> {
-        self.run = if self.run.0 == at { (at, self.run.1 + 1) } else { (at, 0) };
+        self.run = if self.run.0 == at {
+            (at, self.run.1 + 1)
+        } else {
+            (at, 0)
+        };
         let open = text.trim_ascii().strip_suffix(b"}").unwrap_or(text);
         let mut line = Vec::with_capacity(open.len() + self.origin.len() + 32);
         line.extend_from_slice(open);
@@ -88,9 +94,11 @@ impl Batcher {
         }
         line.extend_from_slice(b"}\n");
         match line.len() {
-            bytes if bytes > Settings::RECORD_BYTES_MAX => {
-                Err(PumpError::TooLarge { at, bytes, max: Settings::RECORD_BYTES_MAX })
-            }
+            bytes if bytes > Settings::RECORD_BYTES_MAX => Err(PumpError::TooLarge {
+                at,
+                bytes,
+                max: Settings::RECORD_BYTES_MAX,
+            }),
             _ => Ok(line),
         }
     }
@@ -118,7 +126,10 @@ impl Batcher {
     }
 
     pub(crate) fn push(&mut self, at: Lsn, line: &[u8]) {
-        assert!(self.open.changes == 0 || self.has_room(line), "invariant: a full batch is sent first");
+        assert!(
+            self.open.changes == 0 || self.has_room(line),
+            "invariant: a full batch is sent first"
+        );
         if self.open.changes == 0 {
             self.open.places.start = at;
         }
@@ -143,7 +154,13 @@ mod tests {
     fn batcher() -> Batcher {
         let mut settings = Settings::new("postgres://db", "s", "http://n");
         (settings.request_bytes_max, settings.request_changes_max) = (200, 3);
-        Batcher::new(&settings, &Origin { cluster: "7".into(), database: "a\"b".into() })
+        Batcher::new(
+            &settings,
+            &Origin {
+                cluster: "7".into(),
+                database: "a\"b".into(),
+            },
+        )
     }
 
     fn line(batcher: &mut Batcher, at: u64, text: &str) -> String {
@@ -160,12 +177,19 @@ mod tests {
         let mut batcher = batcher();
         batcher.begin();
         let first = line(&mut batcher, 5, INSERT);
-        assert_eq!(first, "{\"action\":\"I\",\"n\":1.10,\"cluster\":\"7\",\"database\":\"a\\\"b\"}\n");
+        assert_eq!(
+            first,
+            "{\"action\":\"I\",\"n\":1.10,\"cluster\":\"7\",\"database\":\"a\\\"b\"}\n"
+        );
         assert!(line(&mut batcher, 5, INSERT).ends_with(",\"ordinal\":1}\n"));
         assert!(line(&mut batcher, 5, INSERT).ends_with(",\"ordinal\":2}\n"));
         assert_eq!(line(&mut batcher, 6, INSERT), first);
         batcher.begin();
-        assert_eq!(line(&mut batcher, 6, INSERT), first, "sent again from its beginning, a transaction counts the same");
+        assert_eq!(
+            line(&mut batcher, 6, INSERT),
+            first,
+            "sent again from its beginning, a transaction counts the same"
+        );
     }
 
     #[test]
@@ -174,11 +198,27 @@ mod tests {
         let mut read = |text: &str| batcher.read(Lsn(1), text.as_bytes());
         assert_eq!(read(r#"{"action":"B"}"#).unwrap(), Record::Begin);
         assert_eq!(read(r#"{"action":"C"}"#).unwrap(), Record::Commit);
-        assert_eq!(read(r#"{"action":"M","content":"x"}"#).unwrap(), Record::Other);
-        for nonsense in ["", "{", "[]", r#"{"action":"I","n":NaN}"#, r#"{"action":"I"} {}"#, r#"{"xid":1}"#] {
-            assert!(matches!(read(nonsense), Err(PumpError::NotJson { at: Lsn(1), .. })), "{nonsense}");
+        assert_eq!(
+            read(r#"{"action":"M","content":"x"}"#).unwrap(),
+            Record::Other
+        );
+        for nonsense in [
+            "",
+            "{",
+            "[]",
+            r#"{"action":"I","n":NaN}"#,
+            r#"{"action":"I"} {}"#,
+            r#"{"xid":1}"#,
+        ] {
+            assert!(
+                matches!(read(nonsense), Err(PumpError::NotJson { at: Lsn(1), .. })),
+                "{nonsense}"
+            );
         }
-        let huge = format!(r#"{{"action":"I","n":"{}"}}"#, "x".repeat(Settings::RECORD_BYTES_MAX));
+        let huge = format!(
+            r#"{{"action":"I","n":"{}"}}"#,
+            "x".repeat(Settings::RECORD_BYTES_MAX)
+        );
         assert!(matches!(read(&huge), Err(PumpError::TooLarge { .. })));
     }
 
@@ -191,13 +231,21 @@ mod tests {
         assert!(!batcher.has_room(b"{}\n"), "three changes are the most");
         batcher.seen(Lsn(90));
         let half = batcher.take();
-        assert_eq!((half.changes, half.places, half.confirms), (3, Lsn(1)..Lsn(3), None), "the transaction goes on");
+        assert_eq!(
+            (half.changes, half.places, half.confirms),
+            (3, Lsn(1)..Lsn(3), None),
+            "the transaction goes on"
+        );
         batcher.push(Lsn(4), b"{}\n");
         batcher.commit(Lsn(9));
         batcher.begin();
         batcher.push(Lsn(11), b"{}\n");
         let rest = batcher.take();
-        assert_eq!((rest.changes, rest.confirms), (2, Some(Lsn(9))), "the next one is half-way");
+        assert_eq!(
+            (rest.changes, rest.confirms),
+            (2, Some(Lsn(9))),
+            "the next one is half-way"
+        );
         batcher.commit(Lsn(15));
         batcher.seen(Lsn(12));
         assert_eq!(batcher.take().confirms, Some(Lsn(15)), "never back");

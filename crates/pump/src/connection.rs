@@ -15,7 +15,8 @@ use crate::{PumpError, ServerError};
 const COPY_BOTH_TAG: u8 = b'W';
 
 /// How values are written: the same on every server, since rows without a key are told apart by their text.
-const OPTIONS: &str = "-c datestyle=ISO -c intervalstyle=postgres -c extra_float_digits=3 -c timezone=UTC";
+const OPTIONS: &str =
+    "-c datestyle=ISO -c intervalstyle=postgres -c extra_float_digits=3 -c timezone=UTC";
 
 trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
@@ -37,7 +38,10 @@ pub(crate) type TextRow = Vec<Option<String>>;
 impl Connection {
     /// Connected, authenticated, ready for a query.
     pub(crate) async fn open(address: &Address) -> Result<Self, PumpError> {
-        let mut connection = Self { stream: dial(&address.place).await?, inbox: BytesMut::new() };
+        let mut connection = Self {
+            stream: dial(&address.place).await?,
+            inbox: BytesMut::new(),
+        };
         let parameters = [
             ("user", address.user.as_str()),
             ("database", &address.database),
@@ -46,39 +50,60 @@ impl Connection {
             ("client_encoding", "UTF8"),
             ("options", OPTIONS),
         ];
-        connection.send(|out| frontend::startup_message(parameters, out)).await?;
+        connection
+            .send(|out| frontend::startup_message(parameters, out))
+            .await?;
         connection.authenticate(address).await?;
         connection.until_ready().await?;
         Ok(connection)
     }
 
     async fn authenticate(&mut self, address: &Address) -> Result<(), PumpError> {
-        let password = || address.password.as_deref().ok_or(PumpError::Authentication("a password; the URL has none"));
+        let password = || {
+            address
+                .password
+                .as_deref()
+                .ok_or(PumpError::Authentication("a password; the URL has none"))
+        };
         loop {
             match self.message().await? {
                 Message::AuthenticationOk => return Ok(()),
                 Message::AuthenticationCleartextPassword => {
                     let password = password()?.as_bytes();
-                    self.send(|out| frontend::password_message(password, out)).await?;
+                    self.send(|out| frontend::password_message(password, out))
+                        .await?;
                 }
                 Message::AuthenticationMd5Password(body) => {
-                    let hash = md5_hash(address.user.as_bytes(), password()?.as_bytes(), body.salt());
-                    self.send(|out| frontend::password_message(hash.as_bytes(), out)).await?;
+                    let hash =
+                        md5_hash(address.user.as_bytes(), password()?.as_bytes(), body.salt());
+                    self.send(|out| frontend::password_message(hash.as_bytes(), out))
+                        .await?;
                 }
                 Message::AuthenticationSasl(_) => self.scram(password()?).await?,
-                _ => return Err(PumpError::Authentication("an authentication that is not known here")),
+                _ => {
+                    return Err(PumpError::Authentication(
+                        "an authentication that is not known here",
+                    ));
+                }
             }
         }
     }
 
     /// SCRAM-SHA-256 without channel binding: there is no TLS to bind to.
     async fn scram(&mut self, password: &str) -> Result<(), PumpError> {
-        let mut scram = sasl::ScramSha256::new(password.as_bytes(), sasl::ChannelBinding::unsupported());
-        self.send(|out| frontend::sasl_initial_response(sasl::SCRAM_SHA_256, scram.message(), out)).await?;
-        let Message::AuthenticationSaslContinue(body) = self.message().await? else { return Err(unexpected("SCRAM")) };
+        let mut scram =
+            sasl::ScramSha256::new(password.as_bytes(), sasl::ChannelBinding::unsupported());
+        self.send(|out| frontend::sasl_initial_response(sasl::SCRAM_SHA_256, scram.message(), out))
+            .await?;
+        let Message::AuthenticationSaslContinue(body) = self.message().await? else {
+            return Err(unexpected("SCRAM"));
+        };
         scram.update(body.data())?;
-        self.send(|out| frontend::sasl_response(scram.message(), out)).await?;
-        let Message::AuthenticationSaslFinal(body) = self.message().await? else { return Err(unexpected("SCRAM")) };
+        self.send(|out| frontend::sasl_response(scram.message(), out))
+            .await?;
+        let Message::AuthenticationSaslFinal(body) = self.message().await? else {
+            return Err(unexpected("SCRAM"));
+        };
         Ok(scram.finish(body.data())?)
     }
 
@@ -86,7 +111,9 @@ impl Connection {
         loop {
             match self.message().await? {
                 Message::ReadyForQuery(_) => return Ok(()),
-                Message::ParameterStatus(body) if body.name()? == "server_encoding" => check_encoding(body.value()?)?,
+                Message::ParameterStatus(body) if body.name()? == "server_encoding" => {
+                    check_encoding(body.value()?)?
+                }
                 _ => {}
             }
         }
@@ -99,7 +126,9 @@ impl Connection {
         loop {
             match self.message().await? {
                 Message::DataRow(row) => {
-                    let texts = row.ranges().map(|range| Ok(range.map(|range| text(&row.buffer()[range]))));
+                    let texts = row
+                        .ranges()
+                        .map(|range| Ok(range.map(|range| text(&row.buffer()[range]))));
                     rows.push(texts.collect()?);
                 }
                 Message::ReadyForQuery(_) => return Ok(rows),
@@ -141,11 +170,15 @@ impl Connection {
     }
 
     fn parse(&mut self) -> Result<Option<Incoming>, PumpError> {
-        let Some(header) = backend::Header::parse(&self.inbox)? else { return Ok(None) };
+        let Some(header) = backend::Header::parse(&self.inbox)? else {
+            return Ok(None);
+        };
         if header.tag() == COPY_BOTH_TAG {
             let length = usize::try_from(header.len()).map_or(usize::MAX, |length| length + 1);
             let is_whole = self.inbox.len() >= length;
-            return Ok(is_whole.then(|| drop(self.inbox.split_to(length))).map(|()| Incoming::CopyBoth));
+            return Ok(is_whole
+                .then(|| drop(self.inbox.split_to(length)))
+                .map(|()| Incoming::CopyBoth));
         }
         match Message::parse(&mut self.inbox)? {
             Some(Message::ErrorResponse(body)) => Err(server_error(body.fields())?.named()),
@@ -206,7 +239,11 @@ async fn dial(place: &Place) -> Result<Box<dyn Stream>, PumpError> {
 }
 
 fn check_encoding(encoding: &str) -> Result<(), PumpError> {
-    if encoding == "UTF8" { Ok(()) } else { Err(PumpError::Encoding(encoding.to_owned())) }
+    if encoding == "UTF8" {
+        Ok(())
+    } else {
+        Err(PumpError::Encoding(encoding.to_owned()))
+    }
 }
 
 fn unexpected(after: &str) -> PumpError {
@@ -227,5 +264,8 @@ fn server_error(mut fields: ErrorFields<'_>) -> Result<ServerError, PumpError> {
             _ => {}
         }
     }
-    Ok(ServerError { code, message: said.join("; ") })
+    Ok(ServerError {
+        code,
+        message: said.join("; "),
+    })
 }

@@ -44,10 +44,14 @@ pub enum PumpError {
         database: String,
     },
     /// The server kept as much of its log as it may, and the pump was away for longer.
-    #[error("slot `{0}` is lost: the server has removed what it needs; drop it and create it again")]
+    #[error(
+        "slot `{0}` is lost: the server has removed what it needs; drop it and create it again"
+    )]
     SlotLost(String),
     /// wal2json is not installed on the server, or not allowed there.
-    #[error("the server has no plugin wal2json, or `output_plugin_libraries` does not name it: {0}")]
+    #[error(
+        "the server has no plugin wal2json, or `output_plugin_libraries` does not name it: {0}"
+    )]
     PluginMissing(ServerError),
     /// The role may not replicate.
     #[error("the role may not replicate: it needs REPLICATION and, for tables, no more: {0}")]
@@ -105,11 +109,17 @@ pub enum PumpError {
 
 impl PumpError {
     pub(crate) fn setting(name: &'static str, reason: impl Into<String>) -> Self {
-        Self::Setting { name, reason: reason.into() }
+        Self::Setting {
+            name,
+            reason: reason.into(),
+        }
     }
 
     pub(crate) fn closed() -> Self {
-        Self::Connection(std::io::Error::new(std::io::ErrorKind::UnexpectedEof, "the connection was closed"))
+        Self::Connection(std::io::Error::new(
+            std::io::ErrorKind::UnexpectedEof,
+            "the connection was closed",
+        ))
     }
 
     /// Whether the same may succeed later.
@@ -165,11 +175,20 @@ mod tests {
 
     #[test]
     fn waiting_helps_where_the_state_passes() {
-        let server = |code: &str, message: &str| ServerError { code: code.into(), message: message.into() }.named();
+        let server = |code: &str, message: &str| {
+            ServerError {
+                code: code.into(),
+                message: message.into(),
+            }
+            .named()
+        };
         for (code, message) in [
             ("55006", "replication slot \"s\" is active for PID 7"),
             ("57P03", "the database system is starting up"),
-            ("57P01", "terminating connection due to administrator command"),
+            (
+                "57P01",
+                "terminating connection due to administrator command",
+            ),
             ("53300", "too many clients"),
             ("58030", "could not read"),
         ] {
@@ -180,15 +199,30 @@ mod tests {
             ("28P01", "password authentication failed"),
             ("55000", "logical decoding requires wal_level >= logical"),
             ("53400", "all replication slots are in use"),
-            ("58P01", "could not access file \"wal2json\": No such file or directory"),
-            ("42501", "library \"wal2json\" may not be used as an output plugin; parameter \"output_plugin_libraries\""),
+            (
+                "58P01",
+                "could not access file \"wal2json\": No such file or directory",
+            ),
+            (
+                "42501",
+                "library \"wal2json\" may not be used as an output plugin; parameter \"output_plugin_libraries\"",
+            ),
             ("42704", "replication slot \"s\" does not exist"),
             ("3D000", "database does not exist"),
         ] {
             assert!(!server(code, message).is_retryable(), "{code}");
         }
-        assert!(matches!(server("42501", "see \"output_plugin_libraries\""), PumpError::PluginMissing(_)));
+        assert!(matches!(
+            server("42501", "see \"output_plugin_libraries\""),
+            PumpError::PluginMissing(_)
+        ));
         assert!(PumpError::closed().is_retryable());
-        assert!(!PumpError::NodeRefuses { status: 401, reason: String::new() }.is_retryable());
+        assert!(
+            !PumpError::NodeRefuses {
+                status: 401,
+                reason: String::new()
+            }
+            .is_retryable()
+        );
     }
 }

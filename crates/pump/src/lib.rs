@@ -59,13 +59,18 @@ pub struct Report {
 ///
 /// # Errors
 /// A [`PumpError`] that waiting does not cure: settings, permissions, a missing slot or plugin, a request the node refuses.
-pub async fn run(settings: Settings, shutdown: impl Future<Output = ()> + Send) -> Result<Report, PumpError> {
+pub async fn run(
+    settings: Settings,
+    shutdown: impl Future<Output = ()> + Send,
+) -> Result<Report, PumpError> {
     let shutdown = shutdown.shared();
     let mut session = Session::new(settings)?;
     let mut waits = session.waits();
     loop {
         let before = session.report();
-        let Err(error) = session.run(shutdown.clone()).await else { return Ok(session.report()) };
+        let Err(error) = session.run(shutdown.clone()).await else {
+            return Ok(session.report());
+        };
         if !error.is_retryable() {
             return Err(error);
         }

@@ -20,6 +20,9 @@ mod tests {
     #[test]
     fn it_is_written_as_postgresql_writes_it() {
         assert_eq!(Lsn(0x16_B374_D848).to_string(), "16/B374D848");
-        assert_eq!((Lsn(0).to_string(), Lsn(u64::MAX).to_string()), ("0/0".into(), "FFFFFFFF/FFFFFFFF".into()));
+        assert_eq!(
+            (Lsn(0).to_string(), Lsn(u64::MAX).to_string()),
+            ("0/0".into(), "FFFFFFFF/FFFFFFFF".into())
+        );
     }
 }

@@ -25,7 +25,10 @@ pub(crate) struct Replication(Connection);
 
 impl Replication {
     /// Sends the command that begins it.
-    pub(crate) async fn start(mut connection: Connection, command: &str) -> Result<Self, PumpError> {
+    pub(crate) async fn start(
+        mut connection: Connection,
+        command: &str,
+    ) -> Result<Self, PumpError> {
         connection.copy_both(command).await?;
         Ok(Self(connection))
     }
@@ -35,7 +38,9 @@ impl Replication {
         loop {
             match self.0.next().await? {
                 Incoming::Message(Message::CopyData(body)) => return frame(body.into_bytes()),
-                Incoming::Message(Message::CopyDone | Message::CommandComplete(_) | Message::ReadyForQuery(_)) => {
+                Incoming::Message(
+                    Message::CopyDone | Message::CommandComplete(_) | Message::ReadyForQuery(_),
+                ) => {
                     return Err(PumpError::closed());
                 }
                 _ => {}
@@ -45,13 +50,18 @@ impl Replication {
 
     /// Tells the server that it may forget what is below `confirmed`.
     pub(crate) async fn confirm(&mut self, confirmed: Lsn) -> Result<(), PumpError> {
-        self.0.send_copy_data(&status(confirmed, SystemTime::now())).await
+        self.0
+            .send_copy_data(&status(confirmed, SystemTime::now()))
+            .await
     }
 
     /// Ends the stream and waits until the server has, too: then it has read the last confirmation.
     pub(crate) async fn finish(mut self) -> Result<(), PumpError> {
         self.0.send_copy_done().await?;
-        while !matches!(self.0.next().await?, Incoming::Message(Message::ReadyForQuery(_))) {}
+        while !matches!(
+            self.0.next().await?,
+            Incoming::Message(Message::ReadyForQuery(_))
+        ) {}
         self.0.terminate().await
     }
 }
@@ -70,16 +80,24 @@ fn frame(mut bytes: Bytes) -> Result<Frame, PumpError> {
             bytes.advance(1);
             let end = Lsn(bytes.get_u64());
             bytes.advance(8);
-            Ok(Frame::KeepAlive { end, wants_reply: bytes.get_u8() != 0 })
+            Ok(Frame::KeepAlive {
+                end,
+                wants_reply: bytes.get_u8() != 0,
+            })
         }
-        _ => Err(PumpError::Protocol(format!("a message of the stream that is not known: {:?}", bytes.first()))),
+        _ => Err(PumpError::Protocol(format!(
+            "a message of the stream that is not known: {:?}",
+            bytes.first()
+        ))),
     }
 }
 
 /// Written, flushed, applied: for us all the same.
 fn status(confirmed: Lsn, now: SystemTime) -> BytesMut {
     let epoch = UNIX_EPOCH + Duration::from_secs(EPOCH_SECONDS);
-    let micros = now.duration_since(epoch).map_or(0, |since| u64::try_from(since.as_micros()).unwrap_or(u64::MAX));
+    let micros = now.duration_since(epoch).map_or(0, |since| {
+        u64::try_from(since.as_micros()).unwrap_or(u64::MAX)
+    });
     let mut out = BytesMut::new();
     out.put_u8(b'r');
     (0..3).for_each(|_| out.put_u64(confirmed.0));
@@ -94,10 +112,35 @@ mod tests {
 
     #[test]
     fn frames_are_read_and_what_is_cut_is_an_error() {
-        let data = [&b"w"[..], &7_u64.to_be_bytes(), &8_u64.to_be_bytes(), &9_u64.to_be_bytes(), b"{}"].concat();
-        assert_eq!(frame(data.clone().into()).unwrap(), Frame::Data { at: Lsn(7), text: Bytes::from_static(b"{}") });
-        let alive = [&b"k"[..], &7_u64.to_be_bytes(), &8_u64.to_be_bytes(), b"\x01"].concat();
-        assert_eq!(frame(alive.clone().into()).unwrap(), Frame::KeepAlive { end: Lsn(7), wants_reply: true });
+        let data = [
+            &b"w"[..],
+            &7_u64.to_be_bytes(),
+            &8_u64.to_be_bytes(),
+            &9_u64.to_be_bytes(),
+            b"{}",
+        ]
+        .concat();
+        assert_eq!(
+            frame(data.clone().into()).unwrap(),
+            Frame::Data {
+                at: Lsn(7),
+                text: Bytes::from_static(b"{}")
+            }
+        );
+        let alive = [
+            &b"k"[..],
+            &7_u64.to_be_bytes(),
+            &8_u64.to_be_bytes(),
+            b"\x01",
+        ]
+        .concat();
+        assert_eq!(
+            frame(alive.clone().into()).unwrap(),
+            Frame::KeepAlive {
+                end: Lsn(7),
+                wants_reply: true
+            }
+        );
         for cut in [&data[..20], &alive[..17], b"x", b""] {
             assert!(frame(Bytes::copy_from_slice(cut)).is_err(), "{cut:?}");
         }
@@ -106,7 +149,10 @@ mod tests {
     #[test]
     fn a_confirmation_counts_time_from_the_year_2000() {
         let out = status(Lsn(5), UNIX_EPOCH + Duration::from_secs(EPOCH_SECONDS + 1));
-        assert_eq!((out.len(), out[0], out[8], out[16], out[24]), (34, b'r', 5, 5, 5));
+        assert_eq!(
+            (out.len(), out[0], out[8], out[16], out[24]),
+            (34, b'r', 5, 5, 5)
+        );
         assert_eq!(out[25..33], 1_000_000_u64.to_be_bytes());
     }
 }

@@ -45,7 +45,12 @@ impl Session {
     pub(crate) fn new(settings: Settings) -> Result<Self, PumpError> {
         settings.check()?;
         let (address, node) = (Address::parse(&settings.url)?, Node::new(&settings)?);
-        Ok(Self { settings, address, node, report: Report::default() })
+        Ok(Self {
+            settings,
+            address,
+            node,
+            report: Report::default(),
+        })
     }
 
     pub(crate) fn report(&self) -> Report {
@@ -57,7 +62,10 @@ impl Session {
     }
 
     /// Connects and pumps until `shutdown`.
-    pub(crate) async fn run(&mut self, shutdown: impl Future<Output = ()> + Clone) -> Result<(), PumpError> {
+    pub(crate) async fn run(
+        &mut self,
+        shutdown: impl Future<Output = ()> + Clone,
+    ) -> Result<(), PumpError> {
         let mut streaming = tokio::select! {
             streaming = self.connect() => streaming?,
             () = shutdown.clone() => return Ok(()),
@@ -85,10 +93,19 @@ impl Session {
         tracing::info!(slot = %self.settings.slot, database = %origin.database, to = %self.settings.to, "streaming");
         let mut status = interval(self.settings.status_interval);
         status.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        Ok(Streaming { stream, batcher: Batcher::new(&self.settings, &origin), status, due: None })
+        Ok(Streaming {
+            stream,
+            batcher: Batcher::new(&self.settings, &origin),
+            status,
+            due: None,
+        })
     }
 
-    async fn step(&mut self, streaming: &mut Streaming, shutdown: impl Future<Output = ()> + Clone) -> Result<Flow, PumpError> {
+    async fn step(
+        &mut self,
+        streaming: &mut Streaming,
+        shutdown: impl Future<Output = ()> + Clone,
+    ) -> Result<Flow, PumpError> {
         let due = streaming.due;
         tokio::select! {
             biased;
@@ -130,7 +147,9 @@ impl Session {
                         }
                     }
                     streaming.batcher.push(at, &line);
-                    streaming.due.get_or_insert_with(|| Instant::now() + self.settings.linger);
+                    streaming
+                        .due
+                        .get_or_insert_with(|| Instant::now() + self.settings.linger);
                 }
                 Record::Other => {}
             },
@@ -139,7 +158,12 @@ impl Session {
     }
 
     /// A change that can never be delivered ends the pump, unless it is told to pass over such changes.
-    fn read(&mut self, streaming: &mut Streaming, at: Lsn, text: &[u8]) -> Result<Record, PumpError> {
+    fn read(
+        &mut self,
+        streaming: &mut Streaming,
+        at: Lsn,
+        text: &[u8],
+    ) -> Result<Record, PumpError> {
         match streaming.batcher.read(at, text) {
             Err(error) if self.settings.skip_rejected => {
                 tracing::error!(%error, "passed over");
@@ -158,7 +182,10 @@ impl Session {
     }
 
     fn confirmed(&mut self, batch: &Batch) {
-        self.report.confirmed = self.report.confirmed.max(batch.confirms.unwrap_or_default());
+        self.report.confirmed = self
+            .report
+            .confirmed
+            .max(batch.confirms.unwrap_or_default());
     }
 
     /// Sends the open batch until it is answered, while PostgreSQL hears that we are alive.
@@ -192,7 +219,12 @@ impl Session {
     fn count(&mut self, batch: &Batch, answer: &Answer) -> Result<(), PumpError> {
         if answer.rejected > 0 {
             let (count, reasons) = (answer.rejected, answer.reasons());
-            let error = PumpError::Rejected { count, from: batch.places.start, to: batch.places.end, reasons };
+            let error = PumpError::Rejected {
+                count,
+                from: batch.places.start,
+                to: batch.places.end,
+                reasons,
+            };
             if !self.settings.skip_rejected {
                 return Err(error);
             }
@@ -207,13 +239,21 @@ impl Session {
 }
 
 /// Sends a request until the node has taken it or says that it never will.
-async fn post_until_answered(node: &Node, body: Bytes, mut waits: Waits) -> Result<Answer, PumpError> {
+async fn post_until_answered(
+    node: &Node,
+    body: Bytes,
+    mut waits: Waits,
+) -> Result<Answer, PumpError> {
     loop {
         let error = match node.post(body.clone()).await {
             Err(error) if error.is_retryable() => error,
             answered => return answered,
         };
-        let told = if let PumpError::NodeAway { retry_after, .. } = &error { *retry_after } else { None };
+        let told = if let PumpError::NodeAway { retry_after, .. } = &error {
+            *retry_after
+        } else {
+            None
+        };
         let wait = waits.next_wait().max(told.unwrap_or_default());
         tracing::warn!(%error, ?wait, "not taken, sent again later");
         sleep(wait).await;

@@ -64,16 +64,28 @@ impl Settings {
 
     pub(crate) fn check(&self) -> Result<(), PumpError> {
         let is_slot_name = |name: &str| {
-            (1..=63).contains(&name.len()) && name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_'))
+            (1..=63).contains(&name.len())
+                && name
+                    .bytes()
+                    .all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_'))
         };
         if !is_slot_name(&self.slot) {
-            return Err(PumpError::setting("slot", "must be 1 to 63 lower-case letters, digits and underscores"));
+            return Err(PumpError::setting(
+                "slot",
+                "must be 1 to 63 lower-case letters, digits and underscores",
+            ));
         }
         if !(1..=Self::RECORD_BYTES_MAX).contains(&self.request_bytes_max) {
-            return Err(PumpError::setting("request_bytes_max", format!("must be 1 to {}", Self::RECORD_BYTES_MAX)));
+            return Err(PumpError::setting(
+                "request_bytes_max",
+                format!("must be 1 to {}", Self::RECORD_BYTES_MAX),
+            ));
         }
         if self.request_changes_max == 0 || self.status_interval.is_zero() {
-            return Err(PumpError::setting("request_changes_max, status_interval", "must be more than 0"));
+            return Err(PumpError::setting(
+                "request_changes_max, status_interval",
+                "must be more than 0",
+            ));
         }
         Ok(())
     }
@@ -82,7 +94,10 @@ impl Settings {
 impl std::fmt::Debug for Settings {
     /// Without the URL and the headers: they hold passwords.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Settings").field("slot", &self.slot).field("to", &self.to).finish_non_exhaustive()
+        f.debug_struct("Settings")
+            .field("slot", &self.slot)
+            .field("to", &self.to)
+            .finish_non_exhaustive()
     }
 }
 
@@ -100,11 +115,29 @@ mod tests {
         assert_eq!(with(|_| ()), Ok(()));
         for slot in ["", "Shop", "a-b", "a\"b"] {
             let settings = Settings::new("postgres://db", slot, "http://n");
-            assert!(settings.check().unwrap_err().to_string().contains("slot: must be 1 to 63"), "{slot}");
+            assert!(
+                settings
+                    .check()
+                    .unwrap_err()
+                    .to_string()
+                    .contains("slot: must be 1 to 63"),
+                "{slot}"
+            );
         }
-        assert!(with(|settings| settings.request_bytes_max = 0).unwrap_err().contains("request_bytes_max"));
-        assert!(with(|settings| settings.request_changes_max = 0).unwrap_err().contains("request_changes_max"));
-        let shown = format!("{:?}", Settings::new("postgres://u:secret@db", "s", "http://n"));
+        assert!(
+            with(|settings| settings.request_bytes_max = 0)
+                .unwrap_err()
+                .contains("request_bytes_max")
+        );
+        assert!(
+            with(|settings| settings.request_changes_max = 0)
+                .unwrap_err()
+                .contains("request_changes_max")
+        );
+        let shown = format!(
+            "{:?}",
+            Settings::new("postgres://u:secret@db", "s", "http://n")
+        );
         assert!(!shown.contains("secret"), "{shown}");
     }
 }

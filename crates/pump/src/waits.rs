@@ -13,8 +13,13 @@ pub(crate) struct Waits {
 
 impl Waits {
     pub(crate) fn new(shortest: Duration, longest: Duration) -> Self {
-        let builder = ExponentialBuilder::new().with_min_delay(shortest).with_max_delay(longest);
-        Self { waits: builder.with_jitter().without_max_times().build(), longest }
+        let builder = ExponentialBuilder::new()
+            .with_min_delay(shortest)
+            .with_max_delay(longest);
+        Self {
+            waits: builder.with_jitter().without_max_times().build(),
+            longest,
+        }
     }
 
     pub(crate) fn next_wait(&mut self) -> Duration {

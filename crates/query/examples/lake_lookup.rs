@@ -34,18 +34,27 @@ struct Lookup {
 async fn lookup(cold: &Cold, engine: &Engine, trace: u64) -> Lookup {
     cold.store.take("");
     let began = Instant::now();
-    let found = engine.trace(&TenantId::default(), &cold::trace(trace)).await.expect("reads");
+    let found = engine
+        .trace(&TenantId::default(), &cold::trace(trace))
+        .await
+        .expect("reads");
     let ms = began.elapsed().as_secs_f64() * 1_000.0;
     assert_eq!(found.len() as u64, SPANS, "trace {trace}");
     let files = cold.store.take(".parquet");
-    Lookup { opened: files.len(), requests: files.values().sum::<usize>() + cold.store.take("").values().sum::<usize>(), ms }
+    Lookup {
+        opened: files.len(),
+        requests: files.values().sum::<usize>() + cold.store.take("").values().sum::<usize>(),
+        ms,
+    }
 }
 
 /// Bytes of the filters of a column in a file.
 fn filter_bytes(footer: &ParquetMetaData, column: &str) -> i64 {
     let chunks = footer.row_groups().iter().flat_map(|group| group.columns());
     let ours = chunks.filter(|chunk| chunk.column_path().string() == column);
-    ours.filter_map(|chunk| chunk.bloom_filter_length()).map(i64::from).sum()
+    ours.filter_map(|chunk| chunk.bloom_filter_length())
+        .map(i64::from)
+        .sum()
 }
 
 async fn weight(cold: &Cold) -> Value {
@@ -60,8 +69,11 @@ async fn weight(cold: &Cold) -> Value {
         }
     }
     let each = |bytes: i64| bytes as f64 / rows as f64;
-    let by_column: serde_json::Map<_, _> =
-        FileFilter::IDS.iter().zip(filters).map(|(column, bytes)| (column.name().to_owned(), each(bytes).into())).collect();
+    let by_column: serde_json::Map<_, _> = FileFilter::IDS
+        .iter()
+        .zip(filters)
+        .map(|(column, bytes)| (column.name().to_owned(), each(bytes).into()))
+        .collect();
     let kept = std::fs::read_dir(cold.kept())
         .expect("a folder")
         .map(|file| file.and_then(|file| file.metadata()).expect("a file").len());
@@ -83,7 +95,10 @@ fn of(lookups: &[Lookup]) -> Value {
 
 #[tokio::main]
 async fn main() -> std::io::Result<()> {
-    let numbers: Vec<u64> = std::env::args().skip(1).map(|word| word.parse().expect("a number")).collect();
+    let numbers: Vec<u64> = std::env::args()
+        .skip(1)
+        .map(|word| word.parse().expect("a number"))
+        .collect();
     let number = |place: usize, default| numbers.get(place).copied().unwrap_or(default);
     let (files, rows, count) = (number(0, 300), number(1, 1_000), number(2, 50));
     let cold = Cold::new().await;

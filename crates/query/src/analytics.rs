@@ -46,9 +46,16 @@ impl Engine {
         now_us: i64,
     ) -> Result<proto::TrackResponse, QueryError> {
         let track = track::Track::of(request, now_us)?;
-        let asked = Asked { tenant, question: Question::Track(request.clone()), now_us };
+        let asked = Asked {
+            tenant,
+            question: Question::Track(request.clone()),
+            now_us,
+        };
         let (points, coverage) = self.analyse(&asked, &track, &track.range).await?;
-        Ok(proto::TrackResponse { points: track.answer(points, now_us)?, coverage: Some(coverage) })
+        Ok(proto::TrackResponse {
+            points: track.answer(points, now_us)?,
+            coverage: Some(coverage),
+        })
     }
 
     /// How far actors get.
@@ -62,9 +69,16 @@ impl Engine {
         now_us: i64,
     ) -> Result<proto::FunnelResponse, QueryError> {
         let funnel = funnel::Funnel::of(request, now_us)?;
-        let asked = Asked { tenant, question: Question::Funnel(request.clone()), now_us };
+        let asked = Asked {
+            tenant,
+            question: Question::Funnel(request.clone()),
+            now_us,
+        };
         let (groups, coverage) = self.analyse(&asked, &funnel, &funnel.range).await?;
-        Ok(proto::FunnelResponse { groups: funnel.answer(groups), coverage: Some(coverage) })
+        Ok(proto::FunnelResponse {
+            groups: funnel.answer(groups),
+            coverage: Some(coverage),
+        })
     }
 
     /// Who comes back.
@@ -78,9 +92,16 @@ impl Engine {
         now_us: i64,
     ) -> Result<proto::CohortResponse, QueryError> {
         let cohort = cohort::CohortSpec::of(request, now_us)?;
-        let asked = Asked { tenant, question: Question::Cohort(request.clone()), now_us };
+        let asked = Asked {
+            tenant,
+            question: Question::Cohort(request.clone()),
+            now_us,
+        };
         let (cohorts, coverage) = self.analyse(&asked, &cohort, &cohort.range).await?;
-        Ok(proto::CohortResponse { cohorts: cohort.answer(cohorts, now_us), coverage: Some(coverage) })
+        Ok(proto::CohortResponse {
+            cohorts: cohort.answer(cohorts, now_us),
+            coverage: Some(coverage),
+        })
     }
 
     /// Events of one kind for each of another.
@@ -94,9 +115,18 @@ impl Engine {
         now_us: i64,
     ) -> Result<proto::RatioResponse, QueryError> {
         let ratio = ratio::Ratio::of(request, now_us)?;
-        let asked = Asked { tenant, question: Question::Ratio(request.clone()), now_us };
+        let asked = Asked {
+            tenant,
+            question: Question::Ratio(request.clone()),
+            now_us,
+        };
         let ((a, b), coverage) = self.analyse(&asked, &ratio, &ratio.range).await?;
         let value = if b == 0 { 0.0 } else { a as f64 / b as f64 };
-        Ok(proto::RatioResponse { a, b, value, coverage: Some(coverage) })
+        Ok(proto::RatioResponse {
+            a,
+            b,
+            value,
+            coverage: Some(coverage),
+        })
     }
 }

@@ -37,14 +37,27 @@ impl Condition {
     /// that is neither true nor false, or that asks for more than one event (aggregates, subqueries).
     pub fn compile(text: &str) -> Result<Self, QueryError> {
         if text.len() > TEXT_BYTES_MAX {
-            return Err(invalid(format!("the condition has {} bytes, limit {TEXT_BYTES_MAX}", text.len())));
+            return Err(invalid(format!(
+                "the condition has {} bytes, limit {TEXT_BYTES_MAX}",
+                text.len()
+            )));
         }
         let context = context();
         let expression = planned(text, &context, &described(Column::ALL)?)?;
-        let columns: Vec<_> = Column::ALL.iter().copied().filter(|column| names(&expression, *column)).collect();
+        let columns: Vec<_> = Column::ALL
+            .iter()
+            .copied()
+            .filter(|column| names(&expression, *column))
+            .collect();
         let needs = needs::of(&expression);
-        let compiled = context.create_physical_expr(expression, &described(&columns)?).map_err(|error| located(&error))?;
-        let condition = Self { columns, expression: compiled, needs };
+        let compiled = context
+            .create_physical_expr(expression, &described(&columns)?)
+            .map_err(|error| located(&error))?;
+        let condition = Self {
+            columns,
+            expression: compiled,
+            needs,
+        };
         // What cannot be computed row by row shows here, and not in the middle of a stream.
         condition.evaluate(&RecordBatch::new_empty(schema_of(&condition.columns)))?;
         Ok(condition)
@@ -61,16 +74,26 @@ impl Condition {
     ///
     /// # Errors
     /// [`QueryError::InvalidSql`] when it cannot be computed for one of them, as a division by zero.
-    pub fn matches<'a>(&self, rows: impl IntoIterator<Item = (ShardId, Seq, Row<'a>)>) -> Result<Vec<bool>, QueryError> {
+    pub fn matches<'a>(
+        &self,
+        rows: impl IntoIterator<Item = (ShardId, Seq, Row<'a>)>,
+    ) -> Result<Vec<bool>, QueryError> {
         let mut columns = ColumnsBuilder::new(&self.columns);
-        columns.extend(rows).map_err(|error| QueryError::Internal(format!("row in the log: {error}")))?;
+        columns
+            .extend(rows)
+            .map_err(|error| QueryError::Internal(format!("row in the log: {error}")))?;
         let truth = self.evaluate(&columns.finish())?;
         Ok(truth.iter().map(|one| one == Some(true)).collect())
     }
 
     fn evaluate(&self, batch: &RecordBatch) -> Result<BooleanArray, QueryError> {
-        let value = self.expression.evaluate(batch).map_err(|error| located(&error))?;
-        let array = value.into_array(batch.num_rows()).map_err(|error| located(&error))?;
+        let value = self
+            .expression
+            .evaluate(batch)
+            .map_err(|error| located(&error))?;
+        let array = value
+            .into_array(batch.num_rows())
+            .map_err(|error| located(&error))?;
         Ok(array.as_boolean().clone())
     }
 }
@@ -79,13 +102,25 @@ impl Condition {
 ///
 /// # Errors
 /// As [`Condition::compile`].
-pub(crate) fn planned(text: &str, session: &SessionContext, schema: &DFSchema) -> Result<Expr, QueryError> {
+pub(crate) fn planned(
+    text: &str,
+    session: &SessionContext,
+    schema: &DFSchema,
+) -> Result<Expr, QueryError> {
     let parsed = guard::condition(text).map_err(without_statements)?;
-    let expression = session.state().create_logical_expr_from_sql_expr(parsed, schema).map_err(|error| located(&error))?;
+    let expression = session
+        .state()
+        .create_logical_expr_from_sql_expr(parsed, schema)
+        .map_err(|error| located(&error))?;
     if folds(&expression).map_err(|error| located(&error))? {
-        return Err(invalid("an aggregate inside a condition is not allowed".to_owned()));
+        return Err(invalid(
+            "an aggregate inside a condition is not allowed".to_owned(),
+        ));
     }
-    match expression.get_type(schema).map_err(|error| located(&error))? {
+    match expression
+        .get_type(schema)
+        .map_err(|error| located(&error))?
+    {
         DataType::Boolean => Ok(expression),
         kind => Err(invalid(format!("{text:?} is {kind}, not true or false"))),
     }
@@ -93,7 +128,12 @@ pub(crate) fn planned(text: &str, session: &SessionContext, schema: &DFSchema) -
 
 /// Whether it asks for more than one row.
 fn folds(expression: &Expr) -> datafusion::error::Result<bool> {
-    expression.exists(|part| Ok(matches!(part, Expr::AggregateFunction(_) | Expr::WindowFunction(_))))
+    expression.exists(|part| {
+        Ok(matches!(
+            part,
+            Expr::AggregateFunction(_) | Expr::WindowFunction(_)
+        ))
+    })
 }
 
 pub(crate) fn context() -> SessionContext {
@@ -109,7 +149,10 @@ fn described(columns: &[Column]) -> Result<DFSchema, QueryError> {
 }
 
 fn names(expression: &Expr, column: Column) -> bool {
-    expression.column_refs().iter().any(|named| named.name == column.name())
+    expression
+        .column_refs()
+        .iter()
+        .any(|named| named.name == column.name())
 }
 
 /// A condition is no statement: which of those are allowed does not help.
@@ -129,7 +172,10 @@ pub(crate) fn located(error: &DataFusionError) -> QueryError {
     let message = error.strip_backtrace();
     let span = error.diagnostic().and_then(|diagnostic| diagnostic.span);
     match span {
-        Some(span) => invalid(format!("{message} at Line: {}, Column: {}", span.start.line, span.start.column)),
+        Some(span) => invalid(format!(
+            "{message} at Line: {}, Column: {}",
+            span.start.line, span.start.column
+        )),
         None => invalid(message),
     }
 }
@@ -161,19 +207,41 @@ mod tests {
 
     fn matching(text: &str) -> Vec<usize> {
         let batch = batch();
-        let rows = batch.rows().zip(1..).map(|(row, seq)| (ShardId(0), Seq(seq), row));
+        let rows = batch
+            .rows()
+            .zip(1..)
+            .map(|(row, seq)| (ShardId(0), Seq(seq), row));
         let truth = Condition::compile(text).unwrap().matches(rows).unwrap();
-        truth.iter().enumerate().filter(|(_, is)| **is).map(|(index, _)| index).collect()
+        truth
+            .iter()
+            .enumerate()
+            .filter(|(_, is)| **is)
+            .map(|(index, _)| index)
+            .collect()
     }
 
     #[test]
     fn what_is_true_matches() {
         assert_eq!(matching("event_name = 'even'"), [0, 2]);
-        assert_eq!(matching("duration_ms > 1"), [2, 3], "nothing is not more than one");
-        assert_eq!(matching("duration_ms IS NULL OR event_name LIKE 'o%'"), [0, 1, 3]);
+        assert_eq!(
+            matching("duration_ms > 1"),
+            [2, 3],
+            "nothing is not more than one"
+        );
+        assert_eq!(
+            matching("duration_ms IS NULL OR event_name LIKE 'o%'"),
+            [0, 1, 3]
+        );
         assert_eq!(matching("_seq = 2"), [1]);
-        assert_eq!(matching("timestamp >= TIMESTAMP '2023-11-14T22:13:20.000003Z'"), [3]);
-        assert_eq!(matching("json_get(properties, 'plan') = 'pro'"), [3], "functions of ours are there, too");
+        assert_eq!(
+            matching("timestamp >= TIMESTAMP '2023-11-14T22:13:20.000003Z'"),
+            [3]
+        );
+        assert_eq!(
+            matching("json_get(properties, 'plan') = 'pro'"),
+            [3],
+            "functions of ours are there, too"
+        );
         assert_eq!(matching("true"), [0, 1, 2, 3]);
     }
 
@@ -192,10 +260,24 @@ mod tests {
             ("", ""),
         ] {
             let refused = Condition::compile(text).map(drop).unwrap_err();
-            assert!(matches!(refused, QueryError::InvalidSql { .. }), "{text}: {refused:?}");
-            assert!(refused.to_string().to_lowercase().contains(&said.to_lowercase()), "{text}: {refused}");
+            assert!(
+                matches!(refused, QueryError::InvalidSql { .. }),
+                "{text}: {refused:?}"
+            );
+            assert!(
+                refused
+                    .to_string()
+                    .to_lowercase()
+                    .contains(&said.to_lowercase()),
+                "{text}: {refused}"
+            );
         }
         let long = format!("id = '{}'", "x".repeat(TEXT_BYTES_MAX));
-        assert!(Condition::compile(&long).unwrap_err().to_string().contains("limit 8192"));
+        assert!(
+            Condition::compile(&long)
+                .unwrap_err()
+                .to_string()
+                .contains("limit 8192")
+        );
     }
 }

@@ -49,7 +49,9 @@ pub enum QueryError {
         message: String,
     },
     /// A live query's open windows hold too much.
-    #[error("the live query has more than {limit} {what} open: group by less, or ask for shorter or fewer windows")]
+    #[error(
+        "the live query has more than {limit} {what} open: group by less, or ask for shorter or fewer windows"
+    )]
     LiveLimit {
         /// Windows or groups.
         what: &'static str,
@@ -87,8 +89,12 @@ impl QueryError {
     #[must_use]
     pub fn kind(&self) -> ErrorKind {
         match self {
-            Self::InvalidSql { .. } | Self::Refused { .. } | Self::InvalidSpec { .. } => ErrorKind::InvalidArgument,
-            Self::TooManyRows { .. } | Self::Memory { .. } | Self::LiveLimit { .. } => ErrorKind::ResourceExhausted,
+            Self::InvalidSql { .. } | Self::Refused { .. } | Self::InvalidSpec { .. } => {
+                ErrorKind::InvalidArgument
+            }
+            Self::TooManyRows { .. } | Self::Memory { .. } | Self::LiveLimit { .. } => {
+                ErrorKind::ResourceExhausted
+            }
             Self::Deadline { .. } => ErrorKind::DeadlineExceeded,
             Self::Hot(_) | Self::Lake(_) => ErrorKind::Unavailable,
             Self::Internal(_) => ErrorKind::Internal,
@@ -96,7 +102,10 @@ impl QueryError {
     }
 
     pub(crate) fn invalid(field: impl Into<String>, message: impl Into<String>) -> Self {
-        Self::InvalidSpec { field: field.into(), message: message.into() }
+        Self::InvalidSpec {
+            field: field.into(),
+            message: message.into(),
+        }
     }
 
     /// Whether planning again against a newer snapshot helps.
@@ -111,7 +120,10 @@ impl QueryError {
                 Some(hot) => Self::Hot(hot.clone()),
                 None => Self::Internal(message),
             },
-            DataFusionError::ResourcesExhausted(_) => Self::Memory { limit: memory_bytes, message },
+            DataFusionError::ResourcesExhausted(_) => Self::Memory {
+                limit: memory_bytes,
+                message,
+            },
             DataFusionError::SQL(..)
             | DataFusionError::Plan(_)
             | DataFusionError::SchemaError(..)

@@ -21,14 +21,20 @@ pub(crate) fn of(tenant: &TenantId, rows: &RecordBatch) -> Result<Vec<proto::Eve
         add(&mut builder, &columns, row);
     }
     let batch = builder.finish().map_err(|error| internal(&error))?;
-    Ok(proto::EventBatch::decode(batch.body().clone()).map_err(|error| internal(&error))?.events)
+    Ok(proto::EventBatch::decode(batch.body().clone())
+        .map_err(|error| internal(&error))?
+        .events)
 }
 
 /// Columns of a result that events have and `wanted` wants.
-pub(crate) fn columns(rows: &RecordBatch, wanted: impl Fn(Column) -> bool) -> Vec<(Column, ArrayRef)> {
+pub(crate) fn columns(
+    rows: &RecordBatch,
+    wanted: impl Fn(Column) -> bool,
+) -> Vec<(Column, ArrayRef)> {
     let schema = rows.schema();
     let named = schema.fields().iter().zip(rows.columns());
-    let known = named.filter_map(|(field, values)| Some((Column::from_name(field.name())?, Arc::clone(values))));
+    let known = named
+        .filter_map(|(field, values)| Some((Column::from_name(field.name())?, Arc::clone(values))));
     known.filter(|(column, _)| wanted(*column)).collect()
 }
 
@@ -47,10 +53,16 @@ fn write(writer: &mut EventWriter<'_>, column: Column, values: &dyn Array, row: 
         Kind::Text | Kind::Json => writer.str(column, values.as_string::<i32>().value(row)),
         Kind::Payload => writer.json(column, values.as_string::<i32>().value(row)),
         Kind::Int => writer.int(column, values.as_primitive::<Int64Type>().value(row)),
-        Kind::Int32 => writer.int(column, i64::from(values.as_primitive::<Int32Type>().value(row))),
+        Kind::Int32 => writer.int(
+            column,
+            i64::from(values.as_primitive::<Int32Type>().value(row)),
+        ),
         Kind::Float => writer.float(column, values.as_primitive::<Float64Type>().value(row)),
         Kind::Bool => writer.bool(column, values.as_boolean().value(row)),
         Kind::Bytes => writer.bytes(column, values.as_binary::<i32>().value(row)),
-        Kind::Time => writer.int(column, values.as_primitive::<TimestampMicrosecondType>().value(row)),
+        Kind::Time => writer.int(
+            column,
+            values.as_primitive::<TimestampMicrosecondType>().value(row),
+        ),
     }
 }

@@ -5,7 +5,8 @@ use std::ops::ControlFlow;
 use datafusion::error::DataFusionError;
 use datafusion::sql::parser::{DFParser, Statement as Parsed};
 use datafusion::sql::sqlparser::ast::{
-    ExprWithAlias, ObjectName, ObjectNamePart, Query, SetExpr, Statement, TableFactor, Visit, Visitor,
+    ExprWithAlias, ObjectName, ObjectNamePart, Query, SetExpr, Statement, TableFactor, Visit,
+    Visitor,
 };
 
 use crate::QueryError;
@@ -16,11 +17,17 @@ use crate::time_travel::EVENTS_AT;
 /// # Errors
 /// [`QueryError::InvalidSql`] when it does not parse, [`QueryError::Refused`] for everything that is not a plain read.
 pub(crate) fn check(sql: &str) -> Result<(), QueryError> {
-    let parsed = DFParser::parse_sql(sql).map_err(|error| QueryError::InvalidSql { message: error.to_string() })?;
+    let parsed = DFParser::parse_sql(sql).map_err(|error| QueryError::InvalidSql {
+        message: error.to_string(),
+    })?;
     let mut statements = parsed.iter();
     match (statements.next(), statements.next()) {
-        (None, _) => Err(QueryError::InvalidSql { message: "no statement".into() }),
-        (Some(_), Some(_)) => Err(QueryError::Refused { what: "more than one statement" }),
+        (None, _) => Err(QueryError::InvalidSql {
+            message: "no statement".into(),
+        }),
+        (Some(_), Some(_)) => Err(QueryError::Refused {
+            what: "more than one statement",
+        }),
         (Some(only), None) => check_parsed(only),
     }
 }
@@ -30,10 +37,14 @@ pub(crate) fn check(sql: &str) -> Result<(), QueryError> {
 /// # Errors
 /// As [`check`]; what does not parse is named with its line and column.
 pub(crate) fn condition(text: &str) -> Result<ExprWithAlias, QueryError> {
-    let invalid = |error: DataFusionError| QueryError::InvalidSql { message: with_end(error.to_string(), text) };
+    let invalid = |error: DataFusionError| QueryError::InvalidSql {
+        message: with_end(error.to_string(), text),
+    };
     let parsed = DFParser::parse_sql_into_expr(text).map_err(invalid)?;
     if parsed.alias.is_some() {
-        return Err(QueryError::Refused { what: "name for a condition" });
+        return Err(QueryError::Refused {
+            what: "name for a condition",
+        });
     }
     match parsed.expr.visit(&mut Condition) {
         ControlFlow::Break(what) => Err(QueryError::Refused { what }),
@@ -46,7 +57,10 @@ fn with_end(message: String, text: &str) -> String {
     if !message.contains("found: EOF") {
         return message;
     }
-    let (line, column) = (text.lines().count().max(1), text.lines().last().unwrap_or_default().chars().count() + 1);
+    let (line, column) = (
+        text.lines().count().max(1),
+        text.lines().last().unwrap_or_default().chars().count() + 1,
+    );
     format!("{message} at Line: {line}, Column: {column}")
 }
 
@@ -65,8 +79,12 @@ fn check_parsed(parsed: &Parsed) -> Result<(), QueryError> {
         Parsed::Statement(statement) => check_statement(statement),
         Parsed::Explain(explain) => check_parsed(&explain.statement),
         Parsed::CopyTo(_) => Err(QueryError::Refused { what: "COPY" }),
-        Parsed::CreateExternalTable(_) => Err(QueryError::Refused { what: "CREATE EXTERNAL TABLE" }),
-        _ => Err(QueryError::Refused { what: "statement that does not read" }),
+        Parsed::CreateExternalTable(_) => Err(QueryError::Refused {
+            what: "CREATE EXTERNAL TABLE",
+        }),
+        _ => Err(QueryError::Refused {
+            what: "statement that does not read",
+        }),
     }
 }
 
@@ -74,7 +92,9 @@ fn check_statement(statement: &Statement) -> Result<(), QueryError> {
     match statement {
         Statement::Query(_) | Statement::ExplainTable { .. } => check_parts(statement),
         Statement::Explain { statement, .. } => check_statement(statement),
-        _ => Err(QueryError::Refused { what: "statement that does not read" }),
+        _ => Err(QueryError::Refused {
+            what: "statement that does not read",
+        }),
     }
 }
 
@@ -96,10 +116,14 @@ impl Visitor for Parts {
 
     fn pre_visit_table_factor(&mut self, factor: &TableFactor) -> ControlFlow<Self::Break> {
         match factor {
-            TableFactor::Table { name, args: Some(_), .. } if is_ours(name) => ControlFlow::Continue(()),
-            TableFactor::Table { args: Some(_), .. } | TableFactor::TableFunction { .. } | TableFactor::Function { .. } => {
-                ControlFlow::Break("table function")
-            }
+            TableFactor::Table {
+                name,
+                args: Some(_),
+                ..
+            } if is_ours(name) => ControlFlow::Continue(()),
+            TableFactor::Table { args: Some(_), .. }
+            | TableFactor::TableFunction { .. }
+            | TableFactor::Function { .. } => ControlFlow::Break("table function"),
             _ => ControlFlow::Continue(()),
         }
     }
@@ -107,7 +131,9 @@ impl Visitor for Parts {
 
 /// The one table function that reads what `events` reads: the tenant's rows. DataFusion knows functions by their letters' case.
 fn is_ours(name: &ObjectName) -> bool {
-    let [ObjectNamePart::Identifier(name)] = name.0.as_slice() else { return false };
+    let [ObjectNamePart::Identifier(name)] = name.0.as_slice() else {
+        return false;
+    };
     name.quote_style.is_none() && name.value == EVENTS_AT
 }
 
@@ -174,7 +200,11 @@ mod tests {
     #[test]
     fn nothing_but_reads_passes() {
         for sql in REFUSED {
-            assert!(matches!(check(sql), Err(QueryError::Refused { .. })), "{sql}: {:?}", check(sql));
+            assert!(
+                matches!(check(sql), Err(QueryError::Refused { .. })),
+                "{sql}: {:?}",
+                check(sql)
+            );
         }
     }
 
@@ -187,21 +217,47 @@ mod tests {
 
     #[test]
     fn a_condition_is_one_expression_without_queries() {
-        for text in ["a = 1", "json_get(properties, 'plan') IN ('a', 'b') AND NOT b", "a BETWEEN 1 AND 2 OR b IS NULL"] {
+        for text in [
+            "a = 1",
+            "json_get(properties, 'plan') IN ('a', 'b') AND NOT b",
+            "a BETWEEN 1 AND 2 OR b IS NULL",
+        ] {
             assert!(condition(text).is_ok(), "{text}: {:?}", condition(text));
         }
-        for text in ["a IN (SELECT id FROM events)", "EXISTS (SELECT 1)", "a = (SELECT max(id) FROM events)", "a = 1 AS b"] {
-            assert!(matches!(condition(text), Err(QueryError::Refused { .. })), "{text}: {:?}", condition(text));
+        for text in [
+            "a IN (SELECT id FROM events)",
+            "EXISTS (SELECT 1)",
+            "a = (SELECT max(id) FROM events)",
+            "a = 1 AS b",
+        ] {
+            assert!(
+                matches!(condition(text), Err(QueryError::Refused { .. })),
+                "{text}: {:?}",
+                condition(text)
+            );
         }
-        for text in ["", "a = ", "a = 1; DROP TABLE events", "a = 1) OR (b = 2", "a = 1 UNION SELECT 1"] {
-            assert!(matches!(condition(text), Err(QueryError::InvalidSql { .. })), "{text}: {:?}", condition(text));
+        for text in [
+            "",
+            "a = ",
+            "a = 1; DROP TABLE events",
+            "a = 1) OR (b = 2",
+            "a = 1 UNION SELECT 1",
+        ] {
+            assert!(
+                matches!(condition(text), Err(QueryError::InvalidSql { .. })),
+                "{text}: {:?}",
+                condition(text)
+            );
         }
     }
 
     #[test]
     fn nonsense_is_invalid() {
         for sql in ["", "SELEC 1", "SELECT (1"] {
-            assert!(matches!(check(sql), Err(QueryError::InvalidSql { .. })), "{sql}");
+            assert!(
+                matches!(check(sql), Err(QueryError::InvalidSql { .. })),
+                "{sql}"
+            );
         }
     }
 }

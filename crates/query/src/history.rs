@@ -63,9 +63,23 @@ impl Engine {
     ///
     /// # Errors
     /// [`QueryError::Lake`].
-    pub async fn history(&self, wanted: ShardRows, any_of: Vec<(Column, Vec<String>)>) -> Result<Option<History>, QueryError> {
-        let Some(lake) = self.lake.clone() else { return Ok(None) };
-        let mut history = History { lake, rooms: self.rooms.clone(), wanted, any_of, held: None, kept: None, page: None };
+    pub async fn history(
+        &self,
+        wanted: ShardRows,
+        any_of: Vec<(Column, Vec<String>)>,
+    ) -> Result<Option<History>, QueryError> {
+        let Some(lake) = self.lake.clone() else {
+            return Ok(None);
+        };
+        let mut history = History {
+            lake,
+            rooms: self.rooms.clone(),
+            wanted,
+            any_of,
+            held: None,
+            kept: None,
+            page: None,
+        };
         let held = history.held().await?;
         history.wanted.to = within(&held.pinned, &history.wanted);
         Ok(Some(history))
@@ -76,7 +90,9 @@ impl Engine {
     /// # Errors
     /// [`QueryError`].
     pub async fn first_in_lake(&self, mut wanted: ShardRows) -> Result<Option<Seq>, QueryError> {
-        let Some(lake) = self.lake.clone() else { return Ok(None) };
+        let Some(lake) = self.lake.clone() else {
+            return Ok(None);
+        };
         let pinned = lake.view(&wanted.tenant).await?;
         wanted.to = within(&pinned, &wanted);
         let mut lowest = None;
@@ -84,10 +100,15 @@ impl Engine {
             if file.of_shard.from >= wanted.to {
                 break;
             }
-            let reader = Reader { pinned: &pinned.tables[file.table], any_of: &[] };
+            let reader = Reader {
+                pinned: &pinned.tables[file.table],
+                any_of: &[],
+            };
             let mut rows = reader.numbers(&file.of_shard, &wanted)?;
             while let Some(batch) = rows.next().await {
-                if let Some(seq) = files::lowest(&batch.map_err(|error| QueryError::of(error, 0))?, &wanted)? {
+                if let Some(seq) =
+                    files::lowest(&batch.map_err(|error| QueryError::of(error, 0))?, &wanted)?
+                {
                     (lowest, wanted.to) = (Some(seq), seq);
                 }
             }
@@ -98,7 +119,11 @@ impl Engine {
 
 /// How far the snapshots go.
 fn within(pinned: &View, wanted: &ShardRows) -> Seq {
-    let watermark = pinned.watermark.get(&wanted.shard).copied().unwrap_or(Seq::FIRST);
+    let watermark = pinned
+        .watermark
+        .get(&wanted.shard)
+        .copied()
+        .unwrap_or(Seq::FIRST);
     wanted.to.min(watermark).max(wanted.from)
 }
 
@@ -161,11 +186,18 @@ impl History {
         let room = self.rooms.take();
         let _turn = self.rooms.turn().await;
         let mut found = Gather::new(&self.wanted, room.kept_bytes());
-        for FileOfView { table, of_shard } in held.files.iter().filter(|file| file.of_shard.to > self.wanted.from) {
+        for FileOfView { table, of_shard } in held
+            .files
+            .iter()
+            .filter(|file| file.of_shard.to > self.wanted.from)
+        {
             if found.ends_before(of_shard.from)? {
                 break;
             }
-            let reader = Reader { pinned: &held.pinned.tables[*table], any_of: &self.any_of };
+            let reader = Reader {
+                pinned: &held.pinned.tables[*table],
+                any_of: &self.any_of,
+            };
             let mut rows = reader.events(of_shard, found.wanted())?;
             while let Some(batch) = rows.next().await {
                 found.add(&batch.map_err(|error| QueryError::of(error, 0))?)?;
@@ -175,12 +207,20 @@ impl History {
     }
 
     async fn held(&mut self) -> Result<Arc<Held>, QueryError> {
-        if let Some(held) = self.held.as_ref().filter(|held| held.since.elapsed() < HELD_MAX) {
+        if let Some(held) = self
+            .held
+            .as_ref()
+            .filter(|held| held.since.elapsed() < HELD_MAX)
+        {
             return Ok(Arc::clone(held));
         }
         let pinned = self.lake.view(&self.wanted.tenant).await?;
         let files = pinned.files_of_shard(&self.wanted).await?;
-        let held = Arc::new(Held { since: Instant::now(), pinned, files });
+        let held = Arc::new(Held {
+            since: Instant::now(),
+            pinned,
+            files,
+        });
         self.held = Some(Arc::clone(&held));
         Ok(held)
     }

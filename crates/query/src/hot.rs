@@ -12,20 +12,29 @@ use watershed_schema::{EventBatch, Seq, ShardId, TenantId};
 pub trait HotTier: Send + Sync + Debug {
     /// Where each shard stands that may hold rows of `tenant` (of one trace, if named), after a read index: everything
     /// acknowledged before this call is below `to`.
-    async fn tails(&self, tenant: &TenantId, trace: Option<&str>) -> Result<Vec<HotRange>, HotTierError>;
+    async fn tails(
+        &self,
+        tenant: &TenantId,
+        trace: Option<&str>,
+    ) -> Result<Vec<HotRange>, HotTierError>;
 
     /// Committed events from `request.from_seq` on. Blocks are the tenant's alone; they may begin before `from_seq`
     /// and hold rows that do not match.
     async fn page(&self, shard: ShardId, request: &HotRequest) -> Result<HotPage, HotTierError>;
 
     /// What the headers of those batches say, all at once and without opening one.
-    async fn heads(&self, shard: ShardId, request: &HotRequest) -> Result<Vec<HotHead>, HotTierError>;
+    async fn heads(
+        &self,
+        shard: ShardId,
+        request: &HotRequest,
+    ) -> Result<Vec<HotHead>, HotTierError>;
 
     /// Whether a shard's events are read on this node.
     fn is_here(&self, shard: ShardId) -> bool;
 
     /// What [`crate::Engine::states`] says on the node that has the events.
-    async fn states(&self, shard: ShardId, asked: &PeerPartial) -> Result<PeerStates, HotTierError>;
+    async fn states(&self, shard: ShardId, asked: &PeerPartial)
+    -> Result<PeerStates, HotTierError>;
 }
 
 /// What is known of a batch without opening it.

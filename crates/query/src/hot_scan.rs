@@ -42,13 +42,26 @@ impl Scan<'_> {
         if parts.is_empty() {
             return Ok(Arc::new(EmptyExec::new(Arc::clone(self.schema))));
         }
-        let partitions = parts.iter().map(|part| Arc::new(self.of(part)) as Arc<dyn PartitionStream>).collect();
-        Ok(Arc::new(StreamingTableExec::try_new(Arc::clone(self.schema), partitions, None, [], false, None)?))
+        let partitions = parts
+            .iter()
+            .map(|part| Arc::new(self.of(part)) as Arc<dyn PartitionStream>)
+            .collect();
+        Ok(Arc::new(StreamingTableExec::try_new(
+            Arc::clone(self.schema),
+            partitions,
+            None,
+            [],
+            false,
+            None,
+        )?))
     }
 
     /// The same of shards on other nodes, which are asked one thing at a time.
     pub(crate) fn plan_remote(&self, ranges: &[HotRange]) -> Arc<dyn ExecutionPlan> {
-        Arc::new(RemoteScan::new(ranges.iter().map(|range| self.of(range)).collect(), self.schema))
+        Arc::new(RemoteScan::new(
+            ranges.iter().map(|range| self.of(range)).collect(),
+            self.schema,
+        ))
     }
 
     fn of(&self, range: &HotRange) -> ShardScan {
@@ -61,8 +74,19 @@ impl Scan<'_> {
             ..HotRequest::all(self.tenant, range.trimmed, range.to)
         };
         self.progress.plan_hot(range.to.0 - range.trimmed.0);
-        let (hot, schema, progress) = (Arc::clone(self.hot), Arc::clone(self.schema), self.progress.clone());
-        ShardScan { hot, shard: range.shard, request, schema, progress, slice: self.slice.cloned() }
+        let (hot, schema, progress) = (
+            Arc::clone(self.hot),
+            Arc::clone(self.schema),
+            self.progress.clone(),
+        );
+        ShardScan {
+            hot,
+            shard: range.shard,
+            request,
+            schema,
+            progress,
+            slice: self.slice.cloned(),
+        }
     }
 }
 
@@ -73,7 +97,13 @@ fn split(range: HotRange) -> Vec<HotRange> {
     let events = range.to.0 - range.trimmed.0;
     let parts = (events / PART_EVENTS_MIN).clamp(1, cores() as u64);
     let at = |part: u64| Seq(range.trimmed.0 + events * part / parts);
-    (0..parts).map(|part| HotRange { trimmed: at(part), to: at(part + 1), ..range }).collect()
+    (0..parts)
+        .map(|part| HotRange {
+            trimmed: at(part),
+            to: at(part + 1),
+            ..range
+        })
+        .collect()
 }
 
 #[derive(Clone, Debug)]
@@ -96,25 +126,41 @@ impl PartitionStream for ShardScan {
             return hot_counts::execute(self.whole());
         }
         let batches = stream::try_unfold(self.clone(), ShardScan::next);
-        Box::pin(RecordBatchStreamAdapter::new(Arc::clone(&self.schema), batches))
+        Box::pin(RecordBatchStreamAdapter::new(
+            Arc::clone(&self.schema),
+            batches,
+        ))
     }
 }
 
 impl ShardScan {
     /// Headers are few: all of them fit into a slice.
     fn whole(&self) -> Self {
-        self.slice.iter().for_each(|slice| slice.add(0, self.request.to_seq_exclusive));
-        Self { slice: None, ..self.clone() }
+        self.slice
+            .iter()
+            .for_each(|slice| slice.add(0, self.request.to_seq_exclusive));
+        Self {
+            slice: None,
+            ..self.clone()
+        }
     }
 
     pub(crate) async fn next(mut self) -> Result<Option<(RecordBatch, Self)>> {
-        while self.request.from_seq < self.request.to_seq_exclusive && !self.slice.as_ref().is_some_and(|slice| slice.is_full()) {
-            let page =
-                self.hot.page(self.shard, &self.request).await.map_err(|error| DataFusionError::External(Box::new(error)))?;
+        while self.request.from_seq < self.request.to_seq_exclusive
+            && !self.slice.as_ref().is_some_and(|slice| slice.is_full())
+        {
+            let page = self
+                .hot
+                .page(self.shard, &self.request)
+                .await
+                .map_err(|error| DataFusionError::External(Box::new(error)))?;
             let batch = self.columns(&page)?;
-            self.progress.read_hot(page.next.0.saturating_sub(self.request.from_seq.0));
+            self.progress
+                .read_hot(page.next.0.saturating_sub(self.request.from_seq.0));
             self.request.from_seq = page.next;
-            self.slice.iter().for_each(|slice| slice.add(batch.get_array_memory_size(), page.next));
+            self.slice
+                .iter()
+                .for_each(|slice| slice.add(batch.get_array_memory_size(), page.next));
             if batch.num_rows() > 0 {
                 return Ok(Some((batch, self)));
             }
@@ -123,13 +169,21 @@ impl ShardScan {
     }
 
     fn columns(&self, page: &HotPage) -> Result<RecordBatch> {
-        let columns: Vec<Column> = self.schema.fields().iter().filter_map(|field| Column::from_name(field.name())).collect();
+        let columns: Vec<Column> = self
+            .schema
+            .fields()
+            .iter()
+            .filter_map(|field| Column::from_name(field.name()))
+            .collect();
         let mut builder = ColumnsBuilder::new(&columns);
         let range = self.request.from_seq..self.request.to_seq_exclusive;
         for (first, batch) in &page.blocks {
-            let wanted = |index: usize, row: &Row<'_>| range.contains(&Seq(first.0 + index as u64)) && self.may_match(row);
+            let wanted = |index: usize, row: &Row<'_>| {
+                range.contains(&Seq(first.0 + index as u64)) && self.may_match(row)
+            };
             let appended = builder.append(self.shard, *first, batch, wanted);
-            appended.map_err(|error| DataFusionError::Internal(format!("row in the log: {error}")))?;
+            appended
+                .map_err(|error| DataFusionError::Internal(format!("row in the log: {error}")))?;
         }
         self.with_tier(&builder.finish())
     }
@@ -138,21 +192,38 @@ impl ShardScan {
     fn may_match(&self, row: &Row<'_>) -> bool {
         let text = |column| row.get(column).ok().flatten().and_then(Value::as_str);
         let HotRequest { keys, names, .. } = &self.request;
-        let key = || [Column::TraceId, Column::SessionId].into_iter().filter_map(text).any(|id| keys.contains(&key_hash(id)));
+        let key = || {
+            [Column::TraceId, Column::SessionId]
+                .into_iter()
+                .filter_map(text)
+                .any(|id| keys.contains(&key_hash(id)))
+        };
         let name = || text(Column::EventName).is_some_and(|name| names.contains(&name_hash(name)));
         (keys.is_empty() || key()) && (names.is_empty() || name())
     }
 
     fn with_tier(&self, rows: &RecordBatch) -> Result<RecordBatch> {
-        let column = |field: &Arc<arrow::datatypes::Field>| match rows.column_by_name(field.name()) {
+        let column = |field: &Arc<arrow::datatypes::Field>| match rows.column_by_name(field.name())
+        {
             Some(column) => Arc::clone(column),
             None => {
-                debug_assert_eq!(field.name(), TIER, "the only column that is not in the registry");
-                Arc::new(StringArray::from_iter_values(std::iter::repeat_n("hot", rows.num_rows()))) as ArrayRef
+                debug_assert_eq!(
+                    field.name(),
+                    TIER,
+                    "the only column that is not in the registry"
+                );
+                Arc::new(StringArray::from_iter_values(std::iter::repeat_n(
+                    "hot",
+                    rows.num_rows(),
+                ))) as ArrayRef
             }
         };
         let columns = self.schema.fields().iter().map(column).collect();
         let options = RecordBatchOptions::new().with_row_count(Some(rows.num_rows()));
-        Ok(RecordBatch::try_new_with_options(Arc::clone(&self.schema), columns, &options)?)
+        Ok(RecordBatch::try_new_with_options(
+            Arc::clone(&self.schema),
+            columns,
+            &options,
+        )?)
     }
 }

@@ -30,7 +30,11 @@ pub(crate) struct Location {
 
 impl Location {
     pub(crate) fn new(path: String, rows: u64) -> Self {
-        Self { path, rows, read: Mutex::default() }
+        Self {
+            path,
+            rows,
+            read: Mutex::default(),
+        }
     }
 }
 
@@ -51,13 +55,28 @@ impl ParquetFileReaderFactory for LakeFiles {
         metrics: &ExecutionPlanMetricsSet,
     ) -> Result<Box<dyn AsyncFileReader + Send>> {
         let (key, size) = (file.object_meta.location, file.object_meta.size);
-        let unnamed = || DataFusionError::Internal(format!("{key}: the scan does not say where it is"));
+        let unnamed =
+            || DataFusionError::Internal(format!("{key}: the scan does not say where it is"));
         let location = file.extensions.get_arc::<Location>().ok_or_else(unnamed)?;
         let metrics = ParquetFileMetrics::new(partition, key.as_ref(), metrics);
-        let range = file.range.map_or(0..size, |range| range.start.cast_unsigned()..range.end.cast_unsigned());
-        let part = Part { progress: self.progress.clone(), location: Arc::clone(&location), size, range };
+        let range = file.range.map_or(0..size, |range| {
+            range.start.cast_unsigned()..range.end.cast_unsigned()
+        });
+        let part = Part {
+            progress: self.progress.clone(),
+            location: Arc::clone(&location),
+            size,
+            range,
+        };
         let bytes = ParquetObjectReader::new(Arc::clone(&self.store), key).with_file_size(size);
-        Ok(Box::new(LakeFile { pinned: self.pinned.clone(), location, size, bytes, metrics, _part: part }))
+        Ok(Box::new(LakeFile {
+            pinned: self.pinned.clone(),
+            location,
+            size,
+            bytes,
+            metrics,
+            _part: part,
+        }))
     }
 }
 
@@ -80,18 +99,29 @@ struct Part {
 
 impl Drop for Part {
     fn drop(&mut self) {
-        if !self.location.read.lock().unwrap_or_else(PoisonError::into_inner).insert(self.range.start) {
+        if !self
+            .location
+            .read
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .insert(self.range.start)
+        {
             return;
         }
         // Where a row lies is not known; parts add up to all rows.
         let before = |byte: u64| self.location.rows * byte.min(self.size) / self.size.max(1);
-        self.progress.read_part(before(self.range.end) - before(self.range.start), self.range.end >= self.size);
+        self.progress.read_part(
+            before(self.range.end) - before(self.range.start),
+            self.range.end >= self.size,
+        );
     }
 }
 
 impl LakeFile {
     fn scanned(&self, bytes: u64) {
-        self.metrics.bytes_scanned.add(usize::try_from(bytes).unwrap_or(usize::MAX));
+        self.metrics
+            .bytes_scanned
+            .add(usize::try_from(bytes).unwrap_or(usize::MAX));
     }
 }
 
@@ -101,13 +131,24 @@ impl AsyncFileReader for LakeFile {
         self.bytes.get_bytes(range)
     }
 
-    fn get_byte_ranges(&mut self, ranges: Vec<Range<u64>>) -> BoxFuture<'_, ParquetResult<Vec<Bytes>>> {
+    fn get_byte_ranges(
+        &mut self,
+        ranges: Vec<Range<u64>>,
+    ) -> BoxFuture<'_, ParquetResult<Vec<Bytes>>> {
         self.scanned(ranges.iter().map(|range| range.end - range.start).sum());
         self.bytes.get_byte_ranges(ranges)
     }
 
-    fn get_metadata<'a>(&'a mut self, _: Option<&'a ArrowReaderOptions>) -> BoxFuture<'a, ParquetResult<Arc<ParquetMetaData>>> {
+    fn get_metadata<'a>(
+        &'a mut self,
+        _: Option<&'a ArrowReaderOptions>,
+    ) -> BoxFuture<'a, ParquetResult<Arc<ParquetMetaData>>> {
         let footer = self.pinned.footer(&self.location.path, self.size);
-        async { footer.await.map_err(|error| ParquetError::External(Box::new(error))) }.boxed()
+        async {
+            footer
+                .await
+                .map_err(|error| ParquetError::External(Box::new(error)))
+        }
+        .boxed()
     }
 }

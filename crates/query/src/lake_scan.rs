@@ -48,11 +48,15 @@ pub(crate) async fn plan<'a>(
     union(parts)
 }
 
-fn union(mut parts: Vec<Arc<dyn ExecutionPlan>>) -> Result<Option<Arc<dyn ExecutionPlan>>, QueryError> {
+fn union(
+    mut parts: Vec<Arc<dyn ExecutionPlan>>,
+) -> Result<Option<Arc<dyn ExecutionPlan>>, QueryError> {
     if parts.len() < 2 {
         return Ok(parts.pop());
     }
-    UnionExec::try_new(parts).map(Some).map_err(|error| QueryError::of(error, 0))
+    UnionExec::try_new(parts)
+        .map(Some)
+        .map_err(|error| QueryError::of(error, 0))
 }
 
 /// A scan of a pinned snapshot.
@@ -66,7 +70,11 @@ pub(crate) struct Scan<'a> {
 
 impl Scan<'_> {
     /// `None` when no file can hold a wanted row.
-    async fn plan(&self, state: &dyn Session, filters: &[Expr]) -> Result<Option<Arc<dyn ExecutionPlan>>, QueryError> {
+    async fn plan(
+        &self,
+        state: &dyn Session,
+        filters: &[Expr],
+    ) -> Result<Option<Arc<dyn ExecutionPlan>>, QueryError> {
         let files = self.pinned.files(&self.file_filter()).await?;
         self.plan_files(state, files, filters)
     }
@@ -82,11 +90,15 @@ impl Scan<'_> {
             return Ok(None);
         }
         let store = self.store(state, &files[0].path)?;
-        let (mine, mixed): (Vec<_>, Vec<_>) =
-            files.into_iter().partition(|file| file.owner.as_deref() == Some(self.tenant.as_str()));
+        let (mine, mixed): (Vec<_>, Vec<_>) = files
+            .into_iter()
+            .partition(|file| file.owner.as_deref() == Some(self.tenant.as_str()));
         let mut parts = Vec::new();
         for (files, whose) in [(mine, Whose::Mine), (mixed, Whose::Mixed)] {
-            let files = files.into_iter().map(|file| self.partitioned(file)).collect::<Result<Vec<_>, QueryError>>()?;
+            let files = files
+                .into_iter()
+                .map(|file| self.partitioned(file))
+                .collect::<Result<Vec<_>, QueryError>>()?;
             if !files.is_empty() {
                 let planned = self.part(state, (store.clone(), files), filters, whose);
                 parts.push(planned.map_err(|error| QueryError::of(error, 0))?);
@@ -113,27 +125,53 @@ impl Scan<'_> {
     fn store(&self, state: &dyn Session, path: &str) -> Result<Store, QueryError> {
         let place = self.pinned.place(path)?;
         let url = match place.bucket {
-            Some(bucket) => ObjectStoreUrl::parse(format!("s3://{bucket}")).map_err(|error| QueryError::of(error, 0))?,
+            Some(bucket) => ObjectStoreUrl::parse(format!("s3://{bucket}"))
+                .map_err(|error| QueryError::of(error, 0))?,
             None => ObjectStoreUrl::local_filesystem(),
         };
-        state.runtime_env().register_object_store(url.as_ref(), Arc::clone(&place.store));
+        state
+            .runtime_env()
+            .register_object_store(url.as_ref(), Arc::clone(&place.store));
         Ok((url, place.store))
     }
 
     fn partitioned(&self, file: FileToRead) -> Result<PartitionedFile, QueryError> {
         let location = self.pinned.place(&file.path)?.key;
-        let meta = ObjectMeta { location, last_modified: Default::default(), size: file.size, e_tag: None, version: None };
+        let meta = ObjectMeta {
+            location,
+            last_modified: Default::default(),
+            size: file.size,
+            e_tag: None,
+            version: None,
+        };
         let mut partitioned = PartitionedFile::from(meta);
         self.progress.plan_file(file.rows);
-        partitioned.extensions.insert(Location::new(file.path, file.rows));
+        partitioned
+            .extensions
+            .insert(Location::new(file.path, file.rows));
         Ok(partitioned)
     }
 
     fn file_filter(&self) -> FileFilter {
-        let Predicates { from_us, to_us, event_types, ids, .. } = self.predicates;
-        let event_types = event_types.iter().map(|kind| kind.as_str().to_owned()).collect();
+        let Predicates {
+            from_us,
+            to_us,
+            event_types,
+            ids,
+            ..
+        } = self.predicates;
+        let event_types = event_types
+            .iter()
+            .map(|kind| kind.as_str().to_owned())
+            .collect();
         let tenant = Some(self.tenant.as_str().to_owned());
-        FileFilter { from_us: *from_us, to_us: *to_us, event_types, tenant, ids: ids.clone() }
+        FileFilter {
+            from_us: *from_us,
+            to_us: *to_us,
+            event_types,
+            tenant,
+            ids: ids.clone(),
+        }
     }
 
     /// Wanted columns, and `ns` where it has to be looked at.
@@ -145,7 +183,11 @@ impl Scan<'_> {
         whose: Whose,
     ) -> Result<Arc<dyn ExecutionPlan>> {
         let all = schema_of(Column::ALL);
-        let opened = LakeFiles { pinned: self.pinned.clone(), store, progress: self.progress.clone() };
+        let opened = LakeFiles {
+            pinned: self.pinned.clone(),
+            store,
+            progress: self.progress.clone(),
+        };
         // Files without the ids are left out already; of those with several row groups, these filters leave out some.
         let mut source = ParquetSource::new(Arc::clone(&all))
             .with_parquet_file_reader_factory(Arc::new(opened))
@@ -164,8 +206,15 @@ impl Scan<'_> {
     }
 
     fn indices(&self, all: &Schema, whose: Whose) -> Result<Vec<usize>> {
-        let wanted = self.schema.fields().iter().map(|field| field.name().as_str()).filter(|name| *name != TIER);
-        let mut indices = wanted.map(|name| all.index_of(name)).collect::<Result<Vec<_>, _>>()?;
+        let wanted = self
+            .schema
+            .fields()
+            .iter()
+            .map(|field| field.name().as_str())
+            .filter(|name| *name != TIER);
+        let mut indices = wanted
+            .map(|name| all.index_of(name))
+            .collect::<Result<Vec<_>, _>>()?;
         let ns = all.index_of(Column::Ns.name())?;
         if matches!(whose, Whose::Mixed) && !indices.contains(&ns) {
             indices.push(ns);
@@ -177,29 +226,50 @@ impl Scan<'_> {
     fn of_tenant(&self, rows: Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionPlan>> {
         let ns = Place::new_with_schema(Column::Ns.name(), &rows.schema())?;
         let tenant = Literal::new(ScalarValue::Utf8(Some(self.tenant.as_str().to_owned())));
-        let mine = Arc::new(BinaryExpr::new(Arc::new(ns), Operator::Eq, Arc::new(tenant)));
+        let mine = Arc::new(BinaryExpr::new(
+            Arc::new(ns),
+            Operator::Eq,
+            Arc::new(tenant),
+        ));
         Ok(Arc::new(FilterExec::try_new(mine, rows)?))
     }
 
     fn project(&self, rows: Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionPlan>> {
         let input = rows.schema();
-        let column = |field: &Arc<arrow::datatypes::Field>| -> Result<(Arc<dyn PhysicalExpr>, String)> {
-            let expr: Arc<dyn PhysicalExpr> = if field.name() == TIER {
-                Arc::new(Literal::new(ScalarValue::Utf8(Some("lake".to_owned()))))
-            } else {
-                Arc::new(Place::new_with_schema(field.name(), &input)?)
+        let column =
+            |field: &Arc<arrow::datatypes::Field>| -> Result<(Arc<dyn PhysicalExpr>, String)> {
+                let expr: Arc<dyn PhysicalExpr> = if field.name() == TIER {
+                    Arc::new(Literal::new(ScalarValue::Utf8(Some("lake".to_owned()))))
+                } else {
+                    Arc::new(Place::new_with_schema(field.name(), &input)?)
+                };
+                Ok((expr, field.name().clone()))
             };
-            Ok((expr, field.name().clone()))
-        };
-        let columns = self.schema.fields().iter().map(column).collect::<Result<Vec<_>>>()?;
+        let columns = self
+            .schema
+            .fields()
+            .iter()
+            .map(column)
+            .collect::<Result<Vec<_>>>()?;
         Ok(Arc::new(ProjectionExec::try_new(columns, rows)?))
     }
 }
 
 /// Filters that Parquet can check: those that do not ask for `_tier`.
-fn physical(state: &dyn Session, all: &SchemaRef, filters: &[Expr]) -> Result<Option<Arc<dyn PhysicalExpr>>> {
-    let known = |filter: &&Expr| !filter.column_refs().iter().any(|column| column.name == TIER);
-    let Some(all_of) = conjunction(filters.iter().filter(known).cloned()) else { return Ok(None) };
+fn physical(
+    state: &dyn Session,
+    all: &SchemaRef,
+    filters: &[Expr],
+) -> Result<Option<Arc<dyn PhysicalExpr>>> {
+    let known = |filter: &&Expr| {
+        !filter
+            .column_refs()
+            .iter()
+            .any(|column| column.name == TIER)
+    };
+    let Some(all_of) = conjunction(filters.iter().filter(known).cloned()) else {
+        return Ok(None);
+    };
     let schema = DFSchema::try_from(all.as_ref().clone())?;
     let unqualified = datafusion::common::tree_node::TreeNode::transform(all_of, |expr| {
         Ok(match expr {
@@ -209,7 +279,9 @@ fn physical(state: &dyn Session, all: &SchemaRef, filters: &[Expr]) -> Result<Op
             other => datafusion::common::tree_node::Transformed::no(other),
         })
     })?;
-    state.create_physical_expr(unqualified.data, &schema).map(Some)
+    state
+        .create_physical_expr(unqualified.data, &schema)
+        .map(Some)
 }
 
 type Store = (ObjectStoreUrl, Arc<dyn ObjectStore>);

@@ -35,7 +35,11 @@ pub struct LiveLimits {
 
 impl Default for LiveLimits {
     fn default() -> Self {
-        Self { windows: 1_000, groups: 100_000, bytes: 64 << 20 }
+        Self {
+            windows: 1_000,
+            groups: 100_000,
+            bytes: 64 << 20,
+        }
     }
 }
 
@@ -61,13 +65,24 @@ impl Windows {
     #[must_use]
     pub fn new(query: LiveQuery, every_us: i64, limits: LiveLimits) -> Self {
         assert!(every_us > 0, "a window has a length");
-        Self { query: Arc::new(query), every_us, limits, open: BTreeMap::new(), closed_us: i64::MIN, late: 0 }
+        Self {
+            query: Arc::new(query),
+            every_us,
+            limits,
+            open: BTreeMap::new(),
+            closed_us: i64::MIN,
+            late: 0,
+        }
     }
 
     /// The same, of a query that ran before: windows that begin before `closed_us` are closed, `late` events were late.
     #[must_use]
     pub fn resumed(self, closed_us: i64, late: u64) -> Self {
-        Self { closed_us, late, ..self }
+        Self {
+            closed_us,
+            late,
+            ..self
+        }
     }
 
     /// Windows that begin before this time are closed.
@@ -91,7 +106,10 @@ impl Windows {
     /// When the last open window ends.
     #[must_use]
     pub fn end_us(&self) -> Option<i64> {
-        self.open.keys().next_back().map(|start| start + self.every_us)
+        self.open
+            .keys()
+            .next_back()
+            .map(|start| start + self.every_us)
     }
 
     /// Adds events.
@@ -99,9 +117,14 @@ impl Windows {
     /// # Errors
     /// [`QueryError::InvalidSql`] when an expression cannot be computed, [`QueryError::LiveLimit`] and
     /// [`QueryError::Memory`] when there are too many windows or groups.
-    pub fn add<'a>(&mut self, rows: impl IntoIterator<Item = (ShardId, Seq, Row<'a>)>) -> Result<(), QueryError> {
+    pub fn add<'a>(
+        &mut self,
+        rows: impl IntoIterator<Item = (ShardId, Seq, Row<'a>)>,
+    ) -> Result<(), QueryError> {
         let mut columns = ColumnsBuilder::new(self.query.columns());
-        columns.extend(rows).map_err(|error| QueryError::Internal(format!("row in the log: {error}")))?;
+        columns
+            .extend(rows)
+            .map_err(|error| QueryError::Internal(format!("row in the log: {error}")))?;
         let rows = columns.finish();
         let rows = filter_record_batch(&rows, &self.query.condition(&rows)?).map_err(internal)?;
         for (start, rows) in self.by_window(&rows)? {
@@ -117,7 +140,9 @@ impl Windows {
 
     /// Parts rows by window; those that are late are counted.
     fn by_window(&mut self, rows: &RecordBatch) -> Result<BTreeMap<i64, RecordBatch>, QueryError> {
-        let times = rows.column_by_name(Column::Timestamp.name()).expect("invariant: a live query reads the time");
+        let times = rows
+            .column_by_name(Column::Timestamp.name())
+            .expect("invariant: a live query reads the time");
         let mut places: BTreeMap<i64, Vec<u32>> = BTreeMap::new();
         for (place, at) in (0..).zip(times.as_primitive::<TimestampMicrosecondType>().values()) {
             let start = at - at.rem_euclid(self.every_us);
@@ -128,22 +153,36 @@ impl Windows {
             }
         }
         let part = |(start, places): (i64, Vec<u32>)| {
-            let part = arrow::compute::take_record_batch(rows, &UInt32Array::from(places)).map_err(internal)?;
+            let part = arrow::compute::take_record_batch(rows, &UInt32Array::from(places))
+                .map_err(internal)?;
             Ok((start, part))
         };
         places.into_iter().map(part).collect()
     }
 
     fn check(&self) -> Result<(), QueryError> {
-        let LiveLimits { windows, groups, bytes } = self.limits;
+        let LiveLimits {
+            windows,
+            groups,
+            bytes,
+        } = self.limits;
         if self.open.len() > windows {
-            return Err(QueryError::LiveLimit { what: "windows", limit: windows });
+            return Err(QueryError::LiveLimit {
+                what: "windows",
+                limit: windows,
+            });
         }
         if self.open.values().map(Window::groups).sum::<usize>() > groups {
-            return Err(QueryError::LiveLimit { what: "groups", limit: groups });
+            return Err(QueryError::LiveLimit {
+                what: "groups",
+                limit: groups,
+            });
         }
         if self.open.values().map(Window::bytes).sum::<usize>() > bytes {
-            return Err(QueryError::Memory { limit: bytes, message: "state of the open windows".to_owned() });
+            return Err(QueryError::Memory {
+                limit: bytes,
+                message: "state of the open windows".to_owned(),
+            });
         }
         Ok(())
     }
@@ -153,9 +192,14 @@ impl Windows {
     /// # Errors
     /// [`QueryError::InvalidSql`] when what is selected cannot be computed.
     pub fn close(&mut self, until_us: i64) -> Result<Vec<RecordBatch>, QueryError> {
-        self.closed_us = self.closed_us.max(until_us - until_us.rem_euclid(self.every_us));
+        self.closed_us = self
+            .closed_us
+            .max(until_us - until_us.rem_euclid(self.every_us));
         let open = self.open.split_off(&self.closed_us);
         let closed = std::mem::replace(&mut self.open, open);
-        closed.into_iter().map(|(start, window)| window.rows(&self.query, (start, start + self.every_us))).collect()
+        closed
+            .into_iter()
+            .map(|(start, window)| window.rows(&self.query, (start, start + self.every_us)))
+            .collect()
     }
 }

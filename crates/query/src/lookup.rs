@@ -39,16 +39,34 @@ impl Engine {
     ///
     /// # Errors
     /// [`QueryError`].
-    pub async fn trace(&self, tenant: &TenantId, trace_id: &str) -> Result<Vec<proto::Event>, QueryError> {
-        self.lookup(Wanted { tenant, column: Column::TraceId, id: trace_id }).await
+    pub async fn trace(
+        &self,
+        tenant: &TenantId,
+        trace_id: &str,
+    ) -> Result<Vec<proto::Event>, QueryError> {
+        self.lookup(Wanted {
+            tenant,
+            column: Column::TraceId,
+            id: trace_id,
+        })
+        .await
     }
 
     /// All events of a session, ordered by time.
     ///
     /// # Errors
     /// [`QueryError`].
-    pub async fn session(&self, tenant: &TenantId, session_id: &str) -> Result<Vec<proto::Event>, QueryError> {
-        self.lookup(Wanted { tenant, column: Column::SessionId, id: session_id }).await
+    pub async fn session(
+        &self,
+        tenant: &TenantId,
+        session_id: &str,
+    ) -> Result<Vec<proto::Event>, QueryError> {
+        self.lookup(Wanted {
+            tenant,
+            column: Column::SessionId,
+            id: session_id,
+        })
+        .await
     }
 
     /// Rows that were trimmed under the lookup are in a newer snapshot: it starts again.
@@ -57,7 +75,9 @@ impl Engine {
         let end = Instant::now() + deadline;
         for attempt in 1.. {
             let found = tokio::time::timeout_at(end, self.find(wanted)).await;
-            match found.map_err(|_elapsed| QueryError::Deadline { ms: deadline.as_millis() })? {
+            match found.map_err(|_elapsed| QueryError::Deadline {
+                ms: deadline.as_millis(),
+            })? {
                 Err(error) if error.is_trimmed() && attempt < ATTEMPTS => {}
                 done => return done,
             }
@@ -68,7 +88,11 @@ impl Engine {
     async fn find(&self, wanted: Wanted<'_>) -> Result<Vec<proto::Event>, QueryError> {
         let trace = (wanted.column == Column::TraceId).then_some(wanted.id);
         let events = Events::pin(wanted.tenant, trace, &self.hot, self.lake.as_deref()).await?;
-        let mut found = Found { events: Vec::new(), bytes: 0, limits: self.limits };
+        let mut found = Found {
+            events: Vec::new(),
+            bytes: 0,
+            limits: self.limits,
+        };
         for range in &events.ranges {
             hot(&events, *range, wanted, &mut found).await?;
         }
@@ -76,15 +100,29 @@ impl Engine {
         Ok(found.in_order())
     }
 
-    async fn lake(&self, events: &Events, wanted: Wanted<'_>, found: &mut Found) -> Result<(), QueryError> {
-        let Some(pinned) = events.pinned.as_ref().filter(|pinned| !pinned.is_empty()) else { return Ok(()) };
+    async fn lake(
+        &self,
+        events: &Events,
+        wanted: Wanted<'_>,
+        found: &mut Found,
+    ) -> Result<(), QueryError> {
+        let Some(pinned) = events.pinned.as_ref().filter(|pinned| !pinned.is_empty()) else {
+            return Ok(());
+        };
         let of = |error| QueryError::of(error, self.limits.memory_bytes);
         let filter = [col(wanted.column.name()).eq(lit(wanted.id))];
         let (predicates, schema) = (Predicates::of(&filter), schema_of(Column::ALL));
         let (tenant, progress) = (wanted.tenant, &events.progress);
-        let scan = |pinned| lake_scan::Scan { pinned, tenant, predicates: &predicates, schema: &schema, progress };
+        let scan = |pinned| lake_scan::Scan {
+            pinned,
+            tenant,
+            predicates: &predicates,
+            schema: &schema,
+            progress,
+        };
         let session = self.session_context().map_err(of)?;
-        let plan: Option<Arc<dyn ExecutionPlan>> = lake_scan::plan(&pinned.tables, scan, (&session.state(), &filter)).await?;
+        let plan: Option<Arc<dyn ExecutionPlan>> =
+            lake_scan::plan(&pinned.tables, scan, (&session.state(), &filter)).await?;
         let Some(plan) = plan else { return Ok(()) };
         let mut rows = execute_stream(plan, session.task_ctx()).map_err(of)?;
         while let Some(batch) = rows.next().await {
@@ -94,14 +132,24 @@ impl Engine {
     }
 }
 
-async fn hot(events: &Events, range: HotRange, wanted: Wanted<'_>, found: &mut Found) -> Result<(), QueryError> {
-    let mut request = HotRequest { keys: vec![key_hash(wanted.id)], ..HotRequest::all(wanted.tenant, range.trimmed, range.to) };
+async fn hot(
+    events: &Events,
+    range: HotRange,
+    wanted: Wanted<'_>,
+    found: &mut Found,
+) -> Result<(), QueryError> {
+    let mut request = HotRequest {
+        keys: vec![key_hash(wanted.id)],
+        ..HotRequest::all(wanted.tenant, range.trimmed, range.to)
+    };
     let mut columns = ColumnsBuilder::new(Column::ALL);
     while request.from_seq < request.to_seq_exclusive {
         let page = events.hot.page(range.shard, &request).await?;
         let inside = request.from_seq..request.to_seq_exclusive;
         for (first, batch) in &page.blocks {
-            let keep = |index: usize, row: &Row<'_>| inside.contains(&Seq(first.0 + index as u64)) && wanted.is(row);
+            let keep = |index: usize, row: &Row<'_>| {
+                inside.contains(&Seq(first.0 + index as u64)) && wanted.is(row)
+            };
             let appended = columns.append(range.shard, *first, batch, keep);
             appended.map_err(|error| QueryError::Internal(format!("row in the log: {error}")))?;
         }
@@ -121,26 +169,46 @@ impl Wanted<'_> {
     /// Parquet's reader may leave rows in that do not match.
     fn of(&self, rows: &RecordBatch) -> Result<RecordBatch, QueryError> {
         let internal = |error: &dyn std::fmt::Display| QueryError::Internal(error.to_string());
-        let ids = rows.column_by_name(self.column.name()).ok_or_else(|| internal(&"the id's column is missing"))?;
-        let mine: BooleanArray = ids.as_string::<i32>().iter().map(|id| Some(id == Some(self.id))).collect();
+        let ids = rows
+            .column_by_name(self.column.name())
+            .ok_or_else(|| internal(&"the id's column is missing"))?;
+        let mine: BooleanArray = ids
+            .as_string::<i32>()
+            .iter()
+            .map(|id| Some(id == Some(self.id)))
+            .collect();
         filter_record_batch(rows, &mine).map_err(|error| internal(&error))
     }
 }
 
 impl Found {
     fn add(&mut self, wanted: Wanted<'_>, rows: &RecordBatch) -> Result<(), QueryError> {
-        let Limits { memory_bytes: limit, rows_max, .. } = self.limits;
+        let Limits {
+            memory_bytes: limit,
+            rows_max,
+            ..
+        } = self.limits;
         self.bytes += rows.get_array_memory_size();
         if self.bytes > limit {
-            let message = format!("{} of {} is {} bytes so far", wanted.column.name(), wanted.id, self.bytes);
+            let message = format!(
+                "{} of {} is {} bytes so far",
+                wanted.column.name(),
+                wanted.id,
+                self.bytes
+            );
             return Err(QueryError::Memory { limit, message });
         }
         self.events.extend(events::of(wanted.tenant, rows)?);
-        if self.events.len() as u64 > rows_max { Err(QueryError::TooManyRows { limit: rows_max }) } else { Ok(()) }
+        if self.events.len() as u64 > rows_max {
+            Err(QueryError::TooManyRows { limit: rows_max })
+        } else {
+            Ok(())
+        }
     }
 
     fn in_order(mut self) -> Vec<proto::Event> {
-        self.events.sort_by_key(|event| (event.timestamp, event.shard, event.seq));
+        self.events
+            .sort_by_key(|event| (event.timestamp, event.shard, event.seq));
         self.events
     }
 }

@@ -36,15 +36,31 @@ impl From<&Param> for ScalarValue {
 pub(crate) fn bind(planned: DataFrame, params: &[Param]) -> Result<DataFrame, QueryError> {
     let of = |error| QueryError::of(error, 0);
     let asked = planned.logical_plan().get_parameter_names().map_err(of)?;
-    let given = |name: &String| name.strip_prefix('$')?.parse().ok().filter(|number| (1..=params.len()).contains(number));
+    let given = |name: &String| {
+        name.strip_prefix('$')?
+            .parse()
+            .ok()
+            .filter(|number| (1..=params.len()).contains(number))
+    };
     if let Some(missing) = asked.iter().filter(|name| given(name).is_none()).min() {
-        return Err(QueryError::invalid("params", format!("{missing} has no value; {} were given", params.len())));
+        return Err(QueryError::invalid(
+            "params",
+            format!("{missing} has no value; {} were given", params.len()),
+        ));
     }
-    if let Some(surplus) = (1..=params.len()).find(|number| !asked.contains(&format!("${number}"))) {
-        return Err(QueryError::invalid("params", format!("{} were given, but the SQL has no ${surplus}", params.len())));
+    if let Some(surplus) = (1..=params.len()).find(|number| !asked.contains(&format!("${number}")))
+    {
+        return Err(QueryError::invalid(
+            "params",
+            format!("{} were given, but the SQL has no ${surplus}", params.len()),
+        ));
     }
     if params.is_empty() {
         return Ok(planned);
     }
-    planned.with_param_values(ParamValues::from(params.iter().map(ScalarValue::from).collect::<Vec<_>>())).map_err(of)
+    planned
+        .with_param_values(ParamValues::from(
+            params.iter().map(ScalarValue::from).collect::<Vec<_>>(),
+        ))
+        .map_err(of)
 }

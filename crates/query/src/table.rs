@@ -39,9 +39,21 @@ pub(crate) struct Events {
 }
 
 impl Events {
-    fn plan_hot(&self, predicates: &Predicates, schema: &SchemaRef) -> Result<Arc<dyn ExecutionPlan>> {
-        let (hot, tenant, progress, slice) = (&self.hot, &self.tenant, &self.progress, self.slice.as_ref());
-        let scan = hot_scan::Scan { hot, tenant, predicates, schema, progress, slice };
+    fn plan_hot(
+        &self,
+        predicates: &Predicates,
+        schema: &SchemaRef,
+    ) -> Result<Arc<dyn ExecutionPlan>> {
+        let (hot, tenant, progress, slice) =
+            (&self.hot, &self.tenant, &self.progress, self.slice.as_ref());
+        let scan = hot_scan::Scan {
+            hot,
+            tenant,
+            predicates,
+            schema,
+            progress,
+            slice,
+        };
         let is_here = |range: &HotRange| !self.is_split || self.hot.is_here(range.shard);
         let (here, there): (Vec<_>, Vec<_>) = self.ranges.iter().partition(|range| is_here(range));
         if there.is_empty() {
@@ -63,9 +75,21 @@ impl Events {
             Some(lake) => Some(lake.view(tenant).await?),
             None => None,
         };
-        let watermark = |range: &HotRange| pinned.as_ref().and_then(|pinned| pinned.watermark.get(&range.shard).copied());
-        let from = |range: HotRange| HotRange { trimmed: watermark(&range).unwrap_or(Seq::FIRST), ..range };
-        let ranges = tails.iter().copied().map(from).filter(|range| range.trimmed < range.to).collect();
+        let watermark = |range: &HotRange| {
+            pinned
+                .as_ref()
+                .and_then(|pinned| pinned.watermark.get(&range.shard).copied())
+        };
+        let from = |range: HotRange| HotRange {
+            trimmed: watermark(&range).unwrap_or(Seq::FIRST),
+            ..range
+        };
+        let ranges = tails
+            .iter()
+            .copied()
+            .map(from)
+            .filter(|range| range.trimmed < range.to)
+            .collect();
         Ok(Self {
             tenant: tenant.clone(),
             hot: Arc::clone(hot),
@@ -80,17 +104,42 @@ impl Events {
     }
 
     /// The beginning of a range of the hot tier, and nothing of the lake.
-    pub(crate) fn slice(tenant: &TenantId, hot: &Arc<dyn HotTier>, range: HotRange, slice: Arc<Slice>) -> Self {
+    pub(crate) fn slice(
+        tenant: &TenantId,
+        hot: &Arc<dyn HotTier>,
+        range: HotRange,
+        slice: Arc<Slice>,
+    ) -> Self {
         let (tenant, hot, ranges) = (tenant.clone(), Arc::clone(hot), vec![range]);
         let (tails, progress, slice) = (Vec::new(), Progress::default(), Some(slice));
-        Self { tenant, hot, ranges, tails, pinned: None, progress, is_split: false, slice, schema: full_schema() }
+        Self {
+            tenant,
+            hot,
+            ranges,
+            tails,
+            pinned: None,
+            progress,
+            is_split: false,
+            slice,
+            schema: full_schema(),
+        }
     }
 
     /// The lake of one moment, and nothing of the hot tier.
     pub(crate) fn past(tenant: &TenantId, hot: &Arc<dyn HotTier>, pinned: View) -> Self {
         let (ranges, tails, progress) = (Vec::new(), Vec::new(), Progress::default());
         let (tenant, hot) = (tenant.clone(), Arc::clone(hot));
-        Self { tenant, hot, ranges, tails, pinned: Some(pinned), progress, is_split: false, slice: None, schema: full_schema() }
+        Self {
+            tenant,
+            hot,
+            ranges,
+            tails,
+            pinned: Some(pinned),
+            progress,
+            is_split: false,
+            slice: None,
+            schema: full_schema(),
+        }
     }
 }
 
@@ -98,7 +147,14 @@ impl Events {
 fn full_schema() -> SchemaRef {
     let columns = schema_of(Column::ALL);
     let tier = Arc::new(Field::new(TIER, DataType::Utf8, false));
-    Arc::new(Schema::new(columns.fields().iter().cloned().chain([tier]).collect::<Vec<_>>()))
+    Arc::new(Schema::new(
+        columns
+            .fields()
+            .iter()
+            .cloned()
+            .chain([tier])
+            .collect::<Vec<_>>(),
+    ))
 }
 
 #[async_trait]
@@ -111,7 +167,10 @@ impl TableProvider for Events {
         TableType::Base
     }
 
-    fn supports_filters_pushdown(&self, filters: &[&Expr]) -> Result<Vec<TableProviderFilterPushDown>> {
+    fn supports_filters_pushdown(
+        &self,
+        filters: &[&Expr],
+    ) -> Result<Vec<TableProviderFilterPushDown>> {
         Ok(vec![TableProviderFilterPushDown::Inexact; filters.len()])
     }
 
@@ -122,13 +181,22 @@ impl TableProvider for Events {
         filters: &[Expr],
         _limit: Option<usize>,
     ) -> Result<Arc<dyn ExecutionPlan>> {
-        let wanted: Vec<usize> = projection.map_or_else(|| (0..self.schema.fields().len()).collect(), Clone::clone);
+        let wanted: Vec<usize> =
+            projection.map_or_else(|| (0..self.schema.fields().len()).collect(), Clone::clone);
         let schema = Arc::new(self.schema.project(&wanted)?);
         let predicates = Predicates::of(filters);
         let (tenant, progress) = (&self.tenant, &self.progress);
         let hot = self.plan_hot(&predicates, &schema)?;
-        let Some(pinned) = &self.pinned else { return Ok(hot) };
-        let scan = |pinned| lake_scan::Scan { pinned, tenant, predicates: &predicates, schema: &schema, progress };
+        let Some(pinned) = &self.pinned else {
+            return Ok(hot);
+        };
+        let scan = |pinned| lake_scan::Scan {
+            pinned,
+            tenant,
+            predicates: &predicates,
+            schema: &schema,
+            progress,
+        };
         match lake_scan::plan(&pinned.tables, scan, (state, filters))
             .await
             .map_err(|error| DataFusionError::External(Box::new(error)))?

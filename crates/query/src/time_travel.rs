@@ -32,8 +32,12 @@ pub(crate) struct EventsAt {
 impl TableFunctionImpl for EventsAt {
     fn call_with_args(&self, args: TableFunctionArgs) -> Result<Arc<dyn TableProvider>> {
         let moment = moment(args.exprs())?;
-        let Some(newest) = &self.pinned else { return plan_err!("{EVENTS_AT}: this node has no lake") };
-        let pinned = newest.at(moment).map_err(|error| DataFusionError::Plan(format!("{EVENTS_AT}: {error}")))?;
+        let Some(newest) = &self.pinned else {
+            return plan_err!("{EVENTS_AT}: this node has no lake");
+        };
+        let pinned = newest
+            .at(moment)
+            .map_err(|error| DataFusionError::Plan(format!("{EVENTS_AT}: {error}")))?;
         Ok(Arc::new(Events::past(&self.tenant, &self.hot, pinned)))
     }
 }
@@ -41,10 +45,16 @@ impl TableFunctionImpl for EventsAt {
 fn moment(arguments: &[Expr]) -> Result<Moment> {
     match arguments {
         [Expr::Literal(ScalarValue::Int64(Some(id)), _)] => Ok(Moment::Snapshot(*id)),
-        [Expr::Literal(ScalarValue::Utf8(Some(text)), _)] => match string_to_timestamp_nanos(text) {
-            Ok(at_ns) => Ok(Moment::Time { at_ms: at_ns.div_euclid(NANOS_OF_MILLI) }),
-            Err(error) => plan_err!("{EVENTS_AT}: '{text}' is no time: {error}"),
-        },
-        _ => plan_err!("{EVENTS_AT} takes one time as text, as '2026-01-01T00:00:00Z', or the number of a snapshot"),
+        [Expr::Literal(ScalarValue::Utf8(Some(text)), _)] => {
+            match string_to_timestamp_nanos(text) {
+                Ok(at_ns) => Ok(Moment::Time {
+                    at_ms: at_ns.div_euclid(NANOS_OF_MILLI),
+                }),
+                Err(error) => plan_err!("{EVENTS_AT}: '{text}' is no time: {error}"),
+            }
+        }
+        _ => plan_err!(
+            "{EVENTS_AT} takes one time as text, as '2026-01-01T00:00:00Z', or the number of a snapshot"
+        ),
     }
 }

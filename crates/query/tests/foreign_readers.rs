@@ -40,11 +40,17 @@ fn odd(row: &mut EventWriter<'_>, column: Column, seq: u64) {
     }
     let number = i64::try_from(draw % 2_000_000).expect("small") - 1_000_000;
     match column.kind() {
-        Kind::Text => row.str(column, ["", "ä\u{1F30A}", "a,b\n\"c\"", "plain", "\u{0}"][(draw % 5) as usize]),
+        Kind::Text => row.str(
+            column,
+            ["", "ä\u{1F30A}", "a,b\n\"c\"", "plain", "\u{0}"][(draw % 5) as usize],
+        ),
         Kind::Json => row.str(column, &format!(r#"["{draw}",{number}]"#)),
         Kind::Payload => row.json(column, &format!(r#"{{"n":{number},"t":"ü"}}"#)),
         Kind::Int | Kind::Int32 => row.int(column, number),
-        Kind::Float => row.float(column, f64::from(i32::try_from(number).expect("small")) / 3.0),
+        Kind::Float => row.float(
+            column,
+            f64::from(i32::try_from(number).expect("small")) / 3.0,
+        ),
         Kind::Bool => row.bool(column, draw.is_multiple_of(2)),
         Kind::Bytes => row.bytes(column, &draw.to_be_bytes()[..(draw % 8) as usize]),
         Kind::Time => row.int(column, number * 1_000_003),
@@ -53,37 +59,73 @@ fn odd(row: &mut EventWriter<'_>, column: Column, seq: u64) {
 
 fn rows((from, to): (u64, u64), hour: i64) -> Rows {
     let kinds = [EventType::Trace, EventType::Log].map(EventType::as_str);
-    let own = [Column::Id, Column::Ns, Column::EventType, Column::Timestamp, Column::TraceId, Column::Shard, Column::Sequence];
+    let own = [
+        Column::Id,
+        Column::Ns,
+        Column::EventType,
+        Column::Timestamp,
+        Column::TraceId,
+        Column::Shard,
+        Column::Sequence,
+    ];
     let mut batch = BatchBuilder::new(TenantId::default(), 0);
     for seq in from..to {
         batch.row(None, |row| {
             row.str(Column::Id, &cold::id(seq));
             row.str(Column::Ns, "default");
             row.str(Column::EventType, kinds[(seq % 2) as usize]);
-            row.int(Column::Timestamp, hour * HOUR_US + i64::try_from(seq).expect("small"));
+            row.int(
+                Column::Timestamp,
+                hour * HOUR_US + i64::try_from(seq).expect("small"),
+            );
             row.str(Column::TraceId, &cold::trace(seq / 4));
-            Column::ALL.iter().filter(|column| !own.contains(column)).for_each(|column| odd(row, *column, seq));
+            Column::ALL
+                .iter()
+                .filter(|column| !own.contains(column))
+                .for_each(|column| odd(row, *column, seq));
         });
     }
     let blocks = vec![(Seq(from), Arc::new(batch.finish().expect("rows")))];
-    Rows { shard: SHARD, from_seq: Seq(from), to_seq: Seq(to), blocks }
+    Rows {
+        shard: SHARD,
+        from_seq: Seq(from),
+        to_seq: Seq(to),
+        blocks,
+    }
 }
 
 /// What our SQL says, as a file.
 async fn ours(engine: &Engine, path: &Path) {
-    let columns = Column::ALL.iter().map(|column| format!("\"{}\"", column.name())).collect::<Vec<_>>().join(", ");
-    let found = engine.sql(&TenantId::default(), &format!("SELECT {columns} FROM events"), None).await.expect("plans");
+    let columns = Column::ALL
+        .iter()
+        .map(|column| format!("\"{}\"", column.name()))
+        .collect::<Vec<_>>()
+        .join(", ");
+    let found = engine
+        .sql(
+            &TenantId::default(),
+            &format!("SELECT {columns} FROM events"),
+            None,
+        )
+        .await
+        .expect("plans");
     let (schema, batches) = (found.schema, found.batches);
     let batches: Vec<RecordBatch> = batches.try_collect().await.expect("reads");
-    let mut file = FileWriter::try_new(File::create(path).expect("a file"), &schema).expect("begins");
-    batches.iter().for_each(|batch| file.write(batch).expect("writes"));
+    let mut file =
+        FileWriter::try_new(File::create(path).expect("a file"), &schema).expect("begins");
+    batches
+        .iter()
+        .for_each(|batch| file.write(batch).expect("writes"));
     file.finish().expect("ends");
 }
 
 fn python() -> PathBuf {
     // …/target/debug/deps/this-test
     let test = std::env::current_exe().expect("a path");
-    test.ancestors().nth(3).expect("a target folder").join("foreign/readers/bin/python")
+    test.ancestors()
+        .nth(3)
+        .expect("a target folder")
+        .join("foreign/readers/bin/python")
 }
 
 async fn expect_agreement(cold: &Cold, what: &str) {
@@ -92,15 +134,37 @@ async fn expect_agreement(cold: &Cold, what: &str) {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/foreign/compare_lake.py");
     let warehouse = format!("file://{}/warehouse", dir.display());
     let mut compare = Command::new(python());
-    compare.arg(script).arg(dir.join("catalog.db")).arg(warehouse).arg(&file).args([COMPARED.to_string(), "7".to_owned()]);
+    compare
+        .arg(script)
+        .arg(dir.join("catalog.db"))
+        .arg(warehouse)
+        .arg(&file)
+        .args([COMPARED.to_string(), "7".to_owned()]);
     let compared = compare.output().expect("python");
-    assert!(compared.status.success(), "{what}: {}", String::from_utf8_lossy(&compared.stderr));
+    assert!(
+        compared.status.success(),
+        "{what}: {}",
+        String::from_utf8_lossy(&compared.stderr)
+    );
     let said: serde_json::Value = serde_json::from_slice(&compared.stdout).expect("JSON");
-    assert_eq!((&said["rows"], &said["compared"]), (&(FILES * ROWS).into(), &COMPARED.into()), "{what}");
-    assert_eq!(said["filled"], Column::ALL.len(), "every column has values: {said}");
+    assert_eq!(
+        (&said["rows"], &said["compared"]),
+        (&(FILES * ROWS).into(), &COMPARED.into()),
+        "{what}"
+    );
+    assert_eq!(
+        said["filled"],
+        Column::ALL.len(),
+        "every column has values: {said}"
+    );
     let differences = said["differences"].as_object().expect("readers");
     assert_eq!(differences.len(), 4);
-    assert!(differences.values().all(|found| found.as_array().is_some_and(Vec::is_empty)), "{what}: {differences:#?}");
+    assert!(
+        differences
+            .values()
+            .all(|found| found.as_array().is_some_and(Vec::is_empty)),
+        "{what}: {differences:#?}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -108,15 +172,35 @@ async fn foreign_readers_see_what_our_sql_sees() {
     let cold = Cold::new().await;
     for file in 0..FILES {
         if file == FILES / 2 {
-            cold.lake.partition_by(Partitioning::Day).await.expect("changes");
+            cold.lake
+                .partition_by(Partitioning::Day)
+                .await
+                .expect("changes");
         }
         let (from, to) = (1 + file * ROWS, 1 + (file + 1) * ROWS);
-        let files = cold.lake.write(&rows((from, to), i64::try_from(file % 3).expect("small")), Epoch(1)).await;
+        let files = cold
+            .lake
+            .write(
+                &rows((from, to), i64::try_from(file % 3).expect("small")),
+                Epoch(1),
+            )
+            .await;
         let files = files.expect("writes");
-        cold.commit(vec![StagedRange { shard: SHARD, from_seq: Seq(from), to_seq: Seq(to), files }]).await;
+        cold.commit(vec![StagedRange {
+            shard: SHARD,
+            from_seq: Seq(from),
+            to_seq: Seq(to),
+            files,
+        }])
+        .await;
     }
     expect_agreement(&cold, "small files").await;
-    let round = cold.lake.compact(&CompactionLimits::default(), Epoch(1)).await.expect("compacts").expect("something");
+    let round = cold
+        .lake
+        .compact(&CompactionLimits::default(), Epoch(1))
+        .await
+        .expect("compacts")
+        .expect("something");
     assert!(round.files_after < round.files_before, "{round:?}");
     expect_agreement(&cold, "after a compaction").await;
 }

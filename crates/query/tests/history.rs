@@ -23,11 +23,21 @@ fn tenant(name: &str) -> TenantId {
 }
 
 fn all() -> ShardRows {
-    ShardRows { tenant: TenantId::default(), shard: SHARD, from: Seq::FIRST, to: Seq(END), from_us: None }
+    ShardRows {
+        tenant: TenantId::default(),
+        shard: SHARD,
+        from: Seq::FIRST,
+        to: Seq(END),
+        from_us: None,
+    }
 }
 
 async fn history(engine: &Engine, wanted: ShardRows) -> History {
-    engine.history(wanted, Vec::new()).await.expect("pins").expect("there is a lake")
+    engine
+        .history(wanted, Vec::new())
+        .await
+        .expect("pins")
+        .expect("there is a lake")
 }
 
 /// The numbers and ids of what comes; that steps follow each other is checked.
@@ -39,8 +49,18 @@ async fn told(history: &mut History, from: Seq) -> Vec<(u64, String)> {
         for (first, batch) in &step.blocks {
             for (seq, row) in (first.0..).zip(batch.rows()) {
                 assert!((step.from.0..step.to.0).contains(&seq));
-                let id = row.get(Column::Id).expect("whole").expect("there").as_str().expect("a text").to_owned();
-                assert_eq!(row.get(Column::Shard).expect("whole"), None, "where it stands is not a part of it");
+                let id = row
+                    .get(Column::Id)
+                    .expect("whole")
+                    .expect("there")
+                    .as_str()
+                    .expect("a text")
+                    .to_owned();
+                assert_eq!(
+                    row.get(Column::Shard).expect("whole"),
+                    None,
+                    "where it stands is not a part of it"
+                );
                 events.push((seq, id));
             }
         }
@@ -58,8 +78,18 @@ fn expected(seqs: impl Iterator<Item = u64>) -> Vec<(u64, String)> {
 async fn fill_one_hour(cold: &Cold) {
     for file in 0..FILES {
         let (from, to) = (1 + file * ROWS, 1 + (file + 1) * ROWS);
-        let files = cold.lake.write(&cold::rows((from, to), 5), Epoch(1)).await.expect("writes");
-        cold.commit(vec![StagedRange { shard: SHARD, from_seq: Seq(from), to_seq: Seq(to), files }]).await;
+        let files = cold
+            .lake
+            .write(&cold::rows((from, to), 5), Epoch(1))
+            .await
+            .expect("writes");
+        cold.commit(vec![StagedRange {
+            shard: SHARD,
+            from_seq: Seq(from),
+            to_seq: Seq(to),
+            files,
+        }])
+        .await;
     }
 }
 
@@ -68,18 +98,42 @@ async fn events_come_in_order_each_once_before_and_after_compaction() {
     let cold = Cold::new().await;
     fill_one_hour(&cold).await;
     let engine = cold.engine();
-    assert_eq!(told(&mut history(&engine, all()).await, Seq::FIRST).await, expected(1..END));
-    let some = ShardRows { from: Seq(321), to: Seq(1_234), ..all() };
-    assert_eq!(told(&mut history(&engine, some.clone()).await, Seq(321)).await, expected(321..1_234));
-    let beyond = ShardRows { from: Seq(END - 2), to: Seq(END + 1_000), ..all() };
+    assert_eq!(
+        told(&mut history(&engine, all()).await, Seq::FIRST).await,
+        expected(1..END)
+    );
+    let some = ShardRows {
+        from: Seq(321),
+        to: Seq(1_234),
+        ..all()
+    };
+    assert_eq!(
+        told(&mut history(&engine, some.clone()).await, Seq(321)).await,
+        expected(321..1_234)
+    );
+    let beyond = ShardRows {
+        from: Seq(END - 2),
+        to: Seq(END + 1_000),
+        ..all()
+    };
     let mut to_the_watermark = history(&engine, beyond).await;
     assert_eq!(to_the_watermark.end(), Seq(END), "the lake has no more");
-    assert_eq!(told(&mut to_the_watermark, Seq(END - 2)).await, expected(END - 2..END));
+    assert_eq!(
+        told(&mut to_the_watermark, Seq(END - 2)).await,
+        expected(END - 2..END)
+    );
 
-    let compacted =
-        cold.lake.compact(&CompactionLimits::default(), Epoch(1)).await.expect("compacts").expect("there is something to do");
+    let compacted = cold
+        .lake
+        .compact(&CompactionLimits::default(), Epoch(1))
+        .await
+        .expect("compacts")
+        .expect("there is something to do");
     assert_eq!(compacted.files_after, 1, "{compacted:?}");
-    assert_eq!(told(&mut history(&engine, some).await, Seq(321)).await, expected(321..1_234));
+    assert_eq!(
+        told(&mut history(&engine, some).await, Seq(321)).await,
+        expected(321..1_234)
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -88,13 +142,33 @@ async fn a_page_opens_the_files_that_may_hold_it_and_no_others() {
     cold.fill(FILES, ROWS, 2).await;
     let engine = cold.engine();
     cold.store.take(".parquet");
-    let third = ShardRows { from: Seq(2 * ROWS + 10), to: Seq(2 * ROWS + 20), ..all() };
-    assert_eq!(told(&mut history(&engine, third.clone()).await, third.from).await, expected(third.from.0..third.to.0));
+    let third = ShardRows {
+        from: Seq(2 * ROWS + 10),
+        to: Seq(2 * ROWS + 20),
+        ..all()
+    };
+    assert_eq!(
+        told(&mut history(&engine, third.clone()).await, third.from).await,
+        expected(third.from.0..third.to.0)
+    );
     assert_eq!(cold.store.take(".parquet").len(), 1);
-    let elsewhere = ShardRows { shard: ShardId(7), ..all() };
-    assert_eq!(history(&engine, elsewhere).await.end(), Seq::FIRST, "nothing of that shard is in the lake");
-    let of_others = ShardRows { tenant: tenant("other"), ..all() };
-    assert_eq!(told(&mut history(&engine, of_others).await, Seq::FIRST).await, []);
+    let elsewhere = ShardRows {
+        shard: ShardId(7),
+        ..all()
+    };
+    assert_eq!(
+        history(&engine, elsewhere).await.end(),
+        Seq::FIRST,
+        "nothing of that shard is in the lake"
+    );
+    let of_others = ShardRows {
+        tenant: tenant("other"),
+        ..all()
+    };
+    assert_eq!(
+        told(&mut history(&engine, of_others).await, Seq::FIRST).await,
+        []
+    );
     assert_eq!(cold.store.take(".parquet").len(), 0);
 }
 
@@ -113,23 +187,50 @@ async fn a_file_is_read_once_for_all_pages_that_are_cut_from_it() {
                 row.str(Column::EventName, "n");
                 row.int(Column::Timestamp, HOUR_US);
                 row.str(Column::TraceId, &cold::trace(seq));
-                row.str(Column::LogMessage, &format!("{seq} {}", "a line like all others; ".repeat(600)));
+                row.str(
+                    Column::LogMessage,
+                    &format!("{seq} {}", "a line like all others; ".repeat(600)),
+                );
             });
         }
         (Seq(first), Arc::new(batch.finish().expect("rows")))
     };
     let blocks = (1..=LONG).step_by(300).map(block).collect();
-    let rows = Rows { shard: SHARD, from_seq: Seq(1), to_seq: Seq(1 + LONG), blocks };
+    let rows = Rows {
+        shard: SHARD,
+        from_seq: Seq(1),
+        to_seq: Seq(1 + LONG),
+        blocks,
+    };
     let files = cold.lake.write(&rows, Epoch(1)).await.expect("writes");
     assert_eq!(files.all().count(), 1);
-    cold.commit(vec![StagedRange { shard: SHARD, from_seq: Seq(1), to_seq: Seq(1 + LONG), files }]).await;
+    cold.commit(vec![StagedRange {
+        shard: SHARD,
+        from_seq: Seq(1),
+        to_seq: Seq(1 + LONG),
+        files,
+    }])
+    .await;
     let engine = cold.engine();
-    let first = ShardRows { to: Seq(2), ..all() };
-    assert_eq!(told(&mut history(&engine, first).await, Seq::FIRST).await, expected(1..2));
+    let first = ShardRows {
+        to: Seq(2),
+        ..all()
+    };
+    assert_eq!(
+        told(&mut history(&engine, first).await, Seq::FIRST).await,
+        expected(1..2)
+    );
     cold.store.take(".parquet");
-    let whole = ShardRows { to: Seq(1 + LONG), ..all() };
+    let whole = ShardRows {
+        to: Seq(1 + LONG),
+        ..all()
+    };
     let mut reading = history(&engine, whole.clone()).await;
-    let step = reading.next().await.expect("reads").expect("there are events");
+    let step = reading
+        .next()
+        .await
+        .expect("reads")
+        .expect("there are events");
     let once: usize = cold.store.take(".parquet").values().sum();
     assert!(step.to < Seq(100), "a step of {step:?}");
     let mut at = step.to;
@@ -137,8 +238,15 @@ async fn a_file_is_read_once_for_all_pages_that_are_cut_from_it() {
         assert_eq!(step.from, at);
         at = step.to;
     }
-    assert_eq!((at, cold.store.take(".parquet").len()), (whole.to, 0), "asked {once} times at first, and never again");
-    assert_eq!(told(&mut history(&engine, whole).await, Seq::FIRST).await, expected(1..=LONG));
+    assert_eq!(
+        (at, cold.store.take(".parquet").len()),
+        (whole.to, 0),
+        "asked {once} times at first, and never again"
+    );
+    assert_eq!(
+        told(&mut history(&engine, whole).await, Seq::FIRST).await,
+        expected(1..=LONG)
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -159,12 +267,29 @@ async fn what_is_another_tenants_lies_between_and_is_not_told() {
         }
         blocks.push((Seq(first), Arc::new(batch.finish().expect("rows"))));
     }
-    let rows = Rows { shard: SHARD, from_seq: Seq(1), to_seq: Seq(1 + ROWS), blocks };
+    let rows = Rows {
+        shard: SHARD,
+        from_seq: Seq(1),
+        to_seq: Seq(1 + ROWS),
+        blocks,
+    };
     let files = cold.lake.write(&rows, Epoch(1)).await.expect("writes");
-    cold.commit(vec![StagedRange { shard: SHARD, from_seq: Seq(1), to_seq: Seq(1 + ROWS), files }]).await;
-    let mine = ShardRows { tenant: tenant("a"), ..all() };
+    cold.commit(vec![StagedRange {
+        shard: SHARD,
+        from_seq: Seq(1),
+        to_seq: Seq(1 + ROWS),
+        files,
+    }])
+    .await;
+    let mine = ShardRows {
+        tenant: tenant("a"),
+        ..all()
+    };
     let told = told(&mut history(&cold.engine(), mine).await, Seq::FIRST).await;
-    assert_eq!(told, expected((1..=ROWS).filter(|seq| (seq - 1) / 10 % 2 == 0)));
+    assert_eq!(
+        told,
+        expected((1..=ROWS).filter(|seq| (seq - 1) / 10 % 2 == 0))
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -174,9 +299,21 @@ async fn it_reads_on_when_the_files_it_knew_are_merged_and_gone() {
     let engine = cold.engine();
     // It knows the files, and has read none.
     let mut reading = history(&engine, all()).await;
-    cold.lake.compact(&CompactionLimits::default(), Epoch(1)).await.expect("compacts").expect("there is something to do");
-    let retention = SnapshotRetention { age: std::time::Duration::ZERO, count: 1 };
-    let expired = cold.lake.expire(&retention, Epoch(1)).await.expect("expires").expect("there is something to do");
+    cold.lake
+        .compact(&CompactionLimits::default(), Epoch(1))
+        .await
+        .expect("compacts")
+        .expect("there is something to do");
+    let retention = SnapshotRetention {
+        age: std::time::Duration::ZERO,
+        count: 1,
+    };
+    let expired = cold
+        .lake
+        .expire(&retention, Epoch(1))
+        .await
+        .expect("expires")
+        .expect("there is something to do");
     assert!(expired.files as u64 > FILES, "{expired:?}");
     assert_eq!(told(&mut reading, Seq::FIRST).await, expected(1..END));
 }
@@ -186,11 +323,23 @@ async fn the_first_event_of_a_time_is_found() {
     let cold = Cold::new().await;
     cold.fill(FILES, ROWS, 3).await;
     let engine = cold.engine();
-    let first = async |from_us| engine.first_in_lake(ShardRows { from_us: Some(from_us), ..all() }).await.expect("reads");
+    let first = async |from_us| {
+        engine
+            .first_in_lake(ShardRows {
+                from_us: Some(from_us),
+                ..all()
+            })
+            .await
+            .expect("reads")
+    };
     // A file is an hour, its rows are a microsecond apart.
     assert_eq!(first(0).await, Some(Seq(1)));
     assert_eq!(first(HOUR_US).await, Some(Seq(1 + ROWS)));
     assert_eq!(first(HOUR_US + 7).await, Some(Seq(1 + ROWS + 7)));
-    assert_eq!(first(HOUR_US + 1_000_000).await, Some(Seq(1 + 2 * ROWS)), "between two files");
+    assert_eq!(
+        first(HOUR_US + 1_000_000).await,
+        Some(Seq(1 + 2 * ROWS)),
+        "between two files"
+    );
     assert_eq!(first(100 * HOUR_US).await, None);
 }

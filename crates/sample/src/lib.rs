@@ -5,7 +5,9 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use opentelemetry_proto::tonic::collector::logs::v1::ExportLogsServiceRequest;
 use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceRequest;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
-use opentelemetry_proto::tonic::common::v1::{AnyValue, InstrumentationScope, KeyValue, any_value::Value};
+use opentelemetry_proto::tonic::common::v1::{
+    AnyValue, InstrumentationScope, KeyValue, any_value::Value,
+};
 use opentelemetry_proto::tonic::logs::v1::{LogRecord, ResourceLogs, ScopeLogs};
 use opentelemetry_proto::tonic::metrics::v1::{
     Metric, NumberDataPoint, ResourceMetrics, ScopeMetrics, Sum, metric::Data, number_data_point,
@@ -38,7 +40,12 @@ impl Random {
     }
 
     fn id(&mut self, bytes: usize) -> Vec<u8> {
-        let mut id: Vec<u8> = self.draw().to_be_bytes().into_iter().chain(self.draw().to_be_bytes()).collect();
+        let mut id: Vec<u8> = self
+            .draw()
+            .to_be_bytes()
+            .into_iter()
+            .chain(self.draw().to_be_bytes())
+            .collect();
         id.truncate(bytes);
         id
     }
@@ -47,7 +54,9 @@ impl Random {
 /// Nanoseconds since 1970.
 #[must_use]
 pub fn now_ns() -> u64 {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let now = SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .unwrap_or_default();
     u64::try_from(now.as_nanos()).unwrap_or(u64::MAX)
 }
 
@@ -60,7 +69,11 @@ fn int(key: &str, value: u64) -> KeyValue {
 }
 
 fn attribute(key: &str, value: Value) -> KeyValue {
-    KeyValue { key: key.to_owned(), value: Some(AnyValue { value: Some(value) }), ..KeyValue::default() }
+    KeyValue {
+        key: key.to_owned(),
+        value: Some(AnyValue { value: Some(value) }),
+        ..KeyValue::default()
+    }
 }
 
 fn resource(service: &str) -> Option<Resource> {
@@ -74,11 +87,18 @@ fn resource(service: &str) -> Option<Resource> {
         text("k8s.pod.name", format!("{service}-7d9c4b-x2x9k")),
         text("cloud.region", "eu-central-1"),
     ];
-    Some(Resource { attributes, ..Resource::default() })
+    Some(Resource {
+        attributes,
+        ..Resource::default()
+    })
 }
 
 fn scope() -> Option<InstrumentationScope> {
-    Some(InstrumentationScope { name: "shop".into(), version: "1.0.0".into(), ..InstrumentationScope::default() })
+    Some(InstrumentationScope {
+        name: "shop".into(),
+        version: "1.0.0".into(),
+        ..InstrumentationScope::default()
+    })
 }
 
 /// So many sessions are there.
@@ -90,7 +110,14 @@ pub fn session(number: u64) -> String {
     format!("session-{number:08x}")
 }
 
-const ROUTES: [&str; 6] = ["/cart", "/checkout", "/items/{id}", "/search", "/login", "/orders/{id}"];
+const ROUTES: [&str; 6] = [
+    "/cart",
+    "/checkout",
+    "/items/{id}",
+    "/search",
+    "/login",
+    "/orders/{id}",
+];
 
 /// What all spans of one trace are about: a person asks for a page, and every service on the way says so.
 struct Visit {
@@ -127,7 +154,11 @@ pub fn traces(random: &mut Random, spans: usize) -> ExportTraceServiceRequest {
 
 /// The same in traces of another length.
 #[must_use]
-pub fn traces_of(random: &mut Random, spans: usize, trace_spans: usize) -> ExportTraceServiceRequest {
+pub fn traces_of(
+    random: &mut Random,
+    spans: usize,
+    trace_spans: usize,
+) -> ExportTraceServiceRequest {
     let mut all = Vec::with_capacity(spans);
     let (mut visit, mut parent) = (Visit::draw(random), Vec::new());
     for index in 0..spans {
@@ -138,9 +169,19 @@ pub fn traces_of(random: &mut Random, spans: usize, trace_spans: usize) -> Expor
         parent.clone_from(&span.span_id);
         all.push(span);
     }
-    let scope_spans = vec![ScopeSpans { scope: scope(), spans: all, schema_url: String::new() }];
-    let group = ResourceSpans { resource: resource("checkout"), scope_spans, schema_url: String::new() };
-    ExportTraceServiceRequest { resource_spans: vec![group] }
+    let scope_spans = vec![ScopeSpans {
+        scope: scope(),
+        spans: all,
+        schema_url: String::new(),
+    }];
+    let group = ResourceSpans {
+        resource: resource("checkout"),
+        scope_spans,
+        schema_url: String::new(),
+    };
+    ExportTraceServiceRequest {
+        resource_spans: vec![group],
+    }
 }
 
 fn span(random: &mut Random, visit: &Visit, parent: &[u8]) -> Span {
@@ -155,7 +196,10 @@ fn span(random: &mut Random, visit: &Visit, parent: &[u8]) -> Span {
         start_time_unix_nano: end - took,
         end_time_unix_nano: end,
         attributes: span_attributes(random, visit, failed),
-        status: failed.then(|| Status { code: 2, message: "upstream timed out".into() }),
+        status: failed.then(|| Status {
+            code: 2,
+            message: "upstream timed out".into(),
+        }),
         ..Span::default()
     }
 }
@@ -167,10 +211,15 @@ fn span_attributes(random: &mut Random, visit: &Visit, failed: bool) -> Vec<KeyV
         text("http.route", *route),
         text(
             "url.full",
-            format!("https://shop.example.com{route}?item={item}&ref=mail&utm_source=newsletter&utm_campaign=autumn"),
+            format!(
+                "https://shop.example.com{route}?item={item}&ref=mail&utm_source=newsletter&utm_campaign=autumn"
+            ),
         ),
         text("url.path", *route),
-        text("url.query", format!("item={item}&ref=mail&utm_source=newsletter&utm_campaign=autumn")),
+        text(
+            "url.query",
+            format!("item={item}&ref=mail&utm_source=newsletter&utm_campaign=autumn"),
+        ),
         text("server.address", "shop.example.com"),
         int("server.port", 443),
         int("http.response.status_code", if failed { 504 } else { 200 }),
@@ -185,7 +234,14 @@ fn span_attributes(random: &mut Random, visit: &Visit, failed: bool) -> Vec<KeyV
         text("session.id", session(visit.session)),
         text("shop.currency", "EUR"),
         int("shop.items", random.below(9)),
-        text("feature.flag", if item.is_multiple_of(2) { "new-cart" } else { "old-cart" }),
+        text(
+            "feature.flag",
+            if item.is_multiple_of(2) {
+                "new-cart"
+            } else {
+                "old-cart"
+            },
+        ),
         int("thread.id", random.below(64)),
         text("thread.name", "http-worker"),
         text("peer.zone", "eu-central-1b"),
@@ -220,10 +276,17 @@ pub fn logs(random: &mut Random, records: usize) -> ExportLogsServiceRequest {
             ..LogRecord::default()
         }
     };
-    let scope_logs =
-        vec![ScopeLogs { scope: scope(), log_records: (0..records).map(record).collect(), schema_url: String::new() }];
+    let scope_logs = vec![ScopeLogs {
+        scope: scope(),
+        log_records: (0..records).map(record).collect(),
+        schema_url: String::new(),
+    }];
     ExportLogsServiceRequest {
-        resource_logs: vec![ResourceLogs { resource: resource("orders"), scope_logs, schema_url: String::new() }],
+        resource_logs: vec![ResourceLogs {
+            resource: resource("orders"),
+            scope_logs,
+            schema_url: String::new(),
+        }],
     }
 }
 
@@ -233,13 +296,33 @@ pub fn metrics(random: &mut Random, points: usize) -> ExportMetricsServiceReques
     let point = |index: usize| NumberDataPoint {
         attributes: vec![text("http.route", ROUTES[index % ROUTES.len()])],
         time_unix_nano: now_ns(),
-        value: Some(number_data_point::Value::AsInt(random.below(1_000).cast_signed())),
+        value: Some(number_data_point::Value::AsInt(
+            random.below(1_000).cast_signed(),
+        )),
         ..NumberDataPoint::default()
     };
-    let sum = Sum { data_points: (0..points).map(point).collect(), aggregation_temporality: 2, is_monotonic: true };
-    let metric =
-        Metric { name: "http.server.requests".into(), unit: "1".into(), data: Some(Data::Sum(sum)), ..Metric::default() };
-    let scope_metrics = vec![ScopeMetrics { scope: scope(), metrics: vec![metric], schema_url: String::new() }];
-    let group = ResourceMetrics { resource: resource("checkout"), scope_metrics, schema_url: String::new() };
-    ExportMetricsServiceRequest { resource_metrics: vec![group] }
+    let sum = Sum {
+        data_points: (0..points).map(point).collect(),
+        aggregation_temporality: 2,
+        is_monotonic: true,
+    };
+    let metric = Metric {
+        name: "http.server.requests".into(),
+        unit: "1".into(),
+        data: Some(Data::Sum(sum)),
+        ..Metric::default()
+    };
+    let scope_metrics = vec![ScopeMetrics {
+        scope: scope(),
+        metrics: vec![metric],
+        schema_url: String::new(),
+    }];
+    let group = ResourceMetrics {
+        resource: resource("checkout"),
+        scope_metrics,
+        schema_url: String::new(),
+    };
+    ExportMetricsServiceRequest {
+        resource_metrics: vec![group],
+    }
 }

@@ -35,7 +35,8 @@ pub fn data_type(kind: Kind) -> DataType {
 pub fn schema_of(columns: &[Column]) -> SchemaRef {
     let field = |column: &Column| {
         let id = [("PARQUET:field_id".to_owned(), column.id().to_string())];
-        Field::new(column.name(), data_type(column.kind()), !column.required()).with_metadata(id.into())
+        Field::new(column.name(), data_type(column.kind()), !column.required())
+            .with_metadata(id.into())
     };
     Arc::new(Schema::new(columns.iter().map(field).collect::<Vec<_>>()))
 }
@@ -56,7 +57,10 @@ impl ColumnsBuilder {
         Self {
             projection: Projection::new(columns),
             schema: schema_of(columns),
-            columns: columns.iter().map(|column| ColumnBuilder::new(column.kind())).collect(),
+            columns: columns
+                .iter()
+                .map(|column| ColumnBuilder::new(column.kind()))
+                .collect(),
             rows: 0,
         }
     }
@@ -84,7 +88,10 @@ impl ColumnsBuilder {
         batch: &EventBatch,
         mut keep: impl FnMut(usize, &Row<'_>) -> bool,
     ) -> Result<(), Malformed> {
-        let rows = batch.rows().enumerate().filter(|(index, row)| keep(*index, row));
+        let rows = batch
+            .rows()
+            .enumerate()
+            .filter(|(index, row)| keep(*index, row));
         self.extend(rows.map(|(index, row)| (shard, Seq(first_seq.0 + index as u64), row)))
     }
 
@@ -92,10 +99,24 @@ impl ColumnsBuilder {
     ///
     /// # Errors
     /// [`Malformed`] when a row is damaged; the builder is of no use then.
-    pub fn extend<'a>(&mut self, rows: impl IntoIterator<Item = (ShardId, Seq, Row<'a>)>) -> Result<(), Malformed> {
-        let Self { projection, columns, .. } = self;
-        let (shard_slot, seq_slot) = (projection.place(Column::Shard), projection.place(Column::Sequence));
-        let (mut own, mut walk, mut runs) = (Own::new(columns.len()), Walk::default(), Runs::new(columns.len()));
+    pub fn extend<'a>(
+        &mut self,
+        rows: impl IntoIterator<Item = (ShardId, Seq, Row<'a>)>,
+    ) -> Result<(), Malformed> {
+        let Self {
+            projection,
+            columns,
+            ..
+        } = self;
+        let (shard_slot, seq_slot) = (
+            projection.place(Column::Shard),
+            projection.place(Column::Sequence),
+        );
+        let (mut own, mut walk, mut runs) = (
+            Own::new(columns.len()),
+            Walk::default(),
+            Runs::new(columns.len()),
+        );
         let mut rows = rows.into_iter();
         let mut next = rows.next();
         while let Some((shard, seq, row)) = next {
@@ -105,8 +126,12 @@ impl ColumnsBuilder {
                 runs.turn(self.rows, walk.shared_values(), columns)?;
             }
             row.visit_own(projection, &mut |slot, value| own.take(slot, value))?;
-            shard_slot.into_iter().for_each(|slot| own.take(slot, Value::Int(i64::from(shard.0))));
-            seq_slot.into_iter().for_each(|slot| own.take(slot, Value::Int(seq.0.cast_signed())));
+            shard_slot
+                .into_iter()
+                .for_each(|slot| own.take(slot, Value::Int(i64::from(shard.0))));
+            seq_slot
+                .into_iter()
+                .for_each(|slot| own.take(slot, Value::Int(seq.0.cast_signed())));
             for (slot, value) in own.drain() {
                 runs.pass(self.rows, slot, columns)?;
                 columns[slot].put(self.rows, value)?;
@@ -120,9 +145,14 @@ impl ColumnsBuilder {
     pub fn finish(&mut self) -> RecordBatch {
         let rows = std::mem::take(&mut self.rows);
         let options = RecordBatchOptions::new().with_row_count(Some(rows));
-        let columns = self.columns.iter_mut().map(|column| column.finish(rows)).collect();
-        RecordBatch::try_new_with_options(Arc::clone(&self.schema), columns, &options)
-            .expect("invariant: builders follow the schema and required columns are checked at birth")
+        let columns = self
+            .columns
+            .iter_mut()
+            .map(|column| column.finish(rows))
+            .collect();
+        RecordBatch::try_new_with_options(Arc::clone(&self.schema), columns, &options).expect(
+            "invariant: builders follow the schema and required columns are checked at birth",
+        )
     }
 }
 
@@ -134,7 +164,10 @@ struct Own<'a> {
 
 impl<'a> Own<'a> {
     fn new(columns: usize) -> Self {
-        Self { values: vec![None; columns], present: Vec::with_capacity(columns) }
+        Self {
+            values: vec![None; columns],
+            present: Vec::with_capacity(columns),
+        }
     }
 
     /// Of one column the last value wins.
@@ -147,6 +180,8 @@ impl<'a> Own<'a> {
 
     fn drain(&mut self) -> impl Iterator<Item = (usize, Value<'a>)> {
         let Self { values, present } = self;
-        present.drain(..).filter_map(|slot| values[slot].take().map(|value| (slot, value)))
+        present
+            .drain(..)
+            .filter_map(|slot| values[slot].take().map(|value| (slot, value)))
     }
 }

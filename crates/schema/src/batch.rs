@@ -76,7 +76,15 @@ impl EventBatch {
     pub fn decode(tenant: TenantId, body: Bytes) -> Result<Self, BatchError> {
         let index = Index::of(&body)?;
         let (header, ids) = builder::header_of(&tenant, &body, &index)?;
-        Ok(Self { tenant, header, body, shared: index.shared, rows: index.rows, ids, texts: texts::Texts::default() })
+        Ok(Self {
+            tenant,
+            header,
+            body,
+            shared: index.shared,
+            rows: index.rows,
+            ids,
+            texts: texts::Texts::default(),
+        })
     }
 
     /// Owner of the events.
@@ -101,7 +109,8 @@ impl EventBatch {
     /// filters look at ([`Self::texts`]), as soon as somebody looks.
     #[must_use]
     pub fn memory_bytes(&self) -> usize {
-        let events = self.rows.capacity() * size_of::<RowPlace>() + self.rows.len() * texts::EVENT_BYTES;
+        let events =
+            self.rows.capacity() * size_of::<RowPlace>() + self.rows.len() * texts::EVENT_BYTES;
         let ids = self.ids.capacity() * size_of::<u128>();
         self.body.len() + self.shared.capacity() * size_of::<Range<usize>>() + events + ids
     }
@@ -129,7 +138,9 @@ impl EventBatch {
 
     /// All events in order.
     pub fn rows(&self) -> impl ExactSizeIterator<Item = Row<'_>> {
-        self.rows.iter().map(|place| row_at(&self.body, &self.shared, place))
+        self.rows
+            .iter()
+            .map(|place| row_at(&self.body, &self.shared, place))
     }
 
     /// A batch of some of the events, in the given order; `None` for none.
@@ -152,7 +163,10 @@ impl EventBatch {
 }
 
 fn row_at<'a>(body: &'a [u8], shared: &[Range<usize>], place: &RowPlace) -> Row<'a> {
-    Row { shared: place.shared.map(|index| &body[shared[index].clone()]), own: &body[place.own.clone()] }
+    Row {
+        shared: place.shared.map(|index| &body[shared[index].clone()]),
+        own: &body[place.own.clone()],
+    }
 }
 
 /// Where everything stands in a body.
@@ -163,22 +177,37 @@ pub(crate) struct Index {
 
 impl Index {
     fn of(body: &[u8]) -> Result<Self, Malformed> {
-        let mut index = Self { shared: Vec::new(), rows: Vec::new() };
+        let mut index = Self {
+            shared: Vec::new(),
+            rows: Vec::new(),
+        };
         let mut fields = Fields::new(body);
         while let Some((field, raw)) = fields.next_field()? {
-            let Raw::Bytes(message) = raw else { return Err(Malformed("batch field is no message")) };
+            let Raw::Bytes(message) = raw else {
+                return Err(Malformed("batch field is no message"));
+            };
             let end = body.len() - fields.remaining();
             index.note(field, end - message.len()..end, message)?;
         }
         let known = index.shared.len();
-        let dangling = index.rows.iter().any(|row| row.shared.is_some_and(|shared| shared >= known));
-        if dangling { Err(Malformed("shared part does not exist")) } else { Ok(index) }
+        let dangling = index
+            .rows
+            .iter()
+            .any(|row| row.shared.is_some_and(|shared| shared >= known));
+        if dangling {
+            Err(Malformed("shared part does not exist"))
+        } else {
+            Ok(index)
+        }
     }
 
     fn note(&mut self, field: u32, place: Range<usize>, message: &[u8]) -> Result<(), Malformed> {
         match field {
             1 => self.shared.push(place),
-            2 => self.rows.push(RowPlace { own: place, shared: shared_of(message)? }),
+            2 => self.rows.push(RowPlace {
+                own: place,
+                shared: shared_of(message)?,
+            }),
             _ => {}
         }
         Ok(())
@@ -189,7 +218,9 @@ fn shared_of(message: &[u8]) -> Result<Option<usize>, Malformed> {
     let mut fields = Fields::new(message);
     while let Some((field, raw)) = fields.next_field()? {
         if let (SHARED_FIELD, Raw::Varint(number)) = (field, raw) {
-            return Ok(usize::try_from(number).ok().and_then(|number| number.checked_sub(1)));
+            return Ok(usize::try_from(number)
+                .ok()
+                .and_then(|number| number.checked_sub(1)));
         }
     }
     Ok(None)

@@ -131,8 +131,12 @@ impl Column {
     /// The column with this name.
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
-        static BY_NAME: LazyLock<HashMap<&str, Column>> =
-            LazyLock::new(|| Column::ALL.iter().map(|column| (column.name(), *column)).collect());
+        static BY_NAME: LazyLock<HashMap<&str, Column>> = LazyLock::new(|| {
+            Column::ALL
+                .iter()
+                .map(|column| (column.name(), *column))
+                .collect()
+        });
         BY_NAME.get(name).copied()
     }
 }

@@ -22,7 +22,10 @@ static ALL: LazyLock<Projection> = LazyLock::new(|| Projection::new(Column::ALL)
 pub fn members(row: &Row<'_>, out: &mut String) -> Result<(), Malformed> {
     let mut values = Vec::new();
     row.project(&ALL, &mut values)?;
-    let set = Column::ALL.iter().zip(values).filter_map(|(column, value)| Some((column, value?)));
+    let set = Column::ALL
+        .iter()
+        .zip(values)
+        .filter_map(|(column, value)| Some((column, value?)));
     for (place, (column, value)) in set.enumerate() {
         if place > 0 {
             out.push(',');
@@ -54,7 +57,9 @@ fn value(value: Value<'_>, out: &mut String) -> Result<(), Malformed> {
 
 fn hex(bytes: &[u8], out: &mut String) -> std::fmt::Result {
     out.push('"');
-    bytes.iter().try_for_each(|byte| write!(out, "{byte:02x}"))?;
+    bytes
+        .iter()
+        .try_for_each(|byte| write!(out, "{byte:02x}"))?;
     out.push('"');
     Ok(())
 }
@@ -67,7 +72,14 @@ mod tests {
     fn json(event: &proto::Event) -> serde_json::Value {
         let bytes = prost::Message::encode_to_vec(event);
         let mut text = String::from("{");
-        members(&Row { shared: None, own: &bytes }, &mut text).unwrap();
+        members(
+            &Row {
+                shared: None,
+                own: &bytes,
+            },
+            &mut text,
+        )
+        .unwrap();
         text.push('}');
         serde_json::from_str(&text).unwrap()
     }
@@ -86,7 +98,13 @@ mod tests {
             "duration_ms": 2.0,
         });
         assert_eq!(json(&event), expected);
-        assert_eq!(json(&proto::Event { duration_ms: Some(f64::NAN), ..proto::Event::default() })["duration_ms"], "NaN");
+        assert_eq!(
+            json(&proto::Event {
+                duration_ms: Some(f64::NAN),
+                ..proto::Event::default()
+            })["duration_ms"],
+            "NaN"
+        );
         assert_eq!(json(&proto::Event::default()), serde_json::json!({}));
     }
 }

@@ -50,7 +50,10 @@ impl EventType {
     /// The type of a word.
     #[must_use]
     pub fn from_word(word: &str) -> Option<Self> {
-        EVENT_TYPES.iter().find(|(_, name)| *name == word).map(|(event_type, _)| *event_type)
+        EVENT_TYPES
+            .iter()
+            .find(|(_, name)| *name == word)
+            .map(|(event_type, _)| *event_type)
     }
 
     /// The set of this one.

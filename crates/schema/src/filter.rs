@@ -45,31 +45,44 @@ impl KeyFilter {
     /// Opens what [`Self::build`] made; bytes that are no filter hold anything.
     #[must_use]
     pub fn open(bytes: &[u8]) -> Self {
-        Self { filter: decode(bytes) }
+        Self {
+            filter: decode(bytes),
+        }
     }
 
     /// Whether the key may be inside.
     #[must_use]
     pub fn may_hold(&self, key: u64) -> bool {
-        self.filter.as_ref().is_none_or(|filter| filter.contains(&key))
+        self.filter
+            .as_ref()
+            .is_none_or(|filter| filter.contains(&key))
     }
 }
 
 fn encode(filter: &BinaryFuse16) -> Bytes {
-    let Descriptor { seed, segment_length, segment_length_mask, segment_count_length } = filter.descriptor;
+    let Descriptor {
+        seed,
+        segment_length,
+        segment_length_mask,
+        segment_count_length,
+    } = filter.descriptor;
     let mut out = Vec::with_capacity(DESCRIPTOR_BYTES + 2 * filter.fingerprints.len());
     out.extend_from_slice(&seed.to_le_bytes());
     for number in [segment_length, segment_length_mask, segment_count_length] {
         out.extend_from_slice(&number.to_le_bytes());
     }
-    filter.fingerprints.iter().for_each(|fingerprint| out.extend_from_slice(&fingerprint.to_le_bytes()));
+    filter
+        .fingerprints
+        .iter()
+        .for_each(|fingerprint| out.extend_from_slice(&fingerprint.to_le_bytes()));
     Bytes::from(out)
 }
 
 fn decode(bytes: &[u8]) -> Option<BinaryFuse16> {
     let (seed, rest) = bytes.split_first_chunk::<8>()?;
     let (lengths, fingerprints) = rest.split_first_chunk::<12>()?;
-    let length = |place: usize| u32::from_le_bytes([0, 1, 2, 3].map(|byte| lengths[4 * place + byte]));
+    let length =
+        |place: usize| u32::from_le_bytes([0, 1, 2, 3].map(|byte| lengths[4 * place + byte]));
     let descriptor = Descriptor {
         seed: u64::from_le_bytes(*seed),
         segment_length: length(0),
@@ -78,12 +91,20 @@ fn decode(bytes: &[u8]) -> Option<BinaryFuse16> {
     };
     let (pairs, odd) = fingerprints.as_chunks::<2>();
     let fingerprints: Box<[u16]> = pairs.iter().map(|pair| u16::from_le_bytes(*pair)).collect();
-    (odd.is_empty() && inside(&descriptor, fingerprints.len())).then_some(BinaryFuse16 { descriptor, fingerprints })
+    (odd.is_empty() && inside(&descriptor, fingerprints.len())).then_some(BinaryFuse16 {
+        descriptor,
+        fingerprints,
+    })
 }
 
 /// Whether no key can be looked up beyond the fingerprints: three neighbouring segments from below the last two.
 fn inside(descriptor: &Descriptor, fingerprints: usize) -> bool {
-    let Descriptor { segment_length, segment_length_mask, segment_count_length, .. } = descriptor;
+    let Descriptor {
+        segment_length,
+        segment_length_mask,
+        segment_count_length,
+        ..
+    } = descriptor;
     let whole = segment_length.is_power_of_two() && *segment_length_mask == segment_length - 1;
     let end = u64::from(*segment_count_length) + 2 * u64::from(*segment_length);
     whole && segment_count_length.is_multiple_of(*segment_length) && end == fingerprints as u64
@@ -96,20 +117,37 @@ mod tests {
     #[test]
     fn every_key_is_found_and_hardly_any_other() {
         for count in [1, 2, 3, 10, 300, 5_000] {
-            let keys: Vec<u64> = (0..count).map(|n| key_hash(&format!("trace-{n}"))).collect();
+            let keys: Vec<u64> = (0..count)
+                .map(|n| key_hash(&format!("trace-{n}")))
+                .collect();
             let bytes = KeyFilter::build(keys.iter().chain(&keys).copied().collect());
             let filter = KeyFilter::open(&bytes);
             assert!(keys.iter().all(|key| filter.may_hold(*key)), "{count}");
-            let strangers = (0..10_000).filter(|n| filter.may_hold(key_hash(&format!("other-{n}")))).count();
-            assert!(strangers < 10, "{count} keys: {strangers} of 10000 strangers");
-            assert!(count < 300 || bytes.len() < usize::try_from(count).unwrap() * 4, "{count} keys: {} bytes", bytes.len());
+            let strangers = (0..10_000)
+                .filter(|n| filter.may_hold(key_hash(&format!("other-{n}"))))
+                .count();
+            assert!(
+                strangers < 10,
+                "{count} keys: {strangers} of 10000 strangers"
+            );
+            assert!(
+                count < 300 || bytes.len() < usize::try_from(count).unwrap() * 4,
+                "{count} keys: {} bytes",
+                bytes.len()
+            );
         }
     }
 
     #[test]
     fn what_is_no_filter_holds_anything() {
         let whole = KeyFilter::build(vec![1, 2, 3]);
-        for bytes in [&[][..], &[0; 21], &whole[..whole.len() - 2], &whole[..whole.len() - 1], &[0xff; 64]] {
+        for bytes in [
+            &[][..],
+            &[0; 21],
+            &whole[..whole.len() - 2],
+            &whole[..whole.len() - 1],
+            &[0xff; 64],
+        ] {
             assert!(KeyFilter::open(bytes).may_hold(7), "{bytes:?}");
         }
         assert!(KeyFilter::build(Vec::new()).is_empty());

@@ -60,7 +60,10 @@ impl GroupId {
     /// Whose group it is; none for the control group.
     #[must_use]
     pub fn shard(self) -> Option<ShardId> {
-        self.0.checked_sub(1).and_then(|shard| u16::try_from(shard).ok()).map(ShardId)
+        self.0
+            .checked_sub(1)
+            .and_then(|shard| u16::try_from(shard).ok())
+            .map(ShardId)
     }
 }
 
@@ -95,7 +98,11 @@ impl TenantId {
     pub fn new(text: &str) -> Result<Self, InvalidTenant> {
         let allowed = |b: u8| b.is_ascii_alphanumeric() || matches!(b, b'_' | b'.' | b'-');
         let fits = !text.is_empty() && text.len() <= crate::limits::TENANT_BYTES_MAX;
-        if fits && text.bytes().all(allowed) { Ok(Self(text.into())) } else { Err(InvalidTenant { got: text.len() }) }
+        if fits && text.bytes().all(allowed) {
+            Ok(Self(text.into()))
+        } else {
+            Err(InvalidTenant { got: text.len() })
+        }
     }
 
     /// The name.

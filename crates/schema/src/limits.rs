@@ -43,8 +43,23 @@ pub const TIME_MICROS_MIN: i64 = -62_135_596_800_000_000;
 pub const TIME_MICROS_MAX: i64 = 253_402_300_799_999_999;
 
 const HOUR_MICROS: i64 = 3600 * 1_000_000;
-const _: () = assert!(TIME_MICROS_MAX / HOUR_MICROS <= i32::MAX as i64, "a table counts its partitions' hours in 32 bits");
-const _: () = assert!(TIME_MICROS_MIN / HOUR_MICROS >= i32::MIN as i64, "the same before 1970");
-const _: () = assert!(BATCH_BYTES_MAX >= MESSAGE_BYTES_MAX, "a full request must fit into a batch");
-const _: () = assert!(BATCH_UNFOLDED_BYTES_MAX / BATCH_ROWS_MAX >= 16 * 1024, "a full batch has room for a resource in each row");
-const _: () = assert!(ATTRIBUTE_VALUE_BYTES_MAX < MESSAGE_BYTES_MAX, "a value must fit into a request");
+const _: () = assert!(
+    TIME_MICROS_MAX / HOUR_MICROS <= i32::MAX as i64,
+    "a table counts its partitions' hours in 32 bits"
+);
+const _: () = assert!(
+    TIME_MICROS_MIN / HOUR_MICROS >= i32::MIN as i64,
+    "the same before 1970"
+);
+const _: () = assert!(
+    BATCH_BYTES_MAX >= MESSAGE_BYTES_MAX,
+    "a full request must fit into a batch"
+);
+const _: () = assert!(
+    BATCH_UNFOLDED_BYTES_MAX / BATCH_ROWS_MAX >= 16 * 1024,
+    "a full batch has room for a resource in each row"
+);
+const _: () = assert!(
+    ATTRIBUTE_VALUE_BYTES_MAX < MESSAGE_BYTES_MAX,
+    "a value must fit into a request"
+);

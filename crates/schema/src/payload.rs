@@ -34,9 +34,16 @@ pub fn to_json(payload: &[u8], out: &mut String) -> Result<(), Malformed> {
 
 /// Looks once whether all that was written is UTF-8, not at each of its texts: between two of them is a quote, so no two
 /// broken ones can make a whole one.
-fn as_text(out: &mut String, write: impl FnOnce(&mut Vec<u8>) -> Result<(), Malformed>) -> Result<(), Malformed> {
+fn as_text(
+    out: &mut String,
+    write: impl FnOnce(&mut Vec<u8>) -> Result<(), Malformed>,
+) -> Result<(), Malformed> {
     // What stood there before is not looked at again.
-    let mut bytes = if out.is_empty() { std::mem::take(out).into_bytes() } else { Vec::new() };
+    let mut bytes = if out.is_empty() {
+        std::mem::take(out).into_bytes()
+    } else {
+        Vec::new()
+    };
     write(&mut bytes)?;
     let written = String::from_utf8(bytes).map_err(|_invalid| Malformed("text is not UTF-8"))?;
     if out.is_empty() {
@@ -101,8 +108,12 @@ fn any_value(value: &[u8], out: &mut Vec<u8>, depth: usize) -> Result<(), Malfor
     };
     match (field, raw) {
         (1, Raw::Bytes(bytes)) => quote_bytes(bytes, out),
-        (2, Raw::Varint(number)) => out.extend_from_slice(if number == 0 { b"false" } else { b"true" }),
-        (3, Raw::Varint(number)) => out.extend_from_slice(itoa::Buffer::new().format(number.cast_signed()).as_bytes()),
+        (2, Raw::Varint(number)) => {
+            out.extend_from_slice(if number == 0 { b"false" } else { b"true" })
+        }
+        (3, Raw::Varint(number)) => {
+            out.extend_from_slice(itoa::Buffer::new().format(number.cast_signed()).as_bytes())
+        }
         (4, Raw::Fixed64(bits)) => double(f64::from_bits(bits), out),
         (5, Raw::Bytes(list)) => array(list, out, depth + 1)?,
         (6, Raw::Bytes(list)) => key_values(list, out, depth + 1)?,
@@ -138,7 +149,8 @@ fn double(value: f64, out: &mut Vec<u8>) {
 }
 
 fn append(out: &mut Vec<u8>, what: std::fmt::Arguments<'_>) {
-    out.write_fmt(what).expect("invariant: a buffer takes everything");
+    out.write_fmt(what)
+        .expect("invariant: a buffer takes everything");
 }
 
 /// Appends `text` as a JSON string.
@@ -149,7 +161,9 @@ pub fn quote(text: &str, out: &mut String) {
     } else {
         let mut escaped = Vec::with_capacity(2 * text.len());
         escape(text.as_bytes(), &mut escaped);
-        out.push_str(&String::from_utf8(escaped).expect("invariant: what stands between escapes is whole"));
+        out.push_str(
+            &String::from_utf8(escaped).expect("invariant: what stands between escapes is whole"),
+        );
     }
     out.push('"');
 }
@@ -166,13 +180,20 @@ fn quote_bytes(text: &[u8], out: &mut Vec<u8>) {
 
 /// Nearly all texts are; without a way out of it, the loop looks at many bytes at once.
 fn is_plain(text: &[u8]) -> bool {
-    !text.iter().fold(false, |found, byte| found | is_escaped(*byte))
+    !text
+        .iter()
+        .fold(false, |found, byte| found | is_escaped(*byte))
 }
 
 /// Bytes that must be escaped are never part of another character; what lies between them is copied in one go.
 fn escape(text: &[u8], out: &mut Vec<u8>) {
     let mut plain = 0;
-    for (at, byte) in text.iter().copied().enumerate().filter(|(_, byte)| is_escaped(*byte)) {
+    for (at, byte) in text
+        .iter()
+        .copied()
+        .enumerate()
+        .filter(|(_, byte)| is_escaped(*byte))
+    {
         out.extend_from_slice(&text[plain..at]);
         plain = at + 1;
         match byte {
@@ -196,18 +217,25 @@ mod tests {
 
     #[test]
     fn quoted_texts_are_json_and_nothing_of_them_is_lost() {
-        let all: String = (0..0x250).filter_map(char::from_u32).chain("\u{2028}\u{1f600}".chars()).collect();
+        let all: String = (0..0x250)
+            .filter_map(char::from_u32)
+            .chain("\u{2028}\u{1f600}".chars())
+            .collect();
         for text in ["", "plain", "\"", "a\\\"b\n", "ü\u{7f}\t\u{0}ä", &all] {
             let mut out = String::from("before");
             quote(text, &mut out);
-            assert_eq!(serde_json::from_str::<String>(out.strip_prefix("before").unwrap()).unwrap(), text);
+            assert_eq!(
+                serde_json::from_str::<String>(out.strip_prefix("before").unwrap()).unwrap(),
+                text
+            );
         }
     }
 
     #[test]
     fn a_text_that_is_none_is_refused_wherever_it_stands() {
         let list = |key: &[u8], value: &[u8]| {
-            let (mut any, mut entry, mut list, mut payload) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+            let (mut any, mut entry, mut list, mut payload) =
+                (Vec::new(), Vec::new(), Vec::new(), Vec::new());
             put_bytes(&mut any, 1, value);
             put_bytes(&mut entry, 1, key);
             put_bytes(&mut entry, 2, &any);
@@ -220,9 +248,16 @@ mod tests {
                 let mut out = before.to_owned();
                 to_json(payload, &mut out).map(|()| out)
             };
-            assert_eq!(json(&list("ü".as_bytes(), b"x\"y")), Ok(format!(r#"{before}{{"ü":"x\"y"}}"#)));
+            assert_eq!(
+                json(&list("ü".as_bytes(), b"x\"y")),
+                Ok(format!(r#"{before}{{"ü":"x\"y"}}"#))
+            );
             // The two halves of a letter, one in each text.
-            for (key, value) in [(&b"\xc3"[..], &b"\xbc"[..]), (b"k", b"\xff"), (b"\xbc", b"v")] {
+            for (key, value) in [
+                (&b"\xc3"[..], &b"\xbc"[..]),
+                (b"k", b"\xff"),
+                (b"\xbc", b"v"),
+            ] {
                 assert!(json(&list(key, value)).is_err(), "{key:?} {value:?}");
             }
         }

@@ -15,7 +15,12 @@ pub struct Positions {
 
 impl Default for Positions {
     fn default() -> Self {
-        Self { trimmed: Seq::FIRST, archived: Seq::FIRST, staged: Seq::FIRST, tail: Seq::FIRST }
+        Self {
+            trimmed: Seq::FIRST,
+            archived: Seq::FIRST,
+            staged: Seq::FIRST,
+            tail: Seq::FIRST,
+        }
     }
 }
 
@@ -52,19 +57,28 @@ impl Positions {
 
     /// A range was written to data files.
     pub fn set_staged(&mut self, staged: Seq) {
-        assert!(self.staged <= staged && staged <= self.tail, "invariant: staged lies between itself and the tail");
+        assert!(
+            self.staged <= staged && staged <= self.tail,
+            "invariant: staged lies between itself and the tail"
+        );
         self.staged = staged;
     }
 
     /// A snapshot holds everything below.
     pub fn set_archived(&mut self, archived: Seq) {
-        assert!(self.archived <= archived && archived <= self.staged, "invariant: archived lies between itself and staged");
+        assert!(
+            self.archived <= archived && archived <= self.staged,
+            "invariant: archived lies between itself and staged"
+        );
         self.archived = archived;
     }
 
     /// The hot tier let go of everything below.
     pub fn set_trimmed(&mut self, trimmed: Seq) {
-        assert!(self.trimmed <= trimmed && trimmed <= self.archived, "invariant: only archived events are trimmed");
+        assert!(
+            self.trimmed <= trimmed && trimmed <= self.archived,
+            "invariant: only archived events are trimmed"
+        );
         self.trimmed = trimmed;
     }
 }

@@ -27,7 +27,9 @@ impl<'a> Value<'a> {
             (Kind::Text | Kind::Json, Raw::Bytes(bytes)) => Value::Text(crate::wire::text(bytes)?),
             (Kind::Payload, Raw::Bytes(bytes)) => Value::Payload(bytes),
             (Kind::Bytes, Raw::Bytes(bytes)) => Value::Bytes(bytes),
-            (Kind::Int | Kind::Int32 | Kind::Time, Raw::Varint(number)) => Value::Int(number.cast_signed()),
+            (Kind::Int | Kind::Int32 | Kind::Time, Raw::Varint(number)) => {
+                Value::Int(number.cast_signed())
+            }
             (Kind::Float, Raw::Fixed64(bits)) => Value::Float(f64::from_bits(bits)),
             (Kind::Bool, Raw::Varint(number)) => Value::Bool(number != 0),
             _ => return Err(Malformed("wire type does not fit the column")),
@@ -80,7 +82,10 @@ impl Projection {
         for (slot, column) in (0u8..).zip(columns) {
             slots[usize::from(column.id())] = (slot, column.kind());
         }
-        Self { columns: columns.to_vec(), slots }
+        Self {
+            columns: columns.to_vec(),
+            slots,
+        }
     }
 
     /// The columns in order.
@@ -122,7 +127,12 @@ impl<'a> Row<'a> {
     /// do, for where a field begins is said by the one before.
     #[inline]
     pub fn touch(&self) {
-        std::hint::black_box(self.own.iter().step_by(CACHE_LINE).fold(0, |sum, byte| sum ^ byte));
+        std::hint::black_box(
+            self.own
+                .iter()
+                .step_by(CACHE_LINE)
+                .fold(0, |sum, byte| sum ^ byte),
+        );
     }
 
     /// One column.
@@ -141,7 +151,11 @@ impl<'a> Row<'a> {
     ///
     /// # Errors
     /// [`Malformed`] when the row is not what the writer wrote.
-    pub fn project(&self, projection: &Projection, values: &mut Vec<Option<Value<'a>>>) -> Result<(), Malformed> {
+    pub fn project(
+        &self,
+        projection: &Projection,
+        values: &mut Vec<Option<Value<'a>>>,
+    ) -> Result<(), Malformed> {
         values.clear();
         values.resize(projection.columns.len(), None);
         self.visit(projection, |slot, value| values[slot] = Some(value))
@@ -151,7 +165,11 @@ impl<'a> Row<'a> {
     ///
     /// # Errors
     /// [`Malformed`] when the row is not what the writer wrote.
-    pub fn visit(&self, projection: &Projection, mut take: impl FnMut(usize, Value<'a>)) -> Result<(), Malformed> {
+    pub fn visit(
+        &self,
+        projection: &Projection,
+        mut take: impl FnMut(usize, Value<'a>),
+    ) -> Result<(), Malformed> {
         for part in self.shared.into_iter().chain([self.own]) {
             visit(part, projection, |_| (), &mut take)?;
         }
@@ -170,14 +188,25 @@ impl<'a> Row<'a> {
     ) -> Result<(), Malformed> {
         walk.share(self.shared, projection)?;
         let mut columns = walk.shared_columns;
-        walk.shared_values.iter().for_each(|(slot, value)| take(*slot, *value));
-        visit(self.own, projection, |field| columns.insert(field), &mut take)?;
+        walk.shared_values
+            .iter()
+            .for_each(|(slot, value)| take(*slot, *value));
+        visit(
+            self.own,
+            projection,
+            |field| columns.insert(field),
+            &mut take,
+        )?;
         walk.columns = columns;
         Ok(())
     }
 
     /// What is the row's own.
-    pub(crate) fn visit_own(&self, projection: &Projection, take: &mut impl FnMut(usize, Value<'a>)) -> Result<(), Malformed> {
+    pub(crate) fn visit_own(
+        &self,
+        projection: &Projection,
+        take: &mut impl FnMut(usize, Value<'a>),
+    ) -> Result<(), Malformed> {
         visit(self.own, projection, |_| (), take)
     }
 }
@@ -196,14 +225,19 @@ impl ColumnSet {
 
     /// Adds those of another set.
     pub fn extend(&mut self, other: Self) {
-        self.0.iter_mut().zip(other.0).for_each(|(word, more)| *word |= more);
+        self.0
+            .iter_mut()
+            .zip(other.0)
+            .for_each(|(word, more)| *word |= more);
     }
 
     /// Whether a column is among them.
     #[must_use]
     pub fn contains(&self, column: Column) -> bool {
         let field = u32::from(column.id());
-        self.0.get((field / u64::BITS) as usize).is_some_and(|word| word >> (field % u64::BITS) & 1 == 1)
+        self.0
+            .get((field / u64::BITS) as usize)
+            .is_some_and(|word| word >> (field % u64::BITS) & 1 == 1)
     }
 }
 
@@ -229,7 +263,11 @@ impl<'a> Walk<'a> {
     }
 
     /// Reads a shared part unless it is the one that was read last. Whether it is another.
-    pub(crate) fn share(&mut self, part: Option<&'a [u8]>, projection: &Projection) -> Result<bool, Malformed> {
+    pub(crate) fn share(
+        &mut self,
+        part: Option<&'a [u8]>,
+        projection: &Projection,
+    ) -> Result<bool, Malformed> {
         let is_same = match (self.shared, part) {
             // The same bytes in the same place.
             (Some(last), Some(part)) => std::ptr::eq(last, part),
@@ -241,13 +279,15 @@ impl<'a> Walk<'a> {
         (self.shared, self.shared_columns) = (None, ColumnSet::default());
         self.shared_values.clear();
         let (columns, values) = (&mut self.shared_columns, &mut self.shared_values);
-        visit(part.unwrap_or_default(), projection, |field| columns.insert(field), &mut |slot, value| match values
-            .iter_mut()
-            .find(|(other, _)| *other == slot)
-        {
-            Some(before) => before.1 = value,
-            None => values.push((slot, value)),
-        })?;
+        visit(
+            part.unwrap_or_default(),
+            projection,
+            |field| columns.insert(field),
+            &mut |slot, value| match values.iter_mut().find(|(other, _)| *other == slot) {
+                Some(before) => before.1 = value,
+                None => values.push((slot, value)),
+            },
+        )?;
         self.shared = part;
         Ok(true)
     }
@@ -294,7 +334,16 @@ mod tests {
                 part.str(Column::Ns, "shared");
             })
         });
-        for (number, shared) in [Some(parts[0]), Some(parts[0]), Some(parts[1]), None, Some(parts[1])].into_iter().enumerate() {
+        for (number, shared) in [
+            Some(parts[0]),
+            Some(parts[0]),
+            Some(parts[1]),
+            None,
+            Some(parts[1]),
+        ]
+        .into_iter()
+        .enumerate()
+        {
             builder.row(shared, |row| {
                 row.str(Column::Id, &format!("id-{number}"));
                 row.str(Column::EventType, "log");
@@ -310,14 +359,24 @@ mod tests {
 
     #[test]
     fn a_walk_says_of_each_row_what_a_visit_says() {
-        let (batch, projection) = (batch(), Projection::new(&[Column::Id, Column::ServiceName, Column::Ns]));
+        let (batch, projection) = (
+            batch(),
+            Projection::new(&[Column::Id, Column::ServiceName, Column::Ns]),
+        );
         let (mut walk, mut seen) = (Walk::default(), Vec::new());
         for row in batch.rows() {
             let (mut walked, mut visited) = (Vec::new(), Vec::new());
-            row.visit_next(&projection, &mut walk, |slot, value| walked.push((slot, value))).expect("whole");
-            row.visit(&projection, |slot, value| visited.push((slot, value))).expect("whole");
+            row.visit_next(&projection, &mut walk, |slot, value| {
+                walked.push((slot, value))
+            })
+            .expect("whole");
+            row.visit(&projection, |slot, value| visited.push((slot, value)))
+                .expect("whole");
             assert_eq!(walked, visited);
-            seen.push([Column::EventName, Column::ServiceName, Column::TraceId].map(|column| walk.columns().contains(column)));
+            seen.push(
+                [Column::EventName, Column::ServiceName, Column::TraceId]
+                    .map(|column| walk.columns().contains(column)),
+            );
         }
         let (with, without) = ([true, true, false], [true, false, false]);
         assert_eq!(seen, [with, with, with, without, with]);

@@ -54,7 +54,9 @@ pub fn of(event_type: &str, event_name: &str) -> String {
                 segments += 1;
                 topic.push('.');
             }
-            allowed if allowed.is_ascii_alphanumeric() || matches!(allowed, '_' | '-') => topic.push(allowed),
+            allowed if allowed.is_ascii_alphanumeric() || matches!(allowed, '_' | '-') => {
+                topic.push(allowed)
+            }
             _ => topic.push('_'),
         }
     }
@@ -87,15 +89,30 @@ impl Pattern {
     /// [`TopicError`], checked in the order of its variants.
     pub fn parse(text: &str) -> Result<Self, TopicError> {
         check(text)?;
-        let (prefix, last) = text.rsplit_once('.').map_or(("", text), |(prefix, last)| (prefix, last));
+        let (prefix, last) = text
+            .rsplit_once('.')
+            .map_or(("", text), |(prefix, last)| (prefix, last));
         let tail = match last {
-            "*" | "**" | ">" if prefix.is_empty() => return Ok(Self { prefix: String::new(), tail: Tail::Everything }),
+            "*" | "**" | ">" if prefix.is_empty() => {
+                return Ok(Self {
+                    prefix: String::new(),
+                    tail: Tail::Everything,
+                });
+            }
             "*" => Tail::OneLevel,
             "**" => Tail::SelfOrBelow,
             ">" => Tail::Below,
-            _ => return Ok(Self { prefix: text.to_owned(), tail: Tail::Exact }),
+            _ => {
+                return Ok(Self {
+                    prefix: text.to_owned(),
+                    tail: Tail::Exact,
+                });
+            }
         };
-        Ok(Self { prefix: format!("{prefix}."), tail })
+        Ok(Self {
+            prefix: format!("{prefix}."),
+            tail,
+        })
     }
 
     /// Whether it asks for every topic.
@@ -120,24 +137,45 @@ impl Pattern {
 
 fn check(text: &str) -> Result<(), TopicError> {
     let is_wildcard = |byte: u8| matches!(byte, b'*' | b'>');
-    let allowed = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'-' | b'.') || is_wildcard(byte);
+    let allowed = |byte: u8| {
+        byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'-' | b'.') || is_wildcard(byte)
+    };
     let reserved = ["__", "_system", "$", "internal."];
     let segments: Vec<&str> = text.split('.').collect();
     let misplaced = |(index, segment): (usize, &&str)| {
-        segment.bytes().any(is_wildcard) && (index + 1 < segments.len() || !matches!(*segment, "*" | "**" | ">"))
+        segment.bytes().any(is_wildcard)
+            && (index + 1 < segments.len() || !matches!(*segment, "*" | "**" | ">"))
     };
     let faults = [
         (text.is_empty(), TopicError::Empty),
         (text.chars().count() > TOPIC_CHARS_MAX, TopicError::TooLong),
-        (text.contains("../") || text.contains("..\\") || text == "..", TopicError::PathTraversal),
-        (reserved.iter().any(|prefix| text.starts_with(prefix)), TopicError::ReservedPrefix),
+        (
+            text.contains("../") || text.contains("..\\") || text == "..",
+            TopicError::PathTraversal,
+        ),
+        (
+            reserved.iter().any(|prefix| text.starts_with(prefix)),
+            TopicError::ReservedPrefix,
+        ),
         (!text.bytes().all(allowed), TopicError::InvalidCharacter),
-        (text.starts_with('.') || text.ends_with('.'), TopicError::InvalidDotPosition),
+        (
+            text.starts_with('.') || text.ends_with('.'),
+            TopicError::InvalidDotPosition,
+        ),
         (text.contains(".."), TopicError::ConsecutiveDots),
-        (segments.len() > TOPIC_SEGMENTS_MAX, TopicError::MaxDepthExceeded),
-        (segments.iter().enumerate().any(misplaced), TopicError::InvalidWildcard),
+        (
+            segments.len() > TOPIC_SEGMENTS_MAX,
+            TopicError::MaxDepthExceeded,
+        ),
+        (
+            segments.iter().enumerate().any(misplaced),
+            TopicError::InvalidWildcard,
+        ),
     ];
-    faults.into_iter().find(|(is_so, _)| *is_so).map_or(Ok(()), |(_, fault)| Err(fault))
+    faults
+        .into_iter()
+        .find(|(is_so, _)| *is_so)
+        .map_or(Ok(()), |(_, fault)| Err(fault))
 }
 
 #[cfg(test)]
@@ -173,7 +211,11 @@ mod tests {
             ("a.b", "A.b", false),
         ];
         for (pattern, topic, expected) in cases {
-            assert_eq!(Pattern::parse(pattern).unwrap().matches(topic), expected, "{pattern} {topic}");
+            assert_eq!(
+                Pattern::parse(pattern).unwrap().matches(topic),
+                expected,
+                "{pattern} {topic}"
+            );
         }
     }
 

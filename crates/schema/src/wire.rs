@@ -50,7 +50,10 @@ pub fn begin_nested(out: &mut Vec<u8>, field: u32) -> usize {
 /// When the message has 2^28 bytes or more; `limits` keep every message far below.
 pub fn end_nested(out: &mut [u8], mark: usize) {
     let length = out.len() - mark;
-    assert!(length < 1 << (7 * PADDED), "invariant: a nested message fits its padded length");
+    assert!(
+        length < 1 << (7 * PADDED),
+        "invariant: a nested message fits its padded length"
+    );
     for (place, byte) in out[mark - PADDED..mark].iter_mut().enumerate() {
         let more = if place + 1 < PADDED { 0x80 } else { 0 };
         *byte = (length >> (7 * place)).to_le_bytes()[0] & 0x7f | more;
@@ -133,7 +136,8 @@ impl<'a> Fields<'a> {
             return Ok(None);
         }
         let tag = self.varint()?;
-        let field = u32::try_from(tag >> 3).map_err(|_outside| Malformed("field number out of range"))?;
+        let field =
+            u32::try_from(tag >> 3).map_err(|_outside| Malformed("field number out of range"))?;
         if field == 0 {
             return Err(Malformed("field number 0"));
         }
@@ -185,13 +189,18 @@ impl<'a> Fields<'a> {
 
     #[inline]
     fn take(&mut self, length: usize) -> Result<&'a [u8], Malformed> {
-        let (taken, rest) = self.rest.split_at_checked(length).ok_or(Malformed("length beyond the end"))?;
+        let (taken, rest) = self
+            .rest
+            .split_at_checked(length)
+            .ok_or(Malformed("length beyond the end"))?;
         self.rest = rest;
         Ok(taken)
     }
 
     fn array<const N: usize>(&mut self) -> Result<[u8; N], Malformed> {
         let taken = self.take(N)?;
-        Ok(taken.try_into().expect("invariant: take returns what was asked for"))
+        Ok(taken
+            .try_into()
+            .expect("invariant: take returns what was asked for"))
     }
 }

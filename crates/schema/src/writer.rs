@@ -33,7 +33,11 @@ impl EventWriter<'_> {
     /// # Panics
     /// When the column has another kind.
     pub fn str(&mut self, column: Column, value: &str) {
-        assert!(matches!(column.kind(), Kind::Text | Kind::Json), "invariant: {} is no text column", column.name());
+        assert!(
+            matches!(column.kind(), Kind::Text | Kind::Json),
+            "invariant: {} is no text column",
+            column.name()
+        );
         self.observe(column, value);
         wire::put_bytes(self.out, u32::from(column.id()), value.as_bytes());
     }
@@ -60,7 +64,11 @@ impl EventWriter<'_> {
     /// # Panics
     /// When the column has another kind.
     pub fn float(&mut self, column: Column, value: f64) {
-        assert!(column.kind() == Kind::Float, "invariant: {} is no float column", column.name());
+        assert!(
+            column.kind() == Kind::Float,
+            "invariant: {} is no float column",
+            column.name()
+        );
         wire::put_tag(self.out, u32::from(column.id()), wire::FIXED64);
         self.out.extend_from_slice(&value.to_le_bytes());
     }
@@ -70,7 +78,11 @@ impl EventWriter<'_> {
     /// # Panics
     /// When the column has another kind.
     pub fn bool(&mut self, column: Column, value: bool) {
-        assert!(column.kind() == Kind::Bool, "invariant: {} is no boolean column", column.name());
+        assert!(
+            column.kind() == Kind::Bool,
+            "invariant: {} is no boolean column",
+            column.name()
+        );
         wire::put_tag(self.out, u32::from(column.id()), wire::VARINT);
         wire::put_varint(self.out, u64::from(value));
     }
@@ -80,7 +92,11 @@ impl EventWriter<'_> {
     /// # Panics
     /// When the column has another kind.
     pub fn bytes(&mut self, column: Column, value: &[u8]) {
-        assert!(column.kind() == Kind::Bytes, "invariant: {} is no bytes column", column.name());
+        assert!(
+            column.kind() == Kind::Bytes,
+            "invariant: {} is no bytes column",
+            column.name()
+        );
         wire::put_bytes(self.out, u32::from(column.id()), value);
     }
 
@@ -105,12 +121,20 @@ impl EventWriter<'_> {
     /// # Panics
     /// When the column has another kind.
     pub fn payload(&mut self, column: Column, payload: &[u8]) {
-        assert!(column.kind() == Kind::Payload, "invariant: {} is no payload column", column.name());
+        assert!(
+            column.kind() == Kind::Payload,
+            "invariant: {} is no payload column",
+            column.name()
+        );
         wire::put_bytes(self.out, u32::from(column.id()), payload);
     }
 
     fn begin_payload(&mut self, column: Column) -> usize {
-        assert!(column.kind() == Kind::Payload, "invariant: {} is no payload column", column.name());
+        assert!(
+            column.kind() == Kind::Payload,
+            "invariant: {} is no payload column",
+            column.name()
+        );
         wire::begin_nested(self.out, u32::from(column.id()))
     }
 
@@ -121,7 +145,10 @@ impl EventWriter<'_> {
             Column::TraceId => self.facts.trace = Some(crate::key_hash(value)),
             Column::EventName => self.facts.name = Some(crate::name_hash(value)),
             Column::SessionId => self.facts.session = Some(crate::key_hash(value)),
-            Column::EventType => self.facts.types = crate::EventType::from_word(value).map_or(0, crate::EventType::mask),
+            Column::EventType => {
+                self.facts.types =
+                    crate::EventType::from_word(value).map_or(0, crate::EventType::mask)
+            }
             _ => {}
         }
     }

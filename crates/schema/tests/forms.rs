@@ -9,7 +9,10 @@ use bytes::Bytes;
 use proptest::prelude::*;
 use prost::Message as _;
 use watershed_schema::arrow::ColumnsBuilder;
-use watershed_schema::{BatchBuilder, Column, EventBatch, EventWriter, Kind, Projection, Seq, ShardId, TenantId, Value, proto};
+use watershed_schema::{
+    BatchBuilder, Column, EventBatch, EventWriter, Kind, Projection, Seq, ShardId, TenantId, Value,
+    proto,
+};
 
 /// A value as a test says it.
 #[derive(Clone, Debug, PartialEq)]
@@ -28,19 +31,35 @@ fn value_of(column: Column) -> BoxedStrategy<Said> {
     match column.kind() {
         _ if column == Column::EventType => Just(Said::Text("track".into())).boxed(),
         Kind::Text | Kind::Json => "\\PC{0,12}".prop_map(Said::Text).boxed(),
-        Kind::Payload => any::<i32>().prop_map(|n| Said::Json(format!("{{\"n\":{n}}}"))).boxed(),
+        Kind::Payload => any::<i32>()
+            .prop_map(|n| Said::Json(format!("{{\"n\":{n}}}")))
+            .boxed(),
         Kind::Int | Kind::Time => any::<i64>().prop_map(Said::Int).boxed(),
         Kind::Int32 => any::<i32>().prop_map(|n| Said::Int(n.into())).boxed(),
-        Kind::Float => any::<f64>().prop_filter("comparable", |f| !f.is_nan()).prop_map(Said::Float).boxed(),
+        Kind::Float => any::<f64>()
+            .prop_filter("comparable", |f| !f.is_nan())
+            .prop_map(Said::Float)
+            .boxed(),
         Kind::Bool => any::<bool>().prop_map(Said::Bool).boxed(),
-        Kind::Bytes => proptest::collection::vec(any::<u8>(), 0..12).prop_map(Said::Bytes).boxed(),
+        Kind::Bytes => proptest::collection::vec(any::<u8>(), 0..12)
+            .prop_map(Said::Bytes)
+            .boxed(),
     }
 }
 
-const ALWAYS: [Column; 5] = [Column::Id, Column::EventType, Column::EventName, Column::Ns, Column::Timestamp];
+const ALWAYS: [Column; 5] = [
+    Column::Id,
+    Column::EventType,
+    Column::EventName,
+    Column::Ns,
+    Column::Timestamp,
+];
 
 fn event() -> impl Strategy<Value = Event> {
-    let written = Column::ALL.iter().copied().filter(|column| !matches!(column, Column::Shard | Column::Sequence));
+    let written = Column::ALL
+        .iter()
+        .copied()
+        .filter(|column| !matches!(column, Column::Shard | Column::Sequence));
     let columns: Vec<_> = written
         .map(|column| {
             let value = value_of(column);
@@ -52,7 +71,12 @@ fn event() -> impl Strategy<Value = Event> {
             maybe.prop_map(move |value| (column, value)).boxed()
         })
         .collect();
-    columns.prop_map(|pairs| pairs.into_iter().filter_map(|(column, value)| Some((column, value?))).collect())
+    columns.prop_map(|pairs| {
+        pairs
+            .into_iter()
+            .filter_map(|(column, value)| Some((column, value?)))
+            .collect()
+    })
 }
 
 fn write(writer: &mut EventWriter<'_>, column: Column, value: &Said) {
@@ -70,18 +94,31 @@ fn write(writer: &mut EventWriter<'_>, column: Column, value: &Said) {
 fn batch(events: &[Event], cut: u16) -> EventBatch {
     let mut builder = BatchBuilder::new(TenantId::default(), 0);
     for event in events {
-        let (common, own): (Vec<_>, Vec<_>) = event.iter().partition(|(column, _)| column.id() < cut);
-        let shared = builder.shared(|writer| common.iter().for_each(|(column, value)| write(writer, **column, value)));
-        builder.row(Some(shared), |writer| own.iter().for_each(|(column, value)| write(writer, **column, value)));
+        let (common, own): (Vec<_>, Vec<_>) =
+            event.iter().partition(|(column, _)| column.id() < cut);
+        let shared = builder.shared(|writer| {
+            common
+                .iter()
+                .for_each(|(column, value)| write(writer, **column, value))
+        });
+        builder.row(Some(shared), |writer| {
+            own.iter()
+                .for_each(|(column, value)| write(writer, **column, value))
+        });
     }
     builder.finish().unwrap()
 }
 
 fn from_projection(batch: &EventBatch, index: usize) -> Event {
     let mut values = Vec::new();
-    batch.row(index).project(&Projection::new(Column::ALL), &mut values).unwrap();
+    batch
+        .row(index)
+        .project(&Projection::new(Column::ALL), &mut values)
+        .unwrap();
     let pairs = Column::ALL.iter().zip(values);
-    pairs.filter_map(|(column, value)| Some((*column, said(value?)))).collect()
+    pairs
+        .filter_map(|(column, value)| Some((*column, said(value?))))
+        .collect()
 }
 
 fn said(value: Value<'_>) -> Said {
@@ -101,7 +138,10 @@ fn said(value: Value<'_>) -> Said {
 
 fn from_arrow(columns: &[ArrayRef], row: usize) -> Event {
     let pairs = Column::ALL.iter().zip(columns);
-    pairs.filter(|(_, array)| !array.is_null(row)).map(|(column, array)| (*column, cell(*column, array, row))).collect()
+    pairs
+        .filter(|(_, array)| !array.is_null(row))
+        .map(|(column, array)| (*column, cell(*column, array, row)))
+        .collect()
 }
 
 fn cell(column: Column, array: &ArrayRef, row: usize) -> Said {
@@ -129,7 +169,8 @@ fn merged(batch: &EventBatch, index: usize) -> proto::Event {
 
 /// Columns of every kind that rows may share; few values, so that neighbours often agree.
 fn few_values() -> impl Strategy<Value = Event> {
-    let text = |column: Column| (Just(column), prop_oneof!["a", "b", ""].prop_map(Said::Text)).boxed();
+    let text =
+        |column: Column| (Just(column), prop_oneof!["a", "b", ""].prop_map(Said::Text)).boxed();
     let number = |column: Column| (Just(column), (0i64..2).prop_map(Said::Int)).boxed();
     let zero = prop_oneof![Just(0.0), Just(-0.0)].prop_map(Said::Float);
     let json = (0..2).prop_map(|n| Said::Json(format!("{{\"n\":{n}}}")));
@@ -151,9 +192,14 @@ fn few_values() -> impl Strategy<Value = Event> {
 fn sharing(parts: &[Event], rows: &[(usize, Event)]) -> EventBatch {
     let mut builder = BatchBuilder::new(TenantId::default(), 0);
     let say = |writer: &mut EventWriter<'_>, event: &Event| {
-        event.iter().for_each(|(column, value)| write(writer, *column, value));
+        event
+            .iter()
+            .for_each(|(column, value)| write(writer, *column, value));
     };
-    let shared: Vec<_> = parts.iter().map(|part| builder.shared(|writer| say(writer, part))).collect();
+    let shared: Vec<_> = parts
+        .iter()
+        .map(|part| builder.shared(|writer| say(writer, part)))
+        .collect();
     for (number, (part, own)) in rows.iter().enumerate() {
         builder.row(shared.get(*part).copied(), |writer| {
             writer.str(Column::Id, &number.to_string());
@@ -247,7 +293,15 @@ proptest! {
 
 #[test]
 fn what_an_event_must_have() {
-    let body = |event: proto::Event| Bytes::from(proto::EventBatch { shared: vec![], events: vec![event] }.encode_to_vec());
+    let body = |event: proto::Event| {
+        Bytes::from(
+            proto::EventBatch {
+                shared: vec![],
+                events: vec![event],
+            }
+            .encode_to_vec(),
+        )
+    };
     let whole = proto::Event {
         id: Some("1".into()),
         event_type: Some("log".into()),
@@ -255,12 +309,39 @@ fn what_an_event_must_have() {
         timestamp: Some(5),
         ..Default::default()
     };
-    let refusal = |event| EventBatch::decode(TenantId::default(), body(event)).unwrap_err().to_string();
+    let refusal = |event| {
+        EventBatch::decode(TenantId::default(), body(event))
+            .unwrap_err()
+            .to_string()
+    };
     assert!(EventBatch::decode(TenantId::default(), body(whole.clone())).is_ok());
-    assert_eq!(refusal(proto::Event { id: None, ..whole.clone() }), "event 0 lacks id");
-    assert_eq!(refusal(proto::Event { timestamp: None, ..whole.clone() }), "event 0 lacks timestamp");
-    assert_eq!(refusal(proto::Event { event_type: Some("x".into()), ..whole }), "event 0 lacks a known event_type");
-    assert_eq!(EventBatch::decode(TenantId::default(), Bytes::new()).unwrap_err().to_string(), "batch has no events");
+    assert_eq!(
+        refusal(proto::Event {
+            id: None,
+            ..whole.clone()
+        }),
+        "event 0 lacks id"
+    );
+    assert_eq!(
+        refusal(proto::Event {
+            timestamp: None,
+            ..whole.clone()
+        }),
+        "event 0 lacks timestamp"
+    );
+    assert_eq!(
+        refusal(proto::Event {
+            event_type: Some("x".into()),
+            ..whole
+        }),
+        "event 0 lacks a known event_type"
+    );
+    assert_eq!(
+        EventBatch::decode(TenantId::default(), Bytes::new())
+            .unwrap_err()
+            .to_string(),
+        "batch has no events"
+    );
 }
 
 #[test]
@@ -279,7 +360,9 @@ fn otlp_values_keep_their_kind_as_json() {
         });
     });
     let batch = builder.finish().unwrap();
-    let Some(Value::Payload(payload)) = batch.row(0).get(Column::Attributes).unwrap() else { panic!("no payload") };
+    let Some(Value::Payload(payload)) = batch.row(0).get(Column::Attributes).unwrap() else {
+        panic!("no payload")
+    };
     let mut json = String::new();
     watershed_schema::payload::to_json(payload, &mut json).unwrap();
     let parsed: serde_json::Value = serde_json::from_str(&json).unwrap();

@@ -47,16 +47,31 @@ fn every_csv_line_is_in_the_registry() {
         let column = Column::from_id(row[0].parse().unwrap()).unwrap();
         let spec = column.spec();
         assert_eq!(spec.name, row[1]);
-        assert!(arrow_type(spec.kind).contains(&row[2].as_str()), "{}: {:?} against {}", row[1], spec.kind, row[2]);
+        assert!(
+            arrow_type(spec.kind).contains(&row[2].as_str()),
+            "{}: {:?} against {}",
+            row[1],
+            spec.kind,
+            row[2]
+        );
         assert_eq!(spec.required, row[4] == "yes", "{}", row[1]);
         assert_eq!(spec.group, row[5], "{}", row[1]);
-        assert_eq!(format!("{:?}", spec.origin).to_lowercase(), row[6], "{}", row[1]);
+        assert_eq!(
+            format!("{:?}", spec.origin).to_lowercase(),
+            row[6],
+            "{}",
+            row[1]
+        );
     }
 }
 
 #[test]
 fn two_columns_are_ours() {
-    let ours: Vec<_> = Column::ALL.iter().skip(175).map(|column| column.name()).collect();
+    let ours: Vec<_> = Column::ALL
+        .iter()
+        .skip(175)
+        .map(|column| column.name())
+        .collect();
     assert_eq!(ours, ["_shard", "_seq"]);
     assert_eq!(Column::ALL.len(), 177);
 }
@@ -74,9 +89,22 @@ fn ids_names_and_places_agree() {
 #[test]
 fn protobuf_field_numbers_are_field_ids() {
     let files = prost_types::FileDescriptorSet::decode(FILE_DESCRIPTOR_SET).unwrap();
-    let event = files.file.iter().flat_map(|file| &file.message_type).find(|message| message.name() == "Event").unwrap();
-    let fields: BTreeMap<i32, (&str, String)> =
-        event.field.iter().map(|field| (field.number(), (field.name(), format!("{:?}", field.r#type())))).collect();
+    let event = files
+        .file
+        .iter()
+        .flat_map(|file| &file.message_type)
+        .find(|message| message.name() == "Event")
+        .unwrap();
+    let fields: BTreeMap<i32, (&str, String)> = event
+        .field
+        .iter()
+        .map(|field| {
+            (
+                field.number(),
+                (field.name(), format!("{:?}", field.r#type())),
+            )
+        })
+        .collect();
     for column in Column::ALL {
         let (name, form) = &fields[&i32::from(column.id())];
         assert_eq!(*name, column.name());

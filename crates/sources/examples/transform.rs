@@ -11,7 +11,9 @@ use watershed_sources::{Context, Transformed, registry, snippet};
 
 #[expect(clippy::print_stdout, reason = "what it is for")]
 fn main() -> Result<ExitCode, Box<dyn std::error::Error>> {
-    let path = std::env::args().nth(1).ok_or("usage: transform PATH < request")?;
+    let path = std::env::args()
+        .nth(1)
+        .ok_or("usage: transform PATH < request")?;
     if path == "/snippet.js" {
         print!("{}", snippet::SCRIPT);
         return Ok(ExitCode::SUCCESS);
@@ -19,7 +21,11 @@ fn main() -> Result<ExitCode, Box<dyn std::error::Error>> {
     let mut request = Vec::new();
     std::io::stdin().read_to_end(&mut request)?;
     let received_at_us = i64::try_from(SystemTime::now().duration_since(UNIX_EPOCH)?.as_micros())?;
-    let context = Context { tenant: TenantId::new("example")?, received_at_us, batch_id: "example".to_owned() };
+    let context = Context {
+        tenant: TenantId::new("example")?,
+        received_at_us,
+        batch_id: "example".to_owned(),
+    };
     let (_, endpoint) = registry::by_path(&path).ok_or("no such path")?;
     Ok(show(&endpoint.transform(&request, &context)?))
 }
@@ -29,12 +35,26 @@ fn show(transformed: &Transformed) -> ExitCode {
     for row in transformed.batch.iter().flat_map(|batch| batch.rows()) {
         println!("{{{}}}", columns(&row).join(","));
     }
-    println!("{} rejects: {}", transformed.rejects.count, transformed.rejects.summary());
-    if transformed.rejects.count == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    println!(
+        "{} rejects: {}",
+        transformed.rejects.count,
+        transformed.rejects.summary()
+    );
+    if transformed.rejects.count == 0 {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::FAILURE
+    }
 }
 
 fn columns(row: &Row<'_>) -> Vec<String> {
-    let json = |column: &Column| Some(format!("\"{}\":{}", column.name(), json(row.get(*column).ok()??)));
+    let json = |column: &Column| {
+        Some(format!(
+            "\"{}\":{}",
+            column.name(),
+            json(row.get(*column).ok()??)
+        ))
+    };
     Column::ALL.iter().filter_map(json).collect()
 }
 

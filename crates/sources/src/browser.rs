@@ -25,8 +25,18 @@ pub(crate) struct Kind {
 }
 
 /// Members that records have in common, and that are columns; the key is the transport's.
-const SHARED: [&str; 10] =
-    ["sessionId", "pageUrl", "traceparent", "traceId", "parentId", "userId", "anonymousId", "userAgent", "timestamp", "writeKey"];
+const SHARED: [&str; 10] = [
+    "sessionId",
+    "pageUrl",
+    "traceparent",
+    "traceId",
+    "parentId",
+    "userId",
+    "anonymousId",
+    "userAgent",
+    "timestamp",
+    "writeKey",
+];
 
 impl Kind {
     /// Members of a record or an envelope that have no column.
@@ -37,9 +47,13 @@ impl Kind {
     /// The records of an object, and what it says for all of them; without a list it is a record itself.
     fn unpack<'a>(&self, raw: &'a RawValue) -> Result<(Envelope<'a>, Vec<&'a RawValue>), Fault> {
         let members = Object::of(raw).unwrap_or_default();
-        let Some(records) = members.list(self.list)? else { return Ok((Envelope::default(), vec![raw])) };
+        let Some(records) = members.list(self.list)? else {
+            return Ok((Envelope::default(), vec![raw]));
+        };
         let rest = self.rest(&members, &[self.list]).finish();
-        let rest = rest.map(|text| RawValue::from_string(text).expect("invariant: JSON put together from JSON"));
+        let rest = rest.map(|text| {
+            RawValue::from_string(text).expect("invariant: JSON put together from JSON")
+        });
         // Each record looks here: an envelope of a million members must not cost a million looks for each.
         let members = members.only(|name| SHARED.contains(&name) || self.shared.contains(&name));
         Ok((Envelope { members, rest }, records))
@@ -64,29 +78,51 @@ pub(crate) struct Sent<'r, 'a> {
 
 impl<'a> Sent<'_, 'a> {
     /// What the record says itself, else its envelope.
-    pub(crate) fn either<T>(&self, read: impl Fn(&Object<'a>) -> Result<Option<T>, Fault>) -> Result<Option<T>, Fault> {
+    pub(crate) fn either<T>(
+        &self,
+        read: impl Fn(&Object<'a>) -> Result<Option<T>, Fault>,
+    ) -> Result<Option<T>, Fault> {
         match read(self.record)? {
             None => self.in_envelope(read),
             own => Ok(own),
         }
     }
 
-    pub(crate) fn in_envelope<T>(&self, read: impl Fn(&Object<'a>) -> Result<Option<T>, Fault>) -> Result<Option<T>, Fault> {
+    pub(crate) fn in_envelope<T>(
+        &self,
+        read: impl Fn(&Object<'a>) -> Result<Option<T>, Fault>,
+    ) -> Result<Option<T>, Fault> {
         read(&self.envelope.members)
     }
 
     /// The trace of the page.
     pub(crate) fn trace(&self) -> TraceParent<'a> {
         let own = TraceParent::of(self.record);
-        if own == TraceParent::default() { TraceParent::of(&self.envelope.members) } else { own }
+        if own == TraceParent::default() {
+            TraceParent::of(&self.envelope.members)
+        } else {
+            own
+        }
     }
 
     /// Who was there, and what else the envelope says.
     pub(crate) fn write_visit(&self, row: &mut Row<'_, '_>) -> Result<(), Fault> {
-        row.text(Column::SessionId, self.either(|object| object.word("sessionId"))?);
-        row.text(Column::ActorId, self.either(|object| object.word("userId"))?);
-        row.text(Column::AnonymousId, self.either(|object| object.word("anonymousId"))?);
-        row.text(Column::HttpUserAgent, self.either(|object| object.text("userAgent"))?);
+        row.text(
+            Column::SessionId,
+            self.either(|object| object.word("sessionId"))?,
+        );
+        row.text(
+            Column::ActorId,
+            self.either(|object| object.word("userId"))?,
+        );
+        row.text(
+            Column::AnonymousId,
+            self.either(|object| object.word("anonymousId"))?,
+        );
+        row.text(
+            Column::HttpUserAgent,
+            self.either(|object| object.text("userAgent"))?,
+        );
         row.json(Column::Context, self.envelope.rest.as_deref());
         Ok(())
     }
@@ -109,7 +145,12 @@ pub(crate) fn transform(
             Ok((envelope, records)) => {
                 for (place, raw) in records.into_iter().enumerate() {
                     rows.record(raw, |record, rows| {
-                        let sent = Sent { raw, record, envelope: &envelope, place };
+                        let sent = Sent {
+                            raw,
+                            record,
+                            envelope: &envelope,
+                            place,
+                        };
                         rows.add(kind.event_type, |row| write(&sent, row))
                     });
                 }

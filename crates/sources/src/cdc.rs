@@ -117,7 +117,12 @@ impl Change<'_> {
         row.text(Column::SessionId, self.session);
         row.text(Column::TransactionId, self.transaction);
         row.text(Column::ResourceType, Some(&self.table));
-        row.text(Column::ResourceId, self.key.as_ref().map(|key| row.owned(&format!("{}/{key}", self.table))));
+        row.text(
+            Column::ResourceId,
+            self.key
+                .as_ref()
+                .map(|key| row.owned(&format!("{}/{key}", self.table))),
+        );
         row.text(Column::DbSystem, Some(self.system));
         row.text(Column::DbName, self.database);
         row.text(Column::DbTable, Some(self.table));
@@ -134,9 +139,14 @@ impl Change<'_> {
 
     /// A place in the database's log makes a change recognised however often it is delivered.
     fn write_id(&self, row: &mut Row<'_, '_>, twins: &mut Twins) {
-        let Some(position) = &self.position else { return row.id_of_place() };
+        let Some(position) = &self.position else {
+            return row.id_of_place();
+        };
         let or_empty = |text: &Option<Cow<'_, str>>| text.as_deref().unwrap_or_default().to_owned();
-        let (database, key) = (or_empty(&self.database), self.key.clone().unwrap_or_default());
+        let (database, key) = (
+            or_empty(&self.database),
+            self.key.clone().unwrap_or_default(),
+        );
         let group = format!("{}/{}/{database}/{}", self.system, self.server, self.table);
         let place = [self.operation.as_str(), &position.text, &position.within];
         let named = [&[SOURCE, &group, &key][..], &place].concat();
@@ -150,7 +160,11 @@ impl Change<'_> {
         if self.is_key_told && self.key.is_some() {
             return String::new();
         }
-        let content = self.after.as_deref().or(self.before.as_deref()).unwrap_or_default();
+        let content = self
+            .after
+            .as_deref()
+            .or(self.before.as_deref())
+            .unwrap_or_default();
         let which = format!("{}/{content}", self.ordinal.unwrap_or_default());
         match self.ordinal {
             Some(_) => which,

@@ -51,7 +51,12 @@ impl Rejects {
     /// The first reasons as one line, for a `partial_success` message.
     #[must_use]
     pub fn summary(&self) -> String {
-        let told = self.first.iter().map(|reject| format!("record {}: {}: {}", reject.index, reject.field, reject.reason));
+        let told = self.first.iter().map(|reject| {
+            format!(
+                "record {}: {}: {}",
+                reject.index, reject.field, reject.reason
+            )
+        });
         told.collect::<Vec<_>>().join("; ")
     }
 }

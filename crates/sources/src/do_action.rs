@@ -40,7 +40,10 @@ pub fn transform(request: &[u8], context: &Context) -> Result<Transformed, Inval
 }
 
 fn action(record: &Object<'_>, row: &mut Row<'_, '_>) -> Result<(), Fault> {
-    let id = record.word("id")?.filter(|id| !id.is_empty()).ok_or_else(|| missing("id"))?;
+    let id = record
+        .word("id")?
+        .filter(|id| !id.is_empty())
+        .ok_or_else(|| missing("id"))?;
     let verb = record.required("verb", Object::text)?;
     let outcome = outcome(&record.required("status", Object::text)?)?;
     let (started, completed) = (record.time("startedAt")?, record.time("completedAt")?);
@@ -55,11 +58,22 @@ fn action(record: &Object<'_>, row: &mut Row<'_, '_>) -> Result<(), Fault> {
     row.text(Column::ActorId, record.word("actor")?);
     row.text(Column::ActorType, record.text("actorType")?);
     let target = record.text("target")?;
-    row.text(Column::ResourceType, target.as_deref().map(|target| target.split('/').next().unwrap_or(target)));
-    row.text(Column::ResourceId, target.as_deref().map(|target| row.qualified(target)));
+    row.text(
+        Column::ResourceType,
+        target
+            .as_deref()
+            .map(|target| target.split('/').next().unwrap_or(target)),
+    );
+    row.text(
+        Column::ResourceId,
+        target.as_deref().map(|target| row.qualified(target)),
+    );
     row.int(Column::StartedAt, started);
     row.int(Column::EndedAt, completed);
-    row.float(Column::DurationMs, took(started, completed).or(record.float("durationMs")?));
+    row.float(
+        Column::DurationMs,
+        took(started, completed).or(record.float("durationMs")?),
+    );
     row.text(Column::Outcome, Some(outcome));
     row.text(Column::ErrorMessage, error(record));
     row.text(Column::ActionVerb, Some(verb));
@@ -74,12 +88,21 @@ fn outcome(status: &str) -> Result<&'static str, Fault> {
     match status {
         "completed" => Ok("success"),
         "failed" => Ok("error"),
-        "pending" | "in_progress" => Err(("status", format!("`{status}` is not an end: send the action when it has one"))),
-        other => Err(("status", format!("`{other}` is neither completed nor failed"))),
+        "pending" | "in_progress" => Err((
+            "status",
+            format!("`{status}` is not an end: send the action when it has one"),
+        )),
+        other => Err((
+            "status",
+            format!("`{other}` is neither completed nor failed"),
+        )),
     }
 }
 
-#[expect(clippy::cast_precision_loss, reason = "exact for 285 years of microseconds")]
+#[expect(
+    clippy::cast_precision_loss,
+    reason = "exact for 285 years of microseconds"
+)]
 fn took(started: Option<i64>, completed: Option<i64>) -> Option<f64> {
     Some(completed?.saturating_sub(started?).max(0) as f64 / 1e3)
 }
@@ -87,7 +110,12 @@ fn took(started: Option<i64>, completed: Option<i64>) -> Option<f64> {
 /// A text as it is, anything else as its JSON.
 fn error(record: &Object<'_>) -> Option<String> {
     let raw = record.raw("error")?;
-    Some(record.text("error").or_absent().map_or_else(|| raw.get().to_owned(), Into::into))
+    Some(
+        record
+            .text("error")
+            .or_absent()
+            .map_or_else(|| raw.get().to_owned(), Into::into),
+    )
 }
 
 fn durability<'a>(record: &Object<'a>) -> Result<Option<std::borrow::Cow<'a, str>>, Fault> {

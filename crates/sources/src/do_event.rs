@@ -44,11 +44,19 @@ pub fn transform(request: &[u8], context: &Context) -> Result<Transformed, Inval
     let mut rows = Rows::new(SOURCE, request, context);
     let text = json::checked(request)?;
     for raw in json::records(&text)? {
-        rows.record(raw, |record, rows| match (record.has("verb"), record.has("event_type")) {
-            (true, false) => rows.add(EventType::Track, |row| event(record, row)),
-            (false, true) => native_json::add(record, rows),
-            (true, true) => Err(("verb", "stands beside `event_type`: is it a domain event or a native one?".to_owned())),
-            (false, false) => Err(("verb", "is missing, and so is `event_type`, which makes a native event".to_owned())),
+        rows.record(raw, |record, rows| {
+            match (record.has("verb"), record.has("event_type")) {
+                (true, false) => rows.add(EventType::Track, |row| event(record, row)),
+                (false, true) => native_json::add(record, rows),
+                (true, true) => Err((
+                    "verb",
+                    "stands beside `event_type`: is it a domain event or a native one?".to_owned(),
+                )),
+                (false, false) => Err((
+                    "verb",
+                    "is missing, and so is `event_type`, which makes a native event".to_owned(),
+                )),
+            }
         });
     }
     rows.finish()
@@ -75,7 +83,10 @@ fn event(record: &Object<'_>, row: &mut Row<'_, '_>) -> Result<(), Fault> {
     row.text(Column::ActorType, record.text("actorType")?);
     row.text(Column::ResourceType, record.text("sourceType")?);
     let resource = record.word("source")?.filter(|source| !source.is_empty());
-    row.text(Column::ResourceId, resource.map(|source| row.qualified(&source)));
+    row.text(
+        Column::ResourceId,
+        resource.map(|source| row.qualified(&source)),
+    );
     row.text(Column::ActionVerb, Some(verb));
     row.text(Column::BizStep, record.text("bizStep")?);
     row.text(Column::BizDisposition, record.text("disposition")?);

@@ -16,7 +16,10 @@ impl RequestDigest {
     }
 
     pub(crate) fn id(self, ordinal: u64) -> Id {
-        id_in(&self.0.to_be_bytes(), &[&self.0.to_be_bytes(), &ordinal.to_be_bytes()])
+        id_in(
+            &self.0.to_be_bytes(),
+            &[&self.0.to_be_bytes(), &ordinal.to_be_bytes()],
+        )
     }
 }
 
@@ -41,7 +44,13 @@ impl Id {
         let mut digits = [0; 32];
         write_hex(&bytes, &mut digits);
         let mut text = [b'-'; 36];
-        for (group, at) in [(0..8, 0), (8..12, 9), (12..16, 14), (16..20, 19), (20..32, 24)] {
+        for (group, at) in [
+            (0..8, 0),
+            (8..12, 9),
+            (12..16, 14),
+            (16..20, 19),
+            (20..32, 24),
+        ] {
             text[at..at + group.len()].copy_from_slice(&digits[group]);
         }
         Self(text)
@@ -56,7 +65,10 @@ const HEX: &[u8; 16] = b"0123456789abcdef";
 
 /// Lower-case hexadecimal.
 pub(crate) fn hex(bytes: &[u8]) -> String {
-    bytes.chunks(16).map(|part| Hex::of(part).as_str().to_owned()).collect()
+    bytes
+        .chunks(16)
+        .map(|part| Hex::of(part).as_str().to_owned())
+        .collect()
 }
 
 /// Lower-case hexadecimal of up to 16 bytes; what is longer is no id and is cut.
@@ -101,7 +113,11 @@ mod tests {
 
     #[test]
     fn neighbours_share_a_prefix_and_nothing_else() {
-        let (one, two, other) = (id_in(b"t", &[b"1"]), id_in(b"t", &[b"2"]), id_in(b"u", &[b"1"]));
+        let (one, two, other) = (
+            id_in(b"t", &[b"1"]),
+            id_in(b"t", &[b"2"]),
+            id_in(b"u", &[b"1"]),
+        );
         assert_eq!(one.as_str()[..19], two.as_str()[..19]);
         assert_ne!(one.as_str()[19..], two.as_str()[19..]);
         assert_ne!(one.as_str()[..19], other.as_str()[..19]);

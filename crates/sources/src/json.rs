@@ -30,24 +30,30 @@ pub(crate) fn transform(
     let mut rows = Rows::new(source, request, context);
     let text = checked(request)?;
     for record in records(&text)? {
-        rows.record(record, |record, rows| rows.add(kind, |row| write(record, row)));
+        rows.record(record, |record, rows| {
+            rows.add(kind, |row| write(record, row))
+        });
     }
     rows.finish()
 }
 
 /// The request as text that is not nested too deep and has no half of a character; whether it is JSON shows when it is read.
 pub(crate) fn checked(request: &[u8]) -> Result<Cow<'_, str>, InvalidRequest> {
-    let text = std::str::from_utf8(request).map_err(|error| InvalidRequest::Undecodable(format!("JSON: {error}")))?;
+    let text = std::str::from_utf8(request)
+        .map_err(|error| InvalidRequest::Undecodable(format!("JSON: {error}")))?;
     let depth = depth(text);
     if depth > JSON_NESTING_MAX {
-        return Err(InvalidRequest::Undecodable(format!("JSON: nested {depth} deep, limit {JSON_NESTING_MAX}")));
+        return Err(InvalidRequest::Undecodable(format!(
+            "JSON: nested {depth} deep, limit {JSON_NESTING_MAX}"
+        )));
     }
     Ok(mended(text))
 }
 
 /// The records of a request, whichever of the three forms it has.
 pub(crate) fn records(text: &str) -> Result<Vec<&RawValue>, InvalidRequest> {
-    let undecodable = |error: serde_json::Error| InvalidRequest::Undecodable(format!("JSON: {error}"));
+    let undecodable =
+        |error: serde_json::Error| InvalidRequest::Undecodable(format!("JSON: {error}"));
     let mut records: Vec<&RawValue> = Vec::new();
     if text.trim_start().starts_with('[') {
         records = serde_json::from_str(text).map_err(undecodable)?;
@@ -107,8 +113,18 @@ mod tests {
 
     #[test]
     fn three_forms_of_a_request_hold_the_same_records() {
-        let texts = |request| records(request).unwrap().into_iter().map(RawValue::get).collect::<Vec<_>>();
-        for request in [r#"[{"a":1},{"b":[2]}]"#, "{\"a\":1}\n{\"b\":[2]}\n", r#" [ {"a":1} , {"b":[2]} ] "#] {
+        let texts = |request| {
+            records(request)
+                .unwrap()
+                .into_iter()
+                .map(RawValue::get)
+                .collect::<Vec<_>>()
+        };
+        for request in [
+            r#"[{"a":1},{"b":[2]}]"#,
+            "{\"a\":1}\n{\"b\":[2]}\n",
+            r#" [ {"a":1} , {"b":[2]} ] "#,
+        ] {
             assert_eq!(texts(request), [r#"{"a":1}"#, r#"{"b":[2]}"#]);
         }
         assert!(texts("").is_empty() && texts("[]").is_empty() && texts(" \n ").is_empty());
@@ -116,7 +132,12 @@ mod tests {
 
     #[test]
     fn what_is_cut_or_no_text_is_refused_whole_and_says_where() {
-        let refused = |request: &[u8]| checked(request).and_then(|text| records(&text).map(drop)).unwrap_err().to_string();
+        let refused = |request: &[u8]| {
+            checked(request)
+                .and_then(|text| records(&text).map(drop))
+                .unwrap_err()
+                .to_string()
+        };
         assert!(refused(b"[{\"a\":1},{\"b\":").contains("line 1 column 14"));
         assert!(refused(b"{\"a\":1}\n{\"b\"").contains("line 2"));
         assert!(refused(b"{\"a\":\"\xff\"}").contains("index 6"));
@@ -125,9 +146,21 @@ mod tests {
     #[test]
     fn depth_is_that_of_brackets_outside_texts() {
         assert_eq!(objects(r#"{"a{":["{\"{",{}]}"#), 2);
-        assert_eq!((depth(r#"{"a":["[[[\"[["]}"#), depth("[[],[[]]]"), depth("7")), (2, 3, 0));
+        assert_eq!(
+            (
+                depth(r#"{"a":["[[[\"[["]}"#),
+                depth("[[],[[]]]"),
+                depth("7")
+            ),
+            (2, 3, 0)
+        );
         let deep = "[".repeat(JSON_NESTING_MAX + 1);
-        assert!(checked(deep.as_bytes()).unwrap_err().to_string().contains("limit"));
+        assert!(
+            checked(deep.as_bytes())
+                .unwrap_err()
+                .to_string()
+                .contains("limit")
+        );
         assert!(checked(&deep.as_bytes()[1..]).is_ok());
     }
 }

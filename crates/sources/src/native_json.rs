@@ -14,8 +14,14 @@ use crate::{Context, Fault, InvalidRequest, Transformed};
 const SOURCE: &str = "native";
 
 /// Columns that are written by name elsewhere.
-const WRITTEN: [Column; 6] =
-    [Column::Id, Column::EventType, Column::EventName, Column::Timestamp, Column::Ns, Column::Attributes];
+const WRITTEN: [Column; 6] = [
+    Column::Id,
+    Column::EventType,
+    Column::EventName,
+    Column::Timestamp,
+    Column::Ns,
+    Column::Attributes,
+];
 
 /// Events of a request.
 ///
@@ -33,7 +39,8 @@ pub fn transform(request: &[u8], context: &Context) -> Result<Transformed, Inval
 /// Adds a native event among those of another source.
 pub(crate) fn add(record: &Object<'_>, rows: &mut Rows<'_>) -> Result<(), Fault> {
     let word = record.required("event_type", Object::text)?;
-    let kind = EventType::from_word(&word).ok_or_else(|| ("event_type", format!("`{word}` is no event type")))?;
+    let kind = EventType::from_word(&word)
+        .ok_or_else(|| ("event_type", format!("`{word}` is no event type")))?;
     rows.add_from(SOURCE, kind, |row| event(record, row))
 }
 
@@ -47,7 +54,10 @@ fn event(record: &Object<'_>, row: &mut Row<'_, '_>) -> Result<(), Fault> {
     }
     row.name(&name);
     row.time(time(&columns, row.context())?)?;
-    for column in Column::ALL.iter().filter(|column| column.spec().origin == Origin::Event && !WRITTEN.contains(column)) {
+    for column in Column::ALL
+        .iter()
+        .filter(|column| column.spec().origin == Origin::Event && !WRITTEN.contains(column))
+    {
         if columns.has(column.name()) {
             write(&columns, *column, row)?;
         }
@@ -61,7 +71,10 @@ fn event(record: &Object<'_>, row: &mut Row<'_, '_>) -> Result<(), Fault> {
 fn time(record: &Object<'_>, context: &Context) -> Result<Option<i64>, Fault> {
     let at = record.time("timestamp")?;
     match at.filter(|at| *at > context.received_at_us.saturating_add(FUTURE_MICROS_MAX)) {
-        Some(at) => Err(("timestamp", format!("{} is more than 24 h ahead", json::iso(at)))),
+        Some(at) => Err((
+            "timestamp",
+            format!("{} is more than 24 h ahead", json::iso(at)),
+        )),
         None => Ok(at),
     }
 }
@@ -74,9 +87,14 @@ fn write(record: &Object<'_>, column: Column, row: &mut Row<'_, '_>) -> Result<(
         Kind::Time => row.int(column, record.time(name)?),
         Kind::Float => row.float(column, record.float(name)?),
         Kind::Bool => row.bool(column, record.bool(name)?),
-        Kind::Bytes => record.raw(name).into_iter().for_each(|raw| row.bytes(column, raw.get().as_bytes())),
+        Kind::Bytes => record
+            .raw(name)
+            .into_iter()
+            .for_each(|raw| row.bytes(column, raw.get().as_bytes())),
         Kind::Json => row.json(column, record.raw(name)),
-        Kind::Payload if column == Column::Data => row.data(record.raw(name).map(|data| data.get().to_owned())),
+        Kind::Payload if column == Column::Data => {
+            row.data(record.raw(name).map(|data| data.get().to_owned()))
+        }
         Kind::Payload => row.json(column, record.raw(name)),
     }
     Ok(())
@@ -85,7 +103,10 @@ fn write(record: &Object<'_>, column: Column, row: &mut Row<'_, '_>) -> Result<(
 /// Those that were sent under this name, and every member without a column.
 fn attributes(sent: &Object<'_>, record: &Object<'_>) -> Option<String> {
     let mut all = sent.rest(&[]);
-    for (name, value) in record.members().filter(|(name, _)| Column::from_name(name).is_none()) {
+    for (name, value) in record
+        .members()
+        .filter(|(name, _)| Column::from_name(name).is_none())
+    {
         all.raw(name, RawValue::get(value));
     }
     all.finish()

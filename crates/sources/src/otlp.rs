@@ -61,11 +61,19 @@ impl Work<'_> {
     fn check_room(&self, more: usize) -> Result<(), InvalidRequest> {
         self.builder.check()?;
         let rows = self.builder.len().saturating_add(more);
-        if rows > limits::BATCH_ROWS_MAX { Err(BatchError::TooManyRows(rows).into()) } else { Ok(()) }
+        if rows > limits::BATCH_ROWS_MAX {
+            Err(BatchError::TooManyRows(rows).into())
+        } else {
+            Ok(())
+        }
     }
 
     fn reject(&mut self, index: u64, (field, reason): Fault) {
-        self.rejects.add(Reject { index, field, reason });
+        self.rejects.add(Reject {
+            index,
+            field,
+            reason,
+        });
     }
 }
 
@@ -73,7 +81,11 @@ impl Work<'_> {
 ///
 /// # Errors
 /// [`InvalidRequest`] when the bytes are no such request, or hold more than a batch may.
-pub fn transform(signal: Signal, request: &[u8], context: &Context) -> Result<Transformed, InvalidRequest> {
+pub fn transform(
+    signal: Signal,
+    request: &[u8],
+    context: &Context,
+) -> Result<Transformed, InvalidRequest> {
     let mut work = Work {
         context,
         digest: RequestDigest::of(request),
@@ -92,9 +104,22 @@ pub fn transform(signal: Signal, request: &[u8], context: &Context) -> Result<Tr
 }
 
 fn finish(work: Work<'_>) -> Result<Transformed, InvalidRequest> {
-    let Work { builder, rejects, dropped_attributes, .. } = work;
-    let batch = if builder.is_empty() { None } else { Some(builder.finish()?) };
-    Ok(Transformed { batch, rejects, dropped_attributes })
+    let Work {
+        builder,
+        rejects,
+        dropped_attributes,
+        ..
+    } = work;
+    let batch = if builder.is_empty() {
+        None
+    } else {
+        Some(builder.finish()?)
+    };
+    Ok(Transformed {
+        batch,
+        rejects,
+        dropped_attributes,
+    })
 }
 
 /// `ResourceSpans`, `ResourceMetrics`, `ResourceLogs`: the same three fields. Fields may come in any order.
@@ -117,7 +142,12 @@ fn walk_resource(signal: Signal, group: &[u8], work: &mut Work<'_>) -> Result<()
     Ok(())
 }
 
-fn walk_records(signal: Signal, records: &[&[u8]], shared: Shared, work: &mut Work<'_>) -> Result<(), InvalidRequest> {
+fn walk_records(
+    signal: Signal,
+    records: &[&[u8]],
+    shared: Shared,
+    work: &mut Work<'_>,
+) -> Result<(), InvalidRequest> {
     for record in records {
         work.builder.check()?;
         match signal {

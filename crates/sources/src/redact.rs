@@ -41,7 +41,11 @@ impl Redaction {
         let names = Names::new(&keys)?;
         let mut suspicion = suspicion::Builder::new(&keys)?;
         let mut replacements = Vec::new();
-        for Pattern { pattern, replacement } in &rules.patterns {
+        for Pattern {
+            pattern,
+            replacement,
+        } in &rules.patterns
+        {
             suspicion.add(pattern)?;
             replacements.push(Replacement::new(pattern, replacement)?);
         }
@@ -50,9 +54,17 @@ impl Redaction {
         if rules.builtin {
             suspicion.add_word(builtin::BEARER_WORD);
             suspicion.add_cards();
-            replacements.push(Replacement::new(builtin::BEARER, builtin::BEARER_REPLACEMENT)?);
+            replacements.push(Replacement::new(
+                builtin::BEARER,
+                builtin::BEARER_REPLACEMENT,
+            )?);
         }
-        Ok(Self { names, replacements, cards: rules.builtin, suspicion: suspicion.finish()? })
+        Ok(Self {
+            names,
+            replacements,
+            cards: rules.builtin,
+            suspicion: suspicion.finish()?,
+        })
     }
 
     /// The events without what the rules take out. Ids stay, so that a retry is still recognised.
@@ -60,9 +72,14 @@ impl Redaction {
     /// A batch that replacements make larger than a batch may be is refused: its events become rejects.
     #[must_use]
     pub fn apply(&self, transformed: Transformed) -> Transformed {
-        let Some(batch) = &transformed.batch else { return transformed };
+        let Some(batch) = &transformed.batch else {
+            return transformed;
+        };
         match self.apply_to(batch) {
-            Ok(batch) => Transformed { batch: Some(batch), ..transformed },
+            Ok(batch) => Transformed {
+                batch: Some(batch),
+                ..transformed
+            },
             Err(error) => refused(&error, batch.len(), &transformed),
         }
     }
@@ -78,14 +95,26 @@ impl Redaction {
             return Ok(batch.clone());
         }
         let redacted = rows::rebuilt(&pass, batch, &suspects)?;
-        Ok(if pass.has_changed() { redacted } else { batch.clone() })
+        Ok(if pass.has_changed() {
+            redacted
+        } else {
+            batch.clone()
+        })
     }
 }
 
 fn refused(error: &BatchError, rows: usize, transformed: &Transformed) -> Transformed {
     let mut rejects = transformed.rejects.clone();
     for index in 0..rows as u64 {
-        rejects.add(Reject { index, field: "record", reason: format!("after redaction: {error}") });
+        rejects.add(Reject {
+            index,
+            field: "record",
+            reason: format!("after redaction: {error}"),
+        });
     }
-    Transformed { batch: None, rejects, dropped_attributes: transformed.dropped_attributes }
+    Transformed {
+        batch: None,
+        rejects,
+        dropped_attributes: transformed.dropped_attributes,
+    }
 }

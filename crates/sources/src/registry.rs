@@ -2,7 +2,8 @@
 
 use crate::otlp::Signal;
 use crate::{
-    Context, InvalidRequest, Transformed, cdc, do_action, do_event, native_json, otlp, replay, segment, snippet, tail, web_vitals,
+    Context, InvalidRequest, Transformed, cdc, do_action, do_event, native_json, otlp, replay,
+    segment, snippet, tail, web_vitals,
 };
 use watershed_schema::limits::MESSAGE_BYTES_MAX;
 
@@ -57,16 +58,27 @@ impl Face {
 
 impl Endpoint {
     const fn new(path: &'static str, bytes_max: usize, transform: Transform) -> Self {
-        Self { path, bytes_max, transform }
+        Self {
+            path,
+            bytes_max,
+            transform,
+        }
     }
 
     /// Events of a request.
     ///
     /// # Errors
     /// [`InvalidRequest`] when the request is too big or not what it should be.
-    pub fn transform(&self, request: &[u8], context: &Context) -> Result<Transformed, InvalidRequest> {
+    pub fn transform(
+        &self,
+        request: &[u8],
+        context: &Context,
+    ) -> Result<Transformed, InvalidRequest> {
         if request.len() > self.bytes_max {
-            return Err(InvalidRequest::TooManyBytes { has: request.len(), max: self.bytes_max });
+            return Err(InvalidRequest::TooManyBytes {
+                has: request.len(),
+                max: self.bytes_max,
+            });
         }
         (self.transform)(request, context)
     }
@@ -81,8 +93,15 @@ pub fn by_name(name: &str) -> Option<&'static Source> {
 /// The endpoint with a path, and whose it is.
 #[must_use]
 pub fn by_path(path: &str) -> Option<(&'static Source, &'static Endpoint)> {
-    let endpoints = ALL.iter().flat_map(|source| source.endpoints.iter().map(move |endpoint| (source, endpoint)));
-    endpoints.into_iter().find(|(_, endpoint)| endpoint.path == path)
+    let endpoints = ALL.iter().flat_map(|source| {
+        source
+            .endpoints
+            .iter()
+            .map(move |endpoint| (source, endpoint))
+    });
+    endpoints
+        .into_iter()
+        .find(|(_, endpoint)| endpoint.path == path)
 }
 
 /// All sources.
@@ -91,9 +110,15 @@ pub const ALL: &[Source] = &[
         name: "otel",
         about: "OpenTelemetry traces, metrics and logs: OTLP over gRPC and HTTP",
         endpoints: &[
-            Endpoint::new("/v1/traces", MESSAGE_BYTES_MAX, |request, context| otlp(Signal::Traces, request, context)),
-            Endpoint::new("/v1/metrics", MESSAGE_BYTES_MAX, |request, context| otlp(Signal::Metrics, request, context)),
-            Endpoint::new("/v1/logs", MESSAGE_BYTES_MAX, |request, context| otlp(Signal::Logs, request, context)),
+            Endpoint::new("/v1/traces", MESSAGE_BYTES_MAX, |request, context| {
+                otlp(Signal::Traces, request, context)
+            }),
+            Endpoint::new("/v1/metrics", MESSAGE_BYTES_MAX, |request, context| {
+                otlp(Signal::Metrics, request, context)
+            }),
+            Endpoint::new("/v1/logs", MESSAGE_BYTES_MAX, |request, context| {
+                otlp(Signal::Logs, request, context)
+            }),
         ],
         example: include_str!("../payloads/otel.json"),
         face: Face::Otlp,
@@ -108,56 +133,88 @@ pub const ALL: &[Source] = &[
     Source {
         name: "cdc",
         about: "Changes of a database: Debezium, wal2json, or plain",
-        endpoints: &[Endpoint::new("/v1/cdc", cdc::REQUEST_BYTES_MAX, cdc::transform)],
+        endpoints: &[Endpoint::new(
+            "/v1/cdc",
+            cdc::REQUEST_BYTES_MAX,
+            cdc::transform,
+        )],
         example: include_str!("../payloads/cdc.json"),
         face: Face::Json,
     },
     Source {
         name: "workers_tail",
         about: "Workers Tail: items as a Cloudflare tail worker receives them",
-        endpoints: &[Endpoint::new("/v1/tail", tail::REQUEST_BYTES_MAX, tail::transform)],
+        endpoints: &[Endpoint::new(
+            "/v1/tail",
+            tail::REQUEST_BYTES_MAX,
+            tail::transform,
+        )],
         example: include_str!("../payloads/workers_tail.json"),
         face: Face::Json,
     },
     Source {
         name: "do_event",
         about: "Domain events with EPCIS fields; native events, too, when they have an `event_type`",
-        endpoints: &[Endpoint::new("/v1/events", MESSAGE_BYTES_MAX, do_event::transform)],
+        endpoints: &[Endpoint::new(
+            "/v1/events",
+            MESSAGE_BYTES_MAX,
+            do_event::transform,
+        )],
         example: include_str!("../payloads/do_event.json"),
         face: Face::Json,
     },
     Source {
         name: "do_action",
         about: "Actions that ran to their end: who did what to what, and what came of it",
-        endpoints: &[Endpoint::new("/v1/actions", MESSAGE_BYTES_MAX, do_action::transform)],
+        endpoints: &[Endpoint::new(
+            "/v1/actions",
+            MESSAGE_BYTES_MAX,
+            do_action::transform,
+        )],
         example: include_str!("../payloads/do_action.json"),
         face: Face::Json,
     },
     Source {
         name: "native",
         about: "Events by the names of the columns; gRPC, too",
-        endpoints: &[Endpoint::new("/v1/native", MESSAGE_BYTES_MAX, native_json::transform)],
+        endpoints: &[Endpoint::new(
+            "/v1/native",
+            MESSAGE_BYTES_MAX,
+            native_json::transform,
+        )],
         example: include_str!("../payloads/native.json"),
         face: Face::Json,
     },
     Source {
         name: "web_vitals",
         about: "Web vitals: metrics of the web-vitals library",
-        endpoints: &[Endpoint::new("/v1/vitals", web_vitals::REQUEST_BYTES_MAX, web_vitals::transform)],
+        endpoints: &[Endpoint::new(
+            "/v1/vitals",
+            web_vitals::REQUEST_BYTES_MAX,
+            web_vitals::transform,
+        )],
         example: include_str!("../payloads/web_vitals.json"),
         face: Face::Browser,
     },
     Source {
         name: "replay",
         about: "Session replay: events of rrweb",
-        endpoints: &[Endpoint::new("/v1/replay", replay::REQUEST_BYTES_MAX, replay::transform)],
+        endpoints: &[Endpoint::new(
+            "/v1/replay",
+            replay::REQUEST_BYTES_MAX,
+            replay::transform,
+        )],
         example: include_str!("../payloads/replay.json"),
         face: Face::Browser,
     },
     Source {
         name: "snippet",
         about: "Requests of a page: resource timing entries, as /snippet.js sends them",
-        endpoints: &[Endpoint::new("/v1/snippet", snippet::REQUEST_BYTES_MAX, snippet::transform)],
+        endpoints: &[Endpoint::new(
+            "/v1/snippet",
+            snippet::REQUEST_BYTES_MAX,
+            snippet::transform,
+        )],
         example: include_str!("../payloads/snippet.json"),
         face: Face::Browser,
     },
@@ -174,7 +231,11 @@ fn otlp(signal: Signal, request: &[u8], context: &Context) -> Result<Transformed
 /// The short paths are those of `analytics.js`.
 const SEGMENT: &[Endpoint] = &[
     Endpoint::new("/v1/track", segment::REQUEST_BYTES_MAX, segment::track),
-    Endpoint::new("/v1/identify", segment::REQUEST_BYTES_MAX, segment::identify),
+    Endpoint::new(
+        "/v1/identify",
+        segment::REQUEST_BYTES_MAX,
+        segment::identify,
+    ),
     Endpoint::new("/v1/page", segment::REQUEST_BYTES_MAX, segment::page),
     Endpoint::new("/v1/screen", segment::REQUEST_BYTES_MAX, segment::screen),
     Endpoint::new("/v1/group", segment::REQUEST_BYTES_MAX, segment::group),

@@ -19,13 +19,28 @@ use crate::{Context, Fault, InvalidRequest, Transformed};
 pub const REQUEST_BYTES_MAX: usize = MESSAGE_BYTES_MAX;
 
 const RECORDING_BYTES: usize = 5_000_000;
-const _: () = assert!(REQUEST_BYTES_MAX >= 3 * RECORDING_BYTES, "a compressed recording must fit when unpacked");
+const _: () = assert!(
+    REQUEST_BYTES_MAX >= 3 * RECORDING_BYTES,
+    "a compressed recording must fit when unpacked"
+);
 
-const KIND: Kind =
-    Kind { source: "replay", event_type: EventType::Replay, list: "events", shared: &["sequence", "sessionStart"] };
+const KIND: Kind = Kind {
+    source: "replay",
+    event_type: EventType::Replay,
+    list: "events",
+    shared: &["sequence", "sessionStart"],
+};
 
 /// `EventType` of rrweb, by number.
-const TYPES: [&str; 7] = ["DomContentLoaded", "Load", "FullSnapshot", "IncrementalSnapshot", "Meta", "Custom", "Plugin"];
+const TYPES: [&str; 7] = [
+    "DomContentLoaded",
+    "Load",
+    "FullSnapshot",
+    "IncrementalSnapshot",
+    "Meta",
+    "Custom",
+    "Plugin",
+];
 const INCREMENTAL: i64 = 3;
 const META: i64 = 4;
 
@@ -56,36 +71,56 @@ const SOURCES: [&str; 17] = [
 /// [`InvalidRequest`] when the request is not JSON.
 pub fn transform(request: &[u8], context: &Context) -> Result<Transformed, InvalidRequest> {
     let mut counts = BTreeMap::new();
-    browser::transform(&KIND, request, context, |sent, row| write(sent, &mut counts, row))
+    browser::transform(&KIND, request, context, |sent, row| {
+        write(sent, &mut counts, row)
+    })
 }
 
 /// How many events of each session the request had so far.
 type Counts = BTreeMap<String, i64>;
 
 fn write(sent: &Sent<'_, '_>, counts: &mut Counts, row: &mut Row<'_, '_>) -> Result<(), Fault> {
-    let session = sent.either(|object| object.word("sessionId"))?.filter(|id| !id.is_empty());
+    let session = sent
+        .either(|object| object.word("sessionId"))?
+        .filter(|id| !id.is_empty());
     let session = session.ok_or_else(|| missing("sessionId"))?;
     let number = sent.record.required("type", Object::int)?;
     let (kind, source) = (name_of(&TYPES, number), source(number, sent.record)?);
     let time = sent.record.time("timestamp")?;
     let sequence = sequence(sent, &session, counts)?;
     row.id_of(&session, &[&sequence.to_string(), sent.raw.get()]);
-    row.name(&source.as_ref().map_or_else(|| kind.clone(), |source| format!("{kind}.{source}")));
+    row.name(
+        &source
+            .as_ref()
+            .map_or_else(|| kind.clone(), |source| format!("{kind}.{source}")),
+    );
     row.time(time)?;
     sent.write_visit(row)?;
     sent.trace().write(row);
-    row.text(Column::HttpUrl, sent.either(|object| object.text("pageUrl"))?.or_else(|| page(number, sent.record)));
+    row.text(
+        Column::HttpUrl,
+        sent.either(|object| object.text("pageUrl"))?
+            .or_else(|| page(number, sent.record)),
+    );
     row.text(Column::ReplayType, Some(kind));
     row.text(Column::ReplaySource, source);
     row.int(Column::ReplaySequence, Some(sequence));
-    row.float(Column::ReplayTimestampOffset, offset_ms(time, sent.either(|object| object.time("sessionStart"))?));
+    row.float(
+        Column::ReplayTimestampOffset,
+        offset_ms(time, sent.either(|object| object.time("sessionStart"))?),
+    );
     row.bytes(Column::ReplayData, sent.raw.get().as_bytes());
-    counts.entry(session.into_owned()).and_modify(|count| *count += 1).or_insert(1);
+    counts
+        .entry(session.into_owned())
+        .and_modify(|count| *count += 1)
+        .or_insert(1);
     Ok(())
 }
 
 fn name_of(names: &[&str], number: i64) -> String {
-    let name = usize::try_from(number).ok().and_then(|place| names.get(place));
+    let name = usize::try_from(number)
+        .ok()
+        .and_then(|place| names.get(place));
     name.map_or_else(|| format!("Unknown({number})"), |name| (*name).to_owned())
 }
 
@@ -94,14 +129,21 @@ fn source(number: i64, event: &Object<'_>) -> Result<Option<String>, Fault> {
     if number != INCREMENTAL {
         return Ok(None);
     }
-    let inner = event.object("data").or_absent().unwrap_or_default().int("source")?;
+    let inner = event
+        .object("data")
+        .or_absent()
+        .unwrap_or_default()
+        .int("source")?;
     let number = inner.map_or_else(|| event.int("source"), |number| Ok(Some(number)))?;
     Ok(number.map(|number| name_of(&SOURCES, number)))
 }
 
 /// A `Meta` event names the page itself.
 fn page<'a>(number: i64, event: &Object<'a>) -> Option<std::borrow::Cow<'a, str>> {
-    (number == META).then(|| event.object("data").or_absent())??.text("href").or_absent()
+    (number == META)
+        .then(|| event.object("data").or_absent())??
+        .text("href")
+        .or_absent()
 }
 
 /// Given, or counted in the request.
@@ -112,7 +154,10 @@ fn sequence(sent: &Sent<'_, '_>, session: &str, counts: &Counts) -> Result<i64, 
     Ok(own.unwrap_or_else(|| counts.get(session).copied().unwrap_or(0)))
 }
 
-#[expect(clippy::cast_precision_loss, reason = "a session is shorter than 2^53 µs")]
+#[expect(
+    clippy::cast_precision_loss,
+    reason = "a session is shorter than 2^53 µs"
+)]
 fn offset_ms(time_us: Option<i64>, start_us: Option<i64>) -> Option<f64> {
     Some(time_us?.saturating_sub(start_us?) as f64 / 1e3)
 }

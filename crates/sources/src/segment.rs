@@ -119,17 +119,30 @@ pub fn alias(request: &[u8], context: &Context) -> Result<Transformed, InvalidRe
     transform(Some(Call::Alias), request, context)
 }
 
-fn transform(call: Option<Call>, request: &[u8], context: &Context) -> Result<Transformed, InvalidRequest> {
+fn transform(
+    call: Option<Call>,
+    request: &[u8],
+    context: &Context,
+) -> Result<Transformed, InvalidRequest> {
     let mut rows = Rows::new(SOURCE, request, context);
     let text = json::checked(request)?;
     for request in json::records(&text)? {
-        let whole = Object::of(request).ok_or_else(|| InvalidRequest::Undecodable("JSON: an object is wanted".to_owned()))?;
-        let fields = |(field, reason): Fault| InvalidRequest::Undecodable(format!("{field}: {reason}"));
+        let whole = Object::of(request)
+            .ok_or_else(|| InvalidRequest::Undecodable("JSON: an object is wanted".to_owned()))?;
+        let fields =
+            |(field, reason): Fault| InvalidRequest::Undecodable(format!("{field}: {reason}"));
         let messages = whole.list("batch").map_err(fields)?;
         let sent_at = whole.time("sentAt").or_absent();
-        let envelope = Envelope { call, sent_at, context: whole.raw("context"), is_batch: messages.is_some() };
+        let envelope = Envelope {
+            call,
+            sent_at,
+            context: whole.raw("context"),
+            is_batch: messages.is_some(),
+        };
         for message in messages.unwrap_or_else(|| vec![request]) {
-            rows.record(message, |record, rows| envelope.message(message, record, rows));
+            rows.record(message, |record, rows| {
+                envelope.message(message, record, rows)
+            });
         }
     }
     rows.finish()
@@ -145,7 +158,12 @@ struct Envelope<'a> {
 }
 
 impl Envelope<'_> {
-    fn message(&self, raw: &RawValue, record: &Object<'_>, rows: &mut Rows<'_>) -> Result<(), Fault> {
+    fn message(
+        &self,
+        raw: &RawValue,
+        record: &Object<'_>,
+        rows: &mut Rows<'_>,
+    ) -> Result<(), Fault> {
         self.check_bytes(raw, record)?;
         let call = self.call_of(record)?;
         rows.add(call.event_type(), |row| self.write(call, record, row))
@@ -155,12 +173,21 @@ impl Envelope<'_> {
     fn check_bytes(&self, raw: &RawValue, record: &Object<'_>) -> Result<(), Fault> {
         let own = raw.get().len();
         if own > MESSAGE_BYTES_MAX {
-            return Err(("message", format!("has {own} bytes, limit {MESSAGE_BYTES_MAX}")));
+            return Err((
+                "message",
+                format!("has {own} bytes, limit {MESSAGE_BYTES_MAX}"),
+            ));
         }
-        let shared = self.context.filter(|_| !record.has("context")).map_or(0, |context| context.get().len());
+        let shared = self
+            .context
+            .filter(|_| !record.has("context"))
+            .map_or(0, |context| context.get().len());
         if self.is_batch && own + shared > MESSAGE_BYTES_MAX {
             let all = own + shared;
-            return Err(("message", format!("has {all} bytes with the batch's context, limit {MESSAGE_BYTES_MAX}")));
+            return Err((
+                "message",
+                format!("has {all} bytes with the batch's context, limit {MESSAGE_BYTES_MAX}"),
+            ));
         }
         Ok(())
     }
@@ -169,14 +196,22 @@ impl Envelope<'_> {
         let Some(word) = record.text("type")? else {
             return self.call.ok_or_else(|| missing("type"));
         };
-        let unknown = || ("type", format!("`{word}` is none of track, identify, page, screen, group, alias"));
+        let unknown = || {
+            (
+                "type",
+                format!("`{word}` is none of track, identify, page, screen, group, alias"),
+            )
+        };
         Call::from_word(&word).ok_or_else(unknown)
     }
 
     fn write(&self, call: Call, record: &Object<'_>, row: &mut Row<'_, '_>) -> Result<(), Fault> {
         let (user, anonymous) = (record.word("userId")?, record.word("anonymousId")?);
         if user.is_none() && anonymous.is_none() {
-            return Err(("userId", "one of userId and anonymousId is required".to_owned()));
+            return Err((
+                "userId",
+                "one of userId and anonymousId is required".to_owned(),
+            ));
         }
         match record.word("messageId")?.filter(|id| !id.is_empty()) {
             Some(id) => row.id(&id),
@@ -196,22 +231,37 @@ impl Envelope<'_> {
     }
 
     /// The sender's clock may be wrong, its differences are right. Returns the times as they were sent, if corrected.
-    fn write_time(&self, record: &Object<'_>, row: &mut Row<'_, '_>) -> Result<Option<(i64, i64)>, Fault> {
+    fn write_time(
+        &self,
+        record: &Object<'_>,
+        row: &mut Row<'_, '_>,
+    ) -> Result<Option<(i64, i64)>, Fault> {
         let original = match record.time("originalTimestamp")? {
             Some(time) => Some(time),
             None => record.time("timestamp")?,
         };
-        let said = record.time("sentAt")?.or(self.sent_at).and_then(|sent| Some((original?, sent)));
+        let said = record
+            .time("sentAt")?
+            .or(self.sent_at)
+            .and_then(|sent| Some((original?, sent)));
         let received = row.context().received_at_us;
-        row.time(said.map(|(original, sent)| received.saturating_sub(sent.saturating_sub(original))).or(original))?;
+        row.time(
+            said.map(|(original, sent)| received.saturating_sub(sent.saturating_sub(original)))
+                .or(original),
+        )?;
         Ok(said)
     }
 }
 
 fn name<'a>(call: Call, record: &Object<'a>) -> Result<Cow<'a, str>, Fault> {
     let view = |plain: &'static str| {
-        let category = record.text("category").or_absent().filter(|category| !category.is_empty());
-        category.map_or(Cow::Borrowed(plain), |category| Cow::Owned(format!("{category}.{plain}")))
+        let category = record
+            .text("category")
+            .or_absent()
+            .filter(|category| !category.is_empty());
+        category.map_or(Cow::Borrowed(plain), |category| {
+            Cow::Owned(format!("{category}.{plain}"))
+        })
     };
     Ok(match call {
         Call::Track => record.required("event", Object::text)?,

@@ -11,11 +11,21 @@ const HOUR_MICROS: i64 = 3_600_000_000;
 /// A time that can be stored, microseconds since 1970.
 pub(crate) fn storable(field: &'static str, us: i64) -> Result<i64, Fault> {
     let is_storable = (TIME_MICROS_MIN..=TIME_MICROS_MAX).contains(&us);
-    is_storable.then_some(us).ok_or_else(|| (field, format!("{us} microseconds since 1970 lie outside the years 1 to 9999")))
+    is_storable.then_some(us).ok_or_else(|| {
+        (
+            field,
+            format!("{us} microseconds since 1970 lie outside the years 1 to 9999"),
+        )
+    })
 }
 
 /// What all events of a request have in common.
-pub(crate) fn write_shared(row: &mut EventWriter<'_>, context: &Context, event_type: EventType, source: &str) {
+pub(crate) fn write_shared(
+    row: &mut EventWriter<'_>,
+    context: &Context,
+    event_type: EventType,
+    source: &str,
+) {
     row.str(Column::EventType, event_type.as_str());
     row.str(Column::Ns, context.tenant.as_str());
     row.str(Column::EventSource, source);
@@ -50,21 +60,34 @@ impl EventTime {
 
     /// That of the request.
     pub(crate) fn received(context: &Context) -> Self {
-        Self { us: context.received_at_us, original_ns: None }
+        Self {
+            us: context.received_at_us,
+            original_ns: None,
+        }
     }
 
     fn fit(us: i64, ns: i128, context: &Context) -> Self {
         if us > context.received_at_us.saturating_add(FUTURE_MICROS_MAX) {
-            Self { us: context.received_at_us, original_ns: Some(ns) }
+            Self {
+                us: context.received_at_us,
+                original_ns: Some(ns),
+            }
         } else {
-            Self { us, original_ns: None }
+            Self {
+                us,
+                original_ns: None,
+            }
         }
     }
 
     /// Writes `original_timestamp` into `data` of OTLP, whose times have 64 bits.
     pub(crate) fn write_original(self, list: &mut KeyValueWriter<'_>) {
-        let original = self.original_ns.map(|ns| i64::try_from(ns).unwrap_or(i64::MAX));
-        original.into_iter().for_each(|ns| list.int("original_timestamp", ns));
+        let original = self
+            .original_ns
+            .map(|ns| i64::try_from(ns).unwrap_or(i64::MAX));
+        original
+            .into_iter()
+            .for_each(|ns| list.int("original_timestamp", ns));
     }
 
     /// Writes `timestamp`, `hour` and `day`.
@@ -85,11 +108,16 @@ pub(crate) fn date(us: i64) -> String {
     let shifted = us.div_euclid(DAY_MICROS) + 719_468;
     let era = shifted.div_euclid(146_097);
     let day_of_era = shifted.rem_euclid(146_097);
-    let year_of_era = (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
+    let year_of_era =
+        (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
     let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
     let shifted_month = (5 * day_of_year + 2) / 153;
     let day = day_of_year - (153 * shifted_month + 2) / 5 + 1;
-    let month = if shifted_month < 10 { shifted_month + 3 } else { shifted_month - 9 };
+    let month = if shifted_month < 10 {
+        shifted_month + 3
+    } else {
+        shifted_month - 9
+    };
     let year = year_of_era + era * 400 + i64::from(month <= 2);
     ten_chars(year, month, day).unwrap_or_else(|| format!("{year:04}-{month:02}-{day:02}"))
 }
@@ -97,7 +125,16 @@ pub(crate) fn date(us: i64) -> String {
 /// For years of four digits; formatting machinery costs ten times as much, and every row has a date.
 fn ten_chars(year: i64, month: i64, day: i64) -> Option<String> {
     let digit = |number: i64| char::from_digit(u32::try_from(number % 10).ok()?, 10);
-    let digits = [year / 1000, year / 100, year / 10, year, month / 10, month, day / 10, day];
+    let digits = [
+        year / 1000,
+        year / 100,
+        year / 10,
+        year,
+        month / 10,
+        month,
+        day / 10,
+        day,
+    ];
     let mut text = String::with_capacity(10);
     for (place, number) in digits.into_iter().enumerate() {
         if matches!(place, 4 | 6) {
@@ -115,8 +152,15 @@ mod tests {
     #[test]
     fn every_day_has_the_date_that_chrono_gives_it() {
         for days in (-719_528..3_000_000).step_by(97) {
-            let oracle = chrono::DateTime::from_timestamp_micros(days * DAY_MICROS).unwrap().format("%Y-%m-%d").to_string();
-            assert_eq!(date(days * DAY_MICROS), oracle.trim_start_matches('+'), "{days}");
+            let oracle = chrono::DateTime::from_timestamp_micros(days * DAY_MICROS)
+                .unwrap()
+                .format("%Y-%m-%d")
+                .to_string();
+            assert_eq!(
+                date(days * DAY_MICROS),
+                oracle.trim_start_matches('+'),
+                "{days}"
+            );
         }
     }
 

@@ -21,7 +21,14 @@ const SOURCE: &str = "workers_tail";
 pub const REQUEST_BYTES_MAX: usize = MESSAGE_BYTES_MAX;
 
 /// What goes to columns, or to `data` in another form.
-const OWN: [&str; 6] = ["outcome", "eventTimestamp", "cpuTime", "wallTime", "scriptName", "event"];
+const OWN: [&str; 6] = [
+    "outcome",
+    "eventTimestamp",
+    "cpuTime",
+    "wallTime",
+    "scriptName",
+    "event",
+];
 
 /// Events of a request.
 ///
@@ -37,9 +44,20 @@ fn item(item: &Object<'_>, row: &mut Row<'_, '_>) -> Result<(), Fault> {
     let script = item.text("scriptName")?;
     // One request may call a script, or a durable object, several times within a millisecond.
     let raw = |name| item.raw(name).map_or("", RawValue::get);
-    let key = ["scriptName", "eventTimestamp", "entrypoint", "durableObjectId", "cpuTime", "wallTime"].map(raw);
+    let key = [
+        "scriptName",
+        "eventTimestamp",
+        "entrypoint",
+        "durableObjectId",
+        "cpuTime",
+        "wallTime",
+    ]
+    .map(raw);
     match invocation.ray() {
-        Some(ray) if item.has("eventTimestamp") => row.id_of(&ray, &[&[SOURCE, &ray, &invocation.url()], &key[..]].concat()),
+        Some(ray) if item.has("eventTimestamp") => row.id_of(
+            &ray,
+            &[&[SOURCE, &ray, &invocation.url()], &key[..]].concat(),
+        ),
         _ => row.id_of_place(),
     }
     row.name(&format!("workers.{}", invocation.kind()));
@@ -76,12 +94,20 @@ fn outcome(word: &str) -> &'static str {
 /// A text, or `{"id", "tag", "message"}`.
 fn version(item: &Object<'_>) -> Option<String> {
     let text = item.text("scriptVersion").or_absent();
-    let id = || item.object("scriptVersion").or_absent()?.text("id").or_absent();
+    let id = || {
+        item.object("scriptVersion")
+            .or_absent()?
+            .text("id")
+            .or_absent()
+    };
     text.or_else(id).map(Into::into)
 }
 
 fn write_exception(item: &Object<'_>, row: &mut Row<'_, '_>) {
-    let first = item.list("exceptions").or_absent().and_then(|list| Object::of(list.first()?));
+    let first = item
+        .list("exceptions")
+        .or_absent()
+        .and_then(|list| Object::of(list.first()?));
     let first = first.unwrap_or_default();
     row.text(Column::ErrorType, first.text("name").or_absent());
     row.text(Column::ErrorMessage, first.text("message").or_absent());

@@ -17,7 +17,12 @@ use crate::{Context, Fault, InvalidRequest, Transformed};
 /// Largest request, bytes, compressed or not. `sendBeacon` stops at 64 KiB.
 pub const REQUEST_BYTES_MAX: usize = MESSAGE_BYTES_MAX;
 
-const KIND: Kind = Kind { source: "web_vitals", event_type: EventType::Vital, list: "metrics", shared: &[] };
+const KIND: Kind = Kind {
+    source: "web_vitals",
+    event_type: EventType::Vital,
+    list: "metrics",
+    shared: &[],
+};
 
 /// Metrics there are; FID was dropped from the library's version 5 and is still sent by older ones.
 const NAMES: [&str; 6] = ["LCP", "FID", "CLS", "TTFB", "FCP", "INP"];
@@ -47,7 +52,13 @@ fn write(sent: &Sent<'_, '_>, row: &mut Row<'_, '_>) -> Result<(), Fault> {
     row.text(Column::VitalRating, metric.text("rating")?);
     row.text(Column::NavType, metric.text("navigationType")?);
     write_attribution(metric, row);
-    row.data(KIND.rest(metric, &["name", "value", "delta", "rating", "id", "navigationType"]).finish());
+    row.data(
+        KIND.rest(
+            metric,
+            &["name", "value", "delta", "rating", "id", "navigationType"],
+        )
+        .finish(),
+    );
     Ok(())
 }
 
@@ -65,28 +76,52 @@ fn write_id(sent: &Sent<'_, '_>, row: &mut Row<'_, '_>) -> Result<(), Fault> {
     };
     let session = sent.either(|object| object.word("sessionId"))?;
     let said = |name| sent.record.raw(name).map_or("", |raw| raw.get());
-    row.id_of(session.as_ref().unwrap_or(&id), &[&id, said("name"), said("value"), said("delta")]);
+    row.id_of(
+        session.as_ref().unwrap_or(&id),
+        &[&id, said("name"), said("value"), said("delta")],
+    );
     Ok(())
 }
 
 /// A soft navigation knows its page better than the envelope does.
 fn page<'a>(sent: &Sent<'_, 'a>) -> Result<Option<Cow<'a, str>>, Fault> {
-    let own = sent.record.text("pageUrl")?.or_else(|| sent.record.text("navigationURL").or_absent());
-    own.map_or_else(|| sent.in_envelope(|envelope| envelope.text("pageUrl")), |own| Ok(Some(own)))
+    let own = sent
+        .record
+        .text("pageUrl")?
+        .or_else(|| sent.record.text("navigationURL").or_absent());
+    own.map_or_else(
+        || sent.in_envelope(|envelope| envelope.text("pageUrl")),
+        |own| Ok(Some(own)),
+    )
 }
 
 fn write_attribution(metric: &Object<'_>, row: &mut Row<'_, '_>) {
     let attribution = metric.object("attribution").or_absent().unwrap_or_default();
-    let target = TARGETS.iter().find_map(|name| attribution.text(name).or_absent());
+    let target = TARGETS
+        .iter()
+        .find_map(|name| attribution.text(name).or_absent());
     row.text(Column::VitalElement, target.or_else(|| first_tag(metric)));
-    row.text(Column::VitalLoadState, attribution.text("loadState").or_absent());
+    row.text(
+        Column::VitalLoadState,
+        attribution.text("loadState").or_absent(),
+    );
 }
 
 /// What the selector of the responsible element is called: of LCP, CLS, INP; the rest are names of versions before 4.
-const TARGETS: [&str; 5] = ["target", "largestShiftTarget", "interactionTarget", "element", "eventTarget"];
+const TARGETS: [&str; 5] = [
+    "target",
+    "largestShiftTarget",
+    "interactionTarget",
+    "element",
+    "eventTarget",
+];
 
 /// `entries[0].element.tagName`, if the sender wrote elements out; as JSON an element is `{}`.
 fn first_tag<'a>(metric: &Object<'a>) -> Option<Cow<'a, str>> {
     let entry = Object::of(metric.list("entries").or_absent()?.first()?)?;
-    entry.object("element").or_absent()?.text("tagName").or_absent()
+    entry
+        .object("element")
+        .or_absent()?
+        .text("tagName")
+        .or_absent()
 }

@@ -10,7 +10,9 @@ use watershed_schema::limits::{BATCH_ROWS_MAX, JSON_NESTING_MAX};
 use watershed_sources::registry::{self, Face, Source};
 
 fn json_sources() -> impl Iterator<Item = &'static Source> {
-    registry::ALL.iter().filter(|source| source.face != Face::Otlp)
+    registry::ALL
+        .iter()
+        .filter(|source| source.face != Face::Otlp)
 }
 
 fn path(source: &Source) -> &'static str {
@@ -30,8 +32,17 @@ fn names_and_paths_are_unique_and_examples_become_events_of_their_source() {
         for row in rows {
             assert_eq!(row["event_source"], source.name);
             assert_eq!(row["ns"], "acme");
-            for column in ["id", "event_type", "event_name", "timestamp", "hour", "day", "ingested_at", "batch_id", "visibility"]
-            {
+            for column in [
+                "id",
+                "event_type",
+                "event_name",
+                "timestamp",
+                "hour",
+                "day",
+                "ingested_at",
+                "batch_id",
+                "visibility",
+            ] {
                 assert!(row.contains_key(column), "{}: {column}", source.name);
             }
         }
@@ -47,7 +58,12 @@ fn names_and_paths_are_unique_and_examples_become_events_of_their_source() {
 #[test]
 fn the_same_request_gives_the_same_events() {
     for source in json_sources() {
-        assert_eq!(rows(path(source), source.example), rows(path(source), source.example), "{}", source.name);
+        assert_eq!(
+            rows(path(source), source.example),
+            rows(path(source), source.example),
+            "{}",
+            source.name
+        );
     }
 }
 
@@ -55,8 +71,14 @@ fn the_same_request_gives_the_same_events() {
 fn requests_that_are_no_json_are_refused_whole() {
     for source in json_sources() {
         let refused = |request: &[u8]| {
-            let refusal = source.endpoints[0].transform(request, &context()).expect_err(source.name);
-            assert!(refusal.to_string().contains("JSON"), "{}: {refusal}", source.name);
+            let refusal = source.endpoints[0]
+                .transform(request, &context())
+                .expect_err(source.name);
+            assert!(
+                refusal.to_string().contains("JSON"),
+                "{}: {refusal}",
+                source.name
+            );
         };
         let example = source.example.trim_end();
         refused(&example.as_bytes()[..example.len() - 1]);
@@ -70,12 +92,27 @@ fn requests_that_are_no_json_are_refused_whole() {
 /// The same when every bracket is closed: it is JSON, and yet too deep for those that read it later.
 #[test]
 fn nesting_has_a_limit() {
-    let nested = |depth: usize| format!("{{\"x\":{}{}}}", "[".repeat(depth - 1), "]".repeat(depth - 1));
+    let nested = |depth: usize| {
+        format!(
+            "{{\"x\":{}{}}}",
+            "[".repeat(depth - 1),
+            "]".repeat(depth - 1)
+        )
+    };
     for source in json_sources() {
-        let refusal = send(path(source), &nested(JSON_NESTING_MAX + 1)).expect_err(source.name).to_string();
-        let expected = format!("nested {} deep, limit {JSON_NESTING_MAX}", JSON_NESTING_MAX + 1);
+        let refusal = send(path(source), &nested(JSON_NESTING_MAX + 1))
+            .expect_err(source.name)
+            .to_string();
+        let expected = format!(
+            "nested {} deep, limit {JSON_NESTING_MAX}",
+            JSON_NESTING_MAX + 1
+        );
         assert!(refusal.contains(&expected), "{}: {refusal}", source.name);
-        assert!(send(path(source), &nested(JSON_NESTING_MAX)).is_ok(), "{}", source.name);
+        assert!(
+            send(path(source), &nested(JSON_NESTING_MAX)).is_ok(),
+            "{}",
+            source.name
+        );
     }
 }
 
@@ -92,7 +129,12 @@ fn records_that_are_no_objects_are_rejects() {
         let taken = send(path(source), r#"[1,null,"x",[],true]"#).unwrap();
         // To CDC, `null` is a tombstone.
         let rejects = if source.name == "cdc" { 4 } else { 5 };
-        assert_eq!((taken.batch.is_none(), taken.rejects.count), (true, rejects), "{}", source.name);
+        assert_eq!(
+            (taken.batch.is_none(), taken.rejects.count),
+            (true, rejects),
+            "{}",
+            source.name
+        );
     }
 }
 
@@ -113,8 +155,16 @@ fn ten_thousand_records_and_duplicates_among_them_are_taken() {
         let one: Vec<Texts> = rows(path(source), source.example);
         let taken = send(path(source), &repeated(source, 10_000)).unwrap();
         let batch = taken.batch.unwrap();
-        assert_eq!((batch.len(), taken.rejects.count), (10_000 * one.len(), 0), "{}", source.name);
-        assert_eq!(texts(&batch.row(batch.len() - 1))["event_name"], one[one.len() - 1]["event_name"]);
+        assert_eq!(
+            (batch.len(), taken.rejects.count),
+            (10_000 * one.len(), 0),
+            "{}",
+            source.name
+        );
+        assert_eq!(
+            texts(&batch.row(batch.len() - 1))["event_name"],
+            one[one.len() - 1]["event_name"]
+        );
     }
 }
 
@@ -122,14 +172,25 @@ fn ten_thousand_records_and_duplicates_among_them_are_taken() {
 fn more_records_than_a_batch_may_have_are_refused() {
     for source in json_sources().filter(|source| source.face != Face::Segment) {
         let refusal = send(path(source), &"{}\n".repeat(BATCH_ROWS_MAX + 1)).unwrap_err();
-        assert!(refusal.to_string().contains(&BATCH_ROWS_MAX.to_string()), "{}: {refusal}", source.name);
+        assert!(
+            refusal.to_string().contains(&BATCH_ROWS_MAX.to_string()),
+            "{}: {refusal}",
+            source.name
+        );
     }
 }
 
 #[test]
 fn a_request_above_the_endpoints_limit_is_refused() {
     for source in json_sources() {
-        let refusal = send(path(source), &" ".repeat(source.endpoints[0].bytes_max + 1)).unwrap_err();
-        assert!(refusal.to_string().contains(&format!("limit {}", source.endpoints[0].bytes_max)), "{}", source.name);
+        let refusal =
+            send(path(source), &" ".repeat(source.endpoints[0].bytes_max + 1)).unwrap_err();
+        assert!(
+            refusal
+                .to_string()
+                .contains(&format!("limit {}", source.endpoints[0].bytes_max)),
+            "{}",
+            source.name
+        );
     }
 }

@@ -27,14 +27,26 @@ fn columns_of_a_wide_key() {
 fn members_of_an_envelope() {
     let members = each(|number| format!(r#""sessionId":"{number}""#));
     let records = vec![r#"{"name":"LCP","value":1}"#; 20_000].join(",");
-    let batch = send("/v1/vitals", &format!(r#"{{{members},"metrics":[{records}]}}"#)).unwrap().batch.unwrap();
-    assert_eq!((batch.len(), &*texts(&batch.row(19_999))["session_id"]), (20_000, "99999"));
+    let batch = send(
+        "/v1/vitals",
+        &format!(r#"{{{members},"metrics":[{records}]}}"#),
+    )
+    .unwrap()
+    .batch
+    .unwrap();
+    assert_eq!(
+        (batch.len(), &*texts(&batch.row(19_999))["session_id"]),
+        (20_000, "99999")
+    );
 }
 
 #[test]
 fn members_of_a_native_event() {
     let members = each(|number| format!(r#""m{number}":{number},"actor_id":"{number}""#));
-    let row = row("/v1/native", &format!(r#"{{"event_type":"track","event_name":"e",{members}}}"#));
+    let row = row(
+        "/v1/native",
+        &format!(r#"{{"event_type":"track","event_name":"e",{members}}}"#),
+    );
     assert_eq!(row["actor_id"], "99999");
     assert!(row["attributes"].ends_with(r#""m99999":99999}"#));
 }

@@ -8,7 +8,9 @@ mod support;
 use prost::Message as _;
 use support::{Texts, context, texts};
 use watershed_sample::Random;
-use watershed_schema::limits::{BATCH_ROWS_MAX, JSON_NESTING_MAX, PAYLOAD_NESTING_MAX, TIME_MICROS_MAX, TIME_MICROS_MIN};
+use watershed_schema::limits::{
+    BATCH_ROWS_MAX, JSON_NESTING_MAX, PAYLOAD_NESTING_MAX, TIME_MICROS_MAX, TIME_MICROS_MIN,
+};
 use watershed_schema::proto;
 use watershed_schema::proto::payload::Form;
 use watershed_schema::wire_messages::opentelemetry::proto::common::v1::{
@@ -17,11 +19,21 @@ use watershed_schema::wire_messages::opentelemetry::proto::common::v1::{
 use watershed_sources::{InvalidRequest, Transformed, native};
 
 fn event() -> proto::Event {
-    proto::Event { event_type: Some("track".into()), event_name: Some("e".into()), ..Default::default() }
+    proto::Event {
+        event_type: Some("track".into()),
+        event_name: Some("e".into()),
+        ..Default::default()
+    }
 }
 
-fn send(shared: Vec<proto::Event>, events: Vec<proto::Event>) -> Result<Transformed, InvalidRequest> {
-    native::transform(&proto::EventBatch { shared, events }.encode_to_vec(), &context())
+fn send(
+    shared: Vec<proto::Event>,
+    events: Vec<proto::Event>,
+) -> Result<Transformed, InvalidRequest> {
+    native::transform(
+        &proto::EventBatch { shared, events }.encode_to_vec(),
+        &context(),
+    )
 }
 
 fn row(event: proto::Event) -> Texts {
@@ -31,23 +43,45 @@ fn row(event: proto::Event) -> Texts {
 }
 
 fn json(text: impl Into<String>) -> Option<proto::Payload> {
-    Some(proto::Payload { form: Some(Form::Json(text.into())) })
+    Some(proto::Payload {
+        form: Some(Form::Json(text.into())),
+    })
 }
 
 /// Lists in lists.
 fn nested(depth: usize) -> Option<proto::Payload> {
-    let leaf = AnyValue { value: Some(Value::IntValue(0)) };
-    let list = |inner, _| AnyValue { value: Some(Value::ArrayValue(ArrayValue { values: vec![inner] })) };
+    let leaf = AnyValue {
+        value: Some(Value::IntValue(0)),
+    };
+    let list = |inner, _| AnyValue {
+        value: Some(Value::ArrayValue(ArrayValue {
+            values: vec![inner],
+        })),
+    };
     let value = Some((0..depth).fold(leaf, list));
-    let values = vec![KeyValue { key: "k".into(), value }];
-    Some(proto::Payload { form: Some(Form::Otlp(KeyValueList { values })) })
+    let values = vec![KeyValue {
+        key: "k".into(),
+        value,
+    }];
+    Some(proto::Payload {
+        form: Some(Form::Otlp(KeyValueList { values })),
+    })
 }
 
 /// Only the first of three events is one; the reject of each of the others says so.
 fn rejected(bad: proto::Event, field: &str, reason: &str) {
-    let shared = proto::Event { id: None, event_type: None, event_name: None, ..bad.clone() };
-    let sharing = proto::Event { shared: Some(1), ..event() };
-    let Transformed { batch, rejects, .. } = send(vec![shared], vec![event(), bad, sharing]).unwrap();
+    let shared = proto::Event {
+        id: None,
+        event_type: None,
+        event_name: None,
+        ..bad.clone()
+    };
+    let sharing = proto::Event {
+        shared: Some(1),
+        ..event()
+    };
+    let Transformed { batch, rejects, .. } =
+        send(vec![shared], vec![event(), bad, sharing]).unwrap();
     assert_eq!((batch.unwrap().len(), rejects.count), (1, 2), "{field}");
     for (reject, index) in rejects.first.iter().zip([1, 2]) {
         assert_eq!((reject.index, reject.field), (index, field));
@@ -58,29 +92,112 @@ fn rejected(bad: proto::Event, field: &str, reason: &str) {
 #[test]
 fn a_payload_that_no_query_could_read_is_a_reject() {
     let limit = format!("limit {PAYLOAD_NESTING_MAX}");
-    rejected(proto::Event { data: nested(PAYLOAD_NESTING_MAX + 1), ..event() }, "data", &limit);
-    rejected(proto::Event { attributes: nested(PAYLOAD_NESTING_MAX + 9), ..event() }, "attributes", &limit);
-    rejected(proto::Event { labels: json("not json"), ..event() }, "labels", "is no JSON");
-    rejected(proto::Event { context: json(""), ..event() }, "context", "is no JSON");
-    rejected(proto::Event { traits: json("{} {}"), ..event() }, "traits", "is no JSON");
+    rejected(
+        proto::Event {
+            data: nested(PAYLOAD_NESTING_MAX + 1),
+            ..event()
+        },
+        "data",
+        &limit,
+    );
+    rejected(
+        proto::Event {
+            attributes: nested(PAYLOAD_NESTING_MAX + 9),
+            ..event()
+        },
+        "attributes",
+        &limit,
+    );
+    rejected(
+        proto::Event {
+            labels: json("not json"),
+            ..event()
+        },
+        "labels",
+        "is no JSON",
+    );
+    rejected(
+        proto::Event {
+            context: json(""),
+            ..event()
+        },
+        "context",
+        "is no JSON",
+    );
+    rejected(
+        proto::Event {
+            traits: json("{} {}"),
+            ..event()
+        },
+        "traits",
+        "is no JSON",
+    );
     let deep = json("[".repeat(JSON_NESTING_MAX + 1) + &"]".repeat(JSON_NESTING_MAX + 1));
-    rejected(proto::Event { properties: deep, ..event() }, "properties", &format!("limit {JSON_NESTING_MAX}"));
+    rejected(
+        proto::Event {
+            properties: deep,
+            ..event()
+        },
+        "properties",
+        &format!("limit {JSON_NESTING_MAX}"),
+    );
 }
 
 #[test]
 fn a_json_column_that_is_no_json_is_a_reject() {
     let bad = || Some("{".to_owned());
-    rejected(proto::Event { db_before: bad(), ..event() }, "db_before", "is no JSON");
-    rejected(proto::Event { db_after: bad(), ..event() }, "db_after", "is no JSON");
-    rejected(proto::Event { metric_buckets: bad(), ..event() }, "metric_buckets", "is no JSON");
-    rejected(proto::Event { metric_quantiles: bad(), ..event() }, "metric_quantiles", "is no JSON");
-    assert_eq!(row(proto::Event { db_after: Some("{\"n\": 1.0}".into()), ..event() })["db_after"], "{\"n\": 1.0}");
+    rejected(
+        proto::Event {
+            db_before: bad(),
+            ..event()
+        },
+        "db_before",
+        "is no JSON",
+    );
+    rejected(
+        proto::Event {
+            db_after: bad(),
+            ..event()
+        },
+        "db_after",
+        "is no JSON",
+    );
+    rejected(
+        proto::Event {
+            metric_buckets: bad(),
+            ..event()
+        },
+        "metric_buckets",
+        "is no JSON",
+    );
+    rejected(
+        proto::Event {
+            metric_quantiles: bad(),
+            ..event()
+        },
+        "metric_quantiles",
+        "is no JSON",
+    );
+    assert_eq!(
+        row(proto::Event {
+            db_after: Some("{\"n\": 1.0}".into()),
+            ..event()
+        })["db_after"],
+        "{\"n\": 1.0}"
+    );
 }
 
 #[test]
 fn the_deepest_payloads_are_read_back() {
-    let row = row(proto::Event { data: nested(PAYLOAD_NESTING_MAX), attributes: json(" [1e400] "), ..event() });
-    let (open, close) = ("[".repeat(PAYLOAD_NESTING_MAX), "]".repeat(PAYLOAD_NESTING_MAX));
+    let row = row(proto::Event {
+        data: nested(PAYLOAD_NESTING_MAX),
+        attributes: json(" [1e400] "),
+        ..event()
+    });
+    let (open, close) = (
+        "[".repeat(PAYLOAD_NESTING_MAX),
+        "]".repeat(PAYLOAD_NESTING_MAX),
+    );
     assert_eq!(row["data"], format!(r#"{{"k":{open}0{close}}}"#));
     assert_eq!(row["attributes"], " [1e400] ");
 }
@@ -88,7 +205,11 @@ fn the_deepest_payloads_are_read_back() {
 #[test]
 fn a_payload_without_a_form_is_none() {
     let formless = Some(proto::Payload { form: None });
-    let row = row(proto::Event { data: formless.clone(), traits: formless, ..event() });
+    let row = row(proto::Event {
+        data: formless.clone(),
+        traits: formless,
+        ..event()
+    });
     assert!(!row.contains_key("data") && !row.contains_key("traits"));
 }
 
@@ -96,7 +217,8 @@ fn a_payload_without_a_form_is_none() {
 fn nothing_is_no_batch_and_an_empty_event_is_a_reject() {
     let Transformed { batch, rejects, .. } = send(Vec::new(), Vec::new()).unwrap();
     assert!(batch.is_none() && rejects.count == 0);
-    let Transformed { batch, rejects, .. } = send(Vec::new(), vec![proto::Event::default()]).unwrap();
+    let Transformed { batch, rejects, .. } =
+        send(Vec::new(), vec![proto::Event::default()]).unwrap();
     assert!(batch.is_none());
     assert_eq!((rejects.count, rejects.first[0].field), (1, "event_type"));
 }
@@ -129,15 +251,42 @@ fn zero_false_and_empty_are_values() {
 #[test]
 fn a_huge_value_is_kept_whole() {
     let message = "x".repeat(4 << 20);
-    assert_eq!(row(proto::Event { log_message: Some(message.clone()), ..event() })["log_message"], message);
+    assert_eq!(
+        row(proto::Event {
+            log_message: Some(message.clone()),
+            ..event()
+        })["log_message"],
+        message
+    );
 }
 
 #[test]
 fn ten_thousand_events_and_two_of_one_id_are_taken() {
-    let Transformed { batch, rejects, .. } =
-        send(vec![event()], vec![proto::Event { shared: Some(1), ..Default::default() }; 10_000]).unwrap();
+    let Transformed { batch, rejects, .. } = send(
+        vec![event()],
+        vec![
+            proto::Event {
+                shared: Some(1),
+                ..Default::default()
+            };
+            10_000
+        ],
+    )
+    .unwrap();
     assert_eq!((batch.unwrap().len(), rejects.count), (10_000, 0));
-    let twice = send(Vec::new(), vec![proto::Event { id: Some("1".into()), ..event() }; 2]).unwrap().batch.unwrap();
+    let twice = send(
+        Vec::new(),
+        vec![
+            proto::Event {
+                id: Some("1".into()),
+                ..event()
+            };
+            2
+        ],
+    )
+    .unwrap()
+    .batch
+    .unwrap();
     let hashes = twice.id_hashes().unwrap();
     assert_eq!(hashes[0], hashes[1], "dedupe recognises them");
 }
@@ -145,15 +294,27 @@ fn ten_thousand_events_and_two_of_one_id_are_taken() {
 #[test]
 fn more_events_than_a_batch_may_have_are_refused() {
     let refusal = send(Vec::new(), vec![event(); BATCH_ROWS_MAX + 1]).unwrap_err();
-    assert!(refusal.to_string().contains(&format!("limit {BATCH_ROWS_MAX}")), "{refusal}");
+    assert!(
+        refusal
+            .to_string()
+            .contains(&format!("limit {BATCH_ROWS_MAX}")),
+        "{refusal}"
+    );
 }
 
 #[test]
 fn text_that_is_not_utf8_is_refused() {
-    let mut batch = proto::EventBatch { shared: Vec::new(), events: vec![event()] }.encode_to_vec();
+    let mut batch = proto::EventBatch {
+        shared: Vec::new(),
+        events: vec![event()],
+    }
+    .encode_to_vec();
     assert_eq!(&batch[batch.len() - 1..], b"e");
     *batch.last_mut().unwrap() = 0xff;
-    assert!(matches!(native::transform(&batch, &context()), Err(InvalidRequest::Undecodable(_))));
+    assert!(matches!(
+        native::transform(&batch, &context()),
+        Err(InvalidRequest::Undecodable(_))
+    ));
 }
 
 /// Deeper than any decoder goes: refused, and the stack holds.
@@ -167,7 +328,10 @@ fn nesting_without_end_is_refused() {
     let entry = length_delimited(1, &length_delimited(2, &value));
     let attributes = length_delimited(161, &length_delimited(2, &entry));
     let batch = length_delimited(2, &[event().encode_to_vec(), attributes].concat());
-    assert!(matches!(native::transform(&batch, &context()), Err(InvalidRequest::Undecodable(_))));
+    assert!(matches!(
+        native::transform(&batch, &context()),
+        Err(InvalidRequest::Undecodable(_))
+    ));
 }
 
 /// Bits turned over, bytes cut and doubled: what is stored all the same can be read, and is the same the next time.
@@ -183,7 +347,11 @@ fn damaged_batches_store_nothing_that_cannot_be_read() {
         shared: Some(1),
         ..event()
     };
-    let batch = proto::EventBatch { shared: vec![rich.clone()], events: vec![rich; 3] }.encode_to_vec();
+    let batch = proto::EventBatch {
+        shared: vec![rich.clone()],
+        events: vec![rich; 3],
+    }
+    .encode_to_vec();
     let (mut random, mut taken) = (Random::new(0x5eed), 0);
     for _ in 0..5_000 {
         let mut bytes = batch.clone();
@@ -195,12 +363,32 @@ fn damaged_batches_store_nothing_that_cannot_be_read() {
                 _ => bytes[at] ^= 1 << (random.draw() % 8),
             }
         }
-        let Ok(Transformed { batch: Some(batch), .. }) = native::transform(&bytes, &context()) else { continue };
+        let Ok(Transformed {
+            batch: Some(batch), ..
+        }) = native::transform(&bytes, &context())
+        else {
+            continue;
+        };
         taken += 1;
-        assert_eq!(native::transform(&bytes, &context()).unwrap().batch.unwrap().body(), batch.body());
+        assert_eq!(
+            native::transform(&bytes, &context())
+                .unwrap()
+                .batch
+                .unwrap()
+                .body(),
+            batch.body()
+        );
         for row in batch.rows().map(|row| texts(&row)) {
-            assert!(["data", "attributes"].iter().filter_map(|column| row.get(column)).all(|text| is_json(text)), "{row:?}");
-            assert!((TIME_MICROS_MIN..=TIME_MICROS_MAX).contains(&row["timestamp"].parse().unwrap()));
+            assert!(
+                ["data", "attributes"]
+                    .iter()
+                    .filter_map(|column| row.get(column))
+                    .all(|text| is_json(text)),
+                "{row:?}"
+            );
+            assert!(
+                (TIME_MICROS_MIN..=TIME_MICROS_MAX).contains(&row["timestamp"].parse().unwrap())
+            );
         }
     }
     assert!(taken > 500, "most damage is in texts: {taken}");

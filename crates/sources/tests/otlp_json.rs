@@ -9,7 +9,11 @@ use watershed_sources::otlp::{Signal, transform, transform_json};
 use watershed_sources::{Context, InvalidRequest};
 
 fn context() -> Context {
-    Context { tenant: TenantId::new("acme").unwrap(), received_at_us: 1_790_000_000_000_000, batch_id: "b1".into() }
+    Context {
+        tenant: TenantId::new("acme").unwrap(),
+        received_at_us: 1_790_000_000_000_000,
+        batch_id: "b1".into(),
+    }
 }
 
 /// From the examples of the specification, with values that are easily lost.
@@ -32,15 +36,25 @@ const METRICS: &str = r#"{"resourceMetrics":[{"scopeMetrics":[{"metrics":[{"name
 
 fn protobuf(signal: Signal, json: &str) -> Vec<u8> {
     match signal {
-        Signal::Traces => serde_json::from_str::<ExportTraceServiceRequest>(json).unwrap().encode_to_vec(),
-        Signal::Logs => serde_json::from_str::<ExportLogsServiceRequest>(json).unwrap().encode_to_vec(),
-        Signal::Metrics => serde_json::from_str::<ExportMetricsServiceRequest>(json).unwrap().encode_to_vec(),
+        Signal::Traces => serde_json::from_str::<ExportTraceServiceRequest>(json)
+            .unwrap()
+            .encode_to_vec(),
+        Signal::Logs => serde_json::from_str::<ExportLogsServiceRequest>(json)
+            .unwrap()
+            .encode_to_vec(),
+        Signal::Metrics => serde_json::from_str::<ExportMetricsServiceRequest>(json)
+            .unwrap()
+            .encode_to_vec(),
     }
 }
 
 #[test]
 fn json_and_protobuf_give_the_same_rows() {
-    for (signal, json, rows) in [(Signal::Traces, TRACES, 1), (Signal::Logs, LOGS, 1), (Signal::Metrics, METRICS, 2)] {
+    for (signal, json, rows) in [
+        (Signal::Traces, TRACES, 1),
+        (Signal::Logs, LOGS, 1),
+        (Signal::Metrics, METRICS, 2),
+    ] {
         let from_json = transform_json(signal, json.as_bytes(), &context()).unwrap();
         let from_protobuf = transform(signal, &protobuf(signal, json), &context()).unwrap();
         assert_eq!(from_json.rejects.count, 0, "{:?}", from_json.rejects);
@@ -72,10 +86,18 @@ fn what_json_says_is_what_is_read() {
 
 #[test]
 fn bad_json_says_where() {
-    let bad = ["", "{", "[]", r#"{"resourceSpans": 5}"#, r#"{"resourceSpans":[{"scopeSpans":[{"spans":[{"traceId":"xyz"}]}]}]}"#];
+    let bad = [
+        "",
+        "{",
+        "[]",
+        r#"{"resourceSpans": 5}"#,
+        r#"{"resourceSpans":[{"scopeSpans":[{"spans":[{"traceId":"xyz"}]}]}]}"#,
+    ];
     for text in bad {
         let refused = transform_json(Signal::Traces, text.as_bytes(), &context());
-        let Err(InvalidRequest::Undecodable(reason)) = refused else { panic!("{text}: {refused:?}") };
+        let Err(InvalidRequest::Undecodable(reason)) = refused else {
+            panic!("{text}: {refused:?}")
+        };
         assert!(reason.contains("line"), "{text}: {reason}");
     }
 }

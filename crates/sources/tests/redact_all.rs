@@ -7,7 +7,9 @@ use std::sync::LazyLock;
 use proptest::prelude::*;
 use regex::Regex;
 use serde_json::{Map, Value};
-use watershed_schema::{BatchBuilder, Column, EventBatch, EventWriter, KeyValueWriter, Kind, Origin, TenantId, payload};
+use watershed_schema::{
+    BatchBuilder, Column, EventBatch, EventWriter, KeyValueWriter, Kind, Origin, TenantId, payload,
+};
 use watershed_sources::redact::{Pattern, Redaction, Rules};
 
 const KEYS: [&str; 3] = ["secret", "Pass-Word", "e/k"];
@@ -15,8 +17,16 @@ const PATTERN: &str = r"\bq\d+z\b|ä+x$";
 
 /// Compiled once: without optimisation that takes long.
 static REDACTION: LazyLock<Redaction> = LazyLock::new(|| {
-    let patterns = vec![Pattern { pattern: PATTERN.into(), replacement: "[-]".into() }];
-    Redaction::new(&Rules { builtin: false, keys: KEYS.map(str::to_owned).into(), patterns }).unwrap()
+    let patterns = vec![Pattern {
+        pattern: PATTERN.into(),
+        replacement: "[-]".into(),
+    }];
+    Redaction::new(&Rules {
+        builtin: false,
+        keys: KEYS.map(str::to_owned).into(),
+        patterns,
+    })
+    .unwrap()
 });
 static REGEX: LazyLock<Regex> = LazyLock::new(|| Regex::new(PATTERN).unwrap());
 
@@ -25,7 +35,10 @@ fn oracle(value: &Value) -> Value {
     match value {
         Value::Object(members) => {
             let kept = members.iter().filter(|(name, _)| !dropped(name));
-            Value::Object(kept.map(|(name, value)| (oracle_text(name), oracle(value))).collect::<Map<_, _>>())
+            Value::Object(
+                kept.map(|(name, value)| (oracle_text(name), oracle(value)))
+                    .collect::<Map<_, _>>(),
+            )
         }
         Value::Array(values) => values.iter().map(oracle).collect(),
         Value::String(text) => oracle_text(text).into(),
@@ -39,7 +52,9 @@ fn oracle_text(text: &str) -> String {
 
 fn dropped(name: &str) -> bool {
     let name = name.to_lowercase();
-    KEYS.iter().map(|key| key.to_lowercase()).any(|key| name == key || name.ends_with(&format!(".{key}")))
+    KEYS.iter()
+        .map(|key| key.to_lowercase())
+        .any(|key| name == key || name.ends_with(&format!(".{key}")))
 }
 
 fn name() -> impl Strategy<Value = String> {
@@ -54,7 +69,12 @@ fn name() -> impl Strategy<Value = String> {
 }
 
 fn text() -> impl Strategy<Value = String> {
-    prop_oneof!["\\PC{0,8}", "[ q0-9zäx\"\\\\\n/]{0,12}", "q[0-9]{1,3}z", "secret [äx]{1,4}"]
+    prop_oneof![
+        "\\PC{0,8}",
+        "[ q0-9zäx\"\\\\\n/]{0,12}",
+        "q[0-9]{1,3}z",
+        "secret [äx]{1,4}"
+    ]
 }
 
 fn value() -> impl Strategy<Value = Value> {
@@ -67,7 +87,8 @@ fn value() -> impl Strategy<Value = Value> {
     leaf.prop_recursive(4, 24, 4, |inner| {
         prop_oneof![
             proptest::collection::vec(inner.clone(), 0..4).prop_map(Value::from),
-            proptest::collection::vec((name(), inner), 0..4).prop_map(|members| Value::Object(members.into_iter().collect())),
+            proptest::collection::vec((name(), inner), 0..4)
+                .prop_map(|members| Value::Object(members.into_iter().collect())),
         ]
     })
 }
@@ -76,15 +97,31 @@ fn value() -> impl Strategy<Value = Value> {
 fn odd_json(value: &Value, escape: bool) -> String {
     let string = |text: &str| {
         let plain = Value::from(text).to_string();
-        if escape { plain.replace('s', "\\u0073").replace('/', "\\/").replace('q', "\\u0071") } else { plain }
+        if escape {
+            plain
+                .replace('s', "\\u0073")
+                .replace('/', "\\/")
+                .replace('q', "\\u0071")
+        } else {
+            plain
+        }
     };
     match value {
         Value::Object(members) => {
-            let members = members.iter().map(|(name, value)| format!(" {} : {}", string(name), odd_json(value, escape)));
+            let members = members
+                .iter()
+                .map(|(name, value)| format!(" {} : {}", string(name), odd_json(value, escape)));
             format!("{{{}\n}}", members.collect::<Vec<_>>().join(" ,"))
         }
         Value::Array(values) => {
-            format!("[ {} ]", values.iter().map(|value| odd_json(value, escape)).collect::<Vec<_>>().join("\t,"))
+            format!(
+                "[ {} ]",
+                values
+                    .iter()
+                    .map(|value| odd_json(value, escape))
+                    .collect::<Vec<_>>()
+                    .join("\t,")
+            )
         }
         Value::String(text) => string(text),
         other => other.to_string(),
@@ -94,9 +131,15 @@ fn odd_json(value: &Value, escape: bool) -> String {
 fn write_otlp(writer: &mut KeyValueWriter<'_>, name: &str, value: &Value) {
     match value {
         Value::Object(members) => {
-            writer.object(name, |writer| members.iter().for_each(|(name, value)| write_otlp(writer, name, value)));
+            writer.object(name, |writer| {
+                members
+                    .iter()
+                    .for_each(|(name, value)| write_otlp(writer, name, value))
+            });
         }
-        Value::Array(values) => writer.objects(name, values, |writer, value| write_otlp(writer, "item", value)),
+        Value::Array(values) => writer.objects(name, values, |writer, value| {
+            write_otlp(writer, "item", value)
+        }),
         Value::String(text) => writer.str(name, text),
         Value::Bool(truth) => writer.bool(name, *truth),
         Value::Number(number) => writer.int(name, number.as_i64().unwrap()),
@@ -114,8 +157,11 @@ struct Event {
 }
 
 fn event() -> impl Strategy<Value = Event> {
-    let columns: Vec<_> =
-        Column::ALL.iter().copied().filter(|column| column.kind() == Kind::Text && !is_reference(*column)).collect();
+    let columns: Vec<_> = Column::ALL
+        .iter()
+        .copied()
+        .filter(|column| column.kind() == Kind::Text && !is_reference(*column))
+        .collect();
     let texts = proptest::collection::btree_map(proptest::sample::select(columns), text(), 0..6);
     (texts, value(), value(), any::<bool>()).prop_map(|(texts, json, otlp, escape)| Event {
         texts: texts.into_iter().collect(),
@@ -126,7 +172,17 @@ fn event() -> impl Strategy<Value = Event> {
 }
 
 fn is_reference(column: Column) -> bool {
-    let ids = ["id", "event_type", "event_name", "ns", "trace_id", "span_id", "parent_id", "root_id", "session_id"];
+    let ids = [
+        "id",
+        "event_type",
+        "event_name",
+        "ns",
+        "trace_id",
+        "span_id",
+        "parent_id",
+        "root_id",
+        "session_id",
+    ];
     ids.contains(&column.name()) || column.spec().origin == Origin::System
 }
 
@@ -134,10 +190,15 @@ fn write(event: &Event, row: &mut EventWriter<'_>) {
     row.str(Column::Id, "q1z");
     row.str(Column::EventName, "e");
     row.int(Column::Timestamp, 1);
-    event.texts.iter().for_each(|(column, text)| row.str(*column, text));
+    event
+        .texts
+        .iter()
+        .for_each(|(column, text)| row.str(*column, text));
     row.json(Column::Data, &odd_json(&event.json, event.escape));
     row.str(Column::DbAfter, &odd_json(&event.json, event.escape));
-    row.otlp(Column::Attributes, |writer| write_otlp(writer, "all", &event.otlp));
+    row.otlp(Column::Attributes, |writer| {
+        write_otlp(writer, "all", &event.otlp)
+    });
 }
 
 fn batch(events: &[Event]) -> EventBatch {
@@ -145,9 +206,13 @@ fn batch(events: &[Event]) -> EventBatch {
     let shared = builder.shared(|row| {
         row.str(Column::EventType, "log");
         row.str(Column::BatchId, "q2z");
-        row.otlp(Column::Context, |writer| write_otlp(writer, "all", &events[0].otlp));
+        row.otlp(Column::Context, |writer| {
+            write_otlp(writer, "all", &events[0].otlp)
+        });
     });
-    events.iter().for_each(|event| builder.row(Some(shared), |row| write(event, row)));
+    events
+        .iter()
+        .for_each(|event| builder.row(Some(shared), |row| write(event, row)));
     builder.finish().unwrap()
 }
 

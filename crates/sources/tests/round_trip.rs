@@ -1,6 +1,10 @@
 //! OTLP in, events, OTLP out: equal up to the order and grouping of records.
 
-#![allow(clippy::unwrap_used, clippy::cast_possible_truncation, reason = "tests")]
+#![allow(
+    clippy::unwrap_used,
+    clippy::cast_possible_truncation,
+    reason = "tests"
+)]
 
 use opentelemetry_proto::tonic::collector::{logs::v1::*, metrics::v1::*, trace::v1::*};
 use opentelemetry_proto::tonic::common::v1::{
@@ -43,7 +47,16 @@ impl Draw {
     }
 
     fn text(&mut self) -> String {
-        ["", "a", "GET /x?y=1", "Ä\"\\\n", "http.method", "0", "exception"][self.below(7) as usize].to_owned()
+        [
+            "",
+            "a",
+            "GET /x?y=1",
+            "Ä\"\\\n",
+            "http.method",
+            "0",
+            "exception",
+        ][self.below(7) as usize]
+            .to_owned()
     }
 
     fn int(&mut self) -> i64 {
@@ -51,7 +64,16 @@ impl Draw {
     }
 
     fn double(&mut self) -> f64 {
-        [0.0, -0.5, 1.0, 0.1, 1e300, f64::INFINITY, f64::NEG_INFINITY, f64::MIN_POSITIVE][self.below(8) as usize]
+        [
+            0.0,
+            -0.5,
+            1.0,
+            0.1,
+            1e300,
+            f64::INFINITY,
+            f64::NEG_INFINITY,
+            f64::MIN_POSITIVE,
+        ][self.below(8) as usize]
     }
 
     fn count(&mut self) -> u32 {
@@ -59,11 +81,21 @@ impl Draw {
     }
 
     fn nanos(&mut self) -> u64 {
-        [0, 1, 1_789_999_000_123_456_789, 1_789_999_000_123_456_790, 1_000_000_007][self.below(5) as usize]
+        [
+            0,
+            1,
+            1_789_999_000_123_456_789,
+            1_789_999_000_123_456_790,
+            1_000_000_007,
+        ][self.below(5) as usize]
     }
 
     fn id(&mut self, bytes: usize) -> Vec<u8> {
-        if self.below(4) == 0 { Vec::new() } else { (0..bytes).map(|_| self.below(255) as u8 + 1).collect() }
+        if self.below(4) == 0 {
+            Vec::new()
+        } else {
+            (0..bytes).map(|_| self.below(255) as u8 + 1).collect()
+        }
     }
 
     fn any(&mut self, depth: u64) -> AnyValue {
@@ -74,14 +106,22 @@ impl Draw {
             3 => Some(Value::IntValue(self.int())),
             4 => Some(Value::DoubleValue(self.double())),
             5 => Some(Value::BytesValue(self.list(|draw| draw.below(256) as u8))),
-            6 => Some(Value::ArrayValue(ArrayValue { values: self.list(|draw| draw.any(depth - 1)) })),
-            _ => Some(Value::KvlistValue(KeyValueList { values: self.list(|draw| draw.key_value(depth - 1)) })),
+            6 => Some(Value::ArrayValue(ArrayValue {
+                values: self.list(|draw| draw.any(depth - 1)),
+            })),
+            _ => Some(Value::KvlistValue(KeyValueList {
+                values: self.list(|draw| draw.key_value(depth - 1)),
+            })),
         };
         AnyValue { value }
     }
 
     fn key_value(&mut self, depth: u64) -> KeyValue {
-        KeyValue { key: self.text(), value: self.sometimes(|draw| draw.any(depth)), ..KeyValue::default() }
+        KeyValue {
+            key: self.text(),
+            value: self.sometimes(|draw| draw.any(depth)),
+            ..KeyValue::default()
+        }
     }
 
     fn attributes(&mut self) -> Vec<KeyValue> {
@@ -142,7 +182,10 @@ impl Draw {
             dropped_events_count: self.count(),
             links: self.list(link),
             dropped_links_count: self.count(),
-            status: self.sometimes(|draw| Status { code: draw.below(4) as i32, message: draw.text() }),
+            status: self.sometimes(|draw| Status {
+                code: draw.below(4) as i32,
+                message: draw.text(),
+            }),
         }
     }
 
@@ -164,7 +207,11 @@ impl Draw {
 
     fn exemplar(&mut self) -> Exemplar {
         let value = |draw: &mut Self| {
-            if draw.below(2) == 0 { exemplar::Value::AsInt(draw.int()) } else { exemplar::Value::AsDouble(draw.double()) }
+            if draw.below(2) == 0 {
+                exemplar::Value::AsInt(draw.int())
+            } else {
+                exemplar::Value::AsDouble(draw.double())
+            }
         };
         Exemplar {
             filtered_attributes: self.attributes(),
@@ -210,7 +257,10 @@ impl Draw {
     }
 
     fn exponential(&mut self) -> ExponentialHistogramDataPoint {
-        let buckets = |draw: &mut Self| Buckets { offset: draw.int() as i32, bucket_counts: draw.list(Self::next) };
+        let buckets = |draw: &mut Self| Buckets {
+            offset: draw.int() as i32,
+            bucket_counts: draw.list(Self::next),
+        };
         ExponentialHistogramDataPoint {
             attributes: self.attributes(),
             start_time_unix_nano: self.nanos(),
@@ -236,7 +286,10 @@ impl Draw {
             time_unix_nano: self.nanos(),
             count: self.next(),
             sum: self.double(),
-            quantile_values: self.list(|draw| ValueAtQuantile { quantile: draw.double(), value: draw.double() }),
+            quantile_values: self.list(|draw| ValueAtQuantile {
+                quantile: draw.double(),
+                value: draw.double(),
+            }),
             flags: self.count(),
         }
     }
@@ -245,35 +298,68 @@ impl Draw {
     fn metric(&mut self) -> Metric {
         let aggregation_temporality = self.below(3) as i32;
         let data = match self.below(5) {
-            0 => Data::Gauge(Gauge { data_points: vec![self.number()] }),
-            1 => Data::Sum(Sum { data_points: vec![self.number()], aggregation_temporality, is_monotonic: self.below(2) == 0 }),
-            2 => Data::Histogram(Histogram { data_points: vec![self.histogram()], aggregation_temporality }),
+            0 => Data::Gauge(Gauge {
+                data_points: vec![self.number()],
+            }),
+            1 => Data::Sum(Sum {
+                data_points: vec![self.number()],
+                aggregation_temporality,
+                is_monotonic: self.below(2) == 0,
+            }),
+            2 => Data::Histogram(Histogram {
+                data_points: vec![self.histogram()],
+                aggregation_temporality,
+            }),
             3 => Data::ExponentialHistogram(ExponentialHistogram {
                 data_points: vec![self.exponential()],
                 aggregation_temporality,
             }),
-            _ => Data::Summary(Summary { data_points: vec![self.summary()] }),
+            _ => Data::Summary(Summary {
+                data_points: vec![self.summary()],
+            }),
         };
-        Metric { name: self.text(), description: self.text(), unit: self.text(), metadata: self.attributes(), data: Some(data) }
+        Metric {
+            name: self.text(),
+            description: self.text(),
+            unit: self.text(),
+            metadata: self.attributes(),
+            data: Some(data),
+        }
     }
 }
 
 fn events(signal: Signal, request: &[u8]) -> Vec<watershed_schema::proto::Event> {
-    let context = Context { tenant: TenantId::new("acme").unwrap(), received_at_us: NOW_US, batch_id: "b".into() };
-    let Transformed { batch, rejects, dropped_attributes } = transform(signal, request, &context).unwrap();
+    let context = Context {
+        tenant: TenantId::new("acme").unwrap(),
+        received_at_us: NOW_US,
+        batch_id: "b".into(),
+    };
+    let Transformed {
+        batch,
+        rejects,
+        dropped_attributes,
+    } = transform(signal, request, &context).unwrap();
     assert_eq!((rejects.count, dropped_attributes), (0, 0), "{rejects:?}");
     batch.as_ref().map(export::events).unwrap_or_default()
 }
 
 /// One line a record: where it comes from and what it says. An absent resource or scope is an empty one.
-fn line(resource: Option<&Resource>, scope: Option<&InstrumentationScope>, urls: [&str; 2], record: &impl Message) -> Vec<u8> {
+fn line(
+    resource: Option<&Resource>,
+    scope: Option<&InstrumentationScope>,
+    urls: [&str; 2],
+    record: &impl Message,
+) -> Vec<u8> {
     let parts = [
         resource.map(Message::encode_to_vec).unwrap_or_default(),
         scope.map(Message::encode_to_vec).unwrap_or_default(),
         urls.join("\0").into_bytes(),
         record.encode_to_vec(),
     ];
-    parts.into_iter().flat_map(|part| [(part.len() as u64).to_be_bytes().to_vec(), part].concat()).collect()
+    parts
+        .into_iter()
+        .flat_map(|part| [(part.len() as u64).to_be_bytes().to_vec(), part].concat())
+        .collect()
 }
 
 fn sorted(mut lines: Vec<Vec<u8>>) -> Vec<Vec<u8>> {
@@ -282,28 +368,49 @@ fn sorted(mut lines: Vec<Vec<u8>>) -> Vec<Vec<u8>> {
 }
 
 fn span_lines(request: &ExportTraceServiceRequest) -> Vec<Vec<u8>> {
-    let scopes = request.resource_spans.iter().flat_map(|group| group.scope_spans.iter().map(move |scope| (group, scope)));
+    let scopes = request
+        .resource_spans
+        .iter()
+        .flat_map(|group| group.scope_spans.iter().map(move |scope| (group, scope)));
     let of = |(group, scope): (&ResourceSpans, &ScopeSpans)| -> Vec<Vec<u8>> {
         let urls = [group.schema_url.as_str(), scope.schema_url.as_str()];
-        scope.spans.iter().map(|span| line(group.resource.as_ref(), scope.scope.as_ref(), urls, span)).collect()
+        scope
+            .spans
+            .iter()
+            .map(|span| line(group.resource.as_ref(), scope.scope.as_ref(), urls, span))
+            .collect()
     };
     sorted(scopes.flat_map(of).collect())
 }
 
 fn log_lines(request: &ExportLogsServiceRequest) -> Vec<Vec<u8>> {
-    let scopes = request.resource_logs.iter().flat_map(|group| group.scope_logs.iter().map(move |scope| (group, scope)));
+    let scopes = request
+        .resource_logs
+        .iter()
+        .flat_map(|group| group.scope_logs.iter().map(move |scope| (group, scope)));
     let of = |(group, scope): (&ResourceLogs, &ScopeLogs)| -> Vec<Vec<u8>> {
         let urls = [group.schema_url.as_str(), scope.schema_url.as_str()];
-        scope.log_records.iter().map(|record| line(group.resource.as_ref(), scope.scope.as_ref(), urls, record)).collect()
+        scope
+            .log_records
+            .iter()
+            .map(|record| line(group.resource.as_ref(), scope.scope.as_ref(), urls, record))
+            .collect()
     };
     sorted(scopes.flat_map(of).collect())
 }
 
 fn metric_lines(request: &ExportMetricsServiceRequest) -> Vec<Vec<u8>> {
-    let scopes = request.resource_metrics.iter().flat_map(|group| group.scope_metrics.iter().map(move |scope| (group, scope)));
+    let scopes = request
+        .resource_metrics
+        .iter()
+        .flat_map(|group| group.scope_metrics.iter().map(move |scope| (group, scope)));
     let of = |(group, scope): (&ResourceMetrics, &ScopeMetrics)| -> Vec<Vec<u8>> {
         let urls = [group.schema_url.as_str(), scope.schema_url.as_str()];
-        scope.metrics.iter().map(|metric| line(group.resource.as_ref(), scope.scope.as_ref(), urls, metric)).collect()
+        scope
+            .metrics
+            .iter()
+            .map(|metric| line(group.resource.as_ref(), scope.scope.as_ref(), urls, metric))
+            .collect()
     };
     sorted(scopes.flat_map(of).collect())
 }

@@ -67,15 +67,27 @@ const EVERY_CALL: &[(&str, Option<&str>)] = &[
 fn columns_of_every_call() {
     for call in ["track", "identify", "page", "screen", "group", "alias"] {
         hold(&format!("/v1/{call}"), &[(call, whole(call), EVERY_CALL)]);
-        let context = row("/v1/batch", &format!(r#"{{"batch":[{}]}}"#, whole(call))).remove("context").unwrap();
-        assert!(context.starts_with(r#"{"page":{"url"#) && context.contains(r#""ip":"203.0.113.7""#), "{call}: {context}");
+        let context = row("/v1/batch", &format!(r#"{{"batch":[{}]}}"#, whole(call)))
+            .remove("context")
+            .unwrap();
+        assert!(
+            context.starts_with(r#"{"page":{"url"#) && context.contains(r#""ip":"203.0.113.7""#),
+            "{call}: {context}"
+        );
     }
 }
 
 #[test]
 fn type_and_name_of_each_call() {
     let said = |call: &str, kind: &'static str, name: &'static str| {
-        hold(&format!("/v1/{call}"), &[(call, whole(call), &[("event_type", Some(kind)), ("event_name", Some(name))])]);
+        hold(
+            &format!("/v1/{call}"),
+            &[(
+                call,
+                whole(call),
+                &[("event_type", Some(kind)), ("event_name", Some(name))],
+            )],
+        );
     };
     said("track", "track", "Order Completed");
     said("identify", "track", "identify");
@@ -83,16 +95,31 @@ fn type_and_name_of_each_call() {
     said("screen", "page", "Shop.screen_view");
     said("group", "track", "group");
     said("alias", "track", "alias");
-    let plain = |call: &str| row(&format!("/v1/{call}"), r#"{"userId":"u"}"#).remove("event_name").unwrap();
-    assert_eq!((plain("page"), plain("screen")), ("page_view".to_owned(), "screen_view".to_owned()));
+    let plain = |call: &str| {
+        row(&format!("/v1/{call}"), r#"{"userId":"u"}"#)
+            .remove("event_name")
+            .unwrap()
+    };
+    assert_eq!(
+        (plain("page"), plain("screen")),
+        ("page_view".to_owned(), "screen_view".to_owned())
+    );
 }
 
 #[test]
 fn the_library_for_browsers_has_short_paths() {
     for call in ["track", "identify", "page", "screen", "group", "alias"] {
         let (short, whole) = (format!("/v1/{}", &call[..1]), whole(call));
-        assert_eq!(row(&short, &whole), row(&format!("/v1/{call}"), &whole), "{call}");
-        assert_eq!(row("/v1/b", &format!(r#"{{"writeKey":"k","batch":[{whole}]}}"#)), row(&short, &whole), "{call}: a batch");
+        assert_eq!(
+            row(&short, &whole),
+            row(&format!("/v1/{call}"), &whole),
+            "{call}"
+        );
+        assert_eq!(
+            row("/v1/b", &format!(r#"{{"writeKey":"k","batch":[{whole}]}}"#)),
+            row(&short, &whole),
+            "{call}: a batch"
+        );
     }
 }
 
@@ -140,17 +167,42 @@ fn page_columns_come_from_properties_in_page_calls_and_from_the_context_in_other
 
 #[test]
 fn identify_has_the_name_of_the_person_and_group_its_group() {
-    hold("/v1/identify", &[("actor_name: traits.name", whole("identify"), &[("actor_name", Some("Ann"))])]);
-    hold("/v1/track", &[("actor_name: identify only", whole("track"), &[("actor_name", None)])]);
-    let group: &[(&str, Option<&str>)] = &[("resource_type", Some("group")), ("resource_id", Some("g-1"))];
+    hold(
+        "/v1/identify",
+        &[(
+            "actor_name: traits.name",
+            whole("identify"),
+            &[("actor_name", Some("Ann"))],
+        )],
+    );
+    hold(
+        "/v1/track",
+        &[(
+            "actor_name: identify only",
+            whole("track"),
+            &[("actor_name", None)],
+        )],
+    );
+    let group: &[(&str, Option<&str>)] = &[
+        ("resource_type", Some("group")),
+        ("resource_id", Some("g-1")),
+    ];
     hold("/v1/group", &[("group", whole("group"), group)]);
 }
 
 #[test]
 fn device_brand_is_the_brand_or_else_the_manufacturer() {
-    let of = |device: &str| row("/v1/track", &format!(r#"{{"userId":"u","event":"e","context":{{"device":{device}}}}}"#));
+    let of = |device: &str| {
+        row(
+            "/v1/track",
+            &format!(r#"{{"userId":"u","event":"e","context":{{"device":{device}}}}}"#),
+        )
+    };
     assert_eq!(of(r#"{"manufacturer":"M"}"#)["device_brand"], "M");
-    assert_eq!(of(r#"{"manufacturer":"M","brand":"B"}"#)["device_brand"], "B");
+    assert_eq!(
+        of(r#"{"manufacturer":"M","brand":"B"}"#)["device_brand"],
+        "B"
+    );
 }
 
 #[test]
@@ -163,7 +215,10 @@ fn what_has_no_column_stays_in_data_and_properties() {
 
 #[test]
 fn traits_are_those_of_the_message_or_else_of_the_context() {
-    let row = row("/v1/track", r#"{"userId":"u","event":"e","context":{"traits":{"plan":"free"}}}"#);
+    let row = row(
+        "/v1/track",
+        r#"{"userId":"u","event":"e","context":{"traits":{"plan":"free"}}}"#,
+    );
     assert_eq!(row["traits"], r#"{"plan":"free"}"#);
 }
 
@@ -172,25 +227,36 @@ fn a_wrong_clock_is_corrected_and_the_sent_times_are_kept() {
     let sent = r#"{"userId":"u","event":"e","timestamp":"2020-01-01T00:00:00.000Z","sentAt":"2020-01-01T00:00:05.000Z"}"#;
     let late = row("/v1/track", sent);
     assert_eq!(late["timestamp"], (NOW_US - 5_000_000).to_string());
-    assert_eq!(late["data"], r#"{"originalTimestamp":"2020-01-01T00:00:00.000000Z","sentAt":"2020-01-01T00:00:05.000000Z"}"#);
+    assert_eq!(
+        late["data"],
+        r#"{"originalTimestamp":"2020-01-01T00:00:00.000000Z","sentAt":"2020-01-01T00:00:05.000000Z"}"#
+    );
     let batch = r#"{"batch":[{"type":"track","userId":"u","event":"e","timestamp":"2020-01-01T00:00:00Z"}],"sentAt":"2020-01-01T00:00:05Z"}"#;
     assert_eq!(row("/v1/batch", batch)["timestamp"], late["timestamp"]);
 }
 
 #[test]
 fn a_time_too_far_ahead_is_that_of_arrival_and_an_absent_one_too() {
-    let far = row("/v1/track", r#"{"userId":"u","event":"e","timestamp":"2036-09-21T14:13:20Z"}"#);
+    let far = row(
+        "/v1/track",
+        r#"{"userId":"u","event":"e","timestamp":"2036-09-21T14:13:20Z"}"#,
+    );
     assert_eq!(
         (far["timestamp"].as_str(), far["data"].as_str()),
-        ("1790000000000000", r#"{"original_timestamp":2105619200000000000}"#)
+        (
+            "1790000000000000",
+            r#"{"original_timestamp":2105619200000000000}"#
+        )
     );
-    assert_eq!(row("/v1/track", r#"{"userId":"u","event":"e"}"#)["timestamp"], "1790000000000000");
+    assert_eq!(
+        row("/v1/track", r#"{"userId":"u","event":"e"}"#)["timestamp"],
+        "1790000000000000"
+    );
 }
 
 #[test]
 fn zero_false_and_empty_texts_are_values() {
-    let sent =
-        r#"{"userId":"","event":"","context":{"os":{"name":""},"location":{"latitude":0,"longitude":0.0}},"properties":{}}"#;
+    let sent = r#"{"userId":"","event":"","context":{"os":{"name":""},"location":{"latitude":0,"longitude":0.0}},"properties":{}}"#;
     let row = row("/v1/track", sent);
     for (column, value) in [
         ("actor_id", ""),
@@ -209,7 +275,14 @@ fn free_form_parts_that_do_not_fit_a_column_stay_in_the_json() {
     let sent = r#"{"userId":7,"event":"e","context":{"os":{"name":5,"version":18},"device":"phone","location":{"latitude":"x"},
         "screen":{"width":0,"height":640}},"properties":[1],"traits":"text"}"#;
     let row = row("/v1/track", sent);
-    assert_eq!((row["actor_id"].as_str(), row["os_version"].as_str(), row["traits"].as_str()), ("7", "18", "\"text\""));
+    assert_eq!(
+        (
+            row["actor_id"].as_str(),
+            row["os_version"].as_str(),
+            row["traits"].as_str()
+        ),
+        ("7", "18", "\"text\"")
+    );
     for column in ["os_name", "device_type", "geo_latitude", "screen_size"] {
         assert_eq!(row.get(column), None, "{column}");
     }
@@ -221,22 +294,88 @@ fn messages_that_break_a_rule_are_named() {
     reject(
         "/v1/batch",
         &[
-            ("no type", r#"{"userId":"u","event":"e"}"#, "type", "is missing"),
-            ("unknown type", r#"{"type":"buy","userId":"u"}"#, "type", "`buy` is none of"),
-            ("nobody", r#"{"type":"track","event":"e"}"#, "userId", "one of userId and anonymousId"),
-            ("null is nobody", r#"{"type":"track","event":"e","userId":null}"#, "userId", "one of"),
-            ("no event", r#"{"type":"track","userId":"u"}"#, "event", "is missing"),
-            ("event is a number", r#"{"type":"track","userId":"u","event":5}"#, "event", "must be a text, is 5"),
-            ("no time", r#"{"type":"page","userId":"u","timestamp":"soon"}"#, "timestamp", "must be a time"),
-            ("user is a list", r#"{"type":"page","userId":["u"]}"#, "userId", "must be a text or a number"),
-            ("no message", r#"{"batch":[17]}"#, "record", "must be an object"),
+            (
+                "no type",
+                r#"{"userId":"u","event":"e"}"#,
+                "type",
+                "is missing",
+            ),
+            (
+                "unknown type",
+                r#"{"type":"buy","userId":"u"}"#,
+                "type",
+                "`buy` is none of",
+            ),
+            (
+                "nobody",
+                r#"{"type":"track","event":"e"}"#,
+                "userId",
+                "one of userId and anonymousId",
+            ),
+            (
+                "null is nobody",
+                r#"{"type":"track","event":"e","userId":null}"#,
+                "userId",
+                "one of",
+            ),
+            (
+                "no event",
+                r#"{"type":"track","userId":"u"}"#,
+                "event",
+                "is missing",
+            ),
+            (
+                "event is a number",
+                r#"{"type":"track","userId":"u","event":5}"#,
+                "event",
+                "must be a text, is 5",
+            ),
+            (
+                "no time",
+                r#"{"type":"page","userId":"u","timestamp":"soon"}"#,
+                "timestamp",
+                "must be a time",
+            ),
+            (
+                "user is a list",
+                r#"{"type":"page","userId":["u"]}"#,
+                "userId",
+                "must be a text or a number",
+            ),
+            (
+                "no message",
+                r#"{"batch":[17]}"#,
+                "record",
+                "must be an object",
+            ),
         ],
     );
-    let big = format!(r#"{{"type":"page","userId":"u","properties":{{"x":"{}"}}}}"#, "x".repeat(32 * 1024));
-    reject("/v1/batch", &[("a message above Segment's limit", &big, "message", "limit 32768")]);
+    let big = format!(
+        r#"{{"type":"page","userId":"u","properties":{{"x":"{}"}}}}"#,
+        "x".repeat(32 * 1024)
+    );
+    reject(
+        "/v1/batch",
+        &[(
+            "a message above Segment's limit",
+            &big,
+            "message",
+            "limit 32768",
+        )],
+    );
     let huge = format!(r#"{{"userId":"u","event":"{}"}}"#, "x".repeat(500 * 1024));
-    assert!(send("/v1/track", &huge).unwrap_err().to_string().contains("limit 512000"));
-    assert!(send("/v1/batch", r#"{"batch":{"type":"track"}}"#).unwrap_err().to_string().contains("batch: must be an array"));
+    assert!(
+        send("/v1/track", &huge)
+            .unwrap_err()
+            .to_string()
+            .contains("limit 512000")
+    );
+    assert!(
+        send("/v1/batch", r#"{"batch":{"type":"track"}}"#)
+            .unwrap_err()
+            .to_string()
+            .contains("batch: must be an array")
+    );
 }
 
 #[test]
@@ -245,9 +384,23 @@ fn the_good_messages_of_a_batch_are_taken() {
         {"type":"page","anonymousId":"x","messageId":"2"}],"context":{"ip":"10.0.0.1"}}"#;
     let taken = send("/v1/batch", batch).unwrap();
     assert_eq!((taken.rejects.count, taken.rejects.first[0].index), (1, 1));
-    let rows: Vec<_> = taken.batch.unwrap().rows().map(|row| support::texts(&row)).collect();
-    assert_eq!(rows.iter().map(|row| row["id"].as_str()).collect::<Vec<_>>(), ["1", "2"]);
-    assert!(rows.iter().all(|row| row["context"] == r#"{"ip":"10.0.0.1"}"#), "the batch's context is that of its messages");
+    let rows: Vec<_> = taken
+        .batch
+        .unwrap()
+        .rows()
+        .map(|row| support::texts(&row))
+        .collect();
+    assert_eq!(
+        rows.iter()
+            .map(|row| row["id"].as_str())
+            .collect::<Vec<_>>(),
+        ["1", "2"]
+    );
+    assert!(
+        rows.iter()
+            .all(|row| row["context"] == r#"{"ip":"10.0.0.1"}"#),
+        "the batch's context is that of its messages"
+    );
 }
 
 #[test]
@@ -260,15 +413,43 @@ fn ten_thousand_messages_of_one_batch_are_taken() {
     let message = r#"{"type":"track","event":"e","userId":"u"}"#;
     let request = format!(r#"{{"batch":[{}]}}"#, vec![message; 10_000].join(","));
     let taken = send("/v1/batch", &request).unwrap();
-    let ids: std::collections::BTreeSet<u128> = taken.batch.unwrap().id_hashes().unwrap().into_iter().collect();
-    assert_eq!((ids.len(), taken.rejects.count), (10_000, 0), "without a messageId each is one event");
+    let ids: std::collections::BTreeSet<u128> = taken
+        .batch
+        .unwrap()
+        .id_hashes()
+        .unwrap()
+        .into_iter()
+        .collect();
+    assert_eq!(
+        (ids.len(), taken.rejects.count),
+        (10_000, 0),
+        "without a messageId each is one event"
+    );
 }
 
 #[test]
 fn a_message_that_is_sent_twice_has_one_id() {
     let message = r#"{"type":"track","event":"e","userId":"u","messageId":"m-1"}"#;
-    let batch = send("/v1/batch", &format!(r#"{{"batch":[{message},{message}]}}"#)).unwrap().batch.unwrap();
+    let batch = send(
+        "/v1/batch",
+        &format!(r#"{{"batch":[{message},{message}]}}"#),
+    )
+    .unwrap()
+    .batch
+    .unwrap();
     let hashes = batch.id_hashes().unwrap();
-    assert_eq!((hashes.len(), hashes[0]), (2, hashes[1]), "dedupe recognises it");
-    assert_eq!(batch.id_hashes().unwrap()[0], send("/v1/track", message).unwrap().batch.unwrap().id_hashes().unwrap()[0]);
+    assert_eq!(
+        (hashes.len(), hashes[0]),
+        (2, hashes[1]),
+        "dedupe recognises it"
+    );
+    assert_eq!(
+        batch.id_hashes().unwrap()[0],
+        send("/v1/track", message)
+            .unwrap()
+            .batch
+            .unwrap()
+            .id_hashes()
+            .unwrap()[0]
+    );
 }

@@ -39,7 +39,11 @@ impl Board {
     /// # Errors
     /// When the file cannot be written.
     pub fn new(names: Vec<Name>, file: &Path) -> anyhow::Result<Self> {
-        let board = Self { pods: Mutex::default(), names, file: file.to_owned() };
+        let board = Self {
+            pods: Mutex::default(),
+            names,
+            file: file.to_owned(),
+        };
         board.publish(&board.lock())?;
         Ok(board)
     }
@@ -56,7 +60,14 @@ impl Board {
     /// When the hosts file cannot be written.
     pub fn add(&self, pod: &str, address: Ipv4Addr) -> anyhow::Result<()> {
         let mut pods = self.lock();
-        pods.here.insert(pod.to_owned(), Known { address, is_ready: false, unready_since: None });
+        pods.here.insert(
+            pod.to_owned(),
+            Known {
+                address,
+                is_ready: false,
+                unready_since: None,
+            },
+        );
         self.publish(&pods)
     }
 
@@ -66,7 +77,13 @@ impl Board {
     /// When the hosts file cannot be written.
     pub fn set_ready(&self, pod: &str, is_ready: bool) -> anyhow::Result<bool> {
         let mut pods = self.lock();
-        let Some(known) = pods.here.get_mut(pod).filter(|known| known.is_ready != is_ready) else { return Ok(false) };
+        let Some(known) = pods
+            .here
+            .get_mut(pod)
+            .filter(|known| known.is_ready != is_ready)
+        else {
+            return Ok(false);
+        };
         known.is_ready = is_ready;
         known.unready_since = (!is_ready).then(Instant::now);
         self.publish(&pods)?;
@@ -91,10 +108,17 @@ impl Board {
     #[must_use]
     pub fn endpoints(&self) -> Vec<Ipv4Addr> {
         let mut pods = self.lock();
-        pods.gone.retain(|(_, since)| since.elapsed() < WORD_TRAVELS);
-        let serves = |known: &&Known| known.is_ready || known.unready_since.is_some_and(|since| since.elapsed() < WORD_TRAVELS);
+        pods.gone
+            .retain(|(_, since)| since.elapsed() < WORD_TRAVELS);
+        let serves = |known: &&Known| {
+            known.is_ready
+                || known
+                    .unready_since
+                    .is_some_and(|since| since.elapsed() < WORD_TRAVELS)
+        };
         let here = pods.here.values().filter(serves).map(|known| known.address);
-        here.chain(pods.gone.iter().map(|(address, _)| *address)).collect()
+        here.chain(pods.gone.iter().map(|(address, _)| *address))
+            .collect()
     }
 
     /// Since no code panics while it holds the lock, a poisoned one is whole.
@@ -103,10 +127,16 @@ impl Board {
     }
 
     fn publish(&self, pods: &Pods) -> anyhow::Result<()> {
-        let entry =
-            |(name, known): (&String, &Known)| Entry { name: name.clone(), address: known.address, is_ready: known.is_ready };
+        let entry = |(name, known): (&String, &Known)| Entry {
+            name: name.clone(),
+            address: known.address,
+            is_ready: known.is_ready,
+        };
         let entries: Vec<Entry> = pods.here.iter().map(entry).collect();
-        Ok(hosts::write(&self.file, &hosts::text(&self.names, &entries))?)
+        Ok(hosts::write(
+            &self.file,
+            &hosts::text(&self.names, &entries),
+        )?)
     }
 }
 
@@ -121,7 +151,10 @@ mod tests {
         let address = Ipv4Addr::new(10, 0, 0, 2);
         board.add("w-0", address).expect("written");
         assert!(board.endpoints().is_empty());
-        assert!(board.set_ready("w-0", true).expect("written") && !board.set_ready("w-0", true).expect("written"));
+        assert!(
+            board.set_ready("w-0", true).expect("written")
+                && !board.set_ready("w-0", true).expect("written")
+        );
         board.set_ready("w-0", false).expect("written");
         board.remove("w-0").expect("written");
         assert_eq!(board.endpoints(), [address]);

@@ -27,13 +27,25 @@ pub struct Identity {
 ///
 /// # Errors
 /// When a ConfigMap, a Secret, a file of theirs or a field does not exist, or `$(NAME)` names what is not above it.
-pub fn resolve(variables: &[EnvVar], manifests: &Manifests, pod: &Identity) -> anyhow::Result<BTreeMap<String, String>> {
+pub fn resolve(
+    variables: &[EnvVar],
+    manifests: &Manifests,
+    pod: &Identity,
+) -> anyhow::Result<BTreeMap<String, String>> {
     let mut known = BTreeMap::new();
     for variable in variables {
-        let text = text_of(variable, manifests, pod).with_context(|| format!("variable {}", variable.name))?;
-        let text = if variable.value_from.is_some() { text } else { expand(&text, &known) };
+        let text = text_of(variable, manifests, pod)
+            .with_context(|| format!("variable {}", variable.name))?;
+        let text = if variable.value_from.is_some() {
+            text
+        } else {
+            expand(&text, &known)
+        };
         if let Some(name) = unexpanded(&text).filter(|_| variable.value_from.is_none()) {
-            anyhow::bail!("variable {}: $({name}) is not defined above it", variable.name);
+            anyhow::bail!(
+                "variable {}: $({name}) is not defined above it",
+                variable.name
+            );
         }
         known.insert(variable.name.clone(), text);
     }
@@ -44,11 +56,18 @@ fn text_of(variable: &EnvVar, manifests: &Manifests, pod: &Identity) -> anyhow::
     match &variable.value_from {
         None => Ok(variable.value.clone().unwrap_or_default()),
         Some(ValueFrom::FieldRef { field_path }) => field(field_path, pod),
-        Some(ValueFrom::ConfigMapKeyRef { name, key }) => {
-            manifests.config_map(name)?.data.get(key).cloned().with_context(|| format!("ConfigMap {name} has no {key}"))
-        }
+        Some(ValueFrom::ConfigMapKeyRef { name, key }) => manifests
+            .config_map(name)?
+            .data
+            .get(key)
+            .cloned()
+            .with_context(|| format!("ConfigMap {name} has no {key}")),
         Some(ValueFrom::SecretKeyRef { name, key }) => {
-            let text = manifests.secret(name)?.data.get(key).with_context(|| format!("Secret {name} has no {key}"))?;
+            let text = manifests
+                .secret(name)?
+                .data
+                .get(key)
+                .with_context(|| format!("Secret {name} has no {key}"))?;
             Ok(String::from_utf8(BASE64_STANDARD.decode(text)?)?)
         }
     }
@@ -56,7 +75,10 @@ fn text_of(variable: &EnvVar, manifests: &Manifests, pod: &Identity) -> anyhow::
 
 /// A label that is not there is empty, as in Kubernetes.
 fn field(path: &str, pod: &Identity) -> anyhow::Result<String> {
-    if let Some(label) = path.strip_prefix("metadata.labels['").and_then(|rest| rest.strip_suffix("']")) {
+    if let Some(label) = path
+        .strip_prefix("metadata.labels['")
+        .and_then(|rest| rest.strip_suffix("']"))
+    {
         return Ok(pod.labels.get(label).cloned().unwrap_or_default());
     }
     match path {
@@ -89,7 +111,10 @@ pub fn expand(text: &str, known: &BTreeMap<String, String>) -> String {
     done + rest
 }
 
-fn reference<'a>(rest: &'a str, known: &BTreeMap<String, String>) -> Option<(&'a str, Option<String>, &'a str)> {
+fn reference<'a>(
+    rest: &'a str,
+    known: &BTreeMap<String, String>,
+) -> Option<(&'a str, Option<String>, &'a str)> {
     let (name, after) = rest.strip_prefix('(')?.split_once(')')?;
     Some((name, known.get(name).cloned(), after))
 }
@@ -109,23 +134,50 @@ mod tests {
     }
 
     fn pod() -> Identity {
-        Identity { name: "w-1".to_owned(), namespace: "ns".to_owned(), ..Identity::default() }
+        Identity {
+            name: "w-1".to_owned(),
+            namespace: "ns".to_owned(),
+            ..Identity::default()
+        }
     }
 
     #[test]
     fn words_are_expanded_from_what_stands_above() {
-        let name = variable("POD", r#"{"valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}}"#);
+        let name = variable(
+            "POD",
+            r#"{"valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}}"#,
+        );
         let address = variable("ADDR", r#"{"value": "$(POD).w.svc:1"}"#);
-        let zone = variable("ZONE", r#"{"valueFrom": {"fieldRef": {"fieldPath": "metadata.labels['zone']"}}}"#);
-        let known = resolve(&[name.clone(), address.clone(), zone], &Manifests::default(), &pod()).expect("resolves");
-        assert_eq!((known["ADDR"].as_str(), known["ZONE"].as_str()), ("w-1.w.svc:1", ""));
-        let error = resolve(&[address, name], &Manifests::default(), &pod()).expect_err("the order is wrong");
-        assert!(error.to_string().contains("ADDR: $(POD) is not defined above it"), "{error}");
+        let zone = variable(
+            "ZONE",
+            r#"{"valueFrom": {"fieldRef": {"fieldPath": "metadata.labels['zone']"}}}"#,
+        );
+        let known = resolve(
+            &[name.clone(), address.clone(), zone],
+            &Manifests::default(),
+            &pod(),
+        )
+        .expect("resolves");
+        assert_eq!(
+            (known["ADDR"].as_str(), known["ZONE"].as_str()),
+            ("w-1.w.svc:1", "")
+        );
+        let error = resolve(&[address, name], &Manifests::default(), &pod())
+            .expect_err("the order is wrong");
+        assert!(
+            error
+                .to_string()
+                .contains("ADDR: $(POD) is not defined above it"),
+            "{error}"
+        );
     }
 
     #[test]
     fn what_does_not_exist_is_an_error() {
-        let secret = variable("S", r#"{"valueFrom": {"secretKeyRef": {"name": "s", "key": "k"}}}"#);
+        let secret = variable(
+            "S",
+            r#"{"valueFrom": {"secretKeyRef": {"name": "s", "key": "k"}}}"#,
+        );
         assert!(resolve(&[secret], &Manifests::default(), &pod()).is_err());
     }
 

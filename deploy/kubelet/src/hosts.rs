@@ -38,9 +38,20 @@ pub fn text(names: &[Name], pods: &[Entry]) -> String {
         match name.address {
             Some(address) => line(&mut text, address, &forms(&name.service, &name.namespace)),
             None => {
-                for pod in pods.iter().filter(|pod| pod.is_ready || name.publishes_unready) {
-                    line(&mut text, pod.address, &forms(&format!("{}.{}", pod.name, name.service), &name.namespace));
-                    line(&mut text, pod.address, &forms(&name.service, &name.namespace));
+                for pod in pods
+                    .iter()
+                    .filter(|pod| pod.is_ready || name.publishes_unready)
+                {
+                    line(
+                        &mut text,
+                        pod.address,
+                        &forms(&format!("{}.{}", pod.name, name.service), &name.namespace),
+                    );
+                    line(
+                        &mut text,
+                        pod.address,
+                        &forms(&name.service, &name.namespace),
+                    );
                 }
             }
         }
@@ -61,7 +72,11 @@ fn line(text: &mut String, address: Ipv4Addr, names: &str) {
 /// # Errors
 /// When it cannot be written.
 pub fn write(path: &Path, text: &str) -> std::io::Result<()> {
-    let mut file = OpenOptions::new().write(true).create(true).truncate(false).open(path)?;
+    let mut file = OpenOptions::new()
+        .write(true)
+        .create(true)
+        .truncate(false)
+        .open(path)?;
     file.write_all(text.as_bytes())?;
     file.set_len(u64::try_from(text.len()).expect("invariant: a hosts file is small"))
 }
@@ -78,10 +93,20 @@ mod tests {
             address,
             publishes_unready,
         };
-        let pod = Entry { name: "w-0".to_owned(), address: Ipv4Addr::new(10, 0, 0, 2), is_ready: false };
+        let pod = Entry {
+            name: "w-0".to_owned(),
+            address: Ipv4Addr::new(10, 0, 0, 2),
+            is_ready: false,
+        };
         let unready = text(&[name(None, true)], std::slice::from_ref(&pod));
-        assert!(unready.contains("10.0.0.2 w-0.peers w-0.peers.ns w-0.peers.ns.svc "), "{unready}");
+        assert!(
+            unready.contains("10.0.0.2 w-0.peers w-0.peers.ns w-0.peers.ns.svc "),
+            "{unready}"
+        );
         assert!(!text(&[name(None, false)], &[pod]).contains("10.0.0.2"));
-        assert!(text(&[name(Some(Ipv4Addr::new(10, 0, 0, 9)), false)], &[]).contains("10.0.0.9 peers peers.ns "));
+        assert!(
+            text(&[name(Some(Ipv4Addr::new(10, 0, 0, 9)), false)], &[])
+                .contains("10.0.0.9 peers peers.ns ")
+        );
     }
 }

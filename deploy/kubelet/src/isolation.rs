@@ -9,7 +9,15 @@ use crate::shell;
 
 /// Tells the second start from the first.
 const MARK: &str = "KUBELET_IS_ISOLATED";
-const UNSHARE: [&str; 7] = ["--net", "--mount", "--uts", "--pid", "--fork", "--kill-child", "--mount-proc"];
+const UNSHARE: [&str; 7] = [
+    "--net",
+    "--mount",
+    "--uts",
+    "--pid",
+    "--fork",
+    "--kill-child",
+    "--mount-proc",
+];
 
 /// Starts this program again as the first process of its own namespaces; returns there. Needs root.
 ///
@@ -18,7 +26,11 @@ const UNSHARE: [&str; 7] = ["--net", "--mount", "--uts", "--pid", "--fork", "--k
 pub fn enter() -> anyhow::Result<()> {
     if std::env::var_os(MARK).is_none() {
         let mut again = Command::new("unshare");
-        again.args(UNSHARE).arg(std::env::current_exe()?).args(std::env::args_os().skip(1)).env(MARK, "yes");
+        again
+            .args(UNSHARE)
+            .arg(std::env::current_exe()?)
+            .args(std::env::args_os().skip(1))
+            .env(MARK, "yes");
         return Err(anyhow::Error::from(again.exec()).context("unshare"));
     }
     shell::run("mount -t tmpfs tmpfs /run")?;

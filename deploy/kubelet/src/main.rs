@@ -78,7 +78,10 @@ fn run(flags: &Flags, replicas: u32, set: &mut Controller) -> anyhow::Result<()>
     }
     if let Some(mut child) = beside {
         let exit = child.wait()?;
-        anyhow::ensure!(exit.success(), "the command beside the steps ended with {exit}");
+        anyhow::ensure!(
+            exit.success(),
+            "the command beside the steps ended with {exit}"
+        );
     }
     set.scale(0)
 }
@@ -98,15 +101,36 @@ fn world(flags: &Flags) -> anyhow::Result<Arc<World>> {
     for listener in listeners {
         proxy::listen(Arc::clone(&board), listener.0, listener.1, listener.2)?;
     }
-    let binary = fs::canonicalize(&flags.binary).with_context(|| flags.binary.display().to_string())?;
-    Ok(Arc::new(World { manifests, set, network, board, binary, data: fs::canonicalize(data)?, work }))
+    let binary =
+        fs::canonicalize(&flags.binary).with_context(|| flags.binary.display().to_string())?;
+    Ok(Arc::new(World {
+        manifests,
+        set,
+        network,
+        board,
+        binary,
+        data: fs::canonicalize(data)?,
+        work,
+    }))
 }
 
 fn refuse_what_is_not_played(set: &StatefulSet) -> anyhow::Result<()> {
     let pod = &set.spec.template.spec;
-    anyhow::ensure!(pod.containers.len() == 1, "one container is played, not {}", pod.containers.len());
-    anyhow::ensure!(!pod.enable_service_links, "enableServiceLinks is not played");
-    anyhow::ensure!(set.spec.selector.selects(&set.spec.template.metadata.labels), "the selector does not select the pods");
+    anyhow::ensure!(
+        pod.containers.len() == 1,
+        "one container is played, not {}",
+        pod.containers.len()
+    );
+    anyhow::ensure!(
+        !pod.enable_service_links,
+        "enableServiceLinks is not played"
+    );
+    anyhow::ensure!(
+        set.spec
+            .selector
+            .selects(&set.spec.template.metadata.labels),
+        "the selector does not select the pods"
+    );
     Ok(())
 }
 
@@ -114,12 +138,26 @@ fn refuse_what_is_not_played(set: &StatefulSet) -> anyhow::Result<()> {
 type Listener = (std::net::Ipv4Addr, u16, u16);
 
 /// Names for all services of the set, and an address for each that is not headless.
-fn services(manifests: &Manifests, set: &StatefulSet, network: &Network) -> anyhow::Result<(Vec<Name>, Vec<Listener>)> {
+fn services(
+    manifests: &Manifests,
+    set: &StatefulSet,
+    network: &Network,
+) -> anyhow::Result<(Vec<Name>, Vec<Listener>)> {
     let (mut names, mut listeners) = (Vec::new(), Vec::new());
     let labels = &set.spec.template.metadata.labels;
-    let is_ours = |service: &&Service| service.spec.selector.iter().all(|(key, value)| labels.get(key) == Some(value));
+    let is_ours = |service: &&Service| {
+        service
+            .spec
+            .selector
+            .iter()
+            .all(|(key, value)| labels.get(key) == Some(value))
+    };
     for service in manifests.services.iter().filter(is_ours) {
-        let address = if service.is_headless() { None } else { Some(network.service()?) };
+        let address = if service.is_headless() {
+            None
+        } else {
+            Some(network.service()?)
+        };
         names.push(Name {
             service: service.metadata.name.clone(),
             namespace: service.metadata.namespace.clone(),
@@ -127,9 +165,18 @@ fn services(manifests: &Manifests, set: &StatefulSet, network: &Network) -> anyh
             publishes_unready: service.spec.publish_not_ready_addresses,
         });
         let container = &set.spec.template.spec.containers[0];
-        for port in address.iter().flat_map(|address| service.spec.ports.iter().map(move |port| (*address, port))) {
-            let target = port.1.target_port.clone().unwrap_or(NamedPort::Number(port.1.port));
-            let target = container.port(&target).with_context(|| format!("service {}: {target:?}", service.metadata.name))?;
+        for port in address
+            .iter()
+            .flat_map(|address| service.spec.ports.iter().map(move |port| (*address, port)))
+        {
+            let target = port
+                .1
+                .target_port
+                .clone()
+                .unwrap_or(NamedPort::Number(port.1.port));
+            let target = container
+                .port(&target)
+                .with_context(|| format!("service {}: {target:?}", service.metadata.name))?;
             listeners.push((port.0, port.1.port, target));
         }
     }
@@ -140,11 +187,17 @@ const LOG_LINES: usize = 20;
 
 /// The last lines of every pod.
 fn show_logs(data: &Path) {
-    let files = fs::read_dir(data).into_iter().flatten().flatten().map(|entry| entry.path());
+    let files = fs::read_dir(data)
+        .into_iter()
+        .flatten()
+        .flatten()
+        .map(|entry| entry.path());
     for file in files.filter(|path| path.extension().is_some_and(|extension| extension == "log")) {
         say(&format!("--- {}", file.display()));
         let text = fs::read_to_string(&file).unwrap_or_default();
         let lines: Vec<&str> = text.lines().collect();
-        lines[lines.len().saturating_sub(LOG_LINES)..].iter().for_each(|line| say(line));
+        lines[lines.len().saturating_sub(LOG_LINES)..]
+            .iter()
+            .for_each(|line| say(line));
     }
 }

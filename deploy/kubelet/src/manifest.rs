@@ -8,10 +8,13 @@ use anyhow::Context as _;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-pub use container::{Container, EnvVar, Handler, HttpGet, Lifecycle, NamedPort, Port, Probe, Security, ValueFrom, VolumeMount};
+pub use container::{
+    Container, EnvVar, Handler, HttpGet, Lifecycle, NamedPort, Port, Probe, Security, ValueFrom,
+    VolumeMount,
+};
 pub use objects::{
-    Budget, ClaimTemplate, ConfigMap, Labels, Meta, Monitor, Policy, PolicyPeer, PolicyRule, Secret, Selector, Service,
-    ServicePort, StatefulSet,
+    Budget, ClaimTemplate, ConfigMap, Labels, Meta, Monitor, Policy, PolicyPeer, PolicyRule,
+    Secret, Selector, Service, ServicePort, StatefulSet,
 };
 pub use pod::{Item, PodSecurity, PodSpec, Source, Volume};
 
@@ -42,9 +45,16 @@ impl Manifests {
     pub fn parse(yaml: &str) -> anyhow::Result<Self> {
         let mut all = Self::default();
         for document in serde_saphyr::from_multiple::<Value>(yaml)? {
-            let kind = document["kind"].as_str().context("an object has no kind")?.to_owned();
-            let name = document["metadata"]["name"].as_str().unwrap_or("?").to_owned();
-            all.add(&kind, document).with_context(|| format!("{kind} {name}"))?;
+            let kind = document["kind"]
+                .as_str()
+                .context("an object has no kind")?
+                .to_owned();
+            let name = document["metadata"]["name"]
+                .as_str()
+                .unwrap_or("?")
+                .to_owned();
+            all.add(&kind, document)
+                .with_context(|| format!("{kind} {name}"))?;
         }
         Ok(all)
     }
@@ -80,7 +90,10 @@ impl Manifests {
     /// # Errors
     /// When there is no such ConfigMap.
     pub fn config_map(&self, name: &str) -> anyhow::Result<&ConfigMap> {
-        self.config_maps.iter().find(|map| map.metadata.name == name).with_context(|| format!("no ConfigMap {name}"))
+        self.config_maps
+            .iter()
+            .find(|map| map.metadata.name == name)
+            .with_context(|| format!("no ConfigMap {name}"))
     }
 
     /// A Secret.
@@ -88,7 +101,10 @@ impl Manifests {
     /// # Errors
     /// When there is no such Secret.
     pub fn secret(&self, name: &str) -> anyhow::Result<&Secret> {
-        self.secrets.iter().find(|secret| secret.metadata.name == name).with_context(|| format!("no Secret {name}"))
+        self.secrets
+            .iter()
+            .find(|secret| secret.metadata.name == name)
+            .with_context(|| format!("no Secret {name}"))
     }
 }
 
@@ -104,7 +120,10 @@ mod tests {
     fn a_field_that_is_not_played_is_refused_by_name() {
         let text = "kind: StatefulSet\nmetadata: {name: a}\nspec:\n  serviceName: a\n  selector: {matchLabels: {}}\n  template:\n    spec:\n      containers: []\n      initContainers: []\n";
         let error = format!("{:#}", Manifests::parse(text).expect_err("refused"));
-        assert!(error.contains("StatefulSet a") && error.contains("initContainers"), "{error}");
+        assert!(
+            error.contains("StatefulSet a") && error.contains("initContainers"),
+            "{error}"
+        );
     }
 
     #[test]

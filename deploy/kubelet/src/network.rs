@@ -24,7 +24,10 @@ impl Network {
         run(&format!("ip link add {BRIDGE} type bridge"))?;
         run(&format!("ip addr add {HOST}/24 dev {BRIDGE}"))?;
         run(&format!("ip link set {BRIDGE} up"))?;
-        Ok(Self { next_pod: AtomicU8::new(10), next_service: AtomicU8::new(10) })
+        Ok(Self {
+            next_pod: AtomicU8::new(10),
+            next_service: AtomicU8::new(10),
+        })
     }
 
     /// Makes the namespace of a pod; returns its address.
@@ -33,10 +36,15 @@ impl Network {
     /// When there is one of that name, or all addresses were given.
     pub fn join(&self, pod: &str) -> anyhow::Result<Ipv4Addr> {
         let number = self.next_pod.fetch_add(1, Ordering::Relaxed);
-        anyhow::ensure!((10..255).contains(&number), "more than 244 pods were started");
+        anyhow::ensure!(
+            (10..255).contains(&number),
+            "more than 244 pods were started"
+        );
         let (address, link) = (Ipv4Addr::new(10, 244, 0, number), format!("pod{number}"));
         run(&format!("ip netns add {pod}"))?;
-        run(&format!("ip link add {link} type veth peer name eth0 netns {pod}"))?;
+        run(&format!(
+            "ip link add {link} type veth peer name eth0 netns {pod}"
+        ))?;
         run(&format!("ip link set {link} master {BRIDGE} up"))?;
         run(&format!("ip -n {pod} addr add {address}/24 dev eth0"))?;
         run(&format!("ip -n {pod} link set lo up"))?;

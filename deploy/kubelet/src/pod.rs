@@ -87,14 +87,27 @@ impl Pod {
         say(&format!("{name}: starts at {address}"));
         let status = Arc::new(Mutex::new(Status::default()));
         let (orders, inbox) = sync_channel(ORDERS_MAX);
-        let worker = Worker { world: Arc::clone(world), start, address, inbox, status: Arc::clone(&status) };
-        Ok(Self { status, orders, worker: std::thread::spawn(move || worker.run()) })
+        let worker = Worker {
+            world: Arc::clone(world),
+            start,
+            address,
+            inbox,
+            status: Arc::clone(&status),
+        };
+        Ok(Self {
+            status,
+            orders,
+            worker: std::thread::spawn(move || worker.run()),
+        })
     }
 
     /// How it is now.
     #[must_use]
     pub fn status(&self) -> Status {
-        self.status.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.status
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 
     /// Tells it something; it may be gone already.
@@ -106,7 +119,10 @@ impl Pod {
     #[must_use]
     pub fn gone(self) -> Status {
         drop(self.worker.join());
-        self.status.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.status
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 }
 
@@ -116,7 +132,13 @@ const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
 
 fn prepare(world: &World, name: &str, address: Ipv4Addr, ordinal: u32) -> anyhow::Result<Start> {
     let set = &world.set;
-    let container = set.spec.template.spec.containers.first().context("a pod has no container")?;
+    let container = set
+        .spec
+        .template
+        .spec
+        .containers
+        .first()
+        .context("a pod has no container")?;
     let mut labels = set.spec.template.metadata.labels.clone();
     labels.insert(ZONE_LABEL.to_owned(), format!("zone-{}", ordinal % ZONES));
     let pod = Identity {
@@ -159,7 +181,11 @@ impl Worker {
         loop {
             match self.container() {
                 Ok(End::Terminated) => break,
-                Ok(End::Died(reason)) => say(&format!("{}: {reason}; starts again in {} s", self.start.pod, wait.as_secs())),
+                Ok(End::Died(reason)) => say(&format!(
+                    "{}: {reason}; starts again in {} s",
+                    self.start.pod,
+                    wait.as_secs()
+                )),
                 Err(error) => {
                     self.note(|status| status.failure = Some(format!("{error:#}")));
                     break;
@@ -179,7 +205,10 @@ impl Worker {
     fn is_terminated_within(&self, wait: Duration) -> bool {
         let end = Instant::now() + wait;
         loop {
-            match self.inbox.recv_timeout(end.saturating_duration_since(Instant::now())) {
+            match self
+                .inbox
+                .recv_timeout(end.saturating_duration_since(Instant::now()))
+            {
                 Ok(Order::Terminate) | Err(RecvTimeoutError::Disconnected) => return true,
                 Ok(Order::Signal(_)) => {}
                 Err(RecvTimeoutError::Timeout) => return false,

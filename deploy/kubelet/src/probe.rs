@@ -29,11 +29,20 @@ impl Prober {
     /// Begins to count at `now`.
     #[must_use]
     pub fn new(probe: &Probe, now: Instant) -> Self {
-        Self { next: now + Duration::from_secs(probe.initial_delay_seconds), probe: probe.clone(), successes: 0, failures: 0 }
+        Self {
+            next: now + Duration::from_secs(probe.initial_delay_seconds),
+            probe: probe.clone(),
+            successes: 0,
+            failures: 0,
+        }
     }
 
     /// Asks if it is time to.
-    pub fn tick(&mut self, now: Instant, ask: impl FnOnce(&Probe) -> anyhow::Result<()>) -> Option<Verdict> {
+    pub fn tick(
+        &mut self,
+        now: Instant,
+        ask: impl FnOnce(&Probe) -> anyhow::Result<()>,
+    ) -> Option<Verdict> {
         if now < self.next {
             return None;
         }
@@ -45,7 +54,8 @@ impl Prober {
             }
             Err(error) => {
                 (self.successes, self.failures) = (0, self.failures + 1);
-                (self.failures >= self.probe.failure_threshold).then(|| Verdict::Bad(format!("{error:#}")))
+                (self.failures >= self.probe.failure_threshold)
+                    .then(|| Verdict::Bad(format!("{error:#}")))
             }
         }
     }
@@ -57,10 +67,17 @@ impl Prober {
 /// When there is no answer in time, or another one.
 pub fn http_get(address: Ipv4Addr, port: u16, path: &str, limit: Duration) -> anyhow::Result<()> {
     let mut stream = connect(address, port, limit)?;
-    write!(stream, "GET {path} HTTP/1.1\r\nHost: {address}:{port}\r\nConnection: close\r\n\r\n")?;
+    write!(
+        stream,
+        "GET {path} HTTP/1.1\r\nHost: {address}:{port}\r\nConnection: close\r\n\r\n"
+    )?;
     let mut line = String::new();
     BufReader::new(stream).read_line(&mut line)?;
-    let code: u16 = line.split(' ').nth(1).and_then(|code| code.parse().ok()).unwrap_or_default();
+    let code: u16 = line
+        .split(' ')
+        .nth(1)
+        .and_then(|code| code.parse().ok())
+        .unwrap_or_default();
     anyhow::ensure!((200..400).contains(&code), "{path} answers {}", line.trim());
     Ok(())
 }
@@ -102,7 +119,8 @@ mod tests {
     use super::*;
 
     fn prober(now: Instant) -> Prober {
-        let json = r#"{"httpGet": {"path": "/", "port": 1}, "periodSeconds": 2, "failureThreshold": 2}"#;
+        let json =
+            r#"{"httpGet": {"path": "/", "port": 1}, "periodSeconds": 2, "failureThreshold": 2}"#;
         Prober::new(&serde_json::from_str(json).expect("a probe"), now)
     }
 

@@ -18,12 +18,16 @@ const CONNECT: Duration = Duration::from_secs(1);
 /// # Errors
 /// When it cannot listen.
 pub fn listen(board: Arc<Board>, address: Ipv4Addr, port: u16, target: u16) -> anyhow::Result<()> {
-    let listener = TcpListener::bind((address, port)).with_context(|| format!("{address}:{port}"))?;
+    let listener =
+        TcpListener::bind((address, port)).with_context(|| format!("{address}:{port}"))?;
     let turn = AtomicUsize::new(0);
     std::thread::spawn(move || {
         for client in listener.incoming().flatten() {
             let endpoints = board.endpoints();
-            let Some(pod) = endpoints.get(turn.fetch_add(1, Ordering::Relaxed) % endpoints.len().max(1)).copied() else {
+            let Some(pod) = endpoints
+                .get(turn.fetch_add(1, Ordering::Relaxed) % endpoints.len().max(1))
+                .copied()
+            else {
                 continue;
             };
             std::thread::spawn(move || {

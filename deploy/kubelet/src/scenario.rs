@@ -40,10 +40,15 @@ impl FromStr for Step {
             "exec" => Self::Exec(value.to_owned()),
             "signal" => {
                 let (ordinal, name) = value.split_once(':').context("signal=ORDINAL:NAME")?;
-                Self::Signal(ordinal.parse().context("signal=ORDINAL:NAME")?, name.to_owned())
+                Self::Signal(
+                    ordinal.parse().context("signal=ORDINAL:NAME")?,
+                    name.to_owned(),
+                )
             }
             other => {
-                anyhow::bail!("step {other} is none of restart, scale=N, delete=N, signal=N:NAME, exec=COMMAND, wait=SECONDS")
+                anyhow::bail!(
+                    "step {other} is none of restart, scale=N, delete=N, signal=N:NAME, exec=COMMAND, wait=SECONDS"
+                )
             }
         })
     }
@@ -83,13 +88,24 @@ impl Step {
 const DEADLY: [&str; 4] = ["KILL", "TERM", "ABRT", "SEGV"];
 
 fn signal(set: &Controller, ordinal: u32, name: &str) -> anyhow::Result<()> {
-    let before = set.status(ordinal).with_context(|| format!("there is no pod {ordinal}"))?.restarts;
+    let before = set
+        .status(ordinal)
+        .with_context(|| format!("there is no pod {ordinal}"))?
+        .restarts;
     say(&format!("SIG{name} to pod {ordinal}"));
     set.order(ordinal, Order::Signal(name.to_owned()));
-    while DEADLY.contains(&name) && set.status(ordinal).is_some_and(|now| now.restarts == before && now.failure.is_none()) {
+    while DEADLY.contains(&name)
+        && set
+            .status(ordinal)
+            .is_some_and(|now| now.restarts == before && now.failure.is_none())
+    {
         std::thread::sleep(Duration::from_millis(20));
     }
-    if name == "STOP" { Ok(()) } else { set.wait_ready(ordinal) }
+    if name == "STOP" {
+        Ok(())
+    } else {
+        set.wait_ready(ordinal)
+    }
 }
 
 #[cfg(test)]

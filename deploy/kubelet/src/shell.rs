@@ -23,7 +23,12 @@ pub fn run(line: &str) -> anyhow::Result<()> {
 /// When it cannot be run or fails; with what it printed.
 pub fn finish(command: &mut Command) -> anyhow::Result<()> {
     let output = command.stdin(Stdio::null()).output()?;
-    anyhow::ensure!(output.status.success(), "{}: {}", output.status, String::from_utf8_lossy(&output.stderr).trim());
+    anyhow::ensure!(
+        output.status.success(),
+        "{}: {}",
+        output.status,
+        String::from_utf8_lossy(&output.stderr).trim()
+    );
     Ok(())
 }
 
@@ -33,7 +38,11 @@ pub fn finish(command: &mut Command) -> anyhow::Result<()> {
 /// When there is no shell.
 pub fn start(line: &str) -> anyhow::Result<Child> {
     say(&format!("runs: {line}"));
-    Command::new("sh").args(["-c", line]).stdin(Stdio::null()).spawn().context("sh")
+    Command::new("sh")
+        .args(["-c", line])
+        .stdin(Stdio::null())
+        .spawn()
+        .context("sh")
 }
 
 /// Sends a signal, like `TERM`, to a process that may be gone.
@@ -49,12 +58,16 @@ pub fn signal(pid: u32, name: &str) -> anyhow::Result<()> {
 /// # Errors
 /// When it cannot be mounted.
 pub fn bind(from: &Path, to: &Path) -> anyhow::Result<()> {
-    finish(Command::new("mount").arg("--bind").arg(from).arg(to)).with_context(|| to.display().to_string())
+    finish(Command::new("mount").arg("--bind").arg(from).arg(to))
+        .with_context(|| to.display().to_string())
 }
 
 /// Prints a line with the seconds since the first one.
 #[expect(clippy::print_stderr, reason = "a program for people")]
 pub fn say(line: &str) {
     static START: OnceLock<Instant> = OnceLock::new();
-    eprintln!("{:8.2} s  {line}", START.get_or_init(Instant::now).elapsed().as_secs_f64());
+    eprintln!(
+        "{:8.2} s  {line}",
+        START.get_or_init(Instant::now).elapsed().as_secs_f64()
+    );
 }

@@ -24,7 +24,11 @@ impl Controller {
     /// No pods yet; `patience` is how long one may take to become ready.
     #[must_use]
     pub const fn new(world: Arc<World>, patience: Duration) -> Self {
-        Self { world, pods: BTreeMap::new(), patience }
+        Self {
+            world,
+            pods: BTreeMap::new(),
+            patience,
+        }
     }
 
     fn is_parallel(&self) -> bool {
@@ -45,10 +49,24 @@ impl Controller {
                 self.wait_ready(ordinal)?;
             }
         }
-        let surplus: Vec<u32> = self.pods.keys().copied().rev().filter(|ordinal| *ordinal >= replicas).collect();
-        for batch in surplus.chunks(if self.is_parallel() { surplus.len().max(1) } else { 1 }) {
-            batch.iter().for_each(|ordinal| self.order(*ordinal, Order::Terminate));
-            batch.iter().try_for_each(|ordinal| self.wait_gone(*ordinal))?;
+        let surplus: Vec<u32> = self
+            .pods
+            .keys()
+            .copied()
+            .rev()
+            .filter(|ordinal| *ordinal >= replicas)
+            .collect();
+        for batch in surplus.chunks(if self.is_parallel() {
+            surplus.len().max(1)
+        } else {
+            1
+        }) {
+            batch
+                .iter()
+                .for_each(|ordinal| self.order(*ordinal, Order::Terminate));
+            batch
+                .iter()
+                .try_for_each(|ordinal| self.wait_gone(*ordinal))?;
         }
         (0..replicas).try_for_each(|ordinal| self.wait_ready(ordinal))
     }
@@ -60,7 +78,9 @@ impl Controller {
     pub fn rolling_restart(&mut self) -> anyhow::Result<()> {
         say("rolling restart");
         let ordinals: Vec<u32> = self.pods.keys().copied().rev().collect();
-        ordinals.into_iter().try_for_each(|ordinal| self.replace(ordinal))
+        ordinals
+            .into_iter()
+            .try_for_each(|ordinal| self.replace(ordinal))
     }
 
     /// Ends a pod as a drain of its machine would, and starts it again with another address and its old volume.
@@ -88,10 +108,18 @@ impl Controller {
     }
 
     fn wait_gone(&mut self, ordinal: u32) -> anyhow::Result<()> {
-        let pod = self.pods.remove(&ordinal).with_context(|| format!("there is no pod {ordinal}"))?;
+        let pod = self
+            .pods
+            .remove(&ordinal)
+            .with_context(|| format!("there is no pod {ordinal}"))?;
         let status = pod.gone();
-        anyhow::ensure!(!status.was_killed, "pod {ordinal} had to be killed: it did not end in its time");
-        status.failure.map_or(Ok(()), |failure| Err(anyhow::anyhow!("pod {ordinal}: {failure}")))
+        anyhow::ensure!(
+            !status.was_killed,
+            "pod {ordinal} had to be killed: it did not end in its time"
+        );
+        status.failure.map_or(Ok(()), |failure| {
+            Err(anyhow::anyhow!("pod {ordinal}: {failure}"))
+        })
     }
 
     /// Waits until a pod has been ready for `minReadySeconds`.
@@ -102,14 +130,23 @@ impl Controller {
         let stable = Duration::from_secs(self.world.set.spec.min_ready_seconds);
         let end = Instant::now() + self.patience + stable;
         loop {
-            let status = self.status(ordinal).with_context(|| format!("there is no pod {ordinal}"))?;
+            let status = self
+                .status(ordinal)
+                .with_context(|| format!("there is no pod {ordinal}"))?;
             if let Some(failure) = status.failure {
                 anyhow::bail!("pod {ordinal}: {failure}");
             }
-            if status.ready_since.is_some_and(|since| since.elapsed() >= stable) {
+            if status
+                .ready_since
+                .is_some_and(|since| since.elapsed() >= stable)
+            {
                 return Ok(());
             }
-            anyhow::ensure!(Instant::now() < end, "pod {ordinal} is not ready after {} s", self.patience.as_secs());
+            anyhow::ensure!(
+                Instant::now() < end,
+                "pod {ordinal} is not ready after {} s",
+                self.patience.as_secs()
+            );
             std::thread::sleep(TICK);
         }
     }

@@ -30,18 +30,35 @@ const CLAIM_MODE: u32 = 0o2775;
 ///
 /// # Errors
 /// When a volume is not there, or a file cannot be written.
-pub fn mounts(manifests: &Manifests, set: &StatefulSet, pod: &str, work: &Path, claims: &Path) -> anyhow::Result<Vec<Mount>> {
+pub fn mounts(
+    manifests: &Manifests,
+    set: &StatefulSet,
+    pod: &str,
+    work: &Path,
+    claims: &Path,
+) -> anyhow::Result<Vec<Mount>> {
     let spec = &set.spec.template.spec;
     let container = spec.containers.first().context("a pod has no container")?;
     let mut mounts = Vec::new();
     for mount in &container.volume_mounts {
-        let is_claim = set.spec.volume_claim_templates.iter().any(|claim| claim.metadata.name == mount.name);
+        let is_claim = set
+            .spec
+            .volume_claim_templates
+            .iter()
+            .any(|claim| claim.metadata.name == mount.name);
         let (source, is_writable) = if is_claim {
-            (claim(&claims.join(format!("{}-{pod}", mount.name)), spec)?, true)
+            (
+                claim(&claims.join(format!("{}-{pod}", mount.name)), spec)?,
+                true,
+            )
         } else {
             volume(manifests, spec, &mount.name, work)?
         };
-        mounts.push(Mount { source, target: mount.mount_path.clone(), is_writable: is_writable && !mount.read_only });
+        mounts.push(Mount {
+            source,
+            target: mount.mount_path.clone(),
+            is_writable: is_writable && !mount.read_only,
+        });
     }
     Ok(mounts)
 }
@@ -55,8 +72,17 @@ fn claim(folder: &Path, spec: &PodSpec) -> anyhow::Result<PathBuf> {
     Ok(folder.to_owned())
 }
 
-fn volume(manifests: &Manifests, spec: &PodSpec, name: &str, work: &Path) -> anyhow::Result<(PathBuf, bool)> {
-    let volume = spec.volumes.iter().find(|volume| volume.name == name).with_context(|| format!("no volume {name}"))?;
+fn volume(
+    manifests: &Manifests,
+    spec: &PodSpec,
+    name: &str,
+    work: &Path,
+) -> anyhow::Result<(PathBuf, bool)> {
+    let volume = spec
+        .volumes
+        .iter()
+        .find(|volume| volume.name == name)
+        .with_context(|| format!("no volume {name}"))?;
     let folder = work.join("volumes").join(name);
     fs::create_dir_all(&folder)?;
     let group = spec.security_context.fs_group;
@@ -65,16 +91,39 @@ fn volume(manifests: &Manifests, spec: &PodSpec, name: &str, work: &Path) -> any
             fs::set_permissions(&folder, Permissions::from_mode(0o1777))?;
             return Ok((folder, true));
         }
-        Source::ConfigMap { name, default_mode, items } => {
+        Source::ConfigMap {
+            name,
+            default_mode,
+            items,
+        } => {
             let data = &manifests.config_map(name)?.data;
-            let files = data.iter().map(|(file, text)| (file.clone(), text.clone().into_bytes())).collect();
-            write_all(&folder, &chosen(files, items.as_deref())?, default_mode.unwrap_or(FILE_MODE), group)?;
+            let files = data
+                .iter()
+                .map(|(file, text)| (file.clone(), text.clone().into_bytes()))
+                .collect();
+            write_all(
+                &folder,
+                &chosen(files, items.as_deref())?,
+                default_mode.unwrap_or(FILE_MODE),
+                group,
+            )?;
         }
-        Source::Secret { secret_name, default_mode, items } => {
+        Source::Secret {
+            secret_name,
+            default_mode,
+            items,
+        } => {
             let data = &manifests.secret(secret_name)?.data;
-            let decoded = data.iter().map(|(file, text)| Ok((file.clone(), BASE64_STANDARD.decode(text)?)));
+            let decoded = data
+                .iter()
+                .map(|(file, text)| Ok((file.clone(), BASE64_STANDARD.decode(text)?)));
             let files = decoded.collect::<anyhow::Result<_>>()?;
-            write_all(&folder, &chosen(files, items.as_deref())?, default_mode.unwrap_or(FILE_MODE), group)?;
+            write_all(
+                &folder,
+                &chosen(files, items.as_deref())?,
+                default_mode.unwrap_or(FILE_MODE),
+                group,
+            )?;
         }
     }
     Ok((folder, false))
@@ -85,7 +134,9 @@ type Files = BTreeMap<String, Vec<u8>>;
 fn chosen(mut all: Files, items: Option<&[Item]>) -> anyhow::Result<Files> {
     let Some(items) = items else { return Ok(all) };
     let take = |item: &Item| {
-        let file = all.remove(&item.key).with_context(|| format!("no file {}", item.key))?;
+        let file = all
+            .remove(&item.key)
+            .with_context(|| format!("no file {}", item.key))?;
         Ok((item.path.clone(), file))
     };
     items.iter().map(take).collect()

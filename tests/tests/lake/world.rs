@@ -33,12 +33,20 @@ impl World {
         let rustberg = Rustberg::start(&moto);
         let s3 = Proxy::start(moto.address, fine).await;
         let rest = Proxy::start(rustberg.address, fine).await;
-        Self { moto, rustberg, s3, rest }
+        Self {
+            moto,
+            rustberg,
+            s3,
+            rest,
+        }
     }
 
     /// A node that archives through the proxies.
     pub(crate) fn node(&self, dir: &Path, settings: &[(&str, &str)]) -> Server {
-        let (uri, endpoint) = (format!("http://{}", self.rest.address), format!("http://{}", self.s3.address));
+        let (uri, endpoint) = (
+            format!("http://{}", self.rest.address),
+            format!("http://{}", self.s3.address),
+        );
         let warehouse = format!("s3://{BUCKET}/rest");
         let ours = [
             ("WATERSHED_LAKE_CATALOG", "rest"),
@@ -66,24 +74,51 @@ impl World {
     /// How often each fault was injected.
     pub(crate) fn injected(&self) -> BTreeMap<String, usize> {
         let named = |place: &'static str, proxy: &Proxy| {
-            proxy.injected().into_iter().map(move |(fault, count)| (format!("{place}: {fault}"), count))
+            proxy
+                .injected()
+                .into_iter()
+                .map(move |(fault, count)| (format!("{place}: {fault}"), count))
         };
-        named("s3", &self.s3).chain(named("rest", &self.rest)).collect()
+        named("s3", &self.s3)
+            .chain(named("rest", &self.rest))
+            .collect()
     }
 
     /// What PyIceberg, which does not go through the proxies, finds of each tenant; whose table a row is in is checked.
     pub(crate) fn in_iceberg(&self) -> Vec<Read> {
-        let seen = pyiceberg(json!({"type": "rest", "uri": format!("http://{}", self.rustberg.address)}), Some(&self.moto));
+        let seen = pyiceberg(
+            json!({"type": "rest", "uri": format!("http://{}", self.rustberg.address)}),
+            Some(&self.moto),
+        );
         let mut rows: BTreeMap<String, Vec<Row>> = BTreeMap::new();
         let tables = seen["spans"].as_object().expect("tables");
-        let all = tables.iter().flat_map(|(table, spans)| spans.as_array().expect("rows").iter().map(move |span| (table, span)));
+        let all = tables.iter().flat_map(|(table, spans)| {
+            spans
+                .as_array()
+                .expect("rows")
+                .iter()
+                .map(move |span| (table, span))
+        });
         for (table, span) in all {
             let (tenant, row) = row(span);
             let is_own = tables.contains_key(&format!("events_{tenant}"));
-            assert_eq!(*table, if is_own { format!("events_{tenant}") } else { "events".to_owned() }, "{tenant}'s {row:?}");
+            assert_eq!(
+                *table,
+                if is_own {
+                    format!("events_{tenant}")
+                } else {
+                    "events".to_owned()
+                },
+                "{tenant}'s {row:?}"
+            );
             rows.entry(tenant).or_default().push(row);
         }
-        let read = |(tenant, rows)| Read { reader: "PyIceberg".to_owned(), tenant, moment: Moment::Final, rows };
+        let read = |(tenant, rows)| Read {
+            reader: "PyIceberg".to_owned(),
+            tenant,
+            moment: Moment::Final,
+            rows,
+        };
         rows.into_iter().map(read).collect()
     }
 }
@@ -91,5 +126,12 @@ impl World {
 fn row(span: &Value) -> (String, Row) {
     let number = |place: usize| span[place].as_u64().expect("a place");
     let id = u64::from_str_radix(span[1].as_str().expect("an id"), 16).expect("an id of ours") - 1;
-    (span[0].as_str().expect("a tenant").to_owned(), Row { id, shard: u32::try_from(number(2)).expect("small"), seq: number(3) })
+    (
+        span[0].as_str().expect("a tenant").to_owned(),
+        Row {
+            id,
+            shard: u32::try_from(number(2)).expect("small"),
+            seq: number(3),
+        },
+    )
 }

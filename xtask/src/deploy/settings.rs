@@ -20,18 +20,38 @@ impl Known {
     }
 
     pub(super) fn parse(source: &str) -> anyhow::Result<Self> {
-        let (_, rest) = source.split_once("pub struct Config {").context("config.rs has no struct Config")?;
-        let body = rest.split_once("\n}").context("struct Config has no end")?.0;
-        let field = |line: &str| Some(line.trim().strip_prefix("pub ")?.split_once(':')?.0.to_owned());
+        let (_, rest) = source
+            .split_once("pub struct Config {")
+            .context("config.rs has no struct Config")?;
+        let body = rest
+            .split_once("\n}")
+            .context("struct Config has no end")?
+            .0;
+        let field = |line: &str| {
+            Some(
+                line.trim()
+                    .strip_prefix("pub ")?
+                    .split_once(':')?
+                    .0
+                    .to_owned(),
+            )
+        };
         Ok(Self(body.lines().filter_map(field).collect()))
     }
 
     /// Names that the node would refuse.
     pub(super) fn strangers(&self, config: &Config) -> Vec<String> {
         let unknown = |name: &&String| !self.0.contains(*name);
-        let variables =
-            config.variables.keys().filter(unknown).map(|name| format!("{ENV_PREFIX}{} is no setting", name.to_uppercase()));
-        let keys = config.file.keys().filter(unknown).map(|name| format!("{name} of the ConfigMap is no setting"));
+        let variables = config
+            .variables
+            .keys()
+            .filter(unknown)
+            .map(|name| format!("{ENV_PREFIX}{} is no setting", name.to_uppercase()));
+        let keys = config
+            .file
+            .keys()
+            .filter(unknown)
+            .map(|name| format!("{name} of the ConfigMap is no setting"));
         variables.chain(keys).collect()
     }
 }
@@ -53,14 +73,22 @@ impl Config {
             ..Identity::default()
         };
         let variables = environment::resolve(&container.env, manifests, &pod)?;
-        let setting = |(name, text): (String, String)| Some((name.strip_prefix(ENV_PREFIX)?.to_lowercase(), text));
+        let setting = |(name, text): (String, String)| {
+            Some((name.strip_prefix(ENV_PREFIX)?.to_lowercase(), text))
+        };
         let variables = variables.into_iter().filter_map(setting).collect();
-        Ok(Self { variables, file: config_file(manifests, container)?.parse()? })
+        Ok(Self {
+            variables,
+            file: config_file(manifests, container)?.parse()?,
+        })
     }
 
     /// A setting, wherever it stands.
     pub(super) fn get(&self, name: &str) -> Option<&str> {
-        self.variables.get(name).map(String::as_str).or_else(|| self.file.get(name)?.as_str())
+        self.variables
+            .get(name)
+            .map(String::as_str)
+            .or_else(|| self.file.get(name)?.as_str())
     }
 
     /// Listeners and the container's ports; who is joined.
@@ -70,7 +98,9 @@ impl Config {
             let wanted = super::port(container, name).map(|port| format!("0.0.0.0:{port}"));
             let given = self.get(&format!("{name}_addr"));
             if wanted.as_deref() != given {
-                faults.push(format!("port {name} is {wanted:?}, the setting {name}_addr is {given:?}"));
+                faults.push(format!(
+                    "port {name} is {wanted:?}, the setting {name}_addr is {given:?}"
+                ));
             }
         }
         if let (Some(join), advertise) = (self.get("join"), self.get("advertise_addr")) {
@@ -84,22 +114,46 @@ impl Config {
 fn join_faults(join: &str, advertise: Option<&str>, set: &StatefulSet) -> Vec<String> {
     let first = format!("{}-0.", set.metadata.name);
     let Some(rest) = advertise.and_then(|address| address.strip_prefix(&first)) else {
-        return vec![format!("pod 0 advertises {advertise:?}, it should begin with {first}")];
+        return vec![format!(
+            "pod 0 advertises {advertise:?}, it should begin with {first}"
+        )];
     };
-    let pods: Vec<String> = (0..set.spec.replicas).map(|ordinal| format!("{}-{ordinal}.{rest}", set.metadata.name)).collect();
+    let pods: Vec<String> = (0..set.spec.replicas)
+        .map(|ordinal| format!("{}-{ordinal}.{rest}", set.metadata.name))
+        .collect();
     let joined: Vec<&str> = join.split(',').collect();
-    if joined == pods { Vec::new() } else { vec![format!("join is {joined:?}, the pods advertise {pods:?}")] }
+    if joined == pods {
+        Vec::new()
+    } else {
+        vec![format!("join is {joined:?}, the pods advertise {pods:?}")]
+    }
 }
 
 /// The file of `--config`, found through the folder that it is mounted in.
 fn config_file<'a>(manifests: &'a Manifests, container: &Container) -> anyhow::Result<&'a str> {
-    let flag = container.args.iter().position(|word| word == "--config").context("args have no --config")?;
-    let path = container.args.get(flag + 1).context("--config has no file")?;
-    let (folder, name) = path.rsplit_once('/').context("--config needs a whole path")?;
-    let mount = container.volume_mounts.iter().find(|mount| mount.mount_path == folder);
+    let flag = container
+        .args
+        .iter()
+        .position(|word| word == "--config")
+        .context("args have no --config")?;
+    let path = container
+        .args
+        .get(flag + 1)
+        .context("--config has no file")?;
+    let (folder, name) = path
+        .rsplit_once('/')
+        .context("--config needs a whole path")?;
+    let mount = container
+        .volume_mounts
+        .iter()
+        .find(|mount| mount.mount_path == folder);
     let mount = mount.with_context(|| format!("nothing is mounted at {folder}"))?;
     let volumes = &manifests.stateful_set()?.spec.template.spec.volumes;
-    match volumes.iter().find(|volume| volume.name == mount.name).map(|volume| &volume.source) {
+    match volumes
+        .iter()
+        .find(|volume| volume.name == mount.name)
+        .map(|volume| &volume.source)
+    {
         Some(Source::ConfigMap { name: map, .. }) => manifests
             .config_map(map)?
             .data

@@ -24,7 +24,11 @@ pub(super) async fn recover(shards: &[ShardHandle], lake: &Lake) -> Result<(), A
 }
 
 /// Commits every staged range; nothing to do is no snapshot. It is one commit, unless a setting has changed in between.
-pub(super) async fn commit(shards: &[ShardHandle], lake: &Lake, epoch: Epoch) -> Result<(), ArchiveError> {
+pub(super) async fn commit(
+    shards: &[ShardHandle],
+    lake: &Lake,
+    epoch: Epoch,
+) -> Result<(), ArchiveError> {
     let mut staged = Vec::new();
     for shard in shards {
         let (_, files) = shard.staged().await?;
@@ -37,9 +41,17 @@ pub(super) async fn commit(shards: &[ShardHandle], lake: &Lake, epoch: Epoch) ->
     let is_new = |(shard, files): &(ShardId, StagedFiles)| files.to_seq > below(&watermark, *shard);
     let ranges: Vec<StagedRange> = staged.into_iter().filter(is_new).map(range).collect();
     for ranges in steps(ranges) {
-        let request = CommitRequest { ranges, replayed: Staged::default(), epoch, commit_id: Uuid::now_v7() };
+        let request = CommitRequest {
+            ranges,
+            replayed: Staged::default(),
+            epoch,
+            commit_id: Uuid::now_v7(),
+        };
         let ranges = request.ranges.len();
-        let snapshot = committed(lake, request).await?.snapshot_id.unwrap_or_default();
+        let snapshot = committed(lake, request)
+            .await?
+            .snapshot_id
+            .unwrap_or_default();
         fail::fail_point!("archive::before_archived");
         tracing::debug!(snapshot, ranges, "committed");
     }
@@ -49,7 +61,10 @@ pub(super) async fn commit(shards: &[ShardHandle], lake: &Lake, epoch: Epoch) ->
 /// Small files are joined on the way, which is work for a thread of its own.
 async fn committed(lake: &Lake, request: CommitRequest) -> Result<Committed, ArchiveError> {
     let (lake, runtime) = (lake.clone(), tokio::runtime::Handle::current());
-    let done = background::run("commit", move || runtime.block_on(Box::pin(lake.commit(&request)))).await;
+    let done = background::run("commit", move || {
+        runtime.block_on(Box::pin(lake.commit(&request)))
+    })
+    .await;
     Ok(done.map_err(ArchiveError::Thread)??)
 }
 
@@ -76,6 +91,16 @@ fn below(watermark: &Watermark, shard: ShardId) -> Seq {
 }
 
 fn range((shard, staged): (ShardId, StagedFiles)) -> StagedRange {
-    let StagedFiles { from_seq, to_seq, files, letter: _ } = staged;
-    StagedRange { shard, from_seq, to_seq, files: files.as_ref().clone() }
+    let StagedFiles {
+        from_seq,
+        to_seq,
+        files,
+        letter: _,
+    } = staged;
+    StagedRange {
+        shard,
+        from_seq,
+        to_seq,
+        files: files.as_ref().clone(),
+    }
 }

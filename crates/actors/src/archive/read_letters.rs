@@ -12,12 +12,23 @@ use crate::shard::ShardHandle;
 impl ArchiverHandle {
     /// What the lake refused, of all shards.
     pub(crate) async fn dead_letters(&self) -> Result<Vec<DeadLetter>, ArchiveError> {
-        Ok(letters::of_all(&self.shards).await?.into_iter().map(|(_, letter)| letter).collect())
+        Ok(letters::of_all(&self.shards)
+            .await?
+            .into_iter()
+            .map(|(_, letter)| letter)
+            .collect())
     }
 
     /// A letter and its rows; `None`: there is no such letter.
-    pub(crate) async fn dead_letter(&self, name: &str) -> Result<Option<(DeadLetter, Rows)>, ArchiveError> {
-        let Some((_, letter)) = letters::of_all(&self.shards).await?.into_iter().find(|(_, letter)| letter.name == name) else {
+    pub(crate) async fn dead_letter(
+        &self,
+        name: &str,
+    ) -> Result<Option<(DeadLetter, Rows)>, ArchiveError> {
+        let Some((_, letter)) = letters::of_all(&self.shards)
+            .await?
+            .into_iter()
+            .find(|(_, letter)| letter.name == name)
+        else {
             return Ok(None);
         };
         let rows = self.lake.letter(&letter).await?;
@@ -26,7 +37,11 @@ impl ArchiverHandle {
 
     /// How many there are in the shards of which this node has a replica.
     pub(crate) fn dead_letter_count(&self) -> usize {
-        self.shards.iter().filter_map(ShardHandle::replica).map(|replica| replica.dead_letters().len()).sum()
+        self.shards
+            .iter()
+            .filter_map(ShardHandle::replica)
+            .map(|replica| replica.dead_letters().len())
+            .sum()
     }
 
     /// Runs of a tenant's events within `[from, to)` of a shard that are in letters; in order.
@@ -38,7 +53,11 @@ impl ArchiverHandle {
     ) -> Result<Vec<(Seq, Seq)>, ArchiveError> {
         let shard = &self.shards[usize::from(shard.0)];
         let mut runs = Vec::new();
-        for letter in known(shard).await?.iter().filter(|letter| is_within(letter, (from, to))) {
+        for letter in known(shard)
+            .await?
+            .iter()
+            .filter(|letter| is_within(letter, (from, to)))
+        {
             match self.lake.letter(letter).await {
                 Ok(rows) => runs.extend(rows.runs_of(tenant, (from, to))),
                 Err(error) if known(shard).await?.contains(letter) => return Err(error.into()),

@@ -12,8 +12,15 @@ use crate::shard::{Replica, ShardHandle, StagedFiles};
 
 impl Archiver {
     /// Stages what is due of a shard, file set by file set.
-    pub(super) async fn stage(&mut self, shard: &ShardHandle, here: &Replica, everything: bool) -> Result<(), ArchiveError> {
-        let Some(term) = here.leads_in() else { return Ok(()) };
+    pub(super) async fn stage(
+        &mut self,
+        shard: &ShardHandle,
+        here: &Replica,
+        everything: bool,
+    ) -> Result<(), ArchiveError> {
+        let Some(term) = here.leads_in() else {
+            return Ok(());
+        };
         let end = here.positions().tail();
         while let Some(from_seq) = self.next_run(here, end, everything) {
             let turn = self.lake.turn().await;
@@ -31,29 +38,57 @@ impl Archiver {
     fn next_run(&self, here: &Replica, end: Seq, everything: bool) -> Option<Seq> {
         let staged = here.positions().staged();
         let waiting = end.0.saturating_sub(staged.0);
-        let old = || here.unstaged_since().is_some_and(|since| since.elapsed() >= self.due.interval);
+        let old = || {
+            here.unstaged_since()
+                .is_some_and(|since| since.elapsed() >= self.due.interval)
+        };
         (waiting > 0 && (everything || waiting >= self.due.rows || old())).then_some(staged)
     }
 
     /// Files of a run; rows that were refused for good often enough become a dead letter.
-    async fn write(&mut self, (here, term): (&Replica, Term), rows: Rows) -> Result<StagedFiles, ArchiveError> {
+    async fn write(
+        &mut self,
+        (here, term): (&Replica, Term),
+        rows: Rows,
+    ) -> Result<StagedFiles, ArchiveError> {
         let (shard, from_seq, to_seq) = (rows.shard, rows.from_seq, rows.to_seq);
         let (files, letter) = match write(&self.lake, (rows.clone(), term)).await {
-            Err(ArchiveError::Lake(error)) if error.is_permanent() => self.refused((here, term), rows, error).await?,
+            Err(ArchiveError::Lake(error)) if error.is_permanent() => {
+                self.refused((here, term), rows, error).await?
+            }
             done => (done?, None),
         };
         self.refused.remove(&shard);
-        Ok(StagedFiles { from_seq, to_seq, files: files.into(), letter: letter.map(Box::new) })
+        Ok(StagedFiles {
+            from_seq,
+            to_seq,
+            files: files.into(),
+            letter: letter.map(Box::new),
+        })
     }
 }
 
 /// A run of rows that becomes one file set.
 async fn collect(here: &Replica, from_seq: Seq, end: Seq, due: Due) -> Result<Rows, ArchiveError> {
-    let mut rows = Rows { shard: here.id(), from_seq, to_seq: from_seq, blocks: Vec::new() };
+    let mut rows = Rows {
+        shard: here.id(),
+        from_seq,
+        to_seq: from_seq,
+        blocks: Vec::new(),
+    };
     let mut bytes = 0;
     while rows.to_seq < end && rows.to_seq.0 - from_seq.0 < due.rows && bytes < due.bytes {
-        let page = here.read(ScanRequest { to_seq_exclusive: end, ..ScanRequest::from(rows.to_seq) }).await?;
-        bytes += page.blocks.iter().map(|(_, batch)| batch.body().len()).sum::<usize>();
+        let page = here
+            .read(ScanRequest {
+                to_seq_exclusive: end,
+                ..ScanRequest::from(rows.to_seq)
+            })
+            .await?;
+        bytes += page
+            .blocks
+            .iter()
+            .map(|(_, batch)| batch.body().len())
+            .sum::<usize>();
         rows.blocks.extend(page.blocks);
         rows.to_seq = page.next;
     }
@@ -62,12 +97,21 @@ async fn collect(here: &Replica, from_seq: Seq, end: Seq, due: Due) -> Result<Ro
 
 /// Files are named after the term of who leads the shard: one that was deposed may be writing the same run still.
 async fn write(lake: &Arc<Lake>, (rows, term): (Rows, Term)) -> Result<Staged, ArchiveError> {
-    on_thread(lake, async move |lake: &Lake| lake.write(&rows, Epoch(term.0)).await).await
+    on_thread(lake, async move |lake: &Lake| {
+        lake.write(&rows, Epoch(term.0)).await
+    })
+    .await
 }
 
 /// The same for a part of a run.
-pub(super) async fn write_apart(lake: &Arc<Lake>, (rows, term): (Rows, Term)) -> Result<Staged, ArchiveError> {
-    on_thread(lake, async move |lake: &Lake| lake.write_apart(&rows, Epoch(term.0)).await).await
+pub(super) async fn write_apart(
+    lake: &Arc<Lake>,
+    (rows, term): (Rows, Term),
+) -> Result<Staged, ArchiveError> {
+    on_thread(lake, async move |lake: &Lake| {
+        lake.write_apart(&rows, Epoch(term.0)).await
+    })
+    .await
 }
 
 /// Columns and Parquet are CPU work that no acknowledgement waits for.

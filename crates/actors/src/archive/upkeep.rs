@@ -72,7 +72,14 @@ impl Rounds {
             (job, first)
         };
         let due = Job::of(&upkeep).into_iter().map(due).collect();
-        Self { lake, shards, upkeep: Arc::new(upkeep), due, asked: VecDeque::new(), running: None }
+        Self {
+            lake,
+            shards,
+            upkeep: Arc::new(upkeep),
+            due,
+            asked: VecDeque::new(),
+            running: None,
+        }
     }
 
     /// Somebody asked for it: it is done before what is due.
@@ -89,7 +96,9 @@ impl Rounds {
 
     /// Whether a round runs that commits wait for; one beyond its deadline is ended.
     pub(super) async fn hold_commits(&mut self) -> bool {
-        let Some(round) = &self.running else { return false };
+        let Some(round) = &self.running else {
+            return false;
+        };
         if round.done.is_finished() {
             self.end().await;
             return false;
@@ -113,17 +122,40 @@ impl Rounds {
     }
 
     async fn stop(&mut self, unless_done: Next) {
-        let Some(Round { job, steps, stop, done, .. }) = self.running.take() else { return };
+        let Some(Round {
+            job,
+            steps,
+            stop,
+            done,
+            ..
+        }) = self.running.take()
+        else {
+            return;
+        };
         drop(stop);
-        let next = done.await.map_err(io::Error::other).flatten().unwrap_or_else(|error| {
-            tracing::error!(job = job.word(), %error, "upkeep died");
-            Next::Retry
-        });
-        let next = if next == Next::Again { unless_done } else { next };
+        let next = done
+            .await
+            .map_err(io::Error::other)
+            .flatten()
+            .unwrap_or_else(|error| {
+                tracing::error!(job = job.word(), %error, "upkeep died");
+                Next::Retry
+            });
+        let next = if next == Next::Again {
+            unless_done
+        } else {
+            next
+        };
         match steps {
-            Some(steps) if matches!(next, Next::Now | Next::Again) => self.asked.push_front((job, steps)),
+            Some(steps) if matches!(next, Next::Now | Next::Again) => {
+                self.asked.push_front((job, steps))
+            }
             Some(steps) if next == Next::Retry && unless_done == Next::Retry => {
-                tell_failed(&job, &steps, "it did not end, or took longer than upkeep_deadline");
+                tell_failed(
+                    &job,
+                    &steps,
+                    "it did not end, or took longer than upkeep_deadline",
+                );
             }
             Some(_told) => {}
             None => self.postpone(&job, next),
@@ -137,7 +169,10 @@ impl Rounds {
             Next::Retry => job.interval(&self.upkeep).min(RETRY_MAX),
         };
         let due = Instant::now() + wait;
-        self.due.iter_mut().filter(|(other, _)| other == job).for_each(|(_, at)| *at = due);
+        self.due
+            .iter_mut()
+            .filter(|(other, _)| other == job)
+            .for_each(|(_, at)| *at = due);
     }
 
     /// Begins what was asked for, else what has been due for longest, if anything.
@@ -146,9 +181,20 @@ impl Rounds {
             return;
         }
         let since = Instant::now();
-        let due = || self.due.iter().filter(|(_, at)| *at <= since).min_by_key(|(_, at)| *at).map(|(job, _)| job.clone());
-        let asked = self.asked.pop_front().map(|(job, steps)| (job, Some(steps)));
-        let Some((job, steps)) = asked.or_else(|| Some((due()?, None))) else { return };
+        let due = || {
+            self.due
+                .iter()
+                .filter(|(_, at)| *at <= since)
+                .min_by_key(|(_, at)| *at)
+                .map(|(job, _)| job.clone())
+        };
+        let asked = self
+            .asked
+            .pop_front()
+            .map(|(job, steps)| (job, Some(steps)));
+        let Some((job, steps)) = asked.or_else(|| Some((due()?, None))) else {
+            return;
+        };
         let work = Work {
             lake: Arc::clone(&self.lake),
             shards: self.shards.clone(),
@@ -156,16 +202,32 @@ impl Rounds {
             epoch,
             steps: steps.clone(),
         };
-        let ((stop, stopped), runtime, of) = (oneshot::channel(), tokio::runtime::Handle::current(), job.clone());
+        let ((stop, stopped), runtime, of) = (
+            oneshot::channel(),
+            tokio::runtime::Handle::current(),
+            job.clone(),
+        );
         // Decoding and encoding Parquet is CPU work that nobody waits for.
-        let done = tokio::spawn(background::run("upkeep", move || runtime.block_on(Box::pin(work.run(&of, stopped)))));
-        self.running = Some(Round { job, steps, since, stop, done });
+        let done = tokio::spawn(background::run("upkeep", move || {
+            runtime.block_on(Box::pin(work.run(&of, stopped)))
+        }));
+        self.running = Some(Round {
+            job,
+            steps,
+            since,
+            stop,
+            done,
+        });
     }
 }
 
 /// Who asked may be gone.
 fn tell_failed(job: &Job, steps: &Steps, why: &str) {
-    drop(steps.try_send(UpkeepStep { job: job.word().to_owned(), failed: why.to_owned(), ..UpkeepStep::default() }));
+    drop(steps.try_send(UpkeepStep {
+        job: job.word().to_owned(),
+        failed: why.to_owned(),
+        ..UpkeepStep::default()
+    }));
 }
 
 /// After the start.

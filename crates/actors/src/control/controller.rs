@@ -29,13 +29,21 @@ pub(crate) struct Controller {
 
 impl Controller {
     pub(crate) fn new(control: ControlHandle, operator: Operator) -> Self {
-        Self { control, operator, heard: BTreeMap::new() }
+        Self {
+            control,
+            operator,
+            heard: BTreeMap::new(),
+        }
     }
 
     /// Nodes that answer, or have not been silent for long enough; not those that were removed.
     fn alive(&mut self) -> BTreeSet<NodeId> {
         let (now, view) = (Instant::now(), self.control.view());
-        let is_member = |node: &NodeId| view.nodes.get(node).is_some_and(|known| known.state != NodeState::Removed);
+        let is_member = |node: &NodeId| {
+            view.nodes
+                .get(node)
+                .is_some_and(|known| known.state != NodeState::Removed)
+        };
         self.heard.retain(|node, _| is_member(node));
         for node in view.nodes.keys().filter(|node| is_member(node)) {
             let heard = self.heard.entry(*node).or_insert(now);
@@ -43,7 +51,11 @@ impl Controller {
                 *heard = now;
             }
         }
-        self.heard.iter().filter(|(_, heard)| heard.elapsed() < GIVEN_UP).map(|(node, _)| *node).collect()
+        self.heard
+            .iter()
+            .filter(|(_, heard)| heard.elapsed() < GIVEN_UP)
+            .map(|(node, _)| *node)
+            .collect()
     }
 
     async fn look(&mut self) {
@@ -55,10 +67,16 @@ impl Controller {
         if let Err(error) = self.learners(&alive).await {
             tracing::debug!(%error, "a node is not yet told of the cluster");
         }
-        let silent = alive.iter().copied().filter(|node| !self.control.is_reachable(*node)).collect();
+        let silent = alive
+            .iter()
+            .copied()
+            .filter(|node| !self.control.is_reachable(*node))
+            .collect();
         for _ in 0..STEPS_MAX {
             let seen = seen(&self.operator.replicas().await);
-            let Some(step) = next_step(&self.control.view(), &alive, &silent, &seen) else { return };
+            let Some(step) = next_step(&self.control.view(), &alive, &silent, &seen) else {
+                return;
+            };
             if let Err(error) = self.carry_out(step).await {
                 return tracing::info!(%error, "the controller tries again");
             }
@@ -69,7 +87,11 @@ impl Controller {
     async fn learners(&self, alive: &BTreeSet<NodeId>) -> Result<(), GroupError> {
         let (group, view) = (self.control.group(), self.control.view());
         let status = group.status();
-        let is_removed = |node: &&NodeId| view.nodes.get(node).is_some_and(|known| known.state == NodeState::Removed);
+        let is_removed = |node: &&NodeId| {
+            view.nodes
+                .get(node)
+                .is_some_and(|known| known.state == NodeState::Removed)
+        };
         for node in status.learners.iter().filter(is_removed) {
             group.remove(*node).await?;
         }
@@ -84,8 +106,15 @@ impl Controller {
         match step {
             Step::Assign { shard, nodes } => {
                 let nodes = nodes.iter().map(|node| node.0).collect();
-                let command = Command::Assign(AssignShard { shard: u32::from(shard.0), nodes });
-                self.control.propose(command).await.map(drop).map_err(|error| error.to_string())
+                let command = Command::Assign(AssignShard {
+                    shard: u32::from(shard.0),
+                    nodes,
+                });
+                self.control
+                    .propose(command)
+                    .await
+                    .map(drop)
+                    .map_err(|error| error.to_string())
             }
             Step::Voters { group, voters } => self.operator.voters(group, voters).await,
             Step::Transfer { group, to } => self.operator.transfer(group, to).await,
@@ -96,9 +125,16 @@ impl Controller {
 /// Groups with a leader, as their leaders see them: of two that say so the one with the higher term.
 pub(crate) fn seen(replicas: &[ReplicaStatus]) -> BTreeMap<GroupId, Seen> {
     let mut leaders = BTreeMap::<GroupId, &ReplicaStatus>::new();
-    for replica in replicas.iter().filter(|replica| replica.leader == replica.node) {
-        let shard = replica.shard.map(|shard| ShardId(u16::try_from(shard).unwrap_or(u16::MAX)));
-        let known = leaders.entry(shard.map_or(GroupId::CONTROL, GroupId::of_shard)).or_insert(replica);
+    for replica in replicas
+        .iter()
+        .filter(|replica| replica.leader == replica.node)
+    {
+        let shard = replica
+            .shard
+            .map(|shard| ShardId(u16::try_from(shard).unwrap_or(u16::MAX)));
+        let known = leaders
+            .entry(shard.map_or(GroupId::CONTROL, GroupId::of_shard))
+            .or_insert(replica);
         if replica.term > known.term {
             *known = replica;
         }
@@ -107,7 +143,10 @@ pub(crate) fn seen(replicas: &[ReplicaStatus]) -> BTreeMap<GroupId, Seen> {
         leader: NodeId(replica.leader),
         voters: replica.voters.iter().copied().map(NodeId).collect(),
     };
-    leaders.into_iter().map(|(group, replica)| (group, of(replica))).collect()
+    leaders
+        .into_iter()
+        .map(|(group, replica)| (group, of(replica)))
+        .collect()
 }
 
 impl Tick for Controller {

@@ -21,8 +21,13 @@ impl Node {
     /// # Errors
     /// When a shard does not answer.
     pub async fn dead_letters(&self) -> Result<Vec<DeadLetter>, String> {
-        let Some(archiver) = &self.inner.archiver else { return Ok(Vec::new()) };
-        archiver.dead_letters().await.map_err(|error| error.to_string())
+        let Some(archiver) = &self.inner.archiver else {
+            return Ok(Vec::new());
+        };
+        archiver
+            .dead_letters()
+            .await
+            .map_err(|error| error.to_string())
     }
 
     /// A letter and its rows; `None`: there is no such letter.
@@ -30,23 +35,41 @@ impl Node {
     /// # Errors
     /// When a shard does not answer, or the letter cannot be read.
     pub async fn dead_letter(&self, name: &str) -> Result<Option<(DeadLetter, Rows)>, String> {
-        let Some(archiver) = &self.inner.archiver else { return Ok(None) };
-        archiver.dead_letter(name).await.map_err(|error| error.to_string())
+        let Some(archiver) = &self.inner.archiver else {
+            return Ok(None);
+        };
+        archiver
+            .dead_letter(name)
+            .await
+            .map_err(|error| error.to_string())
     }
 
     /// Runs of a tenant's events in a shard that are in dead letters, within `[from, to)`, in order.
     ///
     /// # Errors
     /// When the letters cannot be read.
-    pub async fn lettered(&self, tenant: &TenantId, shard: ShardId, within: (Seq, Seq)) -> Result<Vec<(Seq, Seq)>, String> {
-        let Some(archiver) = &self.inner.archiver else { return Ok(Vec::new()) };
-        archiver.lettered(tenant, shard, within).await.map_err(|error| error.to_string())
+    pub async fn lettered(
+        &self,
+        tenant: &TenantId,
+        shard: ShardId,
+        within: (Seq, Seq),
+    ) -> Result<Vec<(Seq, Seq)>, String> {
+        let Some(archiver) = &self.inner.archiver else {
+            return Ok(Vec::new());
+        };
+        archiver
+            .lettered(tenant, shard, within)
+            .await
+            .map_err(|error| error.to_string())
     }
 
     /// How many dead letters there are in the shards of which this node has a replica.
     #[must_use]
     pub fn dead_letter_count(&self) -> usize {
-        self.inner.archiver.as_ref().map_or(0, |archiver| archiver.dead_letter_count())
+        self.inner
+            .archiver
+            .as_ref()
+            .map_or(0, |archiver| archiver.dead_letter_count())
     }
 
     /// Has the committer write dead letters into the lake after all; no names: all of them.
@@ -54,7 +77,10 @@ impl Node {
     /// # Errors
     /// Why none could be tried; why a single one was refused stands in its answer.
     pub async fn replay_dead_letters(&self, names: Vec<String>) -> Result<Vec<Replayed>, String> {
-        self.archiver()?.replay(names).await.map_err(|error| error.to_string())
+        self.archiver()?
+            .replay(names)
+            .await
+            .map_err(|error| error.to_string())
     }
 
     /// Has the committer give dead letters up: their rows are nowhere any longer. `*`: all of them.
@@ -62,7 +88,10 @@ impl Node {
     /// # Errors
     /// Why none could be tried; why a single one was not stands in its answer.
     pub async fn purge_dead_letters(&self, names: Vec<String>) -> Result<Vec<Purged>, String> {
-        self.archiver()?.purge(names).await.map_err(|error| error.to_string())
+        self.archiver()?
+            .purge(names)
+            .await
+            .map_err(|error| error.to_string())
     }
 
     /// Has the committer keep the lake in shape now: what was done, round by round. `dry_run`: only looks for orphans.
@@ -70,7 +99,10 @@ impl Node {
     /// # Errors
     /// When this node has no lake, nobody commits now, or the committer went while it was at it.
     pub async fn maintain(&self, dry_run: bool) -> Result<Vec<UpkeepStep>, String> {
-        self.archiver()?.maintain(dry_run).await.map_err(|error| error.to_string())
+        self.archiver()?
+            .maintain(dry_run)
+            .await
+            .map_err(|error| error.to_string())
     }
 
     /// Has the committer take a tenant's rows out of the lake, or those of one of its actors, with all that is committed
@@ -78,11 +110,21 @@ impl Node {
     ///
     /// # Errors
     /// When this node has no lake, nobody commits now, or what is committed cannot be archived: then nothing is deleted.
-    pub async fn delete(&self, tenant: &TenantId, actor: Option<String>) -> Result<Vec<UpkeepStep>, String> {
-        self.archiver()?.delete(tenant.as_str().to_owned(), actor).await.map_err(|error| error.to_string())
+    pub async fn delete(
+        &self,
+        tenant: &TenantId,
+        actor: Option<String>,
+    ) -> Result<Vec<UpkeepStep>, String> {
+        self.archiver()?
+            .delete(tenant.as_str().to_owned(), actor)
+            .await
+            .map_err(|error| error.to_string())
     }
 
     fn archiver(&self) -> Result<&ArchiverHandle, String> {
-        self.inner.archiver.as_deref().ok_or_else(|| "this node has no lake".to_owned())
+        self.inner
+            .archiver
+            .as_deref()
+            .ok_or_else(|| "this node has no lake".to_owned())
     }
 }

@@ -23,7 +23,11 @@ type Reply = RpcReplyPort<Result<Appended, AppendError>>;
 
 pub(crate) enum Message {
     /// Events to commit.
-    Append { batch: Arc<EventBatch>, permit: Arc<Permit>, reply: Reply },
+    Append {
+        batch: Arc<EventBatch>,
+        permit: Arc<Permit>,
+        reply: Reply,
+    },
     /// Leadership was confirmed: everything older than this term is applied.
     Ready(Term),
     /// Another node leads: what came while nobody did has to go there.
@@ -31,7 +35,10 @@ pub(crate) enum Message {
     /// Leadership could not be confirmed.
     NotReady,
     /// The entry in flight came to an end.
-    Proposed { waiting: Vec<Waiting>, result: Result<(), GroupError> },
+    Proposed {
+        waiting: Vec<Waiting>,
+        result: Result<(), GroupError>,
+    },
     /// Time to let go of old entries.
     Trim,
 }
@@ -80,10 +87,28 @@ impl Actor for ShardActor {
     type State = ShardState;
     type Arguments = ShardArguments;
 
-    async fn pre_start(&self, myself: ActorRef<Message>, arguments: ShardArguments) -> Result<ShardState, ActorProcessingErr> {
-        let ShardArguments { id, me, group, committed, settings } = arguments;
-        let state =
-            ShardState { id, me, group, committed, settings, phase: Phase::Confirming, term: Term(0), pending: Vec::new() };
+    async fn pre_start(
+        &self,
+        myself: ActorRef<Message>,
+        arguments: ShardArguments,
+    ) -> Result<ShardState, ActorProcessingErr> {
+        let ShardArguments {
+            id,
+            me,
+            group,
+            committed,
+            settings,
+        } = arguments;
+        let state = ShardState {
+            id,
+            me,
+            group,
+            committed,
+            settings,
+            phase: Phase::Confirming,
+            term: Term(0),
+            pending: Vec::new(),
+        };
         state.confirm(myself);
         Ok(state)
     }
@@ -95,7 +120,11 @@ impl Actor for ShardActor {
         state: &mut ShardState,
     ) -> Result<(), ActorProcessingErr> {
         match message {
-            Message::Append { batch, permit, reply } => state.admit(batch, permit, reply),
+            Message::Append {
+                batch,
+                permit,
+                reply,
+            } => state.admit(batch, permit, reply),
             Message::Ready(term) => (state.phase, state.term) = (Phase::Idle, term),
             Message::Elsewhere => state.refuse_all(),
             Message::NotReady => {
@@ -103,7 +132,9 @@ impl Actor for ShardActor {
                 state.confirm(myself.clone());
             }
             Message::Proposed { waiting, result } => state.answer(waiting, result, &myself),
-            Message::Trim => trim::run(&state.group, &state.committed, state.settings.hot_retention),
+            Message::Trim => {
+                trim::run(&state.group, &state.committed, state.settings.hot_retention)
+            }
         }
         state.propose_next(myself);
         Ok(())
@@ -128,7 +159,11 @@ impl ShardState {
                 }
             };
             let confirmed = group.read_index().await.is_ok();
-            let message = if confirmed { Message::Ready(term) } else { Message::NotReady };
+            let message = if confirmed {
+                Message::Ready(term)
+            } else {
+                Message::NotReady
+            };
             if !confirmed {
                 tokio::time::sleep(std::time::Duration::from_millis(50)).await;
             }
@@ -140,13 +175,18 @@ impl ShardState {
     /// elected confirms that first.
     fn admit(&mut self, batch: Arc<EventBatch>, permit: Arc<Permit>, reply: Reply) {
         self.pending.push((batch, permit, reply));
-        if self.phase == Phase::Confirming && self.group.leader().is_some_and(|leader| leader != self.me) {
+        if self.phase == Phase::Confirming
+            && self.group.leader().is_some_and(|leader| leader != self.me)
+        {
             self.refuse_all();
         }
     }
 
     fn refuse_all(&mut self) {
-        let refused = AppendError::NotLeader { shard: self.id, leader: self.group.leader().filter(|leader| *leader != self.me) };
+        let refused = AppendError::NotLeader {
+            shard: self.id,
+            leader: self.group.leader().filter(|leader| *leader != self.me),
+        };
         for (_, _, reply) in self.pending.drain(..) {
             drop(reply.send(Err(refused.clone())));
         }
@@ -174,10 +214,18 @@ impl ShardState {
         let state = self.committed.state();
         for (batch, permit, reply) in self.pending.drain(..taken) {
             let (batch, ids) = hashed(batch);
-            let new = |index: &usize| is_new(&state.dedupe, ids[*index]) && mine.insert(ids[*index]);
+            let new =
+                |index: &usize| is_new(&state.dedupe, ids[*index]) && mine.insert(ids[*index]);
             let fresh: Vec<usize> = (0..ids.len()).filter(new).collect();
-            let appended = Appended { events: fresh.len() as u64, duplicates: (ids.len() - fresh.len()) as u64 };
-            waiting.push(Waiting { appended, reply, _permit: permit });
+            let appended = Appended {
+                events: fresh.len() as u64,
+                duplicates: (ids.len() - fresh.len()) as u64,
+            };
+            waiting.push(Waiting {
+                appended,
+                reply,
+                _permit: permit,
+            });
             if fresh.len() == ids.len() {
                 batches.push((batch, ids));
             } else if let Some(rest) = batch.select(&fresh) {
@@ -200,15 +248,25 @@ impl ShardState {
     fn propose(&self, batches: Vec<Hashed>, waiting: Vec<Waiting>, myself: ActorRef<Message>) {
         let (group, committed, term) = (self.group.clone(), Arc::clone(&self.committed), self.term);
         tokio::spawn(async move {
-            let append = proto::LogAppend { batches: batches.iter().map(|(batch, _)| batch.seal()).collect() };
+            let append = proto::LogAppend {
+                batches: batches.iter().map(|(batch, _)| batch.seal()).collect(),
+            };
             let payload = Bytes::from(append.encode_to_vec());
             committed.remember(payload.clone(), batches);
-            let result = group.propose_in(term, EntryKind::Append, payload).await.map(drop);
+            let result = group
+                .propose_in(term, EntryKind::Append, payload)
+                .await
+                .map(drop);
             drop(myself.cast(Message::Proposed { waiting, result }));
         });
     }
 
-    fn answer(&mut self, waiting: Vec<Waiting>, result: Result<(), GroupError>, myself: &ActorRef<Message>) {
+    fn answer(
+        &mut self,
+        waiting: Vec<Waiting>,
+        result: Result<(), GroupError>,
+        myself: &ActorRef<Message>,
+    ) {
         match result {
             Ok(()) => {
                 self.phase = Phase::Idle;
@@ -217,10 +275,18 @@ impl ShardState {
             Err(error) => {
                 self.phase = Phase::Confirming;
                 let failed = match error {
-                    GroupError::NotLeader { leader } => AppendError::NotLeader { shard: self.id, leader },
-                    error => AppendError::Unknown { shard: self.id, reason: error.to_string() },
+                    GroupError::NotLeader { leader } => AppendError::NotLeader {
+                        shard: self.id,
+                        leader,
+                    },
+                    error => AppendError::Unknown {
+                        shard: self.id,
+                        reason: error.to_string(),
+                    },
                 };
-                waiting.into_iter().for_each(|one| drop(one.reply.send(Err(failed.clone()))));
+                waiting
+                    .into_iter()
+                    .for_each(|one| drop(one.reply.send(Err(failed.clone()))));
                 self.confirm(myself.clone());
             }
         }

@@ -31,21 +31,42 @@ pub(crate) struct Ages(VecDeque<Age>);
 impl Ages {
     /// One more entry was applied now.
     pub(crate) fn push(&mut self, (lsn, tail): (Lsn, Seq), bytes: u64) {
-        let is_together = |age: &&mut Age| age.bytes + bytes <= BYTES_MAX && age.applied.elapsed() < TOGETHER;
+        let is_together =
+            |age: &&mut Age| age.bytes + bytes <= BYTES_MAX && age.applied.elapsed() < TOGETHER;
         match self.0.back_mut().filter(is_together) {
-            Some(age) => *age = Age { lsn, tail, bytes: age.bytes + bytes, ..*age },
-            None => self.0.push_back(Age { applied: Instant::now(), lsn, tail, bytes }),
+            Some(age) => {
+                *age = Age {
+                    lsn,
+                    tail,
+                    bytes: age.bytes + bytes,
+                    ..*age
+                }
+            }
+            None => self.0.push_back(Age {
+                applied: Instant::now(),
+                lsn,
+                tail,
+                bytes,
+            }),
         }
     }
 
     /// When the oldest entry was applied of which rows lie at or behind `seq`.
     pub(crate) fn since(&self, seq: Seq) -> Option<Instant> {
-        self.0.iter().find(|age| age.tail > seq).map(|age| age.applied)
+        self.0
+            .iter()
+            .find(|age| age.tail > seq)
+            .map(|age| age.applied)
     }
 
     /// Bytes of entries of which rows lie at or behind `seq`.
     pub(crate) fn bytes_behind(&self, seq: Seq) -> u64 {
-        self.0.iter().rev().take_while(|age| age.tail > seq).map(|age| age.bytes).sum()
+        self.0
+            .iter()
+            .rev()
+            .take_while(|age| age.tail > seq)
+            .map(|age| age.bytes)
+            .sum()
     }
 
     /// Forgets entries that are all older than `kept` and end at or before `archived`: the last of them.
@@ -74,7 +95,10 @@ mod tests {
     fn an_age_counts_whole_until_the_last_of_its_rows_is_archived() {
         let ages = three();
         let waits = |seq| ages.bytes_behind(Seq(seq));
-        assert_eq!((waits(1), waits(20), waits(30), waits(31)), (BYTES_MAX + 30, BYTES_MAX + 30, BYTES_MAX, 0));
+        assert_eq!(
+            (waits(1), waits(20), waits(30), waits(31)),
+            (BYTES_MAX + 30, BYTES_MAX + 30, BYTES_MAX, 0)
+        );
         assert_eq!(ages.since(Seq(31)), None);
         assert!(ages.since(Seq(1)) <= ages.since(Seq(21)));
     }
@@ -83,10 +107,27 @@ mod tests {
     fn nothing_goes_that_is_young_or_not_archived() {
         let mut ages = three();
         assert_eq!(ages.forget(Duration::from_secs(3_600), Seq(31)), None);
-        ages.0.iter_mut().for_each(|age| age.applied -= 2 * TOGETHER);
-        assert_eq!(ages.forget(TOGETHER, Seq(20)), None, "a part of the first is not archived");
-        assert_eq!(ages.forget(2 * TOGETHER, Seq(31)), None, "its last entry may be younger than its first");
-        assert_eq!(ages.forget(TOGETHER, Seq(30)).map(|age| (age.lsn, age.tail)), Some((Lsn(2), Seq(21))));
-        assert_eq!(ages.forget(TOGETHER, Seq(31)).map(|age| age.lsn), Some(Lsn(3)));
+        ages.0
+            .iter_mut()
+            .for_each(|age| age.applied -= 2 * TOGETHER);
+        assert_eq!(
+            ages.forget(TOGETHER, Seq(20)),
+            None,
+            "a part of the first is not archived"
+        );
+        assert_eq!(
+            ages.forget(2 * TOGETHER, Seq(31)),
+            None,
+            "its last entry may be younger than its first"
+        );
+        assert_eq!(
+            ages.forget(TOGETHER, Seq(30))
+                .map(|age| (age.lsn, age.tail)),
+            Some((Lsn(2), Seq(21)))
+        );
+        assert_eq!(
+            ages.forget(TOGETHER, Seq(31)).map(|age| age.lsn),
+            Some(Lsn(3))
+        );
     }
 }

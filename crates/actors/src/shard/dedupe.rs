@@ -83,7 +83,11 @@ mod tests {
     fn a_generation_is_as_large_as_its_table() {
         let mut dedupe = Dedupe::default();
         (0..DEDUPE_IDS_MAX as u128 / 2).for_each(|id| dedupe.insert(id << 57 | id));
-        assert_eq!(dedupe.young.capacity(), DEDUPE_IDS_MAX / 2, "one more would double it");
+        assert_eq!(
+            dedupe.young.capacity(),
+            DEDUPE_IDS_MAX / 2,
+            "one more would double it"
+        );
     }
 
     #[test]

@@ -77,24 +77,39 @@ impl State {
     }
 
     fn weigh_backlog(&mut self) {
-        self.backlog.set(self.ages.bytes_behind(self.positions.archived()));
+        self.backlog
+            .set(self.ages.bytes_behind(self.positions.archived()));
     }
 
     fn mark(&mut self, lsn: Lsn) {
         let (archived, staged) = (self.positions.archived(), self.positions.staged());
-        let (files, letters) = (self.staged.iter().cloned().collect(), Arc::clone(&self.letters));
-        self.marks.push_back(Mark { lsn, archived, staged, files, letters });
+        let (files, letters) = (
+            self.staged.iter().cloned().collect(),
+            Arc::clone(&self.letters),
+        );
+        self.marks.push_back(Mark {
+            lsn,
+            archived,
+            staged,
+            files,
+            letters,
+        });
     }
 
     /// Of what is archived, marks keep the ranges alone: files are tens of kilobytes for each, ten minutes of the log are
     /// thousands of them, and who commits goes by the lake's watermark, below which nobody asks for files.
     fn let_go_of_files(&mut self, archived: Seq) {
         let files = self.marks.iter_mut().flat_map(|mark| &mut mark.files);
-        files.filter(|range| range.to_seq <= archived).for_each(|range| range.files = Arc::clone(&self.no_files));
+        files
+            .filter(|range| range.to_seq <= archived)
+            .for_each(|range| range.files = Arc::clone(&self.no_files));
     }
 
     fn raise_trimmed(&mut self) {
-        let trimmed = self.floor.min(self.positions.archived()).max(self.positions.trimmed());
+        let trimmed = self
+            .floor
+            .min(self.positions.archived())
+            .max(self.positions.trimmed());
         self.positions.set_trimmed(trimmed);
     }
 
@@ -108,8 +123,16 @@ impl State {
 
 impl Committed {
     pub(crate) fn new(backlog: Backlog) -> Self {
-        let (state, positions) = (Mutex::new(State::new(backlog.clone())), watch::Sender::new(Positions::default()));
-        Self { state, positions, proposed: Mutex::default(), backlog }
+        let (state, positions) = (
+            Mutex::new(State::new(backlog.clone())),
+            watch::Sender::new(Positions::default()),
+        );
+        Self {
+            state,
+            positions,
+            proposed: Mutex::default(),
+            backlog,
+        }
     }
 
     pub(crate) fn state(&self) -> MutexGuard<'_, State> {
@@ -127,7 +150,9 @@ impl Committed {
 
     fn recall(&self, payload: &Bytes) -> Option<Vec<Hashed>> {
         let mut proposed = self.proposed.lock().unwrap_or_else(PoisonError::into_inner);
-        proposed.take_if(|(bytes, _)| bytes == payload).map(|(_, batches)| batches)
+        proposed
+            .take_if(|(bytes, _)| bytes == payload)
+            .map(|(_, batches)| batches)
     }
 
     fn publish(&self) {
@@ -159,14 +184,23 @@ impl StateMachine for Machine {
             EntryKind::Control => false,
         };
         self.committed.publish();
-        if accepted { Bytes::from_static(ACCEPTED) } else { Bytes::new() }
+        if accepted {
+            Bytes::from_static(ACCEPTED)
+        } else {
+            Bytes::new()
+        }
     }
 
     fn snapshot(&self, at: Lsn) -> io::Result<Bytes> {
         let tail = self.store.next_seq_after(at).map_err(io::Error::other)?;
         let mut state = self.committed.state();
         let (archived_seq, staged_seq) = (Seq::FIRST.0, Seq::FIRST.0);
-        let mut snapshot = proto::ShardSnapshot { tail_seq: tail.0, archived_seq, staged_seq, ..proto::ShardSnapshot::default() };
+        let mut snapshot = proto::ShardSnapshot {
+            tail_seq: tail.0,
+            archived_seq,
+            staged_seq,
+            ..proto::ShardSnapshot::default()
+        };
         if let Some(mark) = state.marked(at) {
             (snapshot.archived_seq, snapshot.staged_seq) = (mark.archived.0, mark.staged.0);
             snapshot.staged = mark.files.iter().map(StagedFiles::to_proto).collect();
@@ -184,7 +218,11 @@ impl StateMachine for Machine {
         state.positions.set_archived(Seq(snapshot.archived_seq));
         state.floor = first;
         state.raise_trimmed();
-        state.staged = snapshot.staged.into_iter().map(StagedFiles::from_proto).collect();
+        state.staged = snapshot
+            .staged
+            .into_iter()
+            .map(StagedFiles::from_proto)
+            .collect();
         state.letters = Arc::new(snapshot.dead_letters);
         state.mark(Lsn(0));
         self.recollect(&mut state, first)?;
@@ -201,16 +239,24 @@ impl Machine {
         const STEP_BYTES: usize = 4 * 1024 * 1024;
         let (mut next, mut tail) = (Lsn(0), first);
         while tail < state.positions.tail() {
-            let records = self.store.records(next, Lsn(i64::MAX.cast_unsigned()), STEP_BYTES).map_err(io::Error::other)?;
+            let records = self
+                .store
+                .records(next, Lsn(i64::MAX.cast_unsigned()), STEP_BYTES)
+                .map_err(io::Error::other)?;
             let Some(last) = records.last() else { break };
             next = Lsn(last.lsn.0 + 1);
-            for record in records.iter().filter(|record| record.kind == EntryKind::Append) {
+            for record in records
+                .iter()
+                .filter(|record| record.kind == EntryKind::Append)
+            {
                 for (batch, ids) in open_all(&record.payload) {
                     ids.into_iter().for_each(|id| state.dedupe.insert(id));
                     tail = tail.advanced_by(batch.header().rows);
                 }
                 if tail <= state.positions.tail() {
-                    state.ages.push((record.lsn, tail), record.payload.len() as u64);
+                    state
+                        .ages
+                        .push((record.lsn, tail), record.payload.len() as u64);
                 }
             }
         }
@@ -218,12 +264,17 @@ impl Machine {
     }
 
     fn append(&self, lsn: Lsn, payload: &Bytes) -> bool {
-        let batches = self.committed.recall(payload).unwrap_or_else(|| open_all(payload));
+        let batches = self
+            .committed
+            .recall(payload)
+            .unwrap_or_else(|| open_all(payload));
         let mut state = self.committed.state();
         for (batch, ids) in batches {
             let first = state.positions.tail();
             ids.into_iter().for_each(|id| state.dedupe.insert(id));
-            state.positions.set_tail(first.advanced_by(batch.header().rows));
+            state
+                .positions
+                .set_tail(first.advanced_by(batch.header().rows));
             state.recent.push(first, batch);
         }
         let tail = state.positions.tail();
@@ -234,10 +285,12 @@ impl Machine {
     }
 
     fn staged(&self, lsn: Lsn, payload: &Bytes) -> bool {
-        let staged = proto::Staged::decode(payload.clone()).expect("invariant: the log holds what was proposed");
+        let staged = proto::Staged::decode(payload.clone())
+            .expect("invariant: the log holds what was proposed");
         let range = StagedFiles::from_proto(staged);
         let mut state = self.committed.state();
-        let next = range.from_seq == state.positions.staged() && range.to_seq <= state.positions.tail();
+        let next =
+            range.from_seq == state.positions.staged() && range.to_seq <= state.positions.tail();
         if next {
             state.positions.set_staged(range.to_seq);
             if let Some(letter) = &range.letter {
@@ -251,9 +304,16 @@ impl Machine {
 
     /// By the file, so that a node which has not seen the last change is refused.
     fn letter_changed(&self, lsn: Lsn, payload: &Bytes) -> bool {
-        let change = proto::DeadLetterChange::decode(payload.clone()).expect("invariant: the log holds what was proposed");
+        let change = proto::DeadLetterChange::decode(payload.clone())
+            .expect("invariant: the log holds what was proposed");
         let mut state = self.committed.state();
-        let Some(at) = state.letters.iter().position(|letter| letter.file == change.file) else { return false };
+        let Some(at) = state
+            .letters
+            .iter()
+            .position(|letter| letter.file == change.file)
+        else {
+            return false;
+        };
         let letters = Arc::make_mut(&mut state.letters);
         match change.now {
             Some(now) => letters[at] = now,
@@ -264,7 +324,8 @@ impl Machine {
     }
 
     fn archived(&self, lsn: Lsn, payload: &Bytes) -> bool {
-        let archived = proto::Archived::decode(payload.clone()).expect("invariant: the log holds what was proposed");
+        let archived = proto::Archived::decode(payload.clone())
+            .expect("invariant: the log holds what was proposed");
         let to = Seq(archived.to_seq_exclusive);
         let mut state = self.committed.state();
         let forward = to > state.positions.archived() && to <= state.positions.staged();
@@ -281,13 +342,20 @@ impl Machine {
 }
 
 fn open_all(payload: &Bytes) -> Vec<Hashed> {
-    let append = proto::LogAppend::decode(payload.clone()).expect("invariant: the store checks every entry's checksum");
-    let open = |sealed| hashed(Arc::new(EventBatch::open(sealed).expect("invariant: the store checks every entry's checksum")));
+    let append = proto::LogAppend::decode(payload.clone())
+        .expect("invariant: the store checks every entry's checksum");
+    let open = |sealed| {
+        hashed(Arc::new(
+            EventBatch::open(sealed).expect("invariant: the store checks every entry's checksum"),
+        ))
+    };
     append.batches.iter().map(open).collect()
 }
 
 pub(crate) fn hashed(batch: Arc<EventBatch>) -> Hashed {
-    let ids = batch.id_hashes().expect("invariant: a batch was checked at birth");
+    let ids = batch
+        .id_hashes()
+        .expect("invariant: a batch was checked at birth");
     (batch, ids)
 }
 

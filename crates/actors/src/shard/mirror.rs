@@ -20,7 +20,10 @@ pub(crate) struct Mirror {
 
 impl Mirror {
     pub(crate) fn new() -> Arc<Self> {
-        Arc::new(Self { positions: watch::Sender::new(Positions::default()), is_asking: AtomicBool::new(false) })
+        Arc::new(Self {
+            positions: watch::Sender::new(Positions::default()),
+            is_asking: AtomicBool::new(false),
+        })
     }
 
     pub(super) fn positions(&self) -> Positions {

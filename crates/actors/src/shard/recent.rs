@@ -22,20 +22,32 @@ impl Recent {
         self.bytes += batch.memory_bytes();
         self.blocks.push_back((first_seq, batch));
         while self.bytes > RECENT_BYTES_MAX && self.blocks.len() > 1 {
-            let gone = self.blocks.pop_front().map_or(0, |(_, batch)| batch.memory_bytes());
+            let gone = self
+                .blocks
+                .pop_front()
+                .map_or(0, |(_, batch)| batch.memory_bytes());
             self.bytes -= gone;
         }
     }
 
     /// A page, when everything from `request.from_seq` on is here; else it must come from the disk.
     pub(crate) fn read(&self, request: &ScanRequest) -> Option<Page> {
-        let start = self.blocks.partition_point(|(first, batch)| end(*first, batch) <= request.from_seq);
-        let mut page = Page { blocks: Vec::new(), next: request.from_seq };
+        let start = self
+            .blocks
+            .partition_point(|(first, batch)| end(*first, batch) <= request.from_seq);
+        let mut page = Page {
+            blocks: Vec::new(),
+            next: request.from_seq,
+        };
         if self.blocks.get(start)?.0 > request.from_seq {
             return None;
         }
         let mut bytes = 0;
-        for (first, batch) in self.blocks.range(start..).take_while(|(first, _)| *first < request.to_seq_exclusive) {
+        for (first, batch) in self
+            .blocks
+            .range(start..)
+            .take_while(|(first, _)| *first < request.to_seq_exclusive)
+        {
             if request.may_match(batch.header()) {
                 bytes += batch.body().len();
                 if bytes > request.bytes_max && !page.blocks.is_empty() {
@@ -78,11 +90,23 @@ mod tests {
         recent.push(Seq(10), batch("a", 3));
         recent.push(Seq(13), batch("b", 2));
         recent.push(Seq(15), batch("a", 1));
-        let request = ScanRequest { tenant: Some(TenantId::new("a").expect("a tenant")), ..ScanRequest::from(Seq(11)) };
+        let request = ScanRequest {
+            tenant: Some(TenantId::new("a").expect("a tenant")),
+            ..ScanRequest::from(Seq(11))
+        };
         let page = recent.read(&request).expect("in memory");
-        assert_eq!(page.blocks.iter().map(|(first, _)| first.0).collect::<Vec<_>>(), [10, 15]);
+        assert_eq!(
+            page.blocks
+                .iter()
+                .map(|(first, _)| first.0)
+                .collect::<Vec<_>>(),
+            [10, 15]
+        );
         assert_eq!(page.next, Seq(16));
-        let only_b = ScanRequest { to_seq_exclusive: Seq(15), ..ScanRequest::from(Seq(13)) };
+        let only_b = ScanRequest {
+            to_seq_exclusive: Seq(15),
+            ..ScanRequest::from(Seq(13))
+        };
         assert_eq!(recent.read(&only_b).expect("in memory").next, Seq(15));
     }
 
@@ -92,12 +116,23 @@ mod tests {
         const ROWS: usize = 1_000;
         let (mut recent, small) = (Recent::default(), batch("a", ROWS));
         let places = small.memory_bytes() - small.body().len();
-        assert!(places > small.body().len(), "{places} bytes beside {}", small.body().len());
+        assert!(
+            places > small.body().len(),
+            "{places} bytes beside {}",
+            small.body().len()
+        );
         for n in 0..2 * RECENT_BYTES_MAX / small.memory_bytes() {
             recent.push(Seq((1 + n * ROWS) as u64), Arc::clone(&small));
         }
-        let held: usize = recent.blocks.iter().map(|(_, batch)| batch.memory_bytes()).sum();
-        assert!(held <= RECENT_BYTES_MAX && held + small.memory_bytes() > RECENT_BYTES_MAX, "{held} bytes are held");
+        let held: usize = recent
+            .blocks
+            .iter()
+            .map(|(_, batch)| batch.memory_bytes())
+            .sum();
+        assert!(
+            held <= RECENT_BYTES_MAX && held + small.memory_bytes() > RECENT_BYTES_MAX,
+            "{held} bytes are held"
+        );
     }
 
     #[test]

@@ -67,7 +67,10 @@ impl Replica {
     pub fn archive_lag(&self) -> Duration {
         let state = self.committed.state();
         let archived = state.positions.archived();
-        state.ages.since(archived).map_or(Duration::ZERO, |since| since.elapsed())
+        state
+            .ages
+            .since(archived)
+            .map_or(Duration::ZERO, |since| since.elapsed())
     }
 
     /// What it knows of its group.
@@ -121,26 +124,51 @@ impl Replica {
 
     /// Why this node does not do what a leader does.
     pub(crate) fn not_leader(&self) -> GroupError {
-        GroupError::NotLeader { leader: self.group.leader().filter(|leader| *leader != self.me) }
+        GroupError::NotLeader {
+            leader: self.group.leader().filter(|leader| *leader != self.me),
+        }
     }
 
     /// Appends if this node leads; returns when the events are committed.
     ///
     /// # Errors
     /// [`AppendError`]; only `Unknown` may have written something.
-    pub(crate) async fn append(&self, batch: Arc<EventBatch>, permit: Arc<Permit>) -> Result<Appended, AppendError> {
+    pub(crate) async fn append(
+        &self,
+        batch: Arc<EventBatch>,
+        permit: Arc<Permit>,
+    ) -> Result<Appended, AppendError> {
         let shard = self.id;
         if self.disk.is_full() {
-            return Err(AppendError::DiskFull { shard, retry_after: DISK_FULL_RETRY });
+            return Err(AppendError::DiskFull {
+                shard,
+                retry_after: DISK_FULL_RETRY,
+            });
         }
         if let Err(full) = self.backlog.check() {
-            return Err(AppendError::ArchiveBehind { shard, reason: full.to_string(), retry_after: full.retry_after });
+            return Err(AppendError::ArchiveBehind {
+                shard,
+                reason: full.to_string(),
+                retry_after: full.retry_after,
+            });
         }
-        let unknown = |reason: &str| Err(AppendError::Unknown { shard, reason: reason.to_owned() });
-        let message = |reply| Message::Append { batch, permit, reply };
+        let unknown = |reason: &str| {
+            Err(AppendError::Unknown {
+                shard,
+                reason: reason.to_owned(),
+            })
+        };
+        let message = |reply| Message::Append {
+            batch,
+            permit,
+            reply,
+        };
         match self.actor.call(message, Some(APPEND_DEADLINE)).await {
             Ok(CallResult::Success(result)) => result,
-            Ok(CallResult::Timeout) if self.disk.is_full() => Err(AppendError::DiskFull { shard, retry_after: DISK_FULL_RETRY }),
+            Ok(CallResult::Timeout) if self.disk.is_full() => Err(AppendError::DiskFull {
+                shard,
+                retry_after: DISK_FULL_RETRY,
+            }),
             Ok(CallResult::Timeout) => unknown("no commit within the deadline"),
             Ok(CallResult::SenderError) => unknown("the shard stopped before it answered"),
             Err(_not_sent) => Err(AppendError::Stopped { shard }),
@@ -152,7 +180,10 @@ impl Replica {
     /// # Errors
     /// [`ReadError::NoLeader`] when leadership cannot be confirmed.
     pub(crate) async fn read_index(&self) -> Result<Positions, ReadError> {
-        self.group.read_index().await.map_err(|error| ReadError::NoLeader(error.to_string()))?;
+        self.group
+            .read_index()
+            .await
+            .map_err(|error| ReadError::NoLeader(error.to_string()))?;
         Ok(self.positions())
     }
 
@@ -163,7 +194,10 @@ impl Replica {
     pub(crate) async fn read(&self, mut request: ScanRequest) -> Result<Page, ReadError> {
         request.to_seq_exclusive = self.applied(request.to_seq_exclusive).await?;
         if request.from_seq >= request.to_seq_exclusive {
-            return Ok(Page { blocks: Vec::new(), next: request.from_seq });
+            return Ok(Page {
+                blocks: Vec::new(),
+                next: request.from_seq,
+            });
         }
         let from_memory = self.committed.state().recent.read(&request);
         if let Some(page) = from_memory {
@@ -171,21 +205,28 @@ impl Replica {
         }
         self.durable(request.to_seq_exclusive).await?;
         let store = self.store.clone();
-        tokio::task::spawn_blocking(move || scan(&store, &request)).await.map_err(|_joined| ReadError::Stopped)?
+        tokio::task::spawn_blocking(move || scan(&store, &request))
+            .await
+            .map_err(|_joined| ReadError::Stopped)?
     }
 
     /// Headers of committed batches that may match, with the number of their first event; no batch is opened.
     ///
     /// # Errors
     /// [`ReadError`].
-    pub(crate) async fn heads(&self, mut request: ScanRequest) -> Result<Vec<(Seq, proto::BatchHeader)>, ReadError> {
+    pub(crate) async fn heads(
+        &self,
+        mut request: ScanRequest,
+    ) -> Result<Vec<(Seq, proto::BatchHeader)>, ReadError> {
         request.to_seq_exclusive = self.applied(request.to_seq_exclusive).await?;
         if request.from_seq >= request.to_seq_exclusive {
             return Ok(Vec::new());
         }
         self.durable(request.to_seq_exclusive).await?;
         let store = self.store.clone();
-        let heads = tokio::task::spawn_blocking(move || store.heads(&request)).await.map_err(|_joined| ReadError::Stopped)?;
+        let heads = tokio::task::spawn_blocking(move || store.heads(&request))
+            .await
+            .map_err(|_joined| ReadError::Stopped)?;
         Ok(heads?)
     }
 
@@ -195,8 +236,14 @@ impl Replica {
             return Ok(self.positions().tail());
         }
         let mut positions = self.watch();
-        let behind = || ReadError::NoLeader(format!("this replica is behind: {} of {to}", self.positions().tail()));
-        match tokio::time::timeout(READ_DEADLINE, positions.wait_for(|now| now.tail() >= to)).await {
+        let behind = || {
+            ReadError::NoLeader(format!(
+                "this replica is behind: {} of {to}",
+                self.positions().tail()
+            ))
+        };
+        match tokio::time::timeout(READ_DEADLINE, positions.wait_for(|now| now.tail() >= to)).await
+        {
             Ok(Ok(_)) => Ok(to),
             Ok(Err(_closed)) => Err(ReadError::Stopped),
             Err(_late) => Err(behind()),
@@ -209,7 +256,9 @@ impl Replica {
         let end = Instant::now() + READ_DEADLINE;
         while self.store.stats()?.next_seq < to {
             if Instant::now() > end {
-                return Err(ReadError::NoLeader("this replica's disk is behind".to_owned()));
+                return Err(ReadError::NoLeader(
+                    "this replica's disk is behind".to_owned(),
+                ));
             }
             tokio::time::sleep(LOOK_AGAIN).await;
         }
@@ -228,8 +277,12 @@ impl Replica {
 fn scan(store: &Store, request: &ScanRequest) -> Result<Page, ReadError> {
     let page = store.scan(request)?;
     let open = |block: &watershed_hot::Block| {
-        let batch = EventBatch::open(&block.batch).expect("invariant: the store checks every entry's checksum");
+        let batch = EventBatch::open(&block.batch)
+            .expect("invariant: the store checks every entry's checksum");
         (block.first_seq, Arc::new(batch))
     };
-    Ok(Page { blocks: page.blocks.iter().map(open).collect(), next: page.next_seq })
+    Ok(Page {
+        blocks: page.blocks.iter().map(open).collect(),
+        next: page.next_seq,
+    })
 }

@@ -37,7 +37,11 @@ pub(super) enum Message {
     /// Its client went.
     Leave(u64, TenantId),
     /// What came in a shard, or nothing; the answer is where to read on, none when nobody sleeps there any more.
-    Came(ShardId, Option<Result<Page, ReadError>>, RpcReplyPort<Option<Seq>>),
+    Came(
+        ShardId,
+        Option<Result<Page, ReadError>>,
+        RpcReplyPort<Option<Seq>>,
+    ),
 }
 
 impl ractor::Message for Message {}
@@ -74,19 +78,40 @@ pub(super) struct Place {
 
 impl Drop for Place {
     fn drop(&mut self) {
-        drop(self.hub.actor.cast(Message::Leave(self.id, self.tenant.clone())));
+        drop(
+            self.hub
+                .actor
+                .cast(Message::Leave(self.id, self.tenant.clone())),
+        );
     }
 }
 
 impl Hub {
-    pub(crate) async fn start(shards: Vec<ShardHandle>, supervisor: ActorCell) -> Result<Self, ractor::SpawnErr> {
-        let state = State { shards, watched: BTreeMap::new(), sleepers: HashMap::new(), tenants: HashMap::new() };
-        Ok(Self { actor: HubActor::spawn_linked(None, HubActor, state, supervisor).await?.0, ids: Arc::default() })
+    pub(crate) async fn start(
+        shards: Vec<ShardHandle>,
+        supervisor: ActorCell,
+    ) -> Result<Self, ractor::SpawnErr> {
+        let state = State {
+            shards,
+            watched: BTreeMap::new(),
+            sleepers: HashMap::new(),
+            tenants: HashMap::new(),
+        };
+        Ok(Self {
+            actor: HubActor::spawn_linked(None, HubActor, state, supervisor)
+                .await?
+                .0,
+            ids: Arc::default(),
+        })
     }
 
     /// A place for a stream that will sleep, now and then.
     pub(super) fn place(&self, tenant: TenantId) -> Place {
-        Place { hub: self.clone(), id: self.ids.fetch_add(1, Ordering::Relaxed), tenant }
+        Place {
+            hub: self.clone(),
+            id: self.ids.fetch_add(1, Ordering::Relaxed),
+            tenant,
+        }
     }
 
     pub(crate) async fn stop(&self) {
@@ -97,11 +122,18 @@ impl Hub {
 impl Place {
     /// `false` when the stream has to read on first.
     pub(super) async fn sleep(&self, sleeper: Sleeper) -> Result<bool, ReadError> {
-        called(self.hub.actor.call(|reply| Message::Sleep(self.id, sleeper, reply), None).await)
+        called(
+            self.hub
+                .actor
+                .call(|reply| Message::Sleep(self.id, sleeper, reply), None)
+                .await,
+        )
     }
 }
 
-pub(super) fn called<T>(answer: Result<CallResult<T>, ractor::MessagingErr<Message>>) -> Result<T, ReadError> {
+pub(super) fn called<T>(
+    answer: Result<CallResult<T>, ractor::MessagingErr<Message>>,
+) -> Result<T, ReadError> {
     match answer {
         Ok(CallResult::Success(answer)) => Ok(answer),
         Ok(CallResult::Timeout | CallResult::SenderError) | Err(_) => Err(ReadError::Stopped),
@@ -113,11 +145,20 @@ impl Actor for HubActor {
     type State = State;
     type Arguments = State;
 
-    async fn pre_start(&self, _: ActorRef<Message>, state: State) -> Result<State, ActorProcessingErr> {
+    async fn pre_start(
+        &self,
+        _: ActorRef<Message>,
+        state: State,
+    ) -> Result<State, ActorProcessingErr> {
         Ok(state)
     }
 
-    async fn handle(&self, me: ActorRef<Message>, message: Message, state: &mut State) -> Result<(), ActorProcessingErr> {
+    async fn handle(
+        &self,
+        me: ActorRef<Message>,
+        message: Message,
+        state: &mut State,
+    ) -> Result<(), ActorProcessingErr> {
         match message {
             Message::Sleep(id, sleeper, reply) => drop(reply.send(state.sleep(id, sleeper, &me))),
             Message::Leave(id, tenant) => state.leave(id, &tenant),
@@ -129,7 +170,11 @@ impl Actor for HubActor {
 
 impl State {
     fn sleep(&mut self, id: u64, sleeper: Sleeper, me: &ActorRef<Message>) -> bool {
-        let is_behind = |cursor: &Cursor| self.watched.get(&cursor.shard).is_some_and(|watched| watched.at > cursor.next);
+        let is_behind = |cursor: &Cursor| {
+            self.watched
+                .get(&cursor.shard)
+                .is_some_and(|watched| watched.at > cursor.next)
+        };
         if sleeper.cursors.iter().any(is_behind) {
             return false;
         }
@@ -137,7 +182,10 @@ impl State {
         for cursor in &sleeper.cursors {
             self.watch(cursor, me);
         }
-        self.tenants.entry(sleeper.tenant.clone()).or_default().insert(id, Arc::clone(&sleeper.filter));
+        self.tenants
+            .entry(sleeper.tenant.clone())
+            .or_default()
+            .insert(id, Arc::clone(&sleeper.filter));
         self.sleepers.insert(id, sleeper);
         true
     }
@@ -146,14 +194,28 @@ impl State {
         if let Some(watched) = self.watched.get_mut(&cursor.shard) {
             watched.sleepers += 1;
         } else if let Some(shard) = self.shards.iter().find(|shard| shard.id() == cursor.shard) {
-            self.watched.insert(cursor.shard, Watched { at: cursor.next, sleepers: 1 });
-            tokio::spawn(Watch { shard: shard.clone(), hub: me.clone() }.run(cursor.next));
+            self.watched.insert(
+                cursor.shard,
+                Watched {
+                    at: cursor.next,
+                    sleepers: 1,
+                },
+            );
+            tokio::spawn(
+                Watch {
+                    shard: shard.clone(),
+                    hub: me.clone(),
+                }
+                .run(cursor.next),
+            );
         }
     }
 
     fn leave(&mut self, id: u64, tenant: &TenantId) {
         self.take(id);
-        let Some(index) = self.tenants.get_mut(tenant) else { return };
+        let Some(index) = self.tenants.get_mut(tenant) else {
+            return;
+        };
         index.remove(id);
         if index.is_empty() {
             self.tenants.remove(tenant);
@@ -186,7 +248,9 @@ impl State {
     }
 
     fn read(&mut self, shard: ShardId, page: &Page) {
-        let Some(at) = self.watched.get(&shard).map(|watched| watched.at) else { return };
+        let Some(at) = self.watched.get(&shard).map(|watched| watched.at) else {
+            return;
+        };
         for (first, batch) in &page.blocks {
             self.held_against(shard, at, *first, batch);
         }
@@ -194,7 +258,9 @@ impl State {
             watched.at = page.next.max(at);
         }
         if at.0 / PASSED_OVER_MAX != page.next.0 / PASSED_OVER_MAX {
-            self.wake_all(shard, |cursor| page.next.0 - cursor.next.0.min(page.next.0) >= PASSED_OVER_MAX);
+            self.wake_all(shard, |cursor| {
+                page.next.0 - cursor.next.0.min(page.next.0) >= PASSED_OVER_MAX
+            });
         }
     }
 
@@ -203,7 +269,9 @@ impl State {
         let mut found = Vec::new();
         for index in 0..batch.len() {
             let seq = Seq(first.0 + index as u64);
-            let Some(filters) = self.tenants.get(batch.tenant()) else { return };
+            let Some(filters) = self.tenants.get(batch.tenant()) else {
+                return;
+            };
             if seq < at {
                 continue;
             }
@@ -219,14 +287,24 @@ impl State {
 
     /// Wakes a stream for an event, unless it has seen it.
     fn wake(&mut self, id: u64, shard: ShardId, seq: Seq) {
-        let wants = |sleeper: &Sleeper| sleeper.cursors.iter().any(|one| one.shard == shard && one.next <= seq);
+        let wants = |sleeper: &Sleeper| {
+            sleeper
+                .cursors
+                .iter()
+                .any(|one| one.shard == shard && one.next <= seq)
+        };
         if !self.sleepers.get(&id).is_some_and(wants) {
             return;
         }
-        let Some(Sleeper { cursors, wake, .. }) = self.take(id) else { return };
+        let Some(Sleeper { cursors, wake, .. }) = self.take(id) else {
+            return;
+        };
         let on = |Cursor { shard: other, next }| {
             let read = self.watched.get(&other).map_or(next, |watched| watched.at);
-            Cursor { shard: other, next: next.max(if other == shard { seq } else { read }) }
+            Cursor {
+                shard: other,
+                next: next.max(if other == shard { seq } else { read }),
+            }
         };
         drop(wake.send(cursors.into_iter().map(on).collect()));
     }
@@ -234,7 +312,10 @@ impl State {
     /// Wakes those who sleep on a shard, where they are.
     fn wake_all(&mut self, shard: ShardId, which: impl Fn(&Cursor) -> bool) {
         let is = |cursor: &&Cursor| cursor.shard == shard && which(cursor);
-        let sleeping = self.sleepers.iter().filter_map(|(id, sleeper)| Some((*id, sleeper.cursors.iter().find(is)?.next)));
+        let sleeping = self
+            .sleepers
+            .iter()
+            .filter_map(|(id, sleeper)| Some((*id, sleeper.cursors.iter().find(is)?.next)));
         for (id, next) in sleeping.collect::<Vec<_>>() {
             let read = self.watched.get(&shard).map_or(next, |watched| watched.at);
             self.wake(id, shard, next.max(read));

@@ -32,7 +32,14 @@ enum Part {
 }
 
 /// Traces, sessions and names before topics, of which one may mean any number of events; then services and types.
-const PLACES: [Part; 6] = [Part::Values(3), Part::Values(4), Part::Values(1), Part::Topics, Part::Values(2), Part::Values(0)];
+const PLACES: [Part; 6] = [
+    Part::Values(3),
+    Part::Values(4),
+    Part::Values(1),
+    Part::Topics,
+    Part::Values(2),
+    Part::Values(0),
+];
 
 impl Index {
     pub(super) fn is_empty(&self) -> bool {
@@ -46,25 +53,43 @@ impl Index {
         }
         match part(&filter) {
             Part::Values(place) => values(&filter, place).for_each(|value| {
-                self.values[place].entry(value.as_str().into()).or_default().insert(id);
+                self.values[place]
+                    .entry(value.as_str().into())
+                    .or_default()
+                    .insert(id);
             }),
-            Part::Topics => filter.topics.iter().for_each(|pattern| self.topics.insert(pattern, id)),
+            Part::Topics => filter
+                .topics
+                .iter()
+                .for_each(|pattern| self.topics.insert(pattern, id)),
             Part::Everything => drop(self.everything.insert(id)),
         }
         self.filters.insert(id, filter);
     }
 
     pub(super) fn remove(&mut self, id: u64) {
-        let Some(filter) = self.filters.remove(&id) else { return };
+        let Some(filter) = self.filters.remove(&id) else {
+            return;
+        };
         match part(&filter) {
-            Part::Values(place) => values(&filter, place).for_each(|value| forget(&mut self.values[place], value, id)),
-            Part::Topics => filter.topics.iter().for_each(|pattern| self.topics.remove(pattern, id)),
+            Part::Values(place) => {
+                values(&filter, place).for_each(|value| forget(&mut self.values[place], value, id))
+            }
+            Part::Topics => filter
+                .topics
+                .iter()
+                .for_each(|pattern| self.topics.remove(pattern, id)),
             Part::Everything => drop(self.everything.remove(&id)),
         }
     }
 
     /// The streams that want an event of a batch, each once.
-    pub(super) fn find(&self, batch: &EventBatch, row: usize, found: &mut Vec<u64>) -> Result<(), Malformed> {
+    pub(super) fn find(
+        &self,
+        batch: &EventBatch,
+        row: usize,
+        found: &mut Vec<u64>,
+    ) -> Result<(), Malformed> {
         found.clear();
         found.extend(&self.everything);
         if self.everything.len() == self.filters.len() {
@@ -100,16 +125,28 @@ fn part(filter: &Filter) -> Part {
         Part::Topics => !filter.topics.is_empty(),
         Part::Everything => true,
     };
-    let nothing = filter.any_of.iter().position(|any| any.as_ref().is_some_and(std::collections::HashSet::is_empty));
-    nothing.map(Part::Values).or_else(|| PLACES.into_iter().find(has)).unwrap_or(Part::Everything)
+    let nothing = filter.any_of.iter().position(|any| {
+        any.as_ref()
+            .is_some_and(std::collections::HashSet::is_empty)
+    });
+    nothing
+        .map(Part::Values)
+        .or_else(|| PLACES.into_iter().find(has))
+        .unwrap_or(Part::Everything)
 }
 
 fn values(filter: &Filter, place: usize) -> impl Iterator<Item = &String> {
     filter.any_of[place].iter().flatten()
 }
 
-fn forget<S: BuildHasher>(by_value: &mut HashMap<Box<str>, BTreeSet<u64>, S>, value: &str, id: u64) {
-    let Some(ids) = by_value.get_mut(value) else { return };
+fn forget<S: BuildHasher>(
+    by_value: &mut HashMap<Box<str>, BTreeSet<u64>, S>,
+    value: &str,
+    id: u64,
+) {
+    let Some(ids) = by_value.get_mut(value) else {
+        return;
+    };
     ids.remove(&id);
     if ids.is_empty() {
         by_value.remove(value);
@@ -129,32 +166,47 @@ mod tests {
     }
 
     fn filter() -> impl Strategy<Value = Filter> {
-        (wanted(), needs()).prop_map(|(wanted, needs)| Filter::new(&wanted).unwrap().narrowed(needs))
+        (wanted(), needs())
+            .prop_map(|(wanted, needs)| Filter::new(&wanted).unwrap().narrowed(needs))
     }
 
     /// What a condition asks for, which may contradict the lists, and be nothing.
     fn needs() -> impl Strategy<Value = Vec<(Column, BTreeSet<String>)>> {
-        let texts = some(&["log", "trace", "a", "b.c", "s1", "t1", "v1", ""]).prop_map(BTreeSet::from_iter);
+        let texts =
+            some(&["log", "trace", "a", "b.c", "s1", "t1", "v1", ""]).prop_map(BTreeSet::from_iter);
         prop::collection::vec((prop::sample::select(&FILTERED[..]), texts), 0..3)
     }
 
     fn wanted() -> impl Strategy<Value = proto::Filter> {
         let topics = some(&["*", "log.**", "log.*", "trace.a", "trace.b.>", "track.*"]);
-        (topics, some(&["log", "trace"]), some(&["s1", "s2"]), some(&["t1", "t2"]), some(&["v1"])).prop_map(
-            |(topics, event_types, service_names, trace_ids, session_ids)| proto::Filter {
-                topics,
-                event_types,
-                service_names,
-                trace_ids,
-                session_ids,
-                ..proto::Filter::default()
-            },
+        (
+            topics,
+            some(&["log", "trace"]),
+            some(&["s1", "s2"]),
+            some(&["t1", "t2"]),
+            some(&["v1"]),
         )
+            .prop_map(
+                |(topics, event_types, service_names, trace_ids, session_ids)| proto::Filter {
+                    topics,
+                    event_types,
+                    service_names,
+                    trace_ids,
+                    session_ids,
+                    ..proto::Filter::default()
+                },
+            )
     }
 
     fn event() -> impl Strategy<Value = [&'static str; 5]> {
         let word = |of: &'static [&'static str]| prop::sample::select(of);
-        (word(&["log", "trace"]), word(&["a", "b.c", "b"]), word(&["", "s1"]), word(&["", "t1", "t2"]), word(&["", "v1"]))
+        (
+            word(&["log", "trace"]),
+            word(&["a", "b.c", "b"]),
+            word(&["", "s1"]),
+            word(&["", "t1", "t2"]),
+            word(&["", "v1"]),
+        )
             .prop_map(|(kind, name, service, trace, session)| [kind, name, service, trace, session])
     }
 
@@ -162,23 +214,39 @@ mod tests {
     #[test]
     fn to_leave_costs_the_same_however_many_are_filed_under_the_same() {
         const COUNT: u64 = 100_000;
-        let session = proto::Filter { session_ids: vec!["s".to_owned()], ..proto::Filter::default() };
+        let session = proto::Filter {
+            session_ids: vec!["s".to_owned()],
+            ..proto::Filter::default()
+        };
         for wanted in [session, proto::Filter::default()] {
             let (mut index, filter) = (Index::default(), Arc::new(Filter::new(&wanted).unwrap()));
             (0..COUNT).for_each(|id| index.insert(id, Arc::clone(&filter)));
             let began = std::time::Instant::now();
             (0..COUNT).for_each(|id| index.remove(id));
-            assert!(index.is_empty() && began.elapsed().as_secs() < 10, "{wanted:?} took {:?}", began.elapsed());
+            assert!(
+                index.is_empty() && began.elapsed().as_secs() < 10,
+                "{wanted:?} took {:?}",
+                began.elapsed()
+            );
         }
     }
 
     #[test]
     fn who_wants_nothing_is_not_looked_at() {
         let mut index = Index::default();
-        let wanted = proto::Filter { event_types: vec!["log".to_owned()], ..proto::Filter::default() };
-        let nothing = Filter::new(&wanted).unwrap().narrowed([(Column::EventType, BTreeSet::from(["trace".to_owned()]))]);
+        let wanted = proto::Filter {
+            event_types: vec!["log".to_owned()],
+            ..proto::Filter::default()
+        };
+        let nothing = Filter::new(&wanted)
+            .unwrap()
+            .narrowed([(Column::EventType, BTreeSet::from(["trace".to_owned()]))]);
         index.insert(1, Arc::new(nothing));
-        assert!(!index.is_empty() && index.values.iter().all(HashMap::is_empty) && index.everything.is_empty());
+        assert!(
+            !index.is_empty()
+                && index.values.iter().all(HashMap::is_empty)
+                && index.everything.is_empty()
+        );
     }
 
     proptest! {

@@ -25,14 +25,22 @@ impl Watch {
         while let Some(at) = next {
             let came = self.came(at).await;
             let id = self.shard.id();
-            next = called(self.hub.call(|reply| Message::Came(id, came, reply), None).await).ok().flatten();
+            next = called(
+                self.hub
+                    .call(|reply| Message::Came(id, came, reply), None)
+                    .await,
+            )
+            .ok()
+            .flatten();
         }
     }
 
     /// What is there behind `at`, once there is something; nothing after a while.
     async fn came(&self, at: Seq) -> Option<Result<Page, ReadError>> {
         let mut positions = self.shard.watch();
-        let news = timeout(LOOK_AGAIN, positions.wait_for(|now| now.tail() > at)).await.map(|news| news.is_ok());
+        let news = timeout(LOOK_AGAIN, positions.wait_for(|now| now.tail() > at))
+            .await
+            .map(|news| news.is_ok());
         match news {
             Ok(true) => {}
             // The replica went.

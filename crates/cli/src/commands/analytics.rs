@@ -60,8 +60,15 @@ impl Common {
         }
         out::data(&chart(answer))?;
         if let Some(coverage) = coverage {
-            let Coverage { hot_events, lake_events, complete_to, .. } = coverage;
-            out::say(&format!("{hot_events} events from hot, {lake_events} from the lake; complete to {complete_to}"));
+            let Coverage {
+                hot_events,
+                lake_events,
+                complete_to,
+                ..
+            } = coverage;
+            out::say(&format!(
+                "{hot_events} events from hot, {lake_events} from the lake; complete to {complete_to}"
+            ));
         }
         Ok(())
     }

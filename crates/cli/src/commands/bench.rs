@@ -108,8 +108,15 @@ struct Subject {
 
 impl Subject {
     fn of(spawned: Spawned) -> Self {
-        let target = Target { endpoint: spawned.endpoint().to_owned(), tenant: None };
-        Self { target, pid: spawned.pid(), spawned: Some(spawned) }
+        let target = Target {
+            endpoint: spawned.endpoint().to_owned(),
+            tenant: None,
+        };
+        Self {
+            target,
+            pid: spawned.pid(),
+            spawned: Some(spawned),
+        }
     }
 }
 
@@ -120,7 +127,9 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
         (of_one(&flags).await?, "one")
     };
     result["machine"] = procfs::machine();
-    result["durability"] = format!("every acknowledgement after fsync (SQLite synchronous=FULL), quorum of {quorum}").into();
+    result["durability"] =
+        format!("every acknowledgement after fsync (SQLite synchronous=FULL), quorum of {quorum}")
+            .into();
     result["settings"] = flags.set.clone().into();
     let text = serde_json::to_string_pretty(&result).map_err(anyhow::Error::from)? + "\n";
     if let Some(path) = flags.json {
@@ -131,9 +140,14 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
 
 async fn of_one(flags: &Flags) -> Result<serde_json::Value, Failure> {
     let subject = match (&flags.endpoint, flags.pid) {
-        (Some(endpoint), Some(pid)) => {
-            Subject { target: Target { endpoint: endpoint.clone(), tenant: None }, pid, spawned: None }
-        }
+        (Some(endpoint), Some(pid)) => Subject {
+            target: Target {
+                endpoint: endpoint.clone(),
+                tenant: None,
+            },
+            pid,
+            spawned: None,
+        },
         _ => Subject::of(spawned::start(&settings(flags))?),
     };
     match &flags.what {
@@ -165,7 +179,11 @@ fn settings(flags: &Flags) -> Vec<String> {
 /// The value below which `part` of all lie; sorts.
 fn percentile(values: &mut [f64], part: f64) -> f64 {
     values.sort_unstable_by(f64::total_cmp);
-    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "an index into a slice")]
+    #[expect(
+        clippy::cast_possible_truncation,
+        clippy::cast_sign_loss,
+        reason = "an index into a slice"
+    )]
     let index = ((values.len() as f64 * part) as usize).min(values.len().saturating_sub(1));
     values.get(index).copied().unwrap_or(f64::NAN)
 }

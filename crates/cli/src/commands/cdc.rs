@@ -29,7 +29,12 @@ enum Database {
 #[derive(Args)]
 struct Postgres {
     /// The database: postgres://user:password@host:port/database; `?host=/folder` is a socket.
-    #[arg(long, env = "WATERSHED_POSTGRES_URL", hide_env_values = true, value_name = "URL")]
+    #[arg(
+        long,
+        env = "WATERSHED_POSTGRES_URL",
+        hide_env_values = true,
+        value_name = "URL"
+    )]
     url: String,
     /// Name of the replication slot.
     #[arg(long, value_name = "NAME")]
@@ -41,7 +46,12 @@ struct Postgres {
     #[arg(long = "table", value_name = "TABLE")]
     tables: Vec<String>,
     /// HTTP address of a node.
-    #[arg(long, env = "WATERSHED_HTTP_ENDPOINT", default_value = "http://127.0.0.1:4318", value_name = "URL")]
+    #[arg(
+        long,
+        env = "WATERSHED_HTTP_ENDPOINT",
+        default_value = "http://127.0.0.1:4318",
+        value_name = "URL"
+    )]
     to: String,
     /// Tenant to speak for.
     #[arg(long, env = "WATERSHED_TENANT", value_name = "NAME")]
@@ -56,7 +66,10 @@ impl Postgres {
         let mut settings = Settings::new(self.url, self.slot, self.to);
         settings.create_slot = self.create_slot;
         settings.tables = self.tables;
-        settings.headers.extend(self.tenant.map(|tenant| ("x-scope-orgid".to_owned(), tenant)));
+        settings.headers.extend(
+            self.tenant
+                .map(|tenant| ("x-scope-orgid".to_owned(), tenant)),
+        );
         settings.skip_rejected = self.skip_rejected;
         settings
     }

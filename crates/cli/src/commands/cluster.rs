@@ -81,11 +81,19 @@ impl Node {
             return Ok((cluster, number));
         }
         let nodes = cluster.describe().await?.nodes;
-        let mut found = nodes.iter().filter(|node| node.state != "removed" && node.address.starts_with(&self.node));
+        let mut found = nodes
+            .iter()
+            .filter(|node| node.state != "removed" && node.address.starts_with(&self.node));
         match (found.next(), found.next()) {
             (Some(node), None) => Ok((cluster, node.node)),
-            (None, _) => Err(Failure::refused(&format!("node: no address begins with {}", self.node))),
-            (Some(_), Some(_)) => Err(Failure::refused(&format!("node: several addresses begin with {}", self.node))),
+            (None, _) => Err(Failure::refused(&format!(
+                "node: no address begins with {}",
+                self.node
+            ))),
+            (Some(_), Some(_)) => Err(Failure::refused(&format!(
+                "node: several addresses begin with {}",
+                self.node
+            ))),
         }
     }
 }
@@ -94,7 +102,11 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
     match flags.what {
         What::Status { target, json } => {
             let cluster = target.connect().await?.cluster().describe().await?;
-            Ok(out::data(&if json { table::json(&cluster) } else { table::text(&cluster) })?)
+            Ok(out::data(&if json {
+                table::json(&cluster)
+            } else {
+                table::text(&cluster)
+            })?)
         }
         What::Add(node) => {
             let (cluster, node) = node.connect().await?;
@@ -103,7 +115,11 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
         What::Drain { node, no_wait } => {
             let (cluster, node) = node.connect().await?;
             cluster.drain(node).await?;
-            if no_wait { Ok(()) } else { until(&cluster, |now| left(now, node)).await }
+            if no_wait {
+                Ok(())
+            } else {
+                until(&cluster, |now| left(now, node)).await
+            }
         }
         What::Remove(node) => {
             let (cluster, node) = node.connect().await?;
@@ -111,22 +127,40 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
         }
         What::Rebalance { target } => {
             let cluster = target.connect().await?.cluster();
-            until(&cluster, |now| Some(now.next_step.clone()).filter(|step| !step.is_empty())).await
+            until(&cluster, |now| {
+                Some(now.next_step.clone()).filter(|step| !step.is_empty())
+            })
+            .await
         }
-        What::TransferLeader { target, shard, to } => Ok(target.connect().await?.cluster().transfer_leader(shard, to).await?),
+        What::TransferLeader { target, shard, to } => Ok(target
+            .connect()
+            .await?
+            .cluster()
+            .transfer_leader(shard, to)
+            .await?),
     }
 }
 
 /// What a node still holds, in words.
 fn left(now: &DescribeClusterResponse, node: u64) -> Option<String> {
-    let holds = now.replicas.iter().filter(|replica| replica.node == node && replica.shard.is_some()).count();
+    let holds = now
+        .replicas
+        .iter()
+        .filter(|replica| replica.node == node && replica.shard.is_some())
+        .count();
     // The control log knows; what the nodes say of their replicas is missing where one does not answer.
-    let is_to = now.nodes.iter().any(|known| known.node == node && (known.shards > 0 || known.votes_in_control));
+    let is_to = now
+        .nodes
+        .iter()
+        .any(|known| known.node == node && (known.shards > 0 || known.votes_in_control));
     (holds > 0 || is_to).then(|| format!("node {node} holds {holds} shards"))
 }
 
 /// Says what is left whenever that changes, until nothing is.
-async fn until(cluster: &ClusterAdmin, left: impl Fn(&DescribeClusterResponse) -> Option<String>) -> Result<(), Failure> {
+async fn until(
+    cluster: &ClusterAdmin,
+    left: impl Fn(&DescribeClusterResponse) -> Option<String>,
+) -> Result<(), Failure> {
     let mut said = String::new();
     while let Some(now) = left(&cluster.describe().await?) {
         if now != said {

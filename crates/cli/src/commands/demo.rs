@@ -28,10 +28,19 @@ pub(crate) struct Flags {
 }
 
 pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
-    let node = if flags.endpoint.is_none() { Some(spawned::start(&[])?) } else { None };
+    let node = if flags.endpoint.is_none() {
+        Some(spawned::start(&[])?)
+    } else {
+        None
+    };
     let own = || node.as_ref().map(|node| node.endpoint().to_owned());
     let endpoint = flags.endpoint.or_else(own).unwrap_or_default();
-    let client = Target { endpoint, tenant: None }.connect().await?;
+    let client = Target {
+        endpoint,
+        tenant: None,
+    }
+    .connect()
+    .await?;
     let session = Session::now();
     let sent = play(&client, &session).await?;
     let sql = statement(&session);
@@ -39,7 +48,9 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
     let stored: usize = found.iter().map(RecordBatch::num_rows).sum();
     let live = follow(&client, &session, stored).await?;
     if live != in_order_of_the_log(&found)? {
-        return Err(Failure::refused("the subscription delivered something else than SQL finds"));
+        return Err(Failure::refused(
+            "the subscription delivered something else than SQL finds",
+        ));
     }
     let text = format!(
         "{}\n{sql}\n\n{stored} events, {sent} were sent; a subscription to the trace delivered the same, in the order of the log.\n",
@@ -55,7 +66,10 @@ async fn play(client: &Client, session: &Session) -> Result<u64, Failure> {
     for (path, body) in session.requests()? {
         let published = client.send(&path, body.into_bytes()).await?;
         if published.rejected > 0 {
-            return Err(Failure::refused(&format!("{path}: {}", published.reasons.join("; "))));
+            return Err(Failure::refused(&format!(
+                "{path}: {}",
+                published.reasons.join("; ")
+            )));
         }
         sent += published.accepted;
     }
@@ -73,12 +87,21 @@ fn statement(session: &Session) -> String {
 
 /// Ids of the trace's events from the beginning, until as many were delivered as are stored.
 async fn follow(client: &Client, session: &Session, stored: usize) -> Result<Vec<String>, Failure> {
-    let filter = Filter { trace_ids: vec![session.trace().to_owned()], ..Filter::default() };
+    let filter = Filter {
+        trace_ids: vec![session.trace().to_owned()],
+        ..Filter::default()
+    };
     let mut stream = client.subscribe(filter, Start::Earliest);
     let mut seen = Vec::new();
     while seen.len() < stored {
-        let Some(item) = stream.try_next().await? else { break };
-        seen.extend(item.events.into_iter().map(|(_, event)| event.id.unwrap_or_default()));
+        let Some(item) = stream.try_next().await? else {
+            break;
+        };
+        seen.extend(
+            item.events
+                .into_iter()
+                .map(|(_, event)| event.id.unwrap_or_default()),
+        );
     }
     Ok(seen)
 }
@@ -87,7 +110,10 @@ async fn follow(client: &Client, session: &Session, stored: usize) -> Result<Vec
 fn in_order_of_the_log(found: &[RecordBatch]) -> Result<Vec<String>, Failure> {
     let mut rows = Vec::new();
     for batch in found {
-        let seqs = batch.column(6).as_primitive_opt::<Int64Type>().ok_or_else(|| Failure::refused("`seq` is no number"))?;
+        let seqs = batch
+            .column(6)
+            .as_primitive_opt::<Int64Type>()
+            .ok_or_else(|| Failure::refused("`seq` is no number"))?;
         let ids = batch.column(5).as_string::<i32>();
         rows.extend((0..batch.num_rows()).map(|row| (seqs.value(row), ids.value(row).to_owned())));
     }
@@ -96,16 +122,25 @@ fn in_order_of_the_log(found: &[RecordBatch]) -> Result<Vec<String>, Failure> {
 }
 
 fn timeline(found: &[RecordBatch]) -> Result<String, Failure> {
-    let mut text = String::from("      at  source       type    name                              who\n");
+    let mut text =
+        String::from("      at  source       type    name                              who\n");
     for batch in found {
-        let at = batch.column(0).as_primitive_opt::<Int64Type>().ok_or_else(|| Failure::refused("`at` is no number"))?;
+        let at = batch
+            .column(0)
+            .as_primitive_opt::<Int64Type>()
+            .ok_or_else(|| Failure::refused("`at` is no number"))?;
         for row in 0..batch.num_rows() {
             let word = |column: usize| {
                 let column = batch.column(column).as_string::<i32>();
-                if column.is_null(row) { "" } else { column.value(row) }
+                if column.is_null(row) {
+                    ""
+                } else {
+                    column.value(row)
+                }
             };
             let (ms, [source, kind, name, who]) = (at.value(row) / 1000, [1, 2, 3, 4].map(word));
-            writeln!(text, "{ms:>5} ms  {source:<12} {kind:<7} {name:<33} {who}").expect("invariant: a String takes every write");
+            writeln!(text, "{ms:>5} ms  {source:<12} {kind:<7} {name:<33} {who}")
+                .expect("invariant: a String takes every write");
         }
     }
     Ok(text)

@@ -11,7 +11,8 @@ use watershed_node::Config;
 use super::settings::Flags;
 use crate::out::{self, Failure};
 
-pub(crate) const EXAMPLES: &str = "Examples:\n  watershed doctor\n  watershed doctor --data-dir /var/lib/watershed";
+pub(crate) const EXAMPLES: &str =
+    "Examples:\n  watershed doctor\n  watershed doctor --data-dir /var/lib/watershed";
 
 /// Slower than this, and every acknowledgement is slow.
 const FSYNC_SLOW: Duration = Duration::from_millis(20);
@@ -45,7 +46,11 @@ pub(crate) fn run(flags: &Flags) -> Result<(), Failure> {
         };
         out::data(&format!("{word}  {text}\n"))?;
     }
-    if failed > 0 { Err(Failure::refused(&format!("{failed} checks failed"))) } else { Ok(()) }
+    if failed > 0 {
+        Err(Failure::refused(&format!("{failed} checks failed")))
+    } else {
+        Ok(())
+    }
 }
 
 /// Writes and fsyncs a file where the shards will be.
@@ -63,28 +68,35 @@ fn disk(folder: &Path) -> Finding {
         Ok(took)
     };
     match write() {
-        Ok(took) if took > FSYNC_SLOW => {
-            Finding::Warn(format!("disk: {shown}: a durable write takes {took:.1?}, acknowledgements wait for it"))
-        }
+        Ok(took) if took > FSYNC_SLOW => Finding::Warn(format!(
+            "disk: {shown}: a durable write takes {took:.1?}, acknowledgements wait for it"
+        )),
         Ok(took) => Finding::Ok(format!("disk: {shown}: a durable write takes {took:.1?}")),
         Err(error) => Finding::Fail(format!("disk: {shown}: {error}")),
     }
 }
 
 fn clock() -> Finding {
-    let seconds = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |now| now.as_secs());
+    let seconds = SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .map_or(0, |now| now.as_secs());
     if seconds < CLOCK_MIN_SECONDS {
-        return Finding::Fail(format!("clock: says {seconds} seconds since 1970, which is long ago"));
+        return Finding::Fail(format!(
+            "clock: says {seconds} seconds since 1970, which is long ago"
+        ));
     }
-    Finding::Ok(format!("clock: {}", humantime::format_rfc3339_seconds(SystemTime::now())))
+    Finding::Ok(format!(
+        "clock: {}",
+        humantime::format_rfc3339_seconds(SystemTime::now())
+    ))
 }
 
 fn port(key: &str, address: SocketAddr) -> Finding {
     match TcpListener::bind(address) {
         Ok(_listener) => Finding::Ok(format!("{key}: {address} is free")),
-        Err(error) if error.kind() == std::io::ErrorKind::AddrInUse => {
-            Finding::Warn(format!("{key}: {address} is in use; fine if that is the node itself"))
-        }
+        Err(error) if error.kind() == std::io::ErrorKind::AddrInUse => Finding::Warn(format!(
+            "{key}: {address} is in use; fine if that is the node itself"
+        )),
         Err(error) => Finding::Fail(format!("{key}: {address}: {error}")),
     }
 }
@@ -93,7 +105,9 @@ fn port(key: &str, address: SocketAddr) -> Finding {
 fn catalog(config: &Config) -> Finding {
     let path = config.data_dir.join("lake/catalog.db");
     match fs::read(&path) {
-        Ok(bytes) if bytes.starts_with(b"SQLite format 3\0") => Finding::Ok(format!("catalog: {}", path.display())),
+        Ok(bytes) if bytes.starts_with(b"SQLite format 3\0") => {
+            Finding::Ok(format!("catalog: {}", path.display()))
+        }
         Ok(_) => Finding::Fail(format!("catalog: {} is no SQLite file", path.display())),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
             Finding::Ok("catalog: will be made at the first start".to_owned())

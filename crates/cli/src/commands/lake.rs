@@ -57,13 +57,17 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
         What::Contents(what) => contents::run(what).await,
         What::DeadLetters(letters) => letters::run(letters).await,
         What::Delete { target, actor } => delete(&target, actor.as_deref()).await,
-        What::Maintain { target, dry_run } => tell(&target.connect().await?.maintain(dry_run).await?),
+        What::Maintain { target, dry_run } => {
+            tell(&target.connect().await?.maintain(dry_run).await?)
+        }
     }
 }
 
 async fn delete(target: &Target, actor: Option<&str>) -> Result<(), Failure> {
     if target.tenant.is_none() {
-        return Err(Failure::usage("--tenant must be given: nobody's rows are deleted by default"));
+        return Err(Failure::usage(
+            "--tenant must be given: nobody's rows are deleted by default",
+        ));
     }
     if actor == Some("") {
         return Err(Failure::usage("--actor must not be empty"));
@@ -74,13 +78,30 @@ async fn delete(target: &Target, actor: Option<&str>) -> Result<(), Failure> {
 /// One line for each round, and the names that it told.
 fn tell(steps: &[UpkeepStep]) -> Result<(), Failure> {
     for step in steps {
-        let UpkeepStep { job, snapshots_removed, files_removed, files_added, rows_removed, bytes_removed, .. } = step;
+        let UpkeepStep {
+            job,
+            snapshots_removed,
+            files_removed,
+            files_added,
+            rows_removed,
+            bytes_removed,
+            ..
+        } = step;
         out::data(&format!(
             "{job}\t{snapshots_removed} snapshots\t{files_removed} files removed\t{files_added} added\t{rows_removed} rows removed\t{bytes_removed} bytes\t{}\n",
             step.failed
         ))?;
-        step.names.iter().try_for_each(|name| out::data(&format!("  {name}\n")))?;
+        step.names
+            .iter()
+            .try_for_each(|name| out::data(&format!("  {name}\n")))?;
     }
     let failed = steps.iter().filter(|step| !step.failed.is_empty()).count();
-    if failed > 0 { Err(Failure::refused(&format!("{failed} of {} rounds failed", steps.len()))) } else { Ok(()) }
+    if failed > 0 {
+        Err(Failure::refused(&format!(
+            "{failed} of {} rounds failed",
+            steps.len()
+        )))
+    } else {
+        Ok(())
+    }
 }

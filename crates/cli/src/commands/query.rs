@@ -49,7 +49,10 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
     while let Some(batch) = rows.try_next().await? {
         printed += batch.num_rows();
         print.batch(batch)?;
-        if std::io::stderr().is_terminal() && began.elapsed() > PROGRESS_AFTER && told.elapsed() > PROGRESS_AFTER {
+        if std::io::stderr().is_terminal()
+            && began.elapsed() > PROGRESS_AFTER
+            && told.elapsed() > PROGRESS_AFTER
+        {
             told = Instant::now();
             out::say(&format!("{printed} rows so far"));
         }
@@ -59,12 +62,18 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
 
 fn with_since(sql: &str, since: Option<humantime::Duration>) -> Result<String, Failure> {
     match since {
-        None if sql.contains("$since") => Err(Failure::usage("the SQL says $since: --since DURATION is wanted")),
+        None if sql.contains("$since") => Err(Failure::usage(
+            "the SQL says $since: --since DURATION is wanted",
+        )),
         None => Ok(sql.to_owned()),
         Some(since) => {
-            let at =
-                std::time::SystemTime::now().checked_sub(*since).ok_or_else(|| Failure::usage("--since is before all time"))?;
-            Ok(sql.replace("$since", &format!("TIMESTAMP '{}'", humantime::format_rfc3339_micros(at))))
+            let at = std::time::SystemTime::now()
+                .checked_sub(*since)
+                .ok_or_else(|| Failure::usage("--since is before all time"))?;
+            Ok(sql.replace(
+                "$since",
+                &format!("TIMESTAMP '{}'", humantime::format_rfc3339_micros(at)),
+            ))
         }
     }
 }
@@ -78,7 +87,11 @@ pub(super) struct Printer {
 
 impl Printer {
     pub(super) fn new(format: Format) -> Self {
-        Self { format, table: Vec::new(), first: true }
+        Self {
+            format,
+            table: Vec::new(),
+            first: true,
+        }
     }
 
     pub(super) fn batch(&mut self, batch: RecordBatch) -> Result<(), Failure> {
@@ -97,7 +110,8 @@ impl Printer {
     }
 
     fn print_table(&mut self) -> Result<(), Failure> {
-        let table = arrow::util::pretty::pretty_format_batches(&self.table).map_err(anyhow::Error::from)?;
+        let table =
+            arrow::util::pretty::pretty_format_batches(&self.table).map_err(anyhow::Error::from)?;
         self.table.clear();
         Ok(out::data(&format!("{table}\n"))?)
     }
@@ -105,7 +119,9 @@ impl Printer {
     fn csv(&mut self, batch: &RecordBatch) -> Result<(), Failure> {
         let mut text = Vec::new();
         let header = std::mem::take(&mut self.first);
-        let mut writer = arrow::csv::WriterBuilder::new().with_header(header).build(&mut text);
+        let mut writer = arrow::csv::WriterBuilder::new()
+            .with_header(header)
+            .build(&mut text);
         writer.write(batch).map_err(anyhow::Error::from)?;
         drop(writer);
         Ok(out::data(&String::from_utf8_lossy(&text))?)
@@ -113,13 +129,20 @@ impl Printer {
 
     fn json(&mut self, batch: &RecordBatch) -> Result<(), Failure> {
         let mut writer = arrow::json::LineDelimitedWriter::new(Vec::new());
-        writer.write(batch).and_then(|()| writer.finish()).map_err(anyhow::Error::from)?;
+        writer
+            .write(batch)
+            .and_then(|()| writer.finish())
+            .map_err(anyhow::Error::from)?;
         let lines = String::from_utf8_lossy(&writer.into_inner()).into_owned();
         if self.format == Format::Ndjson {
             return Ok(out::data(&lines)?);
         }
         for line in lines.lines() {
-            let before = if std::mem::take(&mut self.first) { "[" } else { ",\n " };
+            let before = if std::mem::take(&mut self.first) {
+                "["
+            } else {
+                ",\n "
+            };
             out::data(&format!("{before}{line}"))?;
         }
         Ok(())

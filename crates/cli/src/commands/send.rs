@@ -43,13 +43,22 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
     let sender = connect(&flags.target).await?;
     let mut random = Random::new(sample::now_ns());
     let (mut sent, mut trace) = (0, None);
-    let batch = if flags.rate == 0 { BATCH } else { flags.rate.clamp(1, BATCH) };
+    let batch = if flags.rate == 0 {
+        BATCH
+    } else {
+        flags.rate.clamp(1, BATCH)
+    };
     while sent < flags.count {
         let now = batch.min(flags.count - sent);
         let said = one(&sender, flags.kind, &mut random, now, &mut trace).await;
-        let said = said.map_err(|status| Failure::refused(&format!("{:?}: {}", status.code(), status.message())))?;
+        let said = said.map_err(|status| {
+            Failure::refused(&format!("{:?}: {}", status.code(), status.message()))
+        })?;
         if let Some(partial) = said.partial_success {
-            out::say(&format!("{} refused: {}", partial.rejected_spans, partial.error_message));
+            out::say(&format!(
+                "{} refused: {}",
+                partial.rejected_spans, partial.error_message
+            ));
         }
         sent += now;
         if flags.rate > 0 && sent < flags.count {
@@ -78,14 +87,27 @@ async fn one(
             sender.send(Method::Traces, request).await
         }
         Kind::Log => sender.send(Method::Logs, sample::logs(random, count)).await,
-        Kind::Metric => sender.send(Method::Metrics, sample::metrics(random, count)).await,
+        Kind::Metric => {
+            sender
+                .send(Method::Metrics, sample::metrics(random, count))
+                .await
+        }
     }
 }
 
 pub(crate) async fn connect(target: &Target) -> Result<Sender, Failure> {
-    let endpoint = Endpoint::from_shared(target.endpoint.clone()).map_err(|error| Failure::Usage(error.into()))?;
-    let endpoint = endpoint.connect_timeout(Duration::from_secs(5)).tcp_nodelay(true);
+    let endpoint = Endpoint::from_shared(target.endpoint.clone())
+        .map_err(|error| Failure::Usage(error.into()))?;
+    let endpoint = endpoint
+        .connect_timeout(Duration::from_secs(5))
+        .tcp_nodelay(true);
     let channel = endpoint.connect().await;
-    let channel = channel.map_err(|error| Failure::Unreachable(anyhow::Error::from(error).context(target.endpoint.clone())))?;
-    Ok(Sender { channel, compression: None, tenant: target.tenant.clone() })
+    let channel = channel.map_err(|error| {
+        Failure::Unreachable(anyhow::Error::from(error).context(target.endpoint.clone()))
+    })?;
+    Ok(Sender {
+        channel,
+        compression: None,
+        tenant: target.tenant.clone(),
+    })
 }

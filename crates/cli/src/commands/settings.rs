@@ -7,7 +7,8 @@ use watershed_node::Config;
 
 use crate::out::{self, Failure};
 
-pub(crate) const EXAMPLES: &str = "Examples:\n  watershed config\n  watershed config --config w.toml --set budget=16MiB";
+pub(crate) const EXAMPLES: &str =
+    "Examples:\n  watershed config\n  watershed config --config w.toml --set budget=16MiB";
 
 /// Flags win over `WATERSHED_*`, which win over the file.
 #[derive(Args, Clone, Debug, Default)]
@@ -51,11 +52,16 @@ impl Flags {
         ];
         let mut flags = Vec::new();
         for pair in &self.set {
-            let (key, value) =
-                pair.split_once('=').ok_or_else(|| Failure::Usage(anyhow::anyhow!("--set {pair}: KEY=VALUE is wanted")))?;
+            let (key, value) = pair.split_once('=').ok_or_else(|| {
+                Failure::Usage(anyhow::anyhow!("--set {pair}: KEY=VALUE is wanted"))
+            })?;
             flags.push((key.to_owned(), value.to_owned()));
         }
-        flags.extend(named.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value.clone()?))));
+        flags.extend(
+            named
+                .into_iter()
+                .filter_map(|(key, value)| Some((key.to_owned(), value.clone()?))),
+        );
         Config::load(self.config.as_deref(), flags).map_err(|error| Failure::Usage(error.into()))
     }
 }

@@ -25,24 +25,43 @@ pub(crate) fn run(flags: &Flags) -> Result<(), Failure> {
     let text = match &flags.name {
         None => registry::ALL.iter().map(line).collect(),
         Some(name) => {
-            let known = || registry::ALL.iter().map(|source| source.name).collect::<Vec<_>>().join(", ");
-            let source =
-                registry::by_name(name).ok_or_else(|| Failure::usage(&format!("source `{name}` is none of {}", known())))?;
-            if flags.example { source.example.to_owned() } else { page(source) }
+            let known = || {
+                registry::ALL
+                    .iter()
+                    .map(|source| source.name)
+                    .collect::<Vec<_>>()
+                    .join(", ")
+            };
+            let source = registry::by_name(name).ok_or_else(|| {
+                Failure::usage(&format!("source `{name}` is none of {}", known()))
+            })?;
+            if flags.example {
+                source.example.to_owned()
+            } else {
+                page(source)
+            }
         }
     };
     Ok(out::data(&text)?)
 }
 
 fn line(source: &Source) -> String {
-    format!("{:<12} {:<14} {}\n", source.name, source.endpoints[0].path, source.about)
+    format!(
+        "{:<12} {:<14} {}\n",
+        source.name, source.endpoints[0].path, source.about
+    )
 }
 
 fn page(source: &Source) -> String {
     let mut text = format!("{}: {}\n\n", source.name, source.about);
     for endpoint in source.endpoints {
-        writeln!(text, "POST {:<16} at most {} KiB", endpoint.path, endpoint.bytes_max / 1024)
-            .expect("invariant: a String takes every write");
+        writeln!(
+            text,
+            "POST {:<16} at most {} KiB",
+            endpoint.path,
+            endpoint.bytes_max / 1024
+        )
+        .expect("invariant: a String takes every write");
     }
     text + "\nExample:\n" + source.example
 }

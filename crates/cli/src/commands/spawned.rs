@@ -56,18 +56,45 @@ impl Spawned {
 /// Starts a node in the working directory's file system, not in a memory file system: durability is measured.
 pub(crate) fn start(set: &[String]) -> Result<Spawned, Failure> {
     let folder = tempfile::tempdir_in(".")?;
-    Ok(Spawned { process: launch(folder.path(), set, &[])?, folder })
+    Ok(Spawned {
+        process: launch(folder.path(), set, &[])?,
+        folder,
+    })
 }
 
 /// Starts a node over a folder; returns when it serves.
-pub(crate) fn launch(data_dir: &Path, set: &[String], environment: &[(&str, String)]) -> Result<Process, Failure> {
+pub(crate) fn launch(
+    data_dir: &Path,
+    set: &[String],
+    environment: &[(&str, String)],
+) -> Result<Process, Failure> {
     let mut command = Command::new(std::env::current_exe()?);
-    command.args(["serve", "--grpc-addr", "127.0.0.1:0", "--http-addr", "127.0.0.1:0", "--data-dir"]).arg(data_dir);
-    command.args(set.iter().flat_map(|pair| ["--set", pair])).envs(environment.iter().map(|(name, value)| (name, value)));
-    let child = command.stderr(Stdio::piped()).stdout(Stdio::null()).spawn()?;
-    let mut process = Process { child, endpoint: String::new() };
-    let mut lines = BufReader::new(process.child.stderr.take().context("stderr is piped")?).lines().map_while(Result::ok);
-    process.endpoint = endpoint(&mut lines).map_err(|said| anyhow!("the node did not start; it said: {said}"))?;
+    command
+        .args([
+            "serve",
+            "--grpc-addr",
+            "127.0.0.1:0",
+            "--http-addr",
+            "127.0.0.1:0",
+            "--data-dir",
+        ])
+        .arg(data_dir);
+    command
+        .args(set.iter().flat_map(|pair| ["--set", pair]))
+        .envs(environment.iter().map(|(name, value)| (name, value)));
+    let child = command
+        .stderr(Stdio::piped())
+        .stdout(Stdio::null())
+        .spawn()?;
+    let mut process = Process {
+        child,
+        endpoint: String::new(),
+    };
+    let mut lines = BufReader::new(process.child.stderr.take().context("stderr is piped")?)
+        .lines()
+        .map_while(Result::ok);
+    process.endpoint =
+        endpoint(&mut lines).map_err(|said| anyhow!("the node did not start; it said: {said}"))?;
     std::thread::spawn(move || lines.for_each(drop));
     Ok(process)
 }

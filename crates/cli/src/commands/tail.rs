@@ -42,7 +42,12 @@ pub(crate) struct Flags {
     #[arg(long = "session", value_name = "ID")]
     sessions: Vec<String>,
     /// A condition as behind SQL's WHERE.
-    #[arg(long = "where", value_name = "SQL", default_value = "", hide_default_value = true)]
+    #[arg(
+        long = "where",
+        value_name = "SQL",
+        default_value = "",
+        hide_default_value = true
+    )]
     condition: String,
     /// Pass over what is more than 10 000 events of a shard behind, and say so, instead of reading all of it.
     #[arg(long)]
@@ -74,7 +79,10 @@ enum Format {
 }
 
 pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
-    let start: Start = flags.from.parse().map_err(|error| Failure::usage(&format!("--from: {error}")))?;
+    let start: Start = flags
+        .from
+        .parse()
+        .map_err(|error| Failure::usage(&format!("--from: {error}")))?;
     let client = flags.target.connect().await?;
     let filter = Filter {
         topics: flags.topics,
@@ -86,10 +94,26 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
     };
     if let Some(sql) = flags.sql {
         let (every, lateness) = (*flags.every, *flags.lateness);
-        let query = LiveQuery { sql, every, lateness, filter, start };
-        return live::run(&client, query, flags.format == Format::Ndjson, flags.count.unwrap_or(u64::MAX)).await;
+        let query = LiveQuery {
+            sql,
+            every,
+            lateness,
+            filter,
+            start,
+        };
+        return live::run(
+            &client,
+            query,
+            flags.format == Format::Ndjson,
+            flags.count.unwrap_or(u64::MAX),
+        )
+        .await;
     }
-    let on_lag = if flags.drop_on_lag { OnLag::Drop } else { OnLag::CatchUp };
+    let on_lag = if flags.drop_on_lag {
+        OnLag::Drop
+    } else {
+        OnLag::CatchUp
+    };
     let mut stream = client.subscribe_with(filter, start, on_lag);
     let (mut token, mut left) = (bytes::Bytes::new(), flags.count.unwrap_or(u64::MAX));
     while left > 0 {
@@ -102,7 +126,10 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
         print(&item, flags.format, &mut left)?;
     }
     if !token.is_empty() {
-        out::say(&format!("go on with:  watershed tail --from {}", URL_SAFE_NO_PAD.encode(&token)));
+        out::say(&format!(
+            "go on with:  watershed tail --from {}",
+            URL_SAFE_NO_PAD.encode(&token)
+        ));
     }
     Ok(())
 }
@@ -110,14 +137,22 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
 fn print(item: &Item, format: Format, left: &mut u64) -> Result<(), Failure> {
     if let Some(lost) = &item.lost {
         let (Range { start, end }, why) = (&lost.seqs, why(lost.reason));
-        out::say(&format!("shard {}: events from {start} on and before {end} are not delivered: {why}", item.shard));
+        out::say(&format!(
+            "shard {}: events from {start} on and before {end} are not delivered: {why}",
+            item.shard
+        ));
     }
     let mut text = String::new();
-    for (seq, event) in item.events.iter().take(usize::try_from(*left).unwrap_or(usize::MAX)) {
+    for (seq, event) in item
+        .events
+        .iter()
+        .take(usize::try_from(*left).unwrap_or(usize::MAX))
+    {
         *left -= 1;
         match format {
             Format::Pretty => text.push_str(&pretty(event)),
-            Format::Ndjson => write!(text, "{}", json(item.shard, *seq, event)).expect("invariant: a String takes every write"),
+            Format::Ndjson => write!(text, "{}", json(item.shard, *seq, event))
+                .expect("invariant: a String takes every write"),
         }
         text.push('\n');
     }
@@ -135,7 +170,10 @@ fn why(reason: GapReason) -> &'static str {
 
 /// One line for people: time, type, service, name, what came of it, ids.
 fn pretty(event: &Event) -> String {
-    let at = std::time::UNIX_EPOCH + std::time::Duration::from_micros(event.timestamp.unwrap_or_default().max(0).cast_unsigned());
+    let at = std::time::UNIX_EPOCH
+        + std::time::Duration::from_micros(
+            event.timestamp.unwrap_or_default().max(0).cast_unsigned(),
+        );
     let text = |value: &Option<String>| value.clone().unwrap_or_default();
     let mut line = format!(
         "{} {:<6} {:<12} {}",
@@ -147,9 +185,15 @@ fn pretty(event: &Event) -> String {
     if let Some(took) = event.duration_ms {
         write!(line, " {took:.2}ms").expect("invariant: a String takes every write");
     }
-    for (name, value) in [("", &event.log_level), ("", &event.log_message), ("", &event.outcome), ("trace=", &event.trace_id)] {
+    for (name, value) in [
+        ("", &event.log_level),
+        ("", &event.log_message),
+        ("", &event.outcome),
+        ("trace=", &event.trace_id),
+    ] {
         if let Some(value) = value {
-            write!(line, " {name}{}", value.replace(['\n', '\r'], " ")).expect("invariant: a String takes every write");
+            write!(line, " {name}{}", value.replace(['\n', '\r'], " "))
+                .expect("invariant: a String takes every write");
         }
     }
     line
@@ -178,6 +222,9 @@ mod tests {
             log_message: Some("two\nlines".into()),
             ..Event::default()
         };
-        assert_eq!(pretty(&event), "1970-01-01T00:00:01.000Z log    shop         otel.log warn two lines");
+        assert_eq!(
+            pretty(&event),
+            "1970-01-01T00:00:01.000Z log    shop         otel.log warn two lines"
+        );
     }
 }

@@ -20,8 +20,14 @@ impl std::fmt::Debug for Watch {
 
 impl Watch {
     /// The answer, once it is there.
-    pub(super) async fn answer(&self, mut service: Analytics, question: Question) -> Result<Said, Error> {
-        let request = proto::AnalyticsRequest { question: Some(question) };
+    pub(super) async fn answer(
+        &self,
+        mut service: Analytics,
+        question: Question,
+    ) -> Result<Said, Error> {
+        let request = proto::AnalyticsRequest {
+            question: Some(question),
+        };
         let mut told = service.ask(request).await?.into_inner();
         while let Some(response) = told.message().await? {
             match response.said {

@@ -56,37 +56,71 @@ pub fn next_step(
     silent: &BTreeSet<NodeId>,
     seen: &BTreeMap<GroupId, Seen>,
 ) -> Option<Step> {
-    let members: Vec<Member> = view.members().into_iter().filter(|member| alive.contains(&member.node)).collect();
+    let members: Vec<Member> = view
+        .members()
+        .into_iter()
+        .filter(|member| alive.contains(&member.node))
+        .collect();
     if members.is_empty() {
         return None;
     }
-    let whole = seen.iter().filter(|(_, now)| now.voters.is_disjoint(silent));
+    let whole = seen
+        .iter()
+        .filter(|(_, now)| now.voters.is_disjoint(silent));
     let seen = &whole.map(|(group, now)| (*group, now.clone())).collect();
-    let shards = (0..view.shards.len()).filter_map(|number| u16::try_from(number).ok()).map(ShardId);
+    let shards = (0..view.shards.len())
+        .filter_map(|number| u16::try_from(number).ok())
+        .map(ShardId);
     control_step(view, &members, seen)
-        .or_else(|| shards.clone().find_map(|shard| shard_step(view, shard, &members, seen)))
+        .or_else(|| {
+            shards
+                .clone()
+                .find_map(|shard| shard_step(view, shard, &members, seen))
+        })
         .or_else(|| balance(&members, shards, seen))
 }
 
 /// An odd number of voters, those that are there first.
-fn control_step(view: &ControlView, members: &[Member], seen: &BTreeMap<GroupId, Seen>) -> Option<Step> {
+fn control_step(
+    view: &ControlView,
+    members: &[Member],
+    seen: &BTreeMap<GroupId, Seen>,
+) -> Option<Step> {
     let now = seen.get(&GroupId::CONTROL)?;
     let count = match members.len() {
         count if count >= CONTROL_VOTERS_MAX => CONTROL_VOTERS_MAX,
         count if count >= 3 => 3,
         count => count,
     };
-    let stay = members.iter().filter(|member| now.voters.contains(&member.node));
-    let come = members.iter().filter(|member| !now.voters.contains(&member.node));
-    let wanted = stay.chain(come).take(count).map(|member| member.node).collect();
+    let stay = members
+        .iter()
+        .filter(|member| now.voters.contains(&member.node));
+    let come = members
+        .iter()
+        .filter(|member| !now.voters.contains(&member.node));
+    let wanted = stay
+        .chain(come)
+        .take(count)
+        .map(|member| member.node)
+        .collect();
     voters(GroupId::CONTROL, now, &filled(view, wanted, &now.voters, 3))
 }
 
 /// A silent node keeps its place while nobody can take it: with fewer voters the group would bear no more.
-fn filled(view: &ControlView, mut wanted: BTreeSet<NodeId>, has: &BTreeSet<NodeId>, count: usize) -> BTreeSet<NodeId> {
+fn filled(
+    view: &ControlView,
+    mut wanted: BTreeSet<NodeId>,
+    has: &BTreeSet<NodeId>,
+    count: usize,
+) -> BTreeSet<NodeId> {
     let members = view.members();
-    let silent = has.iter().filter(|node| members.iter().any(|member| member.node == **node) && !wanted.contains(node));
-    let missing: Vec<NodeId> = silent.copied().take(count.saturating_sub(wanted.len())).collect();
+    let silent = has.iter().filter(|node| {
+        members.iter().any(|member| member.node == **node) && !wanted.contains(node)
+    });
+    let missing: Vec<NodeId> = silent
+        .copied()
+        .take(count.saturating_sub(wanted.len()))
+        .collect();
     wanted.extend(missing);
     wanted
 }
@@ -96,7 +130,10 @@ fn voters(group: GroupId, now: &Seen, wanted: &BTreeSet<NodeId>) -> Option<Step>
     let mut next = now.voters.clone();
     if let Some(new) = wanted.difference(&now.voters).next() {
         next.insert(*new);
-        return Some(Step::Voters { group, voters: next });
+        return Some(Step::Voters {
+            group,
+            voters: next,
+        });
     }
     let mut leaving: Vec<NodeId> = now.voters.difference(wanted).copied().collect();
     leaving.sort_by_key(|node| *node == now.leader);
@@ -106,14 +143,27 @@ fn voters(group: GroupId, now: &Seen, wanted: &BTreeSet<NodeId>) -> Option<Step>
         return Some(Step::Transfer { group, to });
     }
     next.remove(gone);
-    Some(Step::Voters { group, voters: next })
+    Some(Step::Voters {
+        group,
+        voters: next,
+    })
 }
 
-fn shard_step(view: &ControlView, shard: ShardId, members: &[Member], seen: &BTreeMap<GroupId, Seen>) -> Option<Step> {
+fn shard_step(
+    view: &ControlView,
+    shard: ShardId,
+    members: &[Member],
+    seen: &BTreeMap<GroupId, Seen>,
+) -> Option<Step> {
     let (group, assigned) = (GroupId::of_shard(shard), view.replicas_of(shard));
     let now = seen.get(&group)?;
     let has: BTreeSet<NodeId> = assigned.iter().copied().collect();
-    let wanted = filled(view, place(shard, members, view.replicas).into_iter().collect(), &has, view.replicas);
+    let wanted = filled(
+        view,
+        place(shard, members, view.replicas).into_iter().collect(),
+        &has,
+        view.replicas,
+    );
     if let Some(new) = wanted.difference(&has).next() {
         let nodes = assigned.iter().copied().chain([*new]).collect();
         return Some(Step::Assign { shard, nodes });
@@ -121,21 +171,38 @@ fn shard_step(view: &ControlView, shard: ShardId, members: &[Member], seen: &BTr
     if let Some(step) = voters(group, now, &wanted) {
         return Some(step);
     }
-    (has != wanted).then(|| Step::Assign { shard, nodes: wanted.into_iter().collect() })
+    (has != wanted).then(|| Step::Assign {
+        shard,
+        nodes: wanted.into_iter().collect(),
+    })
 }
 
 /// One leader from who leads most to who leads least, when they differ by two or more.
-fn balance(members: &[Member], shards: impl Iterator<Item = ShardId>, seen: &BTreeMap<GroupId, Seen>) -> Option<Step> {
-    let groups: Vec<(GroupId, &Seen)> =
-        shards.map(GroupId::of_shard).filter_map(|group| seen.get(&group).map(|now| (group, now))).collect();
+fn balance(
+    members: &[Member],
+    shards: impl Iterator<Item = ShardId>,
+    seen: &BTreeMap<GroupId, Seen>,
+) -> Option<Step> {
+    let groups: Vec<(GroupId, &Seen)> = shards
+        .map(GroupId::of_shard)
+        .filter_map(|group| seen.get(&group).map(|now| (group, now)))
+        .collect();
     let leads = |node: NodeId| groups.iter().filter(|(_, now)| now.leader == node).count();
     let mut steps = groups.iter().flat_map(|(group, now)| {
         let here = leads(now.leader);
-        let better = move |member: &&Member| now.voters.contains(&member.node) && leads(member.node) + 2 <= here;
-        members.iter().filter(better).map(move |member| (leads(member.node), *group, member.node))
+        let better = move |member: &&Member| {
+            now.voters.contains(&member.node) && leads(member.node) + 2 <= here
+        };
+        members
+            .iter()
+            .filter(better)
+            .map(move |member| (leads(member.node), *group, member.node))
     });
     let first = steps.next()?;
-    let (_, group, to) = steps.fold(first, |best, step| if step.0 < best.0 { step } else { best });
+    let (_, group, to) = steps.fold(
+        first,
+        |best, step| if step.0 < best.0 { step } else { best },
+    );
     Some(Step::Transfer { group, to })
 }
 
@@ -157,17 +224,37 @@ mod tests {
 
     impl Model {
         fn founded(shards: u16) -> Self {
-            let first = Seen { leader: NodeId(1), voters: [NodeId(1)].into() };
-            let groups = (0..shards).map(|shard| GroupId::of_shard(ShardId(shard))).chain([GroupId::CONTROL]);
-            let view = ControlView { replicas: 3, shards: vec![vec![NodeId(1)]; usize::from(shards)], ..ControlView::default() };
+            let first = Seen {
+                leader: NodeId(1),
+                voters: [NodeId(1)].into(),
+            };
+            let groups = (0..shards)
+                .map(|shard| GroupId::of_shard(ShardId(shard)))
+                .chain([GroupId::CONTROL]);
+            let view = ControlView {
+                replicas: 3,
+                shards: vec![vec![NodeId(1)]; usize::from(shards)],
+                ..ControlView::default()
+            };
             let seen = groups.map(|group| (group, first.clone())).collect();
-            let mut model = Self { view, alive: BTreeSet::new(), silent: BTreeSet::new(), seen, moved: 0 };
+            let mut model = Self {
+                view,
+                alive: BTreeSet::new(),
+                silent: BTreeSet::new(),
+                seen,
+                moved: 0,
+            };
             model.join(1);
             model
         }
 
         fn join(&mut self, node: u64) {
-            let new = Node { join_id: node.to_string(), address: String::new(), zone: String::new(), state: NodeState::Active };
+            let new = Node {
+                join_id: node.to_string(),
+                address: String::new(),
+                zone: String::new(),
+                state: NodeState::Active,
+            };
             self.view.nodes.insert(NodeId(node), new);
             self.alive.insert(NodeId(node));
         }
@@ -176,26 +263,49 @@ mod tests {
         fn settle(&mut self) -> &mut Self {
             self.moved = 0;
             for _ in 0..2_000 {
-                let Some(step) = next_step(&self.view, &self.alive, &self.silent, &self.seen) else { return self };
+                let Some(step) = next_step(&self.view, &self.alive, &self.silent, &self.seen)
+                else {
+                    return self;
+                };
                 self.carry_out(step);
             }
-            panic!("it never settles: {:?}", next_step(&self.view, &self.alive, &self.silent, &self.seen));
+            panic!(
+                "it never settles: {:?}",
+                next_step(&self.view, &self.alive, &self.silent, &self.seen)
+            );
         }
 
         fn carry_out(&mut self, step: Step) {
             match step {
                 Step::Assign { shard, nodes } => {
                     let seen = &self.seen[&GroupId::of_shard(shard)];
-                    assert!(seen.voters.iter().all(|voter| nodes.contains(voter)), "a voter's replica is not closed");
-                    self.moved += nodes.len().saturating_sub(self.view.replicas_of(shard).len());
+                    assert!(
+                        seen.voters.iter().all(|voter| nodes.contains(voter)),
+                        "a voter's replica is not closed"
+                    );
+                    self.moved += nodes
+                        .len()
+                        .saturating_sub(self.view.replicas_of(shard).len());
                     self.view.shards[usize::from(shard.0)] = nodes;
                 }
                 Step::Voters { group, voters } => {
                     let before = self.seen.get_mut(&group).expect("seen");
-                    assert_eq!(before.voters.symmetric_difference(&voters).count(), 1, "one at a time");
-                    assert!(voters.contains(&before.leader), "a leader does not remove itself");
-                    let shard = group.shard().map(|shard| self.view.replicas_of(shard).to_vec());
-                    assert!(shard.is_none_or(|nodes| voters.iter().all(|voter| nodes.contains(voter))), "opened before");
+                    assert_eq!(
+                        before.voters.symmetric_difference(&voters).count(),
+                        1,
+                        "one at a time"
+                    );
+                    assert!(
+                        voters.contains(&before.leader),
+                        "a leader does not remove itself"
+                    );
+                    let shard = group
+                        .shard()
+                        .map(|shard| self.view.replicas_of(shard).to_vec());
+                    assert!(
+                        shard.is_none_or(|nodes| voters.iter().all(|voter| nodes.contains(voter))),
+                        "opened before"
+                    );
                     before.voters = voters;
                 }
                 Step::Transfer { group, to } => {
@@ -216,18 +326,33 @@ mod tests {
         /// It does not answer; others lead instead.
         fn fall_silent(&mut self, node: u64) {
             self.silent.insert(NodeId(node));
-            for seen in self.seen.values_mut().filter(|seen| seen.leader == NodeId(node)) {
-                seen.leader = *seen.voters.iter().find(|voter| !self.silent.contains(voter)).expect("a quorum");
+            for seen in self
+                .seen
+                .values_mut()
+                .filter(|seen| seen.leader == NodeId(node))
+            {
+                seen.leader = *seen
+                    .voters
+                    .iter()
+                    .find(|voter| !self.silent.contains(voter))
+                    .expect("a quorum");
             }
         }
 
         fn leads(&self, node: u64) -> usize {
-            let shards = self.seen.iter().filter(|(group, _)| group.shard().is_some());
-            shards.filter(|(_, seen)| seen.leader == NodeId(node)).count()
+            let shards = self
+                .seen
+                .iter()
+                .filter(|(group, _)| group.shard().is_some());
+            shards
+                .filter(|(_, seen)| seen.leader == NodeId(node))
+                .count()
         }
 
         fn placed(&self) -> bool {
-            let voters = |shard: usize| &self.seen[&GroupId::of_shard(ShardId(u16::try_from(shard).expect("small")))].voters;
+            let voters = |shard: usize| {
+                &self.seen[&GroupId::of_shard(ShardId(u16::try_from(shard).expect("small")))].voters
+            };
             self.view.shards.iter().enumerate().all(|(shard, nodes)| {
                 let nodes: BTreeSet<NodeId> = nodes.iter().copied().collect();
                 nodes == *voters(shard) && nodes.len() == 3
@@ -238,7 +363,10 @@ mod tests {
     #[test]
     fn three_nodes_hold_everything_and_share_the_leaders() {
         let mut model = Model::founded(16);
-        assert!(next_step(&model.view, &model.alive, &model.silent, &model.seen).is_none(), "alone there is nothing to do");
+        assert!(
+            next_step(&model.view, &model.alive, &model.silent, &model.seen).is_none(),
+            "alone there is nothing to do"
+        );
         (2..=3).for_each(|node| model.join(node));
         assert!(model.settle().placed());
         assert_eq!(model.seen[&GroupId::CONTROL].voters.len(), 3);
@@ -253,7 +381,11 @@ mod tests {
         model.join(4);
         assert!(model.settle().placed());
         let ideal = 64 * 3 / 4;
-        assert!(model.moved * 10 <= ideal * 13, "{} replicas moved, ideal is {ideal}", model.moved);
+        assert!(
+            model.moved * 10 <= ideal * 13,
+            "{} replicas moved, ideal is {ideal}",
+            model.moved
+        );
         assert!((1..=4).all(|node| model.leads(node) <= 17));
     }
 
@@ -264,10 +396,20 @@ mod tests {
         model.settle();
         model.die(2);
         let before = model.view.clone();
-        assert_eq!(model.settle().view, before, "two nodes cannot hold three replicas: the place is kept");
+        assert_eq!(
+            model.settle().view,
+            before,
+            "two nodes cannot hold three replicas: the place is kept"
+        );
         model.join(4);
         model.settle();
-        assert!(model.view.shards.iter().all(|nodes| nodes.len() == 3 && !nodes.contains(&NodeId(2))));
+        assert!(
+            model
+                .view
+                .shards
+                .iter()
+                .all(|nodes| nodes.len() == 3 && !nodes.contains(&NodeId(2)))
+        );
         assert!(!model.seen[&GroupId::CONTROL].voters.contains(&NodeId(2)));
     }
 
@@ -280,12 +422,27 @@ mod tests {
         model.settle();
         model.fall_silent(3);
         let (before, seen) = (model.view.clone(), model.seen.clone());
-        assert_eq!(model.settle().seen, seen, "nobody is asked to lead who does not answer");
+        assert_eq!(
+            model.settle().seen,
+            seen,
+            "nobody is asked to lead who does not answer"
+        );
         model.join(4);
-        assert_eq!(model.settle().view.shards, before.shards, "who came waits until the silent one is given up");
+        assert_eq!(
+            model.settle().view.shards,
+            before.shards,
+            "who came waits until the silent one is given up"
+        );
         model.die(3);
         model.settle();
-        assert!(model.placed() && model.view.shards.iter().all(|nodes| !nodes.contains(&NodeId(3))));
+        assert!(
+            model.placed()
+                && model
+                    .view
+                    .shards
+                    .iter()
+                    .all(|nodes| !nodes.contains(&NodeId(3)))
+        );
         assert!(model.leads(4) > 0);
     }
 
@@ -296,7 +453,18 @@ mod tests {
         model.settle();
         model.view.nodes.get_mut(&NodeId(1)).expect("known").state = NodeState::Draining;
         model.settle();
-        assert!(model.view.shards.iter().all(|nodes| nodes.len() == 3 && !nodes.contains(&NodeId(1))));
-        assert!(model.seen.values().all(|seen| !seen.voters.contains(&NodeId(1)) && seen.leader != NodeId(1)));
+        assert!(
+            model
+                .view
+                .shards
+                .iter()
+                .all(|nodes| nodes.len() == 3 && !nodes.contains(&NodeId(1)))
+        );
+        assert!(
+            model
+                .seen
+                .values()
+                .all(|seen| !seen.voters.contains(&NodeId(1)) && seen.leader != NodeId(1))
+        );
     }
 }

@@ -8,7 +8,9 @@ use bytes::Bytes;
 use prost::Message as _;
 use tokio::sync::watch;
 use watershed_schema::proto::control_command::Command;
-use watershed_schema::proto::{AssignShard, ControlCommand, ControlNode, ControlState, FoundCluster, JoinNode, NodeState};
+use watershed_schema::proto::{
+    AssignShard, ControlCommand, ControlNode, ControlState, FoundCluster, JoinNode, NodeState,
+};
 use watershed_schema::{EntryKind, Lsn, NodeId, ShardId, TenantId};
 
 use crate::{Member, StateMachine};
@@ -45,26 +47,45 @@ impl ControlView {
     /// The nodes of a shard; none when there is no such shard.
     #[must_use]
     pub fn replicas_of(&self, shard: ShardId) -> &[NodeId] {
-        self.shards.get(usize::from(shard.0)).map_or(&[], Vec::as_slice)
+        self.shards
+            .get(usize::from(shard.0))
+            .map_or(&[], Vec::as_slice)
     }
 
     /// Shards with a replica on a node.
     pub fn shards_of(&self, node: NodeId) -> impl Iterator<Item = ShardId> + '_ {
-        let holds = move |(number, nodes): (usize, &Vec<NodeId>)| nodes.contains(&node).then_some(number);
-        self.shards.iter().enumerate().filter_map(holds).filter_map(|number| u16::try_from(number).ok()).map(ShardId)
+        let holds =
+            move |(number, nodes): (usize, &Vec<NodeId>)| nodes.contains(&node).then_some(number);
+        self.shards
+            .iter()
+            .enumerate()
+            .filter_map(holds)
+            .filter_map(|number| u16::try_from(number).ok())
+            .map(ShardId)
     }
 
     /// The nodes that may be given replicas.
     #[must_use]
     pub fn members(&self) -> Vec<Member> {
-        let active = self.nodes.iter().filter(|(_, node)| node.state == NodeState::Active);
-        active.map(|(id, node)| Member { node: *id, zone: node.zone.clone() }).collect()
+        let active = self
+            .nodes
+            .iter()
+            .filter(|(_, node)| node.state == NodeState::Active);
+        active
+            .map(|(id, node)| Member {
+                node: *id,
+                zone: node.zone.clone(),
+            })
+            .collect()
     }
 
     /// The node whose folder has this name.
     #[must_use]
     pub fn by_join_id(&self, join_id: &str) -> Option<NodeId> {
-        self.nodes.iter().find(|(_, node)| node.join_id == join_id).map(|(id, _)| *id)
+        self.nodes
+            .iter()
+            .find(|(_, node)| node.join_id == join_id)
+            .map(|(id, _)| *id)
     }
 
     fn found(&mut self, asked: FoundCluster) -> Option<NodeId> {
@@ -84,25 +105,40 @@ impl ControlView {
             return None;
         }
         let known = self.by_join_id(&asked.join_id);
-        let id = known.unwrap_or_else(|| NodeId(self.nodes.keys().last().map_or(1, |last| last.0 + 1)));
-        let state = self.nodes.get(&id).map_or(NodeState::Active, |node| node.state);
+        let id =
+            known.unwrap_or_else(|| NodeId(self.nodes.keys().last().map_or(1, |last| last.0 + 1)));
+        let state = self
+            .nodes
+            .get(&id)
+            .map_or(NodeState::Active, |node| node.state);
         if state == NodeState::Removed {
             return None;
         }
-        let node = Node { join_id: asked.join_id, address: asked.address, zone: asked.zone, state };
+        let node = Node {
+            join_id: asked.join_id,
+            address: asked.address,
+            zone: asked.zone,
+            state,
+        };
         self.nodes.insert(id, node);
         Some(id)
     }
 
     fn assign(&mut self, asked: &AssignShard) -> Option<NodeId> {
         let nodes: Vec<NodeId> = asked.nodes.iter().copied().map(NodeId).collect();
-        let known = nodes.first().copied().filter(|_| nodes.iter().all(|node| self.nodes.contains_key(node)))?;
+        let known = nodes
+            .first()
+            .copied()
+            .filter(|_| nodes.iter().all(|node| self.nodes.contains_key(node)))?;
         *self.shards.get_mut(asked.shard as usize)? = nodes;
         Some(known)
     }
 
     fn set_state(&mut self, node: NodeId, state: NodeState) -> Option<NodeId> {
-        let found = self.nodes.get_mut(&node).filter(|found| found.state != NodeState::Removed)?;
+        let found = self
+            .nodes
+            .get_mut(&node)
+            .filter(|found| found.state != NodeState::Removed)?;
         found.state = state;
         Some(node)
     }
@@ -129,27 +165,50 @@ impl ControlView {
             zone: node.zone.clone(),
             state: node.state.into(),
         };
-        let shard = |(shard, nodes): (u32, &Vec<NodeId>)| AssignShard { shard, nodes: nodes.iter().map(|node| node.0).collect() };
+        let shard = |(shard, nodes): (u32, &Vec<NodeId>)| AssignShard {
+            shard,
+            nodes: nodes.iter().map(|node| node.0).collect(),
+        };
         ControlState {
             cluster_id: self.cluster_id.clone(),
             replicas: u32::try_from(self.replicas).unwrap_or(u32::MAX),
             nodes: self.nodes.iter().map(node).collect(),
             shards: (0..).zip(&self.shards).map(shard).collect(),
-            spread_tenants: self.spread.iter().map(|tenant| tenant.as_str().to_owned()).collect(),
+            spread_tenants: self
+                .spread
+                .iter()
+                .map(|tenant| tenant.as_str().to_owned())
+                .collect(),
         }
     }
 
     fn from_proto(kept: ControlState) -> Self {
         let node = |kept: ControlNode| {
             let state = kept.state();
-            (NodeId(kept.node), Node { join_id: kept.join_id, address: kept.address, zone: kept.zone, state })
+            (
+                NodeId(kept.node),
+                Node {
+                    join_id: kept.join_id,
+                    address: kept.address,
+                    zone: kept.zone,
+                    state,
+                },
+            )
         };
         Self {
             cluster_id: kept.cluster_id,
             replicas: kept.replicas as usize,
             nodes: kept.nodes.into_iter().map(node).collect(),
-            shards: kept.shards.into_iter().map(|shard| shard.nodes.into_iter().map(NodeId).collect()).collect(),
-            spread: kept.spread_tenants.iter().filter_map(|tenant| TenantId::new(tenant).ok()).collect(),
+            shards: kept
+                .shards
+                .into_iter()
+                .map(|shard| shard.nodes.into_iter().map(NodeId).collect())
+                .collect(),
+            spread: kept
+                .spread_tenants
+                .iter()
+                .filter_map(|tenant| TenantId::new(tenant).ok())
+                .collect(),
         }
     }
 }
@@ -167,7 +226,13 @@ impl Control {
     #[must_use]
     pub fn new() -> (Self, watch::Receiver<Arc<ControlView>>) {
         let (view, watched) = watch::channel(Arc::default());
-        (Self { view, past: VecDeque::from([(Lsn(0), Arc::default())]) }, watched)
+        (
+            Self {
+                view,
+                past: VecDeque::from([(Lsn(0), Arc::default())]),
+            },
+            watched,
+        )
     }
 
     /// Readers see the newest; what nobody will ask for goes. A cluster changes rarely: views are few.
@@ -193,17 +258,28 @@ impl StateMachine for Control {
         if kind != EntryKind::Control {
             return Bytes::new();
         }
-        let command = ControlCommand::decode(payload.clone()).expect("invariant: the log holds what was proposed").command;
+        let command = ControlCommand::decode(payload.clone())
+            .expect("invariant: the log holds what was proposed")
+            .command;
         let mut view = ControlView::clone(&self.view.borrow());
-        let Some(about) = command.and_then(|command| view.apply(command)) else { return Bytes::new() };
+        let Some(about) = command.and_then(|command| view.apply(command)) else {
+            return Bytes::new();
+        };
         self.past.push_back((lsn, Arc::new(view)));
         self.publish();
         Bytes::copy_from_slice(&about.0.to_le_bytes())
     }
 
     fn snapshot(&self, at: Lsn) -> io::Result<Bytes> {
-        let view = self.past.iter().rev().find(|(lsn, _)| *lsn <= at).map(|(_, view)| view);
-        let view = view.ok_or_else(|| io::Error::other(format!("the view behind entry {at} is not known any more")))?;
+        let view = self
+            .past
+            .iter()
+            .rev()
+            .find(|(lsn, _)| *lsn <= at)
+            .map(|(_, view)| view);
+        let view = view.ok_or_else(|| {
+            io::Error::other(format!("the view behind entry {at} is not known any more"))
+        })?;
         Ok(Bytes::from(view.to_proto().encode_to_vec()))
     }
 
@@ -222,7 +298,11 @@ mod tests {
     use super::*;
 
     fn join(name: &str) -> JoinNode {
-        JoinNode { join_id: name.into(), address: format!("{name}:4319"), zone: String::new() }
+        JoinNode {
+            join_id: name.into(),
+            address: format!("{name}:4319"),
+            zone: String::new(),
+        }
     }
 
     fn applied(control: &mut Control, command: Command) -> Option<NodeId> {
@@ -230,55 +310,131 @@ mod tests {
     }
 
     fn applied_at(control: &mut Control, lsn: Lsn, command: Command) -> Option<NodeId> {
-        let payload = Bytes::from(ControlCommand { command: Some(command) }.encode_to_vec());
+        let payload = Bytes::from(
+            ControlCommand {
+                command: Some(command),
+            }
+            .encode_to_vec(),
+        );
         Control::answered(&control.apply(lsn, EntryKind::Control, &payload))
     }
 
     fn founded() -> (Control, watch::Receiver<Arc<ControlView>>) {
         let (mut control, view) = Control::new();
-        let found = FoundCluster { cluster_id: "c".into(), shards: 4, replicas: 3, founder: Some(join("a")) };
-        assert_eq!(applied(&mut control, Command::Found(found.clone())), Some(NodeId(1)));
-        assert_eq!(applied(&mut control, Command::Found(found)), None, "a cluster is founded once");
+        let found = FoundCluster {
+            cluster_id: "c".into(),
+            shards: 4,
+            replicas: 3,
+            founder: Some(join("a")),
+        };
+        assert_eq!(
+            applied(&mut control, Command::Found(found.clone())),
+            Some(NodeId(1))
+        );
+        assert_eq!(
+            applied(&mut control, Command::Found(found)),
+            None,
+            "a cluster is founded once"
+        );
         (control, view)
     }
 
     #[test]
     fn a_folder_is_a_node_and_numbers_are_never_given_twice() {
         let (mut control, view) = founded();
-        assert_eq!(applied(&mut control, Command::Join(join("b"))), Some(NodeId(2)));
-        assert_eq!(applied(&mut control, Command::Join(JoinNode { address: "new:1".into(), ..join("b") })), Some(NodeId(2)));
+        assert_eq!(
+            applied(&mut control, Command::Join(join("b"))),
+            Some(NodeId(2))
+        );
+        assert_eq!(
+            applied(
+                &mut control,
+                Command::Join(JoinNode {
+                    address: "new:1".into(),
+                    ..join("b")
+                })
+            ),
+            Some(NodeId(2))
+        );
         assert_eq!(view.borrow().nodes[&NodeId(2)].address, "new:1");
-        let gone = |node, state: NodeState| Command::SetNodeState(SetNodeState { node, state: state.into() });
-        assert_eq!(applied(&mut control, gone(2, NodeState::Removed)), Some(NodeId(2)));
-        assert_eq!(applied(&mut control, Command::Join(join("b"))), None, "who was removed does not come back");
+        let gone = |node, state: NodeState| {
+            Command::SetNodeState(SetNodeState {
+                node,
+                state: state.into(),
+            })
+        };
+        assert_eq!(
+            applied(&mut control, gone(2, NodeState::Removed)),
+            Some(NodeId(2))
+        );
+        assert_eq!(
+            applied(&mut control, Command::Join(join("b"))),
+            None,
+            "who was removed does not come back"
+        );
         assert_eq!(applied(&mut control, gone(2, NodeState::Active)), None);
-        assert_eq!(applied(&mut control, Command::Join(join("c"))), Some(NodeId(3)));
-        assert_eq!(view.borrow().members().iter().map(|member| member.node.0).collect::<Vec<_>>(), [1, 3]);
+        assert_eq!(
+            applied(&mut control, Command::Join(join("c"))),
+            Some(NodeId(3))
+        );
+        assert_eq!(
+            view.borrow()
+                .members()
+                .iter()
+                .map(|member| member.node.0)
+                .collect::<Vec<_>>(),
+            [1, 3]
+        );
     }
 
     #[test]
     fn shards_stand_on_known_nodes() {
         let (mut control, view) = founded();
-        let assign = |shard, nodes: &[u64]| Command::Assign(AssignShard { shard, nodes: nodes.to_vec() });
+        let assign = |shard, nodes: &[u64]| {
+            Command::Assign(AssignShard {
+                shard,
+                nodes: nodes.to_vec(),
+            })
+        };
         assert_eq!(view.borrow().shards_of(NodeId(1)).count(), 4);
         for refused in [assign(0, &[]), assign(0, &[1, 2]), assign(4, &[1])] {
             assert_eq!(applied(&mut control, refused), None);
         }
         applied(&mut control, Command::Join(join("b")));
         assert!(applied(&mut control, assign(3, &[1, 2])).is_some());
-        assert_eq!(view.borrow().replicas_of(ShardId(3)), [NodeId(1), NodeId(2)]);
-        assert_eq!(view.borrow().shards_of(NodeId(2)).collect::<Vec<_>>(), [ShardId(3)]);
+        assert_eq!(
+            view.borrow().replicas_of(ShardId(3)),
+            [NodeId(1), NodeId(2)]
+        );
+        assert_eq!(
+            view.borrow().shards_of(NodeId(2)).collect::<Vec<_>>(),
+            [ShardId(3)]
+        );
     }
 
     #[test]
     fn a_snapshot_is_all_of_it() {
         let (mut control, view) = founded();
-        applied(&mut control, Command::Join(JoinNode { zone: "z".into(), ..join("b") }));
-        applied(&mut control, Command::Spread(SpreadTenant { tenant: "acme".into() }));
+        applied(
+            &mut control,
+            Command::Join(JoinNode {
+                zone: "z".into(),
+                ..join("b")
+            }),
+        );
+        applied(
+            &mut control,
+            Command::Spread(SpreadTenant {
+                tenant: "acme".into(),
+            }),
+        );
         let (mut other, seen) = Control::new();
         other.restore(&control.snapshot(Lsn(1)).unwrap()).unwrap();
         assert_eq!(*view.borrow(), *seen.borrow());
-        assert_eq!(applied(&mut other, Command::Join(join("c"))), Some(NodeId(3)));
+        assert_eq!(
+            applied(&mut other, Command::Join(join("c"))),
+            Some(NodeId(3))
+        );
     }
 
     #[test]

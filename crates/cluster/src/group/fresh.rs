@@ -39,8 +39,16 @@ impl Fresh {
     pub(crate) fn durable(&self, end: u64) {
         let mut state = self.state();
         state.durable = state.durable.max(end);
-        while state.bytes > DURABLE_BYTES_MAX && state.entries.front().is_some_and(|entry| entry.log_id.index < state.durable) {
-            let gone = state.entries.pop_front().map_or(0, |entry| bytes_of(&entry));
+        while state.bytes > DURABLE_BYTES_MAX
+            && state
+                .entries
+                .front()
+                .is_some_and(|entry| entry.log_id.index < state.durable)
+        {
+            let gone = state
+                .entries
+                .pop_front()
+                .map_or(0, |entry| bytes_of(&entry));
             state.bytes -= gone;
         }
     }
@@ -64,8 +72,15 @@ impl Fresh {
     pub(crate) fn range(&self, from: u64, to: u64) -> Vec<LogEntry> {
         let state = self.state();
         let inside = |entry: &&LogEntry| (from..to).contains(&entry.log_id.index);
-        let start = state.entries.partition_point(|entry| entry.log_id.index < from);
-        state.entries.range(start..).take_while(inside).cloned().collect()
+        let start = state
+            .entries
+            .partition_point(|entry| entry.log_id.index < from);
+        state
+            .entries
+            .range(start..)
+            .take_while(inside)
+            .cloned()
+            .collect()
     }
 
     /// Index behind which everything is here, if anything is.
@@ -92,12 +107,22 @@ mod tests {
     use crate::group::types::{Command, position};
 
     fn entry(index: u64, bytes: usize) -> LogEntry {
-        let command = Command { kind: 2, payload: Bytes::from(vec![0; bytes]) };
-        LogEntry { log_id: position(Lsn(index), Term(1)), payload: EntryPayload::Normal(command) }
+        let command = Command {
+            kind: 2,
+            payload: Bytes::from(vec![0; bytes]),
+        };
+        LogEntry {
+            log_id: position(Lsn(index), Term(1)),
+            payload: EntryPayload::Normal(command),
+        }
     }
 
     fn indexes(fresh: &Fresh, from: u64, to: u64) -> Vec<u64> {
-        fresh.range(from, to).iter().map(|entry| entry.log_id.index).collect()
+        fresh
+            .range(from, to)
+            .iter()
+            .map(|entry| entry.log_id.index)
+            .collect()
     }
 
     #[test]

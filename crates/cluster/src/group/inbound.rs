@@ -46,16 +46,30 @@ impl Inbound {
                 moved.as_mut().enable();
                 match self.look(sender, place) {
                     Turn::Now => return Ok(()),
-                    Turn::Gone => return Err(GroupError::BadMessage("append of a stream that was given up".to_owned())),
+                    Turn::Gone => {
+                        return Err(GroupError::BadMessage(
+                            "append of a stream that was given up".to_owned(),
+                        ));
+                    }
                     Turn::Wait => moved.await,
                 }
             }
         });
-        waited.await.unwrap_or_else(|_late| Err(GroupError::BadMessage("append without its predecessor".to_owned())))
+        waited.await.unwrap_or_else(|_late| {
+            Err(GroupError::BadMessage(
+                "append without its predecessor".to_owned(),
+            ))
+        })
     }
 
     fn look(&self, sender: u64, place: Place) -> Turn {
-        let next = self.0.next.lock().unwrap_or_else(PoisonError::into_inner).get(&sender).copied();
+        let next = self
+            .0
+            .next
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .get(&sender)
+            .copied();
         let same_life = next.filter(|next| next.incarnation == place.incarnation);
         match same_life {
             Some(next) if next.stream > place.stream => Turn::Gone,
@@ -69,9 +83,14 @@ impl Inbound {
     /// The append at `place` was handed on.
     pub(crate) fn passed(&self, sender: u64, place: Place) {
         let mut streams = self.0.next.lock().unwrap_or_else(PoisonError::into_inner);
-        let after = Place { number: place.number + 1, ..place };
+        let after = Place {
+            number: place.number + 1,
+            ..place
+        };
         let known = streams.entry(sender).or_insert(after);
-        if (known.incarnation, known.stream) != (place.incarnation, place.stream) || known.number < after.number {
+        if (known.incarnation, known.stream) != (place.incarnation, place.stream)
+            || known.number < after.number
+        {
             *known = after;
         }
         drop(streams);
@@ -84,7 +103,11 @@ mod tests {
     use super::*;
 
     fn place(stream: u64, number: u64) -> Place {
-        Place { incarnation: 7, stream, number }
+        Place {
+            incarnation: 7,
+            stream,
+            number,
+        }
     }
 
     #[tokio::test]
@@ -100,16 +123,35 @@ mod tests {
         };
         futures::future::join_all([3, 1, 2, 0].map(pass)).await;
         assert_eq!(*order.lock().expect("lock"), [0, 1, 2, 3]);
-        inbound.turn(1, place(0, 2)).await.expect("a repeated one may pass");
+        inbound
+            .turn(1, place(0, 2))
+            .await
+            .expect("a repeated one may pass");
     }
 
     #[tokio::test]
     async fn what_cannot_come_any_more_is_not_waited_for() {
         let inbound = Inbound::default();
         inbound.passed(1, place(5, 0));
-        assert!(inbound.turn(1, place(4, 0)).await.is_err(), "an older stream");
-        assert!(inbound.turn(1, place(5, 2)).await.is_err(), "number 1 is lost");
-        inbound.turn(1, Place { incarnation: 8, stream: 0, number: 0 }).await.expect("the sender started again");
+        assert!(
+            inbound.turn(1, place(4, 0)).await.is_err(),
+            "an older stream"
+        );
+        assert!(
+            inbound.turn(1, place(5, 2)).await.is_err(),
+            "number 1 is lost"
+        );
+        inbound
+            .turn(
+                1,
+                Place {
+                    incarnation: 8,
+                    stream: 0,
+                    number: 0,
+                },
+            )
+            .await
+            .expect("the sender started again");
         inbound.turn(2, place(0, 0)).await.expect("another sender");
     }
 }

@@ -34,7 +34,10 @@ pub(crate) struct Log {
 
 impl Log {
     pub(crate) fn new(store: Arc<dyn ReplicaStore>) -> Self {
-        Self { store, fresh: Fresh::default() }
+        Self {
+            store,
+            fresh: Fresh::default(),
+        }
     }
 
     /// Entries `[from, to)`, up to `bytes_max`, at least one: from memory what is there.
@@ -47,12 +50,17 @@ impl Log {
         let records = self.store.records(Lsn(from), Lsn(on_disk), bytes_max)?;
         let whole = records.last().is_none_or(|last| last.lsn.0 + 1 == on_disk);
         let older = records.into_iter().map(to_entry);
-        let entries: io::Result<Vec<LogEntry>> = older.chain(fresh.into_iter().filter(|_| whole).map(Ok)).collect();
+        let entries: io::Result<Vec<LogEntry>> = older
+            .chain(fresh.into_iter().filter(|_| whole).map(Ok))
+            .collect();
         Ok(cut(entries?, bytes_max))
     }
 
     fn stored<T: DeserializeOwned>(&self, key: &str) -> io::Result<Option<T>> {
-        self.store.meta(key)?.map(|bytes| serde_json::from_slice(&bytes).map_err(io::Error::other)).transpose()
+        self.store
+            .meta(key)?
+            .map(|bytes| serde_json::from_slice(&bytes).map_err(io::Error::other))
+            .transpose()
     }
 }
 
@@ -87,7 +95,8 @@ fn bounds(range: &impl RangeBounds<u64>) -> (u64, u64) {
 pub(crate) async fn durable(call: impl FnOnce(Done)) -> io::Result<()> {
     let (tell, told) = oneshot::channel();
     call(Box::new(move |result| drop(tell.send(result))));
-    told.await.unwrap_or_else(|_gone| Err(io::Error::other("the store stopped")))
+    told.await
+        .unwrap_or_else(|_gone| Err(io::Error::other("the store stopped")))
 }
 
 pub(crate) async fn put(store: &dyn ReplicaStore, key: &str, value: Bytes) -> io::Result<()> {
@@ -109,17 +118,28 @@ impl RaftLogReader<Types> for Log {
     }
 
     /// A long log is applied a piece at a time: after a restart it may be larger than the memory.
-    async fn entries_stream<RB>(&mut self, range: RB) -> impl Stream<Item = io::Result<LogEntry>> + OptionalSend
+    async fn entries_stream<RB>(
+        &mut self,
+        range: RB,
+    ) -> impl Stream<Item = io::Result<LogEntry>> + OptionalSend
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
         let (log, (from, to)) = (self.clone(), bounds(&range));
         let pieces = stream::try_unfold(from, move |from| {
-            let piece = if from < to { log.read(from, to, PIECE_BYTES) } else { Ok(Vec::new()) };
+            let piece = if from < to {
+                log.read(from, to, PIECE_BYTES)
+            } else {
+                Ok(Vec::new())
+            };
             let next = |piece: &Vec<LogEntry>| piece.last().map(|last| last.log_id.index + 1);
             std::future::ready(piece.map(|piece| next(&piece).map(|next| (piece, next))))
         });
-        Box::pin(pieces.map_ok(|piece| stream::iter(piece.into_iter().map(Ok))).try_flatten())
+        Box::pin(
+            pieces
+                .map_ok(|piece| stream::iter(piece.into_iter().map(Ok)))
+                .try_flatten(),
+        )
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
@@ -134,7 +154,10 @@ impl RaftLogStorage<Types> for Log {
         let last_purged_log_id: Option<Position> = self.stored(PURGED)?;
         let stored = self.store.last()?.map(|(lsn, term)| position(lsn, term));
         let last = self.fresh.last().map(|entry| entry.log_id).or(stored);
-        Ok(LogState { last_purged_log_id, last_log_id: last.or(last_purged_log_id) })
+        Ok(LogState {
+            last_purged_log_id,
+            last_log_id: last.or(last_purged_log_id),
+        })
     }
 
     async fn get_log_reader(&mut self) -> Self {
@@ -152,14 +175,18 @@ impl RaftLogStorage<Types> for Log {
     {
         let entries: Vec<LogEntry> = entries.into_iter().collect();
         self.fresh.append(&entries);
-        let (end, fresh) = (entries.last().map_or(0, |last| last.log_id.index + 1), self.fresh.clone());
+        let (end, fresh) = (
+            entries.last().map_or(0, |last| last.log_id.index + 1),
+            self.fresh.clone(),
+        );
         let done = move |result: io::Result<()>| {
             if result.is_ok() {
                 fresh.durable(end);
             }
             callback.io_completed(result);
         };
-        self.store.append(entries.into_iter().map(to_record).collect(), Box::new(done));
+        self.store
+            .append(entries.into_iter().map(to_record).collect(), Box::new(done));
         Ok(())
     }
 

@@ -41,14 +41,30 @@ impl Kept {
             (None, Some(last)) => store.next_seq_after(Lsn(last.index))?,
             (None, None) => Seq::FIRST,
         };
-        let meta = SnapshotMeta { last_log_id: self.last, last_membership: self.membership };
-        Ok(Snapshot { meta, snapshot: Bytes::from([&next_seq.0.to_le_bytes()[..], &self.state].concat()) })
+        let meta = SnapshotMeta {
+            last_log_id: self.last,
+            last_membership: self.membership,
+        };
+        Ok(Snapshot {
+            meta,
+            snapshot: Bytes::from([&next_seq.0.to_le_bytes()[..], &self.state].concat()),
+        })
     }
 
     fn arrived(meta: &SnapshotMeta, mut snapshot: Bytes) -> io::Result<Self> {
-        let next_seq = *snapshot.first_chunk::<SEQ_BYTES>().ok_or(io::ErrorKind::UnexpectedEof)?;
-        let (next_seq, state) = (Some(Seq(u64::from_le_bytes(next_seq))), snapshot.split_off(SEQ_BYTES));
-        Ok(Self { last: meta.last_log_id, membership: meta.last_membership.clone(), next_seq, state })
+        let next_seq = *snapshot
+            .first_chunk::<SEQ_BYTES>()
+            .ok_or(io::ErrorKind::UnexpectedEof)?;
+        let (next_seq, state) = (
+            Some(Seq(u64::from_le_bytes(next_seq))),
+            snapshot.split_off(SEQ_BYTES),
+        );
+        Ok(Self {
+            last: meta.last_log_id,
+            membership: meta.last_membership.clone(),
+            next_seq,
+            state,
+        })
     }
 }
 
@@ -86,9 +102,19 @@ pub(crate) struct Machine {
 
 impl Machine {
     /// Starts from the kept snapshot, if there is one; the log does the rest.
-    pub(crate) fn open(store: Arc<dyn ReplicaStore>, state: Box<dyn StateMachine>, point: SnapshotPoint) -> io::Result<Self> {
-        let mut machine =
-            Self { store, state, last: None, memberships: vec![Membership::default()], point, keeping: Arc::default() };
+    pub(crate) fn open(
+        store: Arc<dyn ReplicaStore>,
+        state: Box<dyn StateMachine>,
+        point: SnapshotPoint,
+    ) -> io::Result<Self> {
+        let mut machine = Self {
+            store,
+            state,
+            last: None,
+            memberships: vec![Membership::default()],
+            point,
+            keeping: Arc::default(),
+        };
         if let Some(kept) = kept(&*machine.store)? {
             machine.restore(&kept)?;
         }
@@ -102,15 +128,24 @@ impl Machine {
     }
 
     fn membership(&self) -> &Membership {
-        self.memberships.last().expect("invariant: there is always a membership")
+        self.memberships
+            .last()
+            .expect("invariant: there is always a membership")
     }
 
     /// The membership that counts behind the entry `at`; older ones are forgotten.
     fn membership_at(&mut self, at: Lsn) -> Membership {
-        let behind = |membership: &Membership| membership.log_id().is_none_or(|log_id| log_id.index <= at.0);
+        let behind = |membership: &Membership| {
+            membership
+                .log_id()
+                .is_none_or(|log_id| log_id.index <= at.0)
+        };
         let newer = self.memberships.partition_point(behind);
         drop(self.memberships.drain(..newer.saturating_sub(1)));
-        self.memberships.first().expect("invariant: there is always a membership").clone()
+        self.memberships
+            .first()
+            .expect("invariant: there is always a membership")
+            .clone()
     }
 
     /// Position of an applied entry.
@@ -118,7 +153,11 @@ impl Machine {
         if let Some(last) = self.last.filter(|last| last.index == at.0) {
             return Ok(last);
         }
-        let record = self.store.records(at, Lsn(at.0 + 1), usize::MAX)?.pop().ok_or(io::ErrorKind::NotFound)?;
+        let record = self
+            .store
+            .records(at, Lsn(at.0 + 1), usize::MAX)?
+            .pop()
+            .ok_or(io::ErrorKind::NotFound)?;
         Ok(position(record.lsn, record.term))
     }
 
@@ -126,19 +165,36 @@ impl Machine {
     fn snapshot(&mut self) -> io::Result<Kept> {
         let Some(at) = self.point.or_applied(self.last) else {
             let (membership, state) = (self.membership().clone(), self.state.snapshot(Lsn(0))?);
-            return Ok(Kept { last: None, membership, next_seq: Some(Seq::FIRST), state });
+            return Ok(Kept {
+                last: None,
+                membership,
+                next_seq: Some(Seq::FIRST),
+                state,
+            });
         };
-        let old = kept(&*self.store)?.filter(|kept| kept.last.is_some_and(|last| last.index >= at.0));
+        let old =
+            kept(&*self.store)?.filter(|kept| kept.last.is_some_and(|last| last.index >= at.0));
         if let Some(old) = old {
             return Ok(old);
         }
-        let (next_seq, state) = (Some(self.store.next_seq_after(at)?), self.state.snapshot(at)?);
-        Ok(Kept { last: Some(self.position(at)?), membership: self.membership_at(at), next_seq, state })
+        let (next_seq, state) = (
+            Some(self.store.next_seq_after(at)?),
+            self.state.snapshot(at)?,
+        );
+        Ok(Kept {
+            last: Some(self.position(at)?),
+            membership: self.membership_at(at),
+            next_seq,
+            state,
+        })
     }
 }
 
 fn kept(store: &dyn ReplicaStore) -> io::Result<Option<Kept>> {
-    store.meta(SNAPSHOT)?.map(|bytes| serde_json::from_slice(&bytes).map_err(io::Error::other)).transpose()
+    store
+        .meta(SNAPSHOT)?
+        .map(|bytes| serde_json::from_slice(&bytes).map_err(io::Error::other))
+        .transpose()
 }
 
 impl RaftStateMachine<Types> for Machine {
@@ -158,11 +214,14 @@ impl RaftStateMachine<Types> for Machine {
             self.last = Some(entry.log_id);
             let answer = match entry.payload {
                 EntryPayload::Blank => Bytes::new(),
-                EntryPayload::Normal(command) => {
-                    self.state.apply(Lsn(entry.log_id.index), kind_of(command.kind), &command.payload)
-                }
+                EntryPayload::Normal(command) => self.state.apply(
+                    Lsn(entry.log_id.index),
+                    kind_of(command.kind),
+                    &command.payload,
+                ),
                 EntryPayload::Membership(membership) => {
-                    self.memberships.push(Membership::new(Some(entry.log_id), membership));
+                    self.memberships
+                        .push(Membership::new(Some(entry.log_id), membership));
                     Bytes::new()
                 }
             };
@@ -174,7 +233,11 @@ impl RaftStateMachine<Types> for Machine {
     }
 
     async fn get_snapshot_builder(&mut self) -> Builder {
-        Builder { store: Arc::clone(&self.store), kept: Some(self.snapshot()), keeping: Arc::clone(&self.keeping) }
+        Builder {
+            store: Arc::clone(&self.store),
+            kept: Some(self.snapshot()),
+            keeping: Arc::clone(&self.keeping),
+        }
     }
 
     /// The log begins again in the same step in which the snapshot is kept: after a crash there are both or none.
@@ -183,15 +246,23 @@ impl RaftStateMachine<Types> for Machine {
         let keeping = Arc::clone(&self.keeping);
         let _one_at_a_time = keeping.lock().await;
         if let (Some(last), Some(next_seq)) = (kept.last, kept.next_seq) {
-            let base = Base { lsn: Lsn(last.index), next_seq };
-            let values = vec![(SNAPSHOT.to_owned(), json(&kept)), (PURGED.to_owned(), json(&last))];
+            let base = Base {
+                lsn: Lsn(last.index),
+                next_seq,
+            };
+            let values = vec![
+                (SNAPSHOT.to_owned(), json(&kept)),
+                (PURGED.to_owned(), json(&last)),
+            ];
             durable(|done| self.store.install(base, values, done)).await?;
         }
         self.restore(&kept)
     }
 
     async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
-        kept(&*self.store)?.map(|kept| kept.snapshot(&*self.store)).transpose()
+        kept(&*self.store)?
+            .map(|kept| kept.snapshot(&*self.store))
+            .transpose()
     }
 }
 
@@ -206,7 +277,10 @@ impl RaftSnapshotBuilder<Types> for Builder {
     type SnapshotData = Bytes;
 
     async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
-        let new = self.kept.take().unwrap_or_else(|| Err(io::Error::other("a builder builds once")))?;
+        let new = self
+            .kept
+            .take()
+            .unwrap_or_else(|| Err(io::Error::other("a builder builds once")))?;
         let _one_at_a_time = self.keeping.lock().await;
         let newer = kept(&*self.store)?.filter(|kept| kept.last > new.last);
         let kept = newer.unwrap_or(new);

@@ -28,7 +28,11 @@ impl Group {
         if status.voters.contains(&node) || status.learners.contains(&node) {
             return self.must_lead();
         }
-        self.raft.add_learner(node.0, EmptyNode {}, false).await.map(drop).map_err(refused)
+        self.raft
+            .add_learner(node.0, EmptyNode {}, false)
+            .await
+            .map(drop)
+            .map_err(refused)
     }
 
     /// Makes exactly `voters` vote. They may differ by one node: a learner that becomes a voter, or a voter that
@@ -41,21 +45,33 @@ impl Group {
     pub async fn change_voters(&self, voters: BTreeSet<NodeId>) -> Result<(), GroupError> {
         let status = self.status();
         self.must_lead()?;
-        let changes: Vec<NodeId> = status.voters.symmetric_difference(&voters).copied().collect();
+        let changes: Vec<NodeId> = status
+            .voters
+            .symmetric_difference(&voters)
+            .copied()
+            .collect();
         let node = match changes[..] {
             [] => return Ok(()),
             [node] if !voters.is_empty() => node,
             _ => return Err(GroupError::OneAtATime),
         };
         if status.voters.contains(&node) {
-            return self.change(ChangeMembers::RemoveVoters([node.0].into()), true).await;
+            return self
+                .change(ChangeMembers::RemoveVoters([node.0].into()), true)
+                .await;
         }
         if !status.learners.contains(&node) {
             return Err(GroupError::NotMember { node });
         }
         match status.lag.get(&node) {
-            Some(entries) if *entries <= LAG_ENTRIES_MAX => self.change(ChangeMembers::AddVoterIds([node.0].into()), true).await,
-            entries => Err(GroupError::Lagging { node, entries: entries.copied().unwrap_or(u64::MAX) }),
+            Some(entries) if *entries <= LAG_ENTRIES_MAX => {
+                self.change(ChangeMembers::AddVoterIds([node.0].into()), true)
+                    .await
+            }
+            entries => Err(GroupError::Lagging {
+                node,
+                entries: entries.copied().unwrap_or(u64::MAX),
+            }),
         }
     }
 
@@ -71,14 +87,24 @@ impl Group {
         }
         let changes = match node {
             voter if status.voters.contains(&voter) => ChangeMembers::RemoveVoters([node.0].into()),
-            learner if status.learners.contains(&learner) => ChangeMembers::RemoveNodes([node.0].into()),
+            learner if status.learners.contains(&learner) => {
+                ChangeMembers::RemoveNodes([node.0].into())
+            }
             _ => return Ok(()),
         };
         self.change(changes, false).await
     }
 
-    async fn change(&self, changes: ChangeMembers<u64, EmptyNode>, retain: bool) -> Result<(), GroupError> {
-        self.raft.change_membership(changes, retain).await.map(drop).map_err(refused)
+    async fn change(
+        &self,
+        changes: ChangeMembers<u64, EmptyNode>,
+        retain: bool,
+    ) -> Result<(), GroupError> {
+        self.raft
+            .change_membership(changes, retain)
+            .await
+            .map(drop)
+            .map_err(refused)
     }
 
     fn must_lead(&self) -> Result<(), GroupError> {
@@ -86,7 +112,9 @@ impl Group {
         match status.role {
             Role::Leader => Ok(()),
             Role::Stopped => Err(stopped(&"the replica has stopped")),
-            _ => Err(GroupError::NotLeader { leader: status.leader }),
+            _ => Err(GroupError::NotLeader {
+                leader: status.leader,
+            }),
         }
     }
 
@@ -103,7 +131,12 @@ impl Group {
             _ if status.leader == Some(to) => return Ok(()),
             _ if !status.voters.contains(&to) => return Err(GroupError::NotMember { node: to }),
             Some(entries) if *entries <= LAG_ENTRIES_MAX => {}
-            entries => return Err(GroupError::Lagging { node: to, entries: entries.copied().unwrap_or(u64::MAX) }),
+            entries => {
+                return Err(GroupError::Lagging {
+                    node: to,
+                    entries: entries.copied().unwrap_or(u64::MAX),
+                });
+            }
         }
         let named = tokio::time::timeout(TRANSFER_DEADLINE, self.name_successor(to)).await;
         named.unwrap_or(Err(GroupError::NoLeader(TRANSFER_DEADLINE)))
@@ -111,9 +144,20 @@ impl Group {
 
     async fn name_successor(&self, to: NodeId) -> Result<(), GroupError> {
         loop {
-            self.raft.trigger().transfer_leader(to.0).await.map_err(|error| stopped(&error))?;
-            let taken = |metrics: &openraft::RaftMetrics<Types>| metrics.current_leader == Some(to.0);
-            if self.raft.wait(Some(TRANSFER_RETRY)).metrics(taken, "the successor").await.is_ok() {
+            self.raft
+                .trigger()
+                .transfer_leader(to.0)
+                .await
+                .map_err(|error| stopped(&error))?;
+            let taken =
+                |metrics: &openraft::RaftMetrics<Types>| metrics.current_leader == Some(to.0);
+            if self
+                .raft
+                .wait(Some(TRANSFER_RETRY))
+                .metrics(taken, "the successor")
+                .await
+                .is_ok()
+            {
                 return Ok(());
             }
         }
@@ -127,12 +171,14 @@ impl Group {
 /// Why a write was not answered with its position.
 pub(super) fn refused(error: RaftError<Types, ClientWriteError<Types>>) -> GroupError {
     match error {
-        RaftError::APIError(ClientWriteError::ForwardToLeader(forward)) => {
-            GroupError::NotLeader { leader: forward.leader_id.map(NodeId) }
-        }
+        RaftError::APIError(ClientWriteError::ForwardToLeader(forward)) => GroupError::NotLeader {
+            leader: forward.leader_id.map(NodeId),
+        },
         RaftError::APIError(ClientWriteError::LogEntryDiscarded(_)) => GroupError::Unknown,
         RaftError::APIError(ClientWriteError::ChangeMembershipError(error)) => match error {
-            ChangeMembershipError::LearnerNotFound(unknown) => GroupError::NotMember { node: NodeId(unknown.node_id) },
+            ChangeMembershipError::LearnerNotFound(unknown) => GroupError::NotMember {
+                node: NodeId(unknown.node_id),
+            },
             _ => GroupError::MembershipBusy,
         },
         error => stopped(&error),

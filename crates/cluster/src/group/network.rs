@@ -8,7 +8,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use openraft::error::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::RPCOption;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult};
+use openraft::raft::{
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
+};
 use openraft::raft::{TransferLeaderRequest, VoteRequest, VoteResponse};
 use openraft::type_config::alias::SnapshotOf;
 use openraft::{AnyError, EmptyNode, OptionalSend, RaftNetworkFactory, RaftNetworkV2};
@@ -17,7 +19,9 @@ use watershed_schema::{GroupId, NodeId};
 
 use super::pipeline;
 use super::types::{Types, Vote};
-use super::wire::{self, Append, Appended, AskVote, Install, Outcome, Place, Transfer, Transferred, Voted};
+use super::wire::{
+    self, Append, Appended, AskVote, Install, Outcome, Place, Transfer, Transferred, Voted,
+};
 use crate::transport::{Call, RaftCall, SHARED_BODY_BYTES_MAX, Transport, TransportError};
 
 /// An append waits for the other side's disk, so openraft's own limit (one heartbeat) would be too short.
@@ -25,7 +29,8 @@ const APPEND_DEADLINE: Duration = Duration::from_secs(1);
 
 type RpcError = RPCError<Types>;
 /// What openraft wants of a stream of appends.
-pub(super) type Streamed<'s> = futures::stream::BoxStream<'s, Result<StreamAppendResult<Types>, RpcError>>;
+pub(super) type Streamed<'s> =
+    futures::stream::BoxStream<'s, Result<StreamAppendResult<Types>, RpcError>>;
 
 /// The ways to all other replicas of a group.
 #[derive(Clone)]
@@ -38,11 +43,20 @@ pub(crate) struct Peers {
 
 impl Peers {
     pub(crate) fn new(transport: Arc<dyn Transport>, group: GroupId) -> Self {
-        Self { transport, group, incarnation: incarnation(), streams: Arc::default() }
+        Self {
+            transport,
+            group,
+            incarnation: incarnation(),
+            streams: Arc::default(),
+        }
     }
 
     fn peer(&self, target: u64, ordered: bool) -> Peer {
-        Peer { peers: self.clone(), to: NodeId(target), ordered }
+        Peer {
+            peers: self.clone(),
+            to: NodeId(target),
+            ordered,
+        }
     }
 }
 
@@ -77,25 +91,50 @@ impl Peer {
     /// Where a new stream of appends begins.
     pub(super) fn first_place(&self) -> Option<Place> {
         let number = || self.peers.streams.fetch_add(1, Ordering::Relaxed);
-        self.ordered.then(|| Place { incarnation: self.peers.incarnation, stream: number(), number: 0 })
+        self.ordered.then(|| Place {
+            incarnation: self.peers.incarnation,
+            stream: number(),
+            number: 0,
+        })
     }
 
     /// Sends one append.
-    pub(super) async fn append(&self, kind: RaftCall, body: Bytes) -> Result<AppendEntriesResponse<Types>, RpcError> {
+    pub(super) async fn append(
+        &self,
+        kind: RaftCall,
+        body: Bytes,
+    ) -> Result<AppendEntriesResponse<Types>, RpcError> {
         let appended: Appended = self.ask(kind, body, APPEND_DEADLINE).await?;
         match appended.outcome() {
             Outcome::Durable => Ok(AppendEntriesResponse::Success),
             Outcome::Conflict => Ok(AppendEntriesResponse::Conflict),
-            Outcome::HigherVote => Ok(AppendEntriesResponse::HigherVote(vote(appended.vote.as_ref())?)),
+            Outcome::HigherVote => Ok(AppendEntriesResponse::HigherVote(vote(
+                appended.vote.as_ref(),
+            )?)),
         }
     }
 
     /// The deadline is ours to keep, whatever the transport does with it.
-    async fn ask<M: Message + Default>(&self, kind: RaftCall, body: Bytes, deadline: Duration) -> Result<M, RpcError> {
-        let call = Call { group: self.peers.group, kind, body, deadline };
+    async fn ask<M: Message + Default>(
+        &self,
+        kind: RaftCall,
+        body: Bytes,
+        deadline: Duration,
+    ) -> Result<M, RpcError> {
+        let call = Call {
+            group: self.peers.group,
+            kind,
+            body,
+            deadline,
+        };
         let answer = tokio::time::timeout(deadline, self.peers.transport.call(self.to, call)).await;
-        let answer = answer.unwrap_or_else(|_late| Err(TransportError::Unknown(format!("no answer within {deadline:?}"))));
-        wire::decode(&answer.map_err(rpc_error)?).map_err(|error| RPCError::Network(NetworkError::new(&error)))
+        let answer = answer.unwrap_or_else(|_late| {
+            Err(TransportError::Unknown(format!(
+                "no answer within {deadline:?}"
+            )))
+        });
+        wire::decode(&answer.map_err(rpc_error)?)
+            .map_err(|error| RPCError::Network(NetworkError::new(&error)))
     }
 
     async fn ask_vote(
@@ -105,17 +144,37 @@ impl Peer {
         deadline: Duration,
     ) -> Result<VoteResponse<Types>, RpcError> {
         let (ballot, last) = (wire::ballot(&rpc.vote), wire::at(rpc.last_log_id.as_ref()));
-        let body = wire::encode(&AskVote { vote: Some(ballot), last, transfer: rpc.leadership_transfer });
+        let body = wire::encode(&AskVote {
+            vote: Some(ballot),
+            last,
+            transfer: rpc.leadership_transfer,
+        });
         let voted: Voted = self.ask(kind, body, deadline).await?;
-        Ok(VoteResponse::new(vote(voted.vote.as_ref())?, wire::position_of(voted.last), voted.granted))
+        Ok(VoteResponse::new(
+            vote(voted.vote.as_ref())?,
+            wire::position_of(voted.last),
+            voted.granted,
+        ))
     }
 }
 
 /// What kind of call an append is, and its body.
-pub(super) fn append_body(rpc: AppendEntriesRequest<Types>, place: Option<Place>) -> (RaftCall, Bytes) {
+pub(super) fn append_body(
+    rpc: AppendEntriesRequest<Types>,
+    place: Option<Place>,
+) -> (RaftCall, Bytes) {
     let empty = rpc.entries.is_empty();
-    let (prev, commit) = (wire::at(rpc.prev_log_id.as_ref()), wire::at(rpc.leader_commit.as_ref()));
-    let body = wire::encode(&Append { place, vote: Some(wire::ballot(&rpc.vote)), prev, commit, ..Append::new(rpc.entries) });
+    let (prev, commit) = (
+        wire::at(rpc.prev_log_id.as_ref()),
+        wire::at(rpc.leader_commit.as_ref()),
+    );
+    let body = wire::encode(&Append {
+        place,
+        vote: Some(wire::ballot(&rpc.vote)),
+        prev,
+        commit,
+        ..Append::new(rpc.entries)
+    });
     let kind = match body.len() {
         _ if empty => RaftCall::Heartbeat,
         0..=SHARED_BODY_BYTES_MAX => RaftCall::Append,
@@ -160,12 +219,21 @@ impl RaftNetworkV2<Types> for Peer {
         Box::pin(std::future::ready(Ok(answers)))
     }
 
-    async fn vote(&mut self, rpc: VoteRequest<Types>, option: RPCOption) -> Result<VoteResponse<Types>, RpcError> {
+    async fn vote(
+        &mut self,
+        rpc: VoteRequest<Types>,
+        option: RPCOption,
+    ) -> Result<VoteResponse<Types>, RpcError> {
         self.ask_vote(RaftCall::Vote, rpc, option.soft_ttl()).await
     }
 
-    async fn pre_vote(&mut self, rpc: VoteRequest<Types>, option: RPCOption) -> Result<VoteResponse<Types>, RpcError> {
-        self.ask_vote(RaftCall::PreVote, rpc, option.soft_ttl()).await
+    async fn pre_vote(
+        &mut self,
+        rpc: VoteRequest<Types>,
+        option: RPCOption,
+    ) -> Result<VoteResponse<Types>, RpcError> {
+        self.ask_vote(RaftCall::PreVote, rpc, option.soft_ttl())
+            .await
     }
 
     async fn full_snapshot(
@@ -175,12 +243,21 @@ impl RaftNetworkV2<Types> for Peer {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         option: RPCOption,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
-        let (ballot, last) = (wire::ballot(&vote), wire::at(snapshot.meta.last_log_id.as_ref()));
+        let (ballot, last) = (
+            wire::ballot(&vote),
+            wire::at(snapshot.meta.last_log_id.as_ref()),
+        );
         let install = Install::new(&snapshot.meta.last_membership, snapshot.snapshot);
-        let body = wire::encode(&Install { vote: Some(ballot), last, ..install });
+        let body = wire::encode(&Install {
+            vote: Some(ballot),
+            last,
+            ..install
+        });
         let asked = std::pin::pin!(self.ask::<Voted>(RaftCall::Snapshot, body, option.soft_ttl()));
         match futures::future::select(asked, std::pin::pin!(cancel)).await {
-            futures::future::Either::Left((answer, _)) => Ok(SnapshotResponse::new(self::vote(answer?.vote.as_ref())?)),
+            futures::future::Either::Left((answer, _)) => {
+                Ok(SnapshotResponse::new(self::vote(answer?.vote.as_ref())?))
+            }
             futures::future::Either::Right((closed, _)) => Err(StreamingError::Closed(closed)),
         }
     }
@@ -190,12 +267,23 @@ impl RaftNetworkV2<Types> for Peer {
         rpc: TransferLeaderRequest<Types>,
         option: RPCOption,
     ) -> Result<openraft::raft::TransferLeaderResponse<Types>, RpcError> {
-        let (from, last) = (Some(wire::ballot(rpc.from_leader())), wire::at(rpc.last_log_id()));
-        let body = wire::encode(&Transfer { from, to: *rpc.to_node_id(), last });
-        let transferred: Transferred = self.ask(RaftCall::TransferLeader, body, option.soft_ttl()).await?;
+        let (from, last) = (
+            Some(wire::ballot(rpc.from_leader())),
+            wire::at(rpc.last_log_id()),
+        );
+        let body = wire::encode(&Transfer {
+            from,
+            to: *rpc.to_node_id(),
+            last,
+        });
+        let transferred: Transferred = self
+            .ask(RaftCall::TransferLeader, body, option.soft_ttl())
+            .await?;
         match transferred.refusal {
             none if none.is_empty() => Ok(Ok(())),
-            refusal => Err(RPCError::Network(NetworkError::new(&AnyError::error(refusal)))),
+            refusal => Err(RPCError::Network(NetworkError::new(&AnyError::error(
+                refusal,
+            )))),
         }
     }
 }

@@ -32,7 +32,10 @@ where
         (range, kind, body)
     });
     let permitted = numbered.then(move |(range, kind, body)| {
-        let (window, weight) = (Arc::clone(&window), u32::try_from(body.len()).map_or(WINDOW_BYTES, |len| len.min(WINDOW_BYTES)));
+        let (window, weight) = (
+            Arc::clone(&window),
+            u32::try_from(body.len()).map_or(WINDOW_BYTES, |len| len.min(WINDOW_BYTES)),
+        );
         async move { (window.acquire_many_owned(weight).await, range, kind, body) }
     });
     let sent = permitted.map(move |(permit, (prev, last), kind, body)| {
@@ -42,7 +45,9 @@ where
             drop(permit);
             match answer? {
                 // Nothing is before the first entry, so nothing can conflict there.
-                AppendEntriesResponse::Conflict if prev.is_none() => Err(conflict_at_the_beginning()),
+                AppendEntriesResponse::Conflict if prev.is_none() => {
+                    Err(conflict_at_the_beginning())
+                }
                 answer => Ok(answer.into_stream_result(prev, last)),
             }
         }
@@ -52,11 +57,19 @@ where
 
 /// Position before the entries, and the last of them.
 fn range(rpc: &AppendEntriesRequest<Types>) -> (Option<Position>, Option<Position>) {
-    (rpc.prev_log_id, rpc.entries.last().map(|last| last.log_id).or(rpc.prev_log_id))
+    (
+        rpc.prev_log_id,
+        rpc.entries
+            .last()
+            .map(|last| last.log_id)
+            .or(rpc.prev_log_id),
+    )
 }
 
 fn conflict_at_the_beginning() -> RPCError<Types> {
-    RPCError::Network(NetworkError::new(&AnyError::error("the follower reports a conflict before the first entry")))
+    RPCError::Network(NetworkError::new(&AnyError::error(
+        "the follower reports a conflict before the first entry",
+    )))
 }
 
 /// What was sent behind a failed append failed too.

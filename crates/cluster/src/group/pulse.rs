@@ -43,8 +43,16 @@ impl Pulse {
 
     pub(super) fn join(self, raft: Raft<Types, Machine>) -> Arc<Heart> {
         let beating = Arc::clone(&self.0);
-        let heart = Arc::new(Heart { raft, followed: AtomicBool::new(false), _clock: self });
-        beating.0.lock().unwrap_or_else(PoisonError::into_inner).push(Arc::downgrade(&heart));
+        let heart = Arc::new(Heart {
+            raft,
+            followed: AtomicBool::new(false),
+            _clock: self,
+        });
+        beating
+            .0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .push(Arc::downgrade(&heart));
         heart
     }
 }
@@ -80,7 +88,9 @@ async fn run(beating: Weak<Beating>) {
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
-        let Some(hearts) = beating.upgrade().map(|beating| beating.hearts()) else { return };
+        let Some(hearts) = beating.upgrade().map(|beating| beating.hearts()) else {
+            return;
+        };
         let beats = futures::future::join_all(hearts.iter().map(|heart| heart.beat()));
         if timeout(PATIENCE, beats).await.is_err() {
             tracing::warn!("a group does not take its heartbeat");

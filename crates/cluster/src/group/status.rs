@@ -106,12 +106,17 @@ impl LeaderWatch {
 
 fn leadership(metrics: &RaftServerMetrics<Types>) -> Leadership {
     let leader = leader_of(metrics.current_leader, metrics.id, metrics.state);
-    Leadership { term: Term(metrics.vote.leader_id.term), leader }
+    Leadership {
+        term: Term(metrics.vote.leader_id.term),
+        leader,
+    }
 }
 
 /// openraft names the node of the last vote. A leader that was taken out voted for itself, and hears of no later one.
 fn leader_of(named: Option<u64>, me: u64, state: ServerState) -> Option<NodeId> {
-    named.filter(|leader| *leader != me || state == ServerState::Leader).map(NodeId)
+    named
+        .filter(|leader| *leader != me || state == ServerState::Leader)
+        .map(NodeId)
 }
 
 impl Group {
@@ -147,7 +152,11 @@ impl Group {
     pub fn votes(&self) -> bool {
         let metrics = self.raft.server_metrics();
         let metrics = metrics.borrow_watched();
-        metrics.membership_config.membership().voter_ids().any(|voter| voter == metrics.id)
+        metrics
+            .membership_config
+            .membership()
+            .voter_ids()
+            .any(|voter| voter == metrics.id)
     }
 
     /// Tells when somebody else leads.
@@ -180,7 +189,15 @@ fn role(metrics: &RaftMetrics<Types>) -> Role {
 
 fn lag(metrics: &RaftMetrics<Types>) -> BTreeMap<NodeId, u64> {
     let end = metrics.last_log_index.map_or(0, |last| last + 1);
-    let behind = |matched: Option<LogIdOf<Types>>| end.saturating_sub(matched.map_or(0, |matched| matched.index + 1));
-    let others = metrics.replication.iter().flatten().filter(|(node, _)| **node != metrics.id);
-    others.map(|(node, matched)| (NodeId(*node), behind(*matched))).collect()
+    let behind = |matched: Option<LogIdOf<Types>>| {
+        end.saturating_sub(matched.map_or(0, |matched| matched.index + 1))
+    };
+    let others = metrics
+        .replication
+        .iter()
+        .flatten()
+        .filter(|(node, _)| **node != metrics.id);
+    others
+        .map(|(node, matched)| (NodeId(*node), behind(*matched)))
+        .collect()
 }

@@ -40,7 +40,8 @@ pub trait ReplicaStore: Send + Sync + 'static {
     ///
     /// # Errors
     /// What the disk says; a damaged entry is an error.
-    fn records(&self, from: Lsn, to_exclusive: Lsn, bytes_max: usize) -> io::Result<Vec<LogRecord>>;
+    fn records(&self, from: Lsn, to_exclusive: Lsn, bytes_max: usize)
+    -> io::Result<Vec<LogRecord>>;
 
     /// Position of the last entry.
     ///

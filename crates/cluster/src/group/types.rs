@@ -42,19 +42,27 @@ openraft::declare_raft_types!(
         LeaderId = leader_id_std::LeaderId<u64, u64>,
 );
 
-pub(crate) type CommittedLeader = <leader_id_std::LeaderId<u64, u64> as openraft::vote::RaftLeaderId>::Committed;
+pub(crate) type CommittedLeader =
+    <leader_id_std::LeaderId<u64, u64> as openraft::vote::RaftLeaderId>::Committed;
 pub(crate) type Position = LogId<CommittedLeader>;
 pub(crate) type Vote = openraft::type_config::alias::VoteOf<Types>;
 pub(crate) type LogEntry = openraft::type_config::alias::EntryOf<Types>;
 pub(crate) type Membership = openraft::StoredMembership<CommittedLeader, u64, EmptyNode>;
 
 pub(crate) fn position(lsn: Lsn, term: Term) -> Position {
-    LogId { leader_id: leader_of(term), index: lsn.0 }
+    LogId {
+        leader_id: leader_of(term),
+        index: lsn.0,
+    }
 }
 
 /// A term has one leader at most.
 pub(crate) fn leader_of(term: Term) -> CommittedLeader {
-    leader_id_std::LeaderId { term: term.0, voted_for: 0 }.to_committed()
+    leader_id_std::LeaderId {
+        term: term.0,
+        voted_for: 0,
+    }
+    .to_committed()
 }
 
 pub(crate) fn to_record(entry: LogEntry) -> LogRecord {
@@ -64,16 +72,27 @@ pub(crate) fn to_record(entry: LogEntry) -> LogRecord {
         EntryPayload::Normal(command) => (kind_of(command.kind), command.payload),
         EntryPayload::Membership(membership) => (EntryKind::Membership, json(&membership)),
     };
-    LogRecord { lsn, term, kind, payload }
+    LogRecord {
+        lsn,
+        term,
+        kind,
+        payload,
+    }
 }
 
 pub(crate) fn to_entry(record: LogRecord) -> io::Result<LogEntry> {
     let payload = match record.kind {
         EntryKind::Blank => EntryPayload::Blank,
         EntryKind::Membership => EntryPayload::Membership(serde_json::from_slice(&record.payload)?),
-        kind => EntryPayload::Normal(Command { kind: kind as u8, payload: record.payload }),
+        kind => EntryPayload::Normal(Command {
+            kind: kind as u8,
+            payload: record.payload,
+        }),
     };
-    Ok(Entry { log_id: position(record.lsn, record.term), payload })
+    Ok(Entry {
+        log_id: position(record.lsn, record.term),
+        payload,
+    })
 }
 
 pub(crate) fn kind_of(number: u8) -> EntryKind {

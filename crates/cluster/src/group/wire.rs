@@ -71,22 +71,44 @@ pub(crate) struct Append {
 
 impl Append {
     pub(crate) fn new(entries: Vec<LogEntry>) -> Self {
-        let item = |record: LogRecord| Item { term: record.term.0, kind: record.kind as u32, payload: record.payload };
-        Self { items: entries.into_iter().map(|entry| item(to_record(entry))).collect(), ..Self::default() }
+        let item = |record: LogRecord| Item {
+            term: record.term.0,
+            kind: record.kind as u32,
+            payload: record.payload,
+        };
+        Self {
+            items: entries
+                .into_iter()
+                .map(|entry| item(to_record(entry)))
+                .collect(),
+            ..Self::default()
+        }
     }
 
     pub(crate) fn entries(&mut self) -> Result<Vec<LogEntry>, GroupError> {
         let first = self.prev.map_or(0, |prev| prev.lsn + 1);
         let items = std::mem::take(&mut self.items).into_iter();
-        items.zip(first..).map(|(item, lsn)| entry(item, Lsn(lsn))).collect()
+        items
+            .zip(first..)
+            .map(|(item, lsn)| entry(item, Lsn(lsn)))
+            .collect()
     }
 }
 
 fn entry(item: Item, lsn: Lsn) -> Result<LogEntry, GroupError> {
-    let kind = u8::try_from(item.kind).ok().and_then(EntryKind::from_number);
-    let kind = kind.ok_or_else(|| GroupError::BadMessage(format!("entry {lsn} is of the unknown kind {}", item.kind)))?;
-    to_entry(LogRecord { lsn, term: Term(item.term), kind, payload: item.payload })
-        .map_err(|error| GroupError::BadMessage(format!("entry {lsn}: {error}")))
+    let kind = u8::try_from(item.kind)
+        .ok()
+        .and_then(EntryKind::from_number);
+    let kind = kind.ok_or_else(|| {
+        GroupError::BadMessage(format!("entry {lsn} is of the unknown kind {}", item.kind))
+    })?;
+    to_entry(LogRecord {
+        lsn,
+        term: Term(item.term),
+        kind,
+        payload: item.payload,
+    })
+    .map_err(|error| GroupError::BadMessage(format!("entry {lsn}: {error}")))
 }
 
 /// What became of an append.
@@ -142,11 +164,16 @@ pub(crate) struct Install {
 
 impl Install {
     pub(crate) fn new(membership: &Membership, snapshot: Bytes) -> Self {
-        Self { membership: json(membership), snapshot, ..Self::default() }
+        Self {
+            membership: json(membership),
+            snapshot,
+            ..Self::default()
+        }
     }
 
     pub(crate) fn membership(&self) -> Result<Membership, GroupError> {
-        serde_json::from_slice(&self.membership).map_err(|error| GroupError::BadMessage(format!("membership: {error}")))
+        serde_json::from_slice(&self.membership)
+            .map_err(|error| GroupError::BadMessage(format!("membership: {error}")))
     }
 }
 
@@ -170,31 +197,48 @@ pub(crate) struct Transferred {
 pub(crate) fn encode(message: &impl Message) -> Bytes {
     let mut body = BytesMut::with_capacity(1 + message.encoded_len());
     body.put_u8(VERSION);
-    message.encode(&mut body).expect("invariant: the buffer has room");
+    message
+        .encode(&mut body)
+        .expect("invariant: the buffer has room");
     body.freeze()
 }
 
 /// Payloads are slices of `body`.
 pub(crate) fn decode<M: Message + Default>(body: &Bytes) -> Result<M, GroupError> {
     match body.first() {
-        Some(&VERSION) => M::decode(body.slice(1..)).map_err(|error| GroupError::BadMessage(error.to_string())),
-        Some(other) => Err(GroupError::BadMessage(format!("version {other}, this node speaks {VERSION}"))),
+        Some(&VERSION) => {
+            M::decode(body.slice(1..)).map_err(|error| GroupError::BadMessage(error.to_string()))
+        }
+        Some(other) => Err(GroupError::BadMessage(format!(
+            "version {other}, this node speaks {VERSION}"
+        ))),
         None => Err(GroupError::BadMessage("empty body".to_owned())),
     }
 }
 
 pub(crate) fn ballot(vote: &Vote) -> Ballot {
-    Ballot { term: vote.leader_id.term, node: vote.leader_id.voted_for, committed: vote.committed }
+    Ballot {
+        term: vote.leader_id.term,
+        node: vote.leader_id.voted_for,
+        committed: vote.committed,
+    }
 }
 
 pub(crate) fn vote(ballot: Option<&Ballot>) -> Result<Vote, GroupError> {
-    let ballot = ballot.ok_or_else(|| GroupError::BadMessage("no vote in the message".to_owned()))?;
+    let ballot =
+        ballot.ok_or_else(|| GroupError::BadMessage("no vote in the message".to_owned()))?;
     let leader_id = leader_id_std::LeaderId::new(ballot.term, ballot.node);
-    Ok(Vote { leader_id, committed: ballot.committed })
+    Ok(Vote {
+        leader_id,
+        committed: ballot.committed,
+    })
 }
 
 pub(crate) fn at(position: Option<&Position>) -> Option<At> {
-    position.map(|position| At { term: position.leader_id.term, lsn: position.index })
+    position.map(|position| At {
+        term: position.leader_id.term,
+        lsn: position.index,
+    })
 }
 
 pub(crate) fn position_of(at: Option<At>) -> Option<Position> {
@@ -207,10 +251,22 @@ mod tests {
     use crate::group::types::Command;
 
     fn append() -> Append {
-        let command = Command { kind: EntryKind::Append as u8, payload: Bytes::from(vec![7; 100]) };
-        let blank = LogEntry { log_id: position(Lsn(4), Term(2)), payload: openraft::EntryPayload::Blank };
-        let normal = LogEntry { log_id: position(Lsn(5), Term(3)), payload: openraft::EntryPayload::Normal(command) };
-        Append { prev: Some(At { term: 1, lsn: 3 }), ..Append::new(vec![blank, normal]) }
+        let command = Command {
+            kind: EntryKind::Append as u8,
+            payload: Bytes::from(vec![7; 100]),
+        };
+        let blank = LogEntry {
+            log_id: position(Lsn(4), Term(2)),
+            payload: openraft::EntryPayload::Blank,
+        };
+        let normal = LogEntry {
+            log_id: position(Lsn(5), Term(3)),
+            payload: openraft::EntryPayload::Normal(command),
+        };
+        Append {
+            prev: Some(At { term: 1, lsn: 3 }),
+            ..Append::new(vec![blank, normal])
+        }
     }
 
     #[test]
@@ -219,19 +275,33 @@ mod tests {
         let mut back: Append = decode(&body).expect("decodes");
         assert_eq!(back, append());
         let inside = body.as_ptr_range();
-        assert!(back.items.iter().all(|item| item.payload.is_empty() || inside.contains(&item.payload.as_ptr())));
-        assert_eq!(back.entries().expect("known kinds"), append().entries().expect("known kinds"));
+        assert!(
+            back.items
+                .iter()
+                .all(|item| item.payload.is_empty() || inside.contains(&item.payload.as_ptr()))
+        );
+        assert_eq!(
+            back.entries().expect("known kinds"),
+            append().entries().expect("known kinds")
+        );
     }
 
     #[test]
     fn what_is_not_understood_is_refused_and_says_why() {
-        let says = |body: &[u8]| decode::<Append>(&Bytes::copy_from_slice(body)).expect_err("refused").to_string();
+        let says = |body: &[u8]| {
+            decode::<Append>(&Bytes::copy_from_slice(body))
+                .expect_err("refused")
+                .to_string()
+        };
         assert!(says(&[]).contains("empty"));
         assert!(says(&[9, 0]).contains("version 9"));
         assert!(!says(&[VERSION, 0xff]).is_empty());
         let mut odd = append();
         odd.items[1].kind = 77;
         let refused = odd.entries().expect_err("unknown kind").to_string();
-        assert!(refused.contains("entry 5") && refused.contains("77"), "{refused}");
+        assert!(
+            refused.contains("entry 5") && refused.contains("77"),
+            "{refused}"
+        );
     }
 }

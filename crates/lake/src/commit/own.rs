@@ -14,14 +14,24 @@ use crate::{Lake, LakeError, StagedFile, Watermark};
 
 impl Lake {
     /// Commits to each own table what is for it; `shared` is the shared table as it was read, which comes last.
-    pub(super) async fn commit_own(&self, shared: &Table, request: &CommitRequest) -> Result<(), LakeError> {
+    pub(super) async fn commit_own(
+        &self,
+        shared: &Table,
+        request: &CommitRequest,
+    ) -> Result<(), LakeError> {
         let floor = watermark_of(shared)?;
         for tenant in tenants(request) {
-            let id = TenantId::new(tenant).map_err(|error| LakeError::Foreign(format!("a staged file: {error}")))?;
-            let own = self.shared.own_of(shared, &id)?.ok_or(LakeError::NoTable(id))?;
+            let id = TenantId::new(tenant)
+                .map_err(|error| LakeError::Foreign(format!("a staged file: {error}")))?;
+            let own = self
+                .shared
+                .own_of(shared, &id)?
+                .ok_or(LakeError::NoTable(id))?;
             fail::fail_point!("lake::before_own");
             own.commit_part(tenant, &floor, request).await?;
-            fail::fail_point!("lake::between_tables", |_| Err(LakeError::Foreign("ended by a fail point".to_owned())));
+            fail::fail_point!("lake::between_tables", |_| Err(LakeError::Foreign(
+                "ended by a fail point".to_owned()
+            )));
         }
         Ok(())
     }
@@ -29,12 +39,24 @@ impl Lake {
 
 /// Whose tables get a file.
 fn tenants(request: &CommitRequest) -> BTreeSet<&str> {
-    let all = request.ranges.iter().map(|range| &range.files).chain([&request.replayed]);
-    all.flat_map(|staged| &staged.own).filter(|(_, files)| !files.is_empty()).map(|(tenant, _)| tenant.as_str()).collect()
+    let all = request
+        .ranges
+        .iter()
+        .map(|range| &range.files)
+        .chain([&request.replayed]);
+    all.flat_map(|staged| &staged.own)
+        .filter(|(_, files)| !files.is_empty())
+        .map(|(tenant, _)| tenant.as_str())
+        .collect()
 }
 
 impl EventTable {
-    async fn commit_part(&self, tenant: &str, floor: &Watermark, request: &CommitRequest) -> Result<(), LakeError> {
+    async fn commit_part(
+        &self,
+        tenant: &str,
+        floor: &Watermark,
+        request: &CommitRequest,
+    ) -> Result<(), LakeError> {
         let table = self.load().await?;
         if applied(&table, request.commit_id).is_some() {
             return Ok(());
@@ -57,7 +79,9 @@ fn part<'a>(
 ) -> Result<(Watermark, Vec<&'a StagedFile>), LakeError> {
     let mut files = Vec::new();
     for range in &request.ranges {
-        let Some(of_range) = range.files.own.get(tenant) else { continue };
+        let Some(of_range) = range.files.own.get(tenant) else {
+            continue;
+        };
         let at = |marks: &Watermark| marks.get(&range.shard).copied().unwrap_or(Seq::FIRST);
         let archived = at(&next).max(at(floor));
         if range.to_seq <= archived && goes_by_watermark() {

@@ -27,10 +27,24 @@ impl Target {
     /// When a column has no number.
     pub(crate) fn new(schema: &SchemaRef) -> Result<Self, ArrowError> {
         let numbered = |field: &FieldRef| {
-            let id = field.metadata().get(PARQUET_FIELD_ID_META_KEY).and_then(|id| id.parse().ok());
-            Ok((id.ok_or_else(|| ArrowError::SchemaError(format!("column {} has no number", field.name())))?, Arc::clone(field)))
+            let id = field
+                .metadata()
+                .get(PARQUET_FIELD_ID_META_KEY)
+                .and_then(|id| id.parse().ok());
+            Ok((
+                id.ok_or_else(|| {
+                    ArrowError::SchemaError(format!("column {} has no number", field.name()))
+                })?,
+                Arc::clone(field),
+            ))
         };
-        Ok(Self { fields: as_views(schema).fields().iter().map(numbered).collect::<Result<_, ArrowError>>()? })
+        Ok(Self {
+            fields: as_views(schema)
+                .fields()
+                .iter()
+                .map(numbered)
+                .collect::<Result<_, ArrowError>>()?,
+        })
     }
 
     pub(crate) fn fields(&self) -> &[(i32, FieldRef)] {
@@ -38,7 +52,10 @@ impl Target {
     }
 
     pub(crate) fn field(&self, id: i32) -> Option<FieldRef> {
-        self.fields.iter().find(|(other, _)| *other == id).map(|(_, field)| Arc::clone(field))
+        self.fields
+            .iter()
+            .find(|(other, _)| *other == id)
+            .map(|(_, field)| Arc::clone(field))
     }
 }
 
@@ -80,16 +97,39 @@ impl<'a> Column<'a> {
         plan: Plan,
     ) -> Self {
         let (id, field) = column;
-        let share = if plan.keeps_pages { SHARE_OF_VIEWS } else { SHARE_OF_COPIES };
+        let share = if plan.keeps_pages {
+            SHARE_OF_VIEWS
+        } else {
+            SHARE_OF_COPIES
+        };
         let bytes = plan.bytes_max / (share * sources.len().max(1));
         let input = |((source, chunks), from_row): (&(&'a Source, &'a Chunks), &usize)| {
-            let batch = Batch { from_row: *from_row, bytes, rows_max: BATCH_ROWS_MAX };
-            let rows = source.holds(*id).then(|| Reader::new(source, chunks, std::slice::from_ref(column), batch));
-            Input { rows, source: 0, at: 0 }
+            let batch = Batch {
+                from_row: *from_row,
+                bytes,
+                rows_max: BATCH_ROWS_MAX,
+            };
+            let rows = source
+                .holds(*id)
+                .then(|| Reader::new(source, chunks, std::slice::from_ref(column), batch));
+            Input {
+                rows,
+                source: 0,
+                at: 0,
+            }
         };
         let inputs = sources.iter().zip(&part.before).map(input).collect();
         let sources = vec![new_null_array(field.data_type(), 1)];
-        Self { field, part, plan, place: 0, inputs, sources, held: Held::default(), decoded_bytes_peak: 0 }
+        Self {
+            field,
+            part,
+            plan,
+            place: 0,
+            inputs,
+            sources,
+            held: Held::default(),
+            decoded_bytes_peak: 0,
+        }
     }
 
     /// The next values.
@@ -97,7 +137,9 @@ impl<'a> Column<'a> {
         let mut picked = Vec::with_capacity(SLICE_ROWS);
         let from = self.place;
         while picked.len() < SLICE_ROWS && (self.place == from || self.has_room()) {
-            let Some((next, rows)) = self.part.run(self.place, SLICE_ROWS - picked.len()) else { break };
+            let Some((next, rows)) = self.part.run(self.place, SLICE_ROWS - picked.len()) else {
+                break;
+            };
             let (source, at) = self.step(next.input, rows)?;
             self.place += at.len();
             if next.is_kept {
@@ -115,7 +157,8 @@ impl<'a> Column<'a> {
     }
 
     fn has_room(&self) -> bool {
-        self.sources.len() <= 2 * (self.inputs.len() + 1) && self.held.bytes() <= self.plan.bytes_max
+        self.sources.len() <= 2 * (self.inputs.len() + 1)
+            && self.held.bytes() <= self.plan.bytes_max
     }
 
     /// Where the next rows of an input are: as many of them as are in one batch.
@@ -136,9 +179,17 @@ impl<'a> Column<'a> {
     /// The next batch of an input.
     fn read(&mut self, input: usize) -> Result<(), LakeError> {
         let one = &mut self.inputs[input];
-        let ended = || LakeError::NotCompactable(format!("column {} of a file ends before its rows do", self.field.name()));
+        let ended = || {
+            LakeError::NotCompactable(format!(
+                "column {} of a file ends before its rows do",
+                self.field.name()
+            ))
+        };
         let rows = one.rows.as_mut().ok_or_else(ended)?;
-        let batch = rows.next()?.and_then(|mut columns| columns.pop()).ok_or_else(ended)?;
+        let batch = rows
+            .next()?
+            .and_then(|mut columns| columns.pop())
+            .ok_or_else(ended)?;
         (one.source, one.at) = (self.sources.len(), 0);
         self.held.add(&batch);
         self.decoded_bytes_peak = self.decoded_bytes_peak.max(self.held.bytes());
@@ -166,7 +217,10 @@ impl<'a> Column<'a> {
     /// An empty value in a column that the table wants filled would be written as some other value.
     fn checked(&self, values: ArrayRef) -> Result<ArrayRef, LakeError> {
         if values.null_count() > 0 && !self.field.is_nullable() {
-            return Err(LakeError::NotCompactable(format!("column {} is empty in some rows", self.field.name())));
+            return Err(LakeError::NotCompactable(format!(
+                "column {} is empty in some rows",
+                self.field.name()
+            )));
         }
         Ok(values)
     }

@@ -26,8 +26,18 @@ pub(crate) struct Written {
 
 impl Written {
     pub(crate) fn new(table: &Table, kind: &'static str, files: &Files) -> Self {
-        let (folders, io) = (Folders(table.metadata().location().to_owned()), table.file_io().clone());
-        Self { folders, io, kind, files: files.clone(), round: Uuid::now_v7(), paths: Arc::default() }
+        let (folders, io) = (
+            Folders(table.metadata().location().to_owned()),
+            table.file_io().clone(),
+        );
+        Self {
+            folders,
+            io,
+            kind,
+            files: files.clone(),
+            round: Uuid::now_v7(),
+            paths: Arc::default(),
+        }
     }
 
     /// How files are reached.
@@ -43,17 +53,27 @@ impl Written {
     /// A new file of metadata.
     pub(crate) fn metadata(&self, kind: &str) -> Result<OutputFile, LakeError> {
         let count = self.paths().len();
-        let path = format!("{}/metadata/{kind}-{}-{count}.avro", self.folders.0.trim_end_matches('/'), self.round);
+        let path = format!(
+            "{}/metadata/{kind}-{}-{count}.avro",
+            self.folders.0.trim_end_matches('/'),
+            self.round
+        );
         Ok(self.io.new_output(self.noted(path))?)
     }
 
     fn noted(&self, path: String) -> String {
-        self.paths.lock().unwrap_or_else(PoisonError::into_inner).push(path.clone());
+        self.paths
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .push(path.clone());
         path
     }
 
     pub(crate) fn paths(&self) -> Vec<String> {
-        self.paths.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.paths
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 
     /// Removes all of it: only for a round that is no part of any snapshot, and never will be.
@@ -78,6 +98,11 @@ pub(crate) struct Names(Written);
 
 impl FileNameGenerator for Names {
     fn generate_file_name(&self) -> String {
-        format!("{}-{}-{}.parquet", self.0.kind, self.0.round, self.0.paths().len())
+        format!(
+            "{}-{}-{}.parquet",
+            self.0.kind,
+            self.0.round,
+            self.0.paths().len()
+        )
     }
 }

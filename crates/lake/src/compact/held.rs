@@ -20,7 +20,11 @@ impl Held {
 
     pub(crate) fn add(&mut self, column: &ArrayRef) {
         let data = column.to_data();
-        for buffer in data.buffers().iter().chain(data.nulls().map(|nulls| nulls.buffer())) {
+        for buffer in data
+            .buffers()
+            .iter()
+            .chain(data.nulls().map(|nulls| nulls.buffer()))
+        {
             if self.seen.insert(buffer.data_ptr().as_ptr() as usize) {
                 self.bytes += buffer.capacity();
             }
@@ -43,13 +47,23 @@ mod tests {
 
     #[test]
     fn what_slices_share_counts_once_and_a_copy_counts_what_it_copies() {
-        let page: ArrayRef = Arc::new(StringViewArray::from_iter_values((0..1_000).map(|n| format!("a text of row {n:010}"))));
+        let page: ArrayRef = Arc::new(StringViewArray::from_iter_values(
+            (0..1_000).map(|n| format!("a text of row {n:010}")),
+        ));
         let (whole, slice) = (Held::by([&page]).bytes(), page.slice(10, 10));
         assert!(whole > 24 * 1_000, "{whole}");
         assert_eq!(Held::by([&page, &slice]).bytes(), whole);
-        assert_eq!(Held::by([&slice]).bytes(), whole, "a slice keeps everything");
+        assert_eq!(
+            Held::by([&slice]).bytes(),
+            whole,
+            "a slice keeps everything"
+        );
         let copy = copied(&slice);
         assert_eq!(&copy, &slice);
-        assert!(Held::by([&copy]).bytes() < whole / 10, "{}", Held::by([&copy]).bytes());
+        assert!(
+            Held::by([&copy]).bytes() < whole / 10,
+            "{}",
+            Held::by([&copy]).bytes()
+        );
     }
 }

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use iceberg::spec::{DataFile, DataFileFormat, FormatVersion, ManifestContentType, ManifestFile, PartitionSpec, Struct};
+use iceberg::spec::{
+    DataFile, DataFileFormat, FormatVersion, ManifestContentType, ManifestFile, PartitionSpec,
+    Struct,
+};
 use iceberg::table::Table;
 
 use crate::LakeError;
@@ -26,7 +29,8 @@ impl LiveFile {
             bytes: file.file_size_in_bytes(),
             rows: file.record_count(),
             partition: file.partition().clone(),
-            folder: spec.partition_to_path(file.partition(), table.metadata().current_schema().clone()),
+            folder: spec
+                .partition_to_path(file.partition(), table.metadata().current_schema().clone()),
         }
     }
 }
@@ -35,21 +39,29 @@ impl LiveFile {
 pub(crate) fn check_format(table: &Table) -> Result<(), LakeError> {
     match table.metadata().format_version() {
         FormatVersion::V2 => Ok(()),
-        other => Err(LakeError::NotCompactable(format!("format version is {other}, not 2"))),
+        other => Err(LakeError::NotCompactable(format!(
+            "format version is {other}, not 2"
+        ))),
     }
 }
 
 /// Manifests of the current snapshot that list files which are in it.
 pub(crate) async fn manifests(table: &Table) -> Result<Vec<ManifestFile>, LakeError> {
-    let Some(snapshot) = table.metadata().current_snapshot() else { return Ok(Vec::new()) };
+    let Some(snapshot) = table.metadata().current_snapshot() else {
+        return Ok(Vec::new());
+    };
     let list = table.manifest_list_reader(snapshot).load().await?;
     // Those that list deleted files alone tell of an older snapshot.
-    let is_live = |manifest: &ManifestFile| manifest.has_added_files() || manifest.has_existing_files();
+    let is_live =
+        |manifest: &ManifestFile| manifest.has_added_files() || manifest.has_existing_files();
     Ok(list.consume_entries().into_iter().filter(is_live).collect())
 }
 
 /// Data files below `bytes_below`, of the spec that is written today.
-pub(crate) async fn small_files(table: &Table, bytes_below: u64) -> Result<Vec<LiveFile>, LakeError> {
+pub(crate) async fn small_files(
+    table: &Table,
+    bytes_below: u64,
+) -> Result<Vec<LiveFile>, LakeError> {
     check_format(table)?;
     let spec = table.metadata().default_partition_spec();
     let mut small = Vec::new();
@@ -60,7 +72,8 @@ pub(crate) async fn small_files(table: &Table, bytes_below: u64) -> Result<Vec<L
         }
         for entry in manifest.load_manifest(table.file_io()).await?.entries() {
             let file = entry.data_file();
-            let is_small = file.file_size_in_bytes() < bytes_below && file.file_format() == DataFileFormat::Parquet;
+            let is_small = file.file_size_in_bytes() < bytes_below
+                && file.file_format() == DataFileFormat::Parquet;
             if entry.is_alive() && is_small {
                 small.push(LiveFile::of(file, spec, table));
             }
@@ -73,9 +86,10 @@ pub(crate) async fn small_files(table: &Table, bytes_below: u64) -> Result<Vec<L
 pub(crate) fn check(manifest: &ManifestFile) -> Result<(), LakeError> {
     match manifest.content {
         ManifestContentType::Data => Ok(()),
-        ManifestContentType::Deletes => {
-            Err(LakeError::NotCompactable(format!("the table has deletes, in {}", manifest.manifest_path)))
-        }
+        ManifestContentType::Deletes => Err(LakeError::NotCompactable(format!(
+            "the table has deletes, in {}",
+            manifest.manifest_path
+        ))),
     }
 }
 
@@ -86,7 +100,11 @@ pub(crate) async fn holds_any(table: &Table, paths: &BTreeSet<String>) -> Result
             return Ok(true);
         }
         let manifest = manifest.load_manifest(table.file_io()).await?;
-        if manifest.entries().iter().any(|entry| entry.is_alive() && paths.contains(entry.file_path())) {
+        if manifest
+            .entries()
+            .iter()
+            .any(|entry| entry.is_alive() && paths.contains(entry.file_path()))
+        {
             return Ok(true);
         }
     }

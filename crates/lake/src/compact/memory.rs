@@ -18,17 +18,33 @@ pub(crate) struct Plan {
 
 impl Plan {
     /// For a column of these inputs, when there are so many bytes for all columns.
-    pub(crate) fn of<'a>(sources: impl IntoIterator<Item = &'a Source>, id: i32, bytes_max: usize) -> Self {
-        Self::for_pages(sources.into_iter().map(|source| source.page_bytes(id)).sum(), bytes_max)
+    pub(crate) fn of<'a>(
+        sources: impl IntoIterator<Item = &'a Source>,
+        id: i32,
+        bytes_max: usize,
+    ) -> Self {
+        Self::for_pages(
+            sources
+                .into_iter()
+                .map(|source| source.page_bytes(id))
+                .sum(),
+            bytes_max,
+        )
     }
 
     fn for_pages(pages_bytes: usize, bytes_max: usize) -> Self {
         // Where a batch ends, an input is in two pages.
         let wanted = pages_bytes / 4 * 5;
         if wanted <= bytes_max {
-            Self { bytes_max: wanted.max(bytes_max / LEAST_SHARE), keeps_pages: true }
+            Self {
+                bytes_max: wanted.max(bytes_max / LEAST_SHARE),
+                keeps_pages: true,
+            }
         } else {
-            Self { bytes_max: bytes_max / 2, keeps_pages: false }
+            Self {
+                bytes_max: bytes_max / 2,
+                keeps_pages: false,
+            }
         }
     }
 }
@@ -42,15 +58,24 @@ pub(crate) struct Memory {
 
 impl Memory {
     pub(crate) fn new(bytes: usize) -> Self {
-        Self { left: Mutex::new(bytes), given_back: Condvar::new() }
+        Self {
+            left: Mutex::new(bytes),
+            given_back: Condvar::new(),
+        }
     }
 
     /// Waits until there is as much, which must not be more than there is in all.
     pub(crate) fn take(&self, bytes: usize) -> Taken<'_> {
         let left = self.left.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut left = self.given_back.wait_while(left, |left| *left < bytes).unwrap_or_else(PoisonError::into_inner);
+        let mut left = self
+            .given_back
+            .wait_while(left, |left| *left < bytes)
+            .unwrap_or_else(PoisonError::into_inner);
         *left -= bytes;
-        Taken { memory: self, bytes }
+        Taken {
+            memory: self,
+            bytes,
+        }
     }
 }
 
@@ -63,7 +88,11 @@ pub(crate) struct Taken<'a> {
 
 impl Drop for Taken<'_> {
     fn drop(&mut self) {
-        *self.memory.left.lock().unwrap_or_else(PoisonError::into_inner) += self.bytes;
+        *self
+            .memory
+            .left
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner) += self.bytes;
         self.memory.given_back.notify_all();
     }
 }
@@ -77,9 +106,27 @@ mod tests {
 
     #[test]
     fn pages_that_do_not_fit_are_not_kept() {
-        assert_eq!(Plan::for_pages(0, 800), Plan { bytes_max: 100, keeps_pages: true });
-        assert_eq!(Plan::for_pages(640, 800), Plan { bytes_max: 800, keeps_pages: true });
-        assert_eq!(Plan::for_pages(644, 800), Plan { bytes_max: 400, keeps_pages: false });
+        assert_eq!(
+            Plan::for_pages(0, 800),
+            Plan {
+                bytes_max: 100,
+                keeps_pages: true
+            }
+        );
+        assert_eq!(
+            Plan::for_pages(640, 800),
+            Plan {
+                bytes_max: 800,
+                keeps_pages: true
+            }
+        );
+        assert_eq!(
+            Plan::for_pages(644, 800),
+            Plan {
+                bytes_max: 400,
+                keeps_pages: false
+            }
+        );
     }
 
     #[test]

@@ -37,18 +37,27 @@ impl Group {
 pub(super) fn groups(small: Vec<LiveFile>, limits: &CompactionLimits) -> Vec<Group> {
     let mut partitions: BTreeMap<String, Vec<LiveFile>> = BTreeMap::new();
     for file in small {
-        partitions.entry(file.folder.clone()).or_default().push(file);
+        partitions
+            .entry(file.folder.clone())
+            .or_default()
+            .push(file);
     }
     let mut partitions: Vec<_> = partitions.into_values().collect();
     partitions.sort_by_key(|files| Reverse(files.len()));
-    let (mut files_left, mut bytes_left, mut groups) = (limits.files_max.min(INPUTS_MAX), limits.bytes_max, Vec::new());
+    let (mut files_left, mut bytes_left, mut groups) = (
+        limits.files_max.min(INPUTS_MAX),
+        limits.bytes_max,
+        Vec::new(),
+    );
     for files in partitions {
         let most = Most {
             files: files_left,
             bytes: bytes_left.min(limits.target_bytes),
             pages_bytes: limits.decoded_bytes_max as u64 / 2,
         };
-        let Some(group) = group(files, &most) else { continue };
+        let Some(group) = group(files, &most) else {
+            continue;
+        };
         files_left -= group.files.len();
         bytes_left -= group.bytes();
         groups.push(group);
@@ -93,57 +102,141 @@ mod tests {
 
     use super::*;
 
-    const LIMITS: CompactionLimits =
-        CompactionLimits { target_bytes: 100, files_max: 8, bytes_max: 150, decoded_bytes_max: 1 << 20, threads: 1 };
+    const LIMITS: CompactionLimits = CompactionLimits {
+        target_bytes: 100,
+        files_max: 8,
+        bytes_max: 150,
+        decoded_bytes_max: 1 << 20,
+        threads: 1,
+    };
 
     fn file(folder: &str, bytes: u64) -> LiveFile {
         let partition = Struct::from_iter([Some(Literal::string(folder))]);
-        LiveFile { path: format!("{folder}/{bytes}"), bytes, rows: bytes, partition, folder: folder.to_owned() }
+        LiveFile {
+            path: format!("{folder}/{bytes}"),
+            bytes,
+            rows: bytes,
+            partition,
+            folder: folder.to_owned(),
+        }
     }
 
     fn picked(files: &[(&str, u64)], limits: &CompactionLimits) -> Vec<(String, Vec<u64>)> {
-        let groups = groups(files.iter().map(|(folder, bytes)| file(folder, *bytes)).collect(), limits);
-        let told = |group: Group| (group.files[0].folder.clone(), group.files.iter().map(|file| file.bytes).collect());
+        let groups = groups(
+            files
+                .iter()
+                .map(|(folder, bytes)| file(folder, *bytes))
+                .collect(),
+            limits,
+        );
+        let told = |group: Group| {
+            (
+                group.files[0].folder.clone(),
+                group.files.iter().map(|file| file.bytes).collect(),
+            )
+        };
         groups.into_iter().map(told).collect()
     }
 
     #[test]
     fn files_of_one_partition_alone_and_two_at_least() {
-        let found = picked(&[("a", 5), ("b", 7), ("b", 6), ("c", 3), ("b", 8), ("c", 3)], &LIMITS);
-        assert_eq!(found, [("b".to_owned(), vec![6, 7, 8]), ("c".to_owned(), vec![3, 3])]);
+        let found = picked(
+            &[("a", 5), ("b", 7), ("b", 6), ("c", 3), ("b", 8), ("c", 3)],
+            &LIMITS,
+        );
+        assert_eq!(
+            found,
+            [
+                ("b".to_owned(), vec![6, 7, 8]),
+                ("c".to_owned(), vec![3, 3])
+            ]
+        );
     }
 
     #[test]
     fn a_group_fits_into_one_file() {
-        assert_eq!(picked(&[("a", 40), ("a", 30), ("a", 31), ("a", 45)], &LIMITS), [("a".to_owned(), vec![30, 31])]);
+        assert_eq!(
+            picked(&[("a", 40), ("a", 30), ("a", 31), ("a", 45)], &LIMITS),
+            [("a".to_owned(), vec![30, 31])]
+        );
     }
 
     #[test]
     fn a_long_file_waits_until_there_is_enough_to_join_it() {
-        assert_eq!(picked(&[("a", 40), ("a", 5), ("a", 6)], &LIMITS), [("a".to_owned(), vec![5, 6])]);
+        assert_eq!(
+            picked(&[("a", 40), ("a", 5), ("a", 6)], &LIMITS),
+            [("a".to_owned(), vec![5, 6])]
+        );
         assert_eq!(picked(&[("a", 40), ("a", 5)], &LIMITS), []);
-        assert_eq!(picked(&[("a", 40), ("a", 12), ("a", 9)], &LIMITS), [("a".to_owned(), vec![9, 12, 40])]);
+        assert_eq!(
+            picked(&[("a", 40), ("a", 12), ("a", 9)], &LIMITS),
+            [("a".to_owned(), vec![9, 12, 40])]
+        );
     }
 
     #[test]
     fn a_merge_has_no_more_inputs_than_their_pages_fit() {
         let mib = 1 << 20;
-        let files: Vec<_> = (0..40).map(|_| ("a", 3 * mib)).chain((0..40).map(|_| ("b", mib / 2))).collect();
-        let limits = CompactionLimits { target_bytes: 1 << 40, files_max: 100, bytes_max: 1 << 40, ..LIMITS };
-        let lengths = |decoded_bytes_max| {
-            let groups = picked(&files, &CompactionLimits { decoded_bytes_max, ..limits });
-            groups.iter().map(|(folder, files)| (folder.clone(), files.len())).collect::<Vec<_>>()
+        let files: Vec<_> = (0..40)
+            .map(|_| ("a", 3 * mib))
+            .chain((0..40).map(|_| ("b", mib / 2)))
+            .collect();
+        let limits = CompactionLimits {
+            target_bytes: 1 << 40,
+            files_max: 100,
+            bytes_max: 1 << 40,
+            ..LIMITS
         };
-        assert_eq!(lengths(64 << 20), [("a".to_owned(), 32), ("b".to_owned(), 40)]);
-        assert_eq!(lengths(20 << 20), [("a".to_owned(), 10), ("b".to_owned(), 20)]);
+        let lengths = |decoded_bytes_max| {
+            let groups = picked(
+                &files,
+                &CompactionLimits {
+                    decoded_bytes_max,
+                    ..limits
+                },
+            );
+            groups
+                .iter()
+                .map(|(folder, files)| (folder.clone(), files.len()))
+                .collect::<Vec<_>>()
+        };
+        assert_eq!(
+            lengths(64 << 20),
+            [("a".to_owned(), 32), ("b".to_owned(), 40)]
+        );
+        assert_eq!(
+            lengths(20 << 20),
+            [("a".to_owned(), 10), ("b".to_owned(), 20)]
+        );
     }
 
     #[test]
     fn a_round_has_limits() {
-        let many: Vec<_> = (1..=6).map(|_| ("a", 10)).chain((1..=5).map(|_| ("b", 10))).collect();
-        let lengths = |limits: &CompactionLimits| picked(&many, limits).iter().map(|(_, files)| files.len()).collect::<Vec<_>>();
+        let many: Vec<_> = (1..=6)
+            .map(|_| ("a", 10))
+            .chain((1..=5).map(|_| ("b", 10)))
+            .collect();
+        let lengths = |limits: &CompactionLimits| {
+            picked(&many, limits)
+                .iter()
+                .map(|(_, files)| files.len())
+                .collect::<Vec<_>>()
+        };
         assert_eq!(lengths(&LIMITS), [6, 2]);
-        assert_eq!(lengths(&CompactionLimits { files_max: 100, bytes_max: 90, ..LIMITS }), [6, 3]);
-        assert_eq!(lengths(&CompactionLimits { files_max: 1, ..LIMITS }), [0; 0]);
+        assert_eq!(
+            lengths(&CompactionLimits {
+                files_max: 100,
+                bytes_max: 90,
+                ..LIMITS
+            }),
+            [6, 3]
+        );
+        assert_eq!(
+            lengths(&CompactionLimits {
+                files_max: 1,
+                ..LIMITS
+            }),
+            [0; 0]
+        );
     }
 }

@@ -33,13 +33,23 @@ impl EventTable {
         written: &Written,
     ) -> Result<(), LakeError> {
         let attempt = || self.try_publish(updates, next, epoch, written);
-        match attempt.retry(waits::commit()).when(LakeError::is_retryable).await {
+        match attempt
+            .retry(waits::commit())
+            .when(LakeError::is_retryable)
+            .await
+        {
             Err(LakeError::Overtaken) => Err(written.remove_after(LakeError::Overtaken).await),
             done => done,
         }
     }
 
-    async fn try_publish(&self, updates: &dyn Updates, next: &Next, epoch: Epoch, written: &Written) -> Result<(), LakeError> {
+    async fn try_publish(
+        &self,
+        updates: &dyn Updates,
+        next: &Next,
+        epoch: Epoch,
+        written: &Written,
+    ) -> Result<(), LakeError> {
         let table = self.load().await?;
         match state(&table, next, written).await? {
             State::Applied => return Ok(()),
@@ -56,7 +66,10 @@ impl EventTable {
 
 async fn state(table: &Table, next: &Next, written: &Written) -> Result<State, LakeError> {
     let metadata = table.metadata();
-    if metadata.snapshot_by_id(next.snapshot.snapshot_id()).is_some() {
+    if metadata
+        .snapshot_by_id(next.snapshot.snapshot_id())
+        .is_some()
+    {
         return Ok(State::Applied);
     }
     if metadata.current_snapshot_id() == next.snapshot.parent_snapshot_id() {
@@ -64,5 +77,9 @@ async fn state(table: &Table, next: &Next, written: &Written) -> Result<State, L
     }
     // It may have been applied and have expired since: then its files are in the snapshots that followed.
     let files: BTreeSet<String> = written.paths().into_iter().collect();
-    Ok(if live::holds_any(table, &files).await? { State::Applied } else { State::Overtaken })
+    Ok(if live::holds_any(table, &files).await? {
+        State::Applied
+    } else {
+        State::Overtaken
+    })
 }

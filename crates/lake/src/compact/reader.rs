@@ -27,15 +27,28 @@ pub(crate) struct Reader<'a> {
 type Open = (Vec<Option<usize>>, Batches);
 
 impl<'a> Reader<'a> {
-    pub(crate) fn new(source: &'a Source, chunks: &'a Chunks, columns: &'a [(i32, FieldRef)], batch: Batch) -> Self {
-        Self { source, chunks, columns, batch, open: None }
+    pub(crate) fn new(
+        source: &'a Source,
+        chunks: &'a Chunks,
+        columns: &'a [(i32, FieldRef)],
+        batch: Batch,
+    ) -> Self {
+        Self {
+            source,
+            chunks,
+            columns,
+            batch,
+            open: None,
+        }
     }
 
     /// The next rows.
     pub(crate) fn next(&mut self) -> Result<Option<Vec<ArrayRef>>, LakeError> {
         let (places, batches) = match &mut self.open {
             Some(open) => open,
-            None => self.open.insert(opened(self.source, self.chunks, self.columns, self.batch)?),
+            None => self
+                .open
+                .insert(opened(self.source, self.chunks, self.columns, self.batch)?),
         };
         for batch in batches.by_ref() {
             let batch = batch?;
@@ -45,7 +58,13 @@ impl<'a> Reader<'a> {
                     Some(place) => as_type(batch.column(*place), field),
                     None => Ok(new_null_array(field.data_type(), batch.num_rows())),
                 };
-                return Ok(Some(places.iter().zip(self.columns).map(column).collect::<Result<_, _>>()?));
+                return Ok(Some(
+                    places
+                        .iter()
+                        .zip(self.columns)
+                        .map(column)
+                        .collect::<Result<_, _>>()?,
+                ));
             }
         }
         Ok(None)
@@ -57,14 +76,22 @@ impl<'a> Reader<'a> {
     }
 }
 
-fn opened(source: &Source, chunks: &Chunks, columns: &[(i32, FieldRef)], batch: Batch) -> Result<Open, LakeError> {
+fn opened(
+    source: &Source,
+    chunks: &Chunks,
+    columns: &[(i32, FieldRef)],
+    batch: Batch,
+) -> Result<Open, LakeError> {
     let ids: Vec<i32> = columns.iter().map(|(id, _)| *id).collect();
     source.read(chunks, &ids, batch)
 }
 
 fn as_type(column: &ArrayRef, field: &FieldRef) -> Result<ArrayRef, ArrowError> {
     // A value that does not fit is an error, not an empty field.
-    let strict = CastOptions { safe: false, ..CastOptions::default() };
+    let strict = CastOptions {
+        safe: false,
+        ..CastOptions::default()
+    };
     if column.data_type() == field.data_type() {
         Ok(Arc::clone(column))
     } else {

@@ -7,8 +7,8 @@
 use std::collections::BTreeSet;
 
 use iceberg::spec::{
-    DataFile, MAIN_BRANCH, ManifestFile, ManifestListWriter, Operation, PartitionSpecRef, Snapshot, SnapshotReference,
-    SnapshotRetention, Summary,
+    DataFile, MAIN_BRANCH, ManifestFile, ManifestListWriter, Operation, PartitionSpecRef, Snapshot,
+    SnapshotReference, SnapshotRetention, Summary,
 };
 use iceberg::table::Table;
 use iceberg::{TableRequirement, TableUpdate};
@@ -39,7 +39,9 @@ impl Next {
     pub(crate) fn commit(&self) -> (Vec<TableRequirement>, Vec<TableUpdate>) {
         let retention = SnapshotRetention::branch(None, None, None);
         let updates = vec![
-            TableUpdate::AddSnapshot { snapshot: self.snapshot.clone() },
+            TableUpdate::AddSnapshot {
+                snapshot: self.snapshot.clone(),
+            },
             TableUpdate::SetSnapshotRef {
                 ref_name: MAIN_BRANCH.to_owned(),
                 reference: SnapshotReference::new(self.snapshot.snapshot_id(), retention),
@@ -57,17 +59,28 @@ impl<'a> Replacement<'a> {
         added: Vec<(PartitionSpecRef, DataFile)>,
         written: &'a Written,
     ) -> Self {
-        Self { table, replaced, added, written }
+        Self {
+            table,
+            replaced,
+            added,
+            written,
+        }
     }
 
     /// Writes manifests and their list; `operation` says what readers are to think of it.
     pub(crate) async fn snapshot(mut self, operation: Operation) -> Result<Next, LakeError> {
         let metadata = self.table.metadata();
-        let (parent, sequence_number, id) = (metadata.current_snapshot_id(), metadata.next_sequence_number(), self.new_id());
+        let (parent, sequence_number, id) = (
+            metadata.current_snapshot_id(),
+            metadata.next_sequence_number(),
+            self.new_id(),
+        );
         let mut changes = Changes::new(self.table);
         let manifests = self.manifests(id, &mut changes).await?;
         if let Some(missing) = self.replaced.first() {
-            return Err(LakeError::NotCompactable(format!("the snapshot that was read does not list {missing}")));
+            return Err(LakeError::NotCompactable(format!(
+                "the snapshot that was read does not list {missing}"
+            )));
         }
         let list = self.written.metadata("list")?;
         let location = list.location().to_owned();
@@ -79,26 +92,51 @@ impl<'a> Replacement<'a> {
             .with_snapshot_id(id)
             .with_parent_snapshot_id(parent)
             .with_sequence_number(sequence_number)
-            .with_summary(Summary { operation, additional_properties: changes.summary() })
+            .with_summary(Summary {
+                operation,
+                additional_properties: changes.summary(),
+            })
             .with_schema_id(metadata.current_schema_id())
             // A clock that goes back must not make the history do so.
-            .with_timestamp_ms(chrono::Utc::now().timestamp_millis().max(metadata.last_updated_ms()))
+            .with_timestamp_ms(
+                chrono::Utc::now()
+                    .timestamp_millis()
+                    .max(metadata.last_updated_ms()),
+            )
             .build();
-        Ok(Next { snapshot, requirements: self.requirements() })
+        Ok(Next {
+            snapshot,
+            requirements: self.requirements(),
+        })
     }
 
     /// The new snapshot's manifests; removes from `replaced` what they tell of.
-    async fn manifests(&mut self, id: i64, changes: &mut Changes<'a>) -> Result<Vec<ManifestFile>, LakeError> {
+    async fn manifests(
+        &mut self,
+        id: i64,
+        changes: &mut Changes<'a>,
+    ) -> Result<Vec<ManifestFile>, LakeError> {
         let (mut kept, mut anew) = (Vec::new(), Manifests::new(self.table, self.written, id));
         for manifest in live::manifests(self.table).await? {
             let entries = manifest.load_manifest(self.table.file_io()).await?;
             let alive = entries.entries().iter().filter(|entry| entry.is_alive());
-            if !alive.clone().any(|entry| self.replaced.contains(entry.file_path())) {
+            if !alive
+                .clone()
+                .any(|entry| self.replaced.contains(entry.file_path()))
+            {
                 kept.push(manifest);
                 continue;
             }
-            let spec = self.table.metadata().partition_spec_by_id(manifest.partition_spec_id);
-            let unknown = || LakeError::NotCompactable(format!("no partition spec is known of {}", manifest.manifest_path));
+            let spec = self
+                .table
+                .metadata()
+                .partition_spec_by_id(manifest.partition_spec_id);
+            let unknown = || {
+                LakeError::NotCompactable(format!(
+                    "no partition spec is known of {}",
+                    manifest.manifest_path
+                ))
+            };
             let spec = spec.ok_or_else(unknown)?;
             for entry in alive {
                 if self.replaced.remove(entry.file_path()) {
@@ -123,8 +161,13 @@ impl<'a> Replacement<'a> {
         let metadata = self.table.metadata();
         let snapshot_id = metadata.current_snapshot_id();
         vec![
-            TableRequirement::UuidMatch { uuid: metadata.uuid() },
-            TableRequirement::RefSnapshotIdMatch { r#ref: MAIN_BRANCH.to_owned(), snapshot_id },
+            TableRequirement::UuidMatch {
+                uuid: metadata.uuid(),
+            },
+            TableRequirement::RefSnapshotIdMatch {
+                r#ref: MAIN_BRANCH.to_owned(),
+                snapshot_id,
+            },
         ]
     }
 

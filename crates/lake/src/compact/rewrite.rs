@@ -12,7 +12,9 @@ use iceberg::arrow::schema_to_arrow_schema;
 use iceberg::io::FileWrite;
 use iceberg::spec::{DataFile, PartitionKey, PartitionSpecRef, Struct};
 use iceberg::table::Table;
-use iceberg::writer::file_writer::location_generator::{FileNameGenerator as _, LocationGenerator as _};
+use iceberg::writer::file_writer::location_generator::{
+    FileNameGenerator as _, LocationGenerator as _,
+};
 use parquet::arrow::ArrowWriter;
 use parquet::arrow::arrow_writer::ArrowRowGroupWriterFactory;
 use parquet::file::properties::DEFAULT_PAGE_SIZE;
@@ -60,15 +62,33 @@ impl<'a> Rewrite<'a> {
         limits: &CompactionLimits,
         written: &'a Written,
     ) -> Result<Self, LakeError> {
-        let sources = stream::iter(files.iter().map(|file| Source::open(table, file).boxed()).collect::<Vec<_>>());
+        let sources = stream::iter(
+            files
+                .iter()
+                .map(|file| Source::open(table, file).boxed())
+                .collect::<Vec<_>>(),
+        );
         let sources = sources.buffered(FETCHES).try_collect().await?;
-        let to = Target::new(&Arc::new(schema_to_arrow_schema(table.metadata().current_schema())?))?;
-        Ok(Self { table, written, sources, to, bytes_max: limits.decoded_bytes_max, threads: limits.threads.max(1) })
+        let to = Target::new(&Arc::new(schema_to_arrow_schema(
+            table.metadata().current_schema(),
+        )?))?;
+        Ok(Self {
+            table,
+            written,
+            sources,
+            to,
+            bytes_max: limits.decoded_bytes_max,
+            threads: limits.threads.max(1),
+        })
     }
 
     /// The common order of all rows.
     pub(crate) async fn merged(&self) -> Result<Order, LakeError> {
-        let keys: Vec<i32> = schema::sort_order().fields.iter().map(|sort| sort.source_id).collect();
+        let keys: Vec<i32> = schema::sort_order()
+            .fields
+            .iter()
+            .map(|sort| sort.source_id)
+            .collect();
         let chunks = self.fetch(&keys).await?;
         let _turn = self.turn().await;
         Order::merged(&self.inputs(&chunks), &self.to, self.bytes_max)
@@ -86,40 +106,77 @@ impl<'a> Rewrite<'a> {
         }
         let schema = self.table.metadata().current_schema();
         let key = PartitionKey::new(spec.as_ref().clone(), Arc::clone(schema), partition.clone());
-        let path = self.written.generate_location(Some(&key), &self.written.names().generate_file_name());
+        let path = self
+            .written
+            .generate_location(Some(&key), &self.written.names().generate_file_name());
         let mut out = Out::new(self.table.file_io().new_output(&path)?.writer().await?);
         let columns = Arc::new(schema_to_arrow_schema(schema)?);
         let writer = ArrowWriter::try_new(
             out.buffer.clone(),
             columns,
-            Some(encoding::settings(rows as u64, DEFAULT_PAGE_SIZE, |column| self.holds(column))),
+            Some(encoding::settings(
+                rows as u64,
+                DEFAULT_PAGE_SIZE,
+                |column| self.holds(column),
+            )),
         )?;
         let (mut file, groups) = writer.into_serialized_writer()?;
         let group_rows = usize::try_from(GROUP_ROWS_MAX).unwrap_or(usize::MAX);
         for (number, part) in order.cut(self.sources.len(), group_rows).iter().enumerate() {
-            self.write_group((number, part), (&mut file, &groups), &mut out).await?;
+            self.write_group((number, part), (&mut file, &groups), &mut out)
+                .await?;
         }
         let footer = file.close()?;
         let (tail, nans, decoded_bytes_peak) = out.close().await?;
         let bytes = tail.1 + tail.0.len() as u64;
-        self.written.files().cache().keep_written(Key { path: path.clone(), size: bytes }, (&tail.0, tail.1), &footer).await;
-        let file = Made { path, bytes, footer, nans }.listed(schema, (spec, partition))?;
-        Ok(Some(Rewritten { file, decoded_bytes_peak }))
+        self.written
+            .files()
+            .cache()
+            .keep_written(
+                Key {
+                    path: path.clone(),
+                    size: bytes,
+                },
+                (&tail.0, tail.1),
+                &footer,
+            )
+            .await;
+        let file = Made {
+            path,
+            bytes,
+            footer,
+            nans,
+        }
+        .listed(schema, (spec, partition))?;
+        Ok(Some(Rewritten {
+            file,
+            decoded_bytes_peak,
+        }))
     }
 
     async fn write_group(
         &self,
         (number, part): (usize, &Part<'_>),
-        (file, groups): (&mut SerializedFileWriter<Buffer>, &ArrowRowGroupWriterFactory),
+        (file, groups): (
+            &mut SerializedFileWriter<Buffer>,
+            &ArrowRowGroupWriterFactory,
+        ),
         out: &mut Out,
     ) -> Result<(), LakeError> {
         let mut writers = groups.create_column_writers(number)?.into_iter();
         let mut group = file.next_row_group()?;
         for columns in self.windows() {
-            let chunks = self.fetch(&columns.iter().map(|(id, _)| *id).collect::<Vec<_>>()).await?;
+            let chunks = self
+                .fetch(&columns.iter().map(|(id, _)| *id).collect::<Vec<_>>())
+                .await?;
             let turn = self.turn().await;
-            let window = Window { inputs: self.inputs(&chunks), part, decoded_bytes_max: self.bytes_max };
-            let encoded = window.encode(columns.iter().zip(writers.by_ref()).collect(), self.threads)?;
+            let window = Window {
+                inputs: self.inputs(&chunks),
+                part,
+                decoded_bytes_max: self.bytes_max,
+            };
+            let encoded =
+                window.encode(columns.iter().zip(writers.by_ref()).collect(), self.threads)?;
             drop(chunks);
             for ((id, _), encoded) in columns.iter().zip(encoded) {
                 out.note(*id, &encoded);
@@ -141,7 +198,9 @@ impl<'a> Rewrite<'a> {
 
     /// Whether an input has anything in a column.
     fn holds(&self, column: Column) -> bool {
-        self.sources.iter().any(|source| source.holds(i32::from(column.id())))
+        self.sources
+            .iter()
+            .any(|source| source.holds(i32::from(column.id())))
     }
 
     /// Columns beside each other whose bytes are in memory together.
@@ -149,7 +208,11 @@ impl<'a> Rewrite<'a> {
         let fields = self.to.fields();
         let (mut windows, mut from, mut bytes) = (Vec::new(), 0, 0);
         for (at, (id, _)) in fields.iter().enumerate() {
-            let more: u64 = self.sources.iter().map(|source| source.column_bytes(*id)).sum();
+            let more: u64 = self
+                .sources
+                .iter()
+                .map(|source| source.column_bytes(*id))
+                .sum();
             if at > from && bytes + more > self.bytes_max as u64 / 2 {
                 windows.push(&fields[from..at]);
                 (from, bytes) = (at, 0);
@@ -161,7 +224,11 @@ impl<'a> Rewrite<'a> {
     }
 
     async fn fetch(&self, ids: &[i32]) -> Result<Vec<Chunks>, LakeError> {
-        let asked: Vec<_> = self.sources.iter().map(|source| source.fetch(ids).boxed()).collect();
+        let asked: Vec<_> = self
+            .sources
+            .iter()
+            .map(|source| source.fetch(ids).boxed())
+            .collect();
         stream::iter(asked).buffered(FETCHES).try_collect().await
     }
 
@@ -211,7 +278,13 @@ struct Out {
 
 impl Out {
     fn new(file: Box<dyn FileWrite>) -> Self {
-        Self { buffer: Buffer::default(), file, bytes: 0, nans: HashMap::new(), decoded_bytes_peak: 0 }
+        Self {
+            buffer: Buffer::default(),
+            file,
+            bytes: 0,
+            nans: HashMap::new(),
+            decoded_bytes_peak: 0,
+        }
     }
 
     fn note(&mut self, id: i32, column: &Encoded) {

@@ -17,7 +17,12 @@ pub trait Updates: Debug + Send + Sync {
     ///
     /// # Errors
     /// Like [`iceberg::Catalog::update_table`]: whatever the error, the outcome is unknown.
-    async fn update(&self, table: &TableIdent, requirements: Vec<TableRequirement>, updates: Vec<TableUpdate>) -> Result<()>;
+    async fn update(
+        &self,
+        table: &TableIdent,
+        requirements: Vec<TableRequirement>,
+        updates: Vec<TableUpdate>,
+    ) -> Result<()>;
 }
 
 /// A way into a catalog that is a function: for who wires a catalog to the lake and knows neither's words.
@@ -44,7 +49,12 @@ where
     F: Fn(TableIdent, Vec<TableRequirement>, Vec<TableUpdate>) -> A + Send + Sync,
     A: Future<Output = Result<()>> + Send + 'static,
 {
-    async fn update(&self, table: &TableIdent, requirements: Vec<TableRequirement>, updates: Vec<TableUpdate>) -> Result<()> {
+    async fn update(
+        &self,
+        table: &TableIdent,
+        requirements: Vec<TableRequirement>,
+        updates: Vec<TableUpdate>,
+    ) -> Result<()> {
         (self.0)(table.clone(), requirements, updates).await
     }
 }

@@ -10,8 +10,15 @@ impl Rows {
     pub fn runs_of(&self, tenant: &TenantId, (from, to): (Seq, Seq)) -> Vec<(Seq, Seq)> {
         let (from, to) = (from.max(self.from_seq), to.min(self.to_seq));
         let mut runs: Vec<(Seq, Seq)> = Vec::new();
-        for (first, batch) in self.blocks.iter().filter(|(_, batch)| batch.tenant() == tenant) {
-            let (begin, end) = ((*first).max(from), first.advanced_by(batch.header().rows).min(to));
+        for (first, batch) in self
+            .blocks
+            .iter()
+            .filter(|(_, batch)| batch.tenant() == tenant)
+        {
+            let (begin, end) = (
+                (*first).max(from),
+                first.advanced_by(batch.header().rows).min(to),
+            );
             match runs.last_mut().filter(|(_, last)| *last == begin) {
                 Some((_, last)) => *last = end.max(begin),
                 None if begin < end => runs.push((begin, end)),
@@ -24,6 +31,9 @@ impl Rows {
     /// Whose rows there are, by name.
     #[must_use]
     pub fn tenants(&self) -> std::collections::BTreeSet<&str> {
-        self.blocks.iter().map(|(_, batch)| batch.tenant().as_str()).collect()
+        self.blocks
+            .iter()
+            .map(|(_, batch)| batch.tenant().as_str())
+            .collect()
     }
 }

@@ -21,7 +21,10 @@ pub(super) struct Gone {
 impl Gone {
     /// What these snapshots name and the others of the table do not, read while all are there.
     pub(super) async fn of(table: &Table, ids: &[i64]) -> Result<Self, LakeError> {
-        let snapshots = ids.iter().filter_map(|id| table.metadata().snapshot_by_id(*id)).collect::<Vec<_>>();
+        let snapshots = ids
+            .iter()
+            .filter_map(|id| table.metadata().snapshot_by_id(*id))
+            .collect::<Vec<_>>();
         let stay = manifests_of_others(table, ids).await?;
         let mut manifests = named::manifests(table, snapshots.iter().copied()).await?;
         manifests.retain(|path, _| !stay.contains(path));
@@ -31,10 +34,24 @@ impl Gone {
         })
         .await?;
         let mut metadata: BTreeSet<String> = manifests.into_keys().collect();
-        metadata.extend(snapshots.iter().map(|snapshot| snapshot.manifest_list().to_owned()));
+        metadata.extend(
+            snapshots
+                .iter()
+                .map(|snapshot| snapshot.manifest_list().to_owned()),
+        );
         for id in ids {
-            metadata.extend(table.metadata().statistics_for_snapshot(*id).map(|file| file.statistics_path.clone()));
-            metadata.extend(table.metadata().partition_statistics_for_snapshot(*id).map(|file| file.statistics_path.clone()));
+            metadata.extend(
+                table
+                    .metadata()
+                    .statistics_for_snapshot(*id)
+                    .map(|file| file.statistics_path.clone()),
+            );
+            metadata.extend(
+                table
+                    .metadata()
+                    .partition_statistics_for_snapshot(*id)
+                    .map(|file| file.statistics_path.clone()),
+            );
         }
         Ok(Self { metadata, data })
     }
@@ -59,7 +76,10 @@ impl Gone {
 
 async fn manifests_of_others(table: &Table, ids: &[i64]) -> Result<BTreeSet<String>, LakeError> {
     let ids: BTreeSet<i64> = ids.iter().copied().collect();
-    let others = table.metadata().snapshots().filter(|snapshot: &&SnapshotRef| !ids.contains(&snapshot.snapshot_id()));
+    let others = table
+        .metadata()
+        .snapshots()
+        .filter(|snapshot: &&SnapshotRef| !ids.contains(&snapshot.snapshot_id()));
     Ok(named::manifests(table, others).await?.into_keys().collect())
 }
 
@@ -67,9 +87,16 @@ async fn manifests_of_others(table: &Table, ids: &[i64]) -> Result<BTreeSet<Stri
 pub(crate) async fn delete(io: &FileIO, paths: impl IntoIterator<Item = String>) -> (usize, usize) {
     let one = |path: String| async move {
         let done = io.delete(&path).await;
-        done.inspect_err(|error| tracing::warn!(path, %error, "a file that nobody needs stays, as an orphan")).is_ok()
+        done.inspect_err(
+            |error| tracing::warn!(path, %error, "a file that nobody needs stays, as an orphan"),
+        )
+        .is_ok()
     };
-    let done: Vec<bool> = stream::iter(paths).map(one).buffer_unordered(DELETES).collect().await;
+    let done: Vec<bool> = stream::iter(paths)
+        .map(one)
+        .buffer_unordered(DELETES)
+        .collect()
+        .await;
     let deleted = done.iter().filter(|done| **done).count();
     (deleted, done.len() - deleted)
 }

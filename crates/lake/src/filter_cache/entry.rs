@@ -40,8 +40,15 @@ impl Entry {
     pub(super) fn open(at: &Path, key: &Key) -> io::Result<Self> {
         let (file, seal) = (File::open(at)?, Seal::of(&key.path, key.size));
         let head = head(&seal.read(&file, 0)?)?;
-        let is_ours = head.form == FORM && head.path == key.path && head.size == key.size && head.columns == columns();
-        if is_ours { Ok(Self { file, seal, head }) } else { Err(damaged("it is of another file or build")) }
+        let is_ours = head.form == FORM
+            && head.path == key.path
+            && head.size == key.size
+            && head.columns == columns();
+        if is_ours {
+            Ok(Self { file, seal, head })
+        } else {
+            Err(damaged("it is of another file or build"))
+        }
     }
 
     /// Whether the data file may hold one value of each.
@@ -63,7 +70,11 @@ impl Entry {
             for (place, blocks) in group.iter().enumerate() {
                 match blocks {
                     None if place == wanted.place => return Ok(true),
-                    Some(blocks) if place == wanted.place && self.is_in(wanted, from, *blocks)? => return Ok(true),
+                    Some(blocks)
+                        if place == wanted.place && self.is_in(wanted, from, *blocks)? =>
+                    {
+                        return Ok(true);
+                    }
                     _ => from += u64::from(blocks.unwrap_or(0)),
                 }
             }
@@ -82,7 +93,10 @@ impl Entry {
                 last = Some((number, self.seal.read(&self.file, number)?));
             }
             let at = usize::try_from(place).map_err(io::Error::other)? * BLOCK_BYTES;
-            if last.as_ref().is_some_and(|(_, page)| value.may_be_in_block(&page[at..at + BLOCK_BYTES])) {
+            if last
+                .as_ref()
+                .is_some_and(|(_, page)| value.may_be_in_block(&page[at..at + BLOCK_BYTES]))
+            {
                 return Ok(true);
             }
         }
@@ -97,21 +111,44 @@ impl Entry {
 
 /// Bytes on the disk.
 pub(super) fn bytes(filters: &OfFile) -> u64 {
-    let blocks: usize = filters.groups.iter().flatten().flatten().map(Sbbf::num_blocks).sum();
+    let blocks: usize = filters
+        .groups
+        .iter()
+        .flatten()
+        .flatten()
+        .map(Sbbf::num_blocks)
+        .sum();
     ((1 + blocks.div_ceil(PAGE_BLOCKS)) * PAGE_BYTES) as u64
 }
 
 /// Writes them. A file of so many row groups that the head does not fit into a page is none of ours, and an error.
 pub(super) fn write(file: File, key: &Key, filters: &OfFile) -> io::Result<()> {
     let blocks = |filter: &Option<Sbbf>| u32::try_from(filter.as_ref()?.num_blocks()).ok();
-    let groups = filters.groups.iter().map(|group| group.iter().map(blocks).collect()).collect();
-    let head = Head { form: FORM, path: key.path.clone(), size: key.size, columns: columns(), groups };
+    let groups = filters
+        .groups
+        .iter()
+        .map(|group| group.iter().map(blocks).collect())
+        .collect();
+    let head = Head {
+        form: FORM,
+        path: key.path.clone(),
+        size: key.size,
+        columns: columns(),
+        groups,
+    };
     let head = serde_json::to_vec(&head)?;
     if LENGTH_BYTES + head.len() > HELD_BYTES {
-        return Err(io::Error::new(io::ErrorKind::FileTooLarge, format!("its head has {} bytes", head.len())));
+        return Err(io::Error::new(
+            io::ErrorKind::FileTooLarge,
+            format!("its head has {} bytes", head.len()),
+        ));
     }
     let mut pages = Pages::new(BufWriter::new(file), Seal::of(&key.path, key.size));
-    pages.write_all(&u32::try_from(head.len()).map_err(io::Error::other)?.to_le_bytes())?;
+    pages.write_all(
+        &u32::try_from(head.len())
+            .map_err(io::Error::other)?
+            .to_le_bytes(),
+    )?;
     pages.write_all(&head)?;
     pages.end_page()?;
     for filter in filters.groups.iter().flatten().flatten() {
@@ -121,9 +158,13 @@ pub(super) fn write(file: File, key: &Key, filters: &OfFile) -> io::Result<()> {
 }
 
 fn head(page: &Page) -> io::Result<Head> {
-    let (length, rest) = page.split_first_chunk::<LENGTH_BYTES>().ok_or_else(|| damaged("no length"))?;
+    let (length, rest) = page
+        .split_first_chunk::<LENGTH_BYTES>()
+        .ok_or_else(|| damaged("no length"))?;
     let length = usize::try_from(u32::from_le_bytes(*length)).map_err(io::Error::other)?;
-    let head = rest.get(..length).ok_or_else(|| damaged("longer than a page"))?;
+    let head = rest
+        .get(..length)
+        .ok_or_else(|| damaged("longer than a page"))?;
     Ok(serde_json::from_slice(head)?)
 }
 

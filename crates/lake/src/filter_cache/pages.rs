@@ -50,7 +50,10 @@ impl Seal {
         if self.checksum(number, held) == checksum {
             return Ok(page);
         }
-        Err(io::Error::new(io::ErrorKind::InvalidData, format!("page {number} is not as it was written")))
+        Err(io::Error::new(
+            io::ErrorKind::InvalidData,
+            format!("page {number} is not as it was written"),
+        ))
     }
 }
 
@@ -64,7 +67,12 @@ pub(super) struct Pages<W> {
 
 impl<W: Write> Pages<W> {
     pub(super) fn new(out: W, seal: Seal) -> Self {
-        Self { out, seal, number: 0, held: Vec::with_capacity(PAGE_BYTES) }
+        Self {
+            out,
+            seal,
+            number: 0,
+            held: Vec::with_capacity(PAGE_BYTES),
+        }
     }
 
     /// Ends the page, full or not.

@@ -22,7 +22,11 @@ struct Use {
 
 impl Uses {
     pub(super) fn new(bytes_max: u64) -> Self {
-        Self { files: LruCache::new_unbounded(), bytes: 0, bytes_max }
+        Self {
+            files: LruCache::new_unbounded(),
+            bytes: 0,
+            bytes_max,
+        }
     }
 
     pub(super) fn fits(&self, bytes: u64) -> bool {
@@ -46,8 +50,12 @@ impl Uses {
 
     /// Notes a use, and says whether the disk is to hear of it.
     pub(super) fn note(&mut self, name: u64, now: SystemTime) -> bool {
-        let Some(used) = self.files.get_mut(&name) else { return false };
-        let is_old = now.duration_since(used.told).is_ok_and(|age| age >= TOLD_AFTER);
+        let Some(used) = self.files.get_mut(&name) else {
+            return false;
+        };
+        let is_old = now
+            .duration_since(used.told)
+            .is_ok_and(|age| age >= TOLD_AFTER);
         if is_old {
             used.told = now;
         }

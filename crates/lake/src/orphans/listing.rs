@@ -23,13 +23,22 @@ impl Listing<'_> {
         let newest = Utc::now().checked_sub_signed(age);
         let mut found = Vec::new();
         let mut files = self.root.store.list(Some(&self.root.key));
-        while let Some(ObjectMeta { location, last_modified, size, .. }) =
-            files.try_next().await.map_err(|error| failed(self.root.key.as_ref(), error))?
+        while let Some(ObjectMeta {
+            location,
+            last_modified,
+            size,
+            ..
+        }) = files
+            .try_next()
+            .await
+            .map_err(|error| failed(self.root.key.as_ref(), error))?
         {
             match known.get_mut(&hash(location.as_ref())) {
                 Some(Seen::Whatever | Seen::Yes) => {}
                 Some(seen) => *seen = Seen::Yes,
-                None if newest.is_some_and(|newest| last_modified < newest) && self.is_ours(&location) => {
+                None if newest.is_some_and(|newest| last_modified < newest)
+                    && self.is_ours(&location) =>
+                {
                     found.push((location, size));
                 }
                 None => {}
@@ -41,12 +50,17 @@ impl Listing<'_> {
 
     /// Whether a file is of a kind that the lake writes.
     fn is_ours(&self, location: &Path) -> bool {
-        let Some(mut parts) = location.prefix_match(&self.root.key) else { return false };
+        let Some(mut parts) = location.prefix_match(&self.root.key) else {
+            return false;
+        };
         let folder = parts.next();
         let name = location.filename().unwrap_or_default();
         match folder.as_ref().map(AsRef::as_ref) {
             Some("data") => name.ends_with(".parquet"),
-            Some("metadata") => name.ends_with(".avro") || self.rule.with_metadata && name.ends_with(".metadata.json"),
+            Some("metadata") => {
+                name.ends_with(".avro")
+                    || self.rule.with_metadata && name.ends_with(".metadata.json")
+            }
             Some(FOLDER) => name.ends_with(ENDING),
             _ => false,
         }

@@ -18,7 +18,11 @@ use crate::filters::{self, OfColumn, OfFile, Wanted};
 
 impl Pinned {
     /// Whether the file may hold one value of each.
-    pub(super) async fn may_hold(&self, file: &FileToRead, wanted: &Arc<[Wanted]>) -> Result<bool, LakeError> {
+    pub(super) async fn may_hold(
+        &self,
+        file: &FileToRead,
+        wanted: &Arc<[Wanted]>,
+    ) -> Result<bool, LakeError> {
         if let Some(disk) = &self.files.cache().disk {
             if let Some(known) = disk.may_hold(key(file), wanted).await {
                 return Ok(known);
@@ -37,16 +41,30 @@ impl Pinned {
     }
 
     /// Asks the file for the filters of all columns, for whoever looks for something else next.
-    async fn load(&self, file: &FileToRead, disk: &Arc<FilterCache>, wanted: &[Wanted]) -> Result<bool, LakeError> {
+    async fn load(
+        &self,
+        file: &FileToRead,
+        disk: &Arc<FilterCache>,
+        wanted: &[Wanted],
+    ) -> Result<bool, LakeError> {
         let (from, footer) = self.opened(file).await?;
         let _room = self.room(&footer).await;
         let ranges = filters::ranges(&footer);
-        let parts = coalesce_ranges(&ranges, |range| from.read(range), OBJECT_STORE_COALESCE_DEFAULT).await?;
+        let parts = coalesce_ranges(
+            &ranges,
+            |range| from.read(range),
+            OBJECT_STORE_COALESCE_DEFAULT,
+        )
+        .await?;
         let filters = Arc::new(OfFile::of(&footer, parts)?);
         if !disk.keep(key(file), Arc::clone(&filters)).await {
             for wanted in wanted {
                 let of_column = Arc::new(filters.column(wanted.place));
-                self.files.cache().filters.insert((file.path.clone(), wanted.column.name()), of_column).await;
+                self.files
+                    .cache()
+                    .filters
+                    .insert((file.path.clone(), wanted.column.name()), of_column)
+                    .await;
             }
         }
         Ok(filters.may_hold(wanted))
@@ -54,14 +72,26 @@ impl Pinned {
 
     /// Many files are asked at once, and filters of ids are megabytes: as bytes and taken apart.
     async fn room(&self, footer: &ParquetMetaData) -> Option<SemaphorePermit<'_>> {
-        let bytes: u64 = filters::ranges(footer).iter().map(|range| 2 * (range.end - range.start)).sum();
-        let kib = u32::try_from(bytes.div_ceil(1 << 10)).unwrap_or(u32::MAX).min(LOADED_KIB_MAX);
+        let bytes: u64 = filters::ranges(footer)
+            .iter()
+            .map(|range| 2 * (range.end - range.start))
+            .sum();
+        let kib = u32::try_from(bytes.div_ceil(1 << 10))
+            .unwrap_or(u32::MAX)
+            .min(LOADED_KIB_MAX);
         self.files.cache().loads.acquire_many(kib).await.ok()
     }
 
     /// The filters of one column, from memory or from the file.
-    async fn of_column(&self, file: &FileToRead, column: Column) -> Result<Arc<OfColumn>, LakeError> {
-        let (kept, key) = (&self.files.cache().filters, (file.path.clone(), column.name()));
+    async fn of_column(
+        &self,
+        file: &FileToRead,
+        column: Column,
+    ) -> Result<Arc<OfColumn>, LakeError> {
+        let (kept, key) = (
+            &self.files.cache().filters,
+            (file.path.clone(), column.name()),
+        );
         if let Some(filters) = kept.get(&key).await {
             return Ok(filters);
         }
@@ -87,5 +117,8 @@ impl Pinned {
 }
 
 fn key(file: &FileToRead) -> Key {
-    Key { path: file.path.clone(), size: file.size }
+    Key {
+        path: file.path.clone(),
+        size: file.size,
+    }
 }

@@ -9,7 +9,9 @@ use futures::future::BoxFuture;
 use iceberg::io::FileRead;
 use parquet::arrow::async_reader::MetadataFetch;
 use parquet::errors::ParquetError;
-use parquet::file::metadata::{ColumnChunkMetaData, PageIndexPolicy, ParquetMetaData, ParquetMetaDataReader};
+use parquet::file::metadata::{
+    ColumnChunkMetaData, PageIndexPolicy, ParquetMetaData, ParquetMetaDataReader,
+};
 use parquet::file::statistics::Statistics;
 use watershed_schema::Column;
 
@@ -29,9 +31,20 @@ impl Pinned {
         if let Some(footer) = kept.get(path).await {
             return Ok(footer);
         }
-        let footer = Arc::new(footer(&mut self.open(path, size).await?, size, PageIndexPolicy::Optional).await?);
+        let footer = Arc::new(
+            footer(
+                &mut self.open(path, size).await?,
+                size,
+                PageIndexPolicy::Optional,
+            )
+            .await?,
+        );
         kept.insert(path.to_owned(), Arc::clone(&footer)).await;
-        self.files.cache().owners.insert(path.to_owned(), owner(&footer)).await;
+        self.files
+            .cache()
+            .owners
+            .insert(path.to_owned(), owner(&footer))
+            .await;
         Ok(footer)
     }
 
@@ -43,27 +56,48 @@ impl Pinned {
     pub(super) async fn open(&self, path: &str, size: u64) -> Result<Ranges, LakeError> {
         let reader = self.table.file_io().new_input(path)?.reader().await?;
         let tail_from = size.saturating_sub(TAIL_BYTES as u64);
-        Ok(Ranges { tail: reader.read(tail_from..size).await?, tail_from, reader })
+        Ok(Ranges {
+            tail: reader.read(tail_from..size).await?,
+            tail_from,
+            reader,
+        })
     }
 }
 
 /// The tenant of all rows, by bounds that are whole: a writer may cut long ones off.
 fn owner(footer: &ParquetMetaData) -> Option<Arc<str>> {
     let named = |chunk: &&ColumnChunkMetaData| chunk.column_path().string() == Column::Ns.name();
-    let mut owners = footer.row_groups().iter().map(|group| sole_value(group.columns().iter().find(named)?));
+    let mut owners = footer
+        .row_groups()
+        .iter()
+        .map(|group| sole_value(group.columns().iter().find(named)?));
     let first = owners.next()??;
-    owners.all(|other| other == Some(first)).then(|| first.into())
+    owners
+        .all(|other| other == Some(first))
+        .then(|| first.into())
 }
 
 fn sole_value(chunk: &ColumnChunkMetaData) -> Option<&str> {
-    let Statistics::ByteArray(of) = chunk.statistics()? else { return None };
+    let Statistics::ByteArray(of) = chunk.statistics()? else {
+        return None;
+    };
     let is_whole = of.min_is_exact() && of.max_is_exact() && of.null_count_opt() == Some(0);
     let (min, max) = (of.min_opt()?, of.max_opt()?);
-    if is_whole && min == max { min.as_utf8().ok() } else { None }
+    if is_whole && min == max {
+        min.as_utf8().ok()
+    } else {
+        None
+    }
 }
 
-pub(super) async fn footer(file: &mut Ranges, size: u64, pages: PageIndexPolicy) -> Result<ParquetMetaData, LakeError> {
-    let reader = ParquetMetaDataReader::new().with_prefetch_hint(Some(TAIL_BYTES)).with_page_index_policy(pages);
+pub(super) async fn footer(
+    file: &mut Ranges,
+    size: u64,
+    pages: PageIndexPolicy,
+) -> Result<ParquetMetaData, LakeError> {
+    let reader = ParquetMetaDataReader::new()
+        .with_prefetch_hint(Some(TAIL_BYTES))
+        .with_page_index_policy(pages);
     Ok(reader.load_and_finish(file, size).await?)
 }
 
@@ -76,7 +110,11 @@ pub(super) struct Ranges {
 
 impl Ranges {
     pub(super) async fn read(&self, range: Range<u64>) -> Result<Bytes, iceberg::Error> {
-        let inside = |at: u64| usize::try_from(at.checked_sub(self.tail_from)?).ok().filter(|at| *at <= self.tail.len());
+        let inside = |at: u64| {
+            usize::try_from(at.checked_sub(self.tail_from)?)
+                .ok()
+                .filter(|at| *at <= self.tail.len())
+        };
         match inside(range.start).zip(inside(range.end)) {
             Some((from, to)) if from <= to => Ok(self.tail.slice(from..to)),
             _ => self.reader.read(range).await,
@@ -86,6 +124,11 @@ impl Ranges {
 
 impl MetadataFetch for &mut Ranges {
     fn fetch(&mut self, range: Range<u64>) -> BoxFuture<'_, Result<Bytes, ParquetError>> {
-        async move { self.read(range).await.map_err(|error| ParquetError::External(Box::new(error))) }.boxed()
+        async move {
+            self.read(range)
+                .await
+                .map_err(|error| ParquetError::External(Box::new(error)))
+        }
+        .boxed()
     }
 }

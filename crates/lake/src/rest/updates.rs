@@ -34,10 +34,19 @@ struct Token {
 
 #[async_trait]
 impl Updates for RestUpdates {
-    async fn update(&self, table: &TableIdent, requirements: Vec<TableRequirement>, updates: Vec<TableUpdate>) -> Result<()> {
+    async fn update(
+        &self,
+        table: &TableIdent,
+        requirements: Vec<TableRequirement>,
+        updates: Vec<TableUpdate>,
+    ) -> Result<()> {
         let token = self.token().await?;
         let url = self.address_of(table, self.config(token.as_ref()).await?)?;
-        let request = CommitTableRequest { identifier: Some(table.clone()), requirements, updates };
+        let request = CommitTableRequest {
+            identifier: Some(table.clone()),
+            requirements,
+            updates,
+        };
         answer(with(token.as_ref(), self.client.post(url).json(&request))).await?;
         Ok(())
     }
@@ -48,34 +57,70 @@ impl RestUpdates {
         let (id, secret, token_uri, scope) = match &self.settings.login {
             Login::None => return Ok(None),
             Login::Token(token) => return Ok(Some(token.clone())),
-            Login::Client { id, secret, token_uri, scope } => (id, secret, token_uri, scope),
+            Login::Client {
+                id,
+                secret,
+                token_uri,
+                scope,
+            } => (id, secret, token_uri, scope),
         };
-        let url = token_uri.clone().unwrap_or_else(|| format!("{}/v1/oauth/tokens", self.uri()));
+        let url = token_uri
+            .clone()
+            .unwrap_or_else(|| format!("{}/v1/oauth/tokens", self.uri()));
         let form = [
             ("grant_type", "client_credentials"),
             ("client_id", id),
             ("client_secret", secret.reveal()),
             ("scope", scope.as_deref().unwrap_or("catalog")),
         ];
-        let Token { access_token } = answer(self.client.post(url).form(&form)).await?.json().await.map_err(failed)?;
+        let Token { access_token } = answer(self.client.post(url).form(&form))
+            .await?
+            .json()
+            .await
+            .map_err(failed)?;
         Ok(Some(access_token))
     }
 
     async fn config(&self, token: Option<&Secret>) -> Result<Config> {
         let request = self.client.get(format!("{}/v1/config", self.uri()));
-        let warehouse = self.settings.warehouse.iter().map(|warehouse| ("warehouse", warehouse)).collect::<Vec<_>>();
-        answer(with(token, request.query(&warehouse))).await?.json().await.map_err(failed)
+        let warehouse = self
+            .settings
+            .warehouse
+            .iter()
+            .map(|warehouse| ("warehouse", warehouse))
+            .collect::<Vec<_>>();
+        answer(with(token, request.query(&warehouse)))
+            .await?
+            .json()
+            .await
+            .map_err(failed)
     }
 
     fn address_of(&self, table: &TableIdent, mut config: Config) -> Result<Url> {
-        let uri = config.overrides.remove("uri").unwrap_or_else(|| self.uri().to_owned());
-        let prefix = config.overrides.remove("prefix").or_else(|| self.settings.prefix.clone());
+        let uri = config
+            .overrides
+            .remove("uri")
+            .unwrap_or_else(|| self.uri().to_owned());
+        let prefix = config
+            .overrides
+            .remove("prefix")
+            .or_else(|| self.settings.prefix.clone());
         let prefix = prefix.or_else(|| config.defaults.remove("prefix"));
-        let unusable = |what: &str| Error::new(ErrorKind::DataInvalid, format!("catalog: its address {uri} {what}"));
-        let mut url = Url::parse(uri.trim_end_matches('/')).map_err(|error| unusable("is none").with_source(error))?;
+        let unusable = |what: &str| {
+            Error::new(
+                ErrorKind::DataInvalid,
+                format!("catalog: its address {uri} {what}"),
+            )
+        };
+        let mut url = Url::parse(uri.trim_end_matches('/'))
+            .map_err(|error| unusable("is none").with_source(error))?;
         let namespace = table.namespace().to_url_string();
-        let mut path = url.path_segments_mut().map_err(|()| unusable("has no path"))?;
-        path.pop_if_empty().push("v1").extend(prefix.iter().flat_map(|prefix| prefix.split('/')));
+        let mut path = url
+            .path_segments_mut()
+            .map_err(|()| unusable("has no path"))?;
+        path.pop_if_empty()
+            .push("v1")
+            .extend(prefix.iter().flat_map(|prefix| prefix.split('/')));
         path.extend(["namespaces", namespace.as_str(), "tables", table.name()]);
         drop(path);
         Ok(url)
@@ -104,8 +149,17 @@ async fn answer(request: RequestBuilder) -> Result<Response> {
         StatusCode::NOT_FOUND => ErrorKind::TableNotFound,
         _ => ErrorKind::Unexpected,
     };
-    let said: String = answer.text().await.unwrap_or_default().chars().take(SAID_CHARS_MAX).collect();
-    Err(Error::new(kind, format!("catalog: {path} was answered {status}: {said}")))
+    let said: String = answer
+        .text()
+        .await
+        .unwrap_or_default()
+        .chars()
+        .take(SAID_CHARS_MAX)
+        .collect();
+    Err(Error::new(
+        kind,
+        format!("catalog: {path} was answered {status}: {said}"),
+    ))
 }
 
 /// Of an error's text; the rest is stack traces.

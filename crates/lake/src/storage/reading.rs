@@ -20,6 +20,9 @@ pub(super) struct Reader {
 #[async_trait]
 impl FileRead for Reader {
     async fn read(&self, range: Range<u64>) -> Result<Bytes> {
-        self.store.get_range(&self.key, range).await.map_err(|error| failed(self.key.as_ref(), error))
+        self.store
+            .get_range(&self.key, range)
+            .await
+            .map_err(|error| failed(self.key.as_ref(), error))
     }
 }

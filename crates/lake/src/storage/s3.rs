@@ -40,7 +40,11 @@ impl Keys {
     /// Lasting keys.
     #[must_use]
     pub fn of(id: &str, secret: &str) -> Self {
-        Self::Static { id: id.to_owned(), secret: Secret::new(secret), session: Secret::default() }
+        Self::Static {
+            id: id.to_owned(),
+            secret: Secret::new(secret),
+            session: Secret::default(),
+        }
     }
 }
 
@@ -89,24 +93,46 @@ impl S3 {
         let said = |key: &str| properties.get(key).cloned();
         let mut s3 = self.clone();
         s3.endpoint = s3.endpoint.or_else(|| said("s3.endpoint"));
-        s3.region = s3.region.or_else(|| said("s3.region")).or_else(|| said("client.region"));
-        if let (Keys::Found, Some(id), Some(secret)) = (&s3.keys, said("s3.access-key-id"), said("s3.secret-access-key")) {
+        s3.region = s3
+            .region
+            .or_else(|| said("s3.region"))
+            .or_else(|| said("client.region"));
+        if let (Keys::Found, Some(id), Some(secret)) = (
+            &s3.keys,
+            said("s3.access-key-id"),
+            said("s3.secret-access-key"),
+        ) {
             let session = Secret::new(said("s3.session-token").unwrap_or_default());
-            s3.keys = Keys::Static { id, secret: Secret::new(secret), session };
+            s3.keys = Keys::Static {
+                id,
+                secret: Secret::new(secret),
+                session,
+            };
         }
         s3
     }
 
     /// A bucket.
     pub(super) fn open(&self, bucket: &str) -> Result<Arc<dyn ObjectStore>> {
-        Ok(Arc::new(LimitStore::new(self.build(bucket)?, self.requests_max)))
+        Ok(Arc::new(LimitStore::new(
+            self.build(bucket)?,
+            self.requests_max,
+        )))
     }
 
     fn build(&self, bucket: &str) -> Result<AmazonS3> {
-        let mut builder = self.start().with_bucket_name(bucket).with_retry(self.retry()).with_client_options(self.client());
+        let mut builder = self
+            .start()
+            .with_bucket_name(bucket)
+            .with_retry(self.retry())
+            .with_client_options(self.client());
         builder = builder.with_virtual_hosted_style_request(!self.path_style);
         if let Some(endpoint) = &self.endpoint {
-            let address = if self.path_style { endpoint.clone() } else { hosted(endpoint, bucket) };
+            let address = if self.path_style {
+                endpoint.clone()
+            } else {
+                hosted(endpoint, bucket)
+            };
             builder = builder.with_endpoint(address);
         }
         if let Some(region) = &self.region {
@@ -118,25 +144,46 @@ impl S3 {
     fn start(&self) -> AmazonS3Builder {
         match &self.keys {
             Keys::Found => AmazonS3Builder::from_env(),
-            Keys::Static { id, secret, session } => {
-                let builder = AmazonS3Builder::new().with_access_key_id(id).with_secret_access_key(secret.reveal());
-                if session.is_empty() { builder } else { builder.with_token(session.reveal()) }
+            Keys::Static {
+                id,
+                secret,
+                session,
+            } => {
+                let builder = AmazonS3Builder::new()
+                    .with_access_key_id(id)
+                    .with_secret_access_key(secret.reveal());
+                if session.is_empty() {
+                    builder
+                } else {
+                    builder.with_token(session.reveal())
+                }
             }
-            Keys::File { path, profile } => {
-                AmazonS3Builder::new().with_credentials(Arc::new(CredentialsFile::new(path.clone(), profile.clone())))
-            }
+            Keys::File { path, profile } => AmazonS3Builder::new().with_credentials(Arc::new(
+                CredentialsFile::new(path.clone(), profile.clone()),
+            )),
         }
     }
 
     fn retry(&self) -> RetryConfig {
         let (first, longest) = (Duration::from_millis(100), Duration::from_secs(10));
-        let backoff = BackoffConfig { init_backoff: first, max_backoff: longest, base: 2.0 };
-        RetryConfig { backoff, max_retries: self.retries_max, retry_timeout: self.retry_timeout }
+        let backoff = BackoffConfig {
+            init_backoff: first,
+            max_backoff: longest,
+            base: 2.0,
+        };
+        RetryConfig {
+            backoff,
+            max_retries: self.retries_max,
+            retry_timeout: self.retry_timeout,
+        }
     }
 
     /// HTTP without TLS only where the address says so.
     fn client(&self) -> ClientOptions {
-        let plain = self.endpoint.as_ref().is_some_and(|address| address.starts_with("http://"));
+        let plain = self
+            .endpoint
+            .as_ref()
+            .is_some_and(|address| address.starts_with("http://"));
         ClientOptions::new()
             .with_allow_http(plain || matches!(self.keys, Keys::Found))
             .with_timeout(self.request_timeout)
@@ -165,16 +212,29 @@ mod tests {
             ("s3.secret-access-key", "lent-secret"),
             ("s3.session-token", "lent-session"),
         ];
-        pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).into()
+        pairs
+            .map(|(key, value)| (key.to_owned(), value.to_owned()))
+            .into()
     }
 
     #[test]
     fn what_a_catalog_lends_is_used_where_nothing_was_set() {
         let lent = S3::default().vended(&said());
         let session = Secret::new("lent-session");
-        let keys = Keys::Static { id: "lent-id".to_owned(), secret: Secret::new("lent-secret"), session };
-        assert_eq!((lent.endpoint.as_deref(), lent.region.as_deref(), lent.keys), (Some("https://lent"), Some("eu"), keys));
-        let set = S3 { endpoint: Some("https://set".to_owned()), keys: Keys::of("id", "secret"), ..S3::default() };
+        let keys = Keys::Static {
+            id: "lent-id".to_owned(),
+            secret: Secret::new("lent-secret"),
+            session,
+        };
+        assert_eq!(
+            (lent.endpoint.as_deref(), lent.region.as_deref(), lent.keys),
+            (Some("https://lent"), Some("eu"), keys)
+        );
+        let set = S3 {
+            endpoint: Some("https://set".to_owned()),
+            keys: Keys::of("id", "secret"),
+            ..S3::default()
+        };
         let kept = set.vended(&said());
         assert_eq!((kept.endpoint, kept.keys), (set.endpoint, set.keys));
     }
@@ -182,11 +242,17 @@ mod tests {
     #[test]
     fn no_key_is_printed() {
         let printed = format!("{:?}", S3::default().vended(&said()));
-        assert!(!printed.contains("lent-secret") && !printed.contains("lent-session"), "{printed}");
+        assert!(
+            !printed.contains("lent-secret") && !printed.contains("lent-session"),
+            "{printed}"
+        );
     }
 
     #[test]
     fn the_bucket_stands_in_the_host_when_told() {
-        assert_eq!(hosted("https://s3.example.org", "lake"), "https://lake.s3.example.org");
+        assert_eq!(
+            hosted("https://s3.example.org", "lake"),
+            "https://lake.s3.example.org"
+        );
     }
 }

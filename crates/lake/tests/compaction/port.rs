@@ -30,17 +30,27 @@ pub(crate) struct Port {
 
 impl Port {
     pub(crate) fn new(catalog: Arc<SqliteCatalog>) -> Self {
-        Self { catalog, faults: Mutex::default(), answered: tokio::sync::Notify::new() }
+        Self {
+            catalog,
+            faults: Mutex::default(),
+            answered: tokio::sync::Notify::new(),
+        }
     }
 
     /// The next attempts go wrong like this, one after the other.
     pub(crate) fn plan(&self, faults: impl IntoIterator<Item = Fault>) {
-        self.faults.lock().unwrap_or_else(PoisonError::into_inner).extend(faults);
+        self.faults
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .extend(faults);
     }
 
     /// Faults that did not come up yet.
     pub(crate) fn planned(&self) -> usize {
-        self.faults.lock().unwrap_or_else(PoisonError::into_inner).len()
+        self.faults
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .len()
     }
 
     /// Returns when an attempt was answered with an error.
@@ -49,7 +59,10 @@ impl Port {
     }
 
     fn next(&self) -> Option<Fault> {
-        self.faults.lock().unwrap_or_else(PoisonError::into_inner).pop_front()
+        self.faults
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .pop_front()
     }
 }
 
@@ -59,7 +72,12 @@ fn error(kind: ErrorKind) -> Error {
 
 #[async_trait]
 impl Updates for Port {
-    async fn update(&self, table: &TableIdent, requirements: Vec<TableRequirement>, updates: Vec<TableUpdate>) -> Result<()> {
+    async fn update(
+        &self,
+        table: &TableIdent,
+        requirements: Vec<TableRequirement>,
+        updates: Vec<TableUpdate>,
+    ) -> Result<()> {
         let apply = self.catalog.commit_updates(table, requirements, updates);
         match self.next() {
             Some(Fault::Refused(kind)) => {
@@ -72,7 +90,9 @@ impl Updates for Port {
                 return applied.and(Err(error(kind)));
             }
             Some(Fault::Overtaken(request)) => {
-                let rival = Lake::open(Arc::clone(&self.catalog) as _).await.expect("opens");
+                let rival = Lake::open(Arc::clone(&self.catalog) as _)
+                    .await
+                    .expect("opens");
                 rival.commit(&request).await.expect("the rival commits");
             }
             None => {}

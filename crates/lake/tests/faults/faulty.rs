@@ -5,7 +5,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use async_trait::async_trait;
 use iceberg::table::Table;
-use iceberg::{Catalog, Error, ErrorKind, Namespace, NamespaceIdent, Result, TableCommit, TableCreation, TableIdent};
+use iceberg::{
+    Catalog, Error, ErrorKind, Namespace, NamespaceIdent, Result, TableCommit, TableCreation,
+    TableIdent,
+};
 use watershed_lake::{CommitRequest, Lake};
 
 /// What goes wrong with one attempt.
@@ -29,21 +32,33 @@ pub(crate) struct Faulty {
 
 impl Faulty {
     pub(crate) fn new(inner: Arc<dyn Catalog>) -> Self {
-        Self { inner, faults: Mutex::default() }
+        Self {
+            inner,
+            faults: Mutex::default(),
+        }
     }
 
     /// The next attempts go wrong like this, one after the other.
     pub(crate) fn plan(&self, faults: impl IntoIterator<Item = Fault>) {
-        self.faults.lock().unwrap_or_else(PoisonError::into_inner).extend(faults);
+        self.faults
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .extend(faults);
     }
 
     /// Faults that did not come up yet.
     pub(crate) fn planned(&self) -> usize {
-        self.faults.lock().unwrap_or_else(PoisonError::into_inner).len()
+        self.faults
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .len()
     }
 
     fn next_if(&self, wanted: impl FnOnce(&mut Fault) -> bool) -> Option<Fault> {
-        self.faults.lock().unwrap_or_else(PoisonError::into_inner).pop_front_if(wanted)
+        self.faults
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .pop_front_if(wanted)
     }
 
     async fn overtake(&self, request: &CommitRequest) {
@@ -53,7 +68,8 @@ impl Faulty {
 }
 
 fn error(kind: ErrorKind) -> Error {
-    Error::new(kind, "planned by the test").with_retryable(kind == ErrorKind::CatalogCommitConflicts)
+    Error::new(kind, "planned by the test")
+        .with_retryable(kind == ErrorKind::CatalogCommitConflicts)
 }
 
 #[async_trait]
@@ -61,7 +77,9 @@ impl Catalog for Faulty {
     async fn update_table(&self, commit: TableCommit) -> Result<Table> {
         match self.next_if(|fault| !matches!(fault, Fault::OvertakenEarly(_))) {
             Some(Fault::Refused(kind)) => return Err(error(kind)),
-            Some(Fault::Applied(kind)) => return self.inner.update_table(commit).await.and(Err(error(kind))),
+            Some(Fault::Applied(kind)) => {
+                return self.inner.update_table(commit).await.and(Err(error(kind)));
+            }
             Some(Fault::OvertakenLate(request)) => self.overtake(&request).await,
             Some(Fault::OvertakenEarly(_)) | None => {}
         }
@@ -69,15 +87,24 @@ impl Catalog for Faulty {
     }
     async fn load_table(&self, table: &TableIdent) -> Result<Table> {
         let loaded = self.inner.load_table(table).await;
-        if let Some(Fault::OvertakenEarly(request)) = self.next_if(|fault| matches!(fault, Fault::OvertakenEarly(_))) {
+        if let Some(Fault::OvertakenEarly(request)) =
+            self.next_if(|fault| matches!(fault, Fault::OvertakenEarly(_)))
+        {
             self.overtake(&request).await;
         }
         loaded
     }
-    async fn list_namespaces(&self, parent: Option<&NamespaceIdent>) -> Result<Vec<NamespaceIdent>> {
+    async fn list_namespaces(
+        &self,
+        parent: Option<&NamespaceIdent>,
+    ) -> Result<Vec<NamespaceIdent>> {
         self.inner.list_namespaces(parent).await
     }
-    async fn create_namespace(&self, name: &NamespaceIdent, properties: HashMap<String, String>) -> Result<Namespace> {
+    async fn create_namespace(
+        &self,
+        name: &NamespaceIdent,
+        properties: HashMap<String, String>,
+    ) -> Result<Namespace> {
         self.inner.create_namespace(name, properties).await
     }
     async fn get_namespace(&self, name: &NamespaceIdent) -> Result<Namespace> {
@@ -86,7 +113,11 @@ impl Catalog for Faulty {
     async fn namespace_exists(&self, name: &NamespaceIdent) -> Result<bool> {
         self.inner.namespace_exists(name).await
     }
-    async fn update_namespace(&self, name: &NamespaceIdent, properties: HashMap<String, String>) -> Result<()> {
+    async fn update_namespace(
+        &self,
+        name: &NamespaceIdent,
+        properties: HashMap<String, String>,
+    ) -> Result<()> {
         self.inner.update_namespace(name, properties).await
     }
     async fn drop_namespace(&self, name: &NamespaceIdent) -> Result<()> {

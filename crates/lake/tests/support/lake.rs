@@ -17,7 +17,11 @@ const AT_US: i64 = 7_200_000_001;
 pub(crate) async fn catalog(dir: &Path) -> Arc<dyn Catalog> {
     let warehouse = format!("file://{}/warehouse", dir.display());
     let path = dir.join("catalog.db");
-    Arc::new(SqliteCatalog::open(&path, "watershed", &warehouse, storage::local()).await.expect("opens"))
+    Arc::new(
+        SqliteCatalog::open(&path, "watershed", &warehouse, storage::local())
+            .await
+            .expect("opens"),
+    )
 }
 
 pub(crate) async fn lake(dir: &Path) -> Lake {
@@ -42,17 +46,38 @@ pub(crate) fn rows_of(tenant: &str, shard: ShardId, (from, to): (u64, u64), kind
         });
     }
     let blocks = vec![(Seq(from), Arc::new(batch.finish().expect("rows")))];
-    Rows { shard, from_seq: Seq(from), to_seq: Seq(to), blocks }
+    Rows {
+        shard,
+        from_seq: Seq(from),
+        to_seq: Seq(to),
+        blocks,
+    }
 }
 
 /// Writes these rows; the request that would make them visible.
 pub(crate) async fn request(lake: &Lake, rows: &Rows, epoch: Epoch) -> CommitRequest {
     let files = lake.write(rows, epoch).await.expect("writes");
-    let range = StagedRange { shard: rows.shard, from_seq: rows.from_seq, to_seq: rows.to_seq, files };
-    CommitRequest { ranges: vec![range], replayed: Staged::default(), epoch, commit_id: Uuid::now_v7() }
+    let range = StagedRange {
+        shard: rows.shard,
+        from_seq: rows.from_seq,
+        to_seq: rows.to_seq,
+        files,
+    };
+    CommitRequest {
+        ranges: vec![range],
+        replayed: Staged::default(),
+        epoch,
+        commit_id: Uuid::now_v7(),
+    }
 }
 
 pub(crate) async fn rows_in(lake: &Lake) -> u64 {
-    let files = lake.pin().await.expect("pins").files(&FileFilter::default()).await.expect("lists");
+    let files = lake
+        .pin()
+        .await
+        .expect("pins")
+        .files(&FileFilter::default())
+        .await
+        .expect("lists");
     files.iter().map(|file| file.rows).sum()
 }

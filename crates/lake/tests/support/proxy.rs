@@ -73,12 +73,25 @@ impl Drop for Proxy {
 }
 
 impl Proxy {
-    pub(crate) async fn start(upstream: SocketAddr, plan: impl FnMut(&Asked) -> Option<Fault> + Send + 'static) -> Self {
-        let listener = TcpListener::bind(("127.0.0.1", 0)).await.expect("a free port");
+    pub(crate) async fn start(
+        upstream: SocketAddr,
+        plan: impl FnMut(&Asked) -> Option<Fault> + Send + 'static,
+    ) -> Self {
+        let listener = TcpListener::bind(("127.0.0.1", 0))
+            .await
+            .expect("a free port");
         let address = listener.local_addr().expect("an address");
-        let state = Arc::new(State { upstream, plan: Mutex::new(Box::new(plan)), injected: Mutex::default() });
+        let state = Arc::new(State {
+            upstream,
+            plan: Mutex::new(Box::new(plan)),
+            injected: Mutex::default(),
+        });
         let task = tokio::spawn(accept(listener, Arc::clone(&state)));
-        Self { address, state, task }
+        Self {
+            address,
+            state,
+            task,
+        }
     }
 
     /// From now on connections are refused.
@@ -89,18 +102,28 @@ impl Proxy {
 
     /// Takes connections again, at the same address.
     pub(crate) async fn open(&mut self) {
-        let listener = TcpListener::bind(self.address).await.expect("the port is free again");
+        let listener = TcpListener::bind(self.address)
+            .await
+            .expect("the port is free again");
         self.task = tokio::spawn(accept(listener, Arc::clone(&self.state)));
     }
 
     /// From now on this goes wrong.
     pub(crate) fn plan(&self, plan: impl FnMut(&Asked) -> Option<Fault> + Send + 'static) {
-        *self.state.plan.lock().unwrap_or_else(PoisonError::into_inner) = Box::new(plan);
+        *self
+            .state
+            .plan
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner) = Box::new(plan);
     }
 
     /// How often each fault was injected.
     pub(crate) fn injected(&self) -> BTreeMap<String, usize> {
-        self.state.injected.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.state
+            .injected
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 }
 
@@ -113,10 +136,17 @@ async fn accept(listener: TcpListener, state: Arc<State>) {
 }
 
 async fn serve(mut client: TcpStream, state: &State) -> io::Result<()> {
-    let Some((request, asked)) = read_request(&mut client).await? else { return Ok(()) };
+    let Some((request, asked)) = read_request(&mut client).await? else {
+        return Ok(());
+    };
     let fault = (state.plan.lock().unwrap_or_else(PoisonError::into_inner))(&asked);
     if let Some(fault) = &fault {
-        *state.injected.lock().unwrap_or_else(PoisonError::into_inner).entry(fault.name()).or_default() += 1;
+        *state
+            .injected
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .entry(fault.name())
+            .or_default() += 1;
     }
     match fault {
         Some(Fault::Refused(status)) => return answer(&mut client, status).await,
@@ -137,7 +167,8 @@ async fn serve(mut client: TcpStream, state: &State) -> io::Result<()> {
 }
 
 async fn answer(client: &mut TcpStream, status: u16) -> io::Result<()> {
-    let text = format!("HTTP/1.1 {status} Planned\r\nContent-Length: 0\r\nConnection: close\r\n\r\n");
+    let text =
+        format!("HTTP/1.1 {status} Planned\r\nContent-Length: 0\r\nConnection: close\r\n\r\n");
     client.write_all(text.as_bytes()).await
 }
 
@@ -153,21 +184,39 @@ async fn read_request(client: &mut TcpStream) -> io::Result<Option<(Vec<u8>, Ask
         }
     };
     let head = String::from_utf8_lossy(&bytes[..end]).into_owned();
-    let header =
-        |name: &str| head.lines().skip(1).filter_map(|line| line.split_once(':')).find(|(key, _)| key.eq_ignore_ascii_case(name));
-    let length: usize = header("content-length").and_then(|(_, value)| value.trim().parse().ok()).unwrap_or(0);
+    let header = |name: &str| {
+        head.lines()
+            .skip(1)
+            .filter_map(|line| line.split_once(':'))
+            .find(|(key, _)| key.eq_ignore_ascii_case(name))
+    };
+    let length: usize = header("content-length")
+        .and_then(|(_, value)| value.trim().parse().ok())
+        .unwrap_or(0);
     while bytes.len() < end + 4 + length {
         if client.read_buf(&mut bytes).await? == 0 {
             return Ok(None);
         }
     }
     let mut words = head.split(' ').map(str::to_owned);
-    let (method, path) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
+    let (method, path) = (
+        words.next().unwrap_or_default(),
+        words.next().unwrap_or_default(),
+    );
     let authorization = header("authorization").map(|(_, value)| value.trim().to_owned());
-    let kept = head.lines().filter(|line| !line.to_ascii_lowercase().starts_with("connection:"));
+    let kept = head
+        .lines()
+        .filter(|line| !line.to_ascii_lowercase().starts_with("connection:"));
     let head = kept.collect::<Vec<_>>().join("\r\n") + "\r\nConnection: close\r\n\r\n";
     let request = [head.as_bytes(), &bytes[end + 4..]].concat();
-    Ok(Some((request, Asked { method, path, authorization })))
+    Ok(Some((
+        request,
+        Asked {
+            method,
+            path,
+            authorization,
+        },
+    )))
 }
 
 async fn forward(upstream: SocketAddr, request: &[u8]) -> io::Result<Vec<u8>> {

@@ -18,8 +18,16 @@ const START_MAX: Duration = Duration::from_secs(120);
 
 /// What `cargo xtask prepare` installed.
 fn foreign(name: &str) -> PathBuf {
-    let path = Path::new(env!("CARGO_TARGET_TMPDIR")).parent().expect("the target folder").join("foreign").join(name);
-    assert!(path.exists(), "{} is missing: run `cargo xtask prepare`", path.display());
+    let path = Path::new(env!("CARGO_TARGET_TMPDIR"))
+        .parent()
+        .expect("the target folder")
+        .join("foreign")
+        .join(name);
+    assert!(
+        path.exists(),
+        "{} is missing: run `cargo xtask prepare`",
+        path.display()
+    );
     path
 }
 
@@ -33,8 +41,15 @@ impl Process {
     fn spawn(command: &mut Command, dir: &Path) -> Self {
         let log = dir.join("log");
         let file = File::create(&log).expect("a log");
-        let child = command.current_dir(dir).stdout(Stdio::null()).stderr(file).spawn();
-        Self { child: child.unwrap_or_else(|error| panic!("{command:?}: {error}")), log }
+        let child = command
+            .current_dir(dir)
+            .stdout(Stdio::null())
+            .stderr(file)
+            .spawn();
+        Self {
+            child: child.unwrap_or_else(|error| panic!("{command:?}: {error}")),
+            log,
+        }
     }
 
     fn wait_for<T>(&mut self, what: &str, mut seen: impl FnMut(&str) -> Option<T>) -> T {
@@ -45,7 +60,10 @@ impl Process {
                 return found;
             }
             let ended = self.child.try_wait().expect("a child");
-            assert!(ended.is_none() && Instant::now() < end, "{what} did not start ({ended:?}): {log}");
+            assert!(
+                ended.is_none() && Instant::now() < end,
+                "{what} did not start ({ended:?}): {log}"
+            );
             std::thread::sleep(Duration::from_millis(50));
         }
     }
@@ -69,13 +87,29 @@ impl Moto {
     pub(crate) fn start() -> Self {
         let dir = tempfile::tempdir().expect("a folder");
         let mut command = Command::new(foreign("python/bin/moto_server"));
-        command.args(["-H", "127.0.0.1", "-p", "0"]).env("PYTHONUNBUFFERED", "1");
+        command
+            .args(["-H", "127.0.0.1", "-p", "0"])
+            .env("PYTHONUNBUFFERED", "1");
         let mut process = Process::spawn(&mut command, dir.path());
         let address = process.wait_for("moto", |log| {
-            log.split_once("Running on http://")?.1.split_once('\n')?.0.trim().parse::<SocketAddr>().ok()
+            log.split_once("Running on http://")?
+                .1
+                .split_once('\n')?
+                .0
+                .trim()
+                .parse::<SocketAddr>()
+                .ok()
         });
-        assert_eq!(get(address, "PUT", &format!("/{BUCKET}")), Some(200), "the bucket is made");
-        Self { address, _process: process, _dir: dir }
+        assert_eq!(
+            get(address, "PUT", &format!("/{BUCKET}")),
+            Some(200),
+            "the bucket is made"
+        );
+        Self {
+            address,
+            _process: process,
+            _dir: dir,
+        }
     }
 
     pub(crate) fn s3(&self) -> S3 {
@@ -113,18 +147,41 @@ impl Rustberg {
         std::fs::write(dir.path().join("config.toml"), config).expect("a file");
         let address = free();
         let mut command = Command::new(foreign("rustberg/bin/rustberg"));
-        command.args(["-c", "config.toml", "--host", "127.0.0.1", "-p", &address.port().to_string()]);
-        command.args(["--dev", "--insecure-http", "--no-auth", "--catalog-url", "memory://"]);
-        command.args(["-w", &format!("s3://{BUCKET}/rest"), "--log-level", "warn"]).env("TMPDIR", dir.path());
+        command.args([
+            "-c",
+            "config.toml",
+            "--host",
+            "127.0.0.1",
+            "-p",
+            &address.port().to_string(),
+        ]);
+        command.args([
+            "--dev",
+            "--insecure-http",
+            "--no-auth",
+            "--catalog-url",
+            "memory://",
+        ]);
+        command
+            .args(["-w", &format!("s3://{BUCKET}/rest"), "--log-level", "warn"])
+            .env("TMPDIR", dir.path());
         let mut process = Process::spawn(&mut command, dir.path());
-        process.wait_for("rustberg", |_| get(address, "GET", "/ready").filter(|status| *status == 200));
-        Self { address, _process: process, _dir: dir }
+        process.wait_for("rustberg", |_| {
+            get(address, "GET", "/ready").filter(|status| *status == 200)
+        });
+        Self {
+            address,
+            _process: process,
+            _dir: dir,
+        }
     }
 }
 
 /// A port that was free a moment ago.
 fn free() -> SocketAddr {
-    TcpListener::bind(("127.0.0.1", 0)).and_then(|listener| listener.local_addr()).expect("a free port")
+    TcpListener::bind(("127.0.0.1", 0))
+        .and_then(|listener| listener.local_addr())
+        .expect("a free port")
 }
 
 /// Status of the answer to a request without a body.
@@ -139,8 +196,13 @@ fn get(address: SocketAddr, method: &str, path: &str) -> Option<u16> {
 
 /// Of the workspace, from whichever crate.
 fn script(name: &str) -> PathBuf {
-    let places = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().map(|folder| folder.join("tests/foreign").join(name));
-    places.into_iter().find(|place| place.exists()).expect("a script of the workspace")
+    let places = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .ancestors()
+        .map(|folder| folder.join("tests/foreign").join(name));
+    places
+        .into_iter()
+        .find(|place| place.exists())
+        .expect("a script of the workspace")
 }
 
 /// What PyIceberg sees in the lake of a catalog with these properties.
@@ -152,7 +214,15 @@ pub(crate) fn pyiceberg(mut properties: Value, moto: Option<&Moto>) -> Value {
         properties["s3.access-key-id"] = json!("test");
         properties["s3.secret-access-key"] = json!("test");
     }
-    let output = Command::new(foreign("python/bin/python")).arg(script).arg(properties.to_string()).output().expect("python");
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let output = Command::new(foreign("python/bin/python"))
+        .arg(script)
+        .arg(properties.to_string())
+        .output()
+        .expect("python");
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     serde_json::from_slice(&output.stdout).expect("JSON")
 }

@@ -20,34 +20,56 @@ pub(crate) struct User {
 
 impl User {
     pub(crate) fn only_of(moto: &Moto) -> Self {
-        let ask = |action: &str| post(moto.address, "/", FORM, &format!("Version=2010-05-08&UserName=lake&Action={action}"));
+        let ask = |action: &str| {
+            post(
+                moto.address,
+                "/",
+                FORM,
+                &format!("Version=2010-05-08&UserName=lake&Action={action}"),
+            )
+        };
         ask("CreateUser");
-        ask(&format!("PutUserPolicy&PolicyName=s3&PolicyDocument={MAY_ALL_OF_S3}"));
+        ask(&format!(
+            "PutUserPolicy&PolicyName=s3&PolicyDocument={MAY_ALL_OF_S3}"
+        ));
         let keys = ask("CreateAccessKey");
         // So many requests are answered whoever asks.
         post(moto.address, "/moto-api/reset-auth", "text/plain", "0");
-        Self { address: moto.address, id: inside(&keys, "AccessKeyId"), secret: inside(&keys, "SecretAccessKey") }
+        Self {
+            address: moto.address,
+            id: inside(&keys, "AccessKeyId"),
+            secret: inside(&keys, "SecretAccessKey"),
+        }
     }
 
     pub(crate) fn s3(&self) -> S3 {
-        S3 { keys: Keys::of(&self.id, &self.secret), ..crate::servers::s3_at(self.address) }
+        S3 {
+            keys: Keys::of(&self.id, &self.secret),
+            ..crate::servers::s3_at(self.address)
+        }
     }
 
     /// The same user, with another's secret.
     pub(crate) fn s3_of_a_guesser(&self) -> S3 {
-        S3 { keys: Keys::of(&self.id, &self.secret.to_ascii_lowercase()), ..self.s3() }
+        S3 {
+            keys: Keys::of(&self.id, &self.secret.to_ascii_lowercase()),
+            ..self.s3()
+        }
     }
 }
 
 fn inside(xml: &str, tag: &str) -> String {
-    let (_, rest) = xml.split_once(&format!("<{tag}>")).unwrap_or_else(|| panic!("no {tag} in {xml}"));
+    let (_, rest) = xml
+        .split_once(&format!("<{tag}>"))
+        .unwrap_or_else(|| panic!("no {tag} in {xml}"));
     rest.split_once('<').expect("an end").0.to_owned()
 }
 
 /// The whole answer, which must be 200.
 fn post(address: SocketAddr, path: &str, kind: &str, body: &str) -> String {
     // Says which service is meant; nobody checks it yet.
-    let scope = "Credential=test/20260101/us-east-1/iam/aws4_request, SignedHeaders=host, Signature=x";
+    let scope =
+        "Credential=test/20260101/us-east-1/iam/aws4_request, SignedHeaders=host, Signature=x";
     let mut stream = TcpStream::connect(address).expect("connects");
     write!(
         stream,

@@ -73,28 +73,48 @@ pub(super) fn is_beat(call: &Call) -> bool {
 
 impl Beats {
     pub(super) fn new(fabric: Arc<Fabric>) -> Arc<Self> {
-        Arc::new(Self { fabric, waiting: Mutex::default() })
+        Arc::new(Self {
+            fabric,
+            waiting: Mutex::default(),
+        })
     }
 
     /// Sends a heartbeat with those that come at the same time.
     pub(super) async fn send(self: &Arc<Self>, to: NodeId, call: Call) -> Answered {
         let (reply, answered) = oneshot::channel();
-        let beat = Beat { group: call.group.0, body: call.body, refusal: String::new() };
+        let beat = Beat {
+            group: call.group.0,
+            body: call.body,
+            refusal: String::new(),
+        };
         let is_first = {
             let mut waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
             let waiting = waiting.entry(to).or_default();
-            waiting.push(Waiting { beat, deadline: call.deadline, reply });
+            waiting.push(Waiting {
+                beat,
+                deadline: call.deadline,
+                reply,
+            });
             waiting.len() == 1
         };
         if is_first {
             tokio::spawn(Arc::clone(self).gather(to));
         }
-        answered.await.unwrap_or_else(|_gone| Err(TransportError::Unknown("the heartbeat was dropped".to_owned())))
+        answered.await.unwrap_or_else(|_gone| {
+            Err(TransportError::Unknown(
+                "the heartbeat was dropped".to_owned(),
+            ))
+        })
     }
 
     async fn gather(self: Arc<Self>, to: NodeId) {
         sleep(GATHER).await;
-        let mut waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner).remove(&to).unwrap_or_default();
+        let mut waiting = self
+            .waiting
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .remove(&to)
+            .unwrap_or_default();
         while !waiting.is_empty() {
             let rest = waiting.split_off(waiting.len().min(BEATS_MAX));
             tokio::spawn(Arc::clone(&self).together(to, std::mem::replace(&mut waiting, rest)));
@@ -102,13 +122,28 @@ impl Beats {
     }
 
     async fn together(self: Arc<Self>, to: NodeId, waiting: Vec<Waiting>) {
-        let deadline = waiting.iter().map(|one| one.deadline).max().unwrap_or_default();
-        let message = Message { beats: waiting.iter().map(|one| one.beat.clone()).collect() };
-        let request = Request::new(BEATS, 0, Bytes::from(message.encode_to_vec())).answer_bytes_max(URGENT_BYTES_MAX).urgent();
-        let answer = self.fabric.call(to, request, deadline).await.map_err(of_call);
+        let deadline = waiting
+            .iter()
+            .map(|one| one.deadline)
+            .max()
+            .unwrap_or_default();
+        let message = Message {
+            beats: waiting.iter().map(|one| one.beat.clone()).collect(),
+        };
+        let request = Request::new(BEATS, 0, Bytes::from(message.encode_to_vec()))
+            .answer_bytes_max(URGENT_BYTES_MAX)
+            .urgent();
+        let answer = self
+            .fabric
+            .call(to, request, deadline)
+            .await
+            .map_err(of_call);
         let answers = answer.and_then(|body| opened(body, waiting.len()));
         for (at, one) in waiting.into_iter().enumerate() {
-            let mine = answers.as_ref().map_err(Clone::clone).and_then(|answers| answer_of(&answers[at]));
+            let mine = answers
+                .as_ref()
+                .map_err(Clone::clone)
+                .and_then(|answers| answer_of(&answers[at]));
             drop(one.reply.send(mine));
         }
     }
@@ -116,26 +151,53 @@ impl Beats {
 
 fn opened(body: Bytes, count: usize) -> Result<Vec<Beat>, TransportError> {
     let unknown = |reason: String| TransportError::Unknown(reason);
-    let answers = Message::decode(body).map_err(|error| unknown(error.to_string()))?.beats;
-    if answers.len() == count { Ok(answers) } else { Err(unknown(format!("{} answers to {count} heartbeats", answers.len()))) }
+    let answers = Message::decode(body)
+        .map_err(|error| unknown(error.to_string()))?
+        .beats;
+    if answers.len() == count {
+        Ok(answers)
+    } else {
+        Err(unknown(format!(
+            "{} answers to {count} heartbeats",
+            answers.len()
+        )))
+    }
 }
 
 fn answer_of(beat: &Beat) -> Answered {
-    if beat.refusal.is_empty() { Ok(beat.body.clone()) } else { Err(TransportError::Refused(beat.refusal.clone())) }
+    if beat.refusal.is_empty() {
+        Ok(beat.body.clone())
+    } else {
+        Err(TransportError::Refused(beat.refusal.clone()))
+    }
 }
 
 /// Answers heartbeats, each by its group.
 pub(super) async fn answer(gateway: &Gateway, body: Bytes) -> Result<Bytes, String> {
     let message = Message::decode(body).map_err(|error| error.to_string())?;
-    let beats = join_all(message.beats.into_iter().map(|beat| answered(gateway, beat))).await;
+    let beats = join_all(
+        message
+            .beats
+            .into_iter()
+            .map(|beat| answered(gateway, beat)),
+    )
+    .await;
     Ok(Bytes::from(Message { beats }.encode_to_vec()))
 }
 
 async fn answered(gateway: &Gateway, Beat { group, body, .. }: Beat) -> Beat {
     let answer = timeout(ANSWER_DEADLINE, gateway.beat(GroupId(group), body)).await;
     match answer.unwrap_or_else(|_late| Err(format!("no answer within {ANSWER_DEADLINE:?}"))) {
-        Ok(body) => Beat { group, body, refusal: String::new() },
-        Err(refusal) => Beat { group, body: Bytes::new(), refusal: refusal.chars().take(REFUSAL_CHARS_MAX).collect() },
+        Ok(body) => Beat {
+            group,
+            body,
+            refusal: String::new(),
+        },
+        Err(refusal) => Beat {
+            group,
+            body: Bytes::new(),
+            refusal: refusal.chars().take(REFUSAL_CHARS_MAX).collect(),
+        },
     }
 }
 
@@ -151,8 +213,16 @@ mod tests {
 
     #[test]
     fn as_many_as_travel_together_fit_into_an_urgent_call() {
-        let beat = Beat { group: u32::MAX, body: vec![7; BEAT_BYTES_MAX].into(), refusal: String::new() };
-        let refused = Beat { group: u32::MAX, body: Bytes::new(), refusal: "\u{1f600}".repeat(REFUSAL_CHARS_MAX) };
+        let beat = Beat {
+            group: u32::MAX,
+            body: vec![7; BEAT_BYTES_MAX].into(),
+            refusal: String::new(),
+        };
+        let refused = Beat {
+            group: u32::MAX,
+            body: Bytes::new(),
+            refusal: "\u{1f600}".repeat(REFUSAL_CHARS_MAX),
+        };
         for full in [beat, refused] {
             let bytes = message(vec![full; BEATS_MAX]).len();
             assert!(bytes <= URGENT_BYTES_MAX, "{bytes}");
@@ -162,12 +232,30 @@ mod tests {
     #[tokio::test]
     async fn each_gets_its_own_answer() {
         let gateway = Gateway::new(NodeId(1), Budget::new(1), Backlog::new(1));
-        let asked = [3, 4].map(|group| Beat { group, ..Beat::default() });
-        let answers = opened(answer(&gateway, message(asked.to_vec())).await.expect("answered"), 2).expect("two");
-        assert_eq!(answer_of(&answers[1]), Err(TransportError::Refused("group 4 is not here".to_owned())));
-        let taken = Beat { body: Bytes::from_static(b"yes"), ..Beat::default() };
+        let asked = [3, 4].map(|group| Beat {
+            group,
+            ..Beat::default()
+        });
+        let answers = opened(
+            answer(&gateway, message(asked.to_vec()))
+                .await
+                .expect("answered"),
+            2,
+        )
+        .expect("two");
+        assert_eq!(
+            answer_of(&answers[1]),
+            Err(TransportError::Refused("group 4 is not here".to_owned()))
+        );
+        let taken = Beat {
+            body: Bytes::from_static(b"yes"),
+            ..Beat::default()
+        };
         assert_eq!(answer_of(&taken), Ok(Bytes::from_static(b"yes")));
-        assert!(opened(message(vec![taken]), 2).is_err(), "one answer for two");
+        assert!(
+            opened(message(vec![taken]), 2).is_err(),
+            "one answer for two"
+        );
         assert!(answer(&gateway, Bytes::from_static(b"\xff")).await.is_err());
     }
 }

@@ -22,7 +22,11 @@ pub(super) struct Identity {
 impl Identity {
     /// Of a folder that belongs to no cluster yet.
     pub(super) fn draw() -> Self {
-        Self { join_id: uuid::Uuid::new_v4().simple().to_string(), node: 0, cluster_id: String::new() }
+        Self {
+            join_id: uuid::Uuid::new_v4().simple().to_string(),
+            node: 0,
+            cluster_id: String::new(),
+        }
     }
 
     pub(super) fn has_joined(&self) -> bool {
@@ -32,7 +36,9 @@ impl Identity {
     pub(super) fn read(folder: &Path) -> anyhow::Result<Option<Self>> {
         let path = folder.join(FILE);
         match std::fs::read(&path) {
-            Ok(text) => Ok(Some(serde_json::from_slice(&text).with_context(|| path.display().to_string())?)),
+            Ok(text) => Ok(Some(
+                serde_json::from_slice(&text).with_context(|| path.display().to_string())?,
+            )),
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(error).with_context(|| path.display().to_string()),
         }

@@ -43,7 +43,10 @@ enum Said {
 }
 
 /// The number and the cluster. `None`: this node founds it.
-pub(super) async fn join(config: &Config, who: &JoinNode) -> anyhow::Result<Option<(NodeId, String)>> {
+pub(super) async fn join(
+    config: &Config,
+    who: &JoinNode,
+) -> anyhow::Result<Option<(NodeId, String)>> {
     if config.join.is_empty() {
         return Ok(None);
     }
@@ -53,7 +56,10 @@ pub(super) async fn join(config: &Config, who: &JoinNode) -> anyhow::Result<Opti
     let fabric = Fabric::start(settings, Arc::new(Nameless)).await?;
     let mut quiet = 0_u32;
     let joined = loop {
-        let others = config.join.iter().filter(|address| **address != config.advertise_addr);
+        let others = config
+            .join
+            .iter()
+            .filter(|address| **address != config.advertise_addr);
         let said = join_all(others.map(|address| ask(&fabric, address, who))).await;
         match decided(said, may_found) {
             Decision::Join(node, cluster_id) => break Some((node, cluster_id)),
@@ -85,7 +91,11 @@ fn decided(said: Vec<Said>, may_found: bool) -> Decision {
         Said::Joined(node, cluster_id) => Some(Decision::Join(node, cluster_id)),
         Said::Nameless | Said::Nothing => None,
     });
-    joined.unwrap_or(if may_found && all_look { Decision::Found } else { Decision::AskAgain })
+    joined.unwrap_or(if may_found && all_look {
+        Decision::Found
+    } else {
+        Decision::AskAgain
+    })
 }
 
 async fn ask(fabric: &Fabric, address: &str, who: &JoinNode) -> Said {
@@ -103,11 +113,22 @@ async fn try_ask(fabric: &Fabric, address: &str, who: &JoinNode) -> anyhow::Resu
     if member.0 >= NAMELESS {
         return Ok(Said::Nameless);
     }
-    let request = Request::new(Ask::Join as u8, GroupId::CONTROL.0, who.encode_to_vec().into());
-    let answered = rests::opened(fabric.call(member, request, JOIN_DEADLINE).await?).map_err(anyhow::Error::msg)?;
-    let Piece::Whole(answer) = answered else { anyhow::bail!("an answer in pieces") };
+    let request = Request::new(
+        Ask::Join as u8,
+        GroupId::CONTROL.0,
+        who.encode_to_vec().into(),
+    );
+    let answered = rests::opened(fabric.call(member, request, JOIN_DEADLINE).await?)
+        .map_err(anyhow::Error::msg)?;
+    let Piece::Whole(answer) = answered else {
+        anyhow::bail!("an answer in pieces")
+    };
     let answer = PeerAnswer::decode(answer)?;
-    anyhow::ensure!(answer.refusal.is_none() && answer.node > 0, "{}", answer.refusal.unwrap_or_default().text);
+    anyhow::ensure!(
+        answer.refusal.is_none() && answer.node > 0,
+        "{}",
+        answer.refusal.unwrap_or_default().text
+    );
     Ok(Said::Joined(NodeId(answer.node), answer.cluster_id))
 }
 
@@ -121,12 +142,33 @@ mod tests {
 
     #[test]
     fn a_cluster_is_founded_only_when_all_others_look_for_one() {
-        assert_eq!(decided(vec![Said::Nameless, Said::Nameless], true), Decision::Found);
-        assert_eq!(decided(vec![], true), Decision::Found, "there are no others");
-        assert_eq!(decided(vec![Said::Nameless, Said::Nothing], true), Decision::AskAgain, "the silent one may know a cluster");
-        assert_eq!(decided(vec![Said::Nameless, Said::Nameless], false), Decision::AskAgain, "the first of the list does that");
-        for others in [vec![Said::Nothing, joined()], vec![joined(), Said::Nameless]] {
-            assert_eq!(decided(others, true), Decision::Join(NodeId(4), "c".to_owned()));
+        assert_eq!(
+            decided(vec![Said::Nameless, Said::Nameless], true),
+            Decision::Found
+        );
+        assert_eq!(
+            decided(vec![], true),
+            Decision::Found,
+            "there are no others"
+        );
+        assert_eq!(
+            decided(vec![Said::Nameless, Said::Nothing], true),
+            Decision::AskAgain,
+            "the silent one may know a cluster"
+        );
+        assert_eq!(
+            decided(vec![Said::Nameless, Said::Nameless], false),
+            Decision::AskAgain,
+            "the first of the list does that"
+        );
+        for others in [
+            vec![Said::Nothing, joined()],
+            vec![joined(), Said::Nameless],
+        ] {
+            assert_eq!(
+                decided(others, true),
+                Decision::Join(NodeId(4), "c".to_owned())
+            );
         }
     }
 }

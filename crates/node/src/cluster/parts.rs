@@ -35,16 +35,30 @@ pub(super) struct Parts(Mutex<Waiting<BytesMut>>);
 
 impl Parts {
     /// Takes a part; the call's kind and body when it was the last.
-    pub(super) fn take(&self, from: NodeId, mut part: Bytes) -> Result<Option<(u8, Bytes)>, String> {
+    pub(super) fn take(
+        &self,
+        from: NodeId,
+        mut part: Bytes,
+    ) -> Result<Option<(u8, Bytes)>, String> {
         if part.len() < HEAD_BYTES {
-            return Err(format!("a part of {} bytes, at least {HEAD_BYTES}", part.len()));
+            return Err(format!(
+                "a part of {} bytes, at least {HEAD_BYTES}",
+                part.len()
+            ));
         }
-        let (id, total, at, kind) = (part.get_u64(), part.get_u32() as usize, part.get_u32() as usize, part.get_u8());
+        let (id, total, at, kind) = (
+            part.get_u64(),
+            part.get_u32() as usize,
+            part.get_u32() as usize,
+            part.get_u8(),
+        );
         let mut waiting = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if at == 0 {
             waiting.insert((from, id), total, BytesMut::new())?;
         }
-        let body = waiting.get_mut((from, id)).ok_or("a part of a call that is not known")?;
+        let body = waiting
+            .get_mut((from, id))
+            .ok_or("a part of a call that is not known")?;
         if body.len() != at || at + part.len() > total {
             return Err(format!("a part at {at}, expected at {}", body.len()));
         }
@@ -52,7 +66,9 @@ impl Parts {
         if body.len() < total {
             return Ok(None);
         }
-        Ok(waiting.remove((from, id)).map(|whole| (kind, whole.freeze())))
+        Ok(waiting
+            .remove((from, id))
+            .map(|whole| (kind, whole.freeze())))
     }
 }
 
@@ -67,11 +83,24 @@ mod tests {
         let cut: Vec<Bytes> = cut(7, 2, &body).collect();
         assert_eq!(cut.len(), 3);
         assert_eq!(parts.take(NodeId(1), cut[0].clone()), Ok(None));
-        assert_eq!(parts.take(NodeId(2), cut[0].clone()), Ok(None), "each node counts for itself");
+        assert_eq!(
+            parts.take(NodeId(2), cut[0].clone()),
+            Ok(None),
+            "each node counts for itself"
+        );
         assert_eq!(parts.take(NodeId(1), cut[1].clone()), Ok(None));
         assert_eq!(parts.take(NodeId(1), cut[2].clone()), Ok(Some((2, body))));
-        assert!(parts.take(NodeId(1), cut[1].clone()).is_err(), "it was whole");
-        assert!(parts.take(NodeId(2), cut[2].clone()).unwrap_err().contains("expected at"), "one is missing");
+        assert!(
+            parts.take(NodeId(1), cut[1].clone()).is_err(),
+            "it was whole"
+        );
+        assert!(
+            parts
+                .take(NodeId(2), cut[2].clone())
+                .unwrap_err()
+                .contains("expected at"),
+            "one is missing"
+        );
         assert!(parts.take(NodeId(1), Bytes::from_static(b"short")).is_err());
     }
 }

@@ -32,7 +32,12 @@ pub(super) struct FabricPeers {
 impl FabricPeers {
     pub(super) fn new(fabric: Fabric, me: NodeId) -> Self {
         let fabric = Arc::new(fabric);
-        Self { beats: Beats::new(Arc::clone(&fabric)), fabric, me, calls: AtomicU64::new(0) }
+        Self {
+            beats: Beats::new(Arc::clone(&fabric)),
+            fabric,
+            me,
+            calls: AtomicU64::new(0),
+        }
     }
 
     /// Dials the addresses that the settings name until somebody answers: from then on the control log says who is where.
@@ -53,7 +58,12 @@ impl FabricPeers {
 
     /// Nodes that asked for a number and went. One that is only just coming looks the same: it must be able to ask again.
     async fn forget_guests(&self) {
-        for guest in self.fabric.peers().iter().filter(|peer| peer.node.0 >= NAMELESS && peer.session.is_none()) {
+        for guest in self
+            .fabric
+            .peers()
+            .iter()
+            .filter(|peer| peer.node.0 >= NAMELESS && peer.session.is_none())
+        {
             self.fabric.forget_peer(guest.node).await;
         }
     }
@@ -62,25 +72,48 @@ impl FabricPeers {
         let mut answer = BytesMut::from(first.piece);
         while answer.len() < first.total {
             let left = end.saturating_duration_since(Instant::now());
-            let request = Request::new(MORE, 0, rests::more(first.id, answer.len())).answer_bytes_max(BODY_BYTES_MAX);
+            let request = Request::new(MORE, 0, rests::more(first.id, answer.len()))
+                .answer_bytes_max(BODY_BYTES_MAX);
             answer.extend_from_slice(&self.fabric.call(to, request, left).await.map_err(of_call)?);
         }
         Ok(answer.freeze())
     }
 
     /// In parts when it is larger than one call may be.
-    async fn send(&self, to: NodeId, request: Request, deadline: Duration) -> Result<Bytes, TransportError> {
+    async fn send(
+        &self,
+        to: NodeId,
+        request: Request,
+        deadline: Duration,
+    ) -> Result<Bytes, TransportError> {
         if request.body.len() <= BODY_BYTES_MAX {
-            return self.fabric.call(to, request, deadline).await.map_err(of_call);
+            return self
+                .fabric
+                .call(to, request, deadline)
+                .await
+                .map_err(of_call);
         }
-        let Request { kind, group, body, answer_bytes_max, .. } = request;
-        let (id, end) = (self.calls.fetch_add(1, Ordering::Relaxed), Instant::now() + deadline);
+        let Request {
+            kind,
+            group,
+            body,
+            answer_bytes_max,
+            ..
+        } = request;
+        let (id, end) = (
+            self.calls.fetch_add(1, Ordering::Relaxed),
+            Instant::now() + deadline,
+        );
         let mut answer = Bytes::new();
         for part in parts::cut(id, kind, &body) {
             let left = end.saturating_duration_since(Instant::now());
             answer = self
                 .fabric
-                .call(to, Request::new(PART, group, part).answer_bytes_max(answer_bytes_max), left)
+                .call(
+                    to,
+                    Request::new(PART, group, part).answer_bytes_max(answer_bytes_max),
+                    left,
+                )
                 .await
                 .map_err(of_call)?;
         }
@@ -124,21 +157,40 @@ impl Transport for FabricPeers {
         }
         if call.kind.is_urgent() && call.body.len() <= URGENT_BYTES_MAX {
             let request = Request::new(call.kind as u8, call.group.0, call.body).urgent();
-            return self.fabric.call(to, request, call.deadline).await.map_err(of_call);
+            return self
+                .fabric
+                .call(to, request, call.deadline)
+                .await
+                .map_err(of_call);
         }
-        self.send(to, Request::new(call.kind as u8, call.group.0, call.body), call.deadline).await
+        self.send(
+            to,
+            Request::new(call.kind as u8, call.group.0, call.body),
+            call.deadline,
+        )
+        .await
     }
 }
 
 #[async_trait]
 impl Peers for FabricPeers {
     async fn ask(&self, to: NodeId, question: Question) -> Result<Bytes, TransportError> {
-        let Question { ask, group, body, deadline } = question;
-        let (end, mut request) = (Instant::now() + deadline, Request::new(ask as u8, group.0, body));
+        let Question {
+            ask,
+            group,
+            body,
+            deadline,
+        } = question;
+        let (end, mut request) = (
+            Instant::now() + deadline,
+            Request::new(ask as u8, group.0, body),
+        );
         if ask.is_bulky() {
             request = request.answer_bytes_max(BODY_BYTES_MAX);
         }
-        match rests::opened(self.send(to, request, deadline).await?).map_err(TransportError::Unknown)? {
+        match rests::opened(self.send(to, request, deadline).await?)
+            .map_err(TransportError::Unknown)?
+        {
             Piece::Whole(answer) => Ok(answer),
             Piece::First(first) => self.rest(to, first, end).await,
         }
@@ -159,7 +211,10 @@ impl Peers for FabricPeers {
     }
 
     fn is_connected(&self, node: NodeId) -> bool {
-        self.fabric.peers().iter().any(|peer| peer.node == node && peer.session.is_some())
+        self.fabric
+            .peers()
+            .iter()
+            .any(|peer| peer.node == node && peer.session.is_some())
     }
 }
 
@@ -172,13 +227,23 @@ pub(super) struct Answers {
 
 impl Answers {
     pub(super) fn new(gateway: Gateway) -> Self {
-        Self { gateway, parts: Parts::default(), rests: Rests::default() }
+        Self {
+            gateway,
+            parts: Parts::default(),
+            rests: Rests::default(),
+        }
     }
 }
 
 #[async_trait]
 impl Service for Answers {
-    async fn call(&self, from: NodeId, kind: u8, group: u32, body: Bytes) -> Result<Bytes, Refused> {
+    async fn call(
+        &self,
+        from: NodeId,
+        kind: u8,
+        group: u32,
+        body: Bytes,
+    ) -> Result<Bytes, Refused> {
         if kind == BEATS {
             return beats::answer(&self.gateway, body).await.map_err(Refused);
         }
@@ -192,7 +257,15 @@ impl Service for Answers {
             },
             kind => (kind, body),
         };
-        let answer = self.gateway.answer(kind, GroupId(group), body).await.map_err(Refused)?;
-        if Ask::from_number(kind).is_none() { Ok(answer) } else { self.rests.first(from, answer).map_err(Refused) }
+        let answer = self
+            .gateway
+            .answer(kind, GroupId(group), body)
+            .await
+            .map_err(Refused)?;
+        if Ask::from_number(kind).is_none() {
+            Ok(answer)
+        } else {
+            self.rests.first(from, answer).map_err(Refused)
+        }
     }
 }

@@ -33,7 +33,11 @@ pub(super) fn opened(mut answer: Bytes) -> Result<Piece, String> {
         Ok(0) => Ok(Piece::Whole(answer)),
         Ok(1) if answer.len() > 12 => {
             let (id, total) = (answer.get_u64(), answer.get_u32() as usize);
-            Ok(Piece::First(First { id, total, piece: answer }))
+            Ok(Piece::First(First {
+                id,
+                total,
+                piece: answer,
+            }))
         }
         _ => Err("an answer without a head".to_owned()),
     }
@@ -66,18 +70,26 @@ impl Rests {
         first.put_u64(id);
         first.put_u32(u32::try_from(answer.len()).unwrap_or(u32::MAX));
         first.put_slice(&answer[..PART_BYTES]);
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner).insert((to, id), answer.len(), answer)?;
+        self.waiting
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .insert((to, id), answer.len(), answer)?;
         Ok(first.freeze())
     }
 
     /// The piece that is asked for; the last one ends it.
     pub(super) fn next(&self, to: NodeId, mut body: Bytes) -> Result<Bytes, String> {
         if body.len() != 12 {
-            return Err(format!("a question for more of {} bytes, must be 12", body.len()));
+            return Err(format!(
+                "a question for more of {} bytes, must be 12",
+                body.len()
+            ));
         }
         let (id, at) = (body.get_u64(), body.get_u32() as usize);
         let mut waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
-        let answer = waiting.get_mut((to, id)).ok_or("an answer that is not known any more")?;
+        let answer = waiting
+            .get_mut((to, id))
+            .ok_or("an answer that is not known any more")?;
         if at >= answer.len() {
             return Err(format!("a piece at {at} of {}", answer.len()));
         }
@@ -98,21 +110,32 @@ mod tests {
     fn pieces_become_the_answer_again() {
         let (rests, me) = (Rests::default(), NodeId(1));
         let answer: Bytes = (0..=250_u8).cycle().take(PART_BYTES * 2 + 7).collect();
-        let Ok(Piece::First(First { id, total, piece })) = opened(rests.first(me, answer.clone()).unwrap()) else {
+        let Ok(Piece::First(First { id, total, piece })) =
+            opened(rests.first(me, answer.clone()).unwrap())
+        else {
             panic!("parted")
         };
         assert_eq!(total, answer.len());
-        assert!(rests.next(NodeId(2), more(id, PART_BYTES)).is_err(), "it is somebody else's");
+        assert!(
+            rests.next(NodeId(2), more(id, PART_BYTES)).is_err(),
+            "it is somebody else's"
+        );
         let second = rests.next(me, more(id, PART_BYTES)).unwrap();
         let third = rests.next(me, more(id, PART_BYTES * 2)).unwrap();
         assert_eq!([piece, second, third].concat(), answer);
-        assert!(rests.next(me, more(id, PART_BYTES)).is_err(), "it was fetched");
+        assert!(
+            rests.next(me, more(id, PART_BYTES)).is_err(),
+            "it was fetched"
+        );
     }
 
     #[test]
     fn a_small_answer_comes_whole() {
         let answer = Bytes::from_static(b"small");
-        assert_eq!(opened(Rests::default().first(NodeId(1), answer.clone()).unwrap()), Ok(Piece::Whole(answer)));
+        assert_eq!(
+            opened(Rests::default().first(NodeId(1), answer.clone()).unwrap()),
+            Ok(Piece::Whole(answer))
+        );
         assert!(opened(Bytes::new()).is_err() && opened(Bytes::from_static(&[1, 2])).is_err());
     }
 }

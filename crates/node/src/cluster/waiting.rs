@@ -25,7 +25,10 @@ pub(super) struct Waiting<T> {
 
 impl<T> Default for Waiting<T> {
     fn default() -> Self {
-        Self { entries: BTreeMap::new(), bytes: 0 }
+        Self {
+            entries: BTreeMap::new(),
+            bytes: 0,
+        }
     }
 }
 
@@ -35,10 +38,20 @@ impl<T> Waiting<T> {
         self.forget_old();
         self.remove(key);
         if self.bytes + bytes > BYTES_MAX {
-            return Err(format!("{bytes} bytes more than {} would wait, limit {BYTES_MAX}", self.bytes));
+            return Err(format!(
+                "{bytes} bytes more than {} would wait, limit {BYTES_MAX}",
+                self.bytes
+            ));
         }
         self.bytes += bytes;
-        self.entries.insert(key, Entry { since: Instant::now(), bytes, what });
+        self.entries.insert(
+            key,
+            Entry {
+                since: Instant::now(),
+                bytes,
+                what,
+            },
+        );
         Ok(())
     }
 
@@ -53,8 +66,12 @@ impl<T> Waiting<T> {
     }
 
     fn forget_old(&mut self) {
-        let old: Vec<Key> =
-            self.entries.iter().filter(|(_, entry)| entry.since.elapsed() > WAIT_MAX).map(|(key, _)| *key).collect();
+        let old: Vec<Key> = self
+            .entries
+            .iter()
+            .filter(|(_, entry)| entry.since.elapsed() > WAIT_MAX)
+            .map(|(key, _)| *key)
+            .collect();
         old.into_iter().for_each(|key| drop(self.remove(key)));
     }
 }
@@ -69,9 +86,16 @@ mod tests {
         let key = (NodeId(1), 7);
         waiting.insert(key, BYTES_MAX, "once").unwrap();
         waiting.insert(key, BYTES_MAX, "again").unwrap();
-        assert!(waiting.insert((NodeId(2), 7), 1, "more").unwrap_err().contains("limit 67108864"));
+        assert!(
+            waiting
+                .insert((NodeId(2), 7), 1, "more")
+                .unwrap_err()
+                .contains("limit 67108864")
+        );
         assert_eq!(waiting.remove(key), Some("again"));
         assert_eq!(waiting.get_mut(key), None);
-        waiting.insert((NodeId(2), 7), BYTES_MAX, "there is room").unwrap();
+        waiting
+            .insert((NodeId(2), 7), BYTES_MAX, "there is room")
+            .unwrap();
     }
 }

@@ -6,7 +6,10 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 use watershed_lake::rest::{self, Login};
 use watershed_lake::storage::{Keys, S3};
-use watershed_lake::{CACHE_BYTES_DEFAULT, FILTER_CACHE_BYTES_DEFAULT, Partitioning, Secret, UnknownPartitioning, table_name};
+use watershed_lake::{
+    CACHE_BYTES_DEFAULT, FILTER_CACHE_BYTES_DEFAULT, Partitioning, Secret, UnknownPartitioning,
+    table_name,
+};
 use watershed_schema::TenantId;
 
 use super::{Bytes, ConfigError, Span, range};
@@ -218,16 +221,22 @@ impl LakeConfig {
 
     /// How the table is partitioned.
     pub(crate) fn partitioning(&self) -> Result<Partitioning, ConfigError> {
-        self.partition.parse().or_else(|unknown: UnknownPartitioning| range("lake.partition", &unknown.to_string()))
+        self.partition
+            .parse()
+            .or_else(|unknown: UnknownPartitioning| range("lake.partition", &unknown.to_string()))
     }
 
     /// Tenants with a table of their own.
     pub(crate) fn own_tables(&self) -> Result<Vec<TenantId>, ConfigError> {
         if !self.own_tables.is_empty() && matches!(self.catalog()?, Catalog::None) {
-            return range("lake.own_tables", "there is no lake for them: lake.catalog is none");
+            return range(
+                "lake.own_tables",
+                "there is no lake for them: lake.catalog is none",
+            );
         }
         let tenant = |name: &String| {
-            let tenant = TenantId::new(name).or_else(|error| range("lake.own_tables", &format!("{name:?}: {error}")))?;
+            let tenant = TenantId::new(name)
+                .or_else(|error| range("lake.own_tables", &format!("{name:?}: {error}")))?;
             table_name(&tenant).or_else(|error| range("lake.own_tables", &error.to_string()))?;
             Ok(tenant)
         };
@@ -243,9 +252,10 @@ impl LakeConfig {
     fn filled(&self) -> Result<Self, ConfigError> {
         let read = self.with_token()?;
         match self.profile.as_str() {
-            "" if !self.account.is_empty() || !self.bucket.is_empty() => {
-                range("lake.profile", "account and bucket are for profile = \"r2\"")
-            }
+            "" if !self.account.is_empty() || !self.bucket.is_empty() => range(
+                "lake.profile",
+                "account and bucket are for profile = \"r2\"",
+            ),
             "" => Ok(read),
             "r2" => read.r2(),
             _ => range("lake.profile", "must be r2 or empty"),
@@ -260,7 +270,8 @@ impl LakeConfig {
                 return range("lake.token_file", "either a token or a file with it");
             }
             let text = std::fs::read_to_string(&path);
-            let text = text.or_else(|error| range("lake.token_file", &format!("{path}: {error}")))?;
+            let text =
+                text.or_else(|error| range("lake.token_file", &format!("{path}: {error}")))?;
             read.token = Secret::new(text.trim());
         }
         Ok(read)
@@ -268,16 +279,27 @@ impl LakeConfig {
 
     fn r2(&self) -> Result<Self, ConfigError> {
         let mut filled = self.clone();
-        let (account, bucket) = (needed("lake.account", &self.account)?, needed("lake.bucket", &self.bucket)?);
+        let (account, bucket) = (
+            needed("lake.account", &self.account)?,
+            needed("lake.bucket", &self.bucket)?,
+        );
         if self.token.is_empty() {
-            return range("lake.token", "profile r2 needs a token with permission for the catalog and the storage");
+            return range(
+                "lake.token",
+                "profile r2 needs a token with permission for the catalog and the storage",
+            );
         }
         "rest".clone_into(&mut filled.catalog);
-        or_else(&mut filled.uri, || format!("https://catalog.cloudflarestorage.com/{account}/{bucket}"));
+        or_else(&mut filled.uri, || {
+            format!("https://catalog.cloudflarestorage.com/{account}/{bucket}")
+        });
         or_else(&mut filled.warehouse, || format!("{account}_{bucket}"));
-        or_else(&mut filled.s3.endpoint, || format!("https://{account}.r2.cloudflarestorage.com"));
+        or_else(&mut filled.s3.endpoint, || {
+            format!("https://{account}.r2.cloudflarestorage.com")
+        });
         or_else(&mut filled.s3.region, || "auto".to_owned());
-        filled.vended_credentials |= self.s3.access_key_id.is_empty() && self.s3.credentials_file.is_empty();
+        filled.vended_credentials |=
+            self.s3.access_key_id.is_empty() && self.s3.credentials_file.is_empty();
         Ok(filled)
     }
 
@@ -285,7 +307,9 @@ impl LakeConfig {
         if !self.uri.is_empty() {
             return range("lake.uri", "is for catalog = \"rest\"");
         }
-        let known = ["s3://", "file:///"].iter().any(|scheme| self.warehouse.starts_with(scheme));
+        let known = ["s3://", "file:///"]
+            .iter()
+            .any(|scheme| self.warehouse.starts_with(scheme));
         if !self.warehouse.is_empty() && !known {
             return range("lake.warehouse", "must begin with s3:// or file:///");
         }
@@ -311,13 +335,21 @@ impl LakeConfig {
     fn login(&self) -> Result<Login, ConfigError> {
         let (has_token, has_client) = (!self.token.is_empty(), !self.client_id.is_empty());
         if has_client == self.client_secret.is_empty() {
-            return range("lake.client_secret", "client_id and client_secret come together");
+            return range(
+                "lake.client_secret",
+                "client_id and client_secret come together",
+            );
         }
         match (has_token, has_client) {
-            (true, true) => range("lake.token", "either a token or client_id and client_secret"),
+            (true, true) => range(
+                "lake.token",
+                "either a token or client_id and client_secret",
+            ),
             (true, false) => Ok(Login::Token(self.token.clone())),
             (false, false) => Ok(Login::None),
-            (false, true) if self.client_id.contains(':') => range("lake.client_id", "must not contain a colon"),
+            (false, true) if self.client_id.contains(':') => {
+                range("lake.client_id", "must not contain a colon")
+            }
             (false, true) => Ok(Login::Client {
                 id: self.client_id.clone(),
                 secret: self.client_secret.clone(),
@@ -334,7 +366,10 @@ impl S3Config {
             return range("lake.s3.requests", "must be at least 1");
         }
         if self.retry_timeout.0 > RETRY_TIMEOUT_MAX.0 {
-            return range("lake.s3.retry_timeout", "must be at most 5m, as signatures grow old");
+            return range(
+                "lake.s3.retry_timeout",
+                "must be at most 5m, as signatures grow old",
+            );
         }
         let count = |number: u32| usize::try_from(number).unwrap_or(usize::MAX);
         Ok(S3 {
@@ -353,14 +388,22 @@ impl S3Config {
     fn keys(&self) -> Result<Keys, ConfigError> {
         let id = set(&self.access_key_id);
         if id.is_some() == self.secret_access_key.is_empty() {
-            return range("lake.s3.secret_access_key", "access_key_id and secret_access_key come together");
+            return range(
+                "lake.s3.secret_access_key",
+                "access_key_id and secret_access_key come together",
+            );
         }
         match (id, set(&self.credentials_file)) {
             (Some(_), Some(_)) => range("lake.s3.credentials_file", "either a file or keys"),
-            (Some(id), None) => {
-                Ok(Keys::Static { id, secret: self.secret_access_key.clone(), session: self.session_token.clone() })
-            }
-            (None, Some(path)) => Ok(Keys::File { path: PathBuf::from(path), profile: self.credentials_profile.clone() }),
+            (Some(id), None) => Ok(Keys::Static {
+                id,
+                secret: self.secret_access_key.clone(),
+                session: self.session_token.clone(),
+            }),
+            (None, Some(path)) => Ok(Keys::File {
+                path: PathBuf::from(path),
+                profile: self.credentials_profile.clone(),
+            }),
             (None, None) => Ok(Keys::Found),
         }
     }
@@ -371,7 +414,11 @@ fn set(text: &str) -> Option<String> {
 }
 
 fn needed<'a>(key: &'static str, text: &'a str) -> Result<&'a str, ConfigError> {
-    if text.is_empty() { range(key, "is needed") } else { Ok(text) }
+    if text.is_empty() {
+        range(key, "is needed")
+    } else {
+        Ok(text)
+    }
 }
 
 fn or_else(text: &mut String, other: impl FnOnce() -> String) {
@@ -397,14 +444,23 @@ mod tests {
 
     fn refusal(text: &str) -> String {
         let config = parsed(text);
-        let whole = config.catalog().map(drop).and_then(|()| config.buckets().map(drop));
+        let whole = config
+            .catalog()
+            .map(drop)
+            .and_then(|()| config.buckets().map(drop));
         let whole = whole.and_then(|()| config.partitioning().map(drop));
-        whole.and_then(|()| config.own_tables().map(drop)).unwrap_err().to_string()
+        whole
+            .and_then(|()| config.own_tables().map(drop))
+            .unwrap_err()
+            .to_string()
     }
 
     #[test]
     fn without_settings_the_lake_lies_in_the_data_folder() {
-        assert!(matches!(parsed("").catalog().unwrap(), Catalog::Sqlite(None)));
+        assert!(matches!(
+            parsed("").catalog().unwrap(),
+            Catalog::Sqlite(None)
+        ));
         assert_eq!(parsed("").buckets().unwrap(), S3::default());
     }
 
@@ -412,19 +468,39 @@ mod tests {
     fn r2_follows_from_account_bucket_and_token() {
         let text = "profile = \"r2\"\naccount = \"acc\"\nbucket = \"buc\"\ntoken = \"t\"\n";
         let settings = rest(text);
-        assert_eq!(settings.uri, "https://catalog.cloudflarestorage.com/acc/buc");
-        assert_eq!((settings.warehouse.as_deref(), settings.vended), (Some("acc_buc"), true));
+        assert_eq!(
+            settings.uri,
+            "https://catalog.cloudflarestorage.com/acc/buc"
+        );
+        assert_eq!(
+            (settings.warehouse.as_deref(), settings.vended),
+            (Some("acc_buc"), true)
+        );
         assert_eq!(settings.login, Login::Token(Secret::new("t")));
         let s3 = parsed(text).buckets().unwrap();
-        assert_eq!(s3.endpoint.as_deref(), Some("https://acc.r2.cloudflarestorage.com"));
-        assert_eq!((s3.region.as_deref(), s3.path_style, s3.keys), (Some("auto"), true, Keys::Found));
-        let own = format!("{text}uri = \"https://x\"\n[s3]\naccess_key_id = \"a\"\nsecret_access_key = \"b\"\n");
-        assert_eq!((rest(&own).uri.as_str(), rest(&own).vended), ("https://x", false));
+        assert_eq!(
+            s3.endpoint.as_deref(),
+            Some("https://acc.r2.cloudflarestorage.com")
+        );
+        assert_eq!(
+            (s3.region.as_deref(), s3.path_style, s3.keys),
+            (Some("auto"), true, Keys::Found)
+        );
+        let own = format!(
+            "{text}uri = \"https://x\"\n[s3]\naccess_key_id = \"a\"\nsecret_access_key = \"b\"\n"
+        );
+        assert_eq!(
+            (rest(&own).uri.as_str(), rest(&own).vended),
+            ("https://x", false)
+        );
     }
 
     #[test]
     fn client_credentials_are_a_login() {
-        let login = rest("catalog = \"rest\"\nuri = \"https://x\"\nclient_id = \"a\"\nclient_secret = \"b\"\n").login;
+        let login = rest(
+            "catalog = \"rest\"\nuri = \"https://x\"\nclient_id = \"a\"\nclient_secret = \"b\"\n",
+        )
+        .login;
         assert!(matches!(login, Login::Client { id, .. } if id == "a"));
     }
 
@@ -439,15 +515,36 @@ mod tests {
             ("profile = \"minio\"", "lake.profile"),
             ("bucket = \"x\"", "lake.profile"),
             ("profile = \"r2\"", "lake.account"),
-            ("profile = \"r2\"\naccount = \"a\"\nbucket = \"b\"", "lake.token"),
-            ("catalog = \"rest\"\nuri = \"https://x\"\nclient_id = \"a\"", "lake.client_secret"),
-            ("catalog = \"rest\"\nuri = \"https://x\"\ntoken = \"t\"\nclient_id = \"a\"\nclient_secret = \"b\"", "lake.token"),
-            ("catalog = \"rest\"\nuri = \"https://x\"\ntoken_file = \"/nowhere\"", "lake.token_file"),
-            ("token = \"t\"\ntoken_file = \"/nowhere\"", "lake.token_file"),
+            (
+                "profile = \"r2\"\naccount = \"a\"\nbucket = \"b\"",
+                "lake.token",
+            ),
+            (
+                "catalog = \"rest\"\nuri = \"https://x\"\nclient_id = \"a\"",
+                "lake.client_secret",
+            ),
+            (
+                "catalog = \"rest\"\nuri = \"https://x\"\ntoken = \"t\"\nclient_id = \"a\"\nclient_secret = \"b\"",
+                "lake.token",
+            ),
+            (
+                "catalog = \"rest\"\nuri = \"https://x\"\ntoken_file = \"/nowhere\"",
+                "lake.token_file",
+            ),
+            (
+                "token = \"t\"\ntoken_file = \"/nowhere\"",
+                "lake.token_file",
+            ),
             ("partition = \"week\"", "lake.partition"),
-            ("own_tables = [\"acme\", \"a b\"]", "lake.own_tables: \"a b\""),
+            (
+                "own_tables = [\"acme\", \"a b\"]",
+                "lake.own_tables: \"a b\"",
+            ),
             ("own_tables = [\"%\"]", "lake.own_tables"),
-            ("catalog = \"none\"\nown_tables = [\"acme\"]", "lake.own_tables: there is no lake"),
+            (
+                "catalog = \"none\"\nown_tables = [\"acme\"]",
+                "lake.own_tables: there is no lake",
+            ),
             ("[s3]\naccess_key_id = \"a\"", "lake.s3.secret_access_key"),
             ("[s3]\nrequests = 0", "lake.s3.requests"),
             ("[s3]\nretry_timeout = \"10m\"", "lake.s3.retry_timeout"),

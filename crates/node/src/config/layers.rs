@@ -14,8 +14,13 @@ pub(super) fn lay(under: &mut Table, over: Table) {
 
 /// Sets one value. `lake_s3_region` is `region` of `[lake.s3]`, as there is a table `lake` with a table `s3`.
 pub(super) fn set(settings: &mut Table, key: String, text: &str) {
-    let table =
-        settings.iter().find_map(|(name, value)| Some((name, value.as_table()?, key.strip_prefix(name)?.strip_prefix('_')?)));
+    let table = settings.iter().find_map(|(name, value)| {
+        Some((
+            name,
+            value.as_table()?,
+            key.strip_prefix(name)?.strip_prefix('_')?,
+        ))
+    });
     match table.map(|(name, _, rest)| (name.clone(), rest.to_owned())) {
         Some((name, rest)) if !settings.contains_key(&key) => {
             if let Some(Value::Table(inner)) = settings.get_mut(&name) {
@@ -32,11 +37,18 @@ pub(super) fn set(settings: &mut Table, key: String, text: &str) {
 /// Text as the type that the setting has.
 fn typed(present: Option<&Value>, text: &str) -> Value {
     match present {
-        Some(Value::Integer(_)) => text.parse().map_or_else(|_not| Value::String(text.to_owned()), Value::Integer),
-        Some(Value::Boolean(_)) => text.parse().map_or_else(|_not| Value::String(text.to_owned()), Value::Boolean),
-        Some(Value::Array(_)) => {
-            Value::Array(text.split(',').filter(|one| !one.is_empty()).map(|one| Value::String(one.to_owned())).collect())
-        }
+        Some(Value::Integer(_)) => text
+            .parse()
+            .map_or_else(|_not| Value::String(text.to_owned()), Value::Integer),
+        Some(Value::Boolean(_)) => text
+            .parse()
+            .map_or_else(|_not| Value::String(text.to_owned()), Value::Boolean),
+        Some(Value::Array(_)) => Value::Array(
+            text.split(',')
+                .filter(|one| !one.is_empty())
+                .map(|one| Value::String(one.to_owned()))
+                .collect(),
+        ),
         _ => Value::String(text.to_owned()),
     }
 }

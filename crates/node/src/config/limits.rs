@@ -34,28 +34,49 @@ pub struct TenantLimits {
 
 impl Default for LimitsConfig {
     fn default() -> Self {
-        let TenantLimits { events_per_second, bytes_per_second } = TenantLimits::default();
-        Self { events_per_second, bytes_per_second, burst: Span::from_secs(2), tenants: BTreeMap::new() }
+        let TenantLimits {
+            events_per_second,
+            bytes_per_second,
+        } = TenantLimits::default();
+        Self {
+            events_per_second,
+            bytes_per_second,
+            burst: Span::from_secs(2),
+            tenants: BTreeMap::new(),
+        }
     }
 }
 
 impl Default for TenantLimits {
     fn default() -> Self {
-        Self { events_per_second: 0, bytes_per_second: Bytes(0) }
+        Self {
+            events_per_second: 0,
+            bytes_per_second: Bytes(0),
+        }
     }
 }
 
 impl LimitsConfig {
     pub(crate) fn rates(&self) -> Result<Rates, ConfigError> {
-        let rate = |events: u64, bytes: Bytes| Rate { events, bytes: bytes.0 as u64 };
+        let rate = |events: u64, bytes: Bytes| Rate {
+            events,
+            bytes: bytes.0 as u64,
+        };
         let of_one = |(name, limits): (&String, &TenantLimits)| match TenantId::new(name) {
-            Ok(tenant) => Ok((tenant, rate(limits.events_per_second, limits.bytes_per_second))),
+            Ok(tenant) => Ok((
+                tenant,
+                rate(limits.events_per_second, limits.bytes_per_second),
+            )),
             Err(error) => range("limits.tenants", &format!("`{name}`: {error}")),
         };
         let tenants = self.tenants.iter().map(of_one).collect::<Result<_, _>>()?;
         if self.burst.0.is_zero() {
             return range("limits.burst", "must be more than 0s");
         }
-        Ok(Rates::new(rate(self.events_per_second, self.bytes_per_second), tenants, self.burst.0))
+        Ok(Rates::new(
+            rate(self.events_per_second, self.bytes_per_second),
+            tenants,
+            self.burst.0,
+        ))
     }
 }

@@ -23,7 +23,13 @@ pub struct StreamsConfig {
 
 impl Default for StreamsConfig {
     fn default() -> Self {
-        Self { max: 10_000, max_per_tenant: 10_000, rate: 10_000, burst: 10_000, window: Bytes(4 << 20) }
+        Self {
+            max: 10_000,
+            max_per_tenant: 10_000,
+            rate: 10_000,
+            burst: 10_000,
+            window: Bytes(4 << 20),
+        }
     }
 }
 

@@ -13,7 +13,12 @@ pub struct Span(pub Duration);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Bytes(pub usize);
 
-const UNITS: [(&str, usize); 4] = [("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10), ("B", 1)];
+const UNITS: [(&str, usize); 4] = [
+    ("GiB", 1 << 30),
+    ("MiB", 1 << 20),
+    ("KiB", 1 << 10),
+    ("B", 1),
+];
 
 impl Span {
     pub(super) const fn from_secs(seconds: u64) -> Self {
@@ -38,7 +43,10 @@ impl<'de> Deserialize<'de> for Span {
 
 impl Serialize for Bytes {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let (unit, factor) = UNITS.into_iter().find(|(_, factor)| self.0.is_multiple_of(*factor)).unwrap_or(("B", 1));
+        let (unit, factor) = UNITS
+            .into_iter()
+            .find(|(_, factor)| self.0.is_multiple_of(*factor))
+            .unwrap_or(("B", 1));
         serializer.collect_str(&format_args!("{}{unit}", self.0 / factor))
     }
 }
@@ -46,11 +54,15 @@ impl Serialize for Bytes {
 impl<'de> Deserialize<'de> for Bytes {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = String::deserialize(deserializer)?;
-        size(&text).map(Self).ok_or_else(|| D::Error::custom(format!("`{text}` is no size like 16MiB")))
+        size(&text)
+            .map(Self)
+            .ok_or_else(|| D::Error::custom(format!("`{text}` is no size like 16MiB")))
     }
 }
 
 fn size(text: &str) -> Option<usize> {
-    let (number, factor) = UNITS.into_iter().find_map(|(unit, factor)| Some((text.strip_suffix(unit)?, factor)))?;
+    let (number, factor) = UNITS
+        .into_iter()
+        .find_map(|(unit, factor)| Some((text.strip_suffix(unit)?, factor)))?;
     number.trim().parse::<usize>().ok()?.checked_mul(factor)
 }

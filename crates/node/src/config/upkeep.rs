@@ -40,23 +40,37 @@ impl LakeConfig {
             }
         }
         if self.orphan_age.0 < ORPHAN_AGE_MIN.0 {
-            return range("lake.orphan_age", "must be at least 1h: younger files may be on their way into a snapshot");
+            return range(
+                "lake.orphan_age",
+                "must be at least 1h: younger files may be on their way into a snapshot",
+            );
         }
         if self.snapshots_kept == 0 {
             return range("lake.snapshots_kept", "must be at least 1");
         }
         let kept = |span: Span| Some(span.0).filter(|span| !span.is_zero());
-        let tenant_retention = self.tenant_retention.iter().map(|(name, span)| Ok((tenant(name)?, kept(*span))));
-        let tenant_retention: BTreeMap<String, Option<Duration>> = tenant_retention.collect::<Result<_, ConfigError>>()?;
+        let tenant_retention = self
+            .tenant_retention
+            .iter()
+            .map(|(name, span)| Ok((tenant(name)?, kept(*span))));
+        let tenant_retention: BTreeMap<String, Option<Duration>> =
+            tenant_retention.collect::<Result<_, ConfigError>>()?;
         let deletes = !self.retention.0.is_zero() || tenant_retention.values().any(Option::is_some);
         let count = usize::try_from(self.snapshots_kept).unwrap_or(usize::MAX);
         let with_metadata = matches!(self.catalog()?, Catalog::Sqlite(_));
         Ok(Upkeep {
             compaction: self.compaction_limits(),
             compaction_interval: self.compaction.then_some(self.compaction_interval.0),
-            snapshots: SnapshotRetention { age: self.snapshot_retention.0, count },
+            snapshots: SnapshotRetention {
+                age: self.snapshot_retention.0,
+                count,
+            },
             expiry_interval: Some(self.expiry_interval.0),
-            orphans: OrphanRule { age: self.orphan_age.0, with_metadata, dry_run: false },
+            orphans: OrphanRule {
+                age: self.orphan_age.0,
+                with_metadata,
+                dry_run: false,
+            },
             orphan_interval: Some(self.orphan_interval.0).filter(|interval| !interval.is_zero()),
             retention: kept(self.retention),
             tenant_retention,
@@ -88,7 +102,9 @@ mod tests {
     use super::*;
 
     fn upkeep(text: &str) -> Result<Upkeep, ConfigError> {
-        toml::from_str::<LakeConfig>(text).expect("is TOML").upkeep()
+        toml::from_str::<LakeConfig>(text)
+            .expect("is TOML")
+            .upkeep()
     }
 
     #[test]
@@ -96,9 +112,21 @@ mod tests {
         let upkeep_of = |text: &str| upkeep(text).expect("fits");
         assert_eq!(upkeep_of("").compaction, CompactionLimits::default());
         assert!(upkeep_of("").compaction_interval.is_some() && upkeep_of("").orphans.with_metadata);
-        assert!(upkeep_of("compaction = false").compaction_interval.is_none());
-        assert!(upkeep_of("orphan_interval = \"0s\"").orphan_interval.is_none());
-        assert!(!upkeep_of("catalog = \"rest\"\nuri = \"https://x\"").orphans.with_metadata);
+        assert!(
+            upkeep_of("compaction = false")
+                .compaction_interval
+                .is_none()
+        );
+        assert!(
+            upkeep_of("orphan_interval = \"0s\"")
+                .orphan_interval
+                .is_none()
+        );
+        assert!(
+            !upkeep_of("catalog = \"rest\"\nuri = \"https://x\"")
+                .orphans
+                .with_metadata
+        );
     }
 
     #[test]
@@ -108,8 +136,14 @@ mod tests {
         let text = "retention = \"90d\"\n[tenant_retention]\nacme = \"1d\"\naudit = \"0s\"\n";
         let some = upkeep(text).expect("fits");
         let day = Duration::from_secs(24 * 3_600);
-        assert_eq!((some.retention, some.retention_interval), (Some(90 * day), Some(day)));
-        assert_eq!(some.tenant_retention, BTreeMap::from([("acme".to_owned(), Some(day)), ("audit".to_owned(), None)]));
+        assert_eq!(
+            (some.retention, some.retention_interval),
+            (Some(90 * day), Some(day))
+        );
+        assert_eq!(
+            some.tenant_retention,
+            BTreeMap::from([("acme".to_owned(), Some(day)), ("audit".to_owned(), None)])
+        );
     }
 
     #[test]
@@ -122,7 +156,10 @@ mod tests {
             ("expiry_interval = \"0s\"", "lake.expiry_interval"),
             ("orphan_age = \"1m\"", "lake.orphan_age"),
             ("retention_interval = \"0s\"", "lake.retention_interval"),
-            ("[tenant_retention]\n\"a b\" = \"1d\"", "lake.tenant_retention"),
+            (
+                "[tenant_retention]\n\"a b\" = \"1d\"",
+                "lake.tenant_retention",
+            ),
             ("snapshots_kept = 0", "lake.snapshots_kept"),
             ("upkeep_deadline = \"10ms\"", "lake.upkeep_deadline"),
         ];

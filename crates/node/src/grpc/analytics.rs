@@ -16,19 +16,28 @@ pub(super) struct Analytics(pub(super) Engine);
 
 #[tonic::async_trait]
 impl AnalyticsService for Analytics {
-    async fn track(&self, request: Request<proto::TrackRequest>) -> Result<Response<proto::TrackResponse>, Status> {
+    async fn track(
+        &self,
+        request: Request<proto::TrackRequest>,
+    ) -> Result<Response<proto::TrackResponse>, Status> {
         let tenant = tenant::of(&request.metadata().clone().into_headers())?;
         let answer = Box::pin(self.0.track(&tenant, request.get_ref(), now_us()));
         answer.await.map(Response::new).map_err(status)
     }
 
-    async fn funnel(&self, request: Request<proto::FunnelRequest>) -> Result<Response<proto::FunnelResponse>, Status> {
+    async fn funnel(
+        &self,
+        request: Request<proto::FunnelRequest>,
+    ) -> Result<Response<proto::FunnelResponse>, Status> {
         let tenant = tenant::of(&request.metadata().clone().into_headers())?;
         let answer = Box::pin(self.0.funnel(&tenant, request.get_ref(), now_us()));
         answer.await.map(Response::new).map_err(status)
     }
 
-    async fn cohort(&self, request: Request<proto::CohortRequest>) -> Result<Response<proto::CohortResponse>, Status> {
+    async fn cohort(
+        &self,
+        request: Request<proto::CohortRequest>,
+    ) -> Result<Response<proto::CohortResponse>, Status> {
         let tenant = tenant::of(&request.metadata().clone().into_headers())?;
         let answer = Box::pin(self.0.cohort(&tenant, request.get_ref(), now_us()));
         answer.await.map(Response::new).map_err(status)
@@ -36,15 +45,27 @@ impl AnalyticsService for Analytics {
 
     type AskStream = BoxStream<'static, Result<proto::AnalyticsResponse, Status>>;
 
-    async fn ask(&self, request: Request<proto::AnalyticsRequest>) -> Result<Response<Self::AskStream>, Status> {
+    async fn ask(
+        &self,
+        request: Request<proto::AnalyticsRequest>,
+    ) -> Result<Response<Self::AskStream>, Status> {
         let tenant = tenant::of(&request.metadata().clone().into_headers())?;
-        let question = request.into_inner().question.ok_or_else(|| Refusal::Invalid("question is missing".to_owned()))?;
+        let question = request
+            .into_inner()
+            .question
+            .ok_or_else(|| Refusal::Invalid("question is missing".to_owned()))?;
         let said = analytics::watched(&self.0, tenant, question);
         let response = |said| proto::AnalyticsResponse { said: Some(said) };
-        Ok(Response::new(said.map(move |said| said.map(response).map_err(Status::from)).boxed()))
+        Ok(Response::new(
+            said.map(move |said| said.map(response).map_err(Status::from))
+                .boxed(),
+        ))
     }
 
-    async fn ratio(&self, request: Request<proto::RatioRequest>) -> Result<Response<proto::RatioResponse>, Status> {
+    async fn ratio(
+        &self,
+        request: Request<proto::RatioRequest>,
+    ) -> Result<Response<proto::RatioResponse>, Status> {
         let tenant = tenant::of(&request.metadata().clone().into_headers())?;
         let answer = Box::pin(self.0.ratio(&tenant, request.get_ref(), now_us()));
         answer.await.map(Response::new).map_err(status)

@@ -17,7 +17,9 @@ use crate::tenant;
 
 pub(super) fn routes(context: &Context) -> Router {
     let streams = context.streams.clone();
-    streaming("/watershed.v1.SubscribeService/Follow", move |requests| follow(streams.clone(), requests))
+    streaming("/watershed.v1.SubscribeService/Follow", move |requests| {
+        follow(streams.clone(), requests)
+    })
 }
 
 /// A client and its subscriptions.
@@ -36,7 +38,12 @@ async fn follow(
     streams.drain.refuse_if_begun()?;
     let tenant = tenant::of(&requests.metadata().clone().into_headers())?;
     let session = Session::new(streams.seats.limits().window_bytes);
-    let connection = Connection { commands: Some(requests.into_inner()), session, streams, tenant };
+    let connection = Connection {
+        commands: Some(requests.into_inner()),
+        session,
+        streams,
+        tenant,
+    };
     Ok(stream::unfold(Some(connection), |connection| async move {
         let mut connection = connection?;
         match connection.next().await {
@@ -74,7 +81,8 @@ impl Connection {
 
     /// The answer, where there is one at once.
     async fn obey(&mut self, bytes: Bytes) -> Option<Bytes> {
-        let asked = proto::FollowRequest::decode(bytes).map_err(|error| format!("request is not decodable: {error}"));
+        let asked = proto::FollowRequest::decode(bytes)
+            .map_err(|error| format!("request is not decodable: {error}"));
         match asked.and_then(|asked| asked.command.ok_or_else(|| "command is missing".to_owned())) {
             Err(reason) => Some(refused(String::new(), &Refusal::Invalid(reason))),
             Ok(Command::AckToken(token)) => {
@@ -85,16 +93,28 @@ impl Connection {
                 Ok(()) => said(id, follow_response::Said::Unsubscribed(true)),
                 Err(refusal) => refused(id, &refusal),
             }),
-            Ok(Command::Subscribe(asked)) => self.subscribe(asked).await.err().map(|(id, refusal)| refused(id, &refusal)),
+            Ok(Command::Subscribe(asked)) => self
+                .subscribe(asked)
+                .await
+                .err()
+                .map(|(id, refusal)| refused(id, &refusal)),
         }
     }
 
     async fn subscribe(&mut self, asked: proto::FollowSubscribe) -> Result<(), (String, Refusal)> {
         let proto::FollowSubscribe { id, request, acks } = asked;
         let id = self.session.admit(Some(id).filter(|id| !id.is_empty()))?;
-        match self.streams.open(self.tenant.clone(), request.unwrap_or_default()).await {
+        match self
+            .streams
+            .open(self.tenant.clone(), request.unwrap_or_default())
+            .await
+        {
             Ok(stream) => {
-                self.session.open(id, acks, stream.messages(self.streams.drain.clone()).boxed());
+                self.session.open(
+                    id,
+                    acks,
+                    stream.messages(self.streams.drain.clone()).boxed(),
+                );
                 Ok(())
             }
             Err(refusal) => Err((id, refusal)),
@@ -118,5 +138,11 @@ fn refused(id: String, refusal: &Refusal) -> Bytes {
 }
 
 fn said(id: String, said: follow_response::Said) -> Bytes {
-    Bytes::from(proto::FollowResponse { id, said: Some(said) }.encode_to_vec())
+    Bytes::from(
+        proto::FollowResponse {
+            id,
+            said: Some(said),
+        }
+        .encode_to_vec(),
+    )
 }

@@ -12,32 +12,57 @@ const ROWS_DEFAULT: u32 = 100;
 const ROWS_MAX: u32 = 10_000;
 
 pub(super) async fn list(node: &Node) -> Result<proto::ListDeadLettersResponse, Status> {
-    Ok(proto::ListDeadLettersResponse { letters: node.dead_letters().await.map_err(Refusal::Unavailable)? })
+    Ok(proto::ListDeadLettersResponse {
+        letters: node.dead_letters().await.map_err(Refusal::Unavailable)?,
+    })
 }
 
-pub(super) async fn get(node: &Node, request: proto::GetDeadLetterRequest) -> Result<proto::GetDeadLetterResponse, Status> {
+pub(super) async fn get(
+    node: &Node,
+    request: proto::GetDeadLetterRequest,
+) -> Result<proto::GetDeadLetterResponse, Status> {
     let limit = match request.limit {
         0 => ROWS_DEFAULT,
         limit if limit <= ROWS_MAX => limit,
-        limit => return Err(Refusal::Invalid(format!("limit: {limit} is more than {ROWS_MAX}")).into()),
+        limit => {
+            return Err(Refusal::Invalid(format!("limit: {limit} is more than {ROWS_MAX}")).into());
+        }
     };
-    let found = node.dead_letter(&request.name).await.map_err(Refusal::Unavailable)?;
-    let (letter, rows) = found.ok_or_else(|| Status::not_found(format!("name: there is no letter {}", request.name)))?;
+    let found = node
+        .dead_letter(&request.name)
+        .await
+        .map_err(Refusal::Unavailable)?;
+    let (letter, rows) = found
+        .ok_or_else(|| Status::not_found(format!("name: there is no letter {}", request.name)))?;
     let rows = shown(&rows, usize::try_from(limit).unwrap_or(usize::MAX));
-    Ok(proto::GetDeadLetterResponse { letter: Some(letter), rows })
+    Ok(proto::GetDeadLetterResponse {
+        letter: Some(letter),
+        rows,
+    })
 }
 
-pub(super) async fn purge(node: &Node, names: Vec<String>) -> Result<proto::PurgeDeadLettersResponse, Status> {
+pub(super) async fn purge(
+    node: &Node,
+    names: Vec<String>,
+) -> Result<proto::PurgeDeadLettersResponse, Status> {
     if names.is_empty() {
         return Err(Refusal::Invalid("names: at least one, or * for all".to_owned()).into());
     }
-    Ok(proto::PurgeDeadLettersResponse { purged: node.purge_dead_letters(names).await.map_err(Refusal::Unavailable)? })
+    Ok(proto::PurgeDeadLettersResponse {
+        purged: node
+            .purge_dead_letters(names)
+            .await
+            .map_err(Refusal::Unavailable)?,
+    })
 }
 
 fn shown(rows: &Rows, limit: usize) -> Vec<proto::DeadLetterRow> {
     let of_block = rows.blocks.iter().flat_map(|(first, batch)| {
         let tenant = batch.tenant().as_str();
-        batch.rows().zip(first.0..).map(move |(row, seq)| of_row(&row, seq, tenant))
+        batch
+            .rows()
+            .zip(first.0..)
+            .map(move |(row, seq)| of_row(&row, seq, tenant))
     });
     of_block.take(limit).collect()
 }
@@ -48,7 +73,12 @@ fn of_row(row: &Row<'_>, seq: u64, tenant: &str) -> proto::DeadLetterRow {
         Ok(()) => event.push('}'),
         Err(error) => (event, damage) = (String::new(), error.to_string()),
     }
-    proto::DeadLetterRow { seq, tenant: tenant.to_owned(), event, damage }
+    proto::DeadLetterRow {
+        seq,
+        tenant: tenant.to_owned(),
+        event,
+        damage,
+    }
 }
 
 #[cfg(test)]
@@ -71,7 +101,12 @@ mod tests {
             });
         }
         let blocks = vec![(Seq(7), Arc::new(batch.finish().expect("rows")))];
-        Rows { shard: ShardId(0), from_seq: Seq(7), to_seq: Seq(9), blocks }
+        Rows {
+            shard: ShardId(0),
+            from_seq: Seq(7),
+            to_seq: Seq(9),
+            blocks,
+        }
     }
 
     #[test]

@@ -19,9 +19,16 @@ const UNDER_WAY: usize = 8;
 
 pub(super) fn routes(context: &Context) -> Router {
     let (one, many, other) = (context.clone(), context.clone(), context.clone());
-    unary("/watershed.v1.IngestService/Publish", move |request| publish(one.clone(), request))
-        .merge(streaming("/watershed.v1.IngestService/PublishStream", move |requests| stream(many.clone(), requests)))
-        .merge(unary("/watershed.v1.IngestService/Send", move |request| send(other.clone(), request)))
+    unary("/watershed.v1.IngestService/Publish", move |request| {
+        publish(one.clone(), request)
+    })
+    .merge(streaming(
+        "/watershed.v1.IngestService/PublishStream",
+        move |requests| stream(many.clone(), requests),
+    ))
+    .merge(unary("/watershed.v1.IngestService/Send", move |request| {
+        send(other.clone(), request)
+    }))
 }
 
 async fn publish(context: Context, request: Request<Bytes>) -> Result<Bytes, Status> {
@@ -32,7 +39,10 @@ async fn publish(context: Context, request: Request<Bytes>) -> Result<Bytes, Sta
 
 async fn native(context: &Context, message: Bytes, tenant: TenantId) -> Result<Counts, Refusal> {
     let permit = admission::admit(&context.intake, &context.drain, &tenant, message.len())?;
-    context.intake.native(batch_of(&message)?, tenant, permit).await
+    context
+        .intake
+        .native(batch_of(&message)?, tenant, permit)
+        .await
 }
 
 /// Answers in the order of the requests. Ends with the requests, or when one of them cannot be read.
@@ -48,7 +58,11 @@ async fn stream(
             Ok(Bytes::from(ack(number as u64, outcome).encode_to_vec()))
         }
     };
-    Ok(requests.into_inner().enumerate().map(answer).buffered(UNDER_WAY))
+    Ok(requests
+        .into_inner()
+        .enumerate()
+        .map(answer)
+        .buffered(UNDER_WAY))
 }
 
 fn ack(number: u64, outcome: Result<Counts, Refusal>) -> proto::PublishAck {
@@ -57,7 +71,10 @@ fn ack(number: u64, outcome: Result<Counts, Refusal>) -> proto::PublishAck {
         Ok(counts) => Outcome::Done(response(&counts)),
         Err(refusal) => Outcome::Refused(refusal.to_proto()),
     };
-    proto::PublishAck { number, outcome: Some(outcome) }
+    proto::PublishAck {
+        number,
+        outcome: Some(outcome),
+    }
 }
 
 async fn send(context: Context, request: Request<Bytes>) -> Result<Bytes, Status> {
@@ -65,7 +82,8 @@ async fn send(context: Context, request: Request<Bytes>) -> Result<Bytes, Status
     let message = request.into_inner();
     let permit = admission::admit(&context.intake, &context.drain, &tenant, message.len())?;
     let undecodable = |error| Refusal::Invalid(format!("request is not decodable: {error}"));
-    let proto::SendRequest { path, body } = proto::SendRequest::decode(message).map_err(undecodable)?;
+    let proto::SendRequest { path, body } =
+        proto::SendRequest::decode(message).map_err(undecodable)?;
     let unknown = || Refusal::Invalid(format!("path: `{path}` is no endpoint of a source"));
     let found = registry::by_path(&path).ok_or_else(unknown)?;
     let counts = context.intake.source(found, body, tenant, permit).await?;
@@ -73,13 +91,24 @@ async fn send(context: Context, request: Request<Bytes>) -> Result<Bytes, Status
 }
 
 fn response(Counts { accepted, rejects }: &Counts) -> proto::PublishResponse {
-    let reasons = rejects.first.iter().map(|reject| format!("event {}: {}: {}", reject.index, reject.field, reject.reason));
-    proto::PublishResponse { accepted: *accepted, rejected: rejects.count, reasons: reasons.collect() }
+    let reasons = rejects.first.iter().map(|reject| {
+        format!(
+            "event {}: {}: {}",
+            reject.index, reject.field, reject.reason
+        )
+    });
+    proto::PublishResponse {
+        accepted: *accepted,
+        rejected: rejects.count,
+        reasons: reasons.collect(),
+    }
 }
 
 /// Field 1 of the request, as it stands.
 fn batch_of(message: &Bytes) -> Result<Bytes, Refusal> {
-    let malformed = |error: watershed_schema::wire::Malformed| Refusal::Invalid(format!("request is not decodable: {error}"));
+    let malformed = |error: watershed_schema::wire::Malformed| {
+        Refusal::Invalid(format!("request is not decodable: {error}"))
+    };
     let mut fields = Fields::new(message);
     while let Some((field, raw)) = fields.next_field().map_err(malformed)? {
         if let (1, Raw::Bytes(batch)) = (field, raw) {

@@ -24,7 +24,10 @@ impl From<QueryError> for Refusal {
         let reason = error.to_string();
         match error.kind() {
             ErrorKind::InvalidArgument => Self::Invalid(reason),
-            ErrorKind::ResourceExhausted => Self::Overloaded { reason, retry_after: TOO_BIG_RETRY },
+            ErrorKind::ResourceExhausted => Self::Overloaded {
+                reason,
+                retry_after: TOO_BIG_RETRY,
+            },
             ErrorKind::DeadlineExceeded => Self::Deadline(reason),
             ErrorKind::Unavailable => Self::Unavailable(reason),
             ErrorKind::Internal => Self::Internal(reason),
@@ -40,17 +43,29 @@ pub(super) fn status(error: QueryError) -> Status {
 impl QueryService for Query {
     type SqlStream = BoxStream<'static, Result<proto::SqlResponse, Status>>;
 
-    async fn sql(&self, request: Request<proto::SqlRequest>) -> Result<Response<Self::SqlStream>, Status> {
+    async fn sql(
+        &self,
+        request: Request<proto::SqlRequest>,
+    ) -> Result<Response<Self::SqlStream>, Status> {
         let tenant = tenant::of(&request.metadata().clone().into_headers())?;
         let asked = request.into_inner();
-        let deadline = (asked.deadline_ms > 0).then(|| Duration::from_millis(u64::from(asked.deadline_ms)));
-        let rows = self.0.engine.sql(&tenant, &asked.sql, deadline).await.map_err(status)?;
+        let deadline =
+            (asked.deadline_ms > 0).then(|| Duration::from_millis(u64::from(asked.deadline_ms)));
+        let rows = self
+            .0
+            .engine
+            .sql(&tenant, &asked.sql, deadline)
+            .await
+            .map_err(status)?;
         Ok(Response::new(ipc(rows)?))
     }
 
     type LiveStream = BoxStream<'static, Result<proto::LiveResponse, Status>>;
 
-    async fn live(&self, request: Request<proto::LiveRequest>) -> Result<Response<Self::LiveStream>, Status> {
+    async fn live(
+        &self,
+        request: Request<proto::LiveRequest>,
+    ) -> Result<Response<Self::LiveStream>, Status> {
         let tenant = tenant::of(&request.metadata().clone().into_headers())?;
         let asked = request.into_inner();
         let streams = &self.0.streams;
@@ -58,25 +73,46 @@ impl QueryService for Query {
         Ok(Response::new(live::ipc(live, streams.drain.clone())?))
     }
 
-    async fn get_trace(&self, request: Request<proto::GetTraceRequest>) -> Result<Response<proto::GetTraceResponse>, Status> {
+    async fn get_trace(
+        &self,
+        request: Request<proto::GetTraceRequest>,
+    ) -> Result<Response<proto::GetTraceResponse>, Status> {
         let tenant = tenant::of(&request.metadata().clone().into_headers())?;
         let trace_id = required("trace_id", request.into_inner().trace_id)?;
-        let events = self.0.engine.trace(&tenant, &trace_id.to_ascii_lowercase()).await.map_err(status)?;
+        let events = self
+            .0
+            .engine
+            .trace(&tenant, &trace_id.to_ascii_lowercase())
+            .await
+            .map_err(status)?;
         Ok(Response::new(proto::GetTraceResponse { events }))
     }
 
-    async fn get_session(&self, request: Request<proto::GetSessionRequest>) -> Result<Response<proto::GetTraceResponse>, Status> {
+    async fn get_session(
+        &self,
+        request: Request<proto::GetSessionRequest>,
+    ) -> Result<Response<proto::GetTraceResponse>, Status> {
         let tenant = tenant::of(&request.metadata().clone().into_headers())?;
         let session_id = required("session_id", request.into_inner().session_id)?;
-        let events = self.0.engine.session(&tenant, &session_id).await.map_err(status)?;
+        let events = self
+            .0
+            .engine
+            .session(&tenant, &session_id)
+            .await
+            .map_err(status)?;
         Ok(Response::new(proto::GetTraceResponse { events }))
     }
 
-    async fn status(&self, _: Request<proto::StatusRequest>) -> Result<Response<proto::StatusResponse>, Status> {
+    async fn status(
+        &self,
+        _: Request<proto::StatusRequest>,
+    ) -> Result<Response<proto::StatusResponse>, Status> {
         let shards = self.0.node.replicas().iter().map(shard_status).collect();
         let (me, leader) = self.0.node.me_and_committer();
         let (backlog, failing) = (self.0.node.backlog(), self.0.node.backlog().failing());
-        let failing_for = failing.as_ref().map_or(Duration::ZERO, |failing| failing.since.elapsed());
+        let failing_for = failing
+            .as_ref()
+            .map_or(Duration::ZERO, |failing| failing.since.elapsed());
         let response = proto::StatusResponse {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             shards,
@@ -109,12 +145,17 @@ fn shard_status(replica: &watershed_actors::Replica) -> proto::ShardStatus {
 }
 
 fn required(field: &str, value: String) -> Result<String, Refusal> {
-    if value.is_empty() { Err(Refusal::Invalid(format!("{field} is missing"))) } else { Ok(value) }
+    if value.is_empty() {
+        Err(Refusal::Invalid(format!("{field} is missing")))
+    } else {
+        Ok(value)
+    }
 }
 
 /// An IPC stream in pieces: the schema with the first, each batch as it comes, the end marker last.
 fn ipc(rows: Rows) -> Result<BoxStream<'static, Result<proto::SqlResponse, Status>>, Status> {
-    let internal = |error: arrow::error::ArrowError| Status::from(Refusal::Internal(error.to_string()));
+    let internal =
+        |error: arrow::error::ArrowError| Status::from(Refusal::Internal(error.to_string()));
     let mut writer = StreamWriter::try_new(Vec::new(), &rows.schema).map_err(internal)?;
     let head = piece(&mut writer);
     let state = Some((writer, rows.batches));
@@ -134,7 +175,9 @@ fn ipc(rows: Rows) -> Result<BoxStream<'static, Result<proto::SqlResponse, Statu
 }
 
 fn piece(writer: &mut StreamWriter<Vec<u8>>) -> proto::SqlResponse {
-    proto::SqlResponse { arrow_ipc: written(writer) }
+    proto::SqlResponse {
+        arrow_ipc: written(writer),
+    }
 }
 
 /// What was written since the last time.

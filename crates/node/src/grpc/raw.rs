@@ -10,7 +10,9 @@ use bytes::{Buf as _, BufMut as _, Bytes};
 use futures::Stream;
 use futures::future::BoxFuture;
 use http::HeaderValue;
-use tonic::codec::{BufferSettings, Codec, CompressionEncoding, DecodeBuf, Decoder, EncodeBuf, Encoder};
+use tonic::codec::{
+    BufferSettings, Codec, CompressionEncoding, DecodeBuf, Decoder, EncodeBuf, Encoder,
+};
 use tonic::server::{Grpc, ServerStreamingService, StreamingService, UnaryService};
 use tonic::{Code, Request, Response, Status, Streaming as Incoming};
 use tower::service_fn;
@@ -82,10 +84,15 @@ fn grpc() -> Grpc<Raw> {
 fn blame<B>(mut response: http::Response<B>) -> http::Response<B> {
     const TOO_BIG: [Code; 2] = [Code::ResourceExhausted, Code::OutOfRange];
     let headers = response.headers_mut();
-    let code = headers.get(Status::GRPC_STATUS).map(|code| Code::from_bytes(code.as_bytes()));
+    let code = headers
+        .get(Status::GRPC_STATUS)
+        .map(|code| Code::from_bytes(code.as_bytes()));
     let is_ours = headers.contains_key("grpc-status-details-bin");
     if code.is_some_and(|code| TOO_BIG.contains(&code)) && !is_ours {
-        headers.insert(Status::GRPC_STATUS, HeaderValue::from(Code::InvalidArgument as i32));
+        headers.insert(
+            Status::GRPC_STATUS,
+            HeaderValue::from(Code::InvalidArgument as i32),
+        );
     }
     response
 }
@@ -146,7 +153,13 @@ where
 {
     let service = service_fn(move |request: http::Request<Body>| {
         let handler = handler.clone();
-        async move { Ok::<_, Infallible>(grpc().server_streaming(Streaming(handler, PhantomData), request).await) }
+        async move {
+            Ok::<_, Infallible>(
+                grpc()
+                    .server_streaming(Streaming(handler, PhantomData), request)
+                    .await,
+            )
+        }
     });
     Router::new().route_service(path, service)
 }
@@ -178,7 +191,13 @@ where
 {
     let service = service_fn(move |request: http::Request<Body>| {
         let handler = handler.clone();
-        async move { Ok::<_, Infallible>(grpc().streaming(Duplex(handler, PhantomData), request).await) }
+        async move {
+            Ok::<_, Infallible>(
+                grpc()
+                    .streaming(Duplex(handler, PhantomData), request)
+                    .await,
+            )
+        }
     });
     Router::new().route_service(path, service)
 }

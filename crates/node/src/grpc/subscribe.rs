@@ -15,7 +15,9 @@ use crate::tenant;
 
 pub(super) fn routes(context: &Context) -> Router {
     let streams = context.streams.clone();
-    server_streaming("/watershed.v1.SubscribeService/Subscribe", move |request| follow(streams.clone(), request))
+    server_streaming("/watershed.v1.SubscribeService/Subscribe", move |request| {
+        follow(streams.clone(), request)
+    })
 }
 
 async fn follow(
@@ -27,5 +29,7 @@ async fn follow(
     let asked = proto::SubscribeRequest::decode(request.into_inner())
         .map_err(|error| Refusal::Invalid(format!("request is not decodable: {error}")))?;
     let stream = streams.open(tenant, asked).await?;
-    Ok(stream.messages(streams.drain).map(|told| told.map(|message| message.to_proto()).map_err(Status::from)))
+    Ok(stream
+        .messages(streams.drain)
+        .map(|told| told.map(|message| message.to_proto()).map_err(Status::from)))
 }

@@ -30,17 +30,36 @@ pub(super) fn routes() -> Router<Context> {
         post(move |State(context): State<Context>, request: Request| asked(context, request, of))
     };
     Router::new()
-        .route("/v1/analytics/track", ask(|text| question(text, Question::Track)))
-        .route("/v1/analytics/funnel", ask(|text| question(text, Question::Funnel)))
-        .route("/v1/analytics/cohort", ask(|text| question(text, Question::Cohort)))
-        .route("/v1/analytics/ratio", ask(|text| question(text, Question::Ratio)))
+        .route(
+            "/v1/analytics/track",
+            ask(|text| question(text, Question::Track)),
+        )
+        .route(
+            "/v1/analytics/funnel",
+            ask(|text| question(text, Question::Funnel)),
+        )
+        .route(
+            "/v1/analytics/cohort",
+            ask(|text| question(text, Question::Cohort)),
+        )
+        .route(
+            "/v1/analytics/ratio",
+            ask(|text| question(text, Question::Ratio)),
+        )
 }
 
-fn question<Q: DeserializeOwned>(text: &[u8], of: impl FnOnce(Q) -> Question) -> serde_json::Result<Question> {
+fn question<Q: DeserializeOwned>(
+    text: &[u8],
+    of: impl FnOnce(Q) -> Question,
+) -> serde_json::Result<Question> {
     serde_json::from_slice(text).map(of)
 }
 
-async fn asked(context: Context, request: Request, of: fn(&[u8]) -> serde_json::Result<Question>) -> Response {
+async fn asked(
+    context: Context,
+    request: Request,
+    of: fn(&[u8]) -> serde_json::Result<Question>,
+) -> Response {
     let is_watched = accepts_events(request.headers());
     match read(request, of).await {
         Err(refusal) => answer::refusal_json(&refusal),
@@ -59,10 +78,17 @@ async fn asked(context: Context, request: Request, of: fn(&[u8]) -> serde_json::
 }
 
 fn accepts_events(headers: &HeaderMap) -> bool {
-    headers.get_all(ACCEPT).iter().filter_map(|value| value.to_str().ok()).any(|kinds| kinds.contains(EVENTS))
+    headers
+        .get_all(ACCEPT)
+        .iter()
+        .filter_map(|value| value.to_str().ok())
+        .any(|kinds| kinds.contains(EVENTS))
 }
 
-async fn read(request: Request, of: fn(&[u8]) -> serde_json::Result<Question>) -> Result<(TenantId, Question), Refusal> {
+async fn read(
+    request: Request,
+    of: fn(&[u8]) -> serde_json::Result<Question>,
+) -> Result<(TenantId, Question), Refusal> {
     let (parts, body) = request.into_parts();
     let tenant = tenant::of(&parts.headers)?;
     let body = body::plain(&parts.headers, body, BODY_BYTES_MAX).await?;
@@ -71,14 +97,24 @@ async fn read(request: Request, of: fn(&[u8]) -> serde_json::Result<Question>) -
 }
 
 fn event(said: Result<&Said, &Refusal>) -> Event {
-    let spelled = said.map_err(Clone::clone).and_then(|said| Ok((word(said), spelled(said)?)));
-    let (word, data) =
-        spelled.unwrap_or_else(|refusal| ("error", json!({ "code": refusal.code() as i32, "message": refusal.to_string() })));
+    let spelled = said
+        .map_err(Clone::clone)
+        .and_then(|said| Ok((word(said), spelled(said)?)));
+    let (word, data) = spelled.unwrap_or_else(|refusal| {
+        (
+            "error",
+            json!({ "code": refusal.code() as i32, "message": refusal.to_string() }),
+        )
+    });
     Event::default().event(word).data(data.to_string())
 }
 
 fn word(said: &Said) -> &'static str {
-    if matches!(said, Said::Progress(_)) { "progress" } else { "answer" }
+    if matches!(said, Said::Progress(_)) {
+        "progress"
+    } else {
+        "answer"
+    }
 }
 
 fn spelled(said: &Said) -> Result<Value, Refusal> {

@@ -29,7 +29,8 @@ pub(super) fn routes() -> Router<Context> {
 
 async fn export(context: Context, signal: Signal, request: Request) -> Response {
     let Some(encoding) = encoding_of(request.headers()) else {
-        let refusal = Refusal::Invalid(format!("header content-type: must be {PROTOBUF} or {JSON}"));
+        let refusal =
+            Refusal::Invalid(format!("header content-type: must be {PROTOBUF} or {JSON}"));
         ingest::refused(ingest::word(signal), &refusal);
         return (StatusCode::UNSUPPORTED_MEDIA_TYPE, refusal.to_string()).into_response();
     };
@@ -50,7 +51,11 @@ fn encoding_of(headers: &HeaderMap) -> Option<Encoding> {
 
 /// Admission by the declared length comes first, so that a flood is refused before it is read; what is unfolded then counts
 /// as it is.
-async fn take(context: &Context, (signal, encoding): (Signal, Encoding), request: Request) -> Result<Accepted, Refusal> {
+async fn take(
+    context: &Context,
+    (signal, encoding): (Signal, Encoding),
+    request: Request,
+) -> Result<Accepted, Refusal> {
     let counted = |refusal: Refusal| {
         ingest::refused(ingest::word(signal), &refusal);
         refusal
@@ -58,10 +63,18 @@ async fn take(context: &Context, (signal, encoding): (Signal, Encoding), request
     let (parts, body) = request.into_parts();
     let tenant = tenant::of(&parts.headers).map_err(counted)?;
     let declared = body::declared(&parts.headers).unwrap_or(MESSAGE_BYTES_MAX);
-    let mut permit = admission::admit(&context.intake, &context.drain, &tenant, declared).map_err(counted)?;
-    let plain = body::plain(&parts.headers, body, MESSAGE_BYTES_MAX).await.map_err(counted)?;
-    permit.grow_to(plain.len()).map_err(|busy| counted(busy.into()))?;
-    context.intake.otlp((signal, encoding), plain, tenant, permit).await
+    let mut permit =
+        admission::admit(&context.intake, &context.drain, &tenant, declared).map_err(counted)?;
+    let plain = body::plain(&parts.headers, body, MESSAGE_BYTES_MAX)
+        .await
+        .map_err(counted)?;
+    permit
+        .grow_to(plain.len())
+        .map_err(|busy| counted(busy.into()))?;
+    context
+        .intake
+        .otlp((signal, encoding), plain, tenant, permit)
+        .await
 }
 
 fn answer((signal, encoding): (Signal, Encoding), accepted: &Accepted) -> Response {
@@ -72,7 +85,10 @@ fn answer((signal, encoding): (Signal, Encoding), accepted: &Accepted) -> Respon
             let partial = response.partial_success.map(|partial| {
                 serde_json::json!({ "errorMessage": partial.error_message, rejected: partial.rejected_spans.to_string() })
             });
-            let json = partial.map_or_else(|| serde_json::json!({}), |partial| serde_json::json!({ "partialSuccess": partial }));
+            let json = partial.map_or_else(
+                || serde_json::json!({}),
+                |partial| serde_json::json!({ "partialSuccess": partial }),
+            );
             answer::json(StatusCode::OK, &json)
         }
     }
@@ -91,7 +107,11 @@ fn refuse(encoding: Encoding, refusal: &Refusal) -> Response {
     match encoding {
         Encoding::Protobuf => {
             let (code, message) = (refusal.code() as i32, refusal.to_string());
-            let status = tonic_types::Status { code, message, details: Vec::new() };
+            let status = tonic_types::Status {
+                code,
+                message,
+                details: Vec::new(),
+            };
             answer::refusal(refusal, PROTOBUF, status.encode_to_vec())
         }
         Encoding::Json => answer::refusal_json(refusal),

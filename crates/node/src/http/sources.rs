@@ -18,20 +18,41 @@ use crate::{admission, refusal::Refusal, tenant};
 
 pub(super) fn routes() -> Router<Context> {
     let script = Router::new().route("/snippet.js", get(script));
-    registry::ALL.iter().filter(|source| source.face != Face::Otlp).map(routes_of).fold(script, Router::merge)
+    registry::ALL
+        .iter()
+        .filter(|source| source.face != Face::Otlp)
+        .map(routes_of)
+        .fold(script, Router::merge)
 }
 
 /// For pages of any origin; an hour is how long a fixed one takes to be everywhere.
 async fn script() -> Response {
-    let mut response = answer::respond(StatusCode::OK, "text/javascript; charset=utf-8", snippet::SCRIPT);
-    response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("public, max-age=3600"));
+    let mut response = answer::respond(
+        StatusCode::OK,
+        "text/javascript; charset=utf-8",
+        snippet::SCRIPT,
+    );
+    response.headers_mut().insert(
+        CACHE_CONTROL,
+        HeaderValue::from_static("public, max-age=3600"),
+    );
     response
 }
 
 fn routes_of(source: &'static Source) -> Router<Context> {
-    let path = |endpoint| post(move |State(context), request| receive(context, source, endpoint, request));
-    let routes = source.endpoints.iter().fold(Router::new(), |routes, endpoint| routes.route(endpoint.path, path(endpoint)));
-    if source.face.is_open_to_browsers() { routes.layer(any_origin()) } else { routes }
+    let path =
+        |endpoint| post(move |State(context), request| receive(context, source, endpoint, request));
+    let routes = source
+        .endpoints
+        .iter()
+        .fold(Router::new(), |routes, endpoint| {
+            routes.route(endpoint.path, path(endpoint))
+        });
+    if source.face.is_open_to_browsers() {
+        routes.layer(any_origin())
+    } else {
+        routes
+    }
 }
 
 /// `sendBeacon` sends with credentials, to which `*` is no answer; there are none that we would look at.
@@ -43,7 +64,12 @@ fn any_origin() -> CorsLayer {
         .allow_credentials(true)
 }
 
-async fn receive(context: Context, source: &'static Source, endpoint: &'static Endpoint, request: Request) -> Response {
+async fn receive(
+    context: Context,
+    source: &'static Source,
+    endpoint: &'static Endpoint,
+    request: Request,
+) -> Response {
     match take(&context, source, endpoint, request).await {
         Ok(counts) => answer::json(StatusCode::OK, &said(source.face, &counts)),
         Err(refusal) if source.face == Face::Segment => {
@@ -69,10 +95,18 @@ async fn take(
     let (parts, body) = request.into_parts();
     let tenant = tenant::of(&parts.headers).map_err(counted)?;
     let declared = body::declared(&parts.headers).unwrap_or(endpoint.bytes_max);
-    let mut permit = admission::admit(&context.intake, &context.drain, &tenant, declared).map_err(counted)?;
-    let plain = body::plain(&parts.headers, body, endpoint.bytes_max).await.map_err(counted)?;
-    permit.grow_to(plain.len()).map_err(|busy| counted(busy.into()))?;
-    context.intake.source((source, endpoint), plain, tenant, permit).await
+    let mut permit =
+        admission::admit(&context.intake, &context.drain, &tenant, declared).map_err(counted)?;
+    let plain = body::plain(&parts.headers, body, endpoint.bytes_max)
+        .await
+        .map_err(counted)?;
+    permit
+        .grow_to(plain.len())
+        .map_err(|busy| counted(busy.into()))?;
+    context
+        .intake
+        .source((source, endpoint), plain, tenant, permit)
+        .await
 }
 
 /// Segment's libraries look for `success`; for the rest it is how many are durable, and what was not taken.

@@ -50,11 +50,22 @@ pub(super) fn routes() -> Router<Context> {
 async fn sql(State(context): State<Context>, request: Request) -> Response {
     let rows = async {
         let (tenant, question) = read(request).await?;
-        let rows = context.engine.sql_with(&tenant, (&question.sql, &params(&question.params)?), question.deadline()).await?;
+        let rows = context
+            .engine
+            .sql_with(
+                &tenant,
+                (&question.sql, &params(&question.params)?),
+                question.deadline(),
+            )
+            .await?;
         Ok::<_, Refusal>((Writer::new(question.format, &rows.schema)?, rows))
     };
     match rows.await {
-        Ok((writer, rows)) => answer::respond(StatusCode::OK, writer.content_type(), Body::from_stream(pieces(writer, rows))),
+        Ok((writer, rows)) => answer::respond(
+            StatusCode::OK,
+            writer.content_type(),
+            Body::from_stream(pieces(writer, rows)),
+        ),
         Err(refusal) => answer::refusal_json(&refusal),
     }
 }
@@ -69,7 +80,11 @@ async fn read(request: Request) -> Result<(TenantId, Question), Refusal> {
     let (parts, body) = request.into_parts();
     let tenant = tenant::of(&parts.headers)?;
     let body = body::plain(&parts.headers, body, BODY_BYTES_MAX).await?;
-    Ok((tenant, serde_json::from_slice(&body).map_err(|error| Refusal::Invalid(format!("body: {error}")))?))
+    Ok((
+        tenant,
+        serde_json::from_slice(&body)
+            .map_err(|error| Refusal::Invalid(format!("body: {error}")))?,
+    ))
 }
 
 fn params(values: &[Value]) -> Result<Vec<Param>, Refusal> {
@@ -79,12 +94,15 @@ fn params(values: &[Value]) -> Result<Vec<Param>, Refusal> {
         Value::String(text) => Ok(Param::Text(text.clone())),
         Value::Number(number) => {
             let whole = number.as_i64().map(Param::Int);
-            let wrong = || Refusal::Invalid(format!("params[{index}]: {number} is no number that fits"));
-            whole.or_else(|| number.as_f64().map(Param::Float)).ok_or_else(wrong)
+            let wrong =
+                || Refusal::Invalid(format!("params[{index}]: {number} is no number that fits"));
+            whole
+                .or_else(|| number.as_f64().map(Param::Float))
+                .ok_or_else(wrong)
         }
-        Value::Array(_) | Value::Object(_) => {
-            Err(Refusal::Invalid(format!("params[{index}]: a text, a number, true, false or null is wanted")))
-        }
+        Value::Array(_) | Value::Object(_) => Err(Refusal::Invalid(format!(
+            "params[{index}]: a text, a number, true, false or null is wanted"
+        ))),
     };
     values.iter().enumerate().map(param).collect()
 }

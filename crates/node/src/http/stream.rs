@@ -25,7 +25,9 @@ const COMMAND_BYTES_MAX: usize = 512 << 10;
 
 pub(super) fn routes() -> Router<Context> {
     let any_origin = CorsLayer::new().allow_origin(Any).allow_headers(Any);
-    Router::new().route("/v1/stream", get(stream)).layer(any_origin)
+    Router::new()
+        .route("/v1/stream", get(stream))
+        .layer(any_origin)
 }
 
 async fn stream(
@@ -35,25 +37,33 @@ async fn stream(
     upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
 ) -> Response {
     let query = commands::Query::parse(query.as_deref().unwrap_or_default());
-    let opened = async { query.and_then(|query| Ok((owner(&headers, query.tenant.as_deref())?, query))) };
+    let opened =
+        async { query.and_then(|query| Ok((owner(&headers, query.tenant.as_deref())?, query))) };
     match (opened.await, upgrade) {
         (Err(refusal), _) => answer::refusal_json(&refusal),
         (Ok((_, query)), Ok(_)) if query.is_live() => {
-            let reason = "sql: over a WebSocket it stands in the message `subscribe`, not in the address";
+            let reason =
+                "sql: over a WebSocket it stands in the message `subscribe`, not in the address";
             answer::refusal_json(&Refusal::Invalid(reason.to_owned()))
         }
         (Ok((tenant, _)), Ok(upgrade)) => {
             let streams = context.streams;
-            upgrade.max_message_size(COMMAND_BYTES_MAX).on_upgrade(move |socket| socket::run(socket, streams, tenant))
+            upgrade
+                .max_message_size(COMMAND_BYTES_MAX)
+                .on_upgrade(move |socket| socket::run(socket, streams, tenant))
         }
         (Ok(_), Err(rejection)) if headers.contains_key(UPGRADE) => rejection.into_response(),
-        (Ok((tenant, query)), Err(_no_upgrade)) => events::respond(context.streams, tenant, query, &headers).await,
+        (Ok((tenant, query)), Err(_no_upgrade)) => {
+            events::respond(context.streams, tenant, query, &headers).await
+        }
     }
 }
 
 /// A page can give neither a WebSocket nor an `EventSource` a header: it may name the tenant in the address.
 fn owner(headers: &HeaderMap, named: Option<&str>) -> Result<TenantId, Refusal> {
-    let Some(name) = named else { return tenant::of(headers) };
+    let Some(name) = named else {
+        return tenant::of(headers);
+    };
     let bad = |error: &dyn std::fmt::Display| Refusal::Invalid(format!("tenant: {error}"));
     let value = HeaderValue::from_str(name).map_err(|error| bad(&error))?;
     tenant::of(&HeaderMap::from_iter([(tenant::NAME, value)])).map_err(|error| bad(&error))

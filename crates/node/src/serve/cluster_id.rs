@@ -9,12 +9,18 @@ use uuid::Uuid;
 /// A new name, or the one that the folder had before there were identities of nodes.
 pub(crate) fn draw(folder: &Path) -> String {
     let before = std::fs::read_to_string(folder.join("cluster.id"));
-    before.map_or_else(|_none| Uuid::new_v4().to_string(), |text| text.trim().to_owned())
+    before.map_or_else(
+        |_none| Uuid::new_v4().to_string(),
+        |text| text.trim().to_owned(),
+    )
 }
 
 /// As it stands in resume tokens.
 pub(crate) fn number(cluster_id: &str) -> anyhow::Result<u128> {
-    Ok(cluster_id.parse::<Uuid>().with_context(|| format!("cluster id {cluster_id}"))?.as_u128())
+    Ok(cluster_id
+        .parse::<Uuid>()
+        .with_context(|| format!("cluster id {cluster_id}"))?
+        .as_u128())
 }
 
 /// All of it or nothing, and on disk when it returns.

@@ -11,9 +11,15 @@ use watershed_schema::TenantId;
 pub(super) fn lock(folder: &Path) -> anyhow::Result<File> {
     std::fs::create_dir_all(folder).with_context(|| format!("data_dir {}", folder.display()))?;
     let path = folder.join("lock");
-    let file = OpenOptions::new().create(true).truncate(false).write(true).open(&path);
+    let file = OpenOptions::new()
+        .create(true)
+        .truncate(false)
+        .write(true)
+        .open(&path);
     let file = file.with_context(|| format!("data_dir {}", folder.display()))?;
-    file.try_lock().map_err(|_held| anyhow::anyhow!("data_dir {}: another process uses it", folder.display()))?;
+    file.try_lock().map_err(|_held| {
+        anyhow::anyhow!("data_dir {}: another process uses it", folder.display())
+    })?;
     Ok(file)
 }
 
@@ -22,8 +28,15 @@ pub(super) fn shards(folder: &Path, wanted: u16) -> anyhow::Result<u16> {
     let path = folder.join("shards.count");
     match std::fs::read_to_string(&path) {
         Ok(text) => {
-            let made = text.trim().parse().with_context(|| path.display().to_string())?;
-            anyhow::ensure!(made == wanted, "shards: {} was made with {made}, the settings say {wanted}", folder.display());
+            let made = text
+                .trim()
+                .parse()
+                .with_context(|| path.display().to_string())?;
+            anyhow::ensure!(
+                made == wanted,
+                "shards: {} was made with {made}, the settings say {wanted}",
+                folder.display()
+            );
             Ok(made)
         }
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
@@ -44,7 +57,10 @@ pub(super) fn spread(folder: &Path, wanted: Vec<TenantId>) -> anyhow::Result<Vec
         tracing::info!(%tenant, "stays spread over all shards: its events are, though high_volume_tenants does not name it");
     }
     if !wanted.is_subset(&known) {
-        let lines: String = known.union(&wanted).map(|tenant| format!("{tenant}\n")).collect();
+        let lines: String = known
+            .union(&wanted)
+            .map(|tenant| format!("{tenant}\n"))
+            .collect();
         super::cluster_id::write_durably(&path, &lines)?;
     }
     Ok(known.union(&wanted).cloned().collect())
@@ -64,7 +80,10 @@ mod tests {
     use super::*;
 
     fn tenants(names: &[&str]) -> Vec<TenantId> {
-        names.iter().map(|name| TenantId::new(name).expect("a name")).collect()
+        names
+            .iter()
+            .map(|name| TenantId::new(name).expect("a name"))
+            .collect()
     }
 
     #[test]
@@ -72,7 +91,10 @@ mod tests {
         let dir = tempfile::tempdir().expect("a folder");
         let spread = |names| spread(dir.path(), tenants(names)).expect("reads and writes");
         assert_eq!(spread(&["globex", "acme"]), tenants(&["acme", "globex"]));
-        assert_eq!(spread(&["initech"]), tenants(&["acme", "globex", "initech"]));
+        assert_eq!(
+            spread(&["initech"]),
+            tenants(&["acme", "globex", "initech"])
+        );
         assert_eq!(spread(&[]), tenants(&["acme", "globex", "initech"]));
         let file = std::fs::read_to_string(dir.path().join("tenants.spread")).expect("is there");
         assert_eq!(file, "acme\nglobex\ninitech\n");
@@ -90,6 +112,9 @@ mod tests {
         let dir = tempfile::tempdir().expect("a folder");
         std::fs::write(dir.path().join("tenants.spread"), "acme\n\u{0}\n").expect("writes");
         let refused = spread(dir.path(), Vec::new()).expect_err("is malformed");
-        assert!(format!("{refused:#}").contains("tenants.spread"), "{refused:#}");
+        assert!(
+            format!("{refused:#}").contains("tenants.spread"),
+            "{refused:#}"
+        );
     }
 }

@@ -15,7 +15,10 @@ pub(super) trait Source: Send + 'static {
 }
 
 /// All of it, until the node drains; that, as any refusal, is the last.
-pub(super) fn until_drained<S: Source>(source: S, drain: Drain) -> impl Stream<Item = Result<S::Told, Refusal>> + Send + 'static {
+pub(super) fn until_drained<S: Source>(
+    source: S,
+    drain: Drain,
+) -> impl Stream<Item = Result<S::Told, Refusal>> + Send + 'static {
     // In a box: what is moved into a future lies in it twice, and there are as many as there are streams that sleep.
     stream::unfold(Some(Box::new((source, drain))), |open| async move {
         let mut open = open?;

@@ -38,29 +38,64 @@ struct Reading {
 
 impl PastTheHotTier {
     pub(super) fn new(streams: &Streams, tenant: &TenantId, filter: &Filter) -> Self {
-        let any_of = filter.lists().map(|(column, values)| (column, values.iter().cloned().collect())).collect();
+        let any_of = filter
+            .lists()
+            .map(|(column, values)| (column, values.iter().cloned().collect()))
+            .collect();
         let (engine, node) = (streams.engine.clone(), streams.node.clone());
-        Self { engine, node, tenant: tenant.clone(), any_of, reading: None }
+        Self {
+            engine,
+            node,
+            tenant: tenant.clone(),
+            any_of,
+            reading: None,
+        }
     }
 
     /// Reads `[from, to)` of a shard next. Letters first: one that is replayed in between is told as a gap, and not passed over.
-    pub(super) async fn begin(&mut self, shard: ShardId, from: Seq, to: Seq) -> Result<(), Refusal> {
-        let unreadable = |error: String| Refusal::Unavailable(format!("dead letters of shard {shard}: {error}"));
-        let lettered = Box::pin(self.node.lettered(&self.tenant, shard, (from, to))).await.map_err(unreadable)?.into();
-        let rows = ShardRows { tenant: self.tenant.clone(), shard, from, to, from_us: None };
+    pub(super) async fn begin(
+        &mut self,
+        shard: ShardId,
+        from: Seq,
+        to: Seq,
+    ) -> Result<(), Refusal> {
+        let unreadable =
+            |error: String| Refusal::Unavailable(format!("dead letters of shard {shard}: {error}"));
+        let lettered = Box::pin(self.node.lettered(&self.tenant, shard, (from, to)))
+            .await
+            .map_err(unreadable)?
+            .into();
+        let rows = ShardRows {
+            tenant: self.tenant.clone(),
+            shard,
+            from,
+            to,
+            from_us: None,
+        };
         let history = Box::pin(self.engine.history(rows, self.any_of.clone())).await?;
-        self.reading = Some(Box::new(Reading { shard, from, to, history, read: None, lettered }));
+        self.reading = Some(Box::new(Reading {
+            shard,
+            from,
+            to,
+            history,
+            read: None,
+            lettered,
+        }));
         Ok(())
     }
 
     /// Whether a shard is being read.
     pub(super) fn is_reading(&self, shard: ShardId) -> bool {
-        self.reading.as_ref().is_some_and(|reading| reading.shard == shard)
+        self.reading
+            .as_ref()
+            .is_some_and(|reading| reading.shard == shard)
     }
 
     /// The next step of what is read; `None` when the hot tier goes on. What the lake does not have, either, is a gap.
     pub(super) async fn next(&mut self) -> Result<Option<Step>, Refusal> {
-        let Some(reading) = &mut self.reading else { return Ok(None) };
+        let Some(reading) = &mut self.reading else {
+            return Ok(None);
+        };
         loop {
             if let Some(step) = reading.told() {
                 return Ok(Some(step));
@@ -73,11 +108,18 @@ impl PastTheHotTier {
                 break;
             }
         }
-        let Reading { shard, from, to, .. } = **reading;
+        let Reading {
+            shard, from, to, ..
+        } = **reading;
         self.reading = None;
         if from < to {
             tracing::warn!(%shard, %from, %to, "events are in neither tier");
-            return Ok(Some(Step::Gap { shard, from, to, reason: GapReason::Lost }));
+            return Ok(Some(Step::Gap {
+                shard,
+                from,
+                to,
+                reason: GapReason::Lost,
+            }));
         }
         Ok(None)
     }
@@ -94,12 +136,22 @@ impl Reading {
         let to = match self.lettered.front() {
             Some((begin, to)) if *begin <= from => {
                 self.from = *to;
-                return Some(Step::Gap { shard, from, to: *to, reason: GapReason::DeadLetter });
+                return Some(Step::Gap {
+                    shard,
+                    from,
+                    to: *to,
+                    reason: GapReason::DeadLetter,
+                });
             }
             Some((begin, _)) => read.to.min(*begin),
             None => read.to,
         };
         self.from = to;
-        Some(Step::Events { shard, from, to, blocks: read.blocks.clone() })
+        Some(Step::Events {
+            shard,
+            from,
+            to,
+            blocks: read.blocks.clone(),
+        })
     }
 }

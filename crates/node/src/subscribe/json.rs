@@ -40,13 +40,26 @@ impl Message {
         }
         match &self.told {
             Told::Subscribed { .. } => {}
-            Told::Gap { shard, from, to, reason } => {
+            Told::Gap {
+                shard,
+                from,
+                to,
+                reason,
+            } => {
                 let reason = reason_word(*reason);
-                add(&mut out, format_args!("\"shard\":{shard},\"from_seq\":{from},\"to_seq\":{to},\"reason\":\"{reason}\","));
+                add(
+                    &mut out,
+                    format_args!(
+                        "\"shard\":{shard},\"from_seq\":{from},\"to_seq\":{to},\"reason\":\"{reason}\","
+                    ),
+                );
             }
             Told::Events { shard, found, .. } => events(*shard, found, &mut out)?,
         }
-        add(&mut out, format_args!("\"token\":\"{}\"}}", self.token_text()));
+        add(
+            &mut out,
+            format_args!("\"token\":\"{}\"}}", self.token_text()),
+        );
         Ok(out)
     }
 }
@@ -72,11 +85,20 @@ fn reason_word(reason: GapReason) -> &'static str {
 
 fn events(shard: ShardId, found: &[Found], out: &mut String) -> Result<(), Refusal> {
     out.push_str("\"events\":[");
-    let each = found.iter().flat_map(|one| one.wanted.iter().map(move |index| (one, *index)));
+    let each = found
+        .iter()
+        .flat_map(|one| one.wanted.iter().map(move |index| (one, *index)));
     for (place, (one, index)) in each.enumerate() {
         let comma = if place > 0 { "," } else { "" };
-        add(out, format_args!("{comma}{{\"_shard\":{shard},\"_seq\":{},", one.first.0 + index as u64));
-        event_json::members(&one.batch.row(index), out).map_err(|error| Refusal::Internal(format!("row in the log: {error}")))?;
+        add(
+            out,
+            format_args!(
+                "{comma}{{\"_shard\":{shard},\"_seq\":{},",
+                one.first.0 + index as u64
+            ),
+        );
+        event_json::members(&one.batch.row(index), out)
+            .map_err(|error| Refusal::Internal(format!("row in the log: {error}")))?;
         out.push('}');
     }
     out.push_str("],");
@@ -84,5 +106,6 @@ fn events(shard: ShardId, found: &[Found], out: &mut String) -> Result<(), Refus
 }
 
 fn add(out: &mut String, what: std::fmt::Arguments<'_>) {
-    out.write_fmt(what).expect("invariant: a String takes every write");
+    out.write_fmt(what)
+        .expect("invariant: a String takes every write");
 }

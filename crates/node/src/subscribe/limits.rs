@@ -52,7 +52,10 @@ impl Limits {
 
 impl Seats {
     pub(crate) fn new(limits: Limits) -> Self {
-        Self(Arc::new(Inner { limits, taken: Mutex::default() }))
+        Self(Arc::new(Inner {
+            limits,
+            taken: Mutex::default(),
+        }))
     }
 
     pub(crate) fn limits(&self) -> &Limits {
@@ -62,23 +65,44 @@ impl Seats {
     /// Takes a place.
     pub(super) fn take(&self, tenant: &TenantId) -> Result<Seat, Refusal> {
         let mut taken = self.0.taken.lock().unwrap_or_else(PoisonError::into_inner);
-        let (all, own) = (taken.values().sum::<u32>(), taken.get(tenant).copied().unwrap_or_default());
-        let Limits { per_node, per_tenant, .. } = self.0.limits;
-        for (open, limit, whose) in [(own, per_tenant, "this tenant"), (all, per_node, "this node")] {
+        let (all, own) = (
+            taken.values().sum::<u32>(),
+            taken.get(tenant).copied().unwrap_or_default(),
+        );
+        let Limits {
+            per_node,
+            per_tenant,
+            ..
+        } = self.0.limits;
+        for (open, limit, whose) in [
+            (own, per_tenant, "this tenant"),
+            (all, per_node, "this node"),
+        ] {
             if open >= limit {
                 let reason = format!("streams: {whose} has {open} open, limit {limit}");
-                return Err(Refusal::Overloaded { reason, retry_after: RETRY_AFTER });
+                return Err(Refusal::Overloaded {
+                    reason,
+                    retry_after: RETRY_AFTER,
+                });
             }
         }
         taken.insert(tenant.clone(), own + 1);
         gauge(all + 1);
-        Ok(Seat { seats: self.clone(), tenant: tenant.clone() })
+        Ok(Seat {
+            seats: self.clone(),
+            tenant: tenant.clone(),
+        })
     }
 }
 
 impl Drop for Seat {
     fn drop(&mut self) {
-        let mut taken = self.seats.0.taken.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut taken = self
+            .seats
+            .0
+            .taken
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         match taken.get_mut(&self.tenant) {
             Some(own) if *own > 1 => *own -= 1,
             _ => drop(taken.remove(&self.tenant)),
@@ -97,13 +121,31 @@ mod tests {
 
     #[test]
     fn a_place_is_free_again() {
-        let seats = Seats::new(Limits { per_node: 3, per_tenant: 2, rate: 0, burst: 0, window_bytes: 0 });
+        let seats = Seats::new(Limits {
+            per_node: 3,
+            per_tenant: 2,
+            rate: 0,
+            burst: 0,
+            window_bytes: 0,
+        });
         let (a, b) = (TenantId::new("a").unwrap(), TenantId::new("b").unwrap());
         let first = seats.take(&a).unwrap();
         let _second = seats.take(&a).unwrap();
-        assert!(seats.take(&a).unwrap_err().to_string().contains("this tenant has 2 open, limit 2"));
+        assert!(
+            seats
+                .take(&a)
+                .unwrap_err()
+                .to_string()
+                .contains("this tenant has 2 open, limit 2")
+        );
         let _third = seats.take(&b).unwrap();
-        assert!(seats.take(&b).unwrap_err().to_string().contains("this node has 3 open, limit 3"));
+        assert!(
+            seats
+                .take(&b)
+                .unwrap_err()
+                .to_string()
+                .contains("this node has 3 open, limit 3")
+        );
         drop(first);
         assert!(seats.take(&b).is_ok());
     }

@@ -115,7 +115,9 @@ impl Live {
 
     /// Resumes where it stands.
     pub(crate) fn token(&mut self) -> Vec<u8> {
-        let place = self.places.token(self.windows.closed_us(), (self.windows.late(), self.lost));
+        let place = self
+            .places
+            .token(self.windows.closed_us(), (self.windows.late(), self.lost));
         self.tokens.write_live(&place, self.query_hash)
     }
 
@@ -132,14 +134,31 @@ impl Live {
             };
             let (late, lost) = (self.windows.late(), self.lost);
             let positions = self.places.positions();
-            if !closed.is_empty() || self.told != (late, lost) || positions - self.told_positions >= PASSED_OVER_MAX {
+            if !closed.is_empty()
+                || self.told != (late, lost)
+                || positions - self.told_positions >= PASSED_OVER_MAX
+            {
                 (self.told, self.told_positions) = ((late, lost), positions);
-                return Ok(LiveTold { rows: closed, late, lost, token: self.token() });
+                return Ok(LiveTold {
+                    rows: closed,
+                    late,
+                    lost,
+                    token: self.token(),
+                });
             }
         }
     }
 
-    fn folded(&mut self, Progress { shard, found, lost, to, behind }: Progress) -> Result<Vec<RecordBatch>, Refusal> {
+    fn folded(
+        &mut self,
+        Progress {
+            shard,
+            found,
+            lost,
+            to,
+            behind,
+        }: Progress,
+    ) -> Result<Vec<RecordBatch>, Refusal> {
         self.lost += self.places.lost(shard, (lost.start, lost.end));
         self.is_resuming &= !behind.is_empty();
         self.time.behind = behind;
@@ -151,7 +170,11 @@ impl Live {
                 self.time.saw(shard, at);
                 counts.push(self.places.saw((shard, seq), at));
             }
-            let rows = one.rows(shard).zip(counts).filter(|(_, counts)| *counts).map(|(row, _)| row);
+            let rows = one
+                .rows(shard)
+                .zip(counts)
+                .filter(|(_, counts)| *counts)
+                .map(|(row, _)| row);
             self.windows.add(rows)?;
         }
         self.places.read(shard, to);
@@ -160,7 +183,8 @@ impl Live {
 
     fn ticked(&mut self) -> Result<Vec<RecordBatch>, Refusal> {
         let is_idle = self.time.behind.is_empty()
-            && self.came.elapsed() >= self.every + Duration::from_micros(self.lateness_us.cast_unsigned());
+            && self.came.elapsed()
+                >= self.every + Duration::from_micros(self.lateness_us.cast_unsigned());
         match self.windows.end_us() {
             Some(end) if is_idle => Ok(self.windows.close(end.min(now_us()))?),
             _ => self.close_by_events(),
@@ -168,8 +192,12 @@ impl Live {
     }
 
     fn close_by_events(&mut self) -> Result<Vec<RecordBatch>, Refusal> {
-        let Some(newest) = self.time.newest().filter(|_| !self.is_resuming) else { return Ok(Vec::new()) };
-        Ok(self.windows.close(newest.min(now_us()).saturating_sub(self.lateness_us))?)
+        let Some(newest) = self.time.newest().filter(|_| !self.is_resuming) else {
+            return Ok(Vec::new());
+        };
+        Ok(self
+            .windows
+            .close(newest.min(now_us()).saturating_sub(self.lateness_us))?)
     }
 }
 
@@ -181,7 +209,10 @@ impl EventTime {
 
     /// Of all shards, or of that which is furthest behind.
     fn newest(&self) -> Option<i64> {
-        let behind = self.behind.iter().map(|shard| self.newest.get(shard).copied());
+        let behind = self
+            .behind
+            .iter()
+            .map(|shard| self.newest.get(shard).copied());
         let all = self.newest.values().max().copied();
         behind.chain([all]).min().flatten()
     }
@@ -189,7 +220,11 @@ impl EventTime {
 
 /// Every event has a time: the batch was checked when it was born.
 fn time_of(row: &Row<'_>) -> i64 {
-    row.get(Column::Timestamp).ok().flatten().and_then(Value::as_int).unwrap_or(i64::MIN)
+    row.get(Column::Timestamp)
+        .ok()
+        .flatten()
+        .and_then(Value::as_int)
+        .unwrap_or(i64::MIN)
 }
 
 #[cfg(test)]
@@ -198,7 +233,10 @@ mod tests {
 
     #[test]
     fn time_waits_for_who_is_behind() {
-        let mut time = EventTime { newest: BTreeMap::new(), behind: vec![ShardId(1)] };
+        let mut time = EventTime {
+            newest: BTreeMap::new(),
+            behind: vec![ShardId(1)],
+        };
         assert_eq!(time.newest(), None, "nothing is known");
         time.newest.insert(ShardId(0), 100);
         assert_eq!(time.newest(), None, "shard 1 has not begun");

@@ -21,7 +21,13 @@ pub(crate) struct Found {
 impl Found {
     /// The events with their places.
     pub(super) fn rows(&self, shard: ShardId) -> impl Iterator<Item = (ShardId, Seq, Row<'_>)> {
-        self.wanted.iter().map(move |index| (shard, Seq(self.first.0 + *index as u64), self.batch.row(*index)))
+        self.wanted.iter().map(move |index| {
+            (
+                shard,
+                Seq(self.first.0 + *index as u64),
+                self.batch.row(*index),
+            )
+        })
     }
 }
 
@@ -41,8 +47,16 @@ impl Wanted {
     ) -> Result<Vec<Found>, Refusal> {
         let mut all = Vec::new();
         for (first, batch) in blocks {
-            let wanted = self.filtered(from.0.saturating_sub(first.0), to.0.saturating_sub(first.0), &batch)?;
-            let mut found = Found { first, batch, wanted };
+            let wanted = self.filtered(
+                from.0.saturating_sub(first.0),
+                to.0.saturating_sub(first.0),
+                &batch,
+            )?;
+            let mut found = Found {
+                first,
+                batch,
+                wanted,
+            };
             self.meet(shard, &mut found)?;
             if !found.wanted.is_empty() {
                 all.push(found);
@@ -56,7 +70,9 @@ impl Wanted {
         let inside = |index: &usize| (from..to).contains(&(*index as u64));
         let mut wanted = Vec::new();
         for index in (0..batch.len()).filter(inside) {
-            if self.filter.is_everything() || self.filter.wants(batch.texts(index).map_err(damaged)?) {
+            if self.filter.is_everything()
+                || self.filter.wants(batch.texts(index).map_err(damaged)?)
+            {
                 wanted.push(index);
             }
         }
@@ -65,9 +81,13 @@ impl Wanted {
 
     /// Keeps what meets the condition.
     fn meet(&self, shard: ShardId, found: &mut Found) -> Result<(), Refusal> {
-        let Some(condition) = self.condition.as_ref().filter(|_| !found.wanted.is_empty()) else { return Ok(()) };
+        let Some(condition) = self.condition.as_ref().filter(|_| !found.wanted.is_empty()) else {
+            return Ok(());
+        };
         let truth = condition.matches(found.rows(shard));
-        let mut truth = truth.map_err(|error| Refusal::Invalid(format!("filter.where_sql: {error}")))?.into_iter();
+        let mut truth = truth
+            .map_err(|error| Refusal::Invalid(format!("filter.where_sql: {error}")))?
+            .into_iter();
         found.wanted.retain(|_| truth.next() == Some(true));
         Ok(())
     }
@@ -81,8 +101,13 @@ mod tests {
 
     use super::*;
 
-    const WORDS: [&[&str]; FILTERED.len()] =
-        [&["log", "trace"], &["a", "b.c", ""], &["s1", "s2", ""], &["t1", "t2", ""], &["v1", ""]];
+    const WORDS: [&[&str]; FILTERED.len()] = [
+        &["log", "trace"],
+        &["a", "b.c", ""],
+        &["s1", "s2", ""],
+        &["t1", "t2", ""],
+        &["v1", ""],
+    ];
 
     /// Conditions that say something of the columns that filters look at, and of others.
     fn condition() -> impl Strategy<Value = String> {
@@ -90,11 +115,17 @@ mod tests {
         let atom = place.prop_flat_map(|place| {
             let (name, word) = (FILTERED[place].name(), prop::sample::select(WORDS[place]));
             prop_oneof![
-                word.clone().prop_map(move |word| format!("{name} = '{word}'")),
-                word.clone().prop_map(move |word| format!("'{word}' = {name}")),
-                (word.clone(), word.clone()).prop_map(move |(one, other)| format!("{name} IN ('{one}', '{other}', NULL)")),
-                (word.clone(), word.clone()).prop_map(move |(one, other)| format!("({name} = '{one}' OR {name} = '{other}')")),
-                word.clone().prop_map(move |word| format!("{name} NOT IN ('{word}')")),
+                word.clone()
+                    .prop_map(move |word| format!("{name} = '{word}'")),
+                word.clone()
+                    .prop_map(move |word| format!("'{word}' = {name}")),
+                (word.clone(), word.clone())
+                    .prop_map(move |(one, other)| format!("{name} IN ('{one}', '{other}', NULL)")),
+                (word.clone(), word.clone()).prop_map(move |(one, other)| format!(
+                    "({name} = '{one}' OR {name} = '{other}')"
+                )),
+                word.clone()
+                    .prop_map(move |word| format!("{name} NOT IN ('{word}')")),
                 word.prop_map(move |word| format!("{name} <> '{word}'")),
                 Just(format!("{name} IS NULL")),
                 Just("duration_ms > 1".to_owned()),
@@ -110,7 +141,15 @@ mod tests {
     }
 
     fn filter() -> impl Strategy<Value = proto::Filter> {
-        let topics = prop::sample::select(&[None, Some("*"), Some("log.**"), Some("trace.a"), Some("trace.b.>")][..]);
+        let topics = prop::sample::select(
+            &[
+                None,
+                Some("*"),
+                Some("log.**"),
+                Some("trace.a"),
+                Some("trace.b.>"),
+            ][..],
+        );
         let types = prop::sample::select(&[None, Some("log"), Some("trace")][..]);
         let list = |one: Option<&str>| one.map(str::to_owned).into_iter().collect::<Vec<_>>();
         (topics, types, condition()).prop_map(move |(topics, types, where_sql)| proto::Filter {
@@ -126,7 +165,8 @@ mod tests {
 
     fn event() -> impl Strategy<Value = Event> {
         let [kinds, names, services, traces, sessions] = WORDS.map(prop::sample::select);
-        let texts = (kinds, names, services, traces, sessions).prop_map(|(a, b, c, d, e)| [a, b, c, d, e]);
+        let texts =
+            (kinds, names, services, traces, sessions).prop_map(|(a, b, c, d, e)| [a, b, c, d, e]);
         (texts, any::<bool>(), 0..3_u8)
     }
 
@@ -149,8 +189,17 @@ mod tests {
 
     /// What the hub's index finds by the narrowed filter is shown beside it; here, that nothing is narrowed away.
     fn found(filter: Filter, condition: &Condition, batch: &Arc<EventBatch>) -> Vec<usize> {
-        let wanted = Wanted { filter: Arc::new(filter), condition: Some(condition.clone()) };
-        let found = wanted.found(ShardId(0), (Seq(1), Seq(1_000)), vec![(Seq(1), Arc::clone(batch))]).unwrap();
+        let wanted = Wanted {
+            filter: Arc::new(filter),
+            condition: Some(condition.clone()),
+        };
+        let found = wanted
+            .found(
+                ShardId(0),
+                (Seq(1), Seq(1_000)),
+                vec![(Seq(1), Arc::clone(batch))],
+            )
+            .unwrap();
         found.into_iter().flat_map(|one| one.wanted).collect()
     }
 
@@ -171,9 +220,18 @@ mod tests {
     #[test]
     fn what_a_condition_asks_for_is_what_a_stream_is_woken_for() {
         let condition = Condition::compile("service_name = 's2' AND duration_ms >= 0").unwrap();
-        let filter = Filter::new(&proto::Filter::default()).unwrap().narrowed(condition.needs().iter().cloned());
-        let texts =
-            |service: &'static str| move |place: usize| if FILTERED[place] == Column::ServiceName { service } else { "x" };
+        let filter = Filter::new(&proto::Filter::default())
+            .unwrap()
+            .narrowed(condition.needs().iter().cloned());
+        let texts = |service: &'static str| {
+            move |place: usize| {
+                if FILTERED[place] == Column::ServiceName {
+                    service
+                } else {
+                    "x"
+                }
+            }
+        };
         assert!(filter.wants(texts("s2")) && !filter.wants(texts("s1")) && !filter.is_everything());
     }
 }

@@ -21,9 +21,19 @@ pub(crate) enum Told {
     /// The stream is set up.
     Subscribed { shards: usize },
     /// What matched of `[from, to)`, which may be nothing.
-    Events { shard: ShardId, from: Seq, to: Seq, found: Vec<Found> },
+    Events {
+        shard: ShardId,
+        from: Seq,
+        to: Seq,
+        found: Vec<Found>,
+    },
     /// `[from, to)` is not delivered.
-    Gap { shard: ShardId, from: Seq, to: Seq, reason: GapReason },
+    Gap {
+        shard: ShardId,
+        from: Seq,
+        to: Seq,
+        reason: GapReason,
+    },
 }
 
 /// Fields of `SubscribeResponse` and `Delivery`, see `subscribe.proto`.
@@ -42,13 +52,23 @@ impl Message {
                 let shards = u32::try_from(*shards).unwrap_or(u32::MAX);
                 self.encode(Wire::Subscribed(proto::Subscribed { shards }))
             }
-            Told::Gap { shard, from, to, reason } => self.encode(Wire::Gap(proto::Gap {
+            Told::Gap {
+                shard,
+                from,
+                to,
+                reason,
+            } => self.encode(Wire::Gap(proto::Gap {
                 shard: u32::from(shard.0),
                 from_seq_inclusive: from.0,
                 to_seq_exclusive: to.0,
                 reason: (*reason).into(),
             })),
-            Told::Events { shard, from, to, found } => self.delivery((*shard, *from, *to), found),
+            Told::Events {
+                shard,
+                from,
+                to,
+                found,
+            } => self.delivery((*shard, *from, *to), found),
         }
     }
 
@@ -62,7 +82,10 @@ impl Message {
     }
 
     fn encode(&self, message: Wire) -> Bytes {
-        let response = proto::SubscribeResponse { message: Some(message), resume_token: Bytes::copy_from_slice(&self.token) };
+        let response = proto::SubscribeResponse {
+            message: Some(message),
+            resume_token: Bytes::copy_from_slice(&self.token),
+        };
         Bytes::from(response.encode_to_vec())
     }
 
@@ -71,7 +94,10 @@ impl Message {
             shard: u32::from(shard.0),
             from_seq_inclusive: from.0,
             to_seq_exclusive: to.0,
-            seqs: found.iter().flat_map(|one| one.wanted.iter().map(|index| one.first.0 + *index as u64)).collect(),
+            seqs: found
+                .iter()
+                .flat_map(|one| one.wanted.iter().map(|index| one.first.0 + *index as u64))
+                .collect(),
             batch: None,
         };
         let mut inner = head.encode_to_vec();
@@ -96,6 +122,9 @@ fn joined(found: &[Found]) -> Bytes {
     {
         return one.batch.body().clone();
     }
-    let parts: Vec<_> = found.iter().map(|one| (one.batch.as_ref(), one.wanted.as_slice())).collect();
+    let parts: Vec<_> = found
+        .iter()
+        .map(|one| (one.batch.as_ref(), one.wanted.as_slice()))
+        .collect();
     EventBatch::join(&parts)
 }

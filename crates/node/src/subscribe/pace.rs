@@ -17,7 +17,11 @@ pub(super) struct Pace {
 
 impl Pace {
     pub(super) fn new(rate: u32, burst: u32) -> Self {
-        Self { rate, burst: burst.max(1), full_at: Instant::now() }
+        Self {
+            rate,
+            burst: burst.max(1),
+            full_at: Instant::now(),
+        }
     }
 
     /// Waits until so many events may go out. More than the bucket holds go out at once, and what follows waits for them.
@@ -28,7 +32,8 @@ impl Pace {
         let now = Instant::now();
         let full_at = self.full_at.max(now);
         let events = u32::try_from(events).unwrap_or(u32::MAX);
-        let wait = (full_at + self.time_for(events.min(self.burst))).saturating_duration_since(now + self.time_for(self.burst));
+        let wait = (full_at + self.time_for(events.min(self.burst)))
+            .saturating_duration_since(now + self.time_for(self.burst));
         sleep(wait).await;
         self.full_at = full_at + self.time_for(events);
     }
@@ -55,7 +60,11 @@ mod tests {
         pace.take(50).await;
         assert_eq!(hundredths(began), 50);
         pace.take(500).await;
-        assert_eq!(hundredths(began), 100, "more than the bucket holds waits for a full one");
+        assert_eq!(
+            hundredths(began),
+            100,
+            "more than the bucket holds waits for a full one"
+        );
         pace.take(1).await;
         assert_eq!(hundredths(began), 551, "and what follows waits for it");
     }

@@ -34,7 +34,13 @@ struct Window {
 
 impl<T> Session<T> {
     pub(crate) fn new(window_bytes: usize) -> Self {
-        Self { window_bytes, open: StreamMap::new(), tokens: BTreeMap::new(), window: Window::default(), named: 0 }
+        Self {
+            window_bytes,
+            open: StreamMap::new(),
+            tokens: BTreeMap::new(),
+            window: Window::default(),
+            named: 0,
+        }
     }
 
     /// The name of one that may be opened, in all that is said of it; without one it gets a number.
@@ -57,12 +63,19 @@ impl<T> Session<T> {
             return Some(format!("id: there is a subscription `{id}` already"));
         }
         let is_full = self.open.len() >= SUBSCRIPTIONS_MAX;
-        is_full.then(|| format!("a connection has {SUBSCRIPTIONS_MAX} subscriptions, which is the limit"))
+        is_full.then(|| {
+            format!("a connection has {SUBSCRIPTIONS_MAX} subscriptions, which is the limit")
+        })
     }
 
     /// From now on it says what comes of `told`, the first of which is that it is set up. A client that acknowledges (`acks`) has
     /// no more than a window of bytes on its way.
-    pub(crate) fn open(&mut self, id: String, acks: bool, told: BoxStream<'static, Result<T, Refusal>>) {
+    pub(crate) fn open(
+        &mut self,
+        id: String,
+        acks: bool,
+        told: BoxStream<'static, Result<T, Refusal>>,
+    ) {
         self.window.acks |= acks;
         self.open.insert(id, told);
     }
@@ -115,7 +128,13 @@ impl Window {
     }
 
     fn acknowledged(&mut self, token: &[u8]) {
-        let Some(place) = self.sent.iter().position(|(sent, _)| sent == token) else { return };
-        self.bytes -= self.sent.drain(..=place).map(|(_, bytes)| bytes).sum::<usize>();
+        let Some(place) = self.sent.iter().position(|(sent, _)| sent == token) else {
+            return;
+        };
+        self.bytes -= self
+            .sent
+            .drain(..=place)
+            .map(|(_, bytes)| bytes)
+            .sum::<usize>();
     }
 }

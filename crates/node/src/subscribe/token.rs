@@ -20,7 +20,8 @@ const SEAL_BYTES: usize = 8;
 const CURSOR_BYTES: usize = 2 + 8;
 const LIVE_HEAD_BYTES: usize = 3 * 8;
 const SHARD_BYTES: usize = 2 + 2 * 8;
-const OTHER_VERSION: &str = "not a token of this version, or of a live query for events, or the other way round";
+const OTHER_VERSION: &str =
+    "not a token of this version, or of a live query for events, or the other way round";
 
 /// Writes and reads the tokens of a cluster. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -68,12 +69,17 @@ impl Tokens {
 
     pub(crate) fn read_live(&self, token: &[u8], query_hash: u64) -> Result<LivePlace, Refusal> {
         let body = self.opened(LIVE_VERSION, token, query_hash)?;
-        let Some((head, shards)) = body.split_first_chunk::<LIVE_HEAD_BYTES>() else { return Err(invalid(OTHER_VERSION)) };
+        let Some((head, shards)) = body.split_first_chunk::<LIVE_HEAD_BYTES>() else {
+            return Err(invalid(OTHER_VERSION));
+        };
         if !shards.len().is_multiple_of(SHARD_BYTES) {
             return Err(invalid(OTHER_VERSION));
         }
-        let shard =
-            |bytes: &[u8]| ShardPlace { shard: shard(bytes), from: Seq(number(&bytes[2..])), read: Seq(number(&bytes[10..])) };
+        let shard = |bytes: &[u8]| ShardPlace {
+            shard: shard(bytes),
+            from: Seq(number(&bytes[2..])),
+            read: Seq(number(&bytes[10..])),
+        };
         Ok(LivePlace {
             closed_us: number(head).cast_signed(),
             late: number(&head[8..]),
@@ -92,7 +98,9 @@ impl Tokens {
     }
 
     fn opened<'a>(&self, version: u8, token: &'a [u8], hash: u64) -> Result<&'a [u8], Refusal> {
-        let Some((body, seal)) = token.split_last_chunk::<SEAL_BYTES>() else { return Err(invalid("too short")) };
+        let Some((body, seal)) = token.split_last_chunk::<SEAL_BYTES>() else {
+            return Err(invalid("too short"));
+        };
         if body.len() < HEAD_BYTES || body[0] != version {
             return Err(invalid(OTHER_VERSION));
         }
@@ -110,7 +118,14 @@ impl Tokens {
 
     fn seal(&self, body: &[u8]) -> u64 {
         let bytes = self.0.id.to_le_bytes();
-        xxh3_64_with_seed(body, u64::from_le_bytes(bytes[..8].try_into().expect("invariant: eight of sixteen bytes")))
+        xxh3_64_with_seed(
+            body,
+            u64::from_le_bytes(
+                bytes[..8]
+                    .try_into()
+                    .expect("invariant: eight of sixteen bytes"),
+            ),
+        )
     }
 }
 
@@ -119,15 +134,24 @@ fn invalid(reason: &str) -> Refusal {
 }
 
 fn cursor(bytes: &[u8]) -> Cursor {
-    Cursor { shard: shard(bytes), next: Seq(number(&bytes[2..])) }
+    Cursor {
+        shard: shard(bytes),
+        next: Seq(number(&bytes[2..])),
+    }
 }
 
 fn shard(bytes: &[u8]) -> ShardId {
-    ShardId(u16::from_le_bytes(bytes[..2].try_into().expect("invariant: two bytes or more")))
+    ShardId(u16::from_le_bytes(
+        bytes[..2].try_into().expect("invariant: two bytes or more"),
+    ))
 }
 
 fn number(bytes: &[u8]) -> u64 {
-    u64::from_le_bytes(bytes[..8].try_into().expect("invariant: eight bytes or more"))
+    u64::from_le_bytes(
+        bytes[..8]
+            .try_into()
+            .expect("invariant: eight bytes or more"),
+    )
 }
 
 #[cfg(test)]
@@ -137,12 +161,38 @@ mod tests {
     #[test]
     fn a_token_is_good_for_its_own_question_only() {
         let tokens = Tokens::new(7);
-        let cursors = vec![Cursor { shard: ShardId(3), next: Seq(99) }, Cursor { shard: ShardId(4), next: Seq(1) }];
+        let cursors = vec![
+            Cursor {
+                shard: ShardId(3),
+                next: Seq(99),
+            },
+            Cursor {
+                shard: ShardId(4),
+                next: Seq(1),
+            },
+        ];
         let token = tokens.write(&cursors, 5);
-        let read: Vec<_> = tokens.read(&token, 5).unwrap().into_iter().map(|cursor| (cursor.shard.0, cursor.next.0)).collect();
+        let read: Vec<_> = tokens
+            .read(&token, 5)
+            .unwrap()
+            .into_iter()
+            .map(|cursor| (cursor.shard.0, cursor.next.0))
+            .collect();
         assert_eq!(read, [(3, 99), (4, 1)]);
-        assert!(tokens.read(&token, 6).unwrap_err().to_string().contains("another filter"));
-        assert!(Tokens::new(8).read(&token, 5).unwrap_err().to_string().contains("another cluster"));
+        assert!(
+            tokens
+                .read(&token, 6)
+                .unwrap_err()
+                .to_string()
+                .contains("another filter")
+        );
+        assert!(
+            Tokens::new(8)
+                .read(&token, 5)
+                .unwrap_err()
+                .to_string()
+                .contains("another cluster")
+        );
         for place in 0..token.len() {
             let mut damaged = token.clone();
             damaged[place] ^= 1;
@@ -160,7 +210,12 @@ mod tests {
             from: Seq(from),
             read: Seq(read),
         });
-        let place = LivePlace { closed_us: -5, late: 6, lost: 7, shards: shards.to_vec() };
+        let place = LivePlace {
+            closed_us: -5,
+            late: 6,
+            lost: 7,
+            shards: shards.to_vec(),
+        };
         let token = tokens.write_live(&place, 5);
         assert_eq!(tokens.read_live(&token, 5).unwrap(), place);
         assert!(tokens.read(&token, 5).is_err() && tokens.read_live(&token, 6).is_err());

@@ -47,21 +47,51 @@ pub(super) struct State {
 impl Actor for PeerActor {
     type Msg = Message;
     type State = State;
-    type Arguments = (Arc<Home>, NodeId, (watch::Sender<View>, watch::Receiver<View>));
+    type Arguments = (
+        Arc<Home>,
+        NodeId,
+        (watch::Sender<View>, watch::Receiver<View>),
+    );
 
-    async fn pre_start(&self, myself: ActorRef<Message>, arguments: Self::Arguments) -> Result<State, ActorProcessingErr> {
+    async fn pre_start(
+        &self,
+        myself: ActorRef<Message>,
+        arguments: Self::Arguments,
+    ) -> Result<State, ActorProcessingErr> {
         let (home, node, (view, watched)) = arguments;
-        let me = Peer { node, actor: myself, view: watched };
+        let me = Peer {
+            node,
+            actor: myself,
+            view: watched,
+        };
         let (dialling, timer) = (None, None);
-        Ok(State { home, me, view, current: None, ending: Vec::new(), dialling, timer, backoff: Backoff::default() })
+        Ok(State {
+            home,
+            me,
+            view,
+            current: None,
+            ending: Vec::new(),
+            dialling,
+            timer,
+            backoff: Backoff::default(),
+        })
     }
 
-    async fn handle(&self, _: ActorRef<Message>, message: Message, state: &mut State) -> Result<(), ActorProcessingErr> {
+    async fn handle(
+        &self,
+        _: ActorRef<Message>,
+        message: Message,
+        state: &mut State,
+    ) -> Result<(), ActorProcessingErr> {
         match message {
             Message::SetAddress(address) => state.set_address(address),
             Message::Dial => state.dial(),
             Message::Dialled(result) => state.dialled(result),
-            Message::Claim { candidate, advertised, reply } => {
+            Message::Claim {
+                candidate,
+                advertised,
+                reply,
+            } => {
                 let decision = state.claim(candidate, advertised);
                 if reply.send(decision).is_err() {
                     state.abandon(candidate.key);
@@ -75,7 +105,11 @@ impl Actor for PeerActor {
         Ok(())
     }
 
-    async fn post_stop(&self, _: ActorRef<Message>, state: &mut State) -> Result<(), ActorProcessingErr> {
+    async fn post_stop(
+        &self,
+        _: ActorRef<Message>,
+        state: &mut State,
+    ) -> Result<(), ActorProcessingErr> {
         state.end().await;
         Ok(())
     }
@@ -90,7 +124,10 @@ impl State {
 
     fn dial(&mut self) {
         let address = self.view.borrow().address.clone();
-        let Some(address) = address.filter(|_| self.current.is_none() && self.dialling.is_none()) else { return };
+        let Some(address) = address.filter(|_| self.current.is_none() && self.dialling.is_none())
+        else {
+            return;
+        };
         let (home, me) = (Arc::clone(&self.home), self.me.clone());
         self.dialling = Some(tokio::spawn(async move {
             let result = dial(&home, &address, Some(me.node)).await;
@@ -120,7 +157,9 @@ impl State {
             Err(error) => {
                 let wait = match &error {
                     // A node that restarted has to wait only until its former life is noticed to be gone.
-                    DialError::Refused(refusal) | DialError::RefusedByPeer(refusal) if refusal.code != RefusalCode::Duplicate => {
+                    DialError::Refused(refusal) | DialError::RefusedByPeer(refusal)
+                        if refusal.code != RefusalCode::Duplicate =>
+                    {
                         Backoff::refused()
                     }
                     _ => self.backoff.next(),
@@ -137,30 +176,45 @@ impl State {
         if is_new {
             let address = self.view.borrow().address.clone().unwrap_or_default();
             tracing::warn!(node = %self.me.node, %address, "no connection: {why}");
-            self.view.send_modify(|view| view.last_error = Some(why.to_owned()));
+            self.view
+                .send_modify(|view| view.last_error = Some(why.to_owned()));
         }
     }
 
     fn claim(&mut self, candidate: Candidate, advertised: String) -> Result<(), Refusal> {
         self.is_known_there(&advertised)?;
-        elect(self.me.node, self.current.as_ref().map(|current| &current.candidate), &candidate)?;
+        elect(
+            self.me.node,
+            self.current.as_ref().map(|current| &current.candidate),
+            &candidate,
+        )?;
         self.vacate();
         self.view.send_if_modified(|view| {
             let is_news = view.address.is_none();
             view.address.get_or_insert(advertised);
             is_news
         });
-        self.current = Some(Current { candidate, link: None, up_since: None });
+        self.current = Some(Current {
+            candidate,
+            link: None,
+            up_since: None,
+        });
         Ok(())
     }
 
     /// A certificate names a host, the control log says whose host it is: no other node takes this one's number.
     fn is_known_there(&self, advertised: &str) -> Result<(), Refusal> {
         let view = self.view.borrow();
-        let known = view.address.as_deref().filter(|known| host_of(known) != host_of(advertised));
+        let known = view
+            .address
+            .as_deref()
+            .filter(|known| host_of(known) != host_of(advertised));
         match (&self.home.security, known) {
             (Security::Mtls { .. }, Some(known)) => {
-                let reason = format!("node {} is known at {known}, its certificate is for {advertised}", self.me.node);
+                let reason = format!(
+                    "node {} is known at {known}, its certificate is for {advertised}",
+                    self.me.node
+                );
                 Err(Refusal::new(RefusalCode::Identity, reason))
             }
             _ => Ok(()),
@@ -169,17 +223,34 @@ impl State {
 
     /// Ends the connection that has the place.
     fn vacate(&mut self) {
-        self.view.send_if_modified(|view| view.session.take().inspect(|session| session.close()).is_some());
+        self.view.send_if_modified(|view| {
+            view.session
+                .take()
+                .inspect(|session| session.close())
+                .is_some()
+        });
         self.ending.retain(|task| !task.is_finished());
-        self.ending.extend(self.current.take().and_then(|current| current.link).map(Link::stop));
+        self.ending.extend(
+            self.current
+                .take()
+                .and_then(|current| current.link)
+                .map(Link::stop),
+        );
     }
 
     fn holds(&self, key: Key) -> bool {
-        self.current.as_ref().is_some_and(|current| current.candidate.key == key)
+        self.current
+            .as_ref()
+            .is_some_and(|current| current.candidate.key == key)
     }
 
     fn abandon(&mut self, key: Key) {
-        if self.holds(key) && self.current.as_ref().is_some_and(|current| current.link.is_none()) {
+        if self.holds(key)
+            && self
+                .current
+                .as_ref()
+                .is_some_and(|current| current.link.is_none())
+        {
             self.current = None;
             let wait = self.backoff.next();
             self.dial_after(wait);
@@ -188,14 +259,27 @@ impl State {
 
     fn adopt(&mut self, connection: Handshaken) {
         let key = connection.candidate.key;
-        if let Some(current) = self.current.as_mut().filter(|current| current.candidate.key == key) {
+        if let Some(current) = self
+            .current
+            .as_mut()
+            .filter(|current| current.candidate.key == key)
+        {
             let before = std::mem::take(&mut self.ending);
-            current.link = Some(Link::start(Arc::clone(&self.home), self.me.clone(), connection, before));
+            current.link = Some(Link::start(
+                Arc::clone(&self.home),
+                self.me.clone(),
+                connection,
+                before,
+            ));
         }
     }
 
     fn rose(&mut self, key: Key, session: Arc<Session>) {
-        let Some(current) = self.current.as_mut().filter(|current| current.candidate.key == key) else {
+        let Some(current) = self
+            .current
+            .as_mut()
+            .filter(|current| current.candidate.key == key)
+        else {
             return session.close();
         };
         current.up_since = Some(Instant::now());
@@ -211,7 +295,11 @@ impl State {
         if !self.holds(key) {
             return;
         }
-        let lasted = self.current.as_ref().and_then(|current| current.up_since).is_some_and(|since| since.elapsed() >= LASTED);
+        let lasted = self
+            .current
+            .as_ref()
+            .and_then(|current| current.up_since)
+            .is_some_and(|since| since.elapsed() >= LASTED);
         self.current = None;
         self.view.send_modify(|view| {
             view.session = None;
@@ -226,12 +314,18 @@ impl State {
     }
 
     async fn end(&mut self) {
-        for task in [self.timer.take(), self.dialling.take()].into_iter().flatten() {
+        for task in [self.timer.take(), self.dialling.take()]
+            .into_iter()
+            .flatten()
+        {
             task.abort();
         }
         self.vacate();
         let ended = futures::future::join_all(std::mem::take(&mut self.ending));
-        if tokio::time::timeout(HANDSHAKE_DEADLINE, ended).await.is_err() {
+        if tokio::time::timeout(HANDSHAKE_DEADLINE, ended)
+            .await
+            .is_err()
+        {
             tracing::warn!(node = %self.me.node, "a connection did not end in time");
         }
     }

@@ -33,7 +33,9 @@ impl Backoff {
 /// Between half and all of it, so that nodes that lost each other at once do not dial each other at once.
 fn jittered(wait: Duration) -> Duration {
     let half = wait / 2;
-    half + Duration::from_micros(token() % u64::try_from(half.as_micros()).unwrap_or(u64::MAX).max(1))
+    half + Duration::from_micros(
+        token() % u64::try_from(half.as_micros()).unwrap_or(u64::MAX).max(1),
+    )
 }
 
 #[cfg(test)]
@@ -44,8 +46,14 @@ mod tests {
     fn waits_grow_to_the_limit_and_begin_anew() {
         let mut backoff = Backoff::default();
         let waits: Vec<_> = (0..8).map(|_| backoff.next()).collect();
-        assert!(waits[0] >= BACKOFF_MIN / 2 && waits[0] <= BACKOFF_MIN, "{waits:?}");
-        assert!(waits[7] >= BACKOFF_MAX / 2 && waits[7] <= BACKOFF_MAX, "{waits:?}");
+        assert!(
+            waits[0] >= BACKOFF_MIN / 2 && waits[0] <= BACKOFF_MIN,
+            "{waits:?}"
+        );
+        assert!(
+            waits[7] >= BACKOFF_MAX / 2 && waits[7] <= BACKOFF_MAX,
+            "{waits:?}"
+        );
         backoff.reset();
         assert!(backoff.next() <= BACKOFF_MIN);
     }

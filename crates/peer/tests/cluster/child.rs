@@ -31,18 +31,31 @@ struct Answers {
 
 impl Default for Answers {
     fn default() -> Self {
-        Self { begun: AtomicU64::new(0), ended: AtomicU64::new(0), held: Semaphore::new(0) }
+        Self {
+            begun: AtomicU64::new(0),
+            ended: AtomicU64::new(0),
+            held: Semaphore::new(0),
+        }
     }
 }
 
 #[async_trait]
 impl Service for Answers {
-    async fn call(&self, from: NodeId, kind: u8, group: u32, body: Bytes) -> Result<Bytes, Refused> {
+    async fn call(
+        &self,
+        from: NodeId,
+        kind: u8,
+        group: u32,
+        body: Bytes,
+    ) -> Result<Bytes, Refused> {
         self.begun.fetch_add(1, Ordering::SeqCst);
         let answer = match kind {
             ECHO => Ok(body),
             HOLD => {
-                self.held.acquire().await.expect_err("it has no permits and is closed by a release");
+                self.held
+                    .acquire()
+                    .await
+                    .expect_err("it has no permits and is closed by a release");
                 Ok(Bytes::new())
             }
             RELEASE => {
@@ -62,8 +75,16 @@ impl Service for Answers {
 
 /// Runs a node until standard input ends.
 pub(crate) fn run() {
-    tracing_subscriber::fmt().with_writer(std::io::stderr).with_ansi(false).with_max_level(tracing::Level::INFO).init();
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().expect("runtime");
+    tracing_subscriber::fmt()
+        .with_writer(std::io::stderr)
+        .with_ansi(false)
+        .with_max_level(tracing::Level::INFO)
+        .init();
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(2)
+        .enable_all()
+        .build()
+        .expect("runtime");
     runtime.block_on(serve());
 }
 
@@ -102,7 +123,10 @@ fn lines() -> mpsc::Receiver<String> {
 
 fn say(id: &str, what: &str) {
     let line = format!("\n@{id} {}\n", what.replace('\n', " "));
-    std::io::stdout().lock().write_all(line.as_bytes()).expect("the test listens");
+    std::io::stdout()
+        .lock()
+        .write_all(line.as_bytes())
+        .expect("the test listens");
 }
 
 /// `node cluster listen secret:… | mtls:folder`
@@ -112,16 +136,28 @@ fn config(line: &str) -> Config {
         ("secret", secret) => Security::Secret(secret.to_owned()),
         (_, folder) => {
             let file = |name: &str| Path::new(folder).join(name);
-            Security::Mtls { cert: file("cert.pem"), key: file("key.pem"), ca: file("ca.pem") }
+            Security::Mtls {
+                cert: file("cert.pem"),
+                key: file("key.pem"),
+                ca: file("ca.pem"),
+            }
         }
     };
     let me = NodeId(number(words[0]));
     let listen = words[2].parse().expect("address");
-    Config { me, cluster: words[1].to_owned(), cluster_id: String::new(), listen, advertise: None, security }
+    Config {
+        me,
+        cluster: words[1].to_owned(),
+        cluster_id: String::new(),
+        listen,
+        advertise: None,
+        security,
+    }
 }
 
 fn number<T: std::str::FromStr>(word: &str) -> T {
-    word.parse().unwrap_or_else(|_| panic!("{word} is not a number"))
+    word.parse()
+        .unwrap_or_else(|_| panic!("{word} is not a number"))
 }
 
 async fn obey(fabric: &Fabric, answers: &Answers, words: &[String]) -> String {
@@ -139,7 +175,10 @@ async fn obey(fabric: &Fabric, answers: &Answers, words: &[String]) -> String {
         ["seed", address] => done(fabric.dial_seed(address).await),
         ["wait", node, millis] => {
             let deadline = Duration::from_millis(number(millis));
-            format!("ok {}", fabric.connected(NodeId(number(node)), deadline).await)
+            format!(
+                "ok {}",
+                fabric.connected(NodeId(number(node)), deadline).await
+            )
         }
         ["call", node, rest @ ..] => {
             let (request, deadline) = request(rest);
@@ -148,7 +187,13 @@ async fn obey(fabric: &Fabric, answers: &Answers, words: &[String]) -> String {
             told(&result, begun.elapsed())
         }
         ["pound", node, workers, millis, rest @ ..] => {
-            pound(fabric, NodeId(number(node)), (number(workers), Duration::from_millis(number(millis))), rest).await
+            pound(
+                fabric,
+                NodeId(number(node)),
+                (number(workers), Duration::from_millis(number(millis))),
+                rest,
+            )
+            .await
         }
         ["peers"] => peers(fabric),
         ["again"] => {
@@ -156,7 +201,11 @@ async fn obey(fabric: &Fabric, answers: &Answers, words: &[String]) -> String {
             let second = Fabric::start(config, Arc::new(Answers::default())).await;
             format!("err {}", second.err().expect("one for each process"))
         }
-        ["count"] => format!("ok {} {}", answers.begun.load(Ordering::SeqCst), answers.ended.load(Ordering::SeqCst)),
+        ["count"] => format!(
+            "ok {} {}",
+            answers.begun.load(Ordering::SeqCst),
+            answers.ended.load(Ordering::SeqCst)
+        ),
         _ => format!("err unknown command {words:?}"),
     }
 }
@@ -171,24 +220,42 @@ fn done<T: std::fmt::Debug>(result: Result<T, watershed_peer::DialError>) -> Str
 /// `kind group body-bytes deadline-ms answer-bytes [urgent]`
 fn request(words: &[&str]) -> (Request, Duration) {
     let body = vec![7; number(words[2])].into();
-    let request = Request::new(number(words[0]), number(words[1]), body).answer_bytes_max(number(words[4]));
-    let request = if words.get(5) == Some(&"urgent") { request.urgent() } else { request };
+    let request =
+        Request::new(number(words[0]), number(words[1]), body).answer_bytes_max(number(words[4]));
+    let request = if words.get(5) == Some(&"urgent") {
+        request.urgent()
+    } else {
+        request
+    };
     (request, Duration::from_millis(number(words[3])))
 }
 
 fn told(result: &Result<Bytes, CallError>, took: Duration) -> String {
     match result {
-        Ok(body) => format!("ok {} {} {}", took.as_millis(), body.len(), String::from_utf8_lossy(&body[..body.len().min(20)])),
+        Ok(body) => format!(
+            "ok {} {} {}",
+            took.as_millis(),
+            body.len(),
+            String::from_utf8_lossy(&body[..body.len().min(20)])
+        ),
         Err(error) => format!("err {} {} {error}", took.as_millis(), variant(error)),
     }
 }
 
 fn variant(error: &CallError) -> String {
-    format!("{error:?}").chars().take_while(|letter| letter.is_alphabetic()).collect()
+    format!("{error:?}")
+        .chars()
+        .take_while(|letter| letter.is_alphabetic())
+        .collect()
 }
 
 /// Many workers that call without a pause; how the calls ended.
-async fn pound(fabric: &Fabric, to: NodeId, (workers, how_long): (usize, Duration), words: &[&str]) -> String {
+async fn pound(
+    fabric: &Fabric,
+    to: NodeId,
+    (workers, how_long): (usize, Duration),
+    words: &[&str],
+) -> String {
     let until = Instant::now() + how_long;
     let worker = || async {
         let (mut good, mut bad) = (0_u64, 0_u64);
@@ -207,7 +274,11 @@ async fn pound(fabric: &Fabric, to: NodeId, (workers, how_long): (usize, Duratio
         (good, bad)
     };
     let ended = futures::future::join_all((0..workers).map(|_| worker())).await;
-    let (good, bad) = ended.into_iter().fold((0, 0), |(good, bad), (more, worse)| (good + more, bad + worse));
+    let (good, bad) = ended
+        .into_iter()
+        .fold((0, 0), |(good, bad), (more, worse)| {
+            (good + more, bad + worse)
+        });
     format!("ok {good} {bad}")
 }
 
@@ -215,9 +286,16 @@ async fn pound(fabric: &Fabric, to: NodeId, (workers, how_long): (usize, Duratio
 fn peers(fabric: &Fabric) -> String {
     let told = fabric.peers().into_iter().map(|peer| match peer.session {
         Some(session) => {
-            let since = session.connected_since.duration_since(std::time::UNIX_EPOCH).expect("after 1970").as_micros();
+            let since = session
+                .connected_since
+                .duration_since(std::time::UNIX_EPOCH)
+                .expect("after 1970")
+                .as_micros();
             let rtt = session.rtt.unwrap_or_default().as_micros();
-            format!("{}={},{since},{rtt},{}", peer.node, session.boot, session.misses)
+            format!(
+                "{}={},{since},{rtt},{}",
+                peer.node, session.boot, session.misses
+            )
         }
         None => format!("{}=down,{}", peer.node, peer.last_error.unwrap_or_default()),
     });

@@ -32,32 +32,55 @@ fn receive(stream: &mut TcpStream) -> (u8, Vec<u8>) {
 fn proof(role: &[u8], dialler: &[u8], acceptor: &[u8]) -> Vec<u8> {
     let key = hmac::Key::new(hmac::HMAC_SHA256, b"0123456789abcdef");
     let length = u64::try_from(dialler.len()).expect("small").to_be_bytes();
-    hmac::sign(&key, &[role, &length, dialler, acceptor].concat()).as_ref().to_vec()
+    hmac::sign(&key, &[role, &length, dialler, acceptor].concat())
+        .as_ref()
+        .to_vec()
 }
 
 /// Takes the dial of node 1 up to its proof, when it has claimed its place. Its attempt, and the connection.
 fn be_dialled(listener: &TcpListener, advertised: &str) -> (u64, TcpStream) {
     let (mut stream, _) = listener.accept().expect("node 1 dials");
-    stream.set_read_timeout(Some(Duration::from_secs(5))).expect("set");
+    stream
+        .set_read_timeout(Some(Duration::from_secs(5)))
+        .expect("set");
     let (kind, theirs) = receive(&mut stream);
     assert_eq!(kind, HELLO);
     let mine = hello(0, advertised);
     send(&mut stream, HELLO, &mine);
-    send(&mut stream, PROOF, &proof(b"watershed acceptor", &theirs, &mine));
-    assert_eq!(receive(&mut stream), (PROOF, proof(b"watershed dialler ", &theirs, &mine)));
-    (Hello::decode(theirs.as_slice()).expect("a hello").attempt, stream)
+    send(
+        &mut stream,
+        PROOF,
+        &proof(b"watershed acceptor", &theirs, &mine),
+    );
+    assert_eq!(
+        receive(&mut stream),
+        (PROOF, proof(b"watershed dialler ", &theirs, &mine))
+    );
+    (
+        Hello::decode(theirs.as_slice()).expect("a hello").attempt,
+        stream,
+    )
 }
 
 /// Dials node 1; what it says in the end.
 fn dial(one: &Node, attempt: u64, advertised: &str) -> (u8, String) {
     let mut stream = TcpStream::connect(one.address()).expect("connects");
-    stream.set_read_timeout(Some(Duration::from_secs(5))).expect("set");
+    stream
+        .set_read_timeout(Some(Duration::from_secs(5)))
+        .expect("set");
     let mine = hello(attempt, advertised);
     send(&mut stream, HELLO, &mine);
     let (kind, theirs) = receive(&mut stream);
     assert_eq!(kind, HELLO);
-    assert_eq!(receive(&mut stream), (PROOF, proof(b"watershed acceptor", &mine, &theirs)));
-    send(&mut stream, PROOF, &proof(b"watershed dialler ", &mine, &theirs));
+    assert_eq!(
+        receive(&mut stream),
+        (PROOF, proof(b"watershed acceptor", &mine, &theirs))
+    );
+    send(
+        &mut stream,
+        PROOF,
+        &proof(b"watershed dialler ", &mine, &theirs),
+    );
     let (kind, said) = receive(&mut stream);
     (kind, String::from_utf8_lossy(&said).into_owned())
 }
@@ -84,9 +107,16 @@ fn a_proof_of_another_connection_is_worth_nothing() {
     send(&mut stream, HELLO, &mine);
     let (_, theirs) = receive(&mut stream);
     assert_eq!(receive(&mut stream).0, PROOF);
-    send(&mut stream, PROOF, &proof(b"watershed dialler ", &old, &theirs));
+    send(
+        &mut stream,
+        PROOF,
+        &proof(b"watershed dialler ", &old, &theirs),
+    );
     let (kind, said) = receive(&mut stream);
     let said = String::from_utf8_lossy(&said);
     assert_eq!(kind, REFUSED);
-    assert!(said.ends_with("node 2 and node 1 do not have the same secret"), "{said}");
+    assert!(
+        said.ends_with("node 2 and node 1 do not have the same secret"),
+        "{said}"
+    );
 }

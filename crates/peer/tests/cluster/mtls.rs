@@ -48,9 +48,15 @@ fn node(id: u64, root: &Path, authority: &Authority) -> Node {
 #[test]
 fn nodes_know_each_other_by_their_certificates() {
     let (folder, authority) = (tempfile::tempdir().expect("folder"), authority());
-    let (one, two) = (node(1, folder.path(), &authority), node(2, folder.path(), &authority));
+    let (one, two) = (
+        node(1, folder.path(), &authority),
+        node(2, folder.path(), &authority),
+    );
     assert_eq!(two.ask(&format!("seed {}", one.address())), "ok NodeId(1)");
-    assert!(two.expect(&format!("call 1 {WHO} 0 0 2000 100"), "ok").ends_with(" 2"));
+    assert!(
+        two.expect(&format!("call 1 {WHO} 0 0 2000 100"), "ok")
+            .ends_with(" 2")
+    );
     one.expect_connected(2, 5000);
     one.expect(&format!("call 2 {ECHO} 0 200000 5000 200000"), "ok");
 }
@@ -58,7 +64,10 @@ fn nodes_know_each_other_by_their_certificates() {
 #[test]
 fn certificates_can_be_replaced_in_place() {
     let (folder, authority) = (tempfile::tempdir().expect("folder"), authority());
-    let (one, two) = (node(1, folder.path(), &authority), node(2, folder.path(), &authority));
+    let (one, two) = (
+        node(1, folder.path(), &authority),
+        node(2, folder.path(), &authority),
+    );
     files(&folder.path().join("n1"), &host(7), &authority);
     one.knows(&two);
     one.expect_log("the certificate is not for 127.0.0.1");
@@ -71,7 +80,10 @@ fn a_node_does_not_start_with_the_certificate_of_another() {
     let (folder, authority) = (tempfile::tempdir().expect("folder"), authority());
     let security = files(folder.path(), &host(3), &authority);
     let started = &Node::with(2, "east", "127.0.0.2:0", &security).started;
-    assert!(started.contains("cert.pem: the certificate is not for 127.0.0.2"), "{started}");
+    assert!(
+        started.contains("cert.pem: the certificate is not for 127.0.0.2"),
+        "{started}"
+    );
     fs::remove_file(folder.path().join("ca.pem")).expect("removed");
     let started = &Node::with(3, "east", "127.0.0.3:0", &security).started;
     assert!(started.contains("ca.pem: No such file"), "{started}");
@@ -80,7 +92,10 @@ fn a_node_does_not_start_with_the_certificate_of_another() {
 #[test]
 fn another_authority_is_refused_on_both_sides() {
     let folder = tempfile::tempdir().expect("folder");
-    let (one, two) = (node(1, folder.path(), &authority()), node(2, folder.path(), &authority()));
+    let (one, two) = (
+        node(1, folder.path(), &authority()),
+        node(2, folder.path(), &authority()),
+    );
     one.knows(&two);
     one.expect_log("TLS: invalid peer certificate");
     two.expect_log("no connection: ");
@@ -89,7 +104,10 @@ fn another_authority_is_refused_on_both_sides() {
 #[test]
 fn tls_and_secret_do_not_mix_and_say_so() {
     let (folder, authority) = (tempfile::tempdir().expect("folder"), authority());
-    let (one, two) = (node(1, folder.path(), &authority), Node::with(2, "east", "127.0.0.1:0", SECRET));
+    let (one, two) = (
+        node(1, folder.path(), &authority),
+        Node::with(2, "east", "127.0.0.1:0", SECRET),
+    );
     two.knows(&one);
     two.expect_log("the peer speaks TLS, this node uses a shared secret");
     one.expect_log("no connection: TLS:");
@@ -101,21 +119,33 @@ type Tls = tokio_rustls::client::TlsStream<TcpStream>;
 async fn connect(node: &Node, folder: &Path) -> Tls {
     let file = |name: &str| folder.join(name);
     let mut roots = RootCertStore::empty();
-    roots.add(CertificateDer::from_pem_file(file("ca.pem")).expect("pem")).expect("root");
+    roots
+        .add(CertificateDer::from_pem_file(file("ca.pem")).expect("pem"))
+        .expect("root");
     let chain = vec![CertificateDer::from_pem_file(file("cert.pem")).expect("pem")];
     let key = PrivateKeyDer::from_pem_file(file("key.pem")).expect("pem");
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-    let config = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions().expect("versions");
-    let config = config.with_root_certificates(roots).with_client_auth_cert(chain, key).expect("certificate");
+    let config = ClientConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .expect("versions");
+    let config = config
+        .with_root_certificates(roots)
+        .with_client_auth_cert(chain, key)
+        .expect("certificate");
     let tcp = TcpStream::connect(node.address()).await.expect("connects");
     let name = ServerName::try_from(host(node.id)).expect("name");
-    tokio_rustls::TlsConnector::from(Arc::new(config)).connect(name, tcp).await.expect("TLS")
+    tokio_rustls::TlsConnector::from(Arc::new(config))
+        .connect(name, tcp)
+        .await
+        .expect("TLS")
 }
 
 /// Says that it is node `node` at `host`.
 async fn claim(tls: &mut Tls, node: u64, host: &str) -> (u8, String) {
     let hello = wire::hello(node, 9, &format!("{host}:9"), 0);
-    tls.write_all(&wire::message(wire::HELLO, &hello)).await.expect("sent");
+    tls.write_all(&wire::message(wire::HELLO, &hello))
+        .await
+        .expect("sent");
     answer(tls).await
 }
 
@@ -137,7 +167,10 @@ async fn a_certificate_of_another_host_is_refused() {
     files(&three, &host(3), &authority);
     let (kind, text) = claim(&mut connect(&one, &three).await, 3, &host(2)).await;
     assert_eq!(kind, wire::REFUSED, "refused: {text}");
-    assert!(text.contains("the certificate is not for 127.0.0.2"), "{text}");
+    assert!(
+        text.contains("the certificate is not for 127.0.0.2"),
+        "{text}"
+    );
     one.expect_log("refused: the certificate is not for 127.0.0.2");
     let (kind, _) = claim(&mut connect(&one, &three).await, 3, &host(3)).await;
     assert_eq!(kind, wire::HELLO, "its own host is welcome");
@@ -151,9 +184,15 @@ async fn nobody_takes_the_number_of_a_node_at_another_host() {
     let three = folder.path().join("n3");
     files(&three, &host(3), &authority);
     let mut tls = connect(&one, &three).await;
-    assert_eq!(claim(&mut tls, 2, &host(3)).await.0, wire::HELLO, "the certificate is its own");
+    assert_eq!(
+        claim(&mut tls, 2, &host(3)).await.0,
+        wire::HELLO,
+        "the certificate is its own"
+    );
     assert_eq!(answer(&mut tls).await.0, wire::PROOF);
-    tls.write_all(&wire::message(wire::PROOF, b"")).await.expect("sent");
+    tls.write_all(&wire::message(wire::PROOF, b""))
+        .await
+        .expect("sent");
     let (kind, text) = answer(&mut tls).await;
     assert_eq!(kind, wire::REFUSED, "refused: {text}");
     assert!(text.contains("node 2 is known at 127.0.0.2:9"), "{text}");

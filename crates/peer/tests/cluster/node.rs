@@ -39,21 +39,45 @@ impl Node {
             .spawn()
             .expect("starts");
         let (answers, logs) = (Arc::default(), Lines::default());
-        collect(process.stdout.take().expect("piped"), Arc::clone(&answers), take_answer);
-        collect(process.stderr.take().expect("piped"), Arc::clone(&logs), |logs, line| logs.push(line));
+        collect(
+            process.stdout.take().expect("piped"),
+            Arc::clone(&answers),
+            take_answer,
+        );
+        collect(
+            process.stderr.take().expect("piped"),
+            Arc::clone(&logs),
+            |logs, line| logs.push(line),
+        );
         let input = Mutex::new(process.stdin.take().expect("piped"));
-        let mut node = Self { process, input, answers, logs, next: AtomicU64::new(1), id, started: String::new() };
+        let mut node = Self {
+            process,
+            input,
+            answers,
+            logs,
+            next: AtomicU64::new(1),
+            id,
+            started: String::new(),
+        };
         node.write(&format!("{id} {cluster} {listen} {security}"));
         node.started = node.answer(0);
         node
     }
 
     pub(crate) fn address(&self) -> String {
-        self.started.split_whitespace().nth(1).unwrap_or_else(|| panic!("node {}: {}", self.id, self.started)).to_owned()
+        self.started
+            .split_whitespace()
+            .nth(1)
+            .unwrap_or_else(|| panic!("node {}: {}", self.id, self.started))
+            .to_owned()
     }
 
     pub(crate) fn boot(&self) -> String {
-        self.started.split_whitespace().nth(2).expect("started").to_owned()
+        self.started
+            .split_whitespace()
+            .nth(2)
+            .expect("started")
+            .to_owned()
     }
 
     pub(crate) fn pid(&self) -> u32 {
@@ -73,12 +97,19 @@ impl Node {
 
     pub(crate) fn answer(&self, id: u64) -> String {
         let what = format!("node {} answers", self.id);
-        eventually(ANSWER_DEADLINE, &what, || self.answers.lock().expect("lock").remove(&id))
+        eventually(ANSWER_DEADLINE, &what, || {
+            self.answers.lock().expect("lock").remove(&id)
+        })
     }
 
     pub(crate) fn expect(&self, command: &str, beginning: &str) -> String {
         let answer = self.ask(command);
-        assert!(answer.starts_with(beginning), "node {}: {command}: {answer}\n{}", self.id, self.logs());
+        assert!(
+            answer.starts_with(beginning),
+            "node {}: {command}: {answer}\n{}",
+            self.id,
+            self.logs()
+        );
         answer
     }
 
@@ -93,7 +124,10 @@ impl Node {
     /// What the node says of a peer.
     pub(crate) fn peer(&self, id: u64) -> String {
         let peers = self.ask("peers");
-        let words = peers.trim_start_matches("ok ").split(';').find_map(|peer| peer.strip_prefix(&format!("{id}=")));
+        let words = peers
+            .trim_start_matches("ok ")
+            .split(';')
+            .find_map(|peer| peer.strip_prefix(&format!("{id}=")));
         words.unwrap_or_default().to_owned()
     }
 
@@ -102,20 +136,32 @@ impl Node {
     }
 
     pub(crate) fn expect_log(&self, words: &str) {
-        eventually(Duration::from_secs(10), &format!("node {} logs {words:?}, only:\n{}", self.id, self.logs()), || {
-            self.logs().contains(words).then_some(())
-        });
+        eventually(
+            Duration::from_secs(10),
+            &format!("node {} logs {words:?}, only:\n{}", self.id, self.logs()),
+            || self.logs().contains(words).then_some(()),
+        );
     }
 
     pub(crate) fn signal(&self, name: &str) {
-        let sent = Command::new("kill").args([format!("-{name}"), self.pid().to_string()]).status().expect("kill runs");
+        let sent = Command::new("kill")
+            .args([format!("-{name}"), self.pid().to_string()])
+            .status()
+            .expect("kill runs");
         assert!(sent.success());
     }
 
     /// Resident memory, bytes.
     pub(crate) fn memory_bytes(&self) -> u64 {
-        let statm = std::fs::read_to_string(format!("/proc/{}/statm", self.pid())).expect("it lives");
-        statm.split_whitespace().nth(1).expect("resident pages").parse::<u64>().expect("number") * 4096
+        let statm =
+            std::fs::read_to_string(format!("/proc/{}/statm", self.pid())).expect("it lives");
+        statm
+            .split_whitespace()
+            .nth(1)
+            .expect("resident pages")
+            .parse::<u64>()
+            .expect("number")
+            * 4096
     }
 
     pub(crate) fn kill(mut self) {
@@ -146,7 +192,11 @@ fn take_answer(answers: &mut BTreeMap<u64, String>, line: String) {
     }
 }
 
-fn collect<T: Send + 'static>(pipe: impl Read + Send + 'static, into: Arc<Mutex<T>>, take: fn(&mut T, String)) {
+fn collect<T: Send + 'static>(
+    pipe: impl Read + Send + 'static,
+    into: Arc<Mutex<T>>,
+    take: fn(&mut T, String),
+) {
     std::thread::spawn(move || {
         for line in BufReader::new(pipe).lines().map_while(Result::ok) {
             take(&mut into.lock().expect("lock"), line);
@@ -155,7 +205,11 @@ fn collect<T: Send + 'static>(pipe: impl Read + Send + 'static, into: Arc<Mutex<
 }
 
 /// Asks until there is an answer.
-pub(crate) fn eventually<T>(deadline: Duration, what: &str, mut ask: impl FnMut() -> Option<T>) -> T {
+pub(crate) fn eventually<T>(
+    deadline: Duration,
+    what: &str,
+    mut ask: impl FnMut() -> Option<T>,
+) -> T {
     let until = Instant::now() + deadline;
     loop {
         if let Some(answer) = ask() {

@@ -25,7 +25,14 @@ pub(crate) struct Hello {
 
 /// What a node of cluster `east` says first.
 pub(crate) fn hello(node: u64, boot: u64, advertised: &str, attempt: u64) -> Vec<u8> {
-    Hello { cluster: "east".to_owned(), node, boot, advertised: advertised.to_owned(), attempt }.encode_to_vec()
+    Hello {
+        cluster: "east".to_owned(),
+        node,
+        boot,
+        advertised: advertised.to_owned(),
+        attempt,
+    }
+    .encode_to_vec()
 }
 
 /// A message as it goes over the wire.
@@ -36,5 +43,8 @@ pub(crate) fn message(kind: u8, body: &[u8]) -> Vec<u8> {
 
 /// Kind and bytes of the body that follows a head.
 pub(crate) fn announced(head: &[u8; HEAD_BYTES]) -> (u8, usize) {
-    (head[6], u32::from_be_bytes([head[8], head[9], head[10], head[11]]) as usize)
+    (
+        head[6],
+        u32::from_be_bytes([head[8], head[9], head[10], head[11]]) as usize,
+    )
 }

@@ -56,7 +56,10 @@ struct Attempt {
     times: [i64; STEPS_MAX],
 }
 
-const NONE: Attempt = Attempt { start: usize::MAX, times: [0; STEPS_MAX] };
+const NONE: Attempt = Attempt {
+    start: usize::MAX,
+    times: [0; STEPS_MAX],
+};
 
 /// Room to work in, reused from actor to actor.
 #[derive(Debug)]
@@ -71,12 +74,19 @@ pub(crate) struct Search {
 impl Search {
     pub(crate) fn new(rules: Rules) -> Self {
         assert!(rules.steps <= STEPS_MAX, "steps are bits of a mask");
-        Self { rules, kept: [NONE; STEPS_MAX], best: NONE, reached: 0 }
+        Self {
+            rules,
+            kept: [NONE; STEPS_MAX],
+            best: NONE,
+            reached: 0,
+        }
     }
 
     /// Times of the steps that the best attempt took, and the index of its first event. `moments` are in order.
     pub(crate) fn run(&mut self, moments: &[Moment]) -> (&[i64], usize) {
-        self.kept[..self.rules.steps].iter_mut().for_each(|kept| kept.start = NONE.start);
+        self.kept[..self.rules.steps]
+            .iter_mut()
+            .for_each(|kept| kept.start = NONE.start);
         self.reached = 0;
         match self.rules.mode {
             Mode::Ordered | Mode::StrictOrder => self.one_by_one(moments),
@@ -90,7 +100,9 @@ impl Search {
         for (index, moment) in moments.iter().enumerate() {
             // From the last step down: an event satisfies one step of an attempt.
             for step in (0..self.rules.steps).rev() {
-                if moment.steps & (1 << step) != 0 && self.arrives(step, moment.at_us, (index, index)) {
+                if moment.steps & (1 << step) != 0
+                    && self.arrives(step, moment.at_us, (index, index))
+                {
                     continue;
                 }
                 if strict {
@@ -109,7 +121,11 @@ impl Search {
         for together in moments.chunk_by(|one, other| one.at_us == other.at_us) {
             for step in (0..self.rules.steps).rev() {
                 let fits = |moment: &Moment| moment.steps & (1 << step) != 0;
-                if let Some((first, last)) = together.iter().position(fits).zip(together.iter().rposition(fits)) {
+                if let Some((first, last)) = together
+                    .iter()
+                    .position(fits)
+                    .zip(together.iter().rposition(fits))
+                {
                     self.arrives(step, together[0].at_us, (begin + first, begin + last));
                 }
             }
@@ -123,7 +139,11 @@ impl Search {
     /// An event satisfies `step`: whether some attempt takes it. The first and the last of events of one time that do are told
     /// apart where an attempt begins: the first is the first to get there, the last has the most time left.
     fn arrives(&mut self, step: usize, at_us: i64, (first, last): (usize, usize)) -> bool {
-        let start = if step == 0 { last } else { self.kept[step - 1].start };
+        let start = if step == 0 {
+            last
+        } else {
+            self.kept[step - 1].start
+        };
         if start == NONE.start || (step > 0 && !self.in_time(step, at_us)) {
             return false;
         }
@@ -150,7 +170,11 @@ impl Search {
 
     fn in_time(&self, step: usize, at_us: i64) -> bool {
         let times = &self.kept[step - 1].times;
-        let since = if self.rules.window == Window::First { times[0] } else { times[step - 1] };
+        let since = if self.rules.window == Window::First {
+            times[0]
+        } else {
+            times[step - 1]
+        };
         at_us.saturating_sub(since) <= self.rules.within_us
     }
 }

@@ -77,14 +77,21 @@ impl Grain {
 
 /// Months since January 1970 of a day since 1970-01-01.
 fn month_of(day: i64) -> i64 {
-    let date = i32::try_from(day).ok().and_then(NaiveDate::from_epoch_days).unwrap_or_else(|| end_of_time(day));
+    let date = i32::try_from(day)
+        .ok()
+        .and_then(NaiveDate::from_epoch_days)
+        .unwrap_or_else(|| end_of_time(day));
     i64::from(date.year() - 1970) * 12 + i64::from(date.month0())
 }
 
 /// Day since 1970-01-01 on which a month begins.
 fn first_day(month: i64) -> i64 {
     let year = i32::try_from(month.div_euclid(12).saturating_add(1970)).ok();
-    let date = year.zip(MONTHS.get(usize::try_from(month.rem_euclid(12)).unwrap_or_default()).copied());
+    let date = year.zip(
+        MONTHS
+            .get(usize::try_from(month.rem_euclid(12)).unwrap_or_default())
+            .copied(),
+    );
     let first = date.and_then(|(year, month)| NaiveDate::from_ymd_opt(year, month, 1));
     i64::from(first.unwrap_or_else(|| end_of_time(month)).to_epoch_days())
 }
@@ -93,7 +100,11 @@ const MONTHS: [u32; 12] = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12];
 
 /// Events have times of the years 1 to 9999; what a caller reckons beyond the calendar stays at its end.
 fn end_of_time(side: i64) -> NaiveDate {
-    if side < 0 { NaiveDate::MIN } else { NaiveDate::MAX }
+    if side < 0 {
+        NaiveDate::MIN
+    } else {
+        NaiveDate::MAX
+    }
 }
 
 #[cfg(test)]
@@ -110,16 +121,29 @@ mod tests {
             let first = (date.with_day(1).expect("a day") - epoch).num_days();
             assert_eq!(Grain::Month.start(month), first * DAY_US, "{date}");
             let monday = day - i64::from(date.weekday().num_days_from_monday());
-            assert_eq!(Grain::Week.start(Grain::Week.index(day * DAY_US + DAY_US - 1)), monday * DAY_US, "{date}");
+            assert_eq!(
+                Grain::Week.start(Grain::Week.index(day * DAY_US + DAY_US - 1)),
+                monday * DAY_US,
+                "{date}"
+            );
         }
     }
 
     #[test]
     fn a_period_holds_its_beginning_and_not_its_end() {
-        for grain in [Grain::Minute, Grain::Hour, Grain::Day, Grain::Week, Grain::Month] {
+        for grain in [
+            Grain::Minute,
+            Grain::Hour,
+            Grain::Day,
+            Grain::Week,
+            Grain::Month,
+        ] {
             for index in [-700, -1, 0, 1, 650] {
                 let (start, end) = (grain.start(index), grain.start(index + 1));
-                assert_eq!((grain.index(start), grain.index(end - 1), grain.index(end)), (index, index, index + 1));
+                assert_eq!(
+                    (grain.index(start), grain.index(end - 1), grain.index(end)),
+                    (index, index, index + 1)
+                );
                 assert_eq!(Grain::from_word(grain.as_str()), Some(grain));
             }
         }

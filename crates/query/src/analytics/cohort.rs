@@ -47,17 +47,31 @@ impl CohortSpec {
     pub(crate) fn of(request: &proto::CohortRequest, now_us: i64) -> Result<Self, QueryError> {
         let grain = match request.granularity.as_str() {
             "" => Grain::Week,
-            word => CohortRule::grain(word)
-                .ok_or_else(|| QueryError::invalid("granularity", format!("{word:?} is none of {}", CohortRule::GRAINS)))?,
+            word => CohortRule::grain(word).ok_or_else(|| {
+                QueryError::invalid(
+                    "granularity",
+                    format!("{word:?} is none of {}", CohortRule::GRAINS),
+                )
+            })?,
         };
         let most = CohortRule::PERIODS_MAX;
-        let periods = usize::try_from(request.periods).ok().filter(|periods| (1..=most).contains(periods));
-        let periods =
-            periods.ok_or_else(|| QueryError::invalid("periods", format!("{} is not between 1 and {most}", request.periods)))?;
+        let periods = usize::try_from(request.periods)
+            .ok()
+            .filter(|periods| (1..=most).contains(periods));
+        let periods = periods.ok_or_else(|| {
+            QueryError::invalid(
+                "periods",
+                format!("{} is not between 1 and {most}", request.periods),
+            )
+        })?;
         Ok(Self {
             anchor: Step::of("anchor", request.anchor.as_ref())?,
             activity: Step::of("activity", request.activity.as_ref())?,
-            rule: CohortRule { grain, periods, is_rolling: request.rolling },
+            rule: CohortRule {
+                grain,
+                periods,
+                is_rolling: request.rolling,
+            },
             actor: actor(&request.actor)?,
             filters: filter::check("filters", &request.filters)?,
             range: Range::of(&request.since, &request.from, &request.to, now_us)?,
@@ -69,22 +83,32 @@ impl CohortSpec {
             let entry = |(period, active): (usize, &u64)| proto::CohortEntry {
                 actors: *active,
                 share: *active as f64 / counts.actors as f64,
-                incomplete: self.end_us(start_us, counts.newest_us, period) > self.seen_below_us(now_us),
+                incomplete: self.end_us(start_us, counts.newest_us, period)
+                    > self.seen_below_us(now_us),
             };
             let entries = counts.active.iter().enumerate().map(entry).collect();
-            proto::Cohort { start: range::text(start_us), actors: counts.actors, entries }
+            proto::Cohort {
+                start: range::text(start_us),
+                actors: counts.actors,
+                entries,
+            }
         };
         cohorts.0.into_iter().map(told).collect()
     }
 
     /// Behind the last moment whose events are all there.
     fn seen_below_us(&self, now_us: i64) -> i64 {
-        self.range.to_us.map_or(now_us, |to_us| now_us.min(to_us.saturating_add(1)))
+        self.range
+            .to_us
+            .map_or(now_us, |to_us| now_us.min(to_us.saturating_add(1)))
     }
 
     /// When a period is over for everybody in the cohort.
     fn end_us(&self, start_us: i64, newest_us: i64, period: usize) -> i64 {
-        let (grain, after) = (self.rule.grain, i64::try_from(period).unwrap_or(i64::MAX) + 1);
+        let (grain, after) = (
+            self.rule.grain,
+            i64::try_from(period).unwrap_or(i64::MAX) + 1,
+        );
         if self.rule.is_rolling {
             newest_us.saturating_add(after * grain.rolling_us())
         } else {
@@ -98,15 +122,29 @@ impl Analysis for CohortSpec {
 
     fn plan(&self, source: &Source) -> Result<DataFrame, QueryError> {
         let of = |error| QueryError::of(error, 0);
-        let arguments = vec![col(Column::Timestamp.name()), self.anchor.condition(source)?, self.activity.condition(source)?];
-        let cohort = Arc::new(AggregateUDF::from(CohortRetention::with(self.rule))).call(arguments).alias(COHORT);
+        let arguments = vec![
+            col(Column::Timestamp.name()),
+            self.anchor.condition(source)?,
+            self.activity.condition(source)?,
+        ];
+        let cohort = Arc::new(AggregateUDF::from(CohortRetention::with(self.rule)))
+            .call(arguments)
+            .alias(COHORT);
         let filters = filter::all_of("filters", &self.filters, source)?;
         let known = self.actor.clone().is_not_null();
         let names = any_name([&self.anchor, &self.activity]);
-        let conditions = self.range.condition().into_iter().chain(filters).fold(names, Expr::and).and(known);
+        let conditions = self
+            .range
+            .condition()
+            .into_iter()
+            .chain(filters)
+            .fold(names, Expr::and)
+            .and(known);
         let aggregates = std::iter::once(cohort).chain(source.tallies()).collect();
         let events = source.events.clone().filter(conditions).map_err(of)?;
-        events.aggregate(vec![self.actor.clone().alias("_actor")], aggregates).map_err(of)
+        events
+            .aggregate(vec![self.actor.clone().alias("_actor")], aggregates)
+            .map_err(of)
     }
 
     fn take(&self, cohorts: &mut Cohorts, rows: &RecordBatch) -> Result<(), QueryError> {
@@ -117,17 +155,28 @@ impl Analysis for CohortSpec {
         let firsts = firsts.as_primitive::<TimestampMicrosecondType>();
         let active = found.column(2).as_list::<i32>();
         for row in (0..rows.num_rows()).filter(|row| found.is_valid(*row)) {
-            let empty = || Counts { actors: 0, newest_us: i64::MIN, active: vec![0; self.rule.periods] };
+            let empty = || Counts {
+                actors: 0,
+                newest_us: i64::MIN,
+                active: vec![0; self.rule.periods],
+            };
             let counts = cohorts.0.entry(starts.value(row)).or_insert_with(empty);
             counts.actors += 1;
             counts.newest_us = counts.newest_us.max(firsts.value(row));
             let periods = active.value(row);
-            periods.as_boolean().values().set_indices().for_each(|period| counts.active[period] += 1);
+            periods
+                .as_boolean()
+                .values()
+                .set_indices()
+                .for_each(|period| counts.active[period] += 1);
         }
         if cohorts.0.len() * self.rule.periods <= POINTS_MAX {
             return Ok(());
         }
-        Err(QueryError::invalid("periods", format!("more than {POINTS_MAX} values in the answer: ask for a shorter time")))
+        Err(QueryError::invalid(
+            "periods",
+            format!("more than {POINTS_MAX} values in the answer: ask for a shorter time"),
+        ))
     }
 
     fn bytes(&self, cohorts: &Cohorts) -> usize {

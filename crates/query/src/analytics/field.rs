@@ -10,7 +10,13 @@ use crate::functions::{JSON_GET, JSON_NUMBER};
 use crate::{QueryError, table};
 
 /// Payloads that a path may begin with.
-const PAYLOADS: [Column; 5] = [Column::Properties, Column::Data, Column::Attributes, Column::Traits, Column::Context];
+const PAYLOADS: [Column; 5] = [
+    Column::Properties,
+    Column::Data,
+    Column::Attributes,
+    Column::Traits,
+    Column::Context,
+];
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Field {
@@ -22,9 +28,13 @@ impl Field {
     /// `what` is the field of the request that names it.
     pub(crate) fn of(what: &str, text: &str) -> Result<Self, QueryError> {
         if text.len() > FIELD_BYTES_MAX {
-            return Err(QueryError::invalid(what, format!("is {} bytes long, limit {FIELD_BYTES_MAX}", text.len())));
+            return Err(QueryError::invalid(
+                what,
+                format!("is {} bytes long, limit {FIELD_BYTES_MAX}", text.len()),
+            ));
         }
-        if let Some(column) = Column::from_name(text).filter(|column| column.kind() != Kind::Bytes) {
+        if let Some(column) = Column::from_name(text).filter(|column| column.kind() != Kind::Bytes)
+        {
             return Ok(Self::Column(column));
         }
         let path = text.split_once('.').and_then(|(payload, path)| {
@@ -33,15 +43,26 @@ impl Field {
         });
         path.ok_or_else(|| {
             let known = PAYLOADS.map(Column::name).join(", ");
-            QueryError::invalid(what, format!("{text:?} is neither a column nor a path into {known}, like properties.plan"))
+            QueryError::invalid(
+                what,
+                format!(
+                    "{text:?} is neither a column nor a path into {known}, like properties.plan"
+                ),
+            )
         })
     }
 
     /// As text; null where it is missing.
     pub(crate) fn text(&self) -> Expr {
         match self {
-            Self::Column(column) if matches!(column.kind(), Kind::Text | Kind::Json | Kind::Payload) => col(column.name()),
-            Self::Column(column) => datafusion::logical_expr::cast(col(column.name()), DataType::Utf8),
+            Self::Column(column)
+                if matches!(column.kind(), Kind::Text | Kind::Json | Kind::Payload) =>
+            {
+                col(column.name())
+            }
+            Self::Column(column) => {
+                datafusion::logical_expr::cast(col(column.name()), DataType::Utf8)
+            }
             Self::Path(payload, path) => JSON_GET.call(vec![col(payload.name()), lit(path)]),
         }
     }
@@ -51,9 +72,15 @@ impl Field {
         match self {
             Self::Path(payload, path) => Ok(JSON_NUMBER.call(vec![col(payload.name()), lit(path)])),
             Self::Column(column) => match column.kind() {
-                Kind::Int | Kind::Int32 => Ok(datafusion::logical_expr::cast(col(column.name()), DataType::Float64)),
+                Kind::Int | Kind::Int32 => Ok(datafusion::logical_expr::cast(
+                    col(column.name()),
+                    DataType::Float64,
+                )),
                 Kind::Float => finite(col(column.name())),
-                _ => Err(QueryError::invalid(what, format!("{} is a column that holds no numbers", column.name()))),
+                _ => Err(QueryError::invalid(
+                    what,
+                    format!("{} is a column that holds no numbers", column.name()),
+                )),
             },
         }
     }
@@ -61,14 +88,22 @@ impl Field {
 
 /// Comparisons have an order of all doubles, in which what is no number is beyond infinity.
 fn finite(value: Expr) -> Result<Expr, QueryError> {
-    let is_finite = value.clone().gt_eq(lit(f64::MIN)).and(value.clone().lt_eq(lit(f64::MAX)));
-    when(is_finite, value).end().map_err(|error| QueryError::of(error, 0))
+    let is_finite = value
+        .clone()
+        .gt_eq(lit(f64::MIN))
+        .and(value.clone().lt_eq(lit(f64::MAX)));
+    when(is_finite, value)
+        .end()
+        .map_err(|error| QueryError::of(error, 0))
 }
 
 /// Whose events they are.
 pub(crate) fn actor(text: &str) -> Result<Expr, QueryError> {
     Ok(match text {
-        "" => coalesce(vec![col(Column::ActorId.name()), col(Column::AnonymousId.name())]),
+        "" => coalesce(vec![
+            col(Column::ActorId.name()),
+            col(Column::AnonymousId.name()),
+        ]),
         "session" => col(Column::SessionId.name()),
         "trace" => col(Column::TraceId.name()),
         field => Field::of("actor", field)?.text(),

@@ -38,18 +38,42 @@ impl Analysis for Ratio {
 
     fn plan(&self, source: &Source) -> Result<DataFrame, QueryError> {
         let of = |error| QueryError::of(error, 0);
-        let counted = |step: &Step, name| Ok(count(when(step.condition(source)?, lit(1_i64)).end().map_err(of)?).alias(name));
+        let counted = |step: &Step, name| {
+            Ok(count(
+                when(step.condition(source)?, lit(1_i64))
+                    .end()
+                    .map_err(of)?,
+            )
+            .alias(name))
+        };
         let filters = filter::all_of("filters", &self.filters, source)?;
-        let conditions = self.range.condition().into_iter().chain(filters).fold(any_name([&self.a, &self.b]), Expr::and);
-        let aggregates = [counted(&self.a, "_a"), counted(&self.b, "_b")].into_iter().collect::<Result<Vec<_>, QueryError>>()?;
+        let conditions = self
+            .range
+            .condition()
+            .into_iter()
+            .chain(filters)
+            .fold(any_name([&self.a, &self.b]), Expr::and);
+        let aggregates = [counted(&self.a, "_a"), counted(&self.b, "_b")]
+            .into_iter()
+            .collect::<Result<Vec<_>, QueryError>>()?;
         let aggregates = aggregates.into_iter().chain(source.tallies()).collect();
-        source.events.clone().filter(conditions).map_err(of)?.aggregate(Vec::new(), aggregates).map_err(of)
+        source
+            .events
+            .clone()
+            .filter(conditions)
+            .map_err(of)?
+            .aggregate(Vec::new(), aggregates)
+            .map_err(of)
     }
 
     fn take(&self, (a, b): &mut (u64, u64), rows: &RecordBatch) -> Result<(), QueryError> {
         let total = |name| {
-            let counts = rows.column_by_name(name).map(|counts| counts.as_primitive::<Int64Type>().values().iter());
-            counts.map_or(0, |counts| counts.map(|count| count.unsigned_abs()).sum::<u64>())
+            let counts = rows
+                .column_by_name(name)
+                .map(|counts| counts.as_primitive::<Int64Type>().values().iter());
+            counts.map_or(0, |counts| {
+                counts.map(|count| count.unsigned_abs()).sum::<u64>()
+            })
         };
         *a += total("_a");
         *b += total("_b");

@@ -49,20 +49,29 @@ impl Engine {
         let end = Instant::now() + limit;
         for attempt in 1.. {
             let done = tokio::time::timeout_at(end, self.once(asked, analysis)).await;
-            match done.map_err(|_elapsed| QueryError::Deadline { ms: limit.as_millis() })? {
+            match done.map_err(|_elapsed| QueryError::Deadline {
+                ms: limit.as_millis(),
+            })? {
                 Err(error) if error.is_trimmed() && attempt < ATTEMPTS => {}
                 Err(error) => return Err(error),
-                Ok((fold, source, counts)) => return Ok((fold, source.coverage(range, asked.now_us, counts))),
+                Ok((fold, source, counts)) => {
+                    return Ok((fold, source.coverage(range, asked.now_us, counts)));
+                }
             }
         }
         unreachable!("the last attempt returns")
     }
 
-    async fn once<A: Analysis>(&self, asked: &Asked<'_>, analysis: &A) -> Result<(A::Fold, Source, (u64, u64)), QueryError> {
+    async fn once<A: Analysis>(
+        &self,
+        asked: &Asked<'_>,
+        analysis: &A,
+    ) -> Result<(A::Fold, Source, (u64, u64)), QueryError> {
         let memory_bytes = self.limits.memory_bytes;
         let of = |error| QueryError::of(error, memory_bytes);
         let source = Source::pin(self, asked.tenant).await?;
-        let held = MemoryConsumer::new("answer").register(&source.session.runtime_env().memory_pool);
+        let held =
+            MemoryConsumer::new("answer").register(&source.session.runtime_env().memory_pool);
         let plan = asked.planned(&source, analysis).await?;
         let mut rows = execute_stream(plan, source.session.task_ctx()).map_err(of)?;
         let (mut fold, mut events, mut hot) = (A::Fold::default(), 0, 0);
@@ -79,22 +88,40 @@ impl Engine {
 
 impl Asked<'_> {
     /// With what other nodes do of it.
-    async fn planned(&self, source: &Source, analysis: &impl Analysis) -> Result<Arc<dyn ExecutionPlan>, QueryError> {
+    async fn planned(
+        &self,
+        source: &Source,
+        analysis: &impl Analysis,
+    ) -> Result<Arc<dyn ExecutionPlan>, QueryError> {
         let of = |error| QueryError::of(error, 0);
         let question = proto::PeerPartial {
             tenant: self.tenant.as_str().to_owned(),
-            question: Some(proto::AnalyticsRequest { question: Some(self.question.clone()) }),
+            question: Some(proto::AnalyticsRequest {
+                question: Some(self.question.clone()),
+            }),
             now_us: self.now_us,
             counts_hot: source.counts_hot(),
             ..proto::PeerPartial::default()
         };
-        let plan = analysis.plan(source)?.create_physical_plan().await.map_err(of)?;
+        let plan = analysis
+            .plan(source)?
+            .create_physical_plan()
+            .await
+            .map_err(of)?;
         remote::push(plan, &Arc::new(question)).map_err(of)
     }
 }
 
 /// Sum of a column of counts; 0 when there is none.
 fn total(rows: &RecordBatch, column: &str) -> u64 {
-    let counts = rows.column_by_name(column).map(|counts| counts.as_primitive::<Int64Type>());
-    counts.map_or(0, |counts| counts.values().iter().map(|count| count.unsigned_abs()).sum())
+    let counts = rows
+        .column_by_name(column)
+        .map(|counts| counts.as_primitive::<Int64Type>());
+    counts.map_or(0, |counts| {
+        counts
+            .values()
+            .iter()
+            .map(|count| count.unsigned_abs())
+            .sum()
+    })
 }

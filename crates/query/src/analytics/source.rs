@@ -41,7 +41,10 @@ impl Source {
         events.progress.begin();
         let of = |error| QueryError::of(error, engine.limits.memory_bytes);
         let session = engine.split_session(cores()).map_err(of)?;
-        let has_lake = events.pinned.as_ref().is_some_and(|pinned| !pinned.is_empty());
+        let has_lake = events
+            .pinned
+            .as_ref()
+            .is_some_and(|pinned| !pinned.is_empty());
         let tiers = match (events.ranges.is_empty(), has_lake) {
             (false, true) => Tiers::Both,
             (true, true) => Tiers::Lake,
@@ -49,7 +52,12 @@ impl Source {
         };
         let shards = shards(&events);
         let events = session.read_table(Arc::new(events)).map_err(of)?;
-        Ok(Self { session, events, tiers, shards })
+        Ok(Self {
+            session,
+            events,
+            tiers,
+            shards,
+        })
     }
 
     /// The beginning of a range that is here, for a node that has it in question.
@@ -62,10 +70,23 @@ impl Source {
         let of = |error| QueryError::of(error, engine.limits.memory_bytes);
         let slice = Arc::new(Slice::new(range.trimmed));
         let session = engine.split_session(1).map_err(of)?;
-        let events = Arc::new(Events::slice(tenant, &engine.hot, range, Arc::clone(&slice)));
+        let events = Arc::new(Events::slice(
+            tenant,
+            &engine.hot,
+            range,
+            Arc::clone(&slice),
+        ));
         let events = session.read_table(events).map_err(of)?;
         let tiers = if counts_hot { Tiers::Both } else { Tiers::Hot };
-        Ok((Self { session, events, tiers, shards: Vec::new() }, slice))
+        Ok((
+            Self {
+                session,
+                events,
+                tiers,
+                shards: Vec::new(),
+            },
+            slice,
+        ))
     }
 
     /// Whether rows of the hot tier are counted apart.
@@ -78,14 +99,21 @@ impl Source {
         let count = datafusion::functions_aggregate::expr_fn::count;
         let all = count(lit(1_i64)).alias(EVENTS);
         let hot = || {
-            let one = datafusion::logical_expr::when(is_hot(), lit(1_i64)).end().ok()?;
+            let one = datafusion::logical_expr::when(is_hot(), lit(1_i64))
+                .end()
+                .ok()?;
             Some(count(one).alias(HOT))
         };
         let hot = self.counts_hot().then(hot).flatten();
         std::iter::once(all).chain(hot).collect()
     }
 
-    pub(crate) fn coverage(&self, range: &Range, now_us: i64, (events, hot): (u64, u64)) -> proto::Coverage {
+    pub(crate) fn coverage(
+        &self,
+        range: &Range,
+        now_us: i64,
+        (events, hot): (u64, u64),
+    ) -> proto::Coverage {
         let hot_events = match self.tiers {
             Tiers::Hot => events,
             Tiers::Lake => 0,
@@ -103,11 +131,20 @@ impl Source {
 }
 
 fn shards(events: &Events) -> Vec<proto::ShardCoverage> {
-    let watermark = |shard| events.pinned.as_ref().and_then(|pinned| pinned.watermark.get(&shard).copied());
+    let watermark = |shard| {
+        events
+            .pinned
+            .as_ref()
+            .and_then(|pinned| pinned.watermark.get(&shard).copied())
+    };
     let coverage = |tail: &HotRange| {
         let lake = watermark(tail.shard).unwrap_or(Seq::FIRST);
         let shard = u32::from(tail.shard.0);
-        proto::ShardCoverage { shard, lake_below_seq: lake.0, hot_below_seq: tail.to.max(lake).0 }
+        proto::ShardCoverage {
+            shard,
+            lake_below_seq: lake.0,
+            hot_below_seq: tail.to.max(lake).0,
+        }
     };
     events.tails.iter().map(coverage).collect()
 }

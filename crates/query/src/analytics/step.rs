@@ -24,7 +24,11 @@ impl Step {
         }
         check_name(&format!("{what}.event"), &step.event)?;
         let filters = filter::check(&format!("{what}.filters"), &step.filters)?;
-        Ok(Self { what: what.to_owned(), event: step.event.clone(), filters })
+        Ok(Self {
+            what: what.to_owned(),
+            event: step.event.clone(),
+            filters,
+        })
     }
 
     /// Whether an event is one of these.
@@ -39,7 +43,10 @@ pub(crate) fn check_name(what: &str, name: &str) -> Result<(), QueryError> {
     if name.len() <= NAME_BYTES_MAX {
         return Ok(());
     }
-    Err(QueryError::invalid(what, format!("is {} bytes long, limit {NAME_BYTES_MAX}", name.len())))
+    Err(QueryError::invalid(
+        what,
+        format!("is {} bytes long, limit {NAME_BYTES_MAX}", name.len()),
+    ))
 }
 
 /// Events that have one of the names, whatever else is asked of them.

@@ -51,12 +51,15 @@ impl Track {
         step::check_name("event", &request.event)?;
         let every = match request.every.as_str() {
             "" => None,
-            word => Some(
-                Grain::from_word(word)
-                    .ok_or_else(|| QueryError::invalid("every", format!("{word:?} is none of {}", Grain::WORDS)))?,
-            ),
+            word => Some(Grain::from_word(word).ok_or_else(|| {
+                QueryError::invalid("every", format!("{word:?} is none of {}", Grain::WORDS))
+            })?),
         };
-        let by = if request.by.is_empty() { None } else { Some(Field::of("by", &request.by)?) };
+        let by = if request.by.is_empty() {
+            None
+        } else {
+            Some(Field::of("by", &request.by)?)
+        };
         Ok(Self {
             event: request.event.clone(),
             measure: Measure::of(request)?,
@@ -68,23 +71,44 @@ impl Track {
     }
 
     fn conditions(&self, source: &Source) -> Result<Option<Expr>, QueryError> {
-        let named = (!self.event.is_empty()).then(|| col(Column::EventName.name()).eq(lit(&self.event)));
+        let named =
+            (!self.event.is_empty()).then(|| col(Column::EventName.name()).eq(lit(&self.event)));
         let filters = filter::all_of("filters", &self.filters, source)?;
-        Ok(named.into_iter().chain(self.range.condition()).chain(filters).reduce(Expr::and))
+        Ok(named
+            .into_iter()
+            .chain(self.range.condition())
+            .chain(filters)
+            .reduce(Expr::and))
     }
 
     /// In order, with what has no events filled in.
-    pub(crate) fn answer(&self, points: Points, now_us: i64) -> Result<Vec<proto::TrackPoint>, QueryError> {
+    pub(crate) fn answer(
+        &self,
+        points: Points,
+        now_us: i64,
+    ) -> Result<Vec<proto::TrackPoint>, QueryError> {
         let mut points = points.points;
         points.sort_by(|one, other| {
-            (one.group.is_none(), &one.group, one.bucket).cmp(&(other.group.is_none(), &other.group, other.bucket))
+            (one.group.is_none(), &one.group, one.bucket).cmp(&(
+                other.group.is_none(),
+                &other.group,
+                other.bucket,
+            ))
         });
         if let Some(grain) = self.every {
             let empty = self.measure.of_nothing();
-            points = buckets::filled(points, (grain, self.by.is_some()), buckets::Ends::of(&self.range, now_us), empty)?;
+            points = buckets::filled(
+                points,
+                (grain, self.by.is_some()),
+                buckets::Ends::of(&self.range, now_us),
+                empty,
+            )?;
         }
-        let told =
-            |point: Point| proto::TrackPoint { group: point.group, bucket: point.bucket.map(range::text), value: point.value };
+        let told = |point: Point| proto::TrackPoint {
+            group: point.group,
+            bucket: point.bucket.map(range::text),
+            value: point.value,
+        };
         Ok(points.into_iter().map(told).collect())
     }
 }
@@ -100,23 +124,42 @@ impl Analysis for Track {
             None => events,
         };
         let by = self.by.as_ref().map(|field| field.text().alias(GROUP));
-        let bucket = |grain: Grain| TIME_BUCKET.call(vec![lit(grain.as_str()), col(Column::Timestamp.name())]).alias(BUCKET);
+        let bucket = |grain: Grain| {
+            TIME_BUCKET
+                .call(vec![lit(grain.as_str()), col(Column::Timestamp.name())])
+                .alias(BUCKET)
+        };
         let groups = by.into_iter().chain(self.every.map(bucket)).collect();
-        let aggregates = self.measure.aggregates()?.into_iter().chain(source.tallies()).collect();
+        let aggregates = self
+            .measure
+            .aggregates()?
+            .into_iter()
+            .chain(source.tallies())
+            .collect();
         events.aggregate(groups, aggregates).map_err(of)
     }
 
     fn take(&self, points: &mut Points, rows: &RecordBatch) -> Result<(), QueryError> {
-        let groups = rows.column_by_name(GROUP).map(|groups| groups.as_string::<i32>());
-        let buckets = rows.column_by_name(BUCKET).map(|buckets| buckets.as_primitive::<TimestampMicrosecondType>());
+        let groups = rows
+            .column_by_name(GROUP)
+            .map(|groups| groups.as_string::<i32>());
+        let buckets = rows
+            .column_by_name(BUCKET)
+            .map(|buckets| buckets.as_primitive::<TimestampMicrosecondType>());
         let values = self.measure.values(rows)?;
         for (row, value) in values.into_iter().enumerate() {
             if buckets.is_some_and(|buckets| buckets.is_null(row)) {
                 continue;
             }
-            let group = groups.filter(|groups| groups.is_valid(row)).map(|groups| groups.value(row).to_owned());
+            let group = groups
+                .filter(|groups| groups.is_valid(row))
+                .map(|groups| groups.value(row).to_owned());
             points.text_bytes += group.as_ref().map_or(0, String::len);
-            points.points.push(Point { group, bucket: buckets.map(|buckets| buckets.value(row)), value });
+            points.points.push(Point {
+                group,
+                bucket: buckets.map(|buckets| buckets.value(row)),
+                value,
+            });
         }
         if points.points.len() <= POINTS_MAX {
             return Ok(());
@@ -124,7 +167,9 @@ impl Analysis for Track {
         let field = if self.by.is_some() { "by" } else { "every" };
         Err(QueryError::invalid(
             field,
-            format!("more than {POINTS_MAX} values in the answer: ask for fewer groups or longer buckets"),
+            format!(
+                "more than {POINTS_MAX} values in the answer: ask for fewer groups or longer buckets"
+            ),
         ))
     }
 

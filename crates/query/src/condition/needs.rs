@@ -21,12 +21,28 @@ pub(super) fn of(condition: &Expr) -> Vec<(Column, BTreeSet<String>)> {
 
 fn needs(condition: &Expr) -> Needs {
     match condition {
-        Expr::BinaryExpr(BinaryExpr { left, op: Operator::And, right }) => both(needs(left), needs(right)),
-        Expr::BinaryExpr(BinaryExpr { left, op: Operator::Or, right }) => either(needs(left), &needs(right)),
-        Expr::BinaryExpr(BinaryExpr { left, op: Operator::Eq, right }) => {
-            equal(left, right).or_else(|| equal(right, left)).unwrap_or_default()
-        }
-        Expr::InList(InList { expr, list, negated: false }) => one_of(expr, list).unwrap_or_default(),
+        Expr::BinaryExpr(BinaryExpr {
+            left,
+            op: Operator::And,
+            right,
+        }) => both(needs(left), needs(right)),
+        Expr::BinaryExpr(BinaryExpr {
+            left,
+            op: Operator::Or,
+            right,
+        }) => either(needs(left), &needs(right)),
+        Expr::BinaryExpr(BinaryExpr {
+            left,
+            op: Operator::Eq,
+            right,
+        }) => equal(left, right)
+            .or_else(|| equal(right, left))
+            .unwrap_or_default(),
+        Expr::InList(InList {
+            expr,
+            list,
+            negated: false,
+        }) => one_of(expr, list).unwrap_or_default(),
         _ => Needs::new(),
     }
 }
@@ -37,13 +53,20 @@ fn equal(column: &Expr, value: &Expr) -> Option<Needs> {
 
 /// None when a value is not known, or no text. To be equal to NULL is never true.
 fn one_of(column: &Expr, values: &[Expr]) -> Option<Needs> {
-    let Expr::Column(column) = column else { return None };
+    let Expr::Column(column) = column else {
+        return None;
+    };
     let column = Column::from_name(&column.name).filter(|column| FILTERED.contains(column))?;
     let mut texts = BTreeSet::new();
     for value in values {
         match value {
             Expr::Literal(ScalarValue::Null, _) => {}
-            Expr::Literal(ScalarValue::Utf8(text) | ScalarValue::Utf8View(text) | ScalarValue::LargeUtf8(text), _) => {
+            Expr::Literal(
+                ScalarValue::Utf8(text)
+                | ScalarValue::Utf8View(text)
+                | ScalarValue::LargeUtf8(text),
+                _,
+            ) => {
                 texts.extend(text.clone());
             }
             _ => return None,
@@ -77,19 +100,37 @@ mod tests {
 
     fn told(text: &str) -> Vec<String> {
         let condition = Condition::compile(text).unwrap();
-        let told = |(column, texts): &(watershed_schema::Column, std::collections::BTreeSet<String>)| {
-            format!("{}: {}", column.name(), texts.iter().cloned().collect::<Vec<_>>().join(","))
-        };
+        let told =
+            |(column, texts): &(watershed_schema::Column, std::collections::BTreeSet<String>)| {
+                format!(
+                    "{}: {}",
+                    column.name(),
+                    texts.iter().cloned().collect::<Vec<_>>().join(",")
+                )
+            };
         condition.needs().iter().map(told).collect()
     }
 
     #[test]
     fn what_must_be_there_is_found() {
-        assert_eq!(told("event_type = 'log' AND duration_ms > 1"), ["event_type: log"]);
-        assert_eq!(told("'x' = event_name AND service_name IN ('b', 'a')"), ["event_name: x", "service_name: a,b"]);
+        assert_eq!(
+            told("event_type = 'log' AND duration_ms > 1"),
+            ["event_type: log"]
+        );
+        assert_eq!(
+            told("'x' = event_name AND service_name IN ('b', 'a')"),
+            ["event_name: x", "service_name: a,b"]
+        );
         assert_eq!(told("trace_id = 'a' OR trace_id = 'b'"), ["trace_id: a,b"]);
-        assert_eq!(told("(session_id = 'a' AND service_name = 's') OR session_id IN ('b')"), ["session_id: a,b"]);
-        assert_eq!(told("event_name = 'a' AND event_name = 'b'"), ["event_name: "], "nothing is both");
+        assert_eq!(
+            told("(session_id = 'a' AND service_name = 's') OR session_id IN ('b')"),
+            ["session_id: a,b"]
+        );
+        assert_eq!(
+            told("event_name = 'a' AND event_name = 'b'"),
+            ["event_name: "],
+            "nothing is both"
+        );
         assert_eq!(told("event_name IN ('a', NULL)"), ["event_name: a"]);
     }
 

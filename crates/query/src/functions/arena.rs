@@ -30,7 +30,11 @@ const ROWS_MAX: usize = i32::MAX as usize;
 
 impl<T: Copy> Arena<T> {
     pub(super) fn new() -> Self {
-        Self { groups: Vec::new(), rows: Vec::new(), total: 0 }
+        Self {
+            groups: Vec::new(),
+            rows: Vec::new(),
+            total: 0,
+        }
     }
 
     /// There are so many groups now.
@@ -64,7 +68,10 @@ impl<T: Copy> Arena<T> {
             EmitTo::All => self.total,
             EmitTo::First(count) => count.min(self.total),
         };
-        let (groups, rows) = (std::mem::take(&mut self.groups), std::mem::take(&mut self.rows));
+        let (groups, rows) = (
+            std::mem::take(&mut self.groups),
+            std::mem::take(&mut self.rows),
+        );
         if count == self.total {
             self.total = 0;
             return grouped(&groups, rows, count);
@@ -90,7 +97,9 @@ impl<T: Copy> Arena<T> {
 /// Counting sort by group; keeps the order within a group.
 fn grouped<T>(groups: &[u32], rows: Vec<T>, count: usize) -> Grouped<T> {
     let mut bounds = vec![0_u32; count + 1];
-    groups.iter().for_each(|group| bounds[*group as usize + 1] += 1);
+    groups
+        .iter()
+        .for_each(|group| bounds[*group as usize + 1] += 1);
     (1..=count).for_each(|group| bounds[group] += bounds[group - 1]);
     let (mut next, mut order) = (bounds.clone(), vec![0_u32; rows.len()]);
     for (index, group) in groups.iter().enumerate() {
@@ -98,23 +107,33 @@ fn grouped<T>(groups: &[u32], rows: Vec<T>, count: usize) -> Grouped<T> {
         order[*place as usize] = narrow(index);
         *place += 1;
     }
-    Grouped { rows, order, bounds }
+    Grouped {
+        rows,
+        order,
+        bounds,
+    }
 }
 
 impl<T> Grouped<T> {
     /// Indices of each group's rows.
     pub(super) fn groups(&self) -> impl Iterator<Item = &[u32]> {
-        self.bounds.windows(2).map(|ends| &self.order[ends[0] as usize..ends[1] as usize])
+        self.bounds
+            .windows(2)
+            .map(|ends| &self.order[ends[0] as usize..ends[1] as usize])
     }
 
     /// A column of all rows, group by group.
     pub(super) fn column<V>(&self, value: impl Fn(&T) -> V) -> impl Iterator<Item = V> {
-        self.order.iter().map(move |index| value(&self.rows[*index as usize]))
+        self.order
+            .iter()
+            .map(move |index| value(&self.rows[*index as usize]))
     }
 
     /// Rows of each group.
     pub(super) fn lengths(&self) -> impl Iterator<Item = usize> {
-        self.bounds.windows(2).map(|ends| (ends[1] - ends[0]) as usize)
+        self.bounds
+            .windows(2)
+            .map(|ends| (ends[1] - ends[0]) as usize)
     }
 }
 
@@ -143,7 +162,8 @@ impl Texts {
             return *code;
         }
         let text: Arc<str> = text.into();
-        self.bytes += text.len() + 2 * size_of::<Arc<str>>() + 2 * size_of::<usize>() + size_of::<u32>();
+        self.bytes +=
+            text.len() + 2 * size_of::<Arc<str>>() + 2 * size_of::<usize>() + size_of::<u32>();
         self.all.push(Arc::clone(&text));
         let code = narrow(self.all.len());
         self.known.insert(text, code);
@@ -151,7 +171,9 @@ impl Texts {
     }
 
     pub(super) fn text(&self, code: u32) -> Option<&str> {
-        (code as usize).checked_sub(1).map(|index| &*self.all[index])
+        (code as usize)
+            .checked_sub(1)
+            .map(|index| &*self.all[index])
     }
 
     pub(super) fn size(&self) -> usize {

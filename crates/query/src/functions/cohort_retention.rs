@@ -11,7 +11,9 @@ use arrow::datatypes::{DataType, Field, FieldRef, Fields};
 use datafusion::common::{Result, exec_err, plan_err};
 use datafusion::logical_expr::function::{AccumulatorArgs, StateFieldsArgs};
 use datafusion::logical_expr::utils::format_state_name;
-use datafusion::logical_expr::{Accumulator, AggregateUDFImpl, GroupsAccumulator, Signature, Volatility};
+use datafusion::logical_expr::{
+    Accumulator, AggregateUDFImpl, GroupsAccumulator, Signature, Volatility,
+};
 
 use super::single::Single;
 use super::time_bucket::time_type;
@@ -38,7 +40,8 @@ impl CohortRule {
 
     /// The granularities that cohorts have.
     pub(crate) fn grain(word: &str) -> Option<Grain> {
-        Grain::from_word(word).filter(|grain| matches!(grain, Grain::Day | Grain::Week | Grain::Month))
+        Grain::from_word(word)
+            .filter(|grain| matches!(grain, Grain::Day | Grain::Week | Grain::Month))
     }
 }
 
@@ -51,12 +54,18 @@ pub(crate) struct CohortRetention {
 
 impl CohortRetention {
     pub(super) fn for_sql() -> Self {
-        Self { signature: Signature::user_defined(Volatility::Immutable), rule: None }
+        Self {
+            signature: Signature::user_defined(Volatility::Immutable),
+            rule: None,
+        }
     }
 
     /// Arguments are `timestamp, is_anchor, is_activity`.
     pub(crate) fn with(rule: CohortRule) -> Self {
-        Self { signature: Signature::user_defined(Volatility::Immutable), rule: Some(rule) }
+        Self {
+            signature: Signature::user_defined(Volatility::Immutable),
+            rule: Some(rule),
+        }
     }
 
     /// Arguments before the time.
@@ -76,11 +85,20 @@ impl CohortRetention {
 fn rule(words: &str) -> Result<CohortRule> {
     let words: Vec<&str> = words.split_whitespace().collect();
     let ([grain, periods] | [grain, periods, "rolling"]) = words[..] else {
-        return exec_err!("cohort_retention: the first argument is like 'week 8' or 'week 8 rolling'");
+        return exec_err!(
+            "cohort_retention: the first argument is like 'week 8' or 'week 8 rolling'"
+        );
     };
-    let periods = periods.parse::<usize>().ok().filter(|periods| (1..=CohortRule::PERIODS_MAX).contains(periods));
+    let periods = periods
+        .parse::<usize>()
+        .ok()
+        .filter(|periods| (1..=CohortRule::PERIODS_MAX).contains(periods));
     match (CohortRule::grain(grain), periods) {
-        (Some(grain), Some(periods)) => Ok(CohortRule { grain, periods, is_rolling: words.len() == 3 }),
+        (Some(grain), Some(periods)) => Ok(CohortRule {
+            grain,
+            periods,
+            is_rolling: words.len() == 3,
+        }),
         _ => exec_err!(
             "cohort_retention: the first argument is {} and 1 to {} periods, like 'week 8'",
             CohortRule::GRAINS,
@@ -91,13 +109,25 @@ fn rule(words: &str) -> Result<CohortRule> {
 
 /// Beginning of the cohort's period, the first anchor, and whether there was activity in each period.
 pub(super) fn fields() -> Fields {
-    let active = Field::new_list("active", Field::new_list_field(DataType::Boolean, true), true);
-    Fields::from(vec![Field::new("cohort", time_type(), true), Field::new("first", time_type(), true), active])
+    let active = Field::new_list(
+        "active",
+        Field::new_list_field(DataType::Boolean, true),
+        true,
+    );
+    Fields::from(vec![
+        Field::new("cohort", time_type(), true),
+        Field::new("first", time_type(), true),
+        active,
+    ])
 }
 
 impl AggregateUDFImpl for CohortRetention {
     fn name(&self) -> &'static str {
-        if self.rule.is_some() { "cohort_of" } else { "cohort_retention" }
+        if self.rule.is_some() {
+            "cohort_of"
+        } else {
+            "cohort_retention"
+        }
     }
 
     fn signature(&self) -> &Signature {
@@ -110,7 +140,11 @@ impl AggregateUDFImpl for CohortRetention {
         if given.len() == types.len() {
             return Ok(types);
         }
-        plan_err!("{}: takes 'week 8', timestamp, anchor and activity, not {} arguments", self.name(), given.len())
+        plan_err!(
+            "{}: takes 'week 8', timestamp, anchor and activity, not {} arguments",
+            self.name(),
+            given.len()
+        )
     }
 
     fn return_type(&self, _: &[DataType]) -> Result<DataType> {
@@ -123,15 +157,25 @@ impl AggregateUDFImpl for CohortRetention {
 
     fn state_fields(&self, args: StateFieldsArgs<'_>) -> Result<Vec<FieldRef>> {
         let named = |name| format_state_name(args.name, name);
-        let activity = Field::new_list(named("activity"), Field::new_list_field(DataType::Int64, true), true);
-        Ok(vec![Arc::new(Field::new(named("first"), DataType::Int64, true)), Arc::new(activity)])
+        let activity = Field::new_list(
+            named("activity"),
+            Field::new_list_field(DataType::Int64, true),
+            true,
+        );
+        Ok(vec![
+            Arc::new(Field::new(named("first"), DataType::Int64, true)),
+            Arc::new(activity),
+        ])
     }
 
     fn groups_accumulator_supported(&self, _: AccumulatorArgs<'_>) -> bool {
         true
     }
 
-    fn create_groups_accumulator(&self, args: AccumulatorArgs<'_>) -> Result<Box<dyn GroupsAccumulator>> {
+    fn create_groups_accumulator(
+        &self,
+        args: AccumulatorArgs<'_>,
+    ) -> Result<Box<dyn GroupsAccumulator>> {
         Ok(Box::new(self.groups(&args)?))
     }
 }

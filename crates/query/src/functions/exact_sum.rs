@@ -9,10 +9,15 @@ use arrow::datatypes::{DataType, Field, FieldRef, Float64Type};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::function::{AccumulatorArgs, StateFieldsArgs};
 use datafusion::logical_expr::utils::format_state_name;
-use datafusion::logical_expr::{Accumulator, AggregateUDF, AggregateUDFImpl, Signature, Volatility};
+use datafusion::logical_expr::{
+    Accumulator, AggregateUDF, AggregateUDFImpl, Signature, Volatility,
+};
 
 pub(super) fn function() -> AggregateUDF {
-    ExactSum { signature: Signature::exact(vec![DataType::Float64], Volatility::Immutable) }.into()
+    ExactSum {
+        signature: Signature::exact(vec![DataType::Float64], Volatility::Immutable),
+    }
+    .into()
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]
@@ -38,7 +43,11 @@ impl AggregateUDFImpl for ExactSum {
     }
 
     fn state_fields(&self, args: StateFieldsArgs<'_>) -> Result<Vec<FieldRef>> {
-        let parts = Field::new_list(format_state_name(args.name, "parts"), Field::new_list_field(DataType::Float64, true), true);
+        let parts = Field::new_list(
+            format_state_name(args.name, "parts"),
+            Field::new_list_field(DataType::Float64, true),
+            true,
+        );
         Ok(vec![Arc::new(parts)])
     }
 }
@@ -62,7 +71,11 @@ impl Sum {
         let (mut rest, mut kept) = (value, 0);
         for index in 0..self.parts.len() {
             let part = self.parts[index];
-            let (large, small) = if rest.abs() < part.abs() { (part, rest) } else { (rest, part) };
+            let (large, small) = if rest.abs() < part.abs() {
+                (part, rest)
+            } else {
+                (rest, part)
+            };
             let high = large + small;
             let low = small - (high - large);
             if low != 0.0 {
@@ -94,7 +107,10 @@ impl Sum {
             }
         }
         // Half-way between two doubles, the next part says which way to round.
-        if parts.next().is_some_and(|next| (low < 0.0 && next < 0.0) || (low > 0.0 && next > 0.0)) {
+        if parts
+            .next()
+            .is_some_and(|next| (low < 0.0 && next < 0.0) || (low > 0.0 && next > 0.0))
+        {
             let (twice, rounded) = (low * 2.0, high + low * 2.0);
             if twice == rounded - high {
                 high = rounded;
@@ -106,7 +122,11 @@ impl Sum {
 
 impl Accumulator for Sum {
     fn update_batch(&mut self, values: &[ArrayRef]) -> Result<()> {
-        values[0].as_primitive::<Float64Type>().iter().flatten().for_each(|value| self.add(value));
+        values[0]
+            .as_primitive::<Float64Type>()
+            .iter()
+            .flatten()
+            .for_each(|value| self.add(value));
         Ok(())
     }
 
@@ -119,15 +139,27 @@ impl Accumulator for Sum {
     }
 
     fn state(&mut self) -> Result<Vec<ScalarValue>> {
-        let parts = self.parts.iter().copied().chain(self.special).map(|part| ScalarValue::Float64(Some(part)));
-        let zero = (self.any && self.parts.is_empty() && self.special.is_none()).then_some(ScalarValue::Float64(Some(0.0)));
+        let parts = self
+            .parts
+            .iter()
+            .copied()
+            .chain(self.special)
+            .map(|part| ScalarValue::Float64(Some(part)));
+        let zero = (self.any && self.parts.is_empty() && self.special.is_none())
+            .then_some(ScalarValue::Float64(Some(0.0)));
         let parts: Vec<_> = parts.chain(zero).collect();
-        Ok(vec![ScalarValue::List(ScalarValue::new_list_nullable(&parts, &DataType::Float64))])
+        Ok(vec![ScalarValue::List(ScalarValue::new_list_nullable(
+            &parts,
+            &DataType::Float64,
+        ))])
     }
 
     fn merge_batch(&mut self, states: &[ArrayRef]) -> Result<()> {
         for list in states[0].as_list::<i32>().iter().flatten() {
-            list.as_primitive::<Float64Type>().iter().flatten().for_each(|part| self.add(part));
+            list.as_primitive::<Float64Type>()
+                .iter()
+                .flatten()
+                .for_each(|part| self.add(part));
         }
         Ok(())
     }
@@ -145,35 +177,51 @@ mod tests {
 
     #[test]
     fn order_does_not_matter() {
-        let values: Vec<f64> = (1..2000).map(|n| 1.0 / f64::from(n) * if n % 3 == 0 { -1e12 } else { 1e-3 }).collect();
+        let values: Vec<f64> = (1..2000)
+            .map(|n| 1.0 / f64::from(n) * if n % 3 == 0 { -1e12 } else { 1e-3 })
+            .collect();
         let plain = |values: &mut dyn Iterator<Item = f64>| values.sum::<f64>();
         assert_ne!(
             plain(&mut values.iter().copied()),
             plain(&mut values.iter().rev().copied()),
             "the test would be worth nothing"
         );
-        assert_eq!(sum(values.iter().copied()), sum(values.iter().rev().copied()));
+        assert_eq!(
+            sum(values.iter().copied()),
+            sum(values.iter().rev().copied())
+        );
     }
 
     #[test]
     fn known_sums() {
         assert_eq!(sum([0.1; 10]), Some(1.0));
         assert_eq!(sum([1e16, 1.0, -1e16]), Some(1.0));
-        assert_eq!(sum([1.0, 2f64.powi(-53), 2f64.powi(-200)]), Some(1.0 + f64::EPSILON), "half-way, and a little more");
-        assert_eq!((sum([]), sum([0.0, -0.0]), sum([3.0, -3.0])), (None, Some(0.0), Some(0.0)));
+        assert_eq!(
+            sum([1.0, 2f64.powi(-53), 2f64.powi(-200)]),
+            Some(1.0 + f64::EPSILON),
+            "half-way, and a little more"
+        );
+        assert_eq!(
+            (sum([]), sum([0.0, -0.0]), sum([3.0, -3.0])),
+            (None, Some(0.0), Some(0.0))
+        );
         assert_eq!(sum([1.0, f64::INFINITY]), Some(f64::INFINITY));
         assert!(sum([f64::NEG_INFINITY, f64::INFINITY]).is_some_and(f64::is_nan));
     }
 
     #[test]
     fn partial_sums_merge_to_the_same() {
-        let values: Vec<f64> = (0..1000).map(|n| f64::from(n).sin() * 10f64.powi(n % 30)).collect();
+        let values: Vec<f64> = (0..1000)
+            .map(|n| f64::from(n).sin() * 10f64.powi(n % 30))
+            .collect();
         let mut merged = Sum::default();
         for chunk in values.chunks(7) {
             let mut part = Sum::default();
             chunk.iter().for_each(|value| part.add(*value));
             let state = part.state().expect("a state");
-            merged.merge_batch(&[state[0].to_array().expect("an array")]).expect("merges");
+            merged
+                .merge_batch(&[state[0].to_array().expect("an array")])
+                .expect("merges");
         }
         assert_eq!(merged.value(), sum(values));
     }

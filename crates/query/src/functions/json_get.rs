@@ -8,7 +8,9 @@ use std::sync::Arc;
 use arrow::array::{Array, ArrayRef, AsArray, Float64Builder, StringArray, StringBuilder};
 use arrow::datatypes::DataType;
 use datafusion::common::{Result, exec_err};
-use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility};
+use datafusion::logical_expr::{
+    ColumnarValue, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
+};
 use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
 
@@ -29,7 +31,14 @@ struct JsonGet {
 
 impl JsonGet {
     fn new(name: &'static str, returns: DataType) -> Self {
-        Self { name, returns, signature: Signature::exact(vec![DataType::Utf8, DataType::Utf8], Volatility::Immutable) }
+        Self {
+            name,
+            returns,
+            signature: Signature::exact(
+                vec![DataType::Utf8, DataType::Utf8],
+                Volatility::Immutable,
+            ),
+        }
     }
 }
 
@@ -85,7 +94,10 @@ fn found<'j>((json, path): (Option<&'j str>, Option<&str>)) -> Option<&'j str> {
 
 /// Texts without their quotes; numbers digit by digit as they were sent; objects and arrays as JSON.
 fn as_text(raw: &str) -> Option<std::borrow::Cow<'_, str>> {
-    match raw.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')) {
+    match raw
+        .strip_prefix('"')
+        .and_then(|rest| rest.strip_suffix('"'))
+    {
         Some(plain) if !plain.contains('\\') => Some(plain.into()),
         Some(_) => serde_json::from_str::<String>(raw).ok().map(Into::into),
         None => (raw != "null").then(|| raw.into()),
@@ -94,7 +106,10 @@ fn as_text(raw: &str) -> Option<std::borrow::Cow<'_, str>> {
 
 fn as_number(raw: &str) -> Option<f64> {
     let is_number = raw.starts_with(|first: char| first == '-' || first.is_ascii_digit());
-    is_number.then(|| raw.parse::<f64>().ok()).flatten().filter(|value| value.is_finite())
+    is_number
+        .then(|| raw.parse::<f64>().ok())
+        .flatten()
+        .filter(|value| value.is_finite())
 }
 
 /// Looks for a path that is not empty in the value that comes next.
@@ -135,13 +150,20 @@ impl<'de> Visitor<'de> for Find<'_> {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut values: A) -> Result<Self::Value, A::Error> {
-        let (place, rest) = self.0.split_once('.').map_or((self.0, None), |(place, rest)| (place, Some(rest)));
+        let (place, rest) = self
+            .0
+            .split_once('.')
+            .map_or((self.0, None), |(place, rest)| (place, Some(rest)));
         let (wanted, mut found) = (place.parse::<usize>().ok(), None);
         for index in 0.. {
             let more = match rest {
                 _ if Some(index) != wanted => values.next_element::<IgnoredAny>()?.map(drop),
-                None => values.next_element::<&RawValue>()?.map(|raw| found = Some(raw.get())),
-                Some(rest) => values.next_element_seed(Find(rest))?.map(|inside| found = inside),
+                None => values
+                    .next_element::<&RawValue>()?
+                    .map(|raw| found = Some(raw.get())),
+                Some(rest) => values
+                    .next_element_seed(Find(rest))?
+                    .map(|inside| found = inside),
             };
             if more.is_none() {
                 break;
@@ -214,7 +236,9 @@ mod tests {
     use super::*;
 
     fn get(json: &str, path: &str) -> Option<String> {
-        found((Some(json), Some(path))).and_then(as_text).map(std::borrow::Cow::into_owned)
+        found((Some(json), Some(path)))
+            .and_then(as_text)
+            .map(std::borrow::Cow::into_owned)
     }
 
     #[test]
@@ -241,12 +265,21 @@ mod tests {
 
     #[test]
     fn keys_with_dots_are_found_and_the_longest_counts() {
-        let json = r#"{"http":{"method":"inner","status":7},"http.method":"GET","http.status":{"x":1}}"#;
+        let json =
+            r#"{"http":{"method":"inner","status":7},"http.method":"GET","http.status":{"x":1}}"#;
         assert_eq!(get(json, "http.method").as_deref(), Some("GET"));
         assert_eq!(get(json, "http.status").as_deref(), Some(r#"{"x":1}"#));
         assert_eq!(get(json, "http.status.x").as_deref(), Some("1"));
-        assert_eq!(get(r#"{"a.b":{"z":1},"a":{"b":{"c":2}}}"#, "a.b.c").as_deref(), Some("2"), "what is not there is no match");
-        assert_eq!(get(r#"{"a":1,"a":2}"#, "a").as_deref(), Some("2"), "the last of equal keys, as everywhere");
+        assert_eq!(
+            get(r#"{"a.b":{"z":1},"a":{"b":{"c":2}}}"#, "a.b.c").as_deref(),
+            Some("2"),
+            "what is not there is no match"
+        );
+        assert_eq!(
+            get(r#"{"a":1,"a":2}"#, "a").as_deref(),
+            Some("2"),
+            "the last of equal keys, as everywhere"
+        );
     }
 
     #[test]
@@ -259,7 +292,17 @@ mod tests {
     #[test]
     fn only_numbers_are_numbers() {
         let number = |json: &str| found((Some(json), Some("a"))).and_then(as_number);
-        assert_eq!((number(r#"{"a":-1.5e3}"#), number(r#"{"a":"12"}"#)), (Some(-1500.0), None));
-        assert_eq!((number(r#"{"a":true}"#), number(r#"{"a":1e999}"#), number(r#"{"a":null}"#)), (None, None, None));
+        assert_eq!(
+            (number(r#"{"a":-1.5e3}"#), number(r#"{"a":"12"}"#)),
+            (Some(-1500.0), None)
+        );
+        assert_eq!(
+            (
+                number(r#"{"a":true}"#),
+                number(r#"{"a":1e999}"#),
+                number(r#"{"a":null}"#)
+            ),
+            (None, None, None)
+        );
     }
 }

@@ -9,7 +9,9 @@ use arrow::datatypes::{DataType, Field, FieldRef, Float64Type};
 use datafusion::common::Result;
 use datafusion::logical_expr::function::{AccumulatorArgs, StateFieldsArgs};
 use datafusion::logical_expr::utils::format_state_name;
-use datafusion::logical_expr::{Accumulator, AggregateUDFImpl, EmitTo, GroupsAccumulator, Signature, Volatility};
+use datafusion::logical_expr::{
+    Accumulator, AggregateUDFImpl, EmitTo, GroupsAccumulator, Signature, Volatility,
+};
 
 use super::arena::{Arena, Grouped};
 use super::single::Single;
@@ -25,11 +27,17 @@ pub(crate) struct Percentile {
 impl Percentile {
     pub(crate) fn at(part: f64) -> Self {
         let signature = Signature::exact(vec![DataType::Float64], Volatility::Immutable);
-        Self { signature, part: part.to_bits() }
+        Self {
+            signature,
+            part: part.to_bits(),
+        }
     }
 
     fn groups(&self) -> Values {
-        Values { part: f64::from_bits(self.part), arena: Arena::new() }
+        Values {
+            part: f64::from_bits(self.part),
+            arena: Arena::new(),
+        }
     }
 }
 
@@ -52,14 +60,21 @@ impl AggregateUDFImpl for Percentile {
 
     fn state_fields(&self, args: StateFieldsArgs<'_>) -> Result<Vec<FieldRef>> {
         let name = format_state_name(args.name, "values");
-        Ok(vec![Arc::new(Field::new_list(name, Field::new_list_field(DataType::Float64, true), true))])
+        Ok(vec![Arc::new(Field::new_list(
+            name,
+            Field::new_list_field(DataType::Float64, true),
+            true,
+        ))])
     }
 
     fn groups_accumulator_supported(&self, _: AccumulatorArgs<'_>) -> bool {
         true
     }
 
-    fn create_groups_accumulator(&self, _: AccumulatorArgs<'_>) -> Result<Box<dyn GroupsAccumulator>> {
+    fn create_groups_accumulator(
+        &self,
+        _: AccumulatorArgs<'_>,
+    ) -> Result<Box<dyn GroupsAccumulator>> {
         Ok(Box::new(self.groups()))
     }
 }
@@ -68,7 +83,11 @@ impl AggregateUDFImpl for Percentile {
 pub(crate) fn percentile(sorted: &[f64], part: f64) -> Option<f64> {
     let last = sorted.len().checked_sub(1)?;
     let place = part.clamp(0.0, 1.0) * last as f64;
-    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "an index of the slice")]
+    #[expect(
+        clippy::cast_possible_truncation,
+        clippy::cast_sign_loss,
+        reason = "an index of the slice"
+    )]
     let below = (place.floor() as usize).min(last);
     let (low, high) = (sorted[below], sorted[(below + 1).min(last)]);
     Some(low + (high - low) * (place - place.floor()))
@@ -82,21 +101,43 @@ struct Values {
 fn state(grouped: &Grouped<f64>) -> ArrayRef {
     let values = Float64Array::from_iter_values(grouped.column(|value| *value));
     let field = Arc::new(Field::new_list_field(DataType::Float64, true));
-    Arc::new(ListArray::new(field, OffsetBuffer::from_lengths(grouped.lengths()), Arc::new(values), None))
+    Arc::new(ListArray::new(
+        field,
+        OffsetBuffer::from_lengths(grouped.lengths()),
+        Arc::new(values),
+        None,
+    ))
 }
 
 impl GroupsAccumulator for Values {
-    fn update_batch(&mut self, values: &[ArrayRef], groups: &[usize], filter: Option<&BooleanArray>, total: usize) -> Result<()> {
+    fn update_batch(
+        &mut self,
+        values: &[ArrayRef],
+        groups: &[usize],
+        filter: Option<&BooleanArray>,
+        total: usize,
+    ) -> Result<()> {
         self.arena.grow(total);
         let values = values[0].as_primitive::<Float64Type>();
-        let counts = |row: usize| values.is_valid(row) && filter.is_none_or(|filter| filter.is_valid(row) && filter.value(row));
+        let counts = |row: usize| {
+            values.is_valid(row)
+                && filter.is_none_or(|filter| filter.is_valid(row) && filter.value(row))
+        };
         let mut rows = groups.iter().enumerate().filter(|(row, _)| counts(*row));
         rows.try_for_each(|(row, group)| self.arena.push(*group, values.value(row)))
     }
 
-    fn merge_batch(&mut self, states: &[ArrayRef], groups: &[usize], _: Option<&BooleanArray>, total: usize) -> Result<()> {
+    fn merge_batch(
+        &mut self,
+        states: &[ArrayRef],
+        groups: &[usize],
+        _: Option<&BooleanArray>,
+        total: usize,
+    ) -> Result<()> {
         self.arena.grow(total);
-        let Some(lists) = states.first().map(|lists| lists.as_list::<i32>()) else { return Ok(()) };
+        let Some(lists) = states.first().map(|lists| lists.as_list::<i32>()) else {
+            return Ok(());
+        };
         for (row, group) in groups.iter().enumerate() {
             for value in lists.value(row).as_primitive::<Float64Type>().values() {
                 self.arena.push(*group, *value)?;
@@ -132,8 +173,20 @@ mod tests {
 
     #[test]
     fn between_two_values_it_is_on_the_way() {
-        assert_eq!((percentile(&[], 0.5), percentile(&[7.0], 0.9)), (None, Some(7.0)));
-        assert_eq!((percentile(&[1.0, 2.0], 0.5), percentile(&[1.0, 2.0, 4.0], 0.75)), (Some(1.5), Some(3.0)));
-        assert_eq!((percentile(&[1.0, 9.0], 0.0), percentile(&[1.0, 9.0], 1.0)), (Some(1.0), Some(9.0)));
+        assert_eq!(
+            (percentile(&[], 0.5), percentile(&[7.0], 0.9)),
+            (None, Some(7.0))
+        );
+        assert_eq!(
+            (
+                percentile(&[1.0, 2.0], 0.5),
+                percentile(&[1.0, 2.0, 4.0], 0.75)
+            ),
+            (Some(1.5), Some(3.0))
+        );
+        assert_eq!(
+            (percentile(&[1.0, 9.0], 0.0), percentile(&[1.0, 9.0], 1.0)),
+            (Some(1.0), Some(9.0))
+        );
     }
 }

@@ -16,7 +16,8 @@ impl<G> std::fmt::Debug for Single<G> {
 impl<G: GroupsAccumulator + Sync + 'static> Accumulator for Single<G> {
     fn update_batch(&mut self, values: &[ArrayRef]) -> Result<()> {
         let rows = values.first().map_or(0, |values| values.len());
-        self.0.update_batch(values, &vec![0; rows], None::<&BooleanArray>, 1)
+        self.0
+            .update_batch(values, &vec![0; rows], None::<&BooleanArray>, 1)
     }
 
     fn evaluate(&mut self) -> Result<ScalarValue> {
@@ -30,12 +31,17 @@ impl<G: GroupsAccumulator + Sync + 'static> Accumulator for Single<G> {
 
     fn state(&mut self) -> Result<Vec<ScalarValue>> {
         self.none_yet()?;
-        self.0.state(EmitTo::All)?.iter().map(|column| ScalarValue::try_from_array(column, 0)).collect()
+        self.0
+            .state(EmitTo::All)?
+            .iter()
+            .map(|column| ScalarValue::try_from_array(column, 0))
+            .collect()
     }
 
     fn merge_batch(&mut self, states: &[ArrayRef]) -> Result<()> {
         let rows = states.first().map_or(0, |states| states.len());
-        self.0.merge_batch(states, &vec![0; rows], None::<&BooleanArray>, 1)
+        self.0
+            .merge_batch(states, &vec![0; rows], None::<&BooleanArray>, 1)
     }
 }
 

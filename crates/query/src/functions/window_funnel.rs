@@ -10,7 +10,9 @@ use arrow::datatypes::{DataType, Field, FieldRef, Fields};
 use datafusion::common::{Result, exec_err, plan_err};
 use datafusion::logical_expr::function::{AccumulatorArgs, StateFieldsArgs};
 use datafusion::logical_expr::utils::format_state_name;
-use datafusion::logical_expr::{Accumulator, AggregateUDFImpl, GroupsAccumulator, Signature, Volatility};
+use datafusion::logical_expr::{
+    Accumulator, AggregateUDFImpl, GroupsAccumulator, Signature, Volatility,
+};
 
 use super::single::Single;
 use super::time_bucket::time_type;
@@ -36,25 +38,42 @@ enum Form {
 
 impl WindowFunnel {
     pub(super) fn for_sql() -> Self {
-        Self { signature: Signature::user_defined(Volatility::Immutable), form: Form::Sql }
+        Self {
+            signature: Signature::user_defined(Volatility::Immutable),
+            form: Form::Sql,
+        }
     }
 
     /// Arguments are `timestamp, _shard, _seq`, the text to split by if there is one, and the steps.
     pub(crate) fn attempt(rules: Rules, is_split: bool) -> Self {
-        Self { signature: Signature::user_defined(Volatility::Immutable), form: Form::Attempt { rules, is_split } }
+        Self {
+            signature: Signature::user_defined(Volatility::Immutable),
+            form: Form::Attempt { rules, is_split },
+        }
     }
 
     fn layout(&self) -> Layout {
         match self.form {
-            Form::Sql => Layout { first: 1, is_split: false, is_attempt: false },
-            Form::Attempt { is_split, .. } => Layout { first: 0, is_split, is_attempt: true },
+            Form::Sql => Layout {
+                first: 1,
+                is_split: false,
+                is_attempt: false,
+            },
+            Form::Attempt { is_split, .. } => Layout {
+                first: 0,
+                is_split,
+                is_attempt: true,
+            },
         }
     }
 
     fn groups(&self, args: &AccumulatorArgs<'_>) -> Result<FunnelGroups> {
         let rules = match self.form {
             Form::Attempt { rules, .. } => rules,
-            Form::Sql => rules(&words::first(self.name(), args)?, args.exprs.len() - self.layout().steps())?,
+            Form::Sql => rules(
+                &words::first(self.name(), args)?,
+                args.exprs.len() - self.layout().steps(),
+            )?,
         };
         Ok(FunnelGroups::new(rules, self.layout()))
     }
@@ -69,15 +88,27 @@ pub(super) fn attempt_fields() -> Fields {
 fn rules(words: &str, steps: usize) -> Result<Rules> {
     let mut words = words.split_whitespace();
     let Some(within_us) = words.next().and_then(duration::parse) else {
-        return exec_err!("window_funnel: the first word is a duration, {}", duration::FORM);
+        return exec_err!(
+            "window_funnel: the first word is a duration, {}",
+            duration::FORM
+        );
     };
-    let mut rules = Rules { steps, within_us, window: Window::First, mode: Mode::Ordered };
+    let mut rules = Rules {
+        steps,
+        within_us,
+        window: Window::First,
+        mode: Mode::Ordered,
+    };
     for word in words {
         match (Mode::from_word(word), Window::from_word(word)) {
             (Some(mode), _) => rules.mode = mode,
             (None, Some(window)) => rules.window = window,
             (None, None) => {
-                return exec_err!("window_funnel: {word:?} is neither a mode ({}) nor a window ({})", Mode::WORDS, Window::WORDS);
+                return exec_err!(
+                    "window_funnel: {word:?} is neither a mode ({}) nor a window ({})",
+                    Mode::WORDS,
+                    Window::WORDS
+                );
             }
         }
     }
@@ -124,8 +155,13 @@ impl AggregateUDFImpl for WindowFunnel {
     }
 
     fn state_fields(&self, args: StateFieldsArgs<'_>) -> Result<Vec<FieldRef>> {
-        let list =
-            |name, kind| Arc::new(Field::new_list(format_state_name(args.name, name), Field::new_list_field(kind, true), true));
+        let list = |name, kind| {
+            Arc::new(Field::new_list(
+                format_state_name(args.name, name),
+                Field::new_list_field(kind, true),
+                true,
+            ))
+        };
         let mut fields = vec![
             list("times", DataType::Int64),
             list("shards", DataType::Int32),
@@ -142,7 +178,10 @@ impl AggregateUDFImpl for WindowFunnel {
         true
     }
 
-    fn create_groups_accumulator(&self, args: AccumulatorArgs<'_>) -> Result<Box<dyn GroupsAccumulator>> {
+    fn create_groups_accumulator(
+        &self,
+        args: AccumulatorArgs<'_>,
+    ) -> Result<Box<dyn GroupsAccumulator>> {
         Ok(Box::new(self.groups(&args)?))
     }
 }

@@ -28,22 +28,54 @@ pub(super) struct Reader<'a> {
 
 impl Reader<'_> {
     /// Whole events.
-    pub(super) fn events(&self, file: &FileOfShard, wanted: &ShardRows) -> Result<SendableRecordBatchStream, QueryError> {
+    pub(super) fn events(
+        &self,
+        file: &FileOfShard,
+        wanted: &ShardRows,
+    ) -> Result<SendableRecordBatchStream, QueryError> {
         self.rows(file, wanted, &schema_of(Column::ALL))
     }
 
     /// What [`lowest`] looks at.
-    pub(super) fn numbers(&self, file: &FileOfShard, wanted: &ShardRows) -> Result<SendableRecordBatchStream, QueryError> {
-        self.rows(file, wanted, &schema_of(&[Column::Shard, Column::Sequence, Column::Timestamp]))
+    pub(super) fn numbers(
+        &self,
+        file: &FileOfShard,
+        wanted: &ShardRows,
+    ) -> Result<SendableRecordBatchStream, QueryError> {
+        self.rows(
+            file,
+            wanted,
+            &schema_of(&[Column::Shard, Column::Sequence, Column::Timestamp]),
+        )
     }
 
-    fn rows(&self, file: &FileOfShard, wanted: &ShardRows, schema: &SchemaRef) -> Result<SendableRecordBatchStream, QueryError> {
-        let (tenant, predicates, progress) = (&wanted.tenant, Predicates::default(), Progress::default());
-        let scan = lake_scan::Scan { pinned: self.pinned, tenant, predicates: &predicates, schema, progress: &progress };
-        let config = SessionConfig::new().with_target_partitions(1).with_batch_size(slice_rows(file));
+    fn rows(
+        &self,
+        file: &FileOfShard,
+        wanted: &ShardRows,
+        schema: &SchemaRef,
+    ) -> Result<SendableRecordBatchStream, QueryError> {
+        let (tenant, predicates, progress) =
+            (&wanted.tenant, Predicates::default(), Progress::default());
+        let scan = lake_scan::Scan {
+            pinned: self.pinned,
+            tenant,
+            predicates: &predicates,
+            schema,
+            progress: &progress,
+        };
+        let config = SessionConfig::new()
+            .with_target_partitions(1)
+            .with_batch_size(slice_rows(file));
         let session = SessionContext::new_with_config(config);
-        let plan = scan.plan_files(&session.state(), vec![file.file.clone()], &self.filters(wanted))?;
-        let plan = plan.unwrap_or_else(|| Arc::new(EmptyExec::new(Arc::clone(schema))) as Arc<dyn ExecutionPlan>);
+        let plan = scan.plan_files(
+            &session.state(),
+            vec![file.file.clone()],
+            &self.filters(wanted),
+        )?;
+        let plan = plan.unwrap_or_else(|| {
+            Arc::new(EmptyExec::new(Arc::clone(schema))) as Arc<dyn ExecutionPlan>
+        });
         execute_stream(plan, session.task_ctx()).map_err(|error| QueryError::of(error, 0))
     }
 
@@ -61,14 +93,18 @@ impl Reader<'_> {
             filters.push(col(Column::Timestamp.name()).gt_eq(Expr::Literal(at, None)));
         }
         let lists = self.any_of.iter();
-        filters.extend(lists.map(|(column, values)| col(column.name()).in_list(values.iter().map(lit).collect(), false)));
+        filters.extend(lists.map(|(column, values)| {
+            col(column.name()).in_list(values.iter().map(lit).collect(), false)
+        }));
         filters
     }
 }
 
 fn slice_rows(file: &FileOfShard) -> usize {
     let row_bytes = (file.file.size / file.file.rows.max(1)).max(1);
-    usize::try_from(SLICE_BYTES / row_bytes).unwrap_or(usize::MAX).clamp(16, 4_096)
+    usize::try_from(SLICE_BYTES / row_bytes)
+        .unwrap_or(usize::MAX)
+        .clamp(16, 4_096)
 }
 
 /// The same rows without those that Parquet's reader may leave in.
@@ -78,10 +114,21 @@ pub(super) fn exactly(rows: &RecordBatch, wanted: &ShardRows) -> Result<RecordBa
     let times = named(rows, Column::Timestamp)?.as_primitive::<TimestampMicrosecondType>();
     let range = wanted.from..wanted.to;
     let is = |((shard, seq), at): ((Option<i32>, Option<i64>), Option<i64>)| {
-        let in_time = wanted.from_us.is_none_or(|from_us| at.is_some_and(|at| at >= from_us));
-        Some(in_time && shard == Some(i32::from(wanted.shard.0)) && seq.is_some_and(|seq| range.contains(&number(seq))))
+        let in_time = wanted
+            .from_us
+            .is_none_or(|from_us| at.is_some_and(|at| at >= from_us));
+        Some(
+            in_time
+                && shard == Some(i32::from(wanted.shard.0))
+                && seq.is_some_and(|seq| range.contains(&number(seq))),
+        )
     };
-    let mask: BooleanArray = shards.iter().zip(seqs.iter()).zip(times.iter()).map(is).collect();
+    let mask: BooleanArray = shards
+        .iter()
+        .zip(seqs.iter())
+        .zip(times.iter())
+        .map(is)
+        .collect();
     filter_record_batch(rows, &mask).map_err(|error| QueryError::Internal(error.to_string()))
 }
 
@@ -92,12 +139,15 @@ pub(super) fn lowest(rows: &RecordBatch, wanted: &ShardRows) -> Result<Option<Se
 
 /// The rows' numbers.
 pub(super) fn numbers(rows: &RecordBatch) -> Result<impl Iterator<Item = Seq>, QueryError> {
-    let seqs = named(rows, Column::Sequence)?.as_primitive::<Int64Type>().values();
+    let seqs = named(rows, Column::Sequence)?
+        .as_primitive::<Int64Type>()
+        .values();
     Ok(seqs.iter().map(|seq| number(*seq)))
 }
 
 fn named(rows: &RecordBatch, column: Column) -> Result<&arrow::array::ArrayRef, QueryError> {
-    rows.column_by_name(column.name()).ok_or_else(|| QueryError::Internal(format!("column {} is missing", column.name())))
+    rows.column_by_name(column.name())
+        .ok_or_else(|| QueryError::Internal(format!("column {} is missing", column.name())))
 }
 
 fn number(seq: i64) -> Seq {

@@ -23,7 +23,11 @@ pub(super) struct Gather {
 
 impl Gather {
     pub(super) fn new(wanted: &ShardRows, bytes_max: usize) -> Self {
-        Self { wanted: wanted.clone(), slices: Vec::new(), bytes_max }
+        Self {
+            wanted: wanted.clone(),
+            slices: Vec::new(),
+            bytes_max,
+        }
     }
 
     pub(super) fn wanted(&self) -> &ShardRows {
@@ -42,7 +46,9 @@ impl Gather {
         let rows = files::exactly(rows, &self.wanted)?;
         let seqs: Vec<_> = files::numbers(&rows)?.collect();
         // Where events stand is not a part of them: the hot tier's rows have no such columns.
-        let columns = events::columns(&rows, |column| !matches!(column, Column::Shard | Column::Sequence));
+        let columns = events::columns(&rows, |column| {
+            !matches!(column, Column::Shard | Column::Sequence)
+        });
         let mut at = 0;
         while at < seqs.len() {
             let (from, mut batch) = (at, BatchBuilder::new(self.wanted.tenant.clone(), 1024));
@@ -50,8 +56,11 @@ impl Gather {
                 events::add(&mut batch, &columns, at);
                 at += 1;
             }
-            let events = batch.finish().map_err(|error| QueryError::Internal(format!("row in the lake: {error}")))?;
-            self.slices.push(Sealed::new(&events, seqs[from..at].to_vec()));
+            let events = batch
+                .finish()
+                .map_err(|error| QueryError::Internal(format!("row in the lake: {error}")))?;
+            self.slices
+                .push(Sealed::new(&events, seqs[from..at].to_vec()));
         }
         while self.bytes() > self.bytes_max && self.events() > 1 {
             self.halve()?;
@@ -107,9 +116,17 @@ mod tests {
 
     /// Ten kilobytes that are kept as long as they are.
     fn incompressible(seed: u64) -> String {
-        let next = |state: &u64| Some(state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407));
+        let next = |state: &u64| {
+            Some(
+                state
+                    .wrapping_mul(6_364_136_223_846_793_005)
+                    .wrapping_add(1_442_695_040_888_963_407),
+            )
+        };
         let drawn = std::iter::successors(Some(seed), next).skip(1).take(10_000);
-        drawn.map(|state| char::from(b' ' + u8::try_from(state >> 58).expect("six bits"))).collect()
+        drawn
+            .map(|state| char::from(b' ' + u8::try_from(state >> 58).expect("six bits")))
+            .collect()
     }
 
     fn rows(seqs: &[u64]) -> RecordBatch {
@@ -125,12 +142,25 @@ mod tests {
         }
         let batch = batch.finish().unwrap();
         let mut columns = ColumnsBuilder::new(Column::ALL);
-        columns.extend(batch.rows().zip(seqs).map(|(row, seq)| (ShardId(3), Seq(*seq), row))).unwrap();
+        columns
+            .extend(
+                batch
+                    .rows()
+                    .zip(seqs)
+                    .map(|(row, seq)| (ShardId(3), Seq(*seq), row)),
+            )
+            .unwrap();
         columns.finish()
     }
 
     fn wanted(from: u64, to: u64) -> ShardRows {
-        ShardRows { tenant: TenantId::default(), shard: ShardId(3), from: Seq(from), to: Seq(to), from_us: None }
+        ShardRows {
+            tenant: TenantId::default(),
+            shard: ShardId(3),
+            from: Seq(from),
+            to: Seq(to),
+            from_us: None,
+        }
     }
 
     /// Numbers as their events say them, and the end.
@@ -143,10 +173,20 @@ mod tests {
                 page = kept.page(at).unwrap();
             }
             let step = page.step(&TenantId::default(), at).unwrap();
-            assert!(step.blocks.iter().map(|(_, batch)| batch.body().len()).sum::<usize>() <= 2 << 20, "a step is short");
+            assert!(
+                step.blocks
+                    .iter()
+                    .map(|(_, batch)| batch.body().len())
+                    .sum::<usize>()
+                    <= 2 << 20,
+                "a step is short"
+            );
             for (first, batch) in step.blocks {
                 for (place, row) in (first.0..).zip(batch.rows()) {
-                    assert_eq!(row.get(Column::Id).unwrap().unwrap().as_str(), Some(place.to_string().as_str()));
+                    assert_eq!(
+                        row.get(Column::Id).unwrap().unwrap().as_str(),
+                        Some(place.to_string().as_str())
+                    );
                     seqs.push(place);
                 }
             }
@@ -167,8 +207,16 @@ mod tests {
         gather.add(&rows(&[3, 20_000])).unwrap();
         let (seqs, to) = told(gather);
         assert!(seqs.len() > 100 && seqs.len() < 500, "{}", seqs.len());
-        assert_eq!(seqs, (10..10 + seqs.len() as u64).collect::<Vec<_>>(), "the lowest, each once");
-        assert_eq!(to, seqs.last().unwrap() + 1, "what is left begins behind them");
+        assert_eq!(
+            seqs,
+            (10..10 + seqs.len() as u64).collect::<Vec<_>>(),
+            "the lowest, each once"
+        );
+        assert_eq!(
+            to,
+            seqs.last().unwrap() + 1,
+            "what is left begins behind them"
+        );
     }
 
     #[test]
@@ -180,7 +228,11 @@ mod tests {
         assert!(gather.ends_before(Seq(6)).unwrap());
         assert_eq!(told(gather), (vec![2, 5], 6));
         let empty = Gather::new(&wanted(1, 100), 1);
-        assert_eq!(told(empty), (vec![], 100), "nothing is there, and that is said of all of it");
+        assert_eq!(
+            told(empty),
+            (vec![], 100),
+            "nothing is there, and that is said of all of it"
+        );
     }
 
     #[test]
@@ -188,6 +240,10 @@ mod tests {
         let mut gather = Gather::new(&wanted(1, 100), 1);
         gather.add(&rows(&[5, 2])).unwrap();
         gather.add(&rows(&[3])).unwrap();
-        assert_eq!(told(gather), (vec![2], 3), "what is left begins with the next");
+        assert_eq!(
+            told(gather),
+            (vec![2], 3),
+            "what is left begins with the next"
+        );
     }
 }

@@ -28,7 +28,10 @@ pub(super) struct Sealed {
 
 impl Sealed {
     pub(super) fn new(events: &EventBatch, seqs: Vec<Seq>) -> Self {
-        Self { batch: events.seal(), seqs }
+        Self {
+            batch: events.seal(),
+            seqs,
+        }
     }
 
     pub(super) fn seqs(&self) -> &[Seq] {
@@ -37,24 +40,38 @@ impl Sealed {
 
     /// In memory.
     pub(super) fn bytes(&self) -> usize {
-        let filter = self.batch.header.as_ref().map_or(0, |header| header.filter.len());
+        let filter = self
+            .batch
+            .header
+            .as_ref()
+            .map_or(0, |header| header.filter.len());
         self.batch.body.len() + filter + self.seqs.len() * PLACE_BYTES
     }
 
     /// Opened.
     fn opened_bytes(&self) -> u64 {
-        self.batch.header.as_ref().map_or(0, |header| u64::from(header.body_bytes))
+        self.batch
+            .header
+            .as_ref()
+            .map_or(0, |header| u64::from(header.body_bytes))
     }
 
     /// Those of its events whose numbers are wanted.
     pub(super) fn opened(&self, wanted: impl Fn(Seq) -> bool) -> Result<Option<Slice>, QueryError> {
-        let rows: Vec<_> = (0..self.seqs.len()).filter(|row| wanted(self.seqs[*row])).collect();
+        let rows: Vec<_> = (0..self.seqs.len())
+            .filter(|row| wanted(self.seqs[*row]))
+            .collect();
         if rows.is_empty() {
             return Ok(None);
         }
-        let events = EventBatch::open(&self.batch).map_err(|error| QueryError::Internal(format!("kept events: {error}")))?;
+        let events = EventBatch::open(&self.batch)
+            .map_err(|error| QueryError::Internal(format!("kept events: {error}")))?;
         let seqs = rows.iter().map(|row| self.seqs[*row]).collect();
-        let events = if rows.len() == events.len() { Some(events) } else { events.select(&rows) };
+        let events = if rows.len() == events.len() {
+            Some(events)
+        } else {
+            events.select(&rows)
+        };
         Ok(events.map(|events| Slice { events, seqs }))
     }
 }
@@ -71,20 +88,33 @@ impl Kept {
 
     /// What has the lowest numbers from `from` on, about as much as a page holds and at least one event.
     pub(super) fn page(&mut self, from: Seq) -> Result<Page, QueryError> {
-        self.slices.retain(|slice| slice.seqs.iter().any(|seq| *seq >= from));
+        self.slices
+            .retain(|slice| slice.seqs.iter().any(|seq| *seq >= from));
         let end = self.end(from);
         let inside = |seq: Seq| (from..end).contains(&seq);
-        let opened = self.slices.iter().map(|slice| slice.opened(inside)).collect::<Result<Vec<_>, _>>()?;
+        let opened = self
+            .slices
+            .iter()
+            .map(|slice| slice.opened(inside))
+            .collect::<Result<Vec<_>, _>>()?;
         Ok(Page::new(opened.into_iter().flatten().collect(), end))
     }
 
     /// Events are taken to be of one length.
     fn end(&self, from: Seq) -> Seq {
-        let mut seqs: Vec<_> = self.slices.iter().flat_map(|slice| &slice.seqs).copied().filter(|seq| *seq >= from).collect();
-        let (events, bytes) = self
+        let mut seqs: Vec<_> = self
             .slices
             .iter()
-            .fold((0, 0), |(events, bytes), slice| (events + slice.seqs.len() as u64, bytes + slice.opened_bytes()));
+            .flat_map(|slice| &slice.seqs)
+            .copied()
+            .filter(|seq| *seq >= from)
+            .collect();
+        let (events, bytes) = self.slices.iter().fold((0, 0), |(events, bytes), slice| {
+            (
+                events + slice.seqs.len() as u64,
+                bytes + slice.opened_bytes(),
+            )
+        });
         let fit = self.room.page_bytes() as u64 * events / bytes.max(1);
         let fit = usize::try_from(fit.max(1)).unwrap_or(usize::MAX);
         if fit >= seqs.len() {

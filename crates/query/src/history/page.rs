@@ -49,11 +49,24 @@ impl Page {
     /// Events that are all there is below `to`.
     pub(super) fn new(slices: Vec<Slice>, to: Seq) -> Self {
         let places = |(slice, Slice { seqs, .. }): (usize, &Slice)| {
-            seqs.iter().enumerate().map(|(row, seq)| Place { seq: *seq, slice, row }).collect::<Vec<_>>()
+            seqs.iter()
+                .enumerate()
+                .map(|(row, seq)| Place {
+                    seq: *seq,
+                    slice,
+                    row,
+                })
+                .collect::<Vec<_>>()
         };
         let mut places: Vec<_> = slices.iter().enumerate().flat_map(places).collect();
         places.sort_unstable();
-        Self { slices, places, at: 0, to, is_over: false }
+        Self {
+            slices,
+            places,
+            at: 0,
+            to,
+            is_over: false,
+        }
     }
 
     /// Whether everything was told.
@@ -70,7 +83,10 @@ impl Page {
                 bytes += self.row_bytes(self.places[self.at]);
                 self.at += 1;
             }
-            blocks.push((self.places[begin].seq, Arc::new(self.joined(tenant, &self.places[begin..self.at])?)));
+            blocks.push((
+                self.places[begin].seq,
+                Arc::new(self.joined(tenant, &self.places[begin..self.at])?),
+            ));
         }
         self.is_over = self.at == self.places.len();
         let to = self.places.get(self.at).map_or(self.to, |place| place.seq);
@@ -80,7 +96,9 @@ impl Page {
     /// Whether the next event's number follows on those since `begin`.
     fn follows(&self, begin: usize) -> bool {
         let expected = self.places[begin].seq.0 + (self.at - begin) as u64;
-        self.places.get(self.at).is_some_and(|place| place.seq.0 == expected)
+        self.places
+            .get(self.at)
+            .is_some_and(|place| place.seq.0 == expected)
     }
 
     fn row_bytes(&self, place: Place) -> usize {
@@ -88,8 +106,15 @@ impl Page {
     }
 
     fn joined(&self, tenant: &TenantId, places: &[Place]) -> Result<EventBatch, QueryError> {
-        let parts: Vec<_> =
-            places.iter().map(|place| (&self.slices[place.slice].events, std::slice::from_ref(&place.row))).collect();
+        let parts: Vec<_> = places
+            .iter()
+            .map(|place| {
+                (
+                    &self.slices[place.slice].events,
+                    std::slice::from_ref(&place.row),
+                )
+            })
+            .collect();
         let decoded = EventBatch::decode(tenant.clone(), EventBatch::join(&parts));
         decoded.map_err(|error| QueryError::Internal(format!("row in the lake: {error}")))
     }

@@ -31,7 +31,10 @@ pub(super) struct Room {
 
 impl Default for Rooms {
     fn default() -> Self {
-        Self { large: Arc::new(Semaphore::new(LARGE_MAX)), turns: Arc::new(Semaphore::new(TURNS)) }
+        Self {
+            large: Arc::new(Semaphore::new(LARGE_MAX)),
+            turns: Arc::new(Semaphore::new(TURNS)),
+        }
     }
 }
 
@@ -39,12 +42,22 @@ impl Rooms {
     /// Room, smaller when many are there: nobody waits for a slow client.
     pub(super) fn take(&self) -> Room {
         let large = Arc::clone(&self.large).try_acquire_owned().ok();
-        Room { bytes: if large.is_some() { LARGE_BYTES } else { SMALL_BYTES }, _large: large }
+        Room {
+            bytes: if large.is_some() {
+                LARGE_BYTES
+            } else {
+                SMALL_BYTES
+            },
+            _large: large,
+        }
     }
 
     /// Waits for a turn to read.
     pub(super) async fn turn(&self) -> SemaphorePermit<'_> {
-        self.turns.acquire().await.expect("invariant: it is never closed")
+        self.turns
+            .acquire()
+            .await
+            .expect("invariant: it is never closed")
     }
 }
 

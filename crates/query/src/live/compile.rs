@@ -47,12 +47,23 @@ impl LiveQuery {
     /// [`QueryError::InvalidSql`]: no SQL, a clause that has no meaning here, a column that does not exist.
     pub async fn compile(sql: &str) -> Result<Self, QueryError> {
         if sql.len() > TEXT_BYTES_MAX {
-            return Err(invalid(format!("the live query has {} bytes, limit {TEXT_BYTES_MAX}", sql.len())));
+            return Err(invalid(format!(
+                "the live query has {} bytes, limit {TEXT_BYTES_MAX}",
+                sql.len()
+            )));
         }
         shape::check(sql)?;
         let session = condition::context();
         let planned = planned(sql, &session).await?;
-        let LogicalPlan::Projection(Projection { expr, input, schema, .. }) = &planned else { return Err(odd(&planned)) };
+        let LogicalPlan::Projection(Projection {
+            expr,
+            input,
+            schema,
+            ..
+        }) = &planned
+        else {
+            return Err(odd(&planned));
+        };
         let LogicalPlan::Aggregate(aggregate) = input.as_ref() else {
             return Err(shape::refused("a SELECT without an aggregate"));
         };
@@ -60,7 +71,12 @@ impl LiveQuery {
             LogicalPlan::Filter(filter) => (Some(&filter.predicate), filter.input.as_ref()),
             source => (None, source),
         };
-        let parts = Parts { session: &session, aggregate, filter, source };
+        let parts = Parts {
+            session: &session,
+            aggregate,
+            filter,
+            source,
+        };
         parts.compiled(expr, schema)
     }
 
@@ -83,9 +99,15 @@ impl LiveQuery {
     /// The values that say which group a row is of; without GROUP BY one that is always the same.
     pub(super) fn groups(&self, rows: &RecordBatch) -> Result<Vec<ArrayRef>, QueryError> {
         if self.groups.is_empty() {
-            return Ok(vec![Arc::new(BooleanArray::from(vec![true; rows.num_rows()]))]);
+            return Ok(vec![Arc::new(BooleanArray::from(vec![
+                true;
+                rows.num_rows()
+            ]))]);
         }
-        self.groups.iter().map(|group| evaluated(group, rows)).collect()
+        self.groups
+            .iter()
+            .map(|group| evaluated(group, rows))
+            .collect()
     }
 
     /// How many of them are columns of the result.
@@ -101,20 +123,33 @@ impl LiveQuery {
         rows: usize,
     ) -> Result<RecordBatch, QueryError> {
         let options = RecordBatchOptions::new().with_row_count(Some(rows));
-        let folded = RecordBatch::try_new_with_options(Arc::clone(&self.folded), folded, &options).map_err(internal)?;
+        let folded = RecordBatch::try_new_with_options(Arc::clone(&self.folded), folded, &options)
+            .map_err(internal)?;
         let times = [start, end].map(|at| {
             let times = arrow::array::TimestampMicrosecondArray::from_value(at, rows);
             Arc::new(times.with_timezone(watershed_schema::arrow::UTC)) as ArrayRef
         });
-        let selected = self.selected.iter().map(|expression| evaluated(expression, &folded));
-        let columns = times.into_iter().map(Ok).chain(selected).collect::<Result<Vec<_>, _>>()?;
+        let selected = self
+            .selected
+            .iter()
+            .map(|expression| evaluated(expression, &folded));
+        let columns = times
+            .into_iter()
+            .map(Ok)
+            .chain(selected)
+            .collect::<Result<Vec<_>, _>>()?;
         RecordBatch::try_new_with_options(self.schema(), columns, &options).map_err(internal)
     }
 }
 
 /// An expression's values for some rows.
-pub(super) fn evaluated(expression: &Arc<dyn PhysicalExpr>, rows: &RecordBatch) -> Result<ArrayRef, QueryError> {
-    let values = expression.evaluate(rows).and_then(|value| value.into_array(rows.num_rows()));
+pub(super) fn evaluated(
+    expression: &Arc<dyn PhysicalExpr>,
+    rows: &RecordBatch,
+) -> Result<ArrayRef, QueryError> {
+    let values = expression
+        .evaluate(rows)
+        .and_then(|value| value.into_array(rows.num_rows()));
     values.map_err(|error| condition::located(&error))
 }
 
@@ -125,7 +160,10 @@ async fn planned(sql: &str, session: &SessionContext) -> Result<LogicalPlan, Que
     session.register_table("events", events).map_err(located)?;
     let state = session.state();
     let plan = state.create_logical_plan(sql).await.map_err(located)?;
-    state.analyzer().execute_and_check(plan, state.config_options(), |_, _| {}).map_err(located)
+    state
+        .analyzer()
+        .execute_and_check(plan, state.config_options(), |_, _| {})
+        .map_err(located)
 }
 
 /// A live query as it was planned.
@@ -138,23 +176,46 @@ struct Parts<'a> {
 
 impl Parts<'_> {
     fn compiled(&self, selected: &[Expr], schema: &DFSchema) -> Result<LiveQuery, QueryError> {
-        let Aggregate { group_expr, aggr_expr, schema: folded, .. } = self.aggregate;
+        let Aggregate {
+            group_expr,
+            aggr_expr,
+            schema: folded,
+            ..
+        } = self.aggregate;
         if let Some(Expr::GroupingSet(_)) = group_expr.first() {
             return Err(shape::refused("GROUPING SETS"));
         }
         let columns = self.columns();
         let row = self.row(&columns)?;
-        let groups = group_expr.iter().map(|expr| self.physical(expr, &row)).collect::<Result<Vec<_>, _>>()?;
-        let mut keys: Vec<_> = folded.fields().iter().take(groups.len()).map(|field| field.data_type().clone()).collect();
+        let groups = group_expr
+            .iter()
+            .map(|expr| self.physical(expr, &row))
+            .collect::<Result<Vec<_>, _>>()?;
+        let mut keys: Vec<_> = folded
+            .fields()
+            .iter()
+            .take(groups.len())
+            .map(|field| field.data_type().clone())
+            .collect();
         if keys.is_empty() {
             keys.push(DataType::Boolean);
         }
         Ok(LiveQuery {
-            condition: self.filter.map(|expr| self.physical(expr, &row)).transpose()?,
-            aggregates: aggr_expr.iter().map(|expr| self.lowered(expr, &row)).collect::<Result<_, _>>()?,
-            keys: RowConverter::new(keys.into_iter().map(SortField::new).collect()).map_err(internal)?,
+            condition: self
+                .filter
+                .map(|expr| self.physical(expr, &row))
+                .transpose()?,
+            aggregates: aggr_expr
+                .iter()
+                .map(|expr| self.lowered(expr, &row))
+                .collect::<Result<_, _>>()?,
+            keys: RowConverter::new(keys.into_iter().map(SortField::new).collect())
+                .map_err(internal)?,
             folded: Arc::clone(folded.inner()),
-            selected: selected.iter().map(|expr| self.physical(expr, folded)).collect::<Result<_, _>>()?,
+            selected: selected
+                .iter()
+                .map(|expr| self.physical(expr, folded))
+                .collect::<Result<_, _>>()?,
             schema: with_window(schema)?,
             columns,
             groups,
@@ -163,9 +224,19 @@ impl Parts<'_> {
 
     /// What is named anywhere, and the time.
     fn columns(&self) -> Vec<Column> {
-        let Aggregate { group_expr, aggr_expr, .. } = self.aggregate;
+        let Aggregate {
+            group_expr,
+            aggr_expr,
+            ..
+        } = self.aggregate;
         let all = || group_expr.iter().chain(aggr_expr).chain(self.filter);
-        let is_named = |column: &Column| all().any(|expr| expr.column_refs().iter().any(|named| named.name == column.name()));
+        let is_named = |column: &Column| {
+            all().any(|expr| {
+                expr.column_refs()
+                    .iter()
+                    .any(|named| named.name == column.name())
+            })
+        };
         let is_read = |column: &Column| *column == Column::Timestamp || is_named(column);
         Column::ALL.iter().copied().filter(is_read).collect()
     }
@@ -173,19 +244,32 @@ impl Parts<'_> {
     /// These columns as the plan calls them.
     fn row(&self, columns: &[Column]) -> Result<DFSchema, QueryError> {
         let fields = self.source.schema().iter();
-        let read = fields.filter(|(_, field)| columns.iter().any(|column| column.name() == field.name()));
-        let read = read.map(|(table, field)| (table.cloned(), Arc::clone(field))).collect();
-        DFSchema::new_with_metadata(read, HashMap::new()).map_err(|error| condition::located(&error))
+        let read =
+            fields.filter(|(_, field)| columns.iter().any(|column| column.name() == field.name()));
+        let read = read
+            .map(|(table, field)| (table.cloned(), Arc::clone(field)))
+            .collect();
+        DFSchema::new_with_metadata(read, HashMap::new())
+            .map_err(|error| condition::located(&error))
     }
 
-    fn physical(&self, expr: &Expr, schema: &DFSchema) -> Result<Arc<dyn PhysicalExpr>, QueryError> {
-        self.session.create_physical_expr(expr.clone(), schema).map_err(|error| condition::located(&error))
+    fn physical(
+        &self,
+        expr: &Expr,
+        schema: &DFSchema,
+    ) -> Result<Arc<dyn PhysicalExpr>, QueryError> {
+        self.session
+            .create_physical_expr(expr.clone(), schema)
+            .map_err(|error| condition::located(&error))
     }
 
     fn lowered(&self, expr: &Expr, row: &DFSchema) -> Result<LoweredAggregate, QueryError> {
         let state = self.session.state();
-        let builder = LoweredAggregateBuilder::new(expr, row, row.as_arrow(), state.execution_props());
-        let lowered = builder.build().map_err(|error| condition::located(&error))?;
+        let builder =
+            LoweredAggregateBuilder::new(expr, row, row.as_arrow(), state.execution_props());
+        let lowered = builder
+            .build()
+            .map_err(|error| condition::located(&error))?;
         if !lowered.order_bys.is_empty() {
             return Err(shape::refused("ORDER BY inside an aggregate"));
         }
@@ -194,12 +278,22 @@ impl Parts<'_> {
 }
 
 fn with_window(selected: &DFSchema) -> Result<SchemaRef, QueryError> {
-    if let Some(name) = WINDOW.iter().find(|name| selected.fields().iter().any(|field| field.name() == **name)) {
-        return Err(invalid(format!("{name} is a column of every live query: another name is wanted")));
+    if let Some(name) = WINDOW
+        .iter()
+        .find(|name| selected.fields().iter().any(|field| field.name() == **name))
+    {
+        return Err(invalid(format!(
+            "{name} is a column of every live query: another name is wanted"
+        )));
     }
     let times = WINDOW.map(|name| Arc::new(Field::new(name, data_type(Kind::Time), false)));
-    let selected = selected.fields().iter().map(|field| Arc::new(Field::new(field.name(), field.data_type().clone(), true)));
-    Ok(Arc::new(Schema::new(times.into_iter().chain(selected).collect::<Vec<_>>())))
+    let selected = selected
+        .fields()
+        .iter()
+        .map(|field| Arc::new(Field::new(field.name(), field.data_type().clone(), true)));
+    Ok(Arc::new(Schema::new(
+        times.into_iter().chain(selected).collect::<Vec<_>>(),
+    )))
 }
 
 fn odd(plan: &LogicalPlan) -> QueryError {

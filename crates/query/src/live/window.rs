@@ -32,9 +32,18 @@ impl std::fmt::Debug for Window {
 
 impl Window {
     pub(super) fn new(query: &LiveQuery) -> Result<Self, QueryError> {
-        let accumulators = query.aggregates.iter().map(|one| accumulator(&one.aggregate)).collect::<Result<_, _>>();
+        let accumulators = query
+            .aggregates
+            .iter()
+            .map(|one| accumulator(&one.aggregate))
+            .collect::<Result<_, _>>();
         let accumulators = accumulators.map_err(computing)?;
-        Ok(Self { keys: Vec::new(), numbers: HashMap::new(), key_bytes: 0, accumulators })
+        Ok(Self {
+            keys: Vec::new(),
+            numbers: HashMap::new(),
+            key_bytes: 0,
+            accumulators,
+        })
     }
 
     pub(super) fn groups(&self) -> usize {
@@ -48,14 +57,26 @@ impl Window {
 
     /// Folds rows of this window.
     pub(super) fn add(&mut self, query: &LiveQuery, rows: &RecordBatch) -> Result<(), QueryError> {
-        let keys = query.keys.convert_columns(&query.groups(rows)?).map_err(internal)?;
+        let keys = query
+            .keys
+            .convert_columns(&query.groups(rows)?)
+            .map_err(internal)?;
         let groups: Vec<_> = keys.iter().map(|key| self.number(key.owned())).collect();
         for (lowered, accumulator) in query.aggregates.iter().zip(&mut self.accumulators) {
             let arguments = lowered.aggregate.expressions();
-            let arguments = arguments.iter().map(|argument| evaluated(argument, rows)).collect::<Result<Vec<_>, _>>()?;
-            let filter = lowered.filter.as_ref().map(|filter| evaluated(filter, rows)).transpose()?;
+            let arguments = arguments
+                .iter()
+                .map(|argument| evaluated(argument, rows))
+                .collect::<Result<Vec<_>, _>>()?;
+            let filter = lowered
+                .filter
+                .as_ref()
+                .map(|filter| evaluated(filter, rows))
+                .transpose()?;
             let filter = filter.as_ref().map(|filter| filter.as_boolean());
-            accumulator.update_batch(&arguments, &groups, filter, self.keys.len()).map_err(computing)?;
+            accumulator
+                .update_batch(&arguments, &groups, filter, self.keys.len())
+                .map_err(computing)?;
         }
         Ok(())
     }
@@ -66,7 +87,8 @@ impl Window {
             Entry::Occupied(known) => *known.get(),
             Entry::Vacant(new) => {
                 // Twice: in the list and in the index.
-                self.key_bytes += 2 * (new.key().as_ref().len() + size_of::<OwnedRow>()) + size_of::<usize>();
+                self.key_bytes +=
+                    2 * (new.key().as_ref().len() + size_of::<OwnedRow>()) + size_of::<usize>();
                 self.keys.push(new.key().clone());
                 *new.insert(next)
             }
@@ -74,8 +96,15 @@ impl Window {
     }
 
     /// One row for each group, in the order of the groups' values.
-    pub(super) fn rows(mut self, query: &LiveQuery, window: (i64, i64)) -> Result<RecordBatch, QueryError> {
-        let mut columns = query.keys.convert_rows(self.keys.iter().map(OwnedRow::row)).map_err(internal)?;
+    pub(super) fn rows(
+        mut self,
+        query: &LiveQuery,
+        window: (i64, i64),
+    ) -> Result<RecordBatch, QueryError> {
+        let mut columns = query
+            .keys
+            .convert_rows(self.keys.iter().map(OwnedRow::row))
+            .map_err(internal)?;
         columns.truncate(query.group_columns());
         for accumulator in &mut self.accumulators {
             columns.push(accumulator.evaluate(EmitTo::All).map_err(computing)?);
@@ -88,12 +117,16 @@ impl Window {
 }
 
 /// DataFusion's accumulator over all groups of a window, where the aggregate has one, else one of its for each group.
-fn accumulator(aggregate: &Arc<AggregateFunctionExpr>) -> Result<Box<dyn GroupsAccumulator>, DataFusionError> {
+fn accumulator(
+    aggregate: &Arc<AggregateFunctionExpr>,
+) -> Result<Box<dyn GroupsAccumulator>, DataFusionError> {
     if aggregate.groups_accumulator_supported() {
         return aggregate.create_groups_accumulator();
     }
     let one = Arc::clone(aggregate);
-    Ok(Box::new(GroupsAccumulatorAdapter::new(move || one.create_accumulator())))
+    Ok(Box::new(GroupsAccumulatorAdapter::new(move || {
+        one.create_accumulator()
+    })))
 }
 
 fn computing(error: DataFusionError) -> QueryError {

@@ -15,7 +15,10 @@ use super::scan::RemoteScan;
 use super::states;
 
 /// The lowest partial aggregate over events of other nodes is done there, and here over all others.
-pub(crate) fn push(plan: Arc<dyn ExecutionPlan>, question: &Arc<PeerPartial>) -> Result<Arc<dyn ExecutionPlan>> {
+pub(crate) fn push(
+    plan: Arc<dyn ExecutionPlan>,
+    question: &Arc<PeerPartial>,
+) -> Result<Arc<dyn ExecutionPlan>> {
     let pushed = plan.transform_down(|node| {
         if !is_partial(&node) || !is_lowest(&node)? || !has_remote(&node)? {
             return Ok(Transformed::no(node));
@@ -23,13 +26,19 @@ pub(crate) fn push(plan: Arc<dyn ExecutionPlan>, question: &Arc<PeerPartial>) ->
         let here = emptied(Arc::clone(&node), |leaf| leaf.is::<RemoteScan>())?;
         let there = emptied(node, |leaf| !leaf.is::<RemoteScan>())?;
         let states = states::plan(there, question)?;
-        Ok(Transformed::new(UnionExec::try_new(vec![here, states])?, true, TreeNodeRecursion::Jump))
+        Ok(Transformed::new(
+            UnionExec::try_new(vec![here, states])?,
+            true,
+            TreeNodeRecursion::Jump,
+        ))
     });
     Ok(pushed?.data)
 }
 
 /// The lowest partial aggregate of a plan.
-pub(super) fn lowest_partial(plan: &Arc<dyn ExecutionPlan>) -> Result<Option<Arc<dyn ExecutionPlan>>> {
+pub(super) fn lowest_partial(
+    plan: &Arc<dyn ExecutionPlan>,
+) -> Result<Option<Arc<dyn ExecutionPlan>>> {
     let mut found = None;
     plan.apply(|node| {
         if is_partial(node) && is_lowest(node)? {
@@ -42,7 +51,8 @@ pub(super) fn lowest_partial(plan: &Arc<dyn ExecutionPlan>) -> Result<Option<Arc
 }
 
 fn is_partial(node: &Arc<dyn ExecutionPlan>) -> bool {
-    node.downcast_ref::<AggregateExec>().is_some_and(|aggregate| *aggregate.mode() == AggregateMode::Partial)
+    node.downcast_ref::<AggregateExec>()
+        .is_some_and(|aggregate| *aggregate.mode() == AggregateMode::Partial)
 }
 
 /// Whether no other aggregate is below: a distinct count is one of another.
@@ -55,9 +65,15 @@ fn has_remote(node: &Arc<dyn ExecutionPlan>) -> Result<bool> {
 }
 
 /// The plan without the rows of some of its leaves.
-fn emptied(plan: Arc<dyn ExecutionPlan>, goes: impl Fn(&dyn ExecutionPlan) -> bool) -> Result<Arc<dyn ExecutionPlan>> {
+fn emptied(
+    plan: Arc<dyn ExecutionPlan>,
+    goes: impl Fn(&dyn ExecutionPlan) -> bool,
+) -> Result<Arc<dyn ExecutionPlan>> {
     replaced(plan, |leaf| {
-        let empty = || EmptyExec::new(leaf.schema()).with_partitions(leaf.output_partitioning().partition_count());
+        let empty = || {
+            EmptyExec::new(leaf.schema())
+                .with_partitions(leaf.output_partitioning().partition_count())
+        };
         goes(leaf.as_ref()).then(|| Arc::new(empty()) as Arc<dyn ExecutionPlan>)
     })
 }
@@ -67,9 +83,12 @@ pub(super) fn replaced(
     plan: Arc<dyn ExecutionPlan>,
     other: impl Fn(&Arc<dyn ExecutionPlan>) -> Option<Arc<dyn ExecutionPlan>>,
 ) -> Result<Arc<dyn ExecutionPlan>> {
-    let replaced = plan.transform_up(|node| match other(&node).filter(|_| node.children().is_empty()) {
-        Some(leaf) => Ok(Transformed::yes(leaf)),
-        None => Ok(Transformed::no(node)),
-    });
+    let replaced =
+        plan.transform_up(
+            |node| match other(&node).filter(|_| node.children().is_empty()) {
+                Some(leaf) => Ok(Transformed::yes(leaf)),
+                None => Ok(Transformed::no(node)),
+            },
+        );
     Ok(replaced?.data)
 }

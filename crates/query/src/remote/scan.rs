@@ -9,7 +9,9 @@ use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_expr::EquivalenceProperties;
 use datafusion::physical_plan::execution_plan::{Boundedness, EmissionType};
 use datafusion::physical_plan::streaming::PartitionStream as _;
-use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, Partitioning, PlanProperties};
+use datafusion::physical_plan::{
+    DisplayAs, DisplayFormatType, ExecutionPlan, Partitioning, PlanProperties,
+};
 
 use crate::hot_scan::ShardScan;
 
@@ -22,7 +24,10 @@ pub(crate) struct RemoteScan {
 
 impl RemoteScan {
     pub(crate) fn new(shards: Vec<ShardScan>, schema: &SchemaRef) -> Self {
-        Self { properties: properties(schema, shards.len()), shards }
+        Self {
+            properties: properties(schema, shards.len()),
+            shards,
+        }
     }
 }
 
@@ -55,11 +60,18 @@ impl ExecutionPlan for RemoteScan {
         Vec::new()
     }
 
-    fn with_new_children(self: Arc<Self>, _: Vec<Arc<dyn ExecutionPlan>>) -> Result<Arc<dyn ExecutionPlan>> {
+    fn with_new_children(
+        self: Arc<Self>,
+        _: Vec<Arc<dyn ExecutionPlan>>,
+    ) -> Result<Arc<dyn ExecutionPlan>> {
         Ok(self)
     }
 
-    fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
+    fn execute(
+        &self,
+        partition: usize,
+        context: Arc<TaskContext>,
+    ) -> Result<SendableRecordBatchStream> {
         Ok(self.shards[partition].execute(context))
     }
 }

@@ -23,7 +23,11 @@ pub(crate) struct Slice {
 impl Slice {
     /// Nothing before `from` is in it.
     pub(crate) fn new(from: Seq) -> Self {
-        Self { began: OnceLock::new(), bytes: AtomicUsize::new(0), next: AtomicU64::new(from.0) }
+        Self {
+            began: OnceLock::new(),
+            bytes: AtomicUsize::new(0),
+            next: AtomicU64::new(from.0),
+        }
     }
 
     /// A page of so many bytes was added, and everything before `next` is in the slice now.
@@ -34,7 +38,11 @@ impl Slice {
     }
 
     pub(crate) fn is_full(&self) -> bool {
-        let is_late = || self.began.get().is_some_and(|began| began.elapsed() >= TIME_MAX);
+        let is_late = || {
+            self.began
+                .get()
+                .is_some_and(|began| began.elapsed() >= TIME_MAX)
+        };
         self.bytes.load(Ordering::Relaxed) >= BYTES_MAX || is_late()
     }
 

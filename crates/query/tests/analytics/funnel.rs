@@ -7,13 +7,27 @@ use crate::sets::random::Random;
 use crate::world::{DAY0_US, Event, HOUR_US, LIMITS, MINUTE_US, World, event, tenant, world};
 
 fn steps(names: &[&str]) -> Vec<proto::EventStep> {
-    names.iter().map(|name| proto::EventStep { event: (*name).to_owned(), filters: Vec::new() }).collect()
+    names
+        .iter()
+        .map(|name| proto::EventStep {
+            event: (*name).to_owned(),
+            filters: Vec::new(),
+        })
+        .collect()
 }
 
 async fn reached(world: &World, owner: &str, request: &proto::FunnelRequest) -> Vec<u64> {
-    let answer = world.engine.funnel(&tenant(owner), request, DAY0_US).await.expect("an answer");
+    let answer = world
+        .engine
+        .funnel(&tenant(owner), request, DAY0_US)
+        .await
+        .expect("an answer");
     assert_eq!(answer.groups.len(), 1);
-    answer.groups[0].steps.iter().map(|step| step.actors).collect()
+    answer.groups[0]
+        .steps
+        .iter()
+        .map(|step| step.actors)
+        .collect()
 }
 
 fn worked_example() -> Vec<Event> {
@@ -44,14 +58,36 @@ async fn the_worked_example() {
     };
     for part in [0.0, 0.5, 1.0] {
         world.archive(part).await;
-        assert_eq!(reached(&world, "shop", &of("1h", "")).await, [3, 3, 1], "within 1h, {part} archived");
-        assert_eq!(reached(&world, "shop", &of("2h", "first")).await, [3, 3, 2], "within 2h, {part} archived");
-        assert_eq!(reached(&world, "shop", &of("1h", "step")).await, [3, 3, 2], "each step within 1h, {part} archived");
+        assert_eq!(
+            reached(&world, "shop", &of("1h", "")).await,
+            [3, 3, 1],
+            "within 1h, {part} archived"
+        );
+        assert_eq!(
+            reached(&world, "shop", &of("2h", "first")).await,
+            [3, 3, 2],
+            "within 2h, {part} archived"
+        );
+        assert_eq!(
+            reached(&world, "shop", &of("1h", "step")).await,
+            [3, 3, 2],
+            "each step within 1h, {part} archived"
+        );
     }
-    let answer = world.engine.funnel(&tenant("shop"), &of("1h", ""), DAY0_US).await.expect("an answer");
+    let answer = world
+        .engine
+        .funnel(&tenant("shop"), &of("1h", ""), DAY0_US)
+        .await
+        .expect("an answer");
     let step = |index: usize| &answer.groups[0].steps[index];
-    assert_eq!((step(2).from_first, step(2).from_previous), (1.0 / 3.0, 1.0 / 3.0));
-    assert_eq!((step(0).median_ms, step(1).median_ms, step(2).median_ms), (None, Some(1_800_000.0), Some(600_000.0)));
+    assert_eq!(
+        (step(2).from_first, step(2).from_previous),
+        (1.0 / 3.0, 1.0 / 3.0)
+    );
+    assert_eq!(
+        (step(0).median_ms, step(1).median_ms, step(2).median_ms),
+        (None, Some(1_800_000.0), Some(600_000.0))
+    );
     let coverage = answer.coverage.expect("coverage");
     assert_eq!((coverage.hot_events, coverage.lake_events), (0, 10));
 }
@@ -65,8 +101,16 @@ async fn random_funnels_are_those_of_the_oracle() {
         let owner = format!("t{seed}");
         world.push(&owner, &events);
         let request = random_request(&mut random);
-        let answer = world.engine.funnel(&tenant(&owner), &request, DAY0_US + HOUR_US).await.expect("an answer");
-        compare(&answer, &expected(&events, &request), &format!("set {seed}, {request:?}, {events:#?}"));
+        let answer = world
+            .engine
+            .funnel(&tenant(&owner), &request, DAY0_US + HOUR_US)
+            .await
+            .expect("an answer");
+        compare(
+            &answer,
+            &expected(&events, &request),
+            &format!("set {seed}, {request:?}, {events:#?}"),
+        );
     }
 }
 
@@ -90,10 +134,21 @@ async fn random_funnels_split_between_hot_and_lake_are_those_of_the_oracle() {
         world.archive(part).await;
         for _ in 0..requests {
             let request = random_request(&mut random);
-            let answer = world.engine.funnel(&tenant("all"), &request, DAY0_US + HOUR_US).await.expect("an answer");
+            let answer = world
+                .engine
+                .funnel(&tenant("all"), &request, DAY0_US + HOUR_US)
+                .await
+                .expect("an answer");
             let coverage = answer.coverage.clone().expect("coverage");
-            assert!(coverage.lake_events > 0 && (coverage.hot_events > 0) == (part < 1.0), "{coverage:?}");
-            compare(&answer, &expected(&events, &request), &format!("{part} archived, {request:?}"));
+            assert!(
+                coverage.lake_events > 0 && (coverage.hot_events > 0) == (part < 1.0),
+                "{coverage:?}"
+            );
+            compare(
+                &answer,
+                &expected(&events, &request),
+                &format!("{part} archived, {request:?}"),
+            );
         }
     }
 }
@@ -102,14 +157,34 @@ async fn random_funnels_split_between_hot_and_lake_are_those_of_the_oracle() {
 async fn times_bound_the_funnel_and_actors_can_be_anything() {
     let world = world(LIMITS).await;
     world.push("shop", &worked_example());
-    let of = proto::FunnelRequest { steps: steps(&["Signup", "Activation"]), within: "1h".to_owned(), ..Default::default() };
-    let until = proto::FunnelRequest { to: "2026-03-04T00:30:00Z".to_owned(), ..of.clone() };
-    assert_eq!(reached(&world, "shop", &until).await, [3, 2], "bounds are inclusive");
-    let from = proto::FunnelRequest { from: "2026-03-04T02:00:00Z".to_owned(), ..of.clone() };
+    let of = proto::FunnelRequest {
+        steps: steps(&["Signup", "Activation"]),
+        within: "1h".to_owned(),
+        ..Default::default()
+    };
+    let until = proto::FunnelRequest {
+        to: "2026-03-04T00:30:00Z".to_owned(),
+        ..of.clone()
+    };
+    assert_eq!(
+        reached(&world, "shop", &until).await,
+        [3, 2],
+        "bounds are inclusive"
+    );
+    let from = proto::FunnelRequest {
+        from: "2026-03-04T02:00:00Z".to_owned(),
+        ..of.clone()
+    };
     assert_eq!(reached(&world, "shop", &from).await, [1, 1]);
-    let by_name = proto::FunnelRequest { actor: "event_name".to_owned(), ..of.clone() };
+    let by_name = proto::FunnelRequest {
+        actor: "event_name".to_owned(),
+        ..of.clone()
+    };
     assert_eq!(reached(&world, "shop", &by_name).await, [1, 0]);
-    let nobody = proto::FunnelRequest { actor: "session".to_owned(), ..of.clone() };
+    let nobody = proto::FunnelRequest {
+        actor: "session".to_owned(),
+        ..of.clone()
+    };
     assert_eq!(reached(&world, "shop", &nobody).await, [0, 0]);
     assert_eq!(reached(&world, "another", &of).await, [0, 0]);
 }

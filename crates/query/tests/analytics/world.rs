@@ -11,16 +11,27 @@ use futures::TryStreamExt as _;
 use uuid::Uuid;
 use watershed_catalog::SqliteCatalog;
 use watershed_lake::{CommitRequest, Lake, Rows, Staged, StagedRange, storage};
-use watershed_query::{Engine, HotHead, HotPage, HotRange, HotRequest, HotTier, HotTierError, Limits, QueryError};
+use watershed_query::{
+    Engine, HotHead, HotPage, HotRange, HotRequest, HotTier, HotTierError, Limits, QueryError,
+};
 use watershed_schema::proto::{PeerPartial, PeerStates};
 use watershed_schema::{BatchBuilder, Column, Epoch, EventBatch, Seq, ShardId, TenantId};
 
 pub(crate) use crate::sets::event::{DAY_US, DAY0_US, Event, HOUR_US, MINUTE_US, SHARDS};
 
-pub(crate) const LIMITS: Limits = Limits { deadline: Duration::from_secs(60), memory_bytes: 64 << 20, rows_max: 1_000_000 };
+pub(crate) const LIMITS: Limits = Limits {
+    deadline: Duration::from_secs(60),
+    memory_bytes: 64 << 20,
+    rows_max: 1_000_000,
+};
 
 pub(crate) fn event(at_us: i64, name: &str, actor: &str) -> Event {
-    Event { at_us, name: name.to_owned(), actor: Some(actor.to_owned()), ..Event::default() }
+    Event {
+        at_us,
+        name: name.to_owned(),
+        actor: Some(actor.to_owned()),
+        ..Event::default()
+    }
 }
 
 pub(crate) fn tenant(name: &str) -> TenantId {
@@ -59,19 +70,30 @@ pub(crate) struct Hot {
 }
 
 fn tail(blocks: &Blocks) -> Seq {
-    blocks.last().map_or(Seq::FIRST, |(first, batch)| first.advanced_by(batch.header().rows))
+    blocks.last().map_or(Seq::FIRST, |(first, batch)| {
+        first.advanced_by(batch.header().rows)
+    })
 }
 
 impl Hot {
     fn blocks(&self, shard: u16) -> Blocks {
-        self.shards.lock().expect("not poisoned").get(&shard).cloned().unwrap_or_default()
+        self.shards
+            .lock()
+            .expect("not poisoned")
+            .get(&shard)
+            .cloned()
+            .unwrap_or_default()
     }
 }
 
 #[async_trait]
 impl HotTier for Hot {
     async fn tails(&self, _: &TenantId, _: Option<&str>) -> Result<Vec<HotRange>, HotTierError> {
-        let range = |shard| HotRange { shard: ShardId(shard), trimmed: Seq::FIRST, to: tail(&self.blocks(shard)) };
+        let range = |shard| HotRange {
+            shard: ShardId(shard),
+            trimmed: Seq::FIRST,
+            to: tail(&self.blocks(shard)),
+        };
         Ok((0..SHARDS).map(range).collect())
     }
 
@@ -79,22 +101,38 @@ impl HotTier for Hot {
         self.pages.fetch_add(1, Ordering::Relaxed);
         tokio::task::yield_now().await;
         let inside = |(first, batch): &(Seq, Arc<EventBatch>)| {
-            first.advanced_by(batch.header().rows) > request.from_seq && *batch.tenant() == request.tenant
+            first.advanced_by(batch.header().rows) > request.from_seq
+                && *batch.tenant() == request.tenant
         };
         let found = self.blocks(shard.0).into_iter().find(inside);
-        let next = found.as_ref().map_or(request.to_seq_exclusive, |(first, batch)| first.advanced_by(batch.header().rows));
-        Ok(HotPage { blocks: found.into_iter().collect(), next: next.min(request.to_seq_exclusive) })
+        let next = found
+            .as_ref()
+            .map_or(request.to_seq_exclusive, |(first, batch)| {
+                first.advanced_by(batch.header().rows)
+            });
+        Ok(HotPage {
+            blocks: found.into_iter().collect(),
+            next: next.min(request.to_seq_exclusive),
+        })
     }
 
-    async fn heads(&self, shard: ShardId, request: &HotRequest) -> Result<Vec<HotHead>, HotTierError> {
-        let mine = self.blocks(shard.0).into_iter().filter(|(_, batch)| *batch.tenant() == request.tenant);
+    async fn heads(
+        &self,
+        shard: ShardId,
+        request: &HotRequest,
+    ) -> Result<Vec<HotHead>, HotTierError> {
+        let mine = self
+            .blocks(shard.0)
+            .into_iter()
+            .filter(|(_, batch)| *batch.tenant() == request.tenant);
         let head = |(first_seq, batch): (Seq, Arc<EventBatch>)| HotHead {
             first_seq,
             rows: batch.header().rows,
             event_types: batch.header().event_types,
         };
         let ends = |head: &HotHead| {
-            head.first_seq.advanced_by(head.rows) > request.from_seq && head.first_seq < request.to_seq_exclusive
+            head.first_seq.advanced_by(head.rows) > request.from_seq
+                && head.first_seq < request.to_seq_exclusive
         };
         Ok(mine.map(head).filter(ends).collect())
     }
@@ -103,14 +141,29 @@ impl HotTier for Hot {
         shard.0 == 0 || self.are_here.load(Ordering::Relaxed)
     }
 
-    async fn states(&self, shard: ShardId, asked: &PeerPartial) -> Result<PeerStates, HotTierError> {
+    async fn states(
+        &self,
+        shard: ShardId,
+        asked: &PeerPartial,
+    ) -> Result<PeerStates, HotTierError> {
         if self.slices.fetch_add(1, Ordering::Relaxed) >= self.slices_max.load(Ordering::Relaxed) {
             return Err(HotTierError::Refused("of an older version".to_owned()));
         }
-        let to_seq_exclusive = asked.to_seq_exclusive.min(asked.from_seq + self.slice.load(Ordering::Relaxed));
+        let to_seq_exclusive = asked
+            .to_seq_exclusive
+            .min(asked.from_seq + self.slice.load(Ordering::Relaxed));
         let counts_hot = asked.counts_hot ^ self.is_of_another_form.load(Ordering::Relaxed);
-        let asked = PeerPartial { to_seq_exclusive, counts_hot, ..asked.clone() };
-        let states = self.other.get().expect("a node").states(shard, &asked).await;
+        let asked = PeerPartial {
+            to_seq_exclusive,
+            counts_hot,
+            ..asked.clone()
+        };
+        let states = self
+            .other
+            .get()
+            .expect("a node")
+            .states(shard, &asked)
+            .await;
         states.map_err(|error| match error {
             QueryError::Hot(error) => error,
             error => HotTierError::Refused(error.to_string()),
@@ -129,14 +182,29 @@ pub(crate) async fn world(limits: Limits) -> World {
     let dir = tempfile::tempdir().expect("a folder");
     let warehouse = format!("file://{}/warehouse", dir.path().display());
     let path = dir.path().join("catalog.db");
-    let catalog = SqliteCatalog::open(&path, "watershed", &warehouse, storage::local()).await.expect("opens");
+    let catalog = SqliteCatalog::open(&path, "watershed", &warehouse, storage::local())
+        .await
+        .expect("opens");
     let lake = Lake::open(Arc::new(catalog)).await.expect("opens");
-    let hot = Arc::new(Hot { slices_max: AtomicUsize::new(usize::MAX), slice: AtomicU64::new(1_000), ..Hot::default() });
+    let hot = Arc::new(Hot {
+        slices_max: AtomicUsize::new(usize::MAX),
+        slice: AtomicU64::new(1_000),
+        ..Hot::default()
+    });
     // What is in the lake is not its own to aggregate.
     let other = Engine::new(Arc::clone(&hot) as Arc<dyn HotTier>, None, limits);
     hot.other.set(other).expect("once");
-    let engine = Engine::new(Arc::clone(&hot) as Arc<dyn HotTier>, Some(Arc::new(lake.clone())), limits);
-    World { hot, lake, engine, _dir: dir }
+    let engine = Engine::new(
+        Arc::clone(&hot) as Arc<dyn HotTier>,
+        Some(Arc::new(lake.clone())),
+        limits,
+    );
+    World {
+        hot,
+        lake,
+        engine,
+        _dir: dir,
+    }
 }
 
 impl World {
@@ -144,7 +212,11 @@ impl World {
     pub(crate) fn push(&self, owner: &str, events: &[Event]) {
         let mut shards = self.hot.shards.lock().expect("not poisoned");
         for shard in 0..SHARDS {
-            let mine: Vec<Event> = events.iter().filter(|event| event.shard == shard).cloned().collect();
+            let mine: Vec<Event> = events
+                .iter()
+                .filter(|event| event.shard == shard)
+                .cloned()
+                .collect();
             for some in mine.chunks(50) {
                 let blocks = shards.entry(shard).or_default();
                 blocks.push((tail(blocks), batch(owner, some)));
@@ -159,19 +231,43 @@ impl World {
         for shard in (0..SHARDS).map(ShardId) {
             let blocks = self.hot.blocks(shard.0);
             let from_seq = known.get(&shard).copied().unwrap_or(Seq::FIRST);
-            #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a few thousand events")]
+            #[expect(
+                clippy::cast_possible_truncation,
+                clippy::cast_sign_loss,
+                reason = "a few thousand events"
+            )]
             let to_seq = Seq(1 + ((tail(&blocks).0 - 1) as f64 * part) as u64);
             if to_seq > from_seq {
-                let rows = Rows { shard, from_seq, to_seq, blocks };
+                let rows = Rows {
+                    shard,
+                    from_seq,
+                    to_seq,
+                    blocks,
+                };
                 let files = self.lake.write(&rows, Epoch(1)).await.expect("writes");
-                ranges.push(StagedRange { shard, from_seq, to_seq, files });
+                ranges.push(StagedRange {
+                    shard,
+                    from_seq,
+                    to_seq,
+                    files,
+                });
             }
         }
-        let request = CommitRequest { ranges, replayed: Staged::default(), epoch: Epoch(1), commit_id: Uuid::now_v7() };
+        let request = CommitRequest {
+            ranges,
+            replayed: Staged::default(),
+            epoch: Epoch(1),
+            commit_id: Uuid::now_v7(),
+        };
         self.lake.commit(&request).await.expect("commits");
     }
 
     pub(crate) async fn sql(&self, owner: &str, sql: &str) -> Result<Vec<RecordBatch>, QueryError> {
-        self.engine.sql(&tenant(owner), sql, None).await?.batches.try_collect().await
+        self.engine
+            .sql(&tenant(owner), sql, None)
+            .await?
+            .batches
+            .try_collect()
+            .await
     }
 }

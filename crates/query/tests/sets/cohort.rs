@@ -9,15 +9,23 @@ use super::event::{DAY_US, DAY0_US, Event, HOUR_US, SHARDS};
 use super::random::Random;
 
 pub(crate) fn step(event: &str) -> Option<proto::EventStep> {
-    Some(proto::EventStep { event: event.to_owned(), filters: Vec::new() })
+    Some(proto::EventStep {
+        event: event.to_owned(),
+        filters: Vec::new(),
+    })
 }
 
 fn date(at_us: i64) -> NaiveDate {
-    DateTime::from_timestamp_micros(at_us).expect("a time").date_naive()
+    DateTime::from_timestamp_micros(at_us)
+        .expect("a time")
+        .date_naive()
 }
 
 fn micros(date: NaiveDate) -> i64 {
-    date.and_hms_opt(0, 0, 0).expect("midnight").and_utc().timestamp_micros()
+    date.and_hms_opt(0, 0, 0)
+        .expect("midnight")
+        .and_utc()
+        .timestamp_micros()
 }
 
 /// First day of the calendar period.
@@ -50,7 +58,10 @@ fn rolling_days(granularity: &str) -> i64 {
 pub(crate) type Expected = Vec<(i64, u64, Vec<(u64, bool)>)>;
 
 pub(crate) fn expected(events: &[Event], request: &proto::CohortRequest, now_us: i64) -> Expected {
-    let (anchor, activity) = (&request.anchor.as_ref().expect("set").event, &request.activity.as_ref().expect("set").event);
+    let (anchor, activity) = (
+        &request.anchor.as_ref().expect("set").event,
+        &request.activity.as_ref().expect("set").event,
+    );
     let grain = request.granularity.as_str();
     let mut first: BTreeMap<&str, i64> = BTreeMap::new();
     for event in events.iter().filter(|event| event.name == *anchor) {
@@ -60,27 +71,46 @@ pub(crate) fn expected(events: &[Event], request: &proto::CohortRequest, now_us:
     }
     let mut cohorts: BTreeMap<NaiveDate, Vec<(&str, i64)>> = BTreeMap::new();
     for (actor, at_us) in first {
-        cohorts.entry(begin(grain, date(at_us))).or_default().push((actor, at_us));
+        cohorts
+            .entry(begin(grain, date(at_us)))
+            .or_default()
+            .push((actor, at_us));
     }
     let entry = |start: NaiveDate, members: &[(&str, i64)], k: u32| {
         let window = |anchor_us: i64| {
             if request.rolling {
                 let long = rolling_days(grain) * DAY_US;
-                (anchor_us + i64::from(k) * long, anchor_us + i64::from(k + 1) * long)
+                (
+                    anchor_us + i64::from(k) * long,
+                    anchor_us + i64::from(k + 1) * long,
+                )
             } else {
-                (micros(later(grain, start, k)), micros(later(grain, start, k + 1)))
+                (
+                    micros(later(grain, start, k)),
+                    micros(later(grain, start, k + 1)),
+                )
             }
         };
         let is_active = |(actor, anchor_us): &&(&str, i64)| {
             let (from, to) = window(*anchor_us);
-            let active = |event: &Event| event.name == *activity && event.actor.as_deref() == Some(actor);
-            events.iter().any(|event| active(event) && (from..to).contains(&event.at_us))
+            let active =
+                |event: &Event| event.name == *activity && event.actor.as_deref() == Some(actor);
+            events
+                .iter()
+                .any(|event| active(event) && (from..to).contains(&event.at_us))
         };
         let active = members.iter().filter(is_active).count() as u64;
-        (active, members.iter().any(|(_, anchor_us)| window(*anchor_us).1 > now_us))
+        (
+            active,
+            members
+                .iter()
+                .any(|(_, anchor_us)| window(*anchor_us).1 > now_us),
+        )
     };
     let cohort = |(start, members): (NaiveDate, Vec<(&str, i64)>)| {
-        let entries = (0..request.periods).map(|k| entry(start, &members, k)).collect();
+        let entries = (0..request.periods)
+            .map(|k| entry(start, &members, k))
+            .collect();
         (micros(start), members.len() as u64, entries)
     };
     cohorts.into_iter().map(cohort).collect()
@@ -88,10 +118,25 @@ pub(crate) fn expected(events: &[Event], request: &proto::CohortRequest, now_us:
 
 pub(crate) fn told(answer: &proto::CohortResponse) -> Expected {
     let one = |cohort: &proto::Cohort| {
-        let start = DateTime::parse_from_rfc3339(&cohort.start).expect("a time").timestamp_micros();
+        let start = DateTime::parse_from_rfc3339(&cohort.start)
+            .expect("a time")
+            .timestamp_micros();
         let share = |entry: &proto::CohortEntry| entry.actors as f64 / cohort.actors as f64;
-        assert!(cohort.entries.iter().all(|entry| entry.share == share(entry)));
-        (start, cohort.actors, cohort.entries.iter().map(|entry| (entry.actors, entry.incomplete)).collect())
+        assert!(
+            cohort
+                .entries
+                .iter()
+                .all(|entry| entry.share == share(entry))
+        );
+        (
+            start,
+            cohort.actors,
+            cohort
+                .entries
+                .iter()
+                .map(|entry| (entry.actors, entry.incomplete))
+                .collect(),
+        )
     };
     answer.cohorts.iter().map(one).collect()
 }
@@ -100,8 +145,13 @@ pub(crate) fn random_events(random: &mut Random, hours: &[i64], set: &str) -> Ve
     let count = random.below(40) + 1;
     let one = |_| Event {
         at_us: DAY0_US + random.pick(hours) * HOUR_US,
-        name: random.pick(&["signup", "login", "login", "other"]).to_owned(),
-        actor: Some(format!("{set}{}", random.pick(&["A", "B", "C", "D", "E", "F"]))),
+        name: random
+            .pick(&["signup", "login", "login", "other"])
+            .to_owned(),
+        actor: Some(format!(
+            "{set}{}",
+            random.pick(&["A", "B", "C", "D", "E", "F"])
+        )),
         shard: u16::try_from(random.below(u64::from(SHARDS))).expect("small"),
         ..Event::default()
     };

@@ -26,8 +26,14 @@ impl Event {
         row.str(Column::EventType, "track");
         row.str(Column::EventName, &self.name);
         row.int(Column::Timestamp, self.at_us);
-        self.actor.iter().for_each(|actor| row.str(Column::ActorId, actor));
-        self.anonymous.iter().for_each(|anonymous| row.str(Column::AnonymousId, anonymous));
-        self.properties.iter().for_each(|properties| row.json(Column::Properties, properties));
+        self.actor
+            .iter()
+            .for_each(|actor| row.str(Column::ActorId, actor));
+        self.anonymous
+            .iter()
+            .for_each(|anonymous| row.str(Column::AnonymousId, anonymous));
+        self.properties
+            .iter()
+            .for_each(|properties| row.json(Column::Properties, properties));
     }
 }

@@ -20,7 +20,11 @@ pub(crate) struct Rules {
 }
 
 /// The times of the actor's best attempt and its first event. `events` are one actor's, each with its seq.
-pub(crate) fn best(events: &[(Event, u64)], rules: Rules, satisfies: Satisfies<'_>) -> Option<(Vec<i64>, Event)> {
+pub(crate) fn best(
+    events: &[(Event, u64)],
+    rules: Rules,
+    satisfies: Satisfies<'_>,
+) -> Option<(Vec<i64>, Event)> {
     let mut ordered: Vec<&(Event, u64)> = events.iter().collect();
     ordered.sort_by_key(|(event, seq)| (event.at_us, event.shard, *seq));
     let events: Vec<&Event> = ordered.into_iter().map(|(event, _)| event).collect();
@@ -33,18 +37,37 @@ pub(crate) fn best(events: &[(Event, u64)], rules: Rules, satisfies: Satisfies<'
     }
     let most = attempts.iter().map(Vec::len).max()?;
     attempts.retain(|attempt| attempt.len() == most);
-    let complete = attempts.iter().filter_map(|attempt| attempt.last().copied()).min()?;
+    let complete = attempts
+        .iter()
+        .filter_map(|attempt| attempt.last().copied())
+        .min()?;
     attempts.retain(|attempt| attempt.last() == Some(&complete));
     let chosen = if rules.from_step {
-        attempts.into_iter().max_by_key(|attempt| attempt.iter().rev().copied().collect::<Vec<_>>())
+        attempts
+            .into_iter()
+            .max_by_key(|attempt| attempt.iter().rev().copied().collect::<Vec<_>>())
     } else {
-        attempts.into_iter().min_by_key(|attempt| (Reverse(attempt[0]), attempt.clone()))
+        attempts
+            .into_iter()
+            .min_by_key(|attempt| (Reverse(attempt[0]), attempt.clone()))
     }?;
     let first = events[chosen[0]].clone();
-    Some((chosen.into_iter().map(|index| events[index].at_us).collect(), first))
+    Some((
+        chosen
+            .into_iter()
+            .map(|index| events[index].at_us)
+            .collect(),
+        first,
+    ))
 }
 
-fn continued(attempt: &mut Vec<usize>, events: &[&Event], flags: &[Vec<bool>], rules: Rules, all: &mut Vec<Vec<usize>>) {
+fn continued(
+    attempt: &mut Vec<usize>,
+    events: &[&Event],
+    flags: &[Vec<bool>],
+    rules: Rules,
+    all: &mut Vec<Vec<usize>>,
+) {
     all.push(attempt.clone());
     let (first, last, step) = (attempt[0], attempt[attempt.len() - 1], attempt.len());
     if step == flags[0].len() {
@@ -69,7 +92,11 @@ fn continued(attempt: &mut Vec<usize>, events: &[&Event], flags: &[Vec<bool>], r
 pub(crate) fn percentile(mut values: Vec<f64>, part: f64) -> Option<f64> {
     values.sort_by(f64::total_cmp);
     let place = part * (values.len().checked_sub(1)? as f64);
-    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "an index")]
+    #[expect(
+        clippy::cast_possible_truncation,
+        clippy::cast_sign_loss,
+        reason = "an index"
+    )]
     let (below, above) = (place.floor() as usize, place.ceil() as usize);
     Some(values[below] + (values[above] - values[below]) * (place - place.floor()))
 }

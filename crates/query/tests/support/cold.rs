@@ -12,7 +12,9 @@ use futures::TryStreamExt as _;
 use uuid::Uuid;
 use watershed_catalog::SqliteCatalog;
 use watershed_lake::storage::Files;
-use watershed_lake::{CommitRequest, FILTER_CACHE_BYTES_DEFAULT, Lake, Rows, Staged, StagedRange, updates_by};
+use watershed_lake::{
+    CommitRequest, FILTER_CACHE_BYTES_DEFAULT, Lake, Rows, Staged, StagedRange, updates_by,
+};
 use watershed_query::{Engine, Limits};
 use watershed_schema::{BatchBuilder, Column, Epoch, Seq, ShardId, TenantId};
 
@@ -23,7 +25,11 @@ pub(crate) const SHARD: ShardId = ShardId(0);
 pub(crate) const HOUR_US: i64 = 3_600_000_000;
 /// Spans of a trace; the last one falls into the next file.
 pub(crate) const SPANS: u64 = 8;
-pub(crate) const LIMITS: Limits = Limits { deadline: Duration::from_secs(600), memory_bytes: 1 << 30, rows_max: 1_000_000 };
+pub(crate) const LIMITS: Limits = Limits {
+    deadline: Duration::from_secs(600),
+    memory_bytes: 1 << 30,
+    rows_max: 1_000_000,
+};
 
 pub(crate) struct Cold {
     pub(crate) store: Arc<Counting>,
@@ -33,11 +39,17 @@ pub(crate) struct Cold {
 
 /// Equal numbers give equal ids that share nothing with their neighbours'.
 fn drawn(number: u64, salt: u64) -> u64 {
-    (number.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ salt).wrapping_mul(0xbf58_476d_1ce4_e5b9).rotate_left(29)
+    (number.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ salt)
+        .wrapping_mul(0xbf58_476d_1ce4_e5b9)
+        .rotate_left(29)
 }
 
 pub(crate) fn trace(number: u64) -> String {
-    format!("{:016x}{:016x}", drawn(number, 1), drawn(number, 2).wrapping_mul(0x94d0_49bb_1331_11eb))
+    format!(
+        "{:016x}{:016x}",
+        drawn(number, 1),
+        drawn(number, 2).wrapping_mul(0x94d0_49bb_1331_11eb)
+    )
 }
 
 pub(crate) fn session(number: u64) -> String {
@@ -57,13 +69,21 @@ pub(crate) fn rows((from, to): (u64, u64), hour: i64) -> Rows {
             row.str(Column::EventType, "trace");
             row.str(Column::EventName, "GET /");
             row.str(Column::Ns, "default");
-            row.int(Column::Timestamp, hour * HOUR_US + i64::try_from(seq - from).expect("small"));
+            row.int(
+                Column::Timestamp,
+                hour * HOUR_US + i64::try_from(seq - from).expect("small"),
+            );
             row.str(Column::TraceId, &trace(seq / SPANS));
             row.str(Column::SessionId, &session(seq / (8 * SPANS)));
         });
     }
     let blocks = vec![(Seq(from), Arc::new(batch.finish().expect("rows")))];
-    Rows { shard: SHARD, from_seq: Seq(from), to_seq: Seq(to), blocks }
+    Rows {
+        shard: SHARD,
+        from_seq: Seq(from),
+        to_seq: Seq(to),
+        blocks,
+    }
 }
 
 impl Cold {
@@ -89,17 +109,33 @@ impl Cold {
     }
 
     async fn lake_that_keeps(&self) -> Lake {
-        open(&self.dir, &self.store, watershed_lake::CACHE_BYTES_DEFAULT, Some(&self.kept())).await
+        open(
+            &self.dir,
+            &self.store,
+            watershed_lake::CACHE_BYTES_DEFAULT,
+            Some(&self.kept()),
+        )
+        .await
     }
 
     /// What a process that has just started has: the same files, and nothing read of them yet.
     pub(crate) async fn restarted(&self, bytes_max: usize) -> Engine {
-        Engine::new(Arc::new(Nothing), Some(Arc::new(open(&self.dir, &self.store, bytes_max, None).await)), LIMITS)
+        Engine::new(
+            Arc::new(Nothing),
+            Some(Arc::new(
+                open(&self.dir, &self.store, bytes_max, None).await,
+            )),
+            LIMITS,
+        )
     }
 
     /// The same with the folder in which filters are kept.
     pub(crate) async fn restarted_keeping(&self) -> Engine {
-        Engine::new(Arc::new(Nothing), Some(Arc::new(self.lake_that_keeps().await)), LIMITS)
+        Engine::new(
+            Arc::new(Nothing),
+            Some(Arc::new(self.lake_that_keeps().await)),
+            LIMITS,
+        )
     }
 
     pub(crate) fn engine(&self) -> Engine {
@@ -111,8 +147,19 @@ impl Cold {
         let mut ranges = Vec::new();
         for file in 0..files {
             let (from, to) = (1 + file * rows_of_file, 1 + (file + 1) * rows_of_file);
-            let written = self.lake.write(&rows((from, to), i64::try_from(file).expect("small")), Epoch(1)).await;
-            ranges.push(StagedRange { shard: SHARD, from_seq: Seq(from), to_seq: Seq(to), files: written.expect("writes") });
+            let written = self
+                .lake
+                .write(
+                    &rows((from, to), i64::try_from(file).expect("small")),
+                    Epoch(1),
+                )
+                .await;
+            ranges.push(StagedRange {
+                shard: SHARD,
+                from_seq: Seq(from),
+                to_seq: Seq(to),
+                files: written.expect("writes"),
+            });
             if ranges.len() == at_once || file + 1 == files {
                 self.commit(std::mem::take(&mut ranges)).await;
             }
@@ -120,28 +167,66 @@ impl Cold {
     }
 
     pub(crate) async fn commit(&self, ranges: Vec<StagedRange>) {
-        let request = CommitRequest { ranges, replayed: Staged::default(), epoch: Epoch(1), commit_id: Uuid::now_v7() };
+        let request = CommitRequest {
+            ranges,
+            replayed: Staged::default(),
+            epoch: Epoch(1),
+            commit_id: Uuid::now_v7(),
+        };
         self.lake.commit(&request).await.expect("commits");
     }
 }
 
-async fn open(dir: &tempfile::TempDir, store: &Arc<Counting>, bytes_max: usize, kept: Option<&Path>) -> Lake {
-    let files = Files::default().with_local(Arc::clone(store) as _).with_cache(bytes_max);
-    let files = kept.iter().fold(files, |files, folder| files.with_filter_cache(folder, FILTER_CACHE_BYTES_DEFAULT));
+async fn open(
+    dir: &tempfile::TempDir,
+    store: &Arc<Counting>,
+    bytes_max: usize,
+    kept: Option<&Path>,
+) -> Lake {
+    let files = Files::default()
+        .with_local(Arc::clone(store) as _)
+        .with_cache(bytes_max);
+    let files = kept.iter().fold(files, |files, folder| {
+        files.with_filter_cache(folder, FILTER_CACHE_BYTES_DEFAULT)
+    });
     let warehouse = format!("file://{}/warehouse", dir.path().display());
     let path = dir.path().join("catalog.db");
-    let catalog = Arc::new(SqliteCatalog::open(&path, "watershed", &warehouse, files.io()).await.expect("opens"));
+    let catalog = Arc::new(
+        SqliteCatalog::open(&path, "watershed", &warehouse, files.io())
+            .await
+            .expect("opens"),
+    );
     let port = Arc::clone(&catalog);
     let updates = updates_by(move |table, requirements, updates| {
         let port = Arc::clone(&port);
-        async move { port.commit_updates(&table, requirements, updates).await.map(drop) }
+        async move {
+            port.commit_updates(&table, requirements, updates)
+                .await
+                .map(drop)
+        }
     });
-    Lake::open(catalog).await.expect("opens").with_files(files).with_updates(updates)
+    Lake::open(catalog)
+        .await
+        .expect("opens")
+        .with_files(files)
+        .with_updates(updates)
 }
 
 /// The number that a query says.
 pub(crate) async fn number(engine: &Engine, sql: &str) -> i64 {
-    let found = engine.sql(&TenantId::default(), sql, None).await.unwrap_or_else(|error| panic!("{sql}: {error}"));
+    let found = engine
+        .sql(&TenantId::default(), sql, None)
+        .await
+        .unwrap_or_else(|error| panic!("{sql}: {error}"));
     let rows: Vec<RecordBatch> = found.batches.try_collect().await.expect("reads");
-    rows.iter().map(|batch| batch.column(0).as_primitive::<Int64Type>().iter().flatten().sum::<i64>()).sum()
+    rows.iter()
+        .map(|batch| {
+            batch
+                .column(0)
+                .as_primitive::<Int64Type>()
+                .iter()
+                .flatten()
+                .sum::<i64>()
+        })
+        .sum()
 }

@@ -13,8 +13,8 @@ use futures::stream::BoxStream;
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::{
-    CopyOptions, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta, ObjectStore, PutMultipartOptions, PutOptions,
-    PutPayload, PutResult, Result,
+    CopyOptions, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta, ObjectStore,
+    PutMultipartOptions, PutOptions, PutPayload, PutResult, Result,
 };
 
 /// Counts reads by file.
@@ -32,13 +32,20 @@ impl Counting {
     /// Requests for files with this ending since the last time, by file.
     pub(crate) fn take(&self, ending: &str) -> BTreeMap<String, usize> {
         let mut asked = self.asked.lock().expect("whole");
-        let (taken, rest) = std::mem::take(&mut *asked).into_iter().partition(|(path, _)| path.ends_with(ending));
+        let (taken, rest) = std::mem::take(&mut *asked)
+            .into_iter()
+            .partition(|(path, _)| path.ends_with(ending));
         *asked = rest;
         taken
     }
 
     fn note(&self, path: &Path) {
-        *self.asked.lock().expect("whole").entry(path.to_string()).or_default() += 1;
+        *self
+            .asked
+            .lock()
+            .expect("whole")
+            .entry(path.to_string())
+            .or_default() += 1;
     }
 }
 
@@ -50,11 +57,20 @@ impl fmt::Display for Counting {
 
 #[async_trait]
 impl ObjectStore for Counting {
-    async fn put_opts(&self, to: &Path, bytes: PutPayload, options: PutOptions) -> Result<PutResult> {
+    async fn put_opts(
+        &self,
+        to: &Path,
+        bytes: PutPayload,
+        options: PutOptions,
+    ) -> Result<PutResult> {
         self.inner.put_opts(to, bytes, options).await
     }
 
-    async fn put_multipart_opts(&self, to: &Path, options: PutMultipartOptions) -> Result<Box<dyn MultipartUpload>> {
+    async fn put_multipart_opts(
+        &self,
+        to: &Path,
+        options: PutMultipartOptions,
+    ) -> Result<Box<dyn MultipartUpload>> {
         self.inner.put_multipart_opts(to, options).await
     }
 
@@ -68,7 +84,10 @@ impl ObjectStore for Counting {
         self.inner.get_ranges(path, ranges).await
     }
 
-    fn delete_stream(&self, paths: BoxStream<'static, Result<Path>>) -> BoxStream<'static, Result<Path>> {
+    fn delete_stream(
+        &self,
+        paths: BoxStream<'static, Result<Path>>,
+    ) -> BoxStream<'static, Result<Path>> {
         self.inner.delete_stream(paths)
     }
 

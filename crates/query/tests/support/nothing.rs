@@ -16,7 +16,10 @@ impl HotTier for Nothing {
     }
 
     async fn page(&self, _: ShardId, request: &HotRequest) -> Result<HotPage, HotTierError> {
-        Ok(HotPage { blocks: Vec::new(), next: request.to_seq_exclusive })
+        Ok(HotPage {
+            blocks: Vec::new(),
+            next: request.to_seq_exclusive,
+        })
     }
 
     async fn heads(&self, _: ShardId, _: &HotRequest) -> Result<Vec<HotHead>, HotTierError> {

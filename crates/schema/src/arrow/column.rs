@@ -4,8 +4,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use arrow_array::builder::{
-    ArrayBuilder as _, BinaryBuilder, BooleanBuilder, Float64Builder, Int32Builder, Int64Builder, StringBuilder,
-    TimestampMicrosecondBuilder,
+    ArrayBuilder as _, BinaryBuilder, BooleanBuilder, Float64Builder, Int32Builder, Int64Builder,
+    StringBuilder, TimestampMicrosecondBuilder,
 };
 use arrow_array::{ArrayRef, StringArray};
 
@@ -60,7 +60,9 @@ impl Values {
             Kind::Float => Self::Float(Float64Builder::with_capacity(0)),
             Kind::Bool => Self::Bool(BooleanBuilder::with_capacity(0)),
             Kind::Bytes => Self::Bytes(BinaryBuilder::with_capacity(0, 0)),
-            Kind::Time => Self::Time(TimestampMicrosecondBuilder::with_capacity(0).with_timezone(UTC)),
+            Kind::Time => {
+                Self::Time(TimestampMicrosecondBuilder::with_capacity(0).with_timezone(UTC))
+            }
         }
     }
 
@@ -68,7 +70,9 @@ impl Values {
     fn append(&mut self, value: Value<'_>) -> Result<(), Malformed> {
         match (self, value) {
             (Self::Text(builder), Value::Text(text)) => builder.append_value(text),
-            (Self::Payload(builder, renderer), Value::Payload(bytes)) => builder.append_value(renderer.json(bytes)?),
+            (Self::Payload(builder, renderer), Value::Payload(bytes)) => {
+                builder.append_value(renderer.json(bytes)?)
+            }
             (Self::Int(builder), Value::Int(number)) => builder.append_value(number),
             (Self::Int32(builder), Value::Int(number)) => builder.append_value(narrow(number)?),
             (Self::Float(builder), Value::Float(number)) => builder.append_value(number),
@@ -82,13 +86,17 @@ impl Values {
 
     fn append_many(&mut self, count: usize, value: Value<'_>) -> Result<(), Malformed> {
         match (self, value) {
-            (Self::Text(builder), Value::Text(text)) => (0..count).for_each(|_| builder.append_value(text)),
+            (Self::Text(builder), Value::Text(text)) => {
+                (0..count).for_each(|_| builder.append_value(text))
+            }
             (Self::Payload(builder, renderer), Value::Payload(bytes)) => {
                 let json = renderer.json(bytes)?;
                 (0..count).for_each(|_| builder.append_value(json));
             }
             (Self::Int(builder), Value::Int(number)) => builder.append_value_n(number, count),
-            (Self::Int32(builder), Value::Int(number)) => builder.append_value_n(narrow(number)?, count),
+            (Self::Int32(builder), Value::Int(number)) => {
+                builder.append_value_n(narrow(number)?, count)
+            }
             (Self::Time(builder), Value::Int(micros)) => builder.append_value_n(micros, count),
             (values, value) => (0..count).try_for_each(|_| values.append(value))?,
         }
@@ -102,7 +110,10 @@ fn narrow(number: i64) -> Result<i32, Malformed> {
 
 impl ColumnBuilder {
     pub(super) fn new(kind: Kind) -> Self {
-        Self { rows: 0, values: Values::new(kind) }
+        Self {
+            rows: 0,
+            values: Values::new(kind),
+        }
     }
 
     /// Puts a value into a row; rows that were passed over are null.
@@ -114,7 +125,11 @@ impl ColumnBuilder {
     }
 
     /// Puts a value into each of these rows.
-    pub(super) fn put_run(&mut self, rows: Range<usize>, value: Value<'_>) -> Result<(), Malformed> {
+    pub(super) fn put_run(
+        &mut self,
+        rows: Range<usize>,
+        value: Value<'_>,
+    ) -> Result<(), Malformed> {
         if rows.is_empty() {
             return Ok(());
         }

@@ -43,7 +43,10 @@ impl BatchBuilder {
             tenant,
             ids: Vec::new(),
             body: Vec::with_capacity(capacity_bytes),
-            index: Index { shared: Vec::new(), rows: Vec::new() },
+            index: Index {
+                shared: Vec::new(),
+                rows: Vec::new(),
+            },
             unfolded_bytes: 0,
             shared_facts: Vec::new(),
             keys: Vec::new(),
@@ -57,7 +60,10 @@ impl BatchBuilder {
         }
         let mut facts = Facts::default();
         let mark = wire::begin_nested(&mut self.body, 1);
-        fill(&mut EventWriter { out: &mut self.body, facts: &mut facts });
+        fill(&mut EventWriter {
+            out: &mut self.body,
+            facts: &mut facts,
+        });
         wire::end_nested(&mut self.body, mark);
         self.index.shared.push(mark..self.body.len());
         self.shared_facts.push(facts);
@@ -90,7 +96,8 @@ impl BatchBuilder {
         if self.check().is_err() {
             return Ok(());
         }
-        let mut facts = shared.map_or_else(Facts::default, |Shared(index)| self.shared_facts[index]);
+        let mut facts =
+            shared.map_or_else(Facts::default, |Shared(index)| self.shared_facts[index]);
         let begin = self.body.len();
         let mark = wire::begin_nested(&mut self.body, 2);
         // In front, so that a reader that opens the batch need not walk the whole row to find it.
@@ -98,11 +105,18 @@ impl BatchBuilder {
             wire::put_tag(&mut self.body, SHARED_FIELD, wire::VARINT);
             wire::put_varint(&mut self.body, index as u64 + 1);
         }
-        fill(&mut EventWriter { out: &mut self.body, facts: &mut facts }).inspect_err(|_fault| self.body.truncate(begin))?;
+        fill(&mut EventWriter {
+            out: &mut self.body,
+            facts: &mut facts,
+        })
+        .inspect_err(|_fault| self.body.truncate(begin))?;
         wire::end_nested(&mut self.body, mark);
         let shared_bytes = shared.map_or(0, |Shared(index)| self.index.shared[index].len());
         self.unfolded_bytes += shared_bytes + self.body.len() - mark;
-        self.index.rows.push(RowPlace { own: mark..self.body.len(), shared: shared.map(|Shared(index)| index) });
+        self.index.rows.push(RowPlace {
+            own: mark..self.body.len(),
+            shared: shared.map(|Shared(index)| index),
+        });
         self.ids.push(facts.identity.hash(self.tenant_hash));
         note(&mut self.header, &mut self.keys, &facts);
         Ok(())
@@ -133,7 +147,11 @@ impl BatchBuilder {
     pub fn check(&self) -> Result<(), BatchError> {
         fits(self.index.rows.len(), self.body.len())?;
         let bytes = self.unfolded_bytes;
-        if bytes > limits::BATCH_UNFOLDED_BYTES_MAX { Err(BatchError::TooManyUnfoldedBytes(bytes)) } else { Ok(()) }
+        if bytes > limits::BATCH_UNFOLDED_BYTES_MAX {
+            Err(BatchError::TooManyUnfoldedBytes(bytes))
+        } else {
+            Ok(())
+        }
     }
 
     /// The finished batch.
@@ -142,7 +160,12 @@ impl BatchBuilder {
     /// [`BatchError`] for no events, or more rows or bytes than allowed.
     pub fn finish(mut self) -> Result<EventBatch, BatchError> {
         self.check()?;
-        close(&mut self.header, self.keys, self.index.rows.len(), self.body.len())?;
+        close(
+            &mut self.header,
+            self.keys,
+            self.index.rows.len(),
+            self.body.len(),
+        )?;
         Ok(EventBatch {
             tenant: self.tenant,
             header: self.header,
@@ -170,7 +193,10 @@ fn note(header: &mut proto::BatchHeader, keys: &mut Vec<u64>, facts: &Facts) {
         header.max_timestamp_us = header.max_timestamp_us.max(timestamp);
     }
     header.event_types |= facts.types;
-    for key in [facts.trace, facts.session, facts.name].into_iter().flatten() {
+    for key in [facts.trace, facts.session, facts.name]
+        .into_iter()
+        .flatten()
+    {
         // Neighbours are often of one trace: most repeats lie within the last row's three.
         if !keys[keys.len().saturating_sub(3)..].contains(&key) {
             keys.push(key);
@@ -178,7 +204,12 @@ fn note(header: &mut proto::BatchHeader, keys: &mut Vec<u64>, facts: &Facts) {
     }
 }
 
-fn close(header: &mut proto::BatchHeader, keys: Vec<u64>, rows: usize, bytes: usize) -> Result<(), BatchError> {
+fn close(
+    header: &mut proto::BatchHeader,
+    keys: Vec<u64>,
+    rows: usize,
+    bytes: usize,
+) -> Result<(), BatchError> {
     if rows == 0 {
         return Err(BatchError::Empty);
     }
@@ -193,11 +224,19 @@ fn fits(rows: usize, bytes: usize) -> Result<(), BatchError> {
     if bytes > limits::BATCH_BYTES_MAX {
         return Err(BatchError::TooManyBytes(bytes));
     }
-    if rows > limits::BATCH_ROWS_MAX { Err(BatchError::TooManyRows(rows)) } else { Ok(()) }
+    if rows > limits::BATCH_ROWS_MAX {
+        Err(BatchError::TooManyRows(rows))
+    } else {
+        Ok(())
+    }
 }
 
 /// The header of bytes that came from outside, with every row checked, and the hashes of their ids.
-pub(super) fn header_of(tenant: &TenantId, body: &[u8], index: &Index) -> Result<(proto::BatchHeader, Vec<u128>), BatchError> {
+pub(super) fn header_of(
+    tenant: &TenantId,
+    body: &[u8],
+    index: &Index,
+) -> Result<(proto::BatchHeader, Vec<u128>), BatchError> {
     let everything = Projection::new(Column::ALL);
     let mut values = Vec::new();
     let (mut header, mut keys) = (empty_header(tenant), Vec::new());
@@ -214,18 +253,35 @@ pub(super) fn header_of(tenant: &TenantId, body: &[u8], index: &Index) -> Result
 
 fn facts_of(row: usize, values: &[Option<Value<'_>>]) -> Result<Facts, BatchError> {
     let value = |column: Column| values[usize::from(column.id()) - 1];
-    let text = |column: Column| value(column).and_then(Value::as_str).ok_or(BatchError::Lacks { row, column: column.name() });
+    let text = |column: Column| {
+        value(column)
+            .and_then(Value::as_str)
+            .ok_or(BatchError::Lacks {
+                row,
+                column: column.name(),
+            })
+    };
     let id = text(Column::Id)?;
-    let event_type =
-        EventType::from_word(text(Column::EventType)?).ok_or(BatchError::Lacks { row, column: "a known event_type" })?;
-    let timestamp = value(Column::Timestamp).and_then(Value::as_int).ok_or(BatchError::Lacks { row, column: "timestamp" })?;
+    let event_type = EventType::from_word(text(Column::EventType)?).ok_or(BatchError::Lacks {
+        row,
+        column: "a known event_type",
+    })?;
+    let timestamp = value(Column::Timestamp)
+        .and_then(Value::as_int)
+        .ok_or(BatchError::Lacks {
+            row,
+            column: "timestamp",
+        })?;
     Ok(Facts {
         timestamp_us: Some(timestamp),
         types: event_type.mask(),
         trace: text(Column::TraceId).ok().map(crate::key_hash),
         session: text(Column::SessionId).ok().map(crate::key_hash),
         name: Some(crate::name_hash(text(Column::EventName)?)),
-        identity: Identity { id: Some(of_id(id)), source: text(Column::EventSource).ok().map(of_source) },
+        identity: Identity {
+            id: Some(of_id(id)),
+            source: text(Column::EventSource).ok().map(of_source),
+        },
     })
 }
 

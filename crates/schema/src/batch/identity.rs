@@ -24,7 +24,10 @@ impl Identity {
     }
 
     fn or(self, common: Self) -> Self {
-        Self { id: self.id.or(common.id), source: self.source.or(common.source) }
+        Self {
+            id: self.id.or(common.id),
+            source: self.source.or(common.source),
+        }
     }
 }
 
@@ -50,11 +53,20 @@ impl EventBatch {
         if !self.ids.is_empty() {
             return Ok(self.ids.clone());
         }
-        let (keys, tenant) = (Projection::new(&[Column::EventSource, Column::Id]), of_tenant(&self.tenant));
+        let (keys, tenant) = (
+            Projection::new(&[Column::EventSource, Column::Id]),
+            of_tenant(&self.tenant),
+        );
         let identity = |place: &std::ops::Range<usize>| identity(&keys, &self.body[place.clone()]);
-        let shared = self.shared.iter().map(identity).collect::<Result<Vec<_>, _>>()?;
+        let shared = self
+            .shared
+            .iter()
+            .map(identity)
+            .collect::<Result<Vec<_>, _>>()?;
         let hash = |row: &super::RowPlace| {
-            let common = row.shared.map_or_else(Identity::default, |part| shared[part]);
+            let common = row
+                .shared
+                .map_or_else(Identity::default, |part| shared[part]);
             Ok(identity(&row.own)?.or(common).hash(tenant))
         };
         self.rows.iter().map(hash).collect()
@@ -63,9 +75,16 @@ impl EventBatch {
 
 fn identity(keys: &Projection, part: &[u8]) -> Result<Identity, Malformed> {
     let mut names = [None; 2];
-    Row { shared: None, own: part }.visit(keys, |slot, value| names[slot] = value.as_str())?;
+    Row {
+        shared: None,
+        own: part,
+    }
+    .visit(keys, |slot, value| names[slot] = value.as_str())?;
     let [source, id] = names;
-    Ok(Identity { id: id.map(of_id), source: source.map(of_source) })
+    Ok(Identity {
+        id: id.map(of_id),
+        source: source.map(of_source),
+    })
 }
 
 #[cfg(test)]
@@ -94,8 +113,15 @@ mod tests {
 
     #[test]
     fn an_event_is_the_same_when_tenant_source_and_id_are() {
-        let (one, other) = (batch("a", false).id_hashes().unwrap(), batch("b", false).id_hashes().unwrap());
-        assert_eq!(batch("a", true).id_hashes().unwrap(), one, "wherever the source stands");
+        let (one, other) = (
+            batch("a", false).id_hashes().unwrap(),
+            batch("b", false).id_hashes().unwrap(),
+        );
+        assert_eq!(
+            batch("a", true).id_hashes().unwrap(),
+            one,
+            "wherever the source stands"
+        );
         let all: std::collections::BTreeSet<u128> = one.into_iter().chain(other).collect();
         assert_eq!(all.len(), 4);
     }
@@ -115,12 +141,21 @@ mod tests {
     #[test]
     fn an_id_that_reads_like_a_source_or_a_tenant_cancels_nothing_out() {
         let of = |tenant: &str, source: &str, id: &str| {
-            let identity = Identity { id: Some(of_id(id)), source: Some(of_source(source)) };
+            let identity = Identity {
+                id: Some(of_id(id)),
+                source: Some(of_source(source)),
+            };
             identity.hash(of_tenant(&TenantId::new(tenant).unwrap()))
         };
         let names = ["a", "b", "c"];
-        let all: std::collections::BTreeSet<u128> =
-            names.iter().flat_map(|one| names.iter().flat_map(|two| names.iter().map(|three| of(one, two, three)))).collect();
+        let all: std::collections::BTreeSet<u128> = names
+            .iter()
+            .flat_map(|one| {
+                names
+                    .iter()
+                    .flat_map(|two| names.iter().map(|three| of(one, two, three)))
+            })
+            .collect();
         assert_eq!(all.len(), 27);
     }
 }

@@ -13,13 +13,20 @@ pub(super) type Part<'a> = (&'a EventBatch, &'a [usize]);
 pub(super) fn join(parts: &[Part<'_>]) -> Bytes {
     let mut body = Vec::with_capacity(parts.iter().map(bytes_of).sum());
     for (batch, _) in parts {
-        batch.shared.iter().for_each(|shared| wire::put_bytes(&mut body, 1, &batch.body[shared.clone()]));
+        batch
+            .shared
+            .iter()
+            .for_each(|shared| wire::put_bytes(&mut body, 1, &batch.body[shared.clone()]));
     }
     let mut before = 0;
     for (batch, indexes) in parts {
         for index in *indexes {
             let place = &batch.rows[*index];
-            row(&batch.body[place.own.clone()], place.shared.map(|shared| before + shared), &mut body);
+            row(
+                &batch.body[place.own.clone()],
+                place.shared.map(|shared| before + shared),
+                &mut body,
+            );
         }
         before += batch.shared.len();
     }
@@ -29,11 +36,17 @@ pub(super) fn join(parts: &[Part<'_>]) -> Bytes {
 /// Bytes of a part, about: tags and lengths take a few each.
 fn bytes_of((batch, indexes): &Part<'_>) -> usize {
     let shared: usize = batch.shared.iter().map(|shared| shared.len() + 8).sum();
-    shared + indexes.iter().map(|index| batch.rows[*index].own.len() + 8).sum::<usize>()
+    shared
+        + indexes
+            .iter()
+            .map(|index| batch.rows[*index].own.len() + 8)
+            .sum::<usize>()
 }
 
 fn row(own: &[u8], shared: Option<usize>, body: &mut Vec<u8>) {
-    let Some(shared) = shared else { return wire::put_bytes(body, 2, own) };
+    let Some(shared) = shared else {
+        return wire::put_bytes(body, 2, own);
+    };
     let (front, behind) = around_shared(own);
     let mark = wire::begin_nested(body, 2);
     wire::put_tag(body, SHARED_FIELD, wire::VARINT);
@@ -46,7 +59,10 @@ fn row(own: &[u8], shared: Option<usize>, body: &mut Vec<u8>) {
 /// What stands before and behind the field that names the shared part. Our own writer puts it first.
 fn around_shared(own: &[u8]) -> (&[u8], &[u8]) {
     let (mut fields, mut begin) = (Fields::new(own), 0);
-    while let Some((field, _)) = fields.next_field().expect("invariant: the rows of a batch are whole") {
+    while let Some((field, _)) = fields
+        .next_field()
+        .expect("invariant: the rows of a batch are whole")
+    {
         let end = own.len() - fields.remaining();
         if field == SHARED_FIELD {
             return (&own[..begin], &own[end..]);
@@ -65,14 +81,28 @@ mod tests {
     fn row(id: &str, shared: Option<u32>) -> proto::Event {
         let text = |text: &str| Some(text.to_owned());
         let (event_type, event_name) = (text("log"), text("n"));
-        proto::Event { id: text(id), event_type, event_name, timestamp: Some(1), shared, ..proto::Event::default() }
+        proto::Event {
+            id: text(id),
+            event_type,
+            event_name,
+            timestamp: Some(1),
+            shared,
+            ..proto::Event::default()
+        }
     }
 
     /// From elsewhere: the shared number stands behind the rest.
     fn foreign() -> EventBatch {
-        let shared = ["a", "b"].map(|name| proto::Event { service_name: Some(name.to_owned()), ..proto::Event::default() });
+        let shared = ["a", "b"].map(|name| proto::Event {
+            service_name: Some(name.to_owned()),
+            ..proto::Event::default()
+        });
         let events = vec![row("1", Some(2)), row("2", None), row("3", Some(1))];
-        let body = proto::EventBatch { shared: shared.into(), events }.encode_to_vec();
+        let body = proto::EventBatch {
+            shared: shared.into(),
+            events,
+        }
+        .encode_to_vec();
         EventBatch::decode(TenantId::default(), body.into()).expect("a batch")
     }
 
@@ -93,10 +123,26 @@ mod tests {
         let (foreign, own) = (foreign(), own());
         let body = EventBatch::join(&[(&foreign, &[0, 1]), (&own, &[0]), (&foreign, &[2])]);
         let joined = EventBatch::decode(TenantId::default(), body).expect("a batch");
-        let text =
-            |row: &crate::Row<'_>, column| row.get(column).expect("whole").and_then(crate::Value::as_str).map(str::to_owned);
-        let said: Vec<_> = joined.rows().map(|row| (text(&row, Column::Id), text(&row, Column::ServiceName))).collect();
-        let pair = |id: &str, service: Option<&str>| (Some(id.to_owned()), service.map(str::to_owned));
-        assert_eq!(said, [pair("1", Some("b")), pair("2", None), pair("4", Some("c")), pair("3", Some("a"))]);
+        let text = |row: &crate::Row<'_>, column| {
+            row.get(column)
+                .expect("whole")
+                .and_then(crate::Value::as_str)
+                .map(str::to_owned)
+        };
+        let said: Vec<_> = joined
+            .rows()
+            .map(|row| (text(&row, Column::Id), text(&row, Column::ServiceName)))
+            .collect();
+        let pair =
+            |id: &str, service: Option<&str>| (Some(id.to_owned()), service.map(str::to_owned));
+        assert_eq!(
+            said,
+            [
+                pair("1", Some("b")),
+                pair("2", None),
+                pair("4", Some("c")),
+                pair("3", Some("a"))
+            ]
+        );
     }
 }

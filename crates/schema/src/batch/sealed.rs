@@ -39,7 +39,10 @@ impl EventBatch {
     /// Compresses.
     #[must_use]
     pub fn seal(&self) -> proto::SealedBatch {
-        proto::SealedBatch { header: Some(self.header.clone()), body: Bytes::from(lz4_flex::block::compress(&self.body)) }
+        proto::SealedBatch {
+            header: Some(self.header.clone()),
+            body: Bytes::from(lz4_flex::block::compress(&self.body)),
+        }
     }
 
     /// Opens what [`Self::seal`] closed.
@@ -52,10 +55,14 @@ impl EventBatch {
         if size > limits::BATCH_BYTES_MAX {
             return Err(OpenError::TooBig(header.body_bytes));
         }
-        let body = lz4_flex::block::decompress(&sealed.body, size).map_err(|error| OpenError::Lz4(error.to_string()))?;
+        let body = lz4_flex::block::decompress(&sealed.body, size)
+            .map_err(|error| OpenError::Lz4(error.to_string()))?;
         let index = Index::of(&body)?;
         if index.rows.len() as u64 != u64::from(header.rows) {
-            return Err(OpenError::Rows { said: header.rows, has: index.rows.len() });
+            return Err(OpenError::Rows {
+                said: header.rows,
+                has: index.rows.len(),
+            });
         }
         let tenant = TenantId::new(&header.tenant)?;
         Ok(Self {

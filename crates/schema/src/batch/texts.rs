@@ -9,7 +9,13 @@ use crate::row::{Projection, Value};
 use crate::wire::Malformed;
 
 /// What filters of streams look at; a thousand streams read the same batch.
-pub const FILTERED: [Column; 5] = [Column::EventType, Column::EventName, Column::ServiceName, Column::TraceId, Column::SessionId];
+pub const FILTERED: [Column; 5] = [
+    Column::EventType,
+    Column::EventName,
+    Column::ServiceName,
+    Column::TraceId,
+    Column::SessionId,
+];
 
 /// Where the texts of one event stand in the body.
 type Places = [Range<u32>; FILTERED.len()];
@@ -30,7 +36,12 @@ impl EventBatch {
     /// # Panics
     /// When `row` is not below [`Self::len`].
     pub fn texts<'a>(&'a self, row: usize) -> Result<impl Copy + Fn(usize) -> &'a str, Malformed> {
-        let found = self.texts.0.get_or_init(|| find(self)).as_ref().map_err(|error| *error)?;
+        let found = self
+            .texts
+            .0
+            .get_or_init(|| find(self))
+            .as_ref()
+            .map_err(|error| *error)?;
         let places = &found[row];
         let text = move |place: &Range<u32>| &self.body[place.start as usize..place.end as usize];
         Ok(move |place: usize| std::str::from_utf8(text(&places[place])).unwrap_or_default())
@@ -67,14 +78,24 @@ mod tests {
                 row.str(Column::EventType, "log");
                 row.str(Column::EventName, name);
                 row.int(Column::Timestamp, 1);
-                session.into_iter().for_each(|session| row.str(Column::SessionId, session));
+                session
+                    .into_iter()
+                    .for_each(|session| row.str(Column::SessionId, session));
             });
         }
         let batch = builder.finish().unwrap();
-        let told = |row| (0..super::FILTERED.len()).map(batch.texts(row).unwrap()).collect::<Vec<_>>();
+        let told = |row| {
+            (0..super::FILTERED.len())
+                .map(batch.texts(row).unwrap())
+                .collect::<Vec<_>>()
+        };
         assert_eq!(told(0), ["log", "a", "", "", "s1"]);
         assert_eq!(told(1), ["log", "name with ü", "", "", ""]);
         let places = super::EVENT_BYTES + size_of::<crate::batch::RowPlace>();
-        assert!(batch.memory_bytes() >= batch.body().len() + 2 * places, "{} bytes", batch.memory_bytes());
+        assert!(
+            batch.memory_bytes() >= batch.body().len() + 2 * places,
+            "{} bytes",
+            batch.memory_bytes()
+        );
     }
 }

@@ -53,12 +53,22 @@ impl Rendered {
         Ok(())
     }
 
-    fn write(&mut self, payload: &[u8], json: &mut Vec<u8>, before: &Self) -> Result<(), Malformed> {
+    fn write(
+        &mut self,
+        payload: &[u8],
+        json: &mut Vec<u8>,
+        before: &Self,
+    ) -> Result<(), Malformed> {
         let mut fields = Fields::new(payload);
         while let Some((field, raw)) = fields.next_field()? {
             match (field, raw) {
                 (1, Raw::Bytes(text)) => json.extend_from_slice(text),
-                (2, Raw::Bytes(list)) => self.key_values(list, payload.len() - fields.remaining() - list.len(), json, before)?,
+                (2, Raw::Bytes(list)) => self.key_values(
+                    list,
+                    payload.len() - fields.remaining() - list.len(),
+                    json,
+                    before,
+                )?,
                 _ => {}
             }
         }
@@ -66,7 +76,13 @@ impl Rendered {
     }
 
     /// The list begins at a place of the payload.
-    fn key_values(&mut self, list: &[u8], begin: usize, json: &mut Vec<u8>, before: &Self) -> Result<(), Malformed> {
+    fn key_values(
+        &mut self,
+        list: &[u8],
+        begin: usize,
+        json: &mut Vec<u8>,
+        before: &Self,
+    ) -> Result<(), Malformed> {
         json.push(b'{');
         let (mut fields, mut first) = (Fields::new(list), true);
         while let Some((field, raw)) = fields.next_field()? {
@@ -80,13 +96,25 @@ impl Rendered {
         Ok(())
     }
 
-    fn entry(&mut self, (entry, at): (&[u8], usize), json: &mut Vec<u8>, before: &Self) -> Result<(), Malformed> {
+    fn entry(
+        &mut self,
+        (entry, at): (&[u8], usize),
+        json: &mut Vec<u8>,
+        before: &Self,
+    ) -> Result<(), Malformed> {
         let from = json.len();
-        match before.entries.get(self.entries.len()).filter(|same| before.payload[same.payload.clone()] == *entry) {
+        match before
+            .entries
+            .get(self.entries.len())
+            .filter(|same| before.payload[same.payload.clone()] == *entry)
+        {
             Some(same) => json.extend_from_slice(&before.json.as_bytes()[same.json.clone()]),
             None => key_value(entry, json, 0)?,
         }
-        self.entries.push(Entry { payload: at..at + entry.len(), json: from..json.len() });
+        self.entries.push(Entry {
+            payload: at..at + entry.len(),
+            json: from..json.len(),
+        });
         Ok(())
     }
 }
@@ -114,8 +142,7 @@ mod tests {
 
     /// Few keys and values, so that entries are often those of the payload before; some are damaged.
     fn entries() -> impl Strategy<Value = Vec<(u8, Vec<u8>)>> {
-        let value =
-            prop_oneof![8 => proptest::collection::vec(b'a'..=b'c', 0..3), 1 => Just(vec![0xff]), 1 => Just(b"\"".to_vec())];
+        let value = prop_oneof![8 => proptest::collection::vec(b'a'..=b'c', 0..3), 1 => Just(vec![0xff]), 1 => Just(b"\"".to_vec())];
         proptest::collection::vec((0u8..2, value), 0..5)
     }
 

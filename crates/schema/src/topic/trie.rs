@@ -25,14 +25,23 @@ struct Node<K> {
 
 impl<K> Default for Trie<K> {
     fn default() -> Self {
-        Self { everything: BTreeSet::new(), root: Node::default() }
+        Self {
+            everything: BTreeSet::new(),
+            root: Node::default(),
+        }
     }
 }
 
 impl<K> Default for Node<K> {
     fn default() -> Self {
         let nobody = BTreeSet::new;
-        Self { children: HashMap::new(), exact: nobody(), one_level: nobody(), self_or_below: nobody(), below: nobody() }
+        Self {
+            children: HashMap::new(),
+            exact: nobody(),
+            one_level: nobody(),
+            self_or_below: nobody(),
+            below: nobody(),
+        }
     }
 }
 
@@ -56,7 +65,8 @@ impl<K: Copy + Ord> Trie<K> {
             self.everything.remove(&key);
             return;
         }
-        self.root.remove(&segments(pattern).collect::<Vec<_>>(), pattern.tail, key);
+        self.root
+            .remove(&segments(pattern).collect::<Vec<_>>(), pattern.tail, key);
     }
 
     /// Whether nobody asks for anything.
@@ -70,8 +80,12 @@ impl<K: Copy + Ord> Trie<K> {
         found.extend(&self.everything);
         let (mut node, mut rest) = (&self.root, Some(topic));
         while let Some(text) = rest {
-            let (segment, after) = text.split_once('.').map_or((text, None), |(segment, after)| (segment, Some(after)));
-            let Some(next) = node.children.get(segment) else { return };
+            let (segment, after) = text
+                .split_once('.')
+                .map_or((text, None), |(segment, after)| (segment, Some(after)));
+            let Some(next) = node.children.get(segment) else {
+                return;
+            };
             next.find(after, found);
             (node, rest) = (next, after);
         }
@@ -103,7 +117,12 @@ impl<K: Copy + Ord> Node<K> {
     }
 
     fn is_empty(&self) -> bool {
-        let lists = [&self.exact, &self.one_level, &self.self_or_below, &self.below];
+        let lists = [
+            &self.exact,
+            &self.one_level,
+            &self.self_or_below,
+            &self.below,
+        ];
         self.children.is_empty() && lists.iter().all(|list| list.is_empty())
     }
 
@@ -113,7 +132,9 @@ impl<K: Copy + Ord> Node<K> {
             self.keys(tail).remove(&key);
             return;
         };
-        let Some(child) = self.children.get_mut(*first) else { return };
+        let Some(child) = self.children.get_mut(*first) else {
+            return;
+        };
         child.remove(rest, tail, key);
         if child.is_empty() {
             self.children.remove(*first);
@@ -122,7 +143,11 @@ impl<K: Copy + Ord> Node<K> {
 }
 
 fn segments(pattern: &Pattern) -> impl Iterator<Item = &str> {
-    pattern.prefix.strip_suffix('.').unwrap_or(&pattern.prefix).split('.')
+    pattern
+        .prefix
+        .strip_suffix('.')
+        .unwrap_or(&pattern.prefix)
+        .split('.')
 }
 
 #[cfg(test)]
@@ -177,10 +202,15 @@ mod tests {
             let (pattern, mut trie) = (Pattern::parse(text).unwrap(), Trie::default());
             (0..COUNT).for_each(|key| trie.insert(&pattern, Counted(key)));
             COMPARED.set(0);
-            (0..COUNT).rev().for_each(|key| trie.remove(&pattern, Counted(key)));
+            (0..COUNT)
+                .rev()
+                .for_each(|key| trie.remove(&pattern, Counted(key)));
             assert!(trie.is_empty());
             let each = COMPARED.get() / u64::from(COUNT);
-            assert!(each < 100, "{text}: {each} comparisons to take one of {COUNT} out");
+            assert!(
+                each < 100,
+                "{text}: {each} comparisons to take one of {COUNT} out"
+            );
         }
     }
 

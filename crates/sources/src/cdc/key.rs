@@ -12,7 +12,9 @@ pub(super) fn of_members(mut members: Vec<(&str, &RawValue)>) -> Option<String> 
         [(_, only)] => Some(scalar(only)),
         _ => {
             let mut all = Members::default();
-            members.iter().for_each(|(name, value)| all.raw(name, value.get()));
+            members
+                .iter()
+                .for_each(|(name, value)| all.raw(name, value.get()));
             all.finish()
         }
     }

@@ -57,6 +57,11 @@ fn operation(word: &str) -> Result<Operation, Fault> {
         "DELETE" => Operation::Delete,
         "READ" => Operation::Read,
         "TRUNCATE" => Operation::Truncate,
-        _ => return Err(("operation", format!("`{word}` is none of INSERT, UPDATE, DELETE, READ, TRUNCATE"))),
+        _ => {
+            return Err((
+                "operation",
+                format!("`{word}` is none of INSERT, UPDATE, DELETE, READ, TRUNCATE"),
+            ));
+        }
     })
 }

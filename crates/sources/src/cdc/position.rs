@@ -11,7 +11,10 @@ pub(super) struct Position {
 
 impl Position {
     fn new(text: String) -> Self {
-        Self { text, within: String::new() }
+        Self {
+            text,
+            within: String::new(),
+        }
     }
 
     /// PostgreSQL writes `16/B374D848` and means a number of 64 bits: `00000016/B374D848`.
@@ -39,7 +42,9 @@ impl Position {
     /// A place that only its database can read: PostgreSQL's text, a number, or as it is.
     pub(super) fn any(text: &str) -> Self {
         let number = || text.parse().ok().map(Self::number);
-        Self::postgres_text(text).or_else(number).unwrap_or_else(|| Self::new(text.to_owned()))
+        Self::postgres_text(text)
+            .or_else(number)
+            .unwrap_or_else(|| Self::new(text.to_owned()))
     }
 
     pub(super) fn within(self, within: String) -> Self {
@@ -53,12 +58,35 @@ mod tests {
 
     #[test]
     fn places_sort_as_they_lie_in_the_log() {
-        let texts = |positions: Vec<Position>| positions.into_iter().map(|position| position.text).collect::<Vec<_>>();
-        let postgres = texts(["0/9", "0/10", "0/16B3748", "9/0", "10/0", "FFFFFFFF/FFFFFFFF"].map(Position::any).into());
+        let texts = |positions: Vec<Position>| {
+            positions
+                .into_iter()
+                .map(|position| position.text)
+                .collect::<Vec<_>>()
+        };
+        let postgres = texts(
+            [
+                "0/9",
+                "0/10",
+                "0/16B3748",
+                "9/0",
+                "10/0",
+                "FFFFFFFF/FFFFFFFF",
+            ]
+            .map(Position::any)
+            .into(),
+        );
         assert!(postgres.is_sorted(), "{postgres:?}");
-        let numbers = texts(["0", "9", "10", "18446744073709551615"].map(Position::any).into());
+        let numbers = texts(
+            ["0", "9", "10", "18446744073709551615"]
+                .map(Position::any)
+                .into(),
+        );
         assert!(numbers.is_sorted(), "{numbers:?}");
-        assert!(Position::binlog("mysql-bin.000003", 9).text < Position::binlog("mysql-bin.000003", 10).text);
+        assert!(
+            Position::binlog("mysql-bin.000003", 9).text
+                < Position::binlog("mysql-bin.000003", 10).text
+        );
         assert_eq!(Position::postgres(23_803_720), Position::any("0/16B3748"));
         assert_eq!(Position::any("nonsense").text, "nonsense");
     }

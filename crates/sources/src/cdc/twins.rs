@@ -14,9 +14,20 @@ pub(super) struct Twins(HashMap<String, u64>);
 impl Twins {
     /// `which` for the first, `which` and a number for those that follow.
     pub(super) fn apart(&mut self, named: &[&str], which: String) -> String {
-        let parts: Vec<&[u8]> = named.iter().map(|part| part.as_bytes()).chain([which.as_bytes()]).collect();
-        let before = self.0.entry(id_in(b"", &parts).as_str().to_owned()).or_default();
-        let apart = if *before == 0 { which } else { format!("{which}/{before}") };
+        let parts: Vec<&[u8]> = named
+            .iter()
+            .map(|part| part.as_bytes())
+            .chain([which.as_bytes()])
+            .collect();
+        let before = self
+            .0
+            .entry(id_in(b"", &parts).as_str().to_owned())
+            .or_default();
+        let apart = if *before == 0 {
+            which
+        } else {
+            format!("{which}/{before}")
+        };
         *before += 1;
         apart
     }

@@ -24,7 +24,12 @@ impl<'a> Object<'a> {
     }
 
     pub(crate) fn raw(&self, name: &str) -> Option<&'a RawValue> {
-        let found = self.0.iter().rev().find(|(own, _)| own == name).map(|(_, value)| *value);
+        let found = self
+            .0
+            .iter()
+            .rev()
+            .find(|(own, _)| own == name)
+            .map(|(_, value)| *value);
         found.filter(|value| value.get() != "null")
     }
 
@@ -41,7 +46,10 @@ impl<'a> Object<'a> {
     pub(crate) fn only(&self, is_known: impl Fn(&str) -> bool) -> Self {
         let mut seen = BTreeSet::new();
         let known = self.0.iter().rev().filter(|(name, _)| is_known(name));
-        let mut last: Vec<_> = known.filter(|(name, _)| seen.insert(name.as_ref())).cloned().collect();
+        let mut last: Vec<_> = known
+            .filter(|(name, _)| seen.insert(name.as_ref()))
+            .cloned()
+            .collect();
         last.reverse();
         Self(last)
     }
@@ -72,7 +80,10 @@ impl<'a> Object<'a> {
     /// A text, or a number as its text: what ids are.
     pub(crate) fn word(&self, name: &'static str) -> Result<Option<Cow<'a, str>>, Fault> {
         self.read(name, "a text or a number", |raw| {
-            let number = |raw: &'a str| raw.starts_with(|first: char| first == '-' || first.is_ascii_digit()).then_some(raw);
+            let number = |raw: &'a str| {
+                raw.starts_with(|first: char| first == '-' || first.is_ascii_digit())
+                    .then_some(raw)
+            };
             text(raw).or_else(|| number(raw).map(Cow::Borrowed))
         })
     }
@@ -84,7 +95,9 @@ impl<'a> Object<'a> {
 
     /// A number.
     pub(crate) fn float(&self, name: &'static str) -> Result<Option<f64>, Fault> {
-        self.read(name, "a number of 64 bits", |raw| serde_json::from_str(raw).ok())
+        self.read(name, "a number of 64 bits", |raw| {
+            serde_json::from_str(raw).ok()
+        })
     }
 
     /// `true` or `false`.
@@ -94,10 +107,14 @@ impl<'a> Object<'a> {
 
     /// A time as ISO 8601 text or as milliseconds since 1970; the answer is in microseconds.
     pub(crate) fn time(&self, name: &'static str) -> Result<Option<i64>, Fault> {
-        let time = self.read(name, "a time in ISO 8601 or milliseconds since 1970", |raw| match text(raw) {
-            Some(text) => time::iso(&text),
-            None => serde_json::from_str(raw).ok().map(time::millis),
-        })?;
+        let time = self.read(
+            name,
+            "a time in ISO 8601 or milliseconds since 1970",
+            |raw| match text(raw) {
+                Some(text) => time::iso(&text),
+                None => serde_json::from_str(raw).ok().map(time::millis),
+            },
+        )?;
         time.map(|us| storable(name, us)).transpose()
     }
 
@@ -111,9 +128,18 @@ impl<'a> Object<'a> {
         self.read(name, "an array", |raw| serde_json::from_str(raw).ok())
     }
 
-    fn read<T>(&self, name: &'static str, wanted: &str, read: impl FnOnce(&'a str) -> Option<T>) -> Result<Option<T>, Fault> {
-        let Some(raw) = self.raw(name) else { return Ok(None) };
-        read(raw.get()).map(Some).ok_or_else(|| (name, format!("must be {wanted}, is {}", excerpt(raw.get()))))
+    fn read<T>(
+        &self,
+        name: &'static str,
+        wanted: &str,
+        read: impl FnOnce(&'a str) -> Option<T>,
+    ) -> Result<Option<T>, Fault> {
+        let Some(raw) = self.raw(name) else {
+            return Ok(None);
+        };
+        read(raw.get())
+            .map(Some)
+            .ok_or_else(|| (name, format!("must be {wanted}, is {}", excerpt(raw.get()))))
     }
 }
 
@@ -143,7 +169,8 @@ fn text(raw: &str) -> Option<Cow<'_, str>> {
 /// `3` and `3.0`, not `3.5`; JavaScript has one kind of number only.
 fn whole(raw: &str) -> Option<i64> {
     const EXACT_MAX: f64 = 9_007_199_254_740_992.0;
-    let from_float = |number: f64| (number.fract() == 0.0 && number.abs() <= EXACT_MAX).then_some(number);
+    let from_float =
+        |number: f64| (number.fract() == 0.0 && number.abs() <= EXACT_MAX).then_some(number);
     let parsed = raw.parse().ok();
     #[expect(clippy::cast_possible_truncation, reason = "a whole number up to 2^53")]
     parsed.or_else(|| from_float(serde_json::from_str(raw).ok()?).map(|number| number as i64))
@@ -152,7 +179,11 @@ fn whole(raw: &str) -> Option<i64> {
 fn excerpt(raw: &str) -> String {
     const TOLD_CHARS: usize = 40;
     let told: String = raw.chars().take(TOLD_CHARS).collect();
-    if told.len() < raw.len() { format!("{told}…") } else { told }
+    if told.len() < raw.len() {
+        format!("{told}…")
+    } else {
+        told
+    }
 }
 
 /// Without escapes a name stays where it is.
@@ -201,16 +232,37 @@ mod tests {
         assert_eq!(object.text("t").unwrap().unwrap(), "x");
         assert_eq!(object.text("e").unwrap().unwrap(), "a\nb");
         assert_eq!(object.word("n").unwrap().unwrap(), "7");
-        assert_eq!((object.int("n"), object.int("f"), object.int("z")), (Ok(Some(7)), Ok(Some(7)), Ok(Some(0))));
+        assert_eq!(
+            (object.int("n"), object.int("f"), object.int("z")),
+            (Ok(Some(7)), Ok(Some(7)), Ok(Some(0)))
+        );
         assert_eq!(object.int("big"), Ok(Some(i64::MAX)));
-        assert_eq!((object.bool("b"), object.float("h")), (Ok(Some(false)), Ok(Some(7.5))));
-        assert_eq!((object.int("no"), object.int("missing")), (Ok(None), Ok(None)));
-        assert_eq!((object.int("twice"), object.int("key")), (Ok(Some(2)), Ok(Some(3))));
+        assert_eq!(
+            (object.bool("b"), object.float("h")),
+            (Ok(Some(false)), Ok(Some(7.5)))
+        );
+        assert_eq!(
+            (object.int("no"), object.int("missing")),
+            (Ok(None), Ok(None))
+        );
+        assert_eq!(
+            (object.int("twice"), object.int("key")),
+            (Ok(Some(2)), Ok(Some(3)))
+        );
         for (fault, reason) in [
             (object.text("n").unwrap_err(), "must be a text, is 7"),
-            (object.int("h").unwrap_err(), "must be a whole number of 64 bits, is 7.5"),
-            (object.float("huge").unwrap_err(), "must be a number of 64 bits, is 1e400"),
-            (object.object("l").map(drop).unwrap_err(), "must be an object, is [1, 2]"),
+            (
+                object.int("h").unwrap_err(),
+                "must be a whole number of 64 bits, is 7.5",
+            ),
+            (
+                object.float("huge").unwrap_err(),
+                "must be a number of 64 bits, is 1e400",
+            ),
+            (
+                object.object("l").map(drop).unwrap_err(),
+                "must be an object, is [1, 2]",
+            ),
         ] {
             assert_eq!(fault.1, reason);
         }
@@ -219,9 +271,16 @@ mod tests {
 
     #[test]
     fn the_rest_is_what_nobody_named() {
-        let object: Object<'_> = serde_json::from_str(r#"{"t":"e","other":1.10,"none":null}"#).unwrap();
-        assert_eq!(object.rest(&["t"]).finish().unwrap(), r#"{"other":1.10,"none":null}"#);
-        assert_eq!(object.required("absent", Object::text).unwrap_err(), ("absent", "is missing".to_owned()));
+        let object: Object<'_> =
+            serde_json::from_str(r#"{"t":"e","other":1.10,"none":null}"#).unwrap();
+        assert_eq!(
+            object.rest(&["t"]).finish().unwrap(),
+            r#"{"other":1.10,"none":null}"#
+        );
+        assert_eq!(
+            object.required("absent", Object::text).unwrap_err(),
+            ("absent", "is missing".to_owned())
+        );
     }
 
     #[test]
@@ -229,6 +288,9 @@ mod tests {
         let object = sent();
         assert_eq!(object.raw("o").unwrap().get(), r#"{"k":1.10}"#);
         assert_eq!(object.list("l").unwrap().unwrap()[1].get(), "2");
-        assert_eq!(object.object("o").unwrap().unwrap().raw("k").unwrap().get(), "1.10");
+        assert_eq!(
+            object.object("o").unwrap().unwrap().raw("k").unwrap().get(),
+            "1.10"
+        );
     }
 }

@@ -26,7 +26,8 @@ impl Members {
 
     /// Adds a member whose value is JSON already, if there is one.
     pub(crate) fn maybe(&mut self, name: &str, json: Option<impl AsRef<str>>) {
-        json.into_iter().for_each(|json| self.raw(name, json.as_ref()));
+        json.into_iter()
+            .for_each(|json| self.raw(name, json.as_ref()));
     }
 
     pub(crate) fn finish(mut self) -> Option<String> {
@@ -42,7 +43,11 @@ impl Members {
 /// what is left, which no UTF-8 text can hold.
 pub(crate) fn mended(text: &str) -> Cow<'_, str> {
     let (mut mended, mut copied, mut at) = (String::new(), 0, 0);
-    while let Some(found) = text.as_bytes().get(at..).and_then(|rest| rest.iter().position(|byte| *byte == b'\\')) {
+    while let Some(found) = text
+        .as_bytes()
+        .get(at..)
+        .and_then(|rest| rest.iter().position(|byte| *byte == b'\\'))
+    {
         at += found;
         match (unit(text, at), unit(text, at + UNIT_BYTES)) {
             (Some(0xd800..0xdc00), Some(0xdc00..0xe000)) => at += 2 * UNIT_BYTES,
@@ -56,7 +61,11 @@ pub(crate) fn mended(text: &str) -> Cow<'_, str> {
             _ => at += 2,
         }
     }
-    if copied == 0 { Cow::Borrowed(text) } else { Cow::Owned(mended + &text[copied..]) }
+    if copied == 0 {
+        Cow::Borrowed(text)
+    } else {
+        Cow::Owned(mended + &text[copied..])
+    }
 }
 
 /// `\u` and four digits.
@@ -105,7 +114,13 @@ mod tests {
         assert_eq!(Members::default().finish(), None);
         assert_eq!(with_member(None, "t", "1"), r#"{"t":1}"#);
         assert_eq!(with_member(Some(" { } "), "t", "1"), r#"{"t":1}"#);
-        assert_eq!(with_member(Some(r#"{"a":{"b":2}}"#), "t\"", "1"), r#"{"a":{"b":2},"t\"":1}"#);
-        assert_eq!(with_member(Some("[1,2]"), "t", "1"), r#"{"value":[1,2],"t":1}"#);
+        assert_eq!(
+            with_member(Some(r#"{"a":{"b":2}}"#), "t\"", "1"),
+            r#"{"a":{"b":2},"t\"":1}"#
+        );
+        assert_eq!(
+            with_member(Some("[1,2]"), "t", "1"),
+            r#"{"value":[1,2],"t":1}"#
+        );
     }
 }

@@ -39,30 +39,45 @@ impl<'a> Attributes<'a> {
     }
 
     pub(super) fn text(&self, key: &str) -> Option<&'a str> {
-        self.kept.iter().find(|attribute| attribute.key == key).and_then(|attribute| match attribute.value {
-            AnyValue::Text(text) => Some(text),
-            _ => None,
-        })
+        self.kept
+            .iter()
+            .find(|attribute| attribute.key == key)
+            .and_then(|attribute| match attribute.value {
+                AnyValue::Text(text) => Some(text),
+                _ => None,
+            })
     }
 
     /// Copies every attribute, byte for byte, into a payload column. None at all: no payload.
     pub(super) fn write_payload(&self, column: Column, row: &mut EventWriter<'_>) {
         if !self.is_empty() {
-            row.otlp(column, |list| self.iter().for_each(|attribute| list.raw(attribute.raw)));
+            row.otlp(column, |list| {
+                self.iter().for_each(|attribute| list.raw(attribute.raw))
+            });
         }
     }
 
     /// Whether [`Self::write_columns`] writes a record's column.
     pub(super) fn fill(&self, column: Column) -> bool {
-        let fills = |attribute: &Attribute<'_>| of_record(attribute.key).is_some_and(|(known, _)| known == column);
-        self.kept.iter().any(|attribute| fills(attribute) && fits(column, attribute.value))
+        let fills = |attribute: &Attribute<'_>| {
+            of_record(attribute.key).is_some_and(|(known, _)| known == column)
+        };
+        self.kept
+            .iter()
+            .any(|attribute| fills(attribute) && fits(column, attribute.value))
     }
 
     /// Writes the columns that `known` names, each once: the best-ranked attribute that fits wins.
-    pub(super) fn write_columns(&self, known: fn(&str) -> Option<(Column, u8)>, row: &mut EventWriter<'_>) {
+    pub(super) fn write_columns(
+        &self,
+        known: fn(&str) -> Option<(Column, u8)>,
+        row: &mut EventWriter<'_>,
+    ) {
         let mut best: Vec<(Column, u8, AnyValue<'a>)> = Vec::with_capacity(self.kept.len());
         for attribute in &self.kept {
-            let Some((column, rank)) = known(attribute.key) else { continue };
+            let Some((column, rank)) = known(attribute.key) else {
+                continue;
+            };
             if !fits(column, attribute.value) {
                 continue;
             }
@@ -72,7 +87,8 @@ impl<'a> Attributes<'a> {
                 None => best.push((column, rank, attribute.value)),
             }
         }
-        best.into_iter().for_each(|(column, _, value)| write(column, value, row));
+        best.into_iter()
+            .for_each(|(column, _, value)| write(column, value, row));
     }
 }
 
@@ -88,8 +104,12 @@ fn fits(column: Column, value: AnyValue<'_>) -> bool {
 
 fn write(column: Column, value: AnyValue<'_>, row: &mut EventWriter<'_>) {
     match column.kind() {
-        Kind::Int => integer(value).into_iter().for_each(|number| row.int(column, number)),
-        Kind::Float => double(value).into_iter().for_each(|number| row.float(column, number)),
+        Kind::Int => integer(value)
+            .into_iter()
+            .for_each(|number| row.int(column, number)),
+        Kind::Float => double(value)
+            .into_iter()
+            .for_each(|number| row.float(column, number)),
         _ => match value {
             AnyValue::Text(text) => row.str(column, text),
             other => row.str(column, &as_text(other)),
@@ -124,7 +144,8 @@ pub(super) fn as_text(value: AnyValue<'_>) -> String {
         AnyValue::Empty => String::new(),
         AnyValue::Other(raw) => {
             let mut json = String::new();
-            payload::any_value_to_json(raw, &mut json).expect("invariant: values are checked when they are taken");
+            payload::any_value_to_json(raw, &mut json)
+                .expect("invariant: values are checked when they are taken");
             json
         }
     }

@@ -38,13 +38,23 @@ pub struct NotOtlp {
 /// Never: a batch is an encoded `EventBatch`.
 #[must_use]
 pub fn events(batch: &EventBatch) -> Vec<Event> {
-    let read = proto::EventBatch::decode(batch.body().clone()).expect("invariant: a batch is an encoded EventBatch");
-    let shared: Vec<Vec<u8>> = read.shared.iter().map(prost::Message::encode_to_vec).collect();
+    let read = proto::EventBatch::decode(batch.body().clone())
+        .expect("invariant: a batch is an encoded EventBatch");
+    let shared: Vec<Vec<u8>> = read
+        .shared
+        .iter()
+        .map(prost::Message::encode_to_vec)
+        .collect();
     let merged = |own: Event| {
-        let place = own.shared.and_then(|number| usize::try_from(number).ok()?.checked_sub(1));
-        let Some(common) = place.and_then(|place| shared.get(place)) else { return own };
+        let place = own
+            .shared
+            .and_then(|number| usize::try_from(number).ok()?.checked_sub(1));
+        let Some(common) = place.and_then(|place| shared.get(place)) else {
+            return own;
+        };
         let bytes = [common.as_slice(), &own.encode_to_vec()].concat();
-        Event::decode(bytes.as_slice()).expect("invariant: two events after each other are an event")
+        Event::decode(bytes.as_slice())
+            .expect("invariant: two events after each other are an event")
     };
     read.events.into_iter().map(merged).collect()
 }
@@ -56,10 +66,20 @@ pub fn events(batch: &EventBatch) -> Vec<Event> {
 pub fn traces(events: &[Event]) -> Result<ExportTraceServiceRequest, NotOtlp> {
     let groups = grouped(events, traces::span)?;
     let group = |(context, spans): (Context, Vec<_>)| {
-        let scope_spans = vec![ScopeSpans { scope: context.scope, spans, schema_url: context.scope_schema_url }];
-        ResourceSpans { resource: context.resource, scope_spans, schema_url: context.resource_schema_url }
+        let scope_spans = vec![ScopeSpans {
+            scope: context.scope,
+            spans,
+            schema_url: context.scope_schema_url,
+        }];
+        ResourceSpans {
+            resource: context.resource,
+            scope_spans,
+            schema_url: context.resource_schema_url,
+        }
     };
-    Ok(ExportTraceServiceRequest { resource_spans: groups.into_iter().map(group).collect() })
+    Ok(ExportTraceServiceRequest {
+        resource_spans: groups.into_iter().map(group).collect(),
+    })
 }
 
 /// Log records.
@@ -69,10 +89,20 @@ pub fn traces(events: &[Event]) -> Result<ExportTraceServiceRequest, NotOtlp> {
 pub fn logs(events: &[Event]) -> Result<ExportLogsServiceRequest, NotOtlp> {
     let groups = grouped(events, logs::record)?;
     let group = |(context, log_records): (Context, Vec<_>)| {
-        let scope_logs = vec![ScopeLogs { scope: context.scope, log_records, schema_url: context.scope_schema_url }];
-        ResourceLogs { resource: context.resource, scope_logs, schema_url: context.resource_schema_url }
+        let scope_logs = vec![ScopeLogs {
+            scope: context.scope,
+            log_records,
+            schema_url: context.scope_schema_url,
+        }];
+        ResourceLogs {
+            resource: context.resource,
+            scope_logs,
+            schema_url: context.resource_schema_url,
+        }
     };
-    Ok(ExportLogsServiceRequest { resource_logs: groups.into_iter().map(group).collect() })
+    Ok(ExportLogsServiceRequest {
+        resource_logs: groups.into_iter().map(group).collect(),
+    })
 }
 
 /// Metrics, one for each data point.
@@ -82,21 +112,43 @@ pub fn logs(events: &[Event]) -> Result<ExportLogsServiceRequest, NotOtlp> {
 pub fn metrics(events: &[Event]) -> Result<ExportMetricsServiceRequest, NotOtlp> {
     let groups = grouped(events, metrics::metric)?;
     let group = |(context, metrics): (Context, Vec<_>)| {
-        let scope_metrics = vec![ScopeMetrics { scope: context.scope, metrics, schema_url: context.scope_schema_url }];
-        ResourceMetrics { resource: context.resource, scope_metrics, schema_url: context.resource_schema_url }
+        let scope_metrics = vec![ScopeMetrics {
+            scope: context.scope,
+            metrics,
+            schema_url: context.scope_schema_url,
+        }];
+        ResourceMetrics {
+            resource: context.resource,
+            scope_metrics,
+            schema_url: context.resource_schema_url,
+        }
     };
-    Ok(ExportMetricsServiceRequest { resource_metrics: groups.into_iter().map(group).collect() })
+    Ok(ExportMetricsServiceRequest {
+        resource_metrics: groups.into_iter().map(group).collect(),
+    })
 }
 
 type Groups<R> = Vec<(Context, Vec<R>)>;
 
 /// Records by resource and scope, in the order of their first.
-fn grouped<R>(events: &[Event], record: fn(&Event, &Data) -> Result<R, String>) -> Result<Groups<R>, NotOtlp> {
+fn grouped<R>(
+    events: &[Event],
+    record: fn(&Event, &Data) -> Result<R, String>,
+) -> Result<Groups<R>, NotOtlp> {
     let (mut groups, mut places): (Groups<R>, _) = (Vec::new(), BTreeMap::new());
     for event in events {
-        let wrong = |reason: String| NotOtlp { id: event.id.clone().unwrap_or_default(), reason };
-        let record = Data::of(event).and_then(|data| record(event, &data)).map_err(wrong)?;
-        let key = event.context.as_ref().map(prost::Message::encode_to_vec).unwrap_or_default();
+        let wrong = |reason: String| NotOtlp {
+            id: event.id.clone().unwrap_or_default(),
+            reason,
+        };
+        let record = Data::of(event)
+            .and_then(|data| record(event, &data))
+            .map_err(wrong)?;
+        let key = event
+            .context
+            .as_ref()
+            .map(prost::Message::encode_to_vec)
+            .unwrap_or_default();
         let place = *places.entry(key).or_insert(groups.len());
         if place == groups.len() {
             groups.push((Context::of(event).map_err(wrong)?, Vec::new()));

@@ -19,7 +19,11 @@ use crate::{Context, InvalidRequest, Transformed};
 ///
 /// # Errors
 /// [`InvalidRequest`] with line and column when the text is no such request.
-pub fn transform_json(signal: Signal, request: &[u8], context: &Context) -> Result<Transformed, InvalidRequest> {
+pub fn transform_json(
+    signal: Signal,
+    request: &[u8],
+    context: &Context,
+) -> Result<Transformed, InvalidRequest> {
     let protobuf = match signal {
         Signal::Traces => protobuf::<ExportTraceServiceRequest>(request),
         Signal::Metrics => protobuf::<ExportMetricsServiceRequest>(request),
@@ -30,14 +34,22 @@ pub fn transform_json(signal: Signal, request: &[u8], context: &Context) -> Resu
 
 fn protobuf<M: Message + DeserializeOwned>(request: &[u8]) -> Result<Vec<u8>, InvalidRequest> {
     // serde takes an array for a struct's fields in order; OTLP does not.
-    if request.trim_ascii_start().first().is_some_and(|byte| *byte != b'{') {
-        return Err(InvalidRequest::Undecodable("JSON: an object is wanted at line 1 column 1".to_owned()));
+    if request
+        .trim_ascii_start()
+        .first()
+        .is_some_and(|byte| *byte != b'{')
+    {
+        return Err(InvalidRequest::Undecodable(
+            "JSON: an object is wanted at line 1 column 1".to_owned(),
+        ));
     }
-    let text = std::str::from_utf8(request).map_err(|error| InvalidRequest::Undecodable(format!("JSON: {error}")))?;
+    let text = std::str::from_utf8(request)
+        .map_err(|error| InvalidRequest::Undecodable(format!("JSON: {error}")))?;
     let text = mended(text);
     counted::check(&text)?;
     let read = serde_json::from_str::<M>(&text);
-    read.map(|message| message.encode_to_vec()).map_err(undecodable)
+    read.map(|message| message.encode_to_vec())
+        .map_err(undecodable)
 }
 
 fn undecodable(error: serde_json::Error) -> InvalidRequest {

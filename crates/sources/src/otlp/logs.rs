@@ -70,11 +70,19 @@ impl<'a> Record<'a> {
     }
 
     fn moment_ns(&self) -> u64 {
-        if self.time_ns == 0 { self.observed_ns } else { self.time_ns }
+        if self.time_ns == 0 {
+            self.observed_ns
+        } else {
+            self.time_ns
+        }
     }
 
     fn name(&self) -> &'a str {
-        if self.event_name.is_empty() { self.attributes.text("event.name").unwrap_or("otel.log") } else { self.event_name }
+        if self.event_name.is_empty() {
+            self.attributes.text("event.name").unwrap_or("otel.log")
+        } else {
+            self.event_name
+        }
     }
 
     fn write(&self, time: EventTime, row: &mut EventWriter<'_>) {
@@ -83,11 +91,17 @@ impl<'a> Record<'a> {
         write_id(row, Column::SpanId, self.span_id);
         time.write(row);
         if self.moment_ns() != 0 {
-            row.int(Column::TimestampNs, i64::try_from(self.moment_ns()).unwrap_or(i64::MAX));
+            row.int(
+                Column::TimestampNs,
+                i64::try_from(self.moment_ns()).unwrap_or(i64::MAX),
+            );
         }
         self.write_level(row);
         self.attributes.write_columns(of_record, row);
-        self.attributes.text("exception.message").into_iter().for_each(|text| row.str(Column::ErrorMessage, text));
+        self.attributes
+            .text("exception.message")
+            .into_iter()
+            .for_each(|text| row.str(Column::ErrorMessage, text));
         self.attributes.write_payload(Column::Attributes, row);
         self.write_body(row);
         self.write_data(time, row);
@@ -111,7 +125,8 @@ impl<'a> Record<'a> {
             None | Some((_, AnyValue::Empty)) => {}
             Some((raw, _)) => {
                 let mut json = String::new();
-                payload::any_value_to_json(raw, &mut json).expect("invariant: the body was checked when it was parsed");
+                payload::any_value_to_json(raw, &mut json)
+                    .expect("invariant: the body was checked when it was parsed");
                 row.str(Column::LogMessage, &json);
             }
         }

@@ -35,10 +35,20 @@ pub(super) enum Kind {
     Summary = 11,
 }
 
-const KINDS: [Kind; 5] = [Kind::Gauge, Kind::Sum, Kind::Histogram, Kind::ExponentialHistogram, Kind::Summary];
+const KINDS: [Kind; 5] = [
+    Kind::Gauge,
+    Kind::Sum,
+    Kind::Histogram,
+    Kind::ExponentialHistogram,
+    Kind::Summary,
+];
 
 /// Writes the points of one `Metric`.
-pub(super) fn metric(message: &[u8], shared: Shared, work: &mut Work<'_>) -> Result<(), InvalidRequest> {
+pub(super) fn metric(
+    message: &[u8],
+    shared: Shared,
+    work: &mut Work<'_>,
+) -> Result<(), InvalidRequest> {
     let (metric, fault) = parse(message)?;
     work.check_room(metric.points.len())?;
     for raw in &metric.points {
@@ -59,8 +69,12 @@ pub(super) fn metric(message: &[u8], shared: Shared, work: &mut Work<'_>) -> Res
 
 fn write(metric: &Metric<'_>, point: &Point<'_>, index: u64, shared: Shared, work: &mut Work<'_>) {
     work.dropped_attributes += point.all_dropped();
-    let (id, time) = (work.digest.id(index), EventTime::of(point.time_ns, work.context));
-    work.builder.row(Some(shared), |row| point.write(metric, &id, time, row));
+    let (id, time) = (
+        work.digest.id(index),
+        EventTime::of(point.time_ns, work.context),
+    );
+    work.builder
+        .row(Some(shared), |row| point.write(metric, &id, time, row));
 }
 
 fn parse(message: &[u8]) -> Result<(Metric<'_>, Option<Fault>), Malformed> {
@@ -86,7 +100,9 @@ fn parse(message: &[u8]) -> Result<(Metric<'_>, Option<Fault>), Malformed> {
 
 impl<'a> Metric<'a> {
     fn take_kind(&mut self, field: u32, message: &'a [u8]) -> Result<(), Malformed> {
-        let Some(kind) = KINDS.into_iter().find(|kind| *kind as u32 == field) else { return Ok(()) };
+        let Some(kind) = KINDS.into_iter().find(|kind| *kind as u32 == field) else {
+            return Ok(());
+        };
         self.kind = kind;
         let mut fields = Fields::new(message);
         while let Some((field, raw)) = fields.next_field()? {

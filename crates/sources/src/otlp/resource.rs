@@ -26,7 +26,10 @@ struct About<'a> {
 
 impl<'a> Resource<'a> {
     pub(super) fn of(group: &walk::Group<'a>) -> Result<Self, InvalidRequest> {
-        Ok(Self { about: about(group.about, [0, 0, 1, 2, 3])?, schema_url: schema_url(group)? })
+        Ok(Self {
+            about: about(group.about, [0, 0, 1, 2, 3])?,
+            schema_url: schema_url(group)?,
+        })
     }
 
     /// Attributes above the limit.
@@ -41,7 +44,10 @@ impl<'a> Resource<'a> {
         event_type: EventType,
         work: &mut Work<'_>,
     ) -> Result<Shared, InvalidRequest> {
-        let schemas = [("resource_schema_url", self.schema_url), ("scope_schema_url", schema_url(scope)?)];
+        let schemas = [
+            ("resource_schema_url", self.schema_url),
+            ("scope_schema_url", schema_url(scope)?),
+        ];
         let scope = about(scope.about, [1, 2, 3, 4, 0])?;
         work.dropped_attributes += scope.attributes.dropped;
         let (context, resource) = (work.context, &self.about);
@@ -51,9 +57,15 @@ impl<'a> Resource<'a> {
             row.otlp(Column::Context, |list| {
                 list.object("resource", |inner| copy(&resource.attributes, inner));
                 count(list, "resource_dropped_attributes_count", resource.dropped);
-                resource.entities.iter().for_each(|entity| list.bytes("resource_entity_refs", entity));
+                resource
+                    .entities
+                    .iter()
+                    .for_each(|entity| list.bytes("resource_entity_refs", entity));
                 list.object("scope", |inner| write_scope(&scope, inner));
-                schemas.iter().filter(|(_, url)| !url.is_empty()).for_each(|(key, url)| list.str(key, url));
+                schemas
+                    .iter()
+                    .filter(|(_, url)| !url.is_empty())
+                    .for_each(|(key, url)| list.str(key, url));
             });
         }))
     }
@@ -68,14 +80,23 @@ fn undecodable((field, reason): Fault) -> InvalidRequest {
 }
 
 /// Field numbers of name, version, attributes, dropped count, entities; 0 = has none.
-fn about<'a>(message: &'a [u8], [name, version, attributes, dropped, entities]: [u32; 5]) -> Result<About<'a>, InvalidRequest> {
+fn about<'a>(
+    message: &'a [u8],
+    [name, version, attributes, dropped, entities]: [u32; 5],
+) -> Result<About<'a>, InvalidRequest> {
     let mut about = About::default();
     let mut fields = Fields::new(message);
     while let Some((field, raw)) = fields.next_field()? {
         match raw {
-            Raw::Bytes(bytes) if field == name => about.name = walk::text("scope name", bytes).map_err(undecodable)?,
-            Raw::Bytes(bytes) if field == version => about.version = walk::text("scope version", bytes).map_err(undecodable)?,
-            Raw::Bytes(bytes) if field == attributes => about.attributes.add(bytes).map_err(undecodable)?,
+            Raw::Bytes(bytes) if field == name => {
+                about.name = walk::text("scope name", bytes).map_err(undecodable)?
+            }
+            Raw::Bytes(bytes) if field == version => {
+                about.version = walk::text("scope version", bytes).map_err(undecodable)?
+            }
+            Raw::Bytes(bytes) if field == attributes => {
+                about.attributes.add(bytes).map_err(undecodable)?
+            }
             Raw::Bytes(bytes) if field == entities => about.entities.push(bytes),
             Raw::Varint(number) if field == dropped => about.dropped = number,
             _ => {}
@@ -85,7 +106,9 @@ fn about<'a>(message: &'a [u8], [name, version, attributes, dropped, entities]: 
 }
 
 pub(super) fn copy(attributes: &Attributes<'_>, list: &mut KeyValueWriter<'_>) {
-    attributes.iter().for_each(|attribute| list.raw(attribute.raw));
+    attributes
+        .iter()
+        .for_each(|attribute| list.raw(attribute.raw));
 }
 
 /// A count that is 0 when absent.

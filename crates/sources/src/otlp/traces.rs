@@ -58,8 +58,12 @@ pub(super) fn span(message: &[u8], shared: Shared, work: &mut Work<'_>) -> Resul
     match parse(message)? {
         Ok(span) => {
             work.dropped_attributes += span.all_dropped();
-            let (time, id) = (EventTime::of(span.start_ns, work.context), span.id(work, index));
-            work.builder.row(Some(shared), |row| span.write(&id, time, row));
+            let (time, id) = (
+                EventTime::of(span.start_ns, work.context),
+                span.id(work, index),
+            );
+            work.builder
+                .row(Some(shared), |row| span.write(&id, time, row));
         }
         Err(fault) => work.reject(index, fault),
     }
@@ -80,7 +84,11 @@ fn parse(message: &[u8]) -> Result<Result<Span<'_>, Fault>, Malformed> {
 }
 
 /// An id of 16 or 8 bytes, or none at all.
-pub(super) fn id_bytes<'a>(field: &'static str, bytes: &'a [u8], expected: usize) -> Result<&'a [u8], Fault> {
+pub(super) fn id_bytes<'a>(
+    field: &'static str,
+    bytes: &'a [u8],
+    expected: usize,
+) -> Result<&'a [u8], Fault> {
     match bytes.len() {
         length if length == expected || length == 0 => Ok(bytes),
         length => Err((field, format!("{length} bytes, must be {expected}"))),
@@ -135,7 +143,13 @@ impl<'a> Span<'a> {
         if is_absent(self.trace_id) || is_absent(self.span_id) {
             return work.digest.id(ordinal);
         }
-        let key: [&[u8]; 5] = [b"span", self.trace_id, self.span_id, &self.start_ns.to_le_bytes(), &self.kind.to_le_bytes()];
+        let key: [&[u8]; 5] = [
+            b"span",
+            self.trace_id,
+            self.span_id,
+            &self.start_ns.to_le_bytes(),
+            &self.kind.to_le_bytes(),
+        ];
         id_in(self.trace_id, &key)
     }
 
@@ -168,13 +182,20 @@ impl<'a> Span<'a> {
             row.int(Column::EndedAt, instant(self.end_ns) / 1000);
         }
         if self.start_ns != 0 && self.end_ns != 0 {
-            row.float(Column::DurationMs, self.end_ns.saturating_sub(self.start_ns) as f64 / 1e6);
+            row.float(
+                Column::DurationMs,
+                self.end_ns.saturating_sub(self.start_ns) as f64 / 1e6,
+            );
         }
     }
 
     /// A double holds a duration of up to 104 days (2^53 ns) exactly.
     fn end_follows_from_duration(&self) -> bool {
-        self.start_ns != 0 && self.end_ns.checked_sub(self.start_ns).is_some_and(|took| took < 1 << 53)
+        self.start_ns != 0
+            && self
+                .end_ns
+                .checked_sub(self.start_ns)
+                .is_some_and(|took| took < 1 << 53)
     }
 
     fn write_status(&self, row: &mut EventWriter<'_>) {
@@ -190,15 +211,21 @@ impl<'a> Span<'a> {
     /// A producer publishes and a consumer consumes, also where no attribute says so.
     fn write_operation(&self, row: &mut EventWriter<'_>) {
         match self.kind {
-            PRODUCER if !self.attributes.fill(Column::MsgOperation) => row.str(Column::MsgOperation, "publish"),
-            CONSUMER if !self.attributes.fill(Column::MsgOperation) => row.str(Column::MsgOperation, "consume"),
+            PRODUCER if !self.attributes.fill(Column::MsgOperation) => {
+                row.str(Column::MsgOperation, "publish")
+            }
+            CONSUMER if !self.attributes.fill(Column::MsgOperation) => {
+                row.str(Column::MsgOperation, "consume")
+            }
             _ => {}
         }
     }
 
     /// `http.target` is path and query in one; the newer attributes win.
     fn write_target(&self, row: &mut EventWriter<'_>) {
-        let Some(target) = self.attributes.text("http.target") else { return };
+        let Some(target) = self.attributes.text("http.target") else {
+            return;
+        };
         let at = target.find('?').unwrap_or(target.len());
         if !self.attributes.fill(Column::HttpPath) {
             row.str(Column::HttpPath, &target[..at]);
@@ -213,12 +240,25 @@ impl<'a> Span<'a> {
         let event = self.events.iter().find(|event| event.name == "exception");
         let of_event = |key: &str| event.and_then(|event| event.attributes.text(key));
         let own = |key: &str| self.attributes.text(key);
-        for (column, key) in [(Column::ErrorType, "exception.type"), (Column::ErrorStack, "exception.stacktrace")] {
-            of_event(key).filter(|_| !self.attributes.fill(column)).into_iter().for_each(|text| row.str(column, text));
+        for (column, key) in [
+            (Column::ErrorType, "exception.type"),
+            (Column::ErrorStack, "exception.stacktrace"),
+        ] {
+            of_event(key)
+                .filter(|_| !self.attributes.fill(column))
+                .into_iter()
+                .for_each(|text| row.str(column, text));
         }
-        let status = self.status.as_ref().filter(|status| status.code == 2 && !status.message.is_empty());
-        let message = own("exception.message").or_else(|| of_event("exception.message")).or(status.map(|status| status.message));
-        message.into_iter().for_each(|text| row.str(Column::ErrorMessage, text));
+        let status = self
+            .status
+            .as_ref()
+            .filter(|status| status.code == 2 && !status.message.is_empty());
+        let message = own("exception.message")
+            .or_else(|| of_event("exception.message"))
+            .or(status.map(|status| status.message));
+        message
+            .into_iter()
+            .for_each(|text| row.str(Column::ErrorMessage, text));
     }
 
     /// Everything that has no column: with the columns and `context`, the span can be written again.
@@ -228,7 +268,11 @@ impl<'a> Span<'a> {
         if !self.trace_state.is_empty() {
             list.str("trace_state", self.trace_state);
         }
-        if let Some(status) = self.status.as_ref().filter(|status| !status.message.is_empty()) {
+        if let Some(status) = self
+            .status
+            .as_ref()
+            .filter(|status| !status.message.is_empty())
+        {
             list.str("status_message", status.message);
         }
         if !self.events.is_empty() {
@@ -251,7 +295,10 @@ impl<'a> Status<'a> {
     fn of(message: &'a [u8]) -> Result<Self, Fault> {
         let mut status = Self::default();
         let mut fields = Fields::new(message);
-        while let Some((field, raw)) = fields.next_field().map_err(|error| ("status", error.to_string()))? {
+        while let Some((field, raw)) = fields
+            .next_field()
+            .map_err(|error| ("status", error.to_string()))?
+        {
             match (field, raw) {
                 (2, Raw::Bytes(bytes)) => status.message = walk::text("status.message", bytes)?,
                 (3, Raw::Varint(code)) => status.code = code,
@@ -266,7 +313,10 @@ impl<'a> Member<'a> {
     fn event(message: &'a [u8]) -> Result<Self, Fault> {
         let mut event = Self::default();
         let mut fields = Fields::new(message);
-        while let Some((field, raw)) = fields.next_field().map_err(|error| ("events", error.to_string()))? {
+        while let Some((field, raw)) = fields
+            .next_field()
+            .map_err(|error| ("events", error.to_string()))?
+        {
             match (field, raw) {
                 (1, Raw::Fixed64(ns)) => event.time_ns = ns,
                 (2, Raw::Bytes(bytes)) => event.name = walk::text("events.name", bytes)?,
@@ -281,11 +331,16 @@ impl<'a> Member<'a> {
     fn link(message: &'a [u8]) -> Result<Self, Fault> {
         let mut link = Self::default();
         let mut fields = Fields::new(message);
-        while let Some((field, raw)) = fields.next_field().map_err(|error| ("links", error.to_string()))? {
+        while let Some((field, raw)) = fields
+            .next_field()
+            .map_err(|error| ("links", error.to_string()))?
+        {
             match (field, raw) {
                 (1, Raw::Bytes(bytes)) => link.trace_id = id_bytes("links.trace_id", bytes, 16)?,
                 (2, Raw::Bytes(bytes)) => link.span_id = id_bytes("links.span_id", bytes, 8)?,
-                (3, Raw::Bytes(bytes)) => link.trace_state = walk::text("links.trace_state", bytes)?,
+                (3, Raw::Bytes(bytes)) => {
+                    link.trace_state = walk::text("links.trace_state", bytes)?
+                }
                 (4, Raw::Bytes(bytes)) => link.attributes.add(bytes)?,
                 (5, Raw::Varint(number)) => link.dropped = number,
                 (6, Raw::Fixed32(number)) => link.flags = number,

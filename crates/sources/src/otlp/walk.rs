@@ -52,7 +52,11 @@ pub(super) struct Attribute<'a> {
 impl<'a> Attribute<'a> {
     pub(super) fn of(raw: &'a [u8]) -> Result<Self, Fault> {
         match short(raw) {
-            Some((key, value)) => Ok(Self { raw, key: text("attribute key", key)?, value: any_value(value, 0)? }),
+            Some((key, value)) => Ok(Self {
+                raw,
+                key: text("attribute key", key)?,
+                value: any_value(value, 0)?,
+            }),
             None => Self::of_any(raw),
         }
     }
@@ -75,9 +79,13 @@ impl<'a> Attribute<'a> {
 /// Key and value as nearly every sender writes them: both there, in this order, below 128 bytes each.
 #[inline]
 fn short(raw: &[u8]) -> Option<(&[u8], &[u8])> {
-    let [KEY, length @ ..0x80, rest @ ..] = raw else { return None };
+    let [KEY, length @ ..0x80, rest @ ..] = raw else {
+        return None;
+    };
     let (key, rest) = rest.split_at_checked(usize::from(*length))?;
-    let [VALUE, length @ ..0x80, value @ ..] = rest else { return None };
+    let [VALUE, length @ ..0x80, value @ ..] = rest else {
+        return None;
+    };
     (value.len() == usize::from(*length)).then_some((key, value))
 }
 
@@ -104,10 +112,16 @@ pub(super) fn text<'a>(field: &'static str, bytes: &'a [u8]) -> Result<&'a str, 
 /// A value whose inside is checked down to the leaves.
 pub(super) fn any_value(bytes: &[u8], depth: usize) -> Result<AnyValue<'_>, Fault> {
     if bytes.len() > ATTRIBUTE_VALUE_BYTES_MAX && depth == 0 {
-        return Err(("attribute value", format!("{} bytes, limit {ATTRIBUTE_VALUE_BYTES_MAX}", bytes.len())));
+        return Err((
+            "attribute value",
+            format!("{} bytes, limit {ATTRIBUTE_VALUE_BYTES_MAX}", bytes.len()),
+        ));
     }
     if depth > NESTING_MAX {
-        return Err(("attribute value", format!("nested deeper than {NESTING_MAX}")));
+        return Err((
+            "attribute value",
+            format!("nested deeper than {NESTING_MAX}"),
+        ));
     }
     if let [TEXT, length @ ..0x80, short @ ..] = bytes
         && short.len() == usize::from(*length)

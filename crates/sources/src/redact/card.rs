@@ -13,12 +13,19 @@ const GROUP_MIN: usize = 3;
 pub(super) fn may_be_in(bytes: &[u8]) -> bool {
     let mut last = DIGITS_MIN - 1;
     while last < bytes.len() {
-        let fitting = bytes[last + 1 - DIGITS_MIN..=last].iter().rev().take_while(|byte| is_digit_or_separator(byte)).count();
+        let fitting = bytes[last + 1 - DIGITS_MIN..=last]
+            .iter()
+            .rev()
+            .take_while(|byte| is_digit_or_separator(byte))
+            .count();
         if fitting < DIGITS_MIN {
             last += DIGITS_MIN - fitting;
             continue;
         }
-        let run = bytes[last + 1 - DIGITS_MIN..].iter().copied().take_while(is_digit_or_separator);
+        let run = bytes[last + 1 - DIGITS_MIN..]
+            .iter()
+            .copied()
+            .take_while(is_digit_or_separator);
         let (mut length, mut digits) = (0, 0);
         for byte in run {
             length += 1;
@@ -73,7 +80,8 @@ fn card_end(bytes: &[u8], start: usize) -> Option<usize> {
         if ends(bytes, at) && digits.len() >= DIGITS_MIN && is_checked(&digits) {
             end = Some(at);
         }
-        let goes_on = matches!(bytes.get(at), Some(b' ' | b'-')) && group >= GROUP_MIN && is_digit(at + 1);
+        let goes_on =
+            matches!(bytes.get(at), Some(b' ' | b'-')) && group >= GROUP_MIN && is_digit(at + 1);
         if !goes_on {
             return end;
         }
@@ -85,12 +93,14 @@ fn card_end(bytes: &[u8], start: usize) -> Option<usize> {
 /// Not inside a word or a number. Cards of banks begin with 2 to 9: with 1 begin times since 1970, until 2033.
 fn begins(bytes: &[u8], start: usize) -> bool {
     let before = |distance| start.checked_sub(distance).map(|place| bytes[place]);
-    let in_fraction = before(1) == Some(b'.') && before(2).is_some_and(|byte| byte.is_ascii_digit());
+    let in_fraction =
+        before(1) == Some(b'.') && before(2).is_some_and(|byte| byte.is_ascii_digit());
     matches!(bytes.get(start), Some(b'2'..=b'9')) && !before(1).is_some_and(is_word) && !in_fraction
 }
 
 fn ends(bytes: &[u8], end: usize) -> bool {
-    let has_fraction = bytes.get(end) == Some(&b'.') && bytes.get(end + 1).is_some_and(u8::is_ascii_digit);
+    let has_fraction =
+        bytes.get(end) == Some(&b'.') && bytes.get(end + 1).is_some_and(u8::is_ascii_digit);
     !bytes.get(end).copied().is_some_and(is_word) && !has_fraction
 }
 
@@ -101,7 +111,13 @@ fn is_word(byte: u8) -> bool {
 /// Luhn's check: from the right every second digit counts twice.
 fn is_checked(digits: &[u8]) -> bool {
     let twice = |digit: u8| if digit > 4 { 2 * digit - 9 } else { 2 * digit };
-    let weighed = digits.iter().rev().enumerate().map(|(place, digit)| if place % 2 == 1 { twice(*digit) } else { *digit });
+    let weighed = digits.iter().rev().enumerate().map(|(place, digit)| {
+        if place % 2 == 1 {
+            twice(*digit)
+        } else {
+            *digit
+        }
+    });
     weighed.map(u32::from).sum::<u32>() % 10 == 0
 }
 
@@ -124,22 +140,50 @@ mod tests {
     #[test]
     fn card_numbers_are_written_over_wherever_they_stand() {
         for card in CARDS {
-            for before in ["", "x", "1 - 1", "1234567", "A longer text before it, 12 - "] {
-                assert!(may_be_in(format!("{before}{card}").as_bytes()), "{before}{card}");
+            for before in [
+                "",
+                "x",
+                "1 - 1",
+                "1234567",
+                "A longer text before it, 12 - ",
+            ] {
+                assert!(
+                    may_be_in(format!("{before}{card}").as_bytes()),
+                    "{before}{card}"
+                );
             }
-            for (before, after) in [("", ""), ("paid with ", "."), ("card=", "&x=1"), ("12 ", " 7"), ("(", ")"), ("ü", "ü")] {
+            for (before, after) in [
+                ("", ""),
+                ("paid with ", "."),
+                ("card=", "&x=1"),
+                ("12 ", " 7"),
+                ("(", ")"),
+                ("ü", "ü"),
+            ] {
                 let text = format!("{before}{card}{after}");
-                assert_eq!(without_cards(&text), format!("{before}[redacted]{after}"), "{text}");
+                assert_eq!(
+                    without_cards(&text),
+                    format!("{before}[redacted]{after}"),
+                    "{text}"
+                );
             }
         }
-        assert_eq!(without_cards("4111111111111111,5555-5555-5555-4444"), "[redacted],[redacted]");
+        assert_eq!(
+            without_cards("4111111111111111,5555-5555-5555-4444"),
+            "[redacted],[redacted]"
+        );
     }
 
     #[test]
     fn times_and_ids_are_not_even_suspect() {
-        for text in
-            ["1790000000006", "1 - 1790000000000", "2026-09-21 14:13", "- - - - - - - - - - - - - - 1", "411111111111", ""]
-        {
+        for text in [
+            "1790000000006",
+            "1 - 1790000000000",
+            "2026-09-21 14:13",
+            "- - - - - - - - - - - - - - 1",
+            "411111111111",
+            "",
+        ] {
             assert!(!may_be_in(text.as_bytes()), "{text}");
         }
     }

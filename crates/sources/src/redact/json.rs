@@ -11,7 +11,16 @@ use crate::json::quoted;
 /// The text without what the rules take out; `None` when it is no JSON.
 pub(super) fn rewritten<'t>(pass: &Pass<'_>, text: &'t str, level: usize) -> Option<Cow<'t, str>> {
     serde_json::from_str::<IgnoredAny>(text).ok()?;
-    let mut rewriter = Rewriter { pass, text, level, at: 0, copied: 0, out: String::new(), open: Vec::new(), name_next: false };
+    let mut rewriter = Rewriter {
+        pass,
+        text,
+        level,
+        at: 0,
+        copied: 0,
+        out: String::new(),
+        open: Vec::new(),
+        name_next: false,
+    };
     while rewriter.step() {}
     Some(rewriter.finish())
 }
@@ -32,7 +41,9 @@ struct Rewriter<'p, 'r, 't> {
 
 impl<'t> Rewriter<'_, '_, 't> {
     fn step(&mut self) -> bool {
-        let Some(byte) = self.text.as_bytes().get(self.at) else { return false };
+        let Some(byte) = self.text.as_bytes().get(self.at) else {
+            return false;
+        };
         match byte {
             b'"' => {
                 self.string();
@@ -71,8 +82,13 @@ impl<'t> Rewriter<'_, '_, 't> {
 
     /// A card number that was sent as a number becomes a text.
     fn number(&mut self) {
-        let is_of_number = |byte: &u8| matches!(byte, b'+' | b'-' | b'.' | b'0'..=b'9' | b'E' | b'e');
-        let end = self.at + self.text.as_bytes()[self.at..].iter().take_while(|byte| is_of_number(byte)).count();
+        let is_of_number =
+            |byte: &u8| matches!(byte, b'+' | b'-' | b'.' | b'0'..=b'9' | b'E' | b'e');
+        let end = self.at
+            + self.text.as_bytes()[self.at..]
+                .iter()
+                .take_while(|byte| is_of_number(byte))
+                .count();
         if let Some(new) = self.pass.number(&self.text[self.at..end]) {
             self.replace(end, &new);
         }
@@ -96,7 +112,8 @@ impl<'t> Rewriter<'_, '_, 't> {
             self.name_next = true;
         } else {
             let before = self.out.trim_end();
-            self.out.truncate(before.strip_suffix(',').map_or(self.out.len(), str::len));
+            self.out
+                .truncate(before.strip_suffix(',').map_or(self.out.len(), str::len));
             self.at = end;
         }
         self.copied = self.at;
@@ -151,7 +168,11 @@ fn decoded(string: &str) -> Cow<'_, str> {
     if !inside.contains('\\') {
         return Cow::Borrowed(inside);
     }
-    Cow::Owned(serde_json::from_str(string).map(|Lossy(text)| text).unwrap_or_default())
+    Cow::Owned(
+        serde_json::from_str(string)
+            .map(|Lossy(text)| text)
+            .unwrap_or_default(),
+    )
 }
 
 struct Lossy(String);
@@ -182,8 +203,15 @@ mod tests {
     use super::*;
 
     fn redacted(text: &str) -> Option<String> {
-        let pattern = Pattern { pattern: r"\w+@\w+".into(), replacement: "mail".into() };
-        let rules = Rules { builtin: false, keys: vec!["secret".into(), "a/b".into()], patterns: vec![pattern] };
+        let pattern = Pattern {
+            pattern: r"\w+@\w+".into(),
+            replacement: "mail".into(),
+        };
+        let rules = Rules {
+            builtin: false,
+            keys: vec!["secret".into(), "a/b".into()],
+            patterns: vec![pattern],
+        };
         let redaction = Redaction::new(&rules).unwrap();
         rewritten(&Pass::new(&redaction), text, 1).map(Cow::into_owned)
     }
@@ -194,12 +222,24 @@ mod tests {
             (r#"{"secret":1}"#, "{}"),
             (r#"{"secret":1,"x":2}"#, r#"{"x":2}"#),
             (r#"{"x":2,"secret":1}"#, r#"{"x":2}"#),
-            (r#"{"x":1,"secret":[1,{"y":"}"}],"z":3}"#, r#"{"x":1,"z":3}"#),
+            (
+                r#"{"x":1,"secret":[1,{"y":"}"}],"z":3}"#,
+                r#"{"x":1,"z":3}"#,
+            ),
             (r#"{"secret":1,"secret":2}"#, "{}"),
             (r#"{"secret":1,"x":3,"secret":2}"#, r#"{"x":3}"#),
-            (r#"[{"secret":"a,b"},{"SECRET":{}, "x" : [ ] }]"#, r#"[{},{"x" : [ ] }]"#),
-            (r#"{ "a" : { "secret" : null } , "b.secret" : 1 }"#, r#"{ "a" : { } }"#),
-            (r#"{"s\u0065cret":1,"a\/b":2,"x":"secret"}"#, r#"{"x":"secret"}"#),
+            (
+                r#"[{"secret":"a,b"},{"SECRET":{}, "x" : [ ] }]"#,
+                r#"[{},{"x" : [ ] }]"#,
+            ),
+            (
+                r#"{ "a" : { "secret" : null } , "b.secret" : 1 }"#,
+                r#"{ "a" : { } }"#,
+            ),
+            (
+                r#"{"s\u0065cret":1,"a\/b":2,"x":"secret"}"#,
+                r#"{"x":"secret"}"#,
+            ),
             ("{\n  \"x\": 1,\n  \"secret\": 2\n}", "{\n  \"x\": 1}"),
             (r#"["secret",1]"#, r#"["secret",1]"#),
         ] {
@@ -210,14 +250,32 @@ mod tests {
     #[test]
     fn texts_and_names_change_and_all_else_keeps_its_bytes() {
         for (text, rest) in [
-            (r#"{"x":"to ann@acme now","n":1.10e+5}"#, r#"{"x":"to mail now","n":1.10e+5}"#),
-            (r#"{"ann@acme":18446744073709551616}"#, r#"{"mail":18446744073709551616}"#),
+            (
+                r#"{"x":"to ann@acme now","n":1.10e+5}"#,
+                r#"{"x":"to mail now","n":1.10e+5}"#,
+            ),
+            (
+                r#"{"ann@acme":18446744073709551616}"#,
+                r#"{"mail":18446744073709551616}"#,
+            ),
             (r#""ann\u0040acme""#, r#""mail""#),
             (r#"["\u00e4","a\"b@c"]"#, r#"["\u00e4","a\"mail"]"#),
-            (r#"["\ud800 a@b","\ud800"]"#, "[\"\u{fffd}\u{fffd}\u{fffd} mail\",\"\\ud800\"]"),
-            (r#"{"log":"{\"secret\":1,\"n\":1.0}"}"#, r#"{"log":"{\"n\":1.0}"}"#),
-            (r#"{"log":"[\"{\\\"secret\\\":1}\"]"}"#, r#"{"log":"[\"{}\"]"}"#),
-            (r#" { "x" : [1e400, -0, true] } "#, r#" { "x" : [1e400, -0, true] } "#),
+            (
+                r#"["\ud800 a@b","\ud800"]"#,
+                "[\"\u{fffd}\u{fffd}\u{fffd} mail\",\"\\ud800\"]",
+            ),
+            (
+                r#"{"log":"{\"secret\":1,\"n\":1.0}"}"#,
+                r#"{"log":"{\"n\":1.0}"}"#,
+            ),
+            (
+                r#"{"log":"[\"{\\\"secret\\\":1}\"]"}"#,
+                r#"{"log":"[\"{}\"]"}"#,
+            ),
+            (
+                r#" { "x" : [1e400, -0, true] } "#,
+                r#" { "x" : [1e400, -0, true] } "#,
+            ),
         ] {
             assert_eq!(redacted(text).as_deref(), Some(rest), "{text}");
         }
@@ -225,16 +283,33 @@ mod tests {
 
     #[test]
     fn card_numbers_that_are_numbers_become_texts() {
-        let redaction = Redaction::new(&Rules { builtin: true, ..Rules::default() }).unwrap();
+        let redaction = Redaction::new(&Rules {
+            builtin: true,
+            ..Rules::default()
+        })
+        .unwrap();
         for (text, rest) in [
             (r#"{"n":4111111111111111}"#, r#"{"n":"[redacted]"}"#),
             ("[1, 378282246310005 ]", r#"[1, "[redacted]" ]"#),
-            (r#"{"log":"{\"n\":4111111111111111}"}"#, r#"{"log":"{\"n\":\"[redacted]\"}"}"#),
-            ("[4111111111111112,4111111111111111.5,4111111111111111e1,-4111111111111111]", ""),
-            ("[1790000000006,0.4111111111111111,41111111111111114111111111111111]", ""),
+            (
+                r#"{"log":"{\"n\":4111111111111111}"}"#,
+                r#"{"log":"{\"n\":\"[redacted]\"}"}"#,
+            ),
+            (
+                "[4111111111111112,4111111111111111.5,4111111111111111e1,-4111111111111111]",
+                "",
+            ),
+            (
+                "[1790000000006,0.4111111111111111,41111111111111114111111111111111]",
+                "",
+            ),
         ] {
             let rest = if rest.is_empty() { text } else { rest };
-            assert_eq!(rewritten(&Pass::new(&redaction), text, 1).as_deref(), Some(rest), "{text}");
+            assert_eq!(
+                rewritten(&Pass::new(&redaction), text, 1).as_deref(),
+                Some(rest),
+                "{text}"
+            );
         }
     }
 
@@ -243,7 +318,12 @@ mod tests {
         for text in ["", "{", r#"{"secret":1"#, "{} {}", "<html>", r#"{"a":"\"}"#] {
             assert_eq!(redacted(text), None, "{text}");
         }
-        let deep = format!("{}{}{}", r#"{"a":["#.repeat(5_000), r#"{"secret":1}"#, "]}".repeat(5_000));
+        let deep = format!(
+            "{}{}{}",
+            r#"{"a":["#.repeat(5_000),
+            r#"{"secret":1}"#,
+            "]}".repeat(5_000)
+        );
         assert!(!redacted(&deep).unwrap().contains("secret"));
     }
 }

@@ -32,16 +32,24 @@ impl Names {
         if keys.is_empty() {
             return Ok(Self::default());
         }
-        let columns: Vec<_> = keys.iter().filter_map(|key| Column::from_name(key)).collect();
+        let columns: Vec<_> = keys
+            .iter()
+            .filter_map(|key| Column::from_name(key))
+            .collect();
         if let Some(column) = columns.iter().find(|column| must_stay(**column)) {
             return Err(InvalidRules::RequiredColumn(column.name().to_owned()));
         }
-        Ok(Self { columns, of_keys: Some(OfKeys::new(keys)?) })
+        Ok(Self {
+            columns,
+            of_keys: Some(OfKeys::new(keys)?),
+        })
     }
 
     /// Whether a member of this name disappears.
     pub(super) fn drops(&self, name: &str) -> bool {
-        self.of_keys.as_ref().is_some_and(|keys| keys.name.is_match(name))
+        self.of_keys
+            .as_ref()
+            .is_some_and(|keys| keys.name.is_match(name))
     }
 
     pub(super) fn drops_column(&self, column: Column) -> bool {
@@ -54,7 +62,9 @@ impl Names {
 
     /// Whether a text that should be JSON and is not may have members that are to be dropped.
     pub(super) fn may_be_in(&self, text: &str) -> bool {
-        self.of_keys.as_ref().is_some_and(|keys| keys.anywhere.is_match(text) || text.contains("\\u"))
+        self.of_keys
+            .as_ref()
+            .is_some_and(|keys| keys.anywhere.is_match(text) || text.contains("\\u"))
     }
 
     pub(super) fn parameters(&self) -> Option<Replacement> {
@@ -77,7 +87,10 @@ impl OfKeys {
 }
 
 fn any_of(keys: &[String]) -> String {
-    keys.iter().map(|key| expression(key)).collect::<Vec<_>>().join("|")
+    keys.iter()
+        .map(|key| expression(key))
+        .collect::<Vec<_>>()
+        .join("|")
 }
 
 /// A key in any case: that of ASCII for one of ASCII, so that it stands for as many bytes as it has.
@@ -102,12 +115,28 @@ mod tests {
     #[test]
     fn a_key_names_whole_names_and_last_parts_in_any_case() {
         let names = names(&["password", "x.y", "straße"]);
-        for dropped in ["password", "PassWord", "user.password", "http.request.header.PASSWORD", "x.y", "a.x.y", "STRAßE"] {
+        for dropped in [
+            "password",
+            "PassWord",
+            "user.password",
+            "http.request.header.PASSWORD",
+            "x.y",
+            "a.x.y",
+            "STRAßE",
+        ] {
             assert!(names.drops(dropped), "{dropped}");
         }
-        for kept in
-            ["passwords", "my_password", "password.hash", "xay", "y", "", "pass word", "user\npassword", "pa\u{17f}\u{17f}word"]
-        {
+        for kept in [
+            "passwords",
+            "my_password",
+            "password.hash",
+            "xay",
+            "y",
+            "",
+            "pass word",
+            "user\npassword",
+            "pa\u{17f}\u{17f}word",
+        ] {
             assert!(!names.drops(kept), "{kept}");
         }
         assert!(!Names::default().drops("password"));
@@ -117,7 +146,9 @@ mod tests {
     fn a_key_names_a_column() {
         let names = names(&["http_url", "traits"]);
         assert!(
-            names.drops_column(Column::HttpUrl) && names.drops_column(Column::Traits) && !names.drops_column(Column::HttpHost)
+            names.drops_column(Column::HttpUrl)
+                && names.drops_column(Column::Traits)
+                && !names.drops_column(Column::HttpHost)
         );
     }
 }

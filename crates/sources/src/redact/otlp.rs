@@ -14,11 +14,18 @@ const UNREADABLE: Malformed = Malformed("text is cut JSON");
 type Part<'a> = Result<Cow<'a, [u8]>, Malformed>;
 
 /// The encoded members of a `KeyValueList` that stay.
-pub(super) fn members<'a>(pass: &Pass<'_>, list: &'a [u8]) -> Result<Vec<Cow<'a, [u8]>>, Malformed> {
+pub(super) fn members<'a>(
+    pass: &Pass<'_>,
+    list: &'a [u8],
+) -> Result<Vec<Cow<'a, [u8]>>, Malformed> {
     members_at(pass, list, 0)
 }
 
-fn members_at<'a>(pass: &Pass<'_>, list: &'a [u8], depth: usize) -> Result<Vec<Cow<'a, [u8]>>, Malformed> {
+fn members_at<'a>(
+    pass: &Pass<'_>,
+    list: &'a [u8],
+    depth: usize,
+) -> Result<Vec<Cow<'a, [u8]>>, Malformed> {
     let mut kept = Vec::new();
     let mut fields = Fields::new(list);
     while let Some((field, raw)) = fields.next_field()? {
@@ -30,7 +37,11 @@ fn members_at<'a>(pass: &Pass<'_>, list: &'a [u8], depth: usize) -> Result<Vec<C
 }
 
 /// `None`: its key is one of those that disappear.
-fn key_value<'a>(pass: &Pass<'_>, entry: &'a [u8], depth: usize) -> Result<Option<Cow<'a, [u8]>>, Malformed> {
+fn key_value<'a>(
+    pass: &Pass<'_>,
+    entry: &'a [u8],
+    depth: usize,
+) -> Result<Option<Cow<'a, [u8]>>, Malformed> {
     if !pass.suspects(entry) {
         return Ok(Some(Cow::Borrowed(entry)));
     }
@@ -66,10 +77,16 @@ fn any_value<'a>(pass: &Pass<'_>, value: &'a [u8], depth: usize) -> Part<'a> {
     }
     fields_of(value, |field, raw, out| {
         match (field, raw) {
-            (1, Raw::Bytes(bytes)) => wire::put_bytes(out, 1, pass.text(text(bytes)?, 0).as_bytes()),
+            (1, Raw::Bytes(bytes)) => {
+                wire::put_bytes(out, 1, pass.text(text(bytes)?, 0).as_bytes())
+            }
             (5, Raw::Bytes(list)) => wire::put_bytes(out, 5, &array(pass, list, depth + 1)?),
-            (6, Raw::Bytes(list)) => wire::put_bytes(out, 6, &joined(&members_at(pass, list, depth + 1)?)),
-            (7, Raw::Bytes(bytes)) => wire::put_bytes(out, 7, &pass.bytes(bytes).ok_or(UNREADABLE)?),
+            (6, Raw::Bytes(list)) => {
+                wire::put_bytes(out, 6, &joined(&members_at(pass, list, depth + 1)?))
+            }
+            (7, Raw::Bytes(bytes)) => {
+                wire::put_bytes(out, 7, &pass.bytes(bytes).ok_or(UNREADABLE)?)
+            }
             _ => wire::put_raw(out, field, raw),
         }
         Ok(())
@@ -88,12 +105,17 @@ fn array<'a>(pass: &Pass<'_>, list: &'a [u8], depth: usize) -> Part<'a> {
 
 fn joined(members: &[Cow<'_, [u8]>]) -> Vec<u8> {
     let mut out = Vec::new();
-    members.iter().for_each(|member| wire::put_bytes(&mut out, 1, member));
+    members
+        .iter()
+        .for_each(|member| wire::put_bytes(&mut out, 1, member));
     out
 }
 
 /// A message written anew, field by field.
-fn fields_of<'a>(message: &'a [u8], mut write: impl FnMut(u32, Raw<'a>, &mut Vec<u8>) -> Result<(), Malformed>) -> Part<'a> {
+fn fields_of<'a>(
+    message: &'a [u8],
+    mut write: impl FnMut(u32, Raw<'a>, &mut Vec<u8>) -> Result<(), Malformed>,
+) -> Part<'a> {
     let mut out = Vec::with_capacity(message.len());
     let mut fields = Fields::new(message);
     while let Some((field, raw)) = fields.next_field()? {

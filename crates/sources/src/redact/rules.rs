@@ -98,15 +98,29 @@ impl Redactions {
     /// # Errors
     /// [`InvalidRules`] that names the tenant, if it is one's, and what is wrong.
     pub fn new(settings: &Settings) -> Result<Self, InvalidRules> {
-        let Settings { builtin, keys, patterns, tenants } = settings.clone();
-        let others = compiled(&Rules { builtin, keys, patterns })?;
+        let Settings {
+            builtin,
+            keys,
+            patterns,
+            tenants,
+        } = settings.clone();
+        let others = compiled(&Rules {
+            builtin,
+            keys,
+            patterns,
+        })?;
         let mut own = BTreeMap::new();
         for (name, rules) in tenants {
-            let tenant = TenantId::new(&name).map_err(|reason| InvalidRules::Tenant { name, reason })?;
-            let compiled = compiled(&rules).map_err(|error| InvalidRules::OfTenant(tenant.clone(), Box::new(error)))?;
+            let tenant =
+                TenantId::new(&name).map_err(|reason| InvalidRules::Tenant { name, reason })?;
+            let compiled = compiled(&rules)
+                .map_err(|error| InvalidRules::OfTenant(tenant.clone(), Box::new(error)))?;
             own.insert(tenant, compiled);
         }
-        Ok(Self { others, tenants: own })
+        Ok(Self {
+            others,
+            tenants: own,
+        })
     }
 
     /// What is taken out of a tenant's events; `None`: nothing.
@@ -117,13 +131,21 @@ impl Redactions {
 }
 
 fn compiled(rules: &Rules) -> Result<Option<Redaction>, InvalidRules> {
-    (*rules != Rules::default()).then(|| Redaction::new(rules)).transpose()
+    (*rules != Rules::default())
+        .then(|| Redaction::new(rules))
+        .transpose()
 }
 
 /// All keys, in lower case.
 pub(super) fn keys(rules: &Rules) -> Vec<String> {
     let builtin = if rules.builtin { builtin::KEYS } else { &[] };
-    rules.keys.iter().map(String::as_str).chain(builtin.iter().copied()).map(str::to_lowercase).collect()
+    rules
+        .keys
+        .iter()
+        .map(String::as_str)
+        .chain(builtin.iter().copied())
+        .map(str::to_lowercase)
+        .collect()
 }
 
 #[cfg(test)]
@@ -132,14 +154,32 @@ mod tests {
 
     #[test]
     fn a_tenant_has_its_own_rules_or_those_of_all_others() {
-        let rules = |key: &str| Rules { keys: vec![key.into()], ..Rules::default() };
-        let tenants = [("acme", rules("b")), ("open", Rules::default())].map(|(name, rules)| (name.to_owned(), rules));
-        let settings = Settings { keys: vec!["a".into()], tenants: tenants.into(), ..Settings::default() };
+        let rules = |key: &str| Rules {
+            keys: vec![key.into()],
+            ..Rules::default()
+        };
+        let tenants = [("acme", rules("b")), ("open", Rules::default())]
+            .map(|(name, rules)| (name.to_owned(), rules));
+        let settings = Settings {
+            keys: vec!["a".into()],
+            tenants: tenants.into(),
+            ..Settings::default()
+        };
         let redactions = Redactions::new(&settings).unwrap();
         let of = |name| redactions.for_tenant(&TenantId::new(name).unwrap());
         let drops = |name, key| of(name).unwrap().names.drops(key);
-        assert!(drops("globex", "a") && !drops("globex", "b") && drops("acme", "b") && !drops("acme", "a"));
-        assert!(of("open").is_none() && Redactions::default().for_tenant(&TenantId::default()).is_none());
+        assert!(
+            drops("globex", "a")
+                && !drops("globex", "b")
+                && drops("acme", "b")
+                && !drops("acme", "a")
+        );
+        assert!(
+            of("open").is_none()
+                && Redactions::default()
+                    .for_tenant(&TenantId::default())
+                    .is_none()
+        );
     }
 
     #[test]
@@ -150,21 +190,46 @@ mod tests {
                 replacement: (*replacement).into(),
             };
             let keys = keys.iter().map(|key| (*key).to_owned()).collect();
-            let rules = Rules { builtin: false, keys, patterns: patterns.iter().map(pattern).collect() };
+            let rules = Rules {
+                builtin: false,
+                keys,
+                patterns: patterns.iter().map(pattern).collect(),
+            };
             Redaction::new(&rules).unwrap_err().to_string()
         };
-        for column in ["id", "ID", "event_type", "event_name", "ns", "timestamp", "day", "batch_id", "_seq"] {
-            assert!(told(&[column], &[]).contains("must not be dropped"), "{column}");
+        for column in [
+            "id",
+            "ID",
+            "event_type",
+            "event_name",
+            "ns",
+            "timestamp",
+            "day",
+            "batch_id",
+            "_seq",
+        ] {
+            assert!(
+                told(&[column], &[]).contains("must not be dropped"),
+                "{column}"
+            );
         }
         assert_eq!(told(&[""], &[]), "key is empty");
         assert!(told(&[], &[("(a", "")]).contains("unclosed group"));
         for empty in ["a*", r"\b", "", "a|", "^$"] {
-            assert!(told(&[], &[(empty, "")]).contains("matches empty text"), "{empty}");
+            assert!(
+                told(&[], &[(empty, "")]).contains("matches empty text"),
+                "{empty}"
+            );
         }
         assert!(told(&[], &[("a", &"x".repeat(257))]).contains("257 bytes, limit 256"));
         assert!(told(&[], &[(r"(?:\pL{1000}){1000}", "")]).contains("size limit"));
         let tenants = BTreeMap::from([("no tenant".to_owned(), Rules::default())]);
-        let told = Redactions::new(&Settings { tenants, ..Settings::default() }).unwrap_err().to_string();
+        let told = Redactions::new(&Settings {
+            tenants,
+            ..Settings::default()
+        })
+        .unwrap_err()
+        .to_string();
         assert!(told.starts_with("tenant no tenant: "));
     }
 }

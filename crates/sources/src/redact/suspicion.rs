@@ -22,8 +22,16 @@ pub(super) struct Suspicion {
 
 impl Suspicion {
     pub(super) fn is_about(&self, bytes: &[u8]) -> bool {
-        let words = || self.words.as_ref().is_some_and(|words| words.is_any_in(bytes));
-        let others = || self.others.as_ref().is_some_and(|others| others.is_match(bytes));
+        let words = || {
+            self.words
+                .as_ref()
+                .is_some_and(|words| words.is_any_in(bytes))
+        };
+        let others = || {
+            self.others
+                .as_ref()
+                .is_some_and(|others| others.is_match(bytes))
+        };
         words() || (self.cards && card::may_be_in(bytes)) || others()
     }
 }
@@ -41,12 +49,29 @@ const ESCAPED: &str = r#"\\["\\/bfnrtu]"#;
 
 impl Builder {
     pub(super) fn new(keys: &[String]) -> Result<Self, InvalidRules> {
-        let (words, others): (Vec<_>, Vec<_>) =
-            keys.iter().cloned().partition(|key| key.is_ascii() && key.len() >= WORD_BYTES_MIN);
-        let is_word = |key: &String| key.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-.".contains(&byte));
-        let escape = if keys.iter().all(is_word) { ESCAPED_LETTER } else { ESCAPED };
-        let others = others.iter().map(|key| parsed(&expression(key))).collect::<Result<_, _>>()?;
-        Ok(Self { words, cards: false, others, escape })
+        let (words, others): (Vec<_>, Vec<_>) = keys
+            .iter()
+            .cloned()
+            .partition(|key| key.is_ascii() && key.len() >= WORD_BYTES_MIN);
+        let is_word = |key: &String| {
+            key.bytes()
+                .all(|byte| byte.is_ascii_alphanumeric() || b"_-.".contains(&byte))
+        };
+        let escape = if keys.iter().all(is_word) {
+            ESCAPED_LETTER
+        } else {
+            ESCAPED
+        };
+        let others = others
+            .iter()
+            .map(|key| parsed(&expression(key)))
+            .collect::<Result<_, _>>()?;
+        Ok(Self {
+            words,
+            cards: false,
+            others,
+            escape,
+        })
     }
 
     /// A pattern of the settings.
@@ -54,7 +79,10 @@ impl Builder {
         self.escape = ESCAPED;
         let hir = parsed(pattern)?;
         if hir.properties().minimum_len() == Some(0) {
-            return Err(InvalidRules::Pattern { pattern: pattern.to_owned(), reason: "matches empty text".to_owned() });
+            return Err(InvalidRules::Pattern {
+                pattern: pattern.to_owned(),
+                reason: "matches empty text".to_owned(),
+            });
         }
         self.others.push(without_looks(&hir));
         Ok(())
@@ -72,12 +100,21 @@ impl Builder {
     pub(super) fn finish(mut self) -> Result<Suspicion, InvalidRules> {
         let words = (!self.words.is_empty()).then(|| Words::new(&self.words));
         if words.is_none() && !self.cards && self.others.is_empty() {
-            return Ok(Suspicion { words, cards: false, others: None });
+            return Ok(Suspicion {
+                words,
+                cards: false,
+                others: None,
+            });
         }
         self.others.push(parsed(self.escape)?);
         let others = Hir::alternation(self.others).to_string();
-        let others = Regex::new(&others).map_err(|error| invalid("all patterns together", &error))?;
-        Ok(Suspicion { words, cards: self.cards, others: Some(others) })
+        let others =
+            Regex::new(&others).map_err(|error| invalid("all patterns together", &error))?;
+        Ok(Suspicion {
+            words,
+            cards: self.cards,
+            others: Some(others),
+        })
     }
 }
 
@@ -86,7 +123,10 @@ fn parsed(pattern: &str) -> Result<Hir, InvalidRules> {
 }
 
 pub(super) fn invalid(pattern: &str, reason: &impl ToString) -> InvalidRules {
-    InvalidRules::Pattern { pattern: pattern.to_owned(), reason: reason.to_string() }
+    InvalidRules::Pattern {
+        pattern: pattern.to_owned(),
+        reason: reason.to_string(),
+    }
 }
 
 /// The same without what it asks of its surroundings: it matches wherever the pattern does. Nesting is limited by the parser.
@@ -95,7 +135,9 @@ fn without_looks(hir: &Hir) -> Hir {
     match hir.kind() {
         HirKind::Look(_) => Hir::empty(),
         HirKind::Empty | HirKind::Literal(_) | HirKind::Class(_) => hir.clone(),
-        HirKind::Repetition(repetition) => Hir::repetition(repetition.with(without_looks(&repetition.sub))),
+        HirKind::Repetition(repetition) => {
+            Hir::repetition(repetition.with(without_looks(&repetition.sub)))
+        }
         HirKind::Capture(capture) => without_looks(&capture.sub),
         HirKind::Concat(parts) => Hir::concat(all(parts)),
         HirKind::Alternation(parts) => Hir::alternation(all(parts)),
@@ -107,8 +149,11 @@ mod tests {
     use super::*;
 
     fn suspicion(keys: &[&str], patterns: &[&str]) -> Suspicion {
-        let mut builder = Builder::new(&keys.iter().map(|key| (*key).to_owned()).collect::<Vec<_>>()).unwrap();
-        patterns.iter().for_each(|pattern| builder.add(pattern).unwrap());
+        let mut builder =
+            Builder::new(&keys.iter().map(|key| (*key).to_owned()).collect::<Vec<_>>()).unwrap();
+        patterns
+            .iter()
+            .for_each(|pattern| builder.add(pattern).unwrap());
         builder.finish().unwrap()
     }
 
@@ -118,14 +163,23 @@ mod tests {
         for text in ["zabbz", "abbb", "\u{1}x1234\u{2}"] {
             assert!(suspicion.is_about(text.as_bytes()), "{text}");
         }
-        assert!(suspicion.is_about(b"\xff\xfeabb\xff") && !suspicion.is_about(b"\xffab\xffx123\xff4"));
+        assert!(
+            suspicion.is_about(b"\xff\xfeabb\xff") && !suspicion.is_about(b"\xffab\xffx123\xff4")
+        );
     }
 
     #[test]
     fn escapes_are_suspect_if_a_rule_could_hide_in_them() {
         let (words, any) = (suspicion(&["password"], &[]), suspicion(&["a/b"], &[]));
-        assert!(words.is_about(br#"{"p\u0061ssword":1}"#) && !words.is_about(br#"{"pass\nword":1}"#));
-        assert!(any.is_about(br#"{"a\/b":1}"#) && words.is_about(b"PASSWORD") && !any.is_about(b"\\ab"));
-        assert!(!suspicion(&[], &[]).is_about(br"\u0061"), "without rules nothing is");
+        assert!(
+            words.is_about(br#"{"p\u0061ssword":1}"#) && !words.is_about(br#"{"pass\nword":1}"#)
+        );
+        assert!(
+            any.is_about(br#"{"a\/b":1}"#) && words.is_about(b"PASSWORD") && !any.is_about(b"\\ab")
+        );
+        assert!(
+            !suspicion(&[], &[]).is_about(br"\u0061"),
+            "without rules nothing is"
+        );
     }
 }

@@ -30,7 +30,11 @@ impl Replacement {
             return Err(InvalidRules::LongReplacement { pattern, has, max });
         }
         let regex = Regex::new(pattern).map_err(|error| invalid(pattern, &error))?;
-        Ok(Self { regex, with: with.to_owned(), groups: with.matches('$').count() })
+        Ok(Self {
+            regex,
+            with: with.to_owned(),
+            groups: with.matches('$').count(),
+        })
     }
 
     /// The text with all matches written over, in one pass; nothing when it would be longer than `bytes_max`.
@@ -63,7 +67,11 @@ pub(super) struct Pass<'r> {
 
 impl<'r> Pass<'r> {
     pub(super) fn new(rules: &'r Redaction) -> Self {
-        Self { rules, growth_left: Cell::new(GROWTH_BYTES_MAX), changed: Cell::new(false) }
+        Self {
+            rules,
+            growth_left: Cell::new(GROWTH_BYTES_MAX),
+            changed: Cell::new(false),
+        }
     }
 
     pub(super) fn has_changed(&self) -> bool {
@@ -83,7 +91,11 @@ impl<'r> Pass<'r> {
         if !self.suspects(text.as_bytes()) {
             return Cow::Borrowed(text);
         }
-        let inside = text.trim_start().starts_with(['{', '[']).then(|| self.json_in_text(text, level)).flatten();
+        let inside = text
+            .trim_start()
+            .starts_with(['{', '['])
+            .then(|| self.json_in_text(text, level))
+            .flatten();
         let mut new = inside.unwrap_or(Cow::Borrowed(text));
         let bytes_max = text.len() + self.growth_left.get();
         for replacement in &self.rules.replacements {
@@ -98,13 +110,19 @@ impl<'r> Pass<'r> {
     /// What is written instead of a number of a JSON, if it is that of a card.
     pub(super) fn number(&self, number: &str) -> Option<Cow<'static, str>> {
         let may_be_card = self.rules.cards && !number.starts_with('-');
-        let new = may_be_card.then(|| card::without_cards(number)).filter(|new| new != number)?;
+        let new = may_be_card
+            .then(|| card::without_cards(number))
+            .filter(|new| new != number)?;
         Some(Cow::Owned(self.settle(number, new).into_owned()))
     }
 
     fn json_in_text<'t>(&self, text: &'t str, level: usize) -> Option<Cow<'t, str>> {
         if level >= LEVELS_MAX {
-            return self.rules.names.may_be_in(text).then_some(Cow::Borrowed(""));
+            return self
+                .rules
+                .names
+                .may_be_in(text)
+                .then_some(Cow::Borrowed(""));
         }
         json::rewritten(self, text, level + 1)
     }
@@ -120,7 +138,9 @@ impl<'r> Pass<'r> {
 
     /// Bytes, if they are text; others are left alone.
     pub(super) fn bytes<'t>(&self, bytes: &'t [u8]) -> Option<Cow<'t, [u8]>> {
-        let Ok(text) = std::str::from_utf8(bytes) else { return Some(Cow::Borrowed(bytes)) };
+        let Ok(text) = std::str::from_utf8(bytes) else {
+            return Some(Cow::Borrowed(bytes));
+        };
         Some(match self.json(text)? {
             Cow::Borrowed(text) => Cow::Borrowed(text.as_bytes()),
             Cow::Owned(text) => Cow::Owned(text.into_bytes()),

@@ -22,10 +22,22 @@ impl Words {
     /// # Panics
     /// When there is no word, or one of less than [`WORD_BYTES_MIN`] bytes.
     pub(super) fn new(words: &[String]) -> Self {
-        let window = words.iter().map(String::len).min().unwrap_or_default().min(WINDOW_MAX);
-        assert!(window >= WORD_BYTES_MIN, "invariant: shorter words are found otherwise");
+        let window = words
+            .iter()
+            .map(String::len)
+            .min()
+            .unwrap_or_default()
+            .min(WINDOW_MAX);
+        assert!(
+            window >= WORD_BYTES_MIN,
+            "invariant: shorter words are found otherwise"
+        );
         let far = u8::try_from(window - 1).expect("invariant: a window is short");
-        let mut all = Self { window, shifts: vec![far; BLOCKS], ending: vec![Vec::new(); BLOCKS] };
+        let mut all = Self {
+            window,
+            shifts: vec![far; BLOCKS],
+            ending: vec![Vec::new(); BLOCKS],
+        };
         words.iter().for_each(|word| all.add(word.as_bytes()));
         all
     }
@@ -43,7 +55,11 @@ impl Words {
         while end <= bytes.len() {
             let block = block(bytes[end - 2], bytes[end - 1]);
             let shift = usize::from(self.shifts[block]);
-            if shift == 0 && self.ending[block].iter().any(|word| begins_with(&bytes[end - self.window..], word)) {
+            if shift == 0
+                && self.ending[block]
+                    .iter()
+                    .any(|word| begins_with(&bytes[end - self.window..], word))
+            {
                 return true;
             }
             end += shift.max(1);
@@ -59,7 +75,9 @@ fn block(first: u8, second: u8) -> usize {
 }
 
 fn begins_with(bytes: &[u8], word: &[u8]) -> bool {
-    bytes.get(..word.len()).is_some_and(|bytes| bytes.eq_ignore_ascii_case(word))
+    bytes
+        .get(..word.len())
+        .is_some_and(|bytes| bytes.eq_ignore_ascii_case(word))
 }
 
 #[cfg(test)]
@@ -69,16 +87,37 @@ mod tests {
     use super::*;
 
     fn words(words: &[&str]) -> Words {
-        Words::new(&words.iter().map(|word| (*word).to_owned()).collect::<Vec<_>>())
+        Words::new(
+            &words
+                .iter()
+                .map(|word| (*word).to_owned())
+                .collect::<Vec<_>>(),
+        )
     }
 
     #[test]
     fn words_are_found_wherever_they_stand_and_in_any_case() {
         let words = words(&["cookie", "x-api-key", "password"]);
-        for text in ["cookie", "COOKIE", "..cookie", "cookies..", "the X-Api-Key is", "passwopassword", "\u{1}passWord\u{2}"] {
+        for text in [
+            "cookie",
+            "COOKIE",
+            "..cookie",
+            "cookies..",
+            "the X-Api-Key is",
+            "passwopassword",
+            "\u{1}passWord\u{2}",
+        ] {
             assert!(words.is_any_in(text.as_bytes()), "{text}");
         }
-        for text in ["", "cooki", "c.ookie", "x-api_key", "passwor", "\u{43}ookI.", "cooKi\u{5}"] {
+        for text in [
+            "",
+            "cooki",
+            "c.ookie",
+            "x-api_key",
+            "passwor",
+            "\u{43}ookI.",
+            "cooKi\u{5}",
+        ] {
             assert!(!words.is_any_in(text.as_bytes()), "{text}");
         }
     }

@@ -26,9 +26,20 @@ impl<'r, 'a> About<'r, 'a> {
     pub(super) fn of(context: Option<&'a RawValue>, call: Call, record: &'r Object<'a>) -> Self {
         let context = context.and_then(Object::of).unwrap_or_default();
         let page = level(&context, "page");
-        let properties = if call.is_view() { level(record, "properties") } else { Object::default() };
+        let properties = if call.is_view() {
+            level(record, "properties")
+        } else {
+            Object::default()
+        };
         let traits = record.raw("traits").or_else(|| context.raw("traits"));
-        Self { call, record, context, page, properties, traits }
+        Self {
+            call,
+            record,
+            context,
+            page,
+            properties,
+            traits,
+        }
     }
 
     pub(super) fn write(&self, row: &mut Row<'_, '_>) {
@@ -38,14 +49,24 @@ impl<'r, 'a> About<'r, 'a> {
         self.write_campaign(row);
         self.write_ties(row);
         if self.call == Call::Identify {
-            row.text(Column::ActorName, self.traits.and_then(Object::of).and_then(|traits| traits.text("name").or_absent()));
+            row.text(
+                Column::ActorName,
+                self.traits
+                    .and_then(Object::of)
+                    .and_then(|traits| traits.text("name").or_absent()),
+            );
         }
         row.json(Column::Traits, self.traits);
     }
 
     /// A page call says it in its properties, the others in `context.page`.
     fn write_page(&self, row: &mut Row<'_, '_>) {
-        let either = |name| self.properties.text(name).or_absent().or_else(|| self.page.text(name).or_absent());
+        let either = |name| {
+            self.properties
+                .text(name)
+                .or_absent()
+                .or_else(|| self.page.text(name).or_absent())
+        };
         row.text(Column::HttpUrl, either("url"));
         row.text(Column::HttpPath, either("path"));
         row.text(Column::HttpReferrer, either("referrer"));
@@ -61,11 +82,17 @@ impl<'r, 'a> About<'r, 'a> {
         if !self.call.is_view() {
             return self.page.text("title").or_absent();
         }
-        self.record.text("name").or_absent().or_else(|| self.properties.text("title").or_absent())
+        self.record
+            .text("name")
+            .or_absent()
+            .or_else(|| self.properties.text("title").or_absent())
     }
 
     fn write_device(&self, row: &mut Row<'_, '_>) {
-        row.text(Column::HttpUserAgent, self.context.text("userAgent").or_absent());
+        row.text(
+            Column::HttpUserAgent,
+            self.context.text("userAgent").or_absent(),
+        );
         let library = level(&self.context, "library");
         row.text(Column::ClientType, library.text("name").or_absent());
         row.text(Column::ClientName, library.text("name").or_absent());
@@ -73,7 +100,13 @@ impl<'r, 'a> About<'r, 'a> {
         let device = level(&self.context, "device");
         row.text(Column::DeviceType, device.text("type").or_absent());
         row.text(Column::DeviceModel, device.text("model").or_absent());
-        row.text(Column::DeviceBrand, device.text("brand").or_absent().or_else(|| device.text("manufacturer").or_absent()));
+        row.text(
+            Column::DeviceBrand,
+            device
+                .text("brand")
+                .or_absent()
+                .or_else(|| device.text("manufacturer").or_absent()),
+        );
         let os = level(&self.context, "os");
         row.text(Column::OsName, os.text("name").or_absent());
         row.text(Column::OsVersion, os.word("version").or_absent());
@@ -85,9 +118,15 @@ impl<'r, 'a> About<'r, 'a> {
         row.text(Column::GeoCountry, location.text("country").or_absent());
         row.text(Column::GeoRegion, location.text("region").or_absent());
         row.text(Column::GeoCity, location.text("city").or_absent());
-        row.text(Column::GeoTimezone, self.context.text("timezone").or_absent());
+        row.text(
+            Column::GeoTimezone,
+            self.context.text("timezone").or_absent(),
+        );
         row.float(Column::GeoLatitude, location.float("latitude").or_absent());
-        row.float(Column::GeoLongitude, location.float("longitude").or_absent());
+        row.float(
+            Column::GeoLongitude,
+            location.float("longitude").or_absent(),
+        );
     }
 
     fn write_campaign(&self, row: &mut Row<'_, '_>) {
@@ -96,12 +135,18 @@ impl<'r, 'a> About<'r, 'a> {
         row.text(Column::CampaignSource, campaign.text("source").or_absent());
         row.text(Column::CampaignMedium, campaign.text("medium").or_absent());
         row.text(Column::CampaignTerm, campaign.text("term").or_absent());
-        row.text(Column::CampaignContent, campaign.text("content").or_absent());
+        row.text(
+            Column::CampaignContent,
+            campaign.text("content").or_absent(),
+        );
     }
 
     /// What ties a message to other sources: ours, Segment has no names for them.
     fn write_ties(&self, row: &mut Row<'_, '_>) {
-        row.text(Column::SessionId, self.context.word("sessionId").or_absent());
+        row.text(
+            Column::SessionId,
+            self.context.word("sessionId").or_absent(),
+        );
         TraceParent::of(&self.context).write(row);
         if self.call == Call::Group {
             row.text(Column::ResourceType, Some("group"));

@@ -55,10 +55,17 @@ const fn quote_after(quote: u8, here: u8) -> u8 {
 
 /// A blank between two words is needed, a line feed ends a statement unless a bracket or a comma says that it goes on.
 const fn is_needless(before: u8, here: u8, next: usize) -> bool {
-    let after = if next < SOURCE.len() { SOURCE[next] } else { b'\n' };
+    let after = if next < SOURCE.len() {
+        SOURCE[next]
+    } else {
+        b'\n'
+    };
     match here {
         b' ' => !(is_word(before) && is_word(after)),
-        b'\n' => matches!(before, b'{' | b'(' | b'[' | b',' | b'\n') || matches!(first_of_next_line(next), b'}' | b')' | b']'),
+        b'\n' => {
+            matches!(before, b'{' | b'(' | b'[' | b',' | b'\n')
+                || matches!(first_of_next_line(next), b'}' | b')' | b']')
+        }
         _ => false,
     }
 }

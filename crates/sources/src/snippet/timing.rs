@@ -31,7 +31,11 @@ impl Timing {
     pub(super) fn of(entry: &Object<'_>) -> Result<Self, Fault> {
         let start = entry.float("startTime")?;
         let zero_is_hidden = start != Some(0.0) || !shows_anything(entry)?;
-        let shown = |name| Ok(entry.float(name)?.filter(|time| *time != 0.0 || !zero_is_hidden));
+        let shown = |name| {
+            Ok(entry
+                .float(name)?
+                .filter(|time| *time != 0.0 || !zero_is_hidden))
+        };
         Ok(Self {
             start,
             duration: entry.float("duration")?,
@@ -47,20 +51,34 @@ impl Timing {
     }
 
     pub(super) fn write(&self, row: &mut Row<'_, '_>) {
-        row.float(Column::DurationMs, self.duration.map(|duration| duration.max(0.0)));
+        row.float(
+            Column::DurationMs,
+            self.duration.map(|duration| duration.max(0.0)),
+        );
         row.float(Column::SnippetStartTime, self.start);
         row.float(Column::SnippetDnsTime, self.lookup.length());
         row.float(Column::SnippetConnectTime, self.connect.length());
-        row.float(Column::SnippetTtfb, Span(self.request_start, self.response.0).length());
+        row.float(
+            Column::SnippetTtfb,
+            Span(self.request_start, self.response.0).length(),
+        );
         row.float(Column::SnippetDownloadTime, self.response.length());
-        row.float(Column::SnippetBlockedTime, Span(self.start, self.lookup.0).length());
+        row.float(
+            Column::SnippetBlockedTime,
+            Span(self.start, self.lookup.0).length(),
+        );
     }
 }
 
 /// A request to another origin that does not allow it shows none of these: they are 0, which is no time after the start.
 /// Only a request that begins with the page has times that may be 0.
 fn shows_anything(entry: &Object<'_>) -> Result<bool, Fault> {
-    for name in ["domainLookupEnd", "connectEnd", "requestStart", "responseStart"] {
+    for name in [
+        "domainLookupEnd",
+        "connectEnd",
+        "requestStart",
+        "responseStart",
+    ] {
         if entry.float(name)?.is_some_and(|time| time != 0.0) {
             return Ok(true);
         }

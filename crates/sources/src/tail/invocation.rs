@@ -37,13 +37,19 @@ impl<'a> Invocation<'a> {
     /// A type that is named, else what the shape says.
     pub(super) fn kind(&self) -> Cow<'a, str> {
         let named = self.event.text("type").or_absent();
-        let shaped = || SHAPES.iter().find(|(member, _)| self.event.has(member)).map(|(_, kind)| Cow::Borrowed(*kind));
+        let shaped = || {
+            SHAPES
+                .iter()
+                .find(|(member, _)| self.event.has(member))
+                .map(|(_, kind)| Cow::Borrowed(*kind))
+        };
         named.or_else(shaped).unwrap_or(Cow::Borrowed("invocation"))
     }
 
     /// Cloudflare's own id of a request.
     pub(super) fn ray(&self) -> Option<Cow<'a, str>> {
-        self.header("cf-ray").or_else(|| self.event.word("rayId").or_absent())
+        self.header("cf-ray")
+            .or_else(|| self.event.word("rayId").or_absent())
     }
 
     pub(super) fn url(&self) -> Cow<'a, str> {
@@ -55,7 +61,11 @@ impl<'a> Invocation<'a> {
     }
 
     pub(super) fn write(&self, row: &mut Row<'_, '_>) -> Result<(), Fault> {
-        let status = self.event.object("response")?.unwrap_or_default().int("status")?;
+        let status = self
+            .event
+            .object("response")?
+            .unwrap_or_default()
+            .int("status")?;
         row.int(Column::StatusCode, status);
         row.int(Column::HttpStatus, status);
         self.request.write(row);
@@ -70,9 +80,19 @@ impl<'a> Invocation<'a> {
     fn write_queue(&self, row: &mut Row<'_, '_>) {
         let inner = self.event.object("queue").or_absent().unwrap_or_default();
         row.text(Column::MsgSystem, Some("cloudflare_queues"));
-        let name = self.event.text("queue").or_absent().or_else(|| inner.text("queueName").or_absent());
+        let name = self
+            .event
+            .text("queue")
+            .or_absent()
+            .or_else(|| inner.text("queueName").or_absent());
         row.text(Column::MsgDestination, name);
-        row.int(Column::MsgBatchSize, self.event.int("batchSize").or_absent().or_else(|| inner.int("batchSize").or_absent()));
+        row.int(
+            Column::MsgBatchSize,
+            self.event
+                .int("batchSize")
+                .or_absent()
+                .or_else(|| inner.int("batchSize").or_absent()),
+        );
     }
 
     /// The event without what it must not keep: credentials in headers.
@@ -80,7 +100,10 @@ impl<'a> Invocation<'a> {
         let mut event = self.event.rest(&["request", "type"]);
         event.maybe("request", self.request.kept());
         for name in ["cron", "scheduledTime"] {
-            data.maybe(name, self.event.raw(name).map(serde_json::value::RawValue::get));
+            data.maybe(
+                name,
+                self.event.raw(name).map(serde_json::value::RawValue::get),
+            );
         }
         data.maybe("event", event.finish());
     }

@@ -11,7 +11,12 @@ use crate::json::{Loose as _, Members, Object};
 use crate::rows::Row;
 
 /// Headers whose values are nobody's business here.
-const SECRET: [&str; 4] = ["authorization", "proxy-authorization", "cookie", "set-cookie"];
+const SECRET: [&str; 4] = [
+    "authorization",
+    "proxy-authorization",
+    "cookie",
+    "set-cookie",
+];
 const REMOVED: &str = "\"[removed]\"";
 
 pub(super) struct Request<'a> {
@@ -25,7 +30,11 @@ impl<'a> Request<'a> {
         let level = |object: &Object<'a>, name| object.object(name).or_absent().unwrap_or_default();
         let request = level(event, "request");
         let (headers, cf) = (level(&request, "headers"), level(&request, "cf"));
-        Self { request, headers, cf }
+        Self {
+            request,
+            headers,
+            cf,
+        }
     }
 
     pub(super) fn url(&self) -> Option<Cow<'a, str>> {
@@ -34,8 +43,14 @@ impl<'a> Request<'a> {
 
     /// Names of headers are lower case in tail items, but nobody promises it.
     pub(super) fn header(&self, name: &str) -> Option<Cow<'a, str>> {
-        let value = self.headers.members().find(|(own, _)| own.eq_ignore_ascii_case(name)).map(|(_, value)| value)?;
-        serde_json::from_str::<String>(value.get()).ok().map(Cow::Owned)
+        let value = self
+            .headers
+            .members()
+            .find(|(own, _)| own.eq_ignore_ascii_case(name))
+            .map(|(_, value)| value)?;
+        serde_json::from_str::<String>(value.get())
+            .ok()
+            .map(Cow::Owned)
     }
 
     pub(super) fn write(&self, row: &mut Row<'_, '_>) {
@@ -45,9 +60,15 @@ impl<'a> Request<'a> {
         row.text(Column::HttpUrl, url);
         row.text(Column::HttpHost, parsed.as_ref().and_then(Url::host_str));
         row.text(Column::HttpPath, parsed.as_ref().map(Url::path));
-        let query = parsed.as_ref().and_then(Url::query).filter(|query| !query.is_empty());
+        let query = parsed
+            .as_ref()
+            .and_then(Url::query)
+            .filter(|query| !query.is_empty());
         row.text(Column::HttpQuery, query.map(|query| format!("?{query}")));
-        row.text(Column::HttpProtocol, self.cf.text("httpProtocol").or_absent());
+        row.text(
+            Column::HttpProtocol,
+            self.cf.text("httpProtocol").or_absent(),
+        );
         row.text(Column::HttpUserAgent, self.header("user-agent"));
         row.text(Column::HttpReferrer, self.header("referer"));
         row.text(Column::HttpContentType, self.header("content-type"));
@@ -79,7 +100,11 @@ impl<'a> Request<'a> {
     }
 
     fn write_bot(&self, row: &mut Row<'_, '_>) {
-        let bot = self.cf.object("botManagement").or_absent().unwrap_or_default();
+        let bot = self
+            .cf
+            .object("botManagement")
+            .or_absent()
+            .unwrap_or_default();
         row.int(Column::BotScore, bot.int("score").or_absent());
         row.bool(Column::BotVerified, bot.bool("verifiedBot").or_absent());
     }
@@ -88,7 +113,9 @@ impl<'a> Request<'a> {
     pub(super) fn kept(&self) -> Option<String> {
         let mut headers = Members::default();
         for (name, value) in self.headers.members() {
-            let secret = SECRET.iter().any(|secret| name.eq_ignore_ascii_case(secret));
+            let secret = SECRET
+                .iter()
+                .any(|secret| name.eq_ignore_ascii_case(secret));
             headers.raw(name, if secret { REMOVED } else { value.get() });
         }
         let mut request = self.request.rest(&["headers"]);

@@ -1,6 +1,10 @@
 //! What the tests of all sources share: a request's rows as text, and tables of rules.
 
-#![allow(dead_code, clippy::unwrap_used, reason = "tests; each takes what it needs")]
+#![allow(
+    dead_code,
+    clippy::unwrap_used,
+    reason = "tests; each takes what it needs"
+)]
 
 use std::collections::BTreeMap;
 
@@ -11,7 +15,11 @@ use watershed_sources::{Context, InvalidRequest, Transformed};
 pub(crate) const NOW_US: i64 = 1_790_000_000_000_000;
 
 pub(crate) fn context() -> Context {
-    Context { tenant: TenantId::new("acme").unwrap(), received_at_us: NOW_US, batch_id: "b1".into() }
+    Context {
+        tenant: TenantId::new("acme").unwrap(),
+        received_at_us: NOW_US,
+        batch_id: "b1".into(),
+    }
 }
 
 /// The endpoint with a path, of whichever source.
@@ -50,7 +58,9 @@ fn text(value: Value<'_>) -> String {
 pub(crate) fn rows(path: &str, request: &str) -> Vec<Texts> {
     let Transformed { batch, rejects, .. } = send(path, request).unwrap();
     assert_eq!(rejects.count, 0, "{path}: {}", rejects.summary());
-    batch.map(|batch| batch.rows().map(|row| texts(&row)).collect()).unwrap_or_default()
+    batch
+        .map(|batch| batch.rows().map(|row| texts(&row)).collect())
+        .unwrap_or_default()
 }
 
 /// The one row of a request.
@@ -68,8 +78,15 @@ pub(crate) fn hold(path: &str, rules: &[Rule<'_>]) {
     for (rule, request, expected) in rules {
         let row = row(path, request);
         for (column, text) in *expected {
-            assert!(Column::from_name(column).is_some(), "{rule}: no column {column}");
-            assert_eq!(row.get(column).map(String::as_str), *text, "{path}: {rule}: {column} of {request}");
+            assert!(
+                Column::from_name(column).is_some(),
+                "{rule}: no column {column}"
+            );
+            assert_eq!(
+                row.get(column).map(String::as_str),
+                *text,
+                "{path}: {rule}: {column} of {request}"
+            );
         }
     }
 }
@@ -78,8 +95,15 @@ pub(crate) fn hold(path: &str, rules: &[Rule<'_>]) {
 pub(crate) fn reject(path: &str, rules: &[(&str, &str, &str, &str)]) {
     for (rule, request, field, reason) in rules {
         let Transformed { batch, rejects, .. } = send(path, request).unwrap();
-        assert!(batch.is_none() && rejects.count == 1, "{path}: {rule}: {request}");
+        assert!(
+            batch.is_none() && rejects.count == 1,
+            "{path}: {rule}: {request}"
+        );
         assert_eq!(rejects.first[0].field, *field, "{path}: {rule}");
-        assert!(rejects.first[0].reason.contains(reason), "{path}: {rule}: {}", rejects.first[0].reason);
+        assert!(
+            rejects.first[0].reason.contains(reason),
+            "{path}: {rule}: {}",
+            rejects.first[0].reason
+        );
     }
 }

@@ -51,7 +51,11 @@ impl Container {
     pub fn port(&self, port: &NamedPort) -> Option<u16> {
         match port {
             NamedPort::Number(number) => Some(*number),
-            NamedPort::Name(name) => self.ports.iter().find(|port| port.name == *name).map(|port| port.container_port),
+            NamedPort::Name(name) => self
+                .ports
+                .iter()
+                .find(|port| port.name == *name)
+                .map(|port| port.container_port),
         }
     }
 }

@@ -34,7 +34,9 @@ impl Selector {
     /// Whether something with these labels is meant. An empty selector means everything.
     #[must_use]
     pub fn selects(&self, labels: &Labels) -> bool {
-        self.match_labels.iter().all(|(key, value)| labels.get(key) == Some(value))
+        self.match_labels
+            .iter()
+            .all(|(key, value)| labels.get(key) == Some(value))
     }
 }
 

@@ -31,8 +31,15 @@ pub(crate) enum Job {
 impl Job {
     /// What is done without being asked for, the most urgent first.
     pub(super) fn of(upkeep: &Upkeep) -> Vec<Self> {
-        let all = [Self::Compaction, Self::Retention, Self::Expiry, Self::Orphans { dry_run: false }];
-        all.into_iter().filter(|job| job.every(upkeep).is_some()).collect()
+        let all = [
+            Self::Compaction,
+            Self::Retention,
+            Self::Expiry,
+            Self::Orphans { dry_run: false },
+        ];
+        all.into_iter()
+            .filter(|job| job.every(upkeep).is_some())
+            .collect()
     }
 
     pub(super) fn word(&self) -> &'static str {
@@ -98,19 +105,37 @@ impl Work {
         let (next, step) = match done {
             Ok(Some(step)) => {
                 log(job, &step, took);
-                (if job.writes_files() { Next::Now } else { Next::Later }, step)
+                (
+                    if job.writes_files() {
+                        Next::Now
+                    } else {
+                        Next::Later
+                    },
+                    step,
+                )
             }
             Ok(None) => (Next::Later, UpkeepStep::default()),
             Err(error) => {
-                metrics::counter!("watershed_upkeep_failures_total", "job" => job.word()).increment(1);
+                metrics::counter!("watershed_upkeep_failures_total", "job" => job.word())
+                    .increment(1);
                 tracing::warn!(job = job.word(), %error, "upkeep failed, it is tried again");
-                (Next::Retry, UpkeepStep { failed: error.to_string(), ..UpkeepStep::default() })
+                (
+                    Next::Retry,
+                    UpkeepStep {
+                        failed: error.to_string(),
+                        ..UpkeepStep::default()
+                    },
+                )
             }
         };
         if let Some(steps) = &self.steps {
             let micros = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
             // Who asked may be gone, or hears no more than so many steps.
-            drop(steps.try_send(UpkeepStep { job: job.word().to_owned(), micros, ..step }));
+            drop(steps.try_send(UpkeepStep {
+                job: job.word().to_owned(),
+                micros,
+                ..step
+            }));
         }
         next
     }
@@ -126,10 +151,18 @@ impl Work {
     }
 
     async fn compact(&self) -> Result<Option<UpkeepStep>, Failed> {
-        let Some(done) = self.lake.compact(&self.upkeep.compaction, self.epoch).await? else { return Ok(None) };
+        let Some(done) = self
+            .lake
+            .compact(&self.upkeep.compaction, self.epoch)
+            .await?
+        else {
+            return Ok(None);
+        };
         metrics::counter!("watershed_compaction_rounds_total").increment(1);
-        metrics::counter!("watershed_compaction_files_replaced_total").increment(count(done.files_before));
-        metrics::counter!("watershed_compaction_files_written_total").increment(count(done.files_after));
+        metrics::counter!("watershed_compaction_files_replaced_total")
+            .increment(count(done.files_before));
+        metrics::counter!("watershed_compaction_files_written_total")
+            .increment(count(done.files_after));
         metrics::counter!("watershed_compaction_bytes_replaced_total").increment(done.bytes_before);
         metrics::counter!("watershed_compaction_bytes_written_total").increment(done.bytes_after);
         Ok(Some(UpkeepStep {
@@ -142,15 +175,27 @@ impl Work {
     }
 
     async fn expire(&self) -> Result<Option<UpkeepStep>, Failed> {
-        let Some(done) = self.lake.expire(&self.upkeep.snapshots, self.epoch).await? else { return Ok(None) };
+        let Some(done) = self.lake.expire(&self.upkeep.snapshots, self.epoch).await? else {
+            return Ok(None);
+        };
         metrics::counter!("watershed_snapshots_expired_total").increment(count(done.snapshots));
         metrics::counter!("watershed_expired_files_deleted_total").increment(count(done.files));
         let (snapshots_removed, files_removed) = (count(done.snapshots), count(done.files));
-        Ok(Some(UpkeepStep { snapshots_removed, files_removed, ..UpkeepStep::default() }))
+        Ok(Some(UpkeepStep {
+            snapshots_removed,
+            files_removed,
+            ..UpkeepStep::default()
+        }))
     }
 
     async fn delete(&self, doomed: &Doomed) -> Result<Option<UpkeepStep>, Failed> {
-        let Some(done) = self.lake.delete(doomed, &self.upkeep.compaction, self.epoch).await? else { return Ok(None) };
+        let Some(done) = self
+            .lake
+            .delete(doomed, &self.upkeep.compaction, self.epoch)
+            .await?
+        else {
+            return Ok(None);
+        };
         metrics::counter!("watershed_lake_rows_deleted_total").increment(done.rows);
         Ok(Some(UpkeepStep {
             rows_removed: done.rows,
@@ -166,10 +211,17 @@ impl Work {
         let mut logged = Logged::default();
         for shard in &self.shards {
             let (_, ranges) = shard.staged().await?;
-            logged.files.extend(ranges.iter().flat_map(|range| range.files.all().cloned()));
-            logged.letters.extend_from_slice(&shard.dead_letters().await?);
+            logged
+                .files
+                .extend(ranges.iter().flat_map(|range| range.files.all().cloned()));
+            logged
+                .letters
+                .extend_from_slice(&shard.dead_letters().await?);
         }
-        let rule = OrphanRule { dry_run, ..self.upkeep.orphans };
+        let rule = OrphanRule {
+            dry_run,
+            ..self.upkeep.orphans
+        };
         let found = self.lake.remove_orphans(&rule, &logged, self.epoch).await?;
         if found.files == 0 {
             return Ok(None);
@@ -178,7 +230,12 @@ impl Work {
         if !dry_run {
             metrics::counter!("watershed_orphans_deleted_total").increment(files_removed);
         }
-        Ok(Some(UpkeepStep { files_removed, bytes_removed: found.bytes, names: found.names, ..UpkeepStep::default() }))
+        Ok(Some(UpkeepStep {
+            files_removed,
+            bytes_removed: found.bytes,
+            names: found.names,
+            ..UpkeepStep::default()
+        }))
     }
 }
 
@@ -201,6 +258,8 @@ fn count(number: usize) -> u64 {
 }
 
 fn now_us() -> i64 {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let now = SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .unwrap_or_default();
     i64::try_from(now.as_micros()).unwrap_or(i64::MAX)
 }

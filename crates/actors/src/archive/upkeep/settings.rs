@@ -37,9 +37,16 @@ impl Default for Upkeep {
         Self {
             compaction: CompactionLimits::default(),
             compaction_interval: None,
-            snapshots: SnapshotRetention { age: 5 * day, count: 10 },
+            snapshots: SnapshotRetention {
+                age: 5 * day,
+                count: 10,
+            },
             expiry_interval: None,
-            orphans: OrphanRule { age: day, with_metadata: false, dry_run: false },
+            orphans: OrphanRule {
+                age: day,
+                with_metadata: false,
+                dry_run: false,
+            },
             orphan_interval: None,
             retention: None,
             tenant_retention: BTreeMap::new(),
@@ -52,8 +59,17 @@ impl Default for Upkeep {
 impl Upkeep {
     /// What is too old now.
     pub(super) fn too_old(&self, now_us: i64) -> Doomed {
-        let end = |kept: Duration| now_us.saturating_sub(i64::try_from(kept.as_micros()).unwrap_or(i64::MAX));
-        let of_tenants = self.tenant_retention.iter().map(|(name, kept)| (name.clone(), kept.map(end))).collect();
-        Doomed::Older { than_us: self.retention.map(end), of_tenants }
+        let end = |kept: Duration| {
+            now_us.saturating_sub(i64::try_from(kept.as_micros()).unwrap_or(i64::MAX))
+        };
+        let of_tenants = self
+            .tenant_retention
+            .iter()
+            .map(|(name, kept)| (name.clone(), kept.map(end)))
+            .collect();
+        Doomed::Older {
+            than_us: self.retention.map(end),
+            of_tenants,
+        }
     }
 }

@@ -18,7 +18,11 @@ impl World {
         let dir = tempfile::tempdir().expect("a folder");
         let store = Store::open(&dir.path().join("shard.db"), Options::default()).expect("opens");
         let committed = Arc::new(Committed::new(Backlog::new(1 << 30)));
-        Self { machine: Machine { committed, store }, last: 0, _dir: dir }
+        Self {
+            machine: Machine { committed, store },
+            last: 0,
+            _dir: dir,
+        }
     }
 
     /// The next entry, on the disk and applied; whether it was accepted.
@@ -26,8 +30,16 @@ impl World {
         self.last += 1;
         let (lsn, payload) = (Lsn(self.last), Bytes::from(message.encode_to_vec()));
         let (tell, told) = mpsc::channel();
-        let record = LogRecord { lsn, term: Term(1), kind, payload: payload.clone() };
-        self.machine.store.append(vec![record], Box::new(move |done| tell.send(done).expect("is heard")));
+        let record = LogRecord {
+            lsn,
+            term: Term(1),
+            kind,
+            payload: payload.clone(),
+        };
+        self.machine.store.append(
+            vec![record],
+            Box::new(move |done| tell.send(done).expect("is heard")),
+        );
         told.recv().expect("answers").expect("is durable");
         self.machine.apply(lsn, kind, &payload) == ACCEPTED
     }
@@ -43,16 +55,31 @@ impl World {
     }
 
     fn archived(&mut self, to: u64) -> bool {
-        self.apply(EntryKind::Archived, &proto::Archived { to_seq_exclusive: to, snapshot_id: 0 })
+        self.apply(
+            EntryKind::Archived,
+            &proto::Archived {
+                to_seq_exclusive: to,
+                snapshot_id: 0,
+            },
+        )
     }
 
     fn changed(&mut self, file: &str, now: Option<&str>) -> bool {
-        let change = proto::DeadLetterChange { file: file.to_owned(), now: now.map(letter) };
+        let change = proto::DeadLetterChange {
+            file: file.to_owned(),
+            now: now.map(letter),
+        };
         self.apply(EntryKind::DeadLetter, &change)
     }
 
     fn files(&self) -> Vec<String> {
-        self.machine.committed.state().letters.iter().map(|letter| letter.file.clone()).collect()
+        self.machine
+            .committed
+            .state()
+            .letters
+            .iter()
+            .map(|letter| letter.file.clone())
+            .collect()
     }
 
     fn snapshot(&self, at: u64) -> Bytes {
@@ -61,7 +88,10 @@ impl World {
 }
 
 fn letter(file: &str) -> DeadLetter {
-    DeadLetter { file: file.to_owned(), ..DeadLetter::default() }
+    DeadLetter {
+        file: file.to_owned(),
+        ..DeadLetter::default()
+    }
 }
 
 fn rows(count: i64) -> proto::LogAppend {
@@ -74,7 +104,9 @@ fn rows(count: i64) -> proto::LogAppend {
             event.int(Column::Timestamp, at);
         });
     }
-    proto::LogAppend { batches: vec![batch.finish().expect("rows").seal()] }
+    proto::LogAppend {
+        batches: vec![batch.finish().expect("rows").seal()],
+    }
 }
 
 #[test]
@@ -82,17 +114,28 @@ fn a_letter_is_there_with_its_run_and_changes_by_the_file_that_the_log_names() {
     let mut world = World::new();
     assert!(world.apply(EntryKind::Append, &rows(8)));
     assert!(!world.staged((3, 5), "late"), "another run is next");
-    assert_eq!(world.files(), [""; 0], "who was too late has no letter either");
+    assert_eq!(
+        world.files(),
+        [""; 0],
+        "who was too late has no letter either"
+    );
     assert!(world.staged((1, 5), "a") && world.staged((5, 9), "b"));
     let both = world.last;
     assert!(!world.changed("late", None));
     assert!(world.changed("a", Some("c")));
-    assert!(!world.changed("a", None), "a node that has not seen the change takes nothing away");
+    assert!(
+        !world.changed("a", None),
+        "a node that has not seen the change takes nothing away"
+    );
     assert_eq!(world.files(), ["c", "b"]);
     let changed = world.last;
 
     // As it was then, and as it is: what comes behind is in the log.
-    let of = |snapshot: Bytes| proto::ShardSnapshot::decode(snapshot).expect("is one").dead_letters;
+    let of = |snapshot: Bytes| {
+        proto::ShardSnapshot::decode(snapshot)
+            .expect("is one")
+            .dead_letters
+    };
     assert_eq!(of(world.snapshot(both)), [letter("a"), letter("b")]);
     let snapshot = world.snapshot(changed);
     assert!(world.changed("b", None));
@@ -113,13 +156,26 @@ fn a_snapshot_of_the_past_names_files_that_are_not_archived_by_now() {
         files: vec![format!("file of {from}")],
         ..proto::Staged::default()
     };
-    assert!(world.apply(EntryKind::Staged, &staged((1, 5))) && world.apply(EntryKind::Staged, &staged((5, 9))));
+    assert!(
+        world.apply(EntryKind::Staged, &staged((1, 5)))
+            && world.apply(EntryKind::Staged, &staged((5, 9)))
+    );
     let both = world.last;
     assert!(world.archived(5));
     let then = proto::ShardSnapshot::decode(world.snapshot(both)).expect("is one");
-    let ranges: Vec<_> = then.staged.iter().map(|range| (range.from_seq_inclusive, range.files.len())).collect();
-    assert_eq!((ranges, then.archived_seq, then.staged_seq), (vec![(1, 0), (5, 1)], 1, 9));
-    world.machine.restore(&world.snapshot(both)).expect("is restored");
+    let ranges: Vec<_> = then
+        .staged
+        .iter()
+        .map(|range| (range.from_seq_inclusive, range.files.len()))
+        .collect();
+    assert_eq!(
+        (ranges, then.archived_seq, then.staged_seq),
+        (vec![(1, 0), (5, 1)], 1, 9)
+    );
+    world
+        .machine
+        .restore(&world.snapshot(both))
+        .expect("is restored");
     assert!(world.archived(5), "the log goes on from there");
     assert_eq!(world.machine.committed.state().staged.len(), 1);
 }

@@ -9,7 +9,9 @@ const SHADES: [char; 5] = [' ', '░', '▒', '▓', '█'];
 
 /// A text of somebody else without what a terminal would obey.
 pub(crate) fn plain(text: &str) -> String {
-    text.chars().map(|one| if one.is_control() { '\u{fffd}' } else { one }).collect()
+    text.chars()
+        .map(|one| if one.is_control() { '\u{fffd}' } else { one })
+        .collect()
 }
 
 /// A bar of `share` (0 to 1) of the width.
@@ -22,12 +24,24 @@ pub(crate) fn bar(share: f64) -> String {
 
 /// One bar for each name; the longest is the greatest value's.
 pub(crate) fn bars(rows: &[(String, Option<f64>)]) -> String {
-    let width = rows.iter().map(|(name, _)| name.chars().count()).max().unwrap_or(0);
-    let top = rows.iter().filter_map(|(_, value)| *value).fold(0.0, f64::max);
+    let width = rows
+        .iter()
+        .map(|(name, _)| name.chars().count())
+        .max()
+        .unwrap_or(0);
+    let top = rows
+        .iter()
+        .filter_map(|(_, value)| *value)
+        .fold(0.0, f64::max);
     rows.iter().fold(String::new(), |mut text, (name, value)| {
-        let share = if top > 0.0 { value.unwrap_or(0.0) / top } else { 0.0 };
+        let share = if top > 0.0 {
+            value.unwrap_or(0.0) / top
+        } else {
+            0.0
+        };
         let gap = if width > 0 { " " } else { "" };
-        writeln!(text, "{name:width$}{gap}{} {}", bar(share), number(*value)).expect("invariant: a String takes every write");
+        writeln!(text, "{name:width$}{gap}{} {}", bar(share), number(*value))
+            .expect("invariant: a String takes every write");
         text
     })
 }
@@ -45,7 +59,10 @@ pub(crate) fn sparkline(values: &[Option<f64>], top: f64) -> String {
 /// Least and greatest, in words.
 pub(crate) fn ends(values: &[Option<f64>]) -> (String, String) {
     let known = || values.iter().flatten().copied();
-    (number(known().reduce(f64::min)), number(known().reduce(f64::max)))
+    (
+        number(known().reduce(f64::min)),
+        number(known().reduce(f64::max)),
+    )
 }
 
 /// How dark a share (0 to 1) is.
@@ -72,7 +89,11 @@ pub(crate) fn duration(ms: f64) -> String {
     }
 }
 
-#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "small and not negative: shares are clamped")]
+#[expect(
+    clippy::cast_possible_truncation,
+    clippy::cast_sign_loss,
+    reason = "small and not negative: shares are clamped"
+)]
 fn index(value: f64) -> usize {
     value as usize
 }
@@ -83,15 +104,32 @@ mod tests {
 
     #[test]
     fn bars_are_as_long_as_their_values() {
-        assert_eq!((bar(0.0), bar(1.0), bar(2.0)), (String::new(), "█".repeat(40), "█".repeat(40)));
+        assert_eq!(
+            (bar(0.0), bar(1.0), bar(2.0)),
+            (String::new(), "█".repeat(40), "█".repeat(40))
+        );
         assert_eq!(bar(1.0 / 80.0), "▌");
-        let text = bars(&[("pro".to_owned(), Some(4.0)), ("free".to_owned(), Some(2.0)), ("x".to_owned(), None)]);
-        assert_eq!(text, format!("pro  {} 4\nfree {} 2\nx     -\n", "█".repeat(40), "█".repeat(20)));
+        let text = bars(&[
+            ("pro".to_owned(), Some(4.0)),
+            ("free".to_owned(), Some(2.0)),
+            ("x".to_owned(), None),
+        ]);
+        assert_eq!(
+            text,
+            format!(
+                "pro  {} 4\nfree {} 2\nx     -\n",
+                "█".repeat(40),
+                "█".repeat(20)
+            )
+        );
     }
 
     #[test]
     fn sparklines_and_shades() {
-        assert_eq!(sparkline(&[Some(0.0), Some(5.0), None, Some(10.0)], 10.0), "▁▅ █");
+        assert_eq!(
+            sparkline(&[Some(0.0), Some(5.0), None, Some(10.0)], 10.0),
+            "▁▅ █"
+        );
         assert_eq!(sparkline(&[Some(0.0)], 0.0), "▁");
         assert_eq!([0.0, 0.01, 0.5, 1.0].map(shade), [' ', '░', '▒', '█']);
         assert_eq!(plain("a\u{1b}[31m"), "a\u{fffd}[31m");

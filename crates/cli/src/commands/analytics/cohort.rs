@@ -36,7 +36,12 @@ pub(crate) struct Flags {
 }
 
 pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
-    let step = |event| Some(EventStep { event, filters: Vec::new() });
+    let step = |event| {
+        Some(EventStep {
+            event,
+            filters: Vec::new(),
+        })
+    };
     let mut request = CohortRequest {
         anchor: step(flags.anchor),
         activity: step(flags.activity),
@@ -48,25 +53,39 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
     };
     narrow!(request, flags.common);
     let client = flags.common.target.connect().await?;
-    let answer = client.cohort("", "").with_request(request).on_progress(progress::say).await?;
+    let answer = client
+        .cohort("", "")
+        .with_request(request)
+        .on_progress(progress::say)
+        .await?;
     flags.common.print(&answer, answer.coverage.as_ref(), drawn)
 }
 
 /// Darker is more; a star stands at what is not over yet.
 fn drawn(answer: &CohortResponse) -> String {
     let mut text = String::new();
-    let periods = answer.cohorts.first().map_or(0, |cohort| cohort.entries.len());
+    let periods = answer
+        .cohorts
+        .first()
+        .map_or(0, |cohort| cohort.entries.len());
     let head = (0..periods).fold(String::new(), |mut head, period| {
         write!(head, " {period:>7}").expect("invariant: a String takes every write");
         head
     });
-    writeln!(text, "{:10} {:>8}{head}", "cohort", "actors").expect("invariant: a String takes every write");
+    writeln!(text, "{:10} {:>8}{head}", "cohort", "actors")
+        .expect("invariant: a String takes every write");
     for cohort in &answer.cohorts {
         let day = cohort.start.split('T').next().unwrap_or_default();
         let entries: String = cohort.entries.iter().map(cell).collect();
-        writeln!(text, "{day:10} {:>8}{entries}", cohort.actors).expect("invariant: a String takes every write");
+        writeln!(text, "{day:10} {:>8}{entries}", cohort.actors)
+            .expect("invariant: a String takes every write");
     }
-    if answer.cohorts.iter().flat_map(|cohort| &cohort.entries).any(|entry| entry.incomplete) {
+    if answer
+        .cohorts
+        .iter()
+        .flat_map(|cohort| &cohort.entries)
+        .any(|entry| entry.incomplete)
+    {
         text.push_str("* not over yet\n");
     }
     text

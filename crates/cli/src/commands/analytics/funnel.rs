@@ -38,7 +38,14 @@ pub(crate) struct Flags {
 }
 
 pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
-    let steps = flags.steps.into_iter().map(|event| EventStep { event, filters: Vec::new() }).collect();
+    let steps = flags
+        .steps
+        .into_iter()
+        .map(|event| EventStep {
+            event,
+            filters: Vec::new(),
+        })
+        .collect();
     let mut request = FunnelRequest {
         steps,
         within: flags.within,
@@ -51,27 +58,57 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
     narrow!(request, flags.common);
     let is_split = !request.by.is_empty();
     let client = flags.common.target.connect().await?;
-    let answer = client.funnel("").with_request(request).on_progress(progress::say).await?;
-    flags.common.print(&answer, answer.coverage.as_ref(), |answer| drawn(answer, is_split))
+    let answer = client
+        .funnel("")
+        .with_request(request)
+        .on_progress(progress::say)
+        .await?;
+    flags
+        .common
+        .print(&answer, answer.coverage.as_ref(), |answer| {
+            drawn(answer, is_split)
+        })
 }
 
 fn drawn(answer: &FunnelResponse, is_split: bool) -> String {
     let mut text = String::new();
     for group in &answer.groups {
         if is_split {
-            let name = group.group.as_deref().map_or_else(|| "(none)".to_owned(), chart::plain);
+            let name = group
+                .group
+                .as_deref()
+                .map_or_else(|| "(none)".to_owned(), chart::plain);
             writeln!(text, "{name}").expect("invariant: a String takes every write");
         }
-        let names: Vec<String> = group.steps.iter().map(|step| chart::plain(&step.event)).collect();
-        let width = names.iter().map(|name| name.chars().count()).max().unwrap_or(0);
+        let names: Vec<String> = group
+            .steps
+            .iter()
+            .map(|step| chart::plain(&step.event))
+            .collect();
+        let width = names
+            .iter()
+            .map(|name| name.chars().count())
+            .max()
+            .unwrap_or(0);
         for (name, step) in names.iter().zip(&group.steps) {
-            write!(text, "{name:width$} {} {}", chart::bar(step.from_first), step.actors)
-                .expect("invariant: a String takes every write");
+            write!(
+                text,
+                "{name:width$} {} {}",
+                chart::bar(step.from_first),
+                step.actors
+            )
+            .expect("invariant: a String takes every write");
             if let Some((median, p90)) = step.median_ms.zip(step.p90_ms) {
-                let (from_first, from_previous) = (chart::percent(step.from_first), chart::percent(step.from_previous));
+                let (from_first, from_previous) = (
+                    chart::percent(step.from_first),
+                    chart::percent(step.from_previous),
+                );
                 let (median, p90) = (chart::duration(median), chart::duration(p90));
-                write!(text, "  {from_first}, {from_previous} of the step before, after {median} (p90 {p90})")
-                    .expect("invariant: a String takes every write");
+                write!(
+                    text,
+                    "  {from_first}, {from_previous} of the step before, after {median} (p90 {p90})"
+                )
+                .expect("invariant: a String takes every write");
             }
             text.push('\n');
         }

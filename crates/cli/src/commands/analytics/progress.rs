@@ -17,12 +17,27 @@ pub(crate) fn say(progress: &Progress) {
 }
 
 fn told(progress: &Progress) -> String {
-    let Progress { hot_events, hot_events_planned, lake_files, lake_files_planned, lake_events, lake_events_planned, .. } =
-        progress;
-    let (read, planned) = (hot_events + lake_events, hot_events_planned + lake_events_planned);
-    let percent = (100 * read).checked_div(planned).unwrap_or_default().min(100);
+    let Progress {
+        hot_events,
+        hot_events_planned,
+        lake_files,
+        lake_files_planned,
+        lake_events,
+        lake_events_planned,
+        ..
+    } = progress;
+    let (read, planned) = (
+        hot_events + lake_events,
+        hot_events_planned + lake_events_planned,
+    );
+    let percent = (100 * read)
+        .checked_div(planned)
+        .unwrap_or_default()
+        .min(100);
     let seconds = progress.elapsed_ms / 1_000;
-    format!("{percent} %: {read} of {planned} events, {lake_files} of {lake_files_planned} files, after {seconds} s")
+    format!(
+        "{percent} %: {read} of {planned} events, {lake_files} of {lake_files_planned} files, after {seconds} s"
+    )
 }
 
 #[cfg(test)]
@@ -31,8 +46,14 @@ mod tests {
 
     #[test]
     fn what_was_read_is_told_of_what_is_to_be_read() {
-        let nothing = Progress { elapsed_ms: 2_400, ..Progress::default() };
-        assert_eq!(told(&nothing), "0 %: 0 of 0 events, 0 of 0 files, after 2 s");
+        let nothing = Progress {
+            elapsed_ms: 2_400,
+            ..Progress::default()
+        };
+        assert_eq!(
+            told(&nothing),
+            "0 %: 0 of 0 events, 0 of 0 files, after 2 s"
+        );
         let half = Progress {
             hot_events: 10,
             hot_events_planned: 10,
@@ -42,6 +63,9 @@ mod tests {
             lake_events_planned: 50,
             elapsed_ms: 61_000,
         };
-        assert_eq!(told(&half), "50 %: 30 of 60 events, 1 of 3 files, after 61 s");
+        assert_eq!(
+            told(&half),
+            "50 %: 30 of 60 events, 1 of 3 files, after 61 s"
+        );
     }
 }

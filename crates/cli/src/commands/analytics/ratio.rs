@@ -20,15 +20,33 @@ pub(crate) struct Flags {
 }
 
 pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
-    let step = |event: &str| Some(EventStep { event: event.to_owned(), filters: Vec::new() });
-    let mut request = RatioRequest { a: step(&flags.a), b: step(&flags.b), ..RatioRequest::default() };
+    let step = |event: &str| {
+        Some(EventStep {
+            event: event.to_owned(),
+            filters: Vec::new(),
+        })
+    };
+    let mut request = RatioRequest {
+        a: step(&flags.a),
+        b: step(&flags.b),
+        ..RatioRequest::default()
+    };
     narrow!(request, flags.common);
     let client = flags.common.target.connect().await?;
-    let answer = client.ratio("", "").with_request(request).on_progress(progress::say).await?;
+    let answer = client
+        .ratio("", "")
+        .with_request(request)
+        .on_progress(progress::say)
+        .await?;
     let names = [chart::plain(&flags.a), chart::plain(&flags.b)];
-    flags.common.print(&answer, answer.coverage.as_ref(), |answer| {
-        let [a, b] = &names;
-        let counts = [(a.clone(), Some(answer.a as f64)), (b.clone(), Some(answer.b as f64))];
-        format!("{}{a} / {b} = {}\n", chart::bars(&counts), answer.value)
-    })
+    flags
+        .common
+        .print(&answer, answer.coverage.as_ref(), |answer| {
+            let [a, b] = &names;
+            let counts = [
+                (a.clone(), Some(answer.a as f64)),
+                (b.clone(), Some(answer.b as f64)),
+            ];
+            format!("{}{a} / {b} = {}\n", chart::bars(&counts), answer.value)
+        })
 }

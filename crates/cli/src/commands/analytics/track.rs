@@ -50,8 +50,16 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
     narrow!(request, flags.common);
     let client = flags.common.target.connect().await?;
     let is_split = !request.by.is_empty();
-    let answer = client.track("").with_request(request).on_progress(progress::say).await?;
-    flags.common.print(&answer, answer.coverage.as_ref(), |answer| drawn(answer, is_split))
+    let answer = client
+        .track("")
+        .with_request(request)
+        .on_progress(progress::say)
+        .await?;
+    flags
+        .common
+        .print(&answer, answer.coverage.as_ref(), |answer| {
+            drawn(answer, is_split)
+        })
 }
 
 fn drawn(answer: &TrackResponse, is_split: bool) -> String {
@@ -63,24 +71,51 @@ fn drawn(answer: &TrackResponse, is_split: bool) -> String {
     if answer.points.iter().any(|point| point.bucket.is_some()) {
         return over_time(answer, name);
     }
-    let bars: Vec<_> = answer.points.iter().map(|point| (name(point), point.value)).collect();
+    let bars: Vec<_> = answer
+        .points
+        .iter()
+        .map(|point| (name(point), point.value))
+        .collect();
     chart::bars(&bars)
 }
 
 /// A line for each group.
 fn over_time(answer: &TrackResponse, name: impl Fn(&TrackPoint) -> String) -> String {
     let mut text = String::new();
-    let width = answer.points.iter().map(|point| name(point).chars().count()).max().unwrap_or(0);
-    let top = answer.points.iter().filter_map(|point| point.value).fold(0.0, f64::max);
-    for group in answer.points.chunk_by(|one, other| one.group == other.group) {
+    let width = answer
+        .points
+        .iter()
+        .map(|point| name(point).chars().count())
+        .max()
+        .unwrap_or(0);
+    let top = answer
+        .points
+        .iter()
+        .filter_map(|point| point.value)
+        .fold(0.0, f64::max);
+    for group in answer
+        .points
+        .chunk_by(|one, other| one.group == other.group)
+    {
         let values: Vec<_> = group.iter().map(|point| point.value).collect();
         let (first, last) = (&group[0], &group[group.len() - 1]);
         let (lowest, highest) = chart::ends(&values);
-        writeln!(text, "{:width$} {}  {lowest} to {highest}", name(first), chart::sparkline(&values, top))
-            .expect("invariant: a String takes every write");
-        if group.len() == answer.points.len() || std::ptr::eq(last, &answer.points[answer.points.len() - 1]) {
-            let (from, to) = (first.bucket.clone().unwrap_or_default(), last.bucket.clone().unwrap_or_default());
-            writeln!(text, "{:width$} {from} to {to}", "").expect("invariant: a String takes every write");
+        writeln!(
+            text,
+            "{:width$} {}  {lowest} to {highest}",
+            name(first),
+            chart::sparkline(&values, top)
+        )
+        .expect("invariant: a String takes every write");
+        if group.len() == answer.points.len()
+            || std::ptr::eq(last, &answer.points[answer.points.len() - 1])
+        {
+            let (from, to) = (
+                first.bucket.clone().unwrap_or_default(),
+                last.bucket.clone().unwrap_or_default(),
+            );
+            writeln!(text, "{:width$} {from} to {to}", "")
+                .expect("invariant: a String takes every write");
         }
     }
     text

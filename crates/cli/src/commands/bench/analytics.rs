@@ -29,8 +29,13 @@ pub(super) struct Flags {
 
 /// What a node needs that is asked such questions: memory for the events of a funnel, files that are worth opening, and room for
 /// their footers (100 KB each).
-pub(super) const SETTINGS: [&str; 5] =
-    ["query_memory=2GiB", "query_deadline=10m", "archive_rows=500000", "archive_bytes=256MiB", "lake_cache=256MiB"];
+pub(super) const SETTINGS: [&str; 5] = [
+    "query_memory=2GiB",
+    "query_deadline=10m",
+    "archive_rows=500000",
+    "archive_bytes=256MiB",
+    "lake_cache=256MiB",
+];
 
 const NAMES: [&str; 5] = ["Signup", "Activation", "Purchase", "Page Viewed", "Search"];
 const BATCH: u64 = 5_000;
@@ -48,22 +53,51 @@ pub(super) async fn run(subject: &Subject, flags: &Flags) -> Result<Value, Failu
     let lake = lake::weigh(subject, flags.events, Instant::now()).await?;
     let count = asked(subject, flags, async || {
         let answer: TrackResponse = client.track("Signup").every("day").await?;
-        Ok(json!(answer.points.iter().filter_map(|point| point.value).sum::<f64>()))
+        Ok(json!(
+            answer
+                .points
+                .iter()
+                .filter_map(|point| point.value)
+                .sum::<f64>()
+        ))
     });
     let count = count.await?;
     let all = asked(subject, flags, async || {
         let answer: TrackResponse = client.track("").every("day").await?;
-        Ok(json!(answer.points.iter().filter_map(|point| point.value).sum::<f64>()))
+        Ok(json!(
+            answer
+                .points
+                .iter()
+                .filter_map(|point| point.value)
+                .sum::<f64>()
+        ))
     });
     let all = all.await?;
     let funnel = asked(subject, flags, async || {
-        let answer: FunnelResponse = client.funnel("1d").step(NAMES[0]).step(NAMES[1]).step(NAMES[2]).await?;
-        Ok(json!(answer.groups[0].steps.iter().map(|step| step.actors).collect::<Vec<_>>()))
+        let answer: FunnelResponse = client
+            .funnel("1d")
+            .step(NAMES[0])
+            .step(NAMES[1])
+            .step(NAMES[2])
+            .await?;
+        Ok(json!(
+            answer.groups[0]
+                .steps
+                .iter()
+                .map(|step| step.actors)
+                .collect::<Vec<_>>()
+        ))
     });
     let funnel = funnel.await?;
     let cohort = asked(subject, flags, async || {
         let answer: CohortResponse = client.cohort(NAMES[0], NAMES[3]).days(7).await?;
-        Ok(json!(answer.cohorts.iter().map(|cohort| cohort.actors).sum::<u64>()))
+        Ok(json!(
+            answer
+                .cohorts
+                .iter()
+                .map(|cohort| cohort.actors)
+                .sum::<u64>()
+        ))
     });
     let cohort = cohort.await?;
     Ok(json!({
@@ -76,8 +110,14 @@ pub(super) async fn run(subject: &Subject, flags: &Flags) -> Result<Value, Failu
 
 async fn fill(client: &Client, flags: &Flags) -> Result<(), Failure> {
     let Flags { events, actors, .. } = flags.clone();
-    let batches =
-        (0..events.div_ceil(BATCH)).map(move |index| batch(index * BATCH, ((index + 1) * BATCH).min(events), events, actors));
+    let batches = (0..events.div_ceil(BATCH)).map(move |index| {
+        batch(
+            index * BATCH,
+            ((index + 1) * BATCH).min(events),
+            events,
+            actors,
+        )
+    });
     let mut accepted = 0;
     for batch in batches {
         let batch = batch?;
@@ -90,7 +130,13 @@ async fn fill(client: &Client, flags: &Flags) -> Result<(), Failure> {
             }
         }
     }
-    if accepted == events { Ok(()) } else { Err(Failure::refused(&format!("{accepted} of {events} were taken"))) }
+    if accepted == events {
+        Ok(())
+    } else {
+        Err(Failure::refused(&format!(
+            "{accepted} of {events} were taken"
+        )))
+    }
 }
 
 /// Fixed numbers that look like chance.
@@ -111,8 +157,18 @@ fn batch(from: u64, to: u64, events: u64, actors: u64) -> Result<EventBatch, Fai
             row.str(Column::EventType, "track");
             row.str(Column::EventName, name);
             row.int(Column::Timestamp, at_us.cast_signed());
-            row.str(Column::ActorId, &format!("user-{:06}", chance % actors.max(1)));
-            row.json(Column::Properties, if chance & 1024 == 0 { r#"{"plan":"free"}"# } else { r#"{"plan":"pro"}"# });
+            row.str(
+                Column::ActorId,
+                &format!("user-{:06}", chance % actors.max(1)),
+            );
+            row.json(
+                Column::Properties,
+                if chance & 1024 == 0 {
+                    r#"{"plan":"free"}"#
+                } else {
+                    r#"{"plan":"pro"}"#
+                },
+            );
         });
     }
     Ok(builder.finish().context("a batch")?)
@@ -129,10 +185,16 @@ async fn asked(
         let (began, before) = (Instant::now(), procfs::cpu_us(subject.pid));
         answers.push(ask().await?);
         wall.push(began.elapsed().as_secs_f64());
-        cpu.extend(procfs::cpu_us(subject.pid).zip(before).map(|(after, before)| (after - before) as f64 / 1e6));
+        cpu.extend(
+            procfs::cpu_us(subject.pid)
+                .zip(before)
+                .map(|(after, before)| (after - before) as f64 / 1e6),
+        );
     }
     answers.dedup();
-    let [answer] = &answers[..] else { return Err(Failure::refused("the same question had different answers")) };
+    let [answer] = &answers[..] else {
+        return Err(Failure::refused("the same question had different answers"));
+    };
     Ok(json!({
         "answer": answer, "wall_s": { "median": percentile(&mut wall, 0.5), "max": percentile(&mut wall, 1.0) },
         "node_cpu_s": { "median": percentile(&mut cpu, 0.5), "max": percentile(&mut cpu, 1.0) },

@@ -23,7 +23,11 @@ pub(super) struct Flags {
 impl Flags {
     /// Settings of the node: compaction waits until it is asked for.
     pub(super) fn settings(&self) -> Vec<String> {
-        vec!["lake_compaction=false".to_owned(), "lake_upkeep_deadline=10m".to_owned(), format!("archive_rows={}", self.rows)]
+        vec![
+            "lake_compaction=false".to_owned(),
+            "lake_upkeep_deadline=10m".to_owned(),
+            format!("archive_rows={}", self.rows),
+        ]
     }
 }
 
@@ -35,14 +39,28 @@ pub(super) async fn run(subject: &Subject, flags: &Flags) -> Result<Value, Failu
     procfs::forget_peak(subject.pid)?;
     let (cpu_us, began) = (procfs::cpu_us(subject.pid), Instant::now());
     let steps = client.maintain(false).await?;
-    let (took, peak_bytes) = (began.elapsed().as_secs_f64(), procfs::peak_bytes(subject.pid));
-    let cpu_us = procfs::cpu_us(subject.pid).zip(cpu_us).map(|(after, before)| after - before);
+    let (took, peak_bytes) = (
+        began.elapsed().as_secs_f64(),
+        procfs::peak_bytes(subject.pid),
+    );
+    let cpu_us = procfs::cpu_us(subject.pid)
+        .zip(cpu_us)
+        .map(|(after, before)| after - before);
     if let Some(failed) = steps.iter().find(|step| !step.failed.is_empty()) {
-        return Err(Failure::refused(&format!("{}: {}", failed.job, failed.failed)));
+        return Err(Failure::refused(&format!(
+            "{}: {}",
+            failed.job, failed.failed
+        )));
     }
-    let rounds: Vec<&UpkeepStep> = steps.iter().filter(|step| step.job == "compaction" && step.files_removed > 0).collect();
+    let rounds: Vec<&UpkeepStep> = steps
+        .iter()
+        .filter(|step| step.job == "compaction" && step.files_removed > 0)
+        .collect();
     let sum = |field: fn(&UpkeepStep) -> u64| rounds.iter().map(|step| field(step)).sum::<u64>();
-    let (bytes, seconds) = (sum(|step| step.bytes_removed), sum(|step| step.micros) as f64 / 1e6);
+    let (bytes, seconds) = (
+        sum(|step| step.bytes_removed),
+        sum(|step| step.micros) as f64 / 1e6,
+    );
     let mb = bytes as f64 / 1e6;
     Ok(json!({
         "bench": "compaction", "events": flags.events, "rounds": rounds.len(),

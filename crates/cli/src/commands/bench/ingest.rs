@@ -47,16 +47,29 @@ pub(super) async fn run(subject: &Subject, flags: &Flags) -> Result<Value, Failu
     for number in 0..flags.connections.max(1) {
         let mut sender = send::connect(&subject.target).await?;
         sender.compression = flags.compression.encoding();
-        load.add(Otlp { sender, flags: flags.clone(), random: Random::new(sample::now_ns() ^ number as u64) });
+        load.add(Otlp {
+            sender,
+            flags: flags.clone(),
+            random: Random::new(sample::now_ns() ^ number as u64),
+        });
     }
     let end = load.end;
     let (records, mut report) = load.report(subject).await?;
     report["bench"] = "ingest".into();
-    report["signal"] = if flags.signal == Signal::Traces { "traces" } else { "logs" }.into();
+    report["signal"] = if flags.signal == Signal::Traces {
+        "traces"
+    } else {
+        "logs"
+    }
+    .into();
     report["record_bytes"] = record_bytes(flags).into();
     (report["batch"], report["connections"]) = (flags.batch.into(), flags.connections.into());
     report["compression"] = flags.compression.word().into();
-    report["lake"] = if flags.until_archived { lake::weigh(subject, records, end).await? } else { Value::Null };
+    report["lake"] = if flags.until_archived {
+        lake::weigh(subject, records, end).await?
+    } else {
+        Value::Null
+    };
     Ok(report)
 }
 
@@ -72,14 +85,31 @@ impl Connection for Otlp {
         let (sent, answer) = match self.flags.signal {
             Signal::Traces => {
                 let request = sample::traces(&mut self.random, batch);
-                (Instant::now(), self.sender.send::<_, ExportTraceServiceResponse>(Method::Traces, request).await.map(drop))
+                (
+                    Instant::now(),
+                    self.sender
+                        .send::<_, ExportTraceServiceResponse>(Method::Traces, request)
+                        .await
+                        .map(drop),
+                )
             }
             Signal::Logs => {
                 let request = sample::logs(&mut self.random, batch);
-                (Instant::now(), self.sender.send::<_, ExportTraceServiceResponse>(Method::Logs, request).await.map(drop))
+                (
+                    Instant::now(),
+                    self.sender
+                        .send::<_, ExportTraceServiceResponse>(Method::Logs, request)
+                        .await
+                        .map(drop),
+                )
             }
         };
-        (sent, answer.map(|()| batch as u64).map_err(|status| status.to_string()))
+        (
+            sent,
+            answer
+                .map(|()| batch as u64)
+                .map_err(|status| status.to_string()),
+        )
     }
 }
 

@@ -11,8 +11,15 @@ use crate::out::Failure;
 const DEADLINE: Duration = Duration::from_secs(600);
 
 /// Waits until a snapshot holds everything, then weighs the Parquet files in the folder of the node that was started.
-pub(super) async fn weigh(subject: &Subject, records: u64, since: Instant) -> Result<Value, Failure> {
-    let spawned = subject.spawned.as_ref().ok_or_else(|| Failure::usage("--until-archived needs a node of its own"))?;
+pub(super) async fn weigh(
+    subject: &Subject,
+    records: u64,
+    since: Instant,
+) -> Result<Value, Failure> {
+    let spawned = subject
+        .spawned
+        .as_ref()
+        .ok_or_else(|| Failure::usage("--until-archived needs a node of its own"))?;
     archived(subject).await?;
     let archived_after = since.elapsed().as_secs_f64();
     let files = parquet_bytes(spawned.folder())?;
@@ -26,9 +33,17 @@ pub(super) async fn weigh(subject: &Subject, records: u64, since: Instant) -> Re
 pub(super) async fn archived(subject: &Subject) -> Result<(), Failure> {
     let client = subject.target.connect().await?;
     let end = Instant::now() + DEADLINE;
-    while client.status().await?.shards.iter().any(|shard| shard.archived_seq < shard.tail_seq) {
+    while client
+        .status()
+        .await?
+        .shards
+        .iter()
+        .any(|shard| shard.archived_seq < shard.tail_seq)
+    {
         if Instant::now() > end {
-            return Err(Failure::refused("not everything was archived in ten minutes"));
+            return Err(Failure::refused(
+                "not everything was archived in ten minutes",
+            ));
         }
         tokio::time::sleep(Duration::from_millis(200)).await;
     }

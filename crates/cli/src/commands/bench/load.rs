@@ -42,13 +42,26 @@ pub(super) struct Load {
 impl Load {
     pub(super) async fn begin(subject: &Subject, seconds: u64) -> Result<Self, Failure> {
         let stored = stored(&subject.target.connect().await?.status().await?);
-        let (idle_bytes, cpu_us, began) = (procfs::resident_bytes(subject.pid), procfs::cpu_us(subject.pid), Instant::now());
+        let (idle_bytes, cpu_us, began) = (
+            procfs::resident_bytes(subject.pid),
+            procfs::cpu_us(subject.pid),
+            Instant::now(),
+        );
         let end = began + Duration::from_secs(seconds);
-        Ok(Self { end, began, idle_bytes, cpu_us, stored, totals: Arc::default(), connections: JoinSet::new() })
+        Ok(Self {
+            end,
+            began,
+            idle_bytes,
+            cpu_us,
+            stored,
+            totals: Arc::default(),
+            connections: JoinSet::new(),
+        })
     }
 
     pub(super) fn add(&mut self, connection: impl Connection) {
-        self.connections.spawn(flood(connection, self.end, Arc::clone(&self.totals)));
+        self.connections
+            .spawn(flood(connection, self.end, Arc::clone(&self.totals)));
     }
 
     /// Waits for the end; how many records were taken, and the report.
@@ -61,15 +74,22 @@ impl Load {
             refusal = refusal.or(refused);
         }
         let took = self.began.elapsed().as_secs_f64();
-        let cpu_us = procfs::cpu_us(subject.pid).zip(self.cpu_us).map(|(after, before)| after - before);
+        let cpu_us = procfs::cpu_us(subject.pid)
+            .zip(self.cpu_us)
+            .map(|(after, before)| after - before);
         let records = self.totals.records.load(Ordering::Relaxed);
         if records == 0 {
-            return Err(anyhow!(refusal.unwrap_or_default())).context("nothing was taken").map_err(Failure::from);
+            return Err(anyhow!(refusal.unwrap_or_default()))
+                .context("nothing was taken")
+                .map_err(Failure::from);
         }
         let status = subject.target.connect().await?.status().await?;
         let stored = stored(&status) - self.stored;
         if stored < records {
-            return Err(anyhow!("{records} were taken and {stored} stored: the others were sent twice").into());
+            return Err(anyhow!(
+                "{records} were taken and {stored} stored: the others were sent twice"
+            )
+            .into());
         }
         let hot: u64 = status.shards.iter().map(|shard| shard.hot_bytes).sum();
         let report = json!({
@@ -90,7 +110,11 @@ fn stored(status: &StatusResponse) -> u64 {
 }
 
 /// Milliseconds to each acknowledgement, and the last refusal.
-async fn flood(mut connection: impl Connection, end: Instant, totals: Arc<Totals>) -> (Vec<f64>, Option<String>) {
+async fn flood(
+    mut connection: impl Connection,
+    end: Instant,
+    totals: Arc<Totals>,
+) -> (Vec<f64>, Option<String>) {
     let (mut latencies, mut refusal) = (Vec::new(), None);
     while Instant::now() < end {
         let (sent, answer) = connection.send().await;

@@ -52,7 +52,12 @@ pub(super) async fn run(subject: &Subject, flags: &Flags) -> Result<Value, Failu
     let mut alone = acknowledged(&quiet, flags, span).await?;
     let (noise, mut connections) = (Arc::new(Noise::default()), JoinSet::new());
     for number in 0..flags.connections {
-        connections.spawn(flood(sender(subject, "noisy").await?, number, flags.batch, Arc::clone(&noise)));
+        connections.spawn(flood(
+            sender(subject, "noisy").await?,
+            number,
+            flags.batch,
+            Arc::clone(&noise),
+        ));
     }
     tokio::time::sleep(WARM_UP).await;
     let mut beside = acknowledged(&quiet, flags, span).await?;
@@ -75,32 +80,50 @@ pub(super) async fn run(subject: &Subject, flags: &Flags) -> Result<Value, Failu
 }
 
 async fn sender(subject: &Subject, tenant: &str) -> Result<Sender, Failure> {
-    Ok(Sender { tenant: Some(tenant.to_owned()), ..send::connect(&subject.target).await? })
+    Ok(Sender {
+        tenant: Some(tenant.to_owned()),
+        ..send::connect(&subject.target).await?
+    })
 }
 
 /// Milliseconds to each acknowledgement; requests go out at their rate, whether the one before was answered or not.
 async fn acknowledged(sender: &Sender, flags: &Flags, span: Duration) -> Result<Vec<f64>, Failure> {
     let (mut random, mut requests) = (Random::new(sample::now_ns()), JoinSet::new());
-    let mut pace = tokio::time::interval(Duration::from_secs(1) / u32::try_from(flags.rate).unwrap_or(u32::MAX));
+    let mut pace = tokio::time::interval(
+        Duration::from_secs(1) / u32::try_from(flags.rate).unwrap_or(u32::MAX),
+    );
     let end = Instant::now() + span;
     while Instant::now() < end {
         pace.tick().await;
         let (sender, request) = (sender.clone(), sample::traces(&mut random, flags.batch));
         requests.spawn(async move {
             let since = Instant::now();
-            let answer = sender.send::<_, ExportTraceServiceResponse>(Method::Traces, request).await;
+            let answer = sender
+                .send::<_, ExportTraceServiceResponse>(Method::Traces, request)
+                .await;
             answer.map(|_| since.elapsed().as_secs_f64() * 1_000.0)
         });
     }
-    let all = requests.join_all().await.into_iter().collect::<Result<Vec<_>, _>>();
-    all.map_err(|refused| anyhow::Error::from(refused).context("the quiet tenant was refused").into())
+    let all = requests
+        .join_all()
+        .await
+        .into_iter()
+        .collect::<Result<Vec<_>, _>>();
+    all.map_err(|refused| {
+        anyhow::Error::from(refused)
+            .context("the quiet tenant was refused")
+            .into()
+    })
 }
 
 async fn flood(sender: Sender, number: u64, batch: usize, noise: Arc<Noise>) {
     let mut random = Random::new(sample::now_ns() + number);
     let mut request = sample::traces(&mut random, batch);
     loop {
-        match sender.send::<_, ExportTraceServiceResponse>(Method::Traces, request.clone()).await {
+        match sender
+            .send::<_, ExportTraceServiceResponse>(Method::Traces, request.clone())
+            .await
+        {
             Ok(_) => {
                 noise.taken.fetch_add(1, Ordering::Relaxed);
                 request = sample::traces(&mut random, batch);

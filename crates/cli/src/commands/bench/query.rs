@@ -29,7 +29,12 @@ pub(super) async fn run(subject: &Subject, flags: &Flags) -> Result<Value, Failu
     let traces = fill(subject, flags.events).await?;
     let client = subject.target.connect().await?;
     let mut lookups = Vec::new();
-    for trace in traces.iter().cycle().step_by(traces.len() / flags.lookups.max(1) + 1).take(flags.lookups) {
+    for trace in traces
+        .iter()
+        .cycle()
+        .step_by(traces.len() / flags.lookups.max(1) + 1)
+        .take(flags.lookups)
+    {
         let began = Instant::now();
         let found = client.get_trace(trace).await?.len();
         lookups.push(began.elapsed().as_secs_f64() * 1_000.0);
@@ -43,8 +48,12 @@ pub(super) async fn run(subject: &Subject, flags: &Flags) -> Result<Value, Failu
         client.query(AGGREGATE).await?;
         aggregates.push(began.elapsed().as_secs_f64() * 1_000.0);
     }
-    let tiers = client.query("SELECT count(*) FROM events WHERE _tier = 'hot'").await?;
-    let hot = arrow::util::pretty::pretty_format_batches(&tiers).map_err(anyhow::Error::from)?.to_string();
+    let tiers = client
+        .query("SELECT count(*) FROM events WHERE _tier = 'hot'")
+        .await?;
+    let hot = arrow::util::pretty::pretty_format_batches(&tiers)
+        .map_err(anyhow::Error::from)?
+        .to_string();
     Ok(json!({
         "bench": "query", "events": flags.events, "hot": hot.split_whitespace().filter_map(|word| word.parse::<u64>().ok()).next(),
         "trace_ms": { "p50": percentile(&mut lookups, 0.5), "p99": percentile(&mut lookups, 0.99), "count": lookups.len() },
@@ -61,7 +70,8 @@ pub(super) async fn fill(subject: &Subject, events: usize) -> Result<Vec<String>
         let request = sample::traces(&mut random, BATCH);
         let trace = &request.resource_spans[0].scope_spans[0].spans[0].trace_id;
         traces.push(trace.iter().map(|byte| format!("{byte:02x}")).collect());
-        let sent: Result<ExportTraceServiceResponse, _> = sender.send(Method::Traces, request).await;
+        let sent: Result<ExportTraceServiceResponse, _> =
+            sender.send(Method::Traces, request).await;
         sent.map_err(|status| Failure::refused(status.message()))?;
     }
     Ok(traces)

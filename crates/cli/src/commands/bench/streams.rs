@@ -50,11 +50,17 @@ pub(super) async fn run(subject: &Subject, flags: &Flags) -> Result<Value, Failu
     let mut sender = send::connect(&subject.target).await?;
     let idle = idle(subject, flags.idle, Opened::OneByOne).await?;
     let at_once = self::idle(subject, flags.idle, Opened::AtOnce).await?;
-    let few = open(subject, (10, Opened::AtOnce), |number| by_topic(&format!("track.never-{number}"))).await?;
+    let few = open(subject, (10, Opened::AtOnce), |number| {
+        by_topic(&format!("track.never-{number}"))
+    })
+    .await?;
     load(subject, &mut sender, flags.requests).await?;
     let cost_few = load(subject, &mut sender, flags.requests).await?;
     let more = (flags.idle.saturating_sub(few.len()), Opened::AtOnce);
-    let many = open(subject, more, |number| by_topic(&format!("track.none-{number}"))).await?;
+    let many = open(subject, more, |number| {
+        by_topic(&format!("track.none-{number}"))
+    })
+    .await?;
     let cost_many = load(subject, &mut sender, flags.requests).await?;
     drop((few, many));
     let cost_sql = sql(subject, &mut sender, flags).await?;
@@ -92,26 +98,41 @@ struct Idle {
 async fn idle(subject: &Subject, count: usize, opened: Opened) -> Result<Idle, Failure> {
     sleep(SETTLED).await;
     let before = procfs::resident_bytes(subject.pid).unwrap_or_default();
-    let streams = open(subject, (count, opened), |number| by_topic(&format!("track.none-{number}"))).await?;
+    let streams = open(subject, (count, opened), |number| {
+        by_topic(&format!("track.none-{number}"))
+    })
+    .await?;
     let cpu = procfs::cpu_us(subject.pid).unwrap_or_default();
     sleep(SETTLED).await;
-    let cores = (procfs::cpu_us(subject.pid).unwrap_or_default() - cpu) as f64 / SETTLED.as_micros() as f64;
+    let cores =
+        (procfs::cpu_us(subject.pid).unwrap_or_default() - cpu) as f64 / SETTLED.as_micros() as f64;
     let after = procfs::resident_bytes(subject.pid).unwrap_or_default();
     drop(streams);
-    Ok(Idle { bytes_each: after.saturating_sub(before) as f64 / count.max(1) as f64, cores })
+    Ok(Idle {
+        bytes_each: after.saturating_sub(before) as f64 / count.max(1) as f64,
+        cores,
+    })
 }
 
 fn by_topic(topic: &str) -> Filter {
-    Filter { topics: vec![topic.to_owned()], ..Filter::default() }
+    Filter {
+        topics: vec![topic.to_owned()],
+        ..Filter::default()
+    }
 }
 
 fn sql_of(number: usize) -> String {
-    format!("service_name = 'none-{number}' AND event_type IN ('trace', 'log') AND duration_ms >= 0")
+    format!(
+        "service_name = 'none-{number}' AND event_type IN ('trace', 'log') AND duration_ms >= 0"
+    )
 }
 
 /// CPU time of the node for each span with few and with many streams whose SQL matches none.
 async fn sql(subject: &Subject, sender: &mut Sender, flags: &Flags) -> Result<[f64; 2], Failure> {
-    let by_sql = |number| Filter { where_sql: sql_of(number), ..Filter::default() };
+    let by_sql = |number| Filter {
+        where_sql: sql_of(number),
+        ..Filter::default()
+    };
     let few = open(subject, (10, Opened::AtOnce), by_sql).await?;
     load(subject, sender, flags.requests).await?;
     let cost_few = load(subject, sender, flags.requests).await?;
@@ -131,7 +152,8 @@ async fn open(
     let mut streams = Vec::with_capacity(count);
     for first in (0..count).step_by(TOGETHER) {
         let channel = connect(&subject.target.endpoint).await?;
-        let opening = (first..count.min(first + TOGETHER)).map(|number| open_one(channel.clone(), filter(number)));
+        let opening = (first..count.min(first + TOGETHER))
+            .map(|number| open_one(channel.clone(), filter(number)));
         match opened {
             Opened::AtOnce => streams.extend(try_join_all(opening).await?),
             Opened::OneByOne => {
@@ -146,13 +168,25 @@ async fn open(
 
 async fn connect(endpoint: &str) -> Result<Channel, Failure> {
     let endpoint = Endpoint::from_shared(endpoint.to_owned()).map_err(anyhow::Error::from)?;
-    Ok(endpoint.tcp_nodelay(true).connect().await.map_err(anyhow::Error::from)?)
+    Ok(endpoint
+        .tcp_nodelay(true)
+        .connect()
+        .await
+        .map_err(anyhow::Error::from)?)
 }
 
 async fn open_one(channel: Channel, filter: Filter) -> Result<Stream, Failure> {
-    let mut service = SubscribeServiceClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
-    let asked = SubscribeRequest { filter: Some(filter), ..SubscribeRequest::default() };
-    let mut stream = service.subscribe(asked).await.map_err(anyhow::Error::from)?.into_inner();
+    let mut service =
+        SubscribeServiceClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
+    let asked = SubscribeRequest {
+        filter: Some(filter),
+        ..SubscribeRequest::default()
+    };
+    let mut stream = service
+        .subscribe(asked)
+        .await
+        .map_err(anyhow::Error::from)?
+        .into_inner();
     stream.message().await.map_err(anyhow::Error::from)?;
     Ok(stream)
 }
@@ -160,7 +194,10 @@ async fn open_one(channel: Channel, filter: Filter) -> Result<Stream, Failure> {
 /// CPU time of the node for each span.
 async fn load(subject: &Subject, sender: &mut Sender, requests: usize) -> Result<f64, Failure> {
     const SPANS: usize = 500;
-    let (mut random, before) = (Random::new(sample::now_ns()), procfs::cpu_us(subject.pid).unwrap_or_default());
+    let (mut random, before) = (
+        Random::new(sample::now_ns()),
+        procfs::cpu_us(subject.pid).unwrap_or_default(),
+    );
     for _ in 0..requests {
         spans(sender, &mut random, SPANS).await?;
     }
@@ -169,13 +206,24 @@ async fn load(subject: &Subject, sender: &mut Sender, requests: usize) -> Result
 }
 
 async fn spans(sender: &Sender, random: &mut Random, count: usize) -> Result<(), Failure> {
-    let answer = sender.send::<_, ExportTraceServiceResponse>(Method::Traces, sample::traces(random, count)).await;
-    answer.map(drop).map_err(|error| anyhow::Error::from(error).into())
+    let answer = sender
+        .send::<_, ExportTraceServiceResponse>(Method::Traces, sample::traces(random, count))
+        .await;
+    answer
+        .map(drop)
+        .map_err(|error| anyhow::Error::from(error).into())
 }
 
 /// How long it takes until every stream has a span that is sent, milliseconds.
-async fn fan_out(subject: &Subject, sender: &mut Sender, flags: &Flags) -> Result<Vec<f64>, Failure> {
-    let mut streams = open(subject, (flags.fan_out, Opened::AtOnce), |_| by_topic("trace.**")).await?;
+async fn fan_out(
+    subject: &Subject,
+    sender: &mut Sender,
+    flags: &Flags,
+) -> Result<Vec<f64>, Failure> {
+    let mut streams = open(subject, (flags.fan_out, Opened::AtOnce), |_| {
+        by_topic("trace.**")
+    })
+    .await?;
     let (mut random, mut took) = (Random::new(sample::now_ns()), Vec::new());
     for _ in 0..flags.rounds {
         // All of them sleep again.

@@ -42,8 +42,11 @@ pub(super) async fn run(subject: &Subject, flags: &Flags) -> Result<Value, Failu
     let seen = follow(client, flags.batch).await?;
     let sender = send::connect(&subject.target).await?;
     let mut random = Random::new(sample::now_ns());
-    let requests = usize::try_from(flags.seconds).unwrap_or_default() * flags.rate / flags.batch.max(1);
-    let mut pace = tokio::time::interval(Duration::from_secs_f64(flags.batch as f64 / flags.rate.max(1) as f64));
+    let requests =
+        usize::try_from(flags.seconds).unwrap_or_default() * flags.rate / flags.batch.max(1);
+    let mut pace = tokio::time::interval(Duration::from_secs_f64(
+        flags.batch as f64 / flags.rate.max(1) as f64,
+    ));
     let mut acknowledged = HashMap::new();
     let (tell, mut told) = mpsc::channel(1024);
     for _ in 0..requests {
@@ -104,7 +107,13 @@ fn follow_sessions(client: &Client, count: u64) -> Arc<AtomicU64> {
     let share = sample::SESSIONS / count.max(1);
     for first in (0..count).map(|number| number * share) {
         let session_ids = (first..first + share).map(sample::session).collect();
-        let mut stream = client.subscribe(Filter { session_ids, ..Filter::default() }, Start::Now);
+        let mut stream = client.subscribe(
+            Filter {
+                session_ids,
+                ..Filter::default()
+            },
+            Start::Now,
+        );
         let events = Arc::clone(&events);
         tokio::spawn(async move {
             while let Ok(Some(item)) = stream.try_next().await {
@@ -122,7 +131,10 @@ async fn latencies(mut seen: Times, acknowledged: &HashMap<String, Instant>) -> 
         match tokio::time::timeout(Duration::from_secs(10), seen.recv()).await {
             Ok(Some((last, at))) => {
                 let acknowledged = acknowledged.get(&last);
-                latencies.extend(acknowledged.map(|since| at.saturating_duration_since(*since).as_secs_f64() * 1_000.0));
+                latencies.extend(
+                    acknowledged
+                        .map(|since| at.saturating_duration_since(*since).as_secs_f64() * 1_000.0),
+                );
             }
             Ok(None) | Err(_) => break,
         }

@@ -21,7 +21,12 @@ impl Session {
         let mut random = Random::new(now);
         let mut hex = || format!("{:016x}", random.draw());
         let (trace, span, session) = (hex() + &hex(), hex(), hex());
-        Self { trace, span, session: format!("session-{session}"), start_ms: now / 1_000_000 - 10_000 }
+        Self {
+            trace,
+            span,
+            session: format!("session-{session}"),
+            start_ms: now / 1_000_000 - 10_000,
+        }
     }
 
     pub(super) fn trace(&self) -> &str {
@@ -34,15 +39,22 @@ impl Session {
 
     /// Path and body of each request, in order.
     pub(super) fn requests(&self) -> anyhow::Result<Vec<(String, String)>> {
-        let recorded: Vec<(String, Value)> = serde_json::from_str(RECORDED).context("session.json")?;
-        Ok(recorded.into_iter().map(|(path, body)| (path, self.filled(body).to_string())).collect())
+        let recorded: Vec<(String, Value)> =
+            serde_json::from_str(RECORDED).context("session.json")?;
+        Ok(recorded
+            .into_iter()
+            .map(|(path, body)| (path, self.filled(body).to_string()))
+            .collect())
     }
 
     fn filled(&self, value: Value) -> Value {
         match value {
             Value::String(text) => self.mark(&text).unwrap_or(Value::String(text)),
             Value::Array(list) => list.into_iter().map(|value| self.filled(value)).collect(),
-            Value::Object(members) => members.into_iter().map(|(name, value)| (name, self.filled(value))).collect(),
+            Value::Object(members) => members
+                .into_iter()
+                .map(|(name, value)| (name, self.filled(value)))
+                .collect(),
             other => other,
         }
     }
@@ -76,7 +88,12 @@ mod tests {
 
     #[test]
     fn marks_become_ids_and_times() {
-        let session = Session { trace: "t".into(), span: "s".into(), session: "v".into(), start_ms: 1_790_000_000_000 };
+        let session = Session {
+            trace: "t".into(),
+            span: "s".into(),
+            session: "v".into(),
+            start_ms: 1_790_000_000_000,
+        };
         let marked = serde_json::json!({"a": ["@trace", "@ms+5"], "b": "@ns+5", "c": "@iso+250", "d": "@traceparent", "e": "@x"});
         let filled = serde_json::json!({"a": ["t", 1_790_000_000_005_u64], "b": "1790000000005000000",
             "c": "2026-09-21T14:13:20.250Z", "d": "00-t-s-01", "e": "@x"});

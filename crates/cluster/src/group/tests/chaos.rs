@@ -18,7 +18,10 @@ struct Dice(u64);
 impl Dice {
     /// A number of `0..below`.
     fn roll(&mut self, below: u64) -> u64 {
-        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        self.0 = self
+            .0
+            .wrapping_mul(6_364_136_223_846_793_005)
+            .wrapping_add(1_442_695_040_888_963_407);
         (self.0 >> 33) % below
     }
 }
@@ -36,7 +39,12 @@ impl Told {
     async fn burst(&mut self, cluster: &Cluster, entries: u64) {
         let numbers = self.next..self.next + entries * NODES;
         self.next = numbers.end;
-        let ask = |number: u64| timeout(Duration::from_secs(2), cluster.propose(node(number % NODES + 1), number));
+        let ask = |number: u64| {
+            timeout(
+                Duration::from_secs(2),
+                cluster.propose(node(number % NODES + 1), number),
+            )
+        };
         let outcomes = futures::future::join_all(numbers.clone().map(ask)).await;
         for (number, outcome) in numbers.zip(outcomes) {
             match outcome {
@@ -58,18 +66,34 @@ async fn disturb(cluster: &mut Cluster, dice: &mut Dice) {
         6 => cluster.at(one).store.fall_silent(),
         7 => cluster.at(one).store.speak(),
         8 => {
-            let point = cluster.at(one).group.status().applied.map_or(0, |applied| applied.0.saturating_sub(dice.roll(20)));
+            let point = cluster
+                .at(one)
+                .group
+                .status()
+                .applied
+                .map_or(0, |applied| applied.0.saturating_sub(dice.roll(20)));
             let purge = cluster.at(one).group.purge_upto(Lsn(point));
             drop(timeout(Duration::from_secs(1), purge).await);
         }
-        _ => drop(timeout(Duration::from_secs(1), cluster.at(one).group.transfer_leader(other)).await),
+        _ => drop(
+            timeout(
+                Duration::from_secs(1),
+                cluster.at(one).group.transfer_leader(other),
+            )
+            .await,
+        ),
     }
 }
 
 async fn storm(seed: u64) -> usize {
-    let (mut cluster, mut dice, mut told) = (Cluster::start(NODES).await, Dice(seed), Told::default());
+    let (mut cluster, mut dice, mut told) =
+        (Cluster::start(NODES).await, Dice(seed), Told::default());
     for _ in 0..STEPS {
-        let bad = Weather { lost: dice.roll(3), repeated: dice.roll(5), delay_ms_max: dice.roll(30) };
+        let bad = Weather {
+            lost: dice.roll(3),
+            repeated: dice.roll(5),
+            delay_ms_max: dice.roll(30),
+        };
         cluster.net.set_weather(bad, dice.roll(u64::MAX));
         disturb(&mut cluster, &mut dice).await;
         told.burst(&cluster, 1 + dice.roll(8)).await;
@@ -94,5 +118,8 @@ async fn every_acknowledged_entry_is_applied_once_and_in_one_order_everywhere() 
         println!("seed {seed}");
         acknowledged += Box::pin(storm(seed)).await;
     }
-    assert!(acknowledged > 300, "only {acknowledged} entries were acknowledged: the storm is too strong to test anything");
+    assert!(
+        acknowledged > 300,
+        "only {acknowledged} entries were acknowledged: the storm is too strong to test anything"
+    );
 }

@@ -37,16 +37,30 @@ pub(super) fn line(number: u64) -> Bytes {
 async fn open(net: &Net, me: NodeId, store: &Arc<Memory>) -> Node {
     let (journal, transport) = (Journal::default(), net.transport(me));
     let (store, state, pulse) = (Arc::clone(store), Box::new(journal.clone()), Pulse::start());
-    let replica = Replica { group: GroupId(1), node: me, store: Arc::clone(&store) as _, state, transport, pulse };
+    let replica = Replica {
+        group: GroupId(1),
+        node: me,
+        store: Arc::clone(&store) as _,
+        state,
+        transport,
+        pulse,
+    };
     let group = Group::open(replica).await.expect("opens");
     net.join(me, group.clone());
-    Node { store, journal, group }
+    Node {
+        store,
+        journal,
+        group,
+    }
 }
 
 impl Cluster {
     /// Voters `1..=voters`, with a leader.
     pub(super) async fn start(voters: u64) -> Self {
-        let mut cluster = Self { net: Net::default(), nodes: BTreeMap::new() };
+        let mut cluster = Self {
+            net: Net::default(),
+            nodes: BTreeMap::new(),
+        };
         for number in 1..=voters {
             cluster.add(node(number)).await;
         }
@@ -69,22 +83,36 @@ impl Cluster {
     }
 
     pub(super) fn others(&self, id: NodeId) -> Vec<NodeId> {
-        self.nodes.keys().copied().filter(|other| *other != id).collect()
+        self.nodes
+            .keys()
+            .copied()
+            .filter(|other| *other != id)
+            .collect()
     }
 
     /// The leader, once a quorum has confirmed it: before that it refuses proposals.
     pub(super) async fn leader(&self) -> NodeId {
-        self.leader_among(&self.nodes.keys().copied().collect()).await
+        self.leader_among(&self.nodes.keys().copied().collect())
+            .await
     }
 
     pub(super) async fn leader_among(&self, nodes: &BTreeSet<NodeId>) -> NodeId {
         let end = tokio::time::Instant::now() + DEADLINE;
         loop {
-            assert!(tokio::time::Instant::now() < end, "no confirmed leader within {DEADLINE:?}: {:#?}", self.statuses());
-            let leads = |id: &NodeId| nodes.contains(id) && self.at(*id).group.status().role == Role::Leader;
+            assert!(
+                tokio::time::Instant::now() < end,
+                "no confirmed leader within {DEADLINE:?}: {:#?}",
+                self.statuses()
+            );
+            let leads = |id: &NodeId| {
+                nodes.contains(id) && self.at(*id).group.status().role == Role::Leader
+            };
             self.until("a leader", || nodes.iter().any(leads)).await;
             for id in nodes.iter().filter(|id| leads(id)) {
-                if let Ok(Ok(())) = tokio::time::timeout(Duration::from_secs(1), self.at(*id).group.read_index()).await {
+                if let Ok(Ok(())) =
+                    tokio::time::timeout(Duration::from_secs(1), self.at(*id).group.read_index())
+                        .await
+                {
                     return *id;
                 }
             }
@@ -95,23 +123,35 @@ impl Cluster {
     pub(super) async fn until(&self, what: &str, mut holds: impl FnMut() -> bool) {
         let end = tokio::time::Instant::now() + DEADLINE;
         while !holds() {
-            assert!(tokio::time::Instant::now() < end, "no {what} within {DEADLINE:?}: {:#?}", self.statuses());
+            assert!(
+                tokio::time::Instant::now() < end,
+                "no {what} within {DEADLINE:?}: {:#?}",
+                self.statuses()
+            );
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     }
 
     fn statuses(&self) -> Vec<crate::Status> {
-        self.nodes.values().map(|node| node.group.status()).collect()
+        self.nodes
+            .values()
+            .map(|node| node.group.status())
+            .collect()
     }
 
     pub(super) async fn propose(&self, to: NodeId, number: u64) -> Result<Applied, GroupError> {
-        self.at(to).group.propose(EntryKind::Append, line(number)).await
+        self.at(to)
+            .group
+            .propose(EntryKind::Append, line(number))
+            .await
     }
 
     /// Proposes all of them on the leader.
     pub(super) async fn write(&self, numbers: std::ops::Range<u64>) {
         let leader = self.leader().await;
-        futures::future::try_join_all(numbers.map(|number| self.propose(leader, number))).await.expect("committed");
+        futures::future::try_join_all(numbers.map(|number| self.propose(leader, number)))
+            .await
+            .expect("committed");
     }
 
     pub(super) fn isolate(&self, id: NodeId) {
@@ -143,12 +183,22 @@ impl Cluster {
     pub(super) async fn agreed(&self) -> Vec<Bytes> {
         self.until("agreement", || {
             let statuses = self.statuses();
-            let all_of = |status: &crate::Status| status.applied == status.last && status.last == statuses[0].last;
+            let all_of = |status: &crate::Status| {
+                status.applied == status.last && status.last == statuses[0].last
+            };
             statuses.iter().all(all_of) && statuses.iter().any(|status| status.role == Role::Leader)
         })
         .await;
-        let lines: BTreeSet<Vec<Bytes>> = self.nodes.values().map(|node| node.journal.lines()).collect();
-        assert_eq!(lines.len(), 1, "replicas applied different entries: {lines:?}");
+        let lines: BTreeSet<Vec<Bytes>> = self
+            .nodes
+            .values()
+            .map(|node| node.journal.lines())
+            .collect();
+        assert_eq!(
+            lines.len(),
+            1,
+            "replicas applied different entries: {lines:?}"
+        );
         lines.into_iter().next().expect("one")
     }
 
@@ -158,10 +208,16 @@ impl Cluster {
         let once: BTreeSet<&Bytes> = lines.iter().collect();
         assert_eq!(once.len(), lines.len(), "an entry was applied twice");
         for number in acknowledged {
-            assert!(once.contains(&line(*number)), "{number} was acknowledged and is lost");
+            assert!(
+                once.contains(&line(*number)),
+                "{number} was acknowledged and is lost"
+            );
         }
         for number in refused {
-            assert!(!once.contains(&line(*number)), "{number} was refused and is there");
+            assert!(
+                !once.contains(&line(*number)),
+                "{number} was refused and is there"
+            );
         }
     }
 }

@@ -49,14 +49,20 @@ struct Disk {
 impl Disk {
     fn next_after(&self, lsn: u64) -> Seq {
         let last = self.records.range(..=lsn).next_back();
-        let behind = |(record, first): &(LogRecord, Seq)| Seq(first.0 + u64::from(record.kind == EntryKind::Append));
+        let behind = |(record, first): &(LogRecord, Seq)| {
+            Seq(first.0 + u64::from(record.kind == EntryKind::Append))
+        };
         last.map_or(self.first.unwrap_or(Seq::FIRST), |(_, last)| behind(last))
     }
 
     fn append(&mut self, records: Vec<LogRecord>) -> io::Result<()> {
         for record in records {
             let last = self.records.last_key_value().map(|(lsn, _)| *lsn);
-            assert!(last.is_none_or(|last| last + 1 == record.lsn.0), "a hole in the log before {}", record.lsn);
+            assert!(
+                last.is_none_or(|last| last + 1 == record.lsn.0),
+                "a hole in the log before {}",
+                record.lsn
+            );
             let next = self.next_after(u64::MAX);
             self.records.insert(record.lsn.0, (record, next));
         }
@@ -72,7 +78,10 @@ impl Disk {
         self.records = self.records.split_off(&(base.lsn.0 + 1));
         self.first = Some(base.next_seq);
         let first = self.records.first_key_value().map(|(_, (_, first))| *first);
-        assert!(first.is_none_or(|first| first == base.next_seq), "numbers behind the snapshot differ");
+        assert!(
+            first.is_none_or(|first| first == base.next_seq),
+            "numbers behind the snapshot differ"
+        );
         self.meta.extend(values);
         Ok(())
     }
@@ -118,7 +127,10 @@ impl Memory {
         let mut inner = self.inner();
         inner.mood = Mood::Honest;
         let held = std::mem::take(&mut inner.held);
-        let results: Vec<_> = held.into_iter().map(|(write, done)| (done, write(&mut inner.disk))).collect();
+        let results: Vec<_> = held
+            .into_iter()
+            .map(|(write, done)| (done, write(&mut inner.disk)))
+            .collect();
         drop(inner);
         results.into_iter().for_each(|(done, result)| done(result));
     }
@@ -132,7 +144,8 @@ impl Memory {
         }
         let held = std::mem::take(&mut inner.held);
         drop(inner);
-        held.into_iter().for_each(|(_, done)| done(Err(io::Error::other("no power"))));
+        held.into_iter()
+            .for_each(|(_, done)| done(Err(io::Error::other("no power"))));
     }
 
     pub(super) fn power_on(&self) {
@@ -141,7 +154,12 @@ impl Memory {
 
     /// Position and number of every entry that is here.
     pub(super) fn numbers(&self) -> Vec<(u64, Seq)> {
-        self.inner().disk.records.iter().map(|(lsn, (_, first))| (*lsn, *first)).collect()
+        self.inner()
+            .disk
+            .records
+            .iter()
+            .map(|(lsn, (_, first))| (*lsn, *first))
+            .collect()
     }
 }
 
@@ -180,7 +198,12 @@ impl ReplicaStore for Memory {
         Ok(self.inner().disk.next_after(lsn.0))
     }
 
-    fn records(&self, from: Lsn, to_exclusive: Lsn, bytes_max: usize) -> io::Result<Vec<LogRecord>> {
+    fn records(
+        &self,
+        from: Lsn,
+        to_exclusive: Lsn,
+        bytes_max: usize,
+    ) -> io::Result<Vec<LogRecord>> {
         let inner = self.inner();
         let range = inner.disk.records.range(from.0..to_exclusive.0.max(from.0));
         let mut bytes = 0;
@@ -196,7 +219,12 @@ impl ReplicaStore for Memory {
     }
 
     fn last(&self) -> io::Result<Option<(Lsn, Term)>> {
-        Ok(self.inner().disk.records.last_key_value().map(|(_, (record, _))| (record.lsn, record.term)))
+        Ok(self
+            .inner()
+            .disk
+            .records
+            .last_key_value()
+            .map(|(_, (record, _))| (record.lsn, record.term)))
     }
 
     fn meta(&self, key: &str) -> io::Result<Option<Bytes>> {
@@ -210,7 +238,12 @@ pub(super) struct Journal(Arc<Mutex<Vec<(u64, Bytes)>>>);
 
 impl Journal {
     pub(super) fn lines(&self) -> Vec<Bytes> {
-        self.0.lock().expect("lock").iter().map(|(_, line)| line.clone()).collect()
+        self.0
+            .lock()
+            .expect("lock")
+            .iter()
+            .map(|(_, line)| line.clone())
+            .collect()
     }
 }
 
@@ -222,13 +255,20 @@ impl StateMachine for Journal {
 
     fn snapshot(&self, at: Lsn) -> io::Result<Bytes> {
         let lines = self.0.lock().expect("lock");
-        let before: Vec<_> = lines.iter().filter(|(lsn, _)| *lsn <= at.0).map(|(lsn, line)| (*lsn, line.to_vec())).collect();
+        let before: Vec<_> = lines
+            .iter()
+            .filter(|(lsn, _)| *lsn <= at.0)
+            .map(|(lsn, line)| (*lsn, line.to_vec()))
+            .collect();
         Ok(types::json(&before))
     }
 
     fn restore(&mut self, snapshot: &[u8]) -> io::Result<()> {
         let lines: Vec<(u64, Vec<u8>)> = serde_json::from_slice(snapshot)?;
-        *self.0.lock().expect("lock") = lines.into_iter().map(|(lsn, line)| (lsn, Bytes::from(line))).collect();
+        *self.0.lock().expect("lock") = lines
+            .into_iter()
+            .map(|(lsn, line)| (lsn, Bytes::from(line)))
+            .collect();
         Ok(())
     }
 }

@@ -41,7 +41,10 @@ struct State {
 impl State {
     /// A number of `0..below`.
     fn roll(&mut self, below: u64) -> u64 {
-        self.dice = self.dice.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        self.dice = self
+            .dice
+            .wrapping_mul(6_364_136_223_846_793_005)
+            .wrapping_add(1_442_695_040_888_963_407);
         (self.dice >> 33) % below.max(1)
     }
 }
@@ -78,7 +81,10 @@ impl Net {
     }
 
     pub(super) fn transport(&self, me: NodeId) -> Arc<dyn Transport> {
-        Arc::new(Endpoint { me, net: self.clone() })
+        Arc::new(Endpoint {
+            me,
+            net: self.clone(),
+        })
     }
 
     /// Whether something gets through, how late, and how often.
@@ -108,8 +114,13 @@ impl Net {
     ) -> Option<Result<Bytes, TransportError>> {
         tokio::time::sleep(delay).await;
         let group = self.state().groups.get(&to).cloned();
-        let Some(group) = group else { return Some(Err(TransportError::Unreachable(format!("no node {to}")))) };
-        let answer = group.receive(kind, body).await.map_err(|error| TransportError::Refused(error.to_string()));
+        let Some(group) = group else {
+            return Some(Err(TransportError::Unreachable(format!("no node {to}"))));
+        };
+        let answer = group
+            .receive(kind, body)
+            .await
+            .map_err(|error| TransportError::Refused(error.to_string()));
         let (delay, _) = self.way(to, from)?;
         tokio::time::sleep(delay).await;
         Some(answer)
@@ -125,8 +136,17 @@ struct Endpoint {
 impl Transport for Endpoint {
     async fn call(&self, to: NodeId, call: Call) -> Result<Bytes, TransportError> {
         self.net.count(&call);
-        let Some((delay, repeated)) = self.net.way(self.me, to) else { return std::future::pending().await };
-        let deliver = |delay| tokio::spawn(self.net.clone().deliver((self.me, to), delay, call.kind, call.body.clone()));
+        let Some((delay, repeated)) = self.net.way(self.me, to) else {
+            return std::future::pending().await;
+        };
+        let deliver = |delay| {
+            tokio::spawn(self.net.clone().deliver(
+                (self.me, to),
+                delay,
+                call.kind,
+                call.body.clone(),
+            ))
+        };
         if repeated {
             drop(deliver(delay * 2));
         }

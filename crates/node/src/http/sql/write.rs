@@ -44,9 +44,14 @@ impl Writer {
             Format::Ndjson => Self::Ndjson,
             Format::Csv => {
                 let empty = RecordBatch::new_empty(schema.clone().into());
-                Self::Csv { has_names: false, names: csv(&empty, true)? }
+                Self::Csv {
+                    has_names: false,
+                    names: csv(&empty, true)?,
+                }
             }
-            Format::Arrow => Self::Arrow(StreamWriter::try_new(Vec::new(), schema).map_err(broken)?),
+            Format::Arrow => {
+                Self::Arrow(StreamWriter::try_new(Vec::new(), schema).map_err(broken)?)
+            }
         })
     }
 
@@ -64,7 +69,11 @@ impl Writer {
             Self::Json { is_first } => array(&lines(batch)?, is_first),
             Self::Ndjson => lines(batch)?,
             Self::Csv { has_names, names } => {
-                let mut text = if std::mem::replace(has_names, true) { Vec::new() } else { std::mem::take(names) };
+                let mut text = if std::mem::replace(has_names, true) {
+                    Vec::new()
+                } else {
+                    std::mem::take(names)
+                };
                 text.extend(csv(batch, false)?);
                 text
             }
@@ -80,8 +89,14 @@ impl Writer {
         Ok(Bytes::from(match self {
             Self::Json { is_first: true } => b"[]\n".to_vec(),
             Self::Json { is_first: false } => b"\n]\n".to_vec(),
-            Self::Ndjson | Self::Csv { has_names: true, .. } => Vec::new(),
-            Self::Csv { has_names: false, names } => std::mem::take(names),
+            Self::Ndjson
+            | Self::Csv {
+                has_names: true, ..
+            } => Vec::new(),
+            Self::Csv {
+                has_names: false,
+                names,
+            } => std::mem::take(names),
             Self::Arrow(writer) => {
                 writer.finish().map_err(broken)?;
                 std::mem::take(writer.get_mut())
@@ -92,7 +107,9 @@ impl Writer {
 
 fn csv(batch: &RecordBatch, with_names: bool) -> Result<Vec<u8>, QueryError> {
     let mut text = Vec::new();
-    let mut writer = arrow::csv::WriterBuilder::new().with_header(with_names).build(&mut text);
+    let mut writer = arrow::csv::WriterBuilder::new()
+        .with_header(with_names)
+        .build(&mut text);
     writer.write(batch).map_err(broken)?;
     drop(writer);
     Ok(text)
@@ -100,15 +117,25 @@ fn csv(batch: &RecordBatch, with_names: bool) -> Result<Vec<u8>, QueryError> {
 
 fn lines(batch: &RecordBatch) -> Result<Vec<u8>, QueryError> {
     let mut writer = arrow::json::LineDelimitedWriter::new(Vec::new());
-    writer.write(batch).and_then(|()| writer.finish()).map_err(broken)?;
+    writer
+        .write(batch)
+        .and_then(|()| writer.finish())
+        .map_err(broken)?;
     Ok(writer.into_inner())
 }
 
 /// Lines as elements of an array that was begun or is begun here.
 fn array(lines: &[u8], is_first: &mut bool) -> Vec<u8> {
     let mut text = Vec::with_capacity(lines.len() + 64);
-    for line in lines.split(|byte| *byte == b'\n').filter(|line| !line.is_empty()) {
-        text.extend_from_slice(if std::mem::replace(is_first, false) { b"[\n" } else { b",\n" });
+    for line in lines
+        .split(|byte| *byte == b'\n')
+        .filter(|line| !line.is_empty())
+    {
+        text.extend_from_slice(if std::mem::replace(is_first, false) {
+            b"[\n"
+        } else {
+            b",\n"
+        });
         text.extend_from_slice(line);
     }
     text

@@ -76,29 +76,65 @@ impl Command {
 
 impl Subscribe {
     /// The live query that it asks for, if it does, else events.
-    pub(super) fn into_request(mut self) -> Result<Either<LiveAsked, proto::SubscribeRequest>, Refusal> {
-        let spans = (span("every", self.every.take())?, span("lateness", self.lateness.take())?);
-        let lonely = [("every", spans.0), ("lateness", spans.1)].into_iter().find(|(_, span)| span.is_some());
+    pub(super) fn into_request(
+        mut self,
+    ) -> Result<Either<LiveAsked, proto::SubscribeRequest>, Refusal> {
+        let spans = (
+            span("every", self.every.take())?,
+            span("lateness", self.lateness.take())?,
+        );
+        let lonely = [("every", spans.0), ("lateness", spans.1)]
+            .into_iter()
+            .find(|(_, span)| span.is_some());
         match (self.sql.take(), lonely) {
-            (None, Some((name, _))) => Err(Refusal::Invalid(format!("{name}: is of a live query, sql is missing"))),
+            (None, Some((name, _))) => Err(Refusal::Invalid(format!(
+                "{name}: is of a live query, sql is missing"
+            ))),
             (None, None) => Ok(Either::Right(self.events()?)),
             (Some(sql), _) => {
-                let (every, lateness) = (spans.0.unwrap_or(EVERY_DEFAULT), spans.1.unwrap_or(LATENESS_DEFAULT));
-                Ok(Either::Left(LiveAsked { sql, every, lateness, request: self.events()? }))
+                let (every, lateness) = (
+                    spans.0.unwrap_or(EVERY_DEFAULT),
+                    spans.1.unwrap_or(LATENESS_DEFAULT),
+                );
+                Ok(Either::Left(LiveAsked {
+                    sql,
+                    every,
+                    lateness,
+                    request: self.events()?,
+                }))
             }
         }
     }
 
     fn events(self) -> Result<proto::SubscribeRequest, Refusal> {
-        let Predicates { event_types, service_names, trace_ids, session_ids, condition: where_sql } = self.filter;
+        let Predicates {
+            event_types,
+            service_names,
+            trace_ids,
+            session_ids,
+            condition: where_sql,
+        } = self.filter;
         let on_lag = match self.on_lag {
             Lag::CatchUp => proto::OnLag::CatchUp,
             Lag::Drop => proto::OnLag::Drop,
         };
-        let from = if self.from.is_empty() { "now" } else { &self.from };
-        let start: Start = from.parse().map_err(|error| Refusal::Invalid(format!("from: {error}")))?;
+        let from = if self.from.is_empty() {
+            "now"
+        } else {
+            &self.from
+        };
+        let start: Start = from
+            .parse()
+            .map_err(|error| Refusal::Invalid(format!("from: {error}")))?;
         Ok(proto::SubscribeRequest {
-            filter: Some(proto::Filter { topics: self.topics, event_types, service_names, trace_ids, session_ids, where_sql }),
+            filter: Some(proto::Filter {
+                topics: self.topics,
+                event_types,
+                service_names,
+                trace_ids,
+                session_ids,
+                where_sql,
+            }),
             start: Some(start.into()),
             on_lag: on_lag.into(),
         })
@@ -133,7 +169,11 @@ impl Query {
             "from" => asked.from = value,
             "on_lag" if value == "catch_up" => asked.on_lag = Lag::CatchUp,
             "on_lag" if value == "drop" => asked.on_lag = Lag::Drop,
-            "on_lag" => return Err(Refusal::Invalid("on_lag: must be catch_up or drop".to_owned())),
+            "on_lag" => {
+                return Err(Refusal::Invalid(
+                    "on_lag: must be catch_up or drop".to_owned(),
+                ));
+            }
             "tenant" => self.tenant = Some(value),
             "sql" => asked.sql = Some(value),
             "every" => asked.every = Some(value),
@@ -155,5 +195,7 @@ impl Query {
 
 fn span(field: &str, text: Option<String>) -> Result<Option<Duration>, Refusal> {
     let parse = |text: String| humantime::parse_duration(&text);
-    text.map(parse).transpose().map_err(|error| Refusal::Invalid(format!("{field}: {error}, for example 5s or 500ms")))
+    text.map(parse)
+        .transpose()
+        .map_err(|error| Refusal::Invalid(format!("{field}: {error}, for example 5s or 500ms")))
 }

@@ -31,7 +31,10 @@ pub(super) async fn open(
     match asked {
         Either::Right(request) => {
             let stream = streams.open(tenant, request).await?;
-            Ok(stream.messages(streams.drain.clone()).map_ok(Said::Events).boxed())
+            Ok(stream
+                .messages(streams.drain.clone())
+                .map_ok(Said::Events)
+                .boxed())
         }
         Either::Left(asked) => {
             let mut live = streams.live(tenant, asked).await?;
@@ -74,14 +77,23 @@ impl Said {
             quote(id, &mut name);
             name.push(',');
         }
-        Ok(format!("{{\"type\":\"{word}\",{name}{said}\"token\":\"{token}\"}}"))
+        Ok(format!(
+            "{{\"type\":\"{word}\",{name}{said}\"token\":\"{token}\"}}"
+        ))
     }
 }
 
-fn rows(LiveTold { rows, late, lost, .. }: &LiveTold) -> Result<String, Refusal> {
+fn rows(
+    LiveTold {
+        rows, late, lost, ..
+    }: &LiveTold,
+) -> Result<String, Refusal> {
     let internal = |error: ArrowError| Refusal::Internal(error.to_string());
     let mut array = ArrayWriter::new(Vec::new());
-    rows.iter().try_for_each(|window| array.write(window)).and_then(|()| array.finish()).map_err(internal)?;
+    rows.iter()
+        .try_for_each(|window| array.write(window))
+        .and_then(|()| array.finish())
+        .map_err(internal)?;
     let array = String::from_utf8_lossy(&array.into_inner()).into_owned();
     let array = if array.is_empty() { "[]" } else { &array };
     Ok(format!("\"rows\":{array},\"late\":{late},\"lost\":{lost},"))

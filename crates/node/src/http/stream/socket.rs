@@ -29,7 +29,12 @@ impl From<axum::Error> for Closed {
 
 pub(super) async fn run(socket: WebSocket, streams: Streams, tenant: TenantId) {
     let session = Session::new(streams.seats.limits().window_bytes);
-    let mut connection = Connection { socket, streams, tenant, session };
+    let mut connection = Connection {
+        socket,
+        streams,
+        tenant,
+        session,
+    };
     // It ends when the client likes: there is nobody to tell.
     drop(connection.serve().await);
 }
@@ -58,7 +63,9 @@ impl Connection {
             Ok(Command::Ping) => self.say(&json!({ "type": "pong" })).await,
             Ok(Command::Ack { token }) => {
                 // One that is none acknowledges nothing.
-                token_of(&token).into_iter().for_each(|token| self.session.acknowledged(&token));
+                token_of(&token)
+                    .into_iter()
+                    .for_each(|token| self.session.acknowledged(&token));
                 Ok(())
             }
             Ok(Command::Unsubscribe { id }) => match self.session.unsubscribe(&id) {
@@ -76,8 +83,13 @@ impl Connection {
     /// Events, or rows of a live query.
     async fn subscribe(&mut self, mut asked: Subscribe) -> Result<(), (Option<String>, Refusal)> {
         let (id, acks) = (asked.id.take(), asked.acks);
-        let request = asked.into_request().map_err(|refusal| (id.clone(), refusal))?;
-        let id = self.session.admit(id).map_err(|(id, refusal)| (Some(id), refusal))?;
+        let request = asked
+            .into_request()
+            .map_err(|refusal| (id.clone(), refusal))?;
+        let id = self
+            .session
+            .admit(id)
+            .map_err(|(id, refusal)| (Some(id), refusal))?;
         match said::open(&self.streams, self.tenant.clone(), request).await {
             Ok(told) => {
                 self.session.open(id, acks, told);
@@ -101,14 +113,24 @@ impl Connection {
 
     /// Each subscription resumes from its token, on another node.
     async fn shut_down(&mut self) -> Result<(), Closed> {
-        let tokens: BTreeMap<_, _> = self.session.tokens().iter().map(|(id, token)| (id, token_text(token))).collect();
-        self.say(&json!({ "type": "shutdown", "tokens": tokens })).await?;
-        let frame = CloseFrame { code: close_code::AWAY, reason: "the node is draining".into() };
+        let tokens: BTreeMap<_, _> = self
+            .session
+            .tokens()
+            .iter()
+            .map(|(id, token)| (id, token_text(token)))
+            .collect();
+        self.say(&json!({ "type": "shutdown", "tokens": tokens }))
+            .await?;
+        let frame = CloseFrame {
+            code: close_code::AWAY,
+            reason: "the node is draining".into(),
+        };
         Ok(self.socket.send(Frame::Close(Some(frame))).await?)
     }
 
     async fn refuse(&mut self, id: Option<&str>, refusal: &Refusal) -> Result<(), Closed> {
-        let mut error = json!({ "type": "error", "code": refusal.word(), "message": refusal.to_string() });
+        let mut error =
+            json!({ "type": "error", "code": refusal.word(), "message": refusal.to_string() });
         if let Some(id) = id {
             error["id"] = id.into();
         }
@@ -119,6 +141,9 @@ impl Connection {
     }
 
     async fn say(&mut self, what: &Value) -> Result<(), Closed> {
-        Ok(self.socket.send(Frame::Text(what.to_string().into())).await?)
+        Ok(self
+            .socket
+            .send(Frame::Text(what.to_string().into()))
+            .await?)
     }
 }

@@ -26,15 +26,25 @@ impl Streams {
     /// Starts a live query, or goes on with one.
     pub(crate) async fn live(&self, tenant: TenantId, asked: LiveAsked) -> Result<Live, Refusal> {
         let query_hash = asked.hash(&tenant);
-        let LiveAsked { sql, every, lateness, mut request } = asked;
+        let LiveAsked {
+            sql,
+            every,
+            lateness,
+            mut request,
+        } = asked;
         within("every", every, EVERY_MIN, EVERY_MAX)?;
         within("lateness", lateness, Duration::ZERO, LATENESS_MAX)?;
         let query = LiveQuery::compile(&sql).await?;
-        let mut resumed = LivePlace { closed_us: i64::MIN, ..LivePlace::default() };
+        let mut resumed = LivePlace {
+            closed_us: i64::MIN,
+            ..LivePlace::default()
+        };
         if let Some(Start::ResumeToken(token)) = &request.start {
             resumed = self.tokens.read_live(token, query_hash)?;
             self.caught_up(&resumed).await?;
-            request.start = Some(Start::ResumeToken(self.token_of_events(&tenant, &request, &resumed).into()));
+            request.start = Some(Start::ResumeToken(
+                self.token_of_events(&tenant, &request, &resumed).into(),
+            ));
         }
         let mut stream = self.open(tenant, request).await?;
         // Its limit is for events that go out.
@@ -42,11 +52,18 @@ impl Streams {
         let behind = stream.behind(&self.node);
         let mut ticks = interval(TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let cursors = stream.cursors.iter().map(|cursor| (cursor.shard, cursor.next));
+        let cursors = stream
+            .cursors
+            .iter()
+            .map(|cursor| (cursor.shard, cursor.next));
         let places = Places::new(micros(every), cursors, &resumed);
         Ok(Live {
-            time: EventTime { newest: BTreeMap::new(), behind: behind.iter().map(|cursor| cursor.shard).collect() },
-            windows: Windows::new(query, micros(every), LiveLimits::default()).resumed(resumed.closed_us, resumed.late),
+            time: EventTime {
+                newest: BTreeMap::new(),
+                behind: behind.iter().map(|cursor| cursor.shard).collect(),
+            },
+            windows: Windows::new(query, micros(every), LiveLimits::default())
+                .resumed(resumed.closed_us, resumed.late),
             every,
             lateness_us: micros(lateness),
             ticks,
@@ -63,8 +80,20 @@ impl Streams {
     }
 
     /// Where the events of the open windows begin.
-    fn token_of_events(&self, tenant: &TenantId, request: &proto::SubscribeRequest, place: &LivePlace) -> Vec<u8> {
-        let cursors: Vec<_> = place.shards.iter().map(|place| Cursor { shard: place.shard, next: place.from }).collect();
+    fn token_of_events(
+        &self,
+        tenant: &TenantId,
+        request: &proto::SubscribeRequest,
+        place: &LivePlace,
+    ) -> Vec<u8> {
+        let cursors: Vec<_> = place
+            .shards
+            .iter()
+            .map(|place| Cursor {
+                shard: place.shard,
+                next: place.from,
+            })
+            .collect();
         let filter = request.filter.clone().unwrap_or_default();
         self.tokens.write(&cursors, hash(tenant, &filter))
     }
@@ -72,11 +101,15 @@ impl Streams {
     /// Waits until this node has seen what the node had that gave the token: what is read again ends there.
     async fn caught_up(&self, place: &LivePlace) -> Result<(), Refusal> {
         for ShardPlace { shard, read, .. } in &place.shards {
-            let Some(handle) = self.node.shards().get(usize::from(shard.0)) else { continue };
+            let Some(handle) = self.node.shards().get(usize::from(shard.0)) else {
+                continue;
+            };
             let mut positions = handle.watch();
             let seen = timeout(CATCH_UP, positions.wait_for(|now| now.tail() >= *read)).await;
             if !seen.is_ok_and(|seen| seen.is_ok()) {
-                return Err(Refusal::Unavailable(format!("resume_token: shard {shard} has not come to {read} on this node yet")));
+                return Err(Refusal::Unavailable(format!(
+                    "resume_token: shard {shard} has not come to {read} on this node yet"
+                )));
             }
         }
         Ok(())
@@ -102,5 +135,10 @@ fn within(field: &str, asked: Duration, min: Duration, max: Duration) -> Result<
     if (min..=max).contains(&asked) {
         return Ok(());
     }
-    Err(Refusal::Invalid(format!("{field} is {} ms, must be {} to {} ms", asked.as_millis(), min.as_millis(), max.as_millis())))
+    Err(Refusal::Invalid(format!(
+        "{field} is {} ms, must be {} to {} ms",
+        asked.as_millis(),
+        min.as_millis(),
+        max.as_millis()
+    )))
 }

@@ -17,7 +17,10 @@ pub(super) struct Ends {
 
 impl Ends {
     pub(super) fn of(range: &Range, now_us: i64) -> Self {
-        Self { from_us: range.from_us, to_us: range.to_us.or(range.is_until_now.then_some(now_us)) }
+        Self {
+            from_us: range.from_us,
+            to_us: range.to_us.or(range.is_until_now.then_some(now_us)),
+        }
     }
 }
 
@@ -31,7 +34,9 @@ pub(super) fn filled(
     let seen = || points.iter().filter_map(|point| point.bucket);
     let first = seen().chain(ends.from_us).min().map(|at| grain.index(at));
     let last = seen().chain(ends.to_us).max().map(|at| grain.index(at));
-    let Some((first, last)) = first.zip(last) else { return Ok(points) };
+    let Some((first, last)) = first.zip(last) else {
+        return Ok(points);
+    };
     let mut groups: Vec<Option<String>> = points.iter().map(|point| point.group.clone()).collect();
     groups.dedup();
     if groups.is_empty() && !is_split {
@@ -45,11 +50,20 @@ pub(super) fn filled(
             format!("{wanted} values in the answer, limit {POINTS_MAX}: ask for longer buckets"),
         ));
     }
-    let known: HashMap<_, _> = points.iter().map(|point| ((&point.group, point.bucket), point.value)).collect();
+    let known: HashMap<_, _> = points
+        .iter()
+        .map(|point| ((&point.group, point.bucket), point.value))
+        .collect();
     let point = |group: &Option<String>, index: i64| {
         let bucket = Some(grain.start(index));
-        Point { group: group.clone(), bucket, value: known.get(&(group, bucket)).copied().unwrap_or(empty) }
+        Point {
+            group: group.clone(),
+            bucket,
+            value: known.get(&(group, bucket)).copied().unwrap_or(empty),
+        }
     };
-    let all = groups.iter().flat_map(|group| (first..=last).map(move |index| (group, index)));
+    let all = groups
+        .iter()
+        .flat_map(|group| (first..=last).map(move |index| (group, index)));
     Ok(all.map(|(group, index)| point(group, index)).collect())
 }

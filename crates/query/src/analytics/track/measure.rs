@@ -32,22 +32,38 @@ impl Measure {
     pub(super) fn of(request: &proto::TrackRequest) -> Result<Self, QueryError> {
         let word = request.aggregate.as_str();
         let field = || match request.field.as_str() {
-            "" => Err(QueryError::invalid("field", format!("is missing: {word} wants one"))),
+            "" => Err(QueryError::invalid(
+                "field",
+                format!("is missing: {word} wants one"),
+            )),
             field => Field::of("field", field),
         };
         let measure = match word {
             "" | "count" if request.field.is_empty() => Self::Count,
-            "" | "count" => return Err(QueryError::invalid("field", "is for aggregates other than count")),
+            "" | "count" => {
+                return Err(QueryError::invalid(
+                    "field",
+                    "is for aggregates other than count",
+                ));
+            }
             "sum" => Self::Sum(field()?),
             "avg" => Self::Avg(field()?),
             "min" => Self::Min(field()?),
             "max" => Self::Max(field()?),
             "count_distinct" => Self::CountDistinct(field()?),
             "percentile" => Self::Percentile(field()?, request.q),
-            _ => return Err(QueryError::invalid("aggregate", format!("{word:?} is none of {WORDS}"))),
+            _ => {
+                return Err(QueryError::invalid(
+                    "aggregate",
+                    format!("{word:?} is none of {WORDS}"),
+                ));
+            }
         };
         if !(0.0..=1.0).contains(&request.q) {
-            return Err(QueryError::invalid("q", format!("{} is not between 0 and 1", request.q)));
+            return Err(QueryError::invalid(
+                "q",
+                format!("{} is not between 0 and 1", request.q),
+            ));
         }
         if request.q != 0.0 && !matches!(measure, Self::Percentile(..)) {
             return Err(QueryError::invalid("q", "is for percentile alone"));
@@ -62,7 +78,10 @@ impl Measure {
             Self::Sum(field) => vec![EXACT_SUM.call(vec![number(field)?]).alias(VALUE)],
             Self::Avg(field) => {
                 let value = number(field)?;
-                vec![EXACT_SUM.call(vec![value.clone()]).alias(VALUE), count(value).alias(NUMBERS)]
+                vec![
+                    EXACT_SUM.call(vec![value.clone()]).alias(VALUE),
+                    count(value).alias(NUMBERS),
+                ]
             }
             Self::Min(field) => vec![min(number(field)?).alias(VALUE)],
             Self::Max(field) => vec![max(number(field)?).alias(VALUE)],
@@ -84,17 +103,28 @@ impl Measure {
             Self::Count => counts(&column(rows, crate::analytics::source::EVENTS)?),
             Self::CountDistinct(_) => counts(&column(rows, VALUE)?),
             Self::Avg(_) => {
-                let (sums, counts) = (doubles(&column(rows, VALUE)?), counts(&column(rows, NUMBERS)?));
-                sums.into_iter().zip(counts).map(|(sum, count)| Some(sum? / count?)).collect()
+                let (sums, counts) = (
+                    doubles(&column(rows, VALUE)?),
+                    counts(&column(rows, NUMBERS)?),
+                );
+                sums.into_iter()
+                    .zip(counts)
+                    .map(|(sum, count)| Some(sum? / count?))
+                    .collect()
             }
-            Self::Sum(_) => doubles(&column(rows, VALUE)?).into_iter().map(|sum| sum.or(Some(0.0))).collect(),
+            Self::Sum(_) => doubles(&column(rows, VALUE)?)
+                .into_iter()
+                .map(|sum| sum.or(Some(0.0)))
+                .collect(),
             Self::Min(_) | Self::Max(_) | Self::Percentile(..) => doubles(&column(rows, VALUE)?),
         })
     }
 }
 
 fn column(rows: &RecordBatch, name: &str) -> Result<ArrayRef, QueryError> {
-    rows.column_by_name(name).cloned().ok_or_else(|| QueryError::Internal(format!("column {name} is missing")))
+    rows.column_by_name(name)
+        .cloned()
+        .ok_or_else(|| QueryError::Internal(format!("column {name} is missing")))
 }
 
 fn doubles(values: &ArrayRef) -> Vec<Option<f64>> {
@@ -102,5 +132,9 @@ fn doubles(values: &ArrayRef) -> Vec<Option<f64>> {
 }
 
 fn counts(values: &ArrayRef) -> Vec<Option<f64>> {
-    values.as_primitive::<Int64Type>().iter().map(|count| count.map(|count| count as f64)).collect()
+    values
+        .as_primitive::<Int64Type>()
+        .iter()
+        .map(|count| count.map(|count| count as f64))
+        .collect()
 }

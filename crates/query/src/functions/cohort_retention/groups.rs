@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use arrow::array::{
-    Array, ArrayRef, AsArray, BooleanArray, BooleanBuilder, Int64Array, ListArray, StructArray, TimestampMicrosecondArray,
+    Array, ArrayRef, AsArray, BooleanArray, BooleanBuilder, Int64Array, ListArray, StructArray,
+    TimestampMicrosecondArray,
 };
 use arrow::buffer::{NullBuffer, OffsetBuffer};
 use arrow::datatypes::{DataType, Field, Int64Type, TimestampMicrosecondType};
@@ -27,7 +28,13 @@ pub(super) struct CohortGroups {
 
 impl CohortGroups {
     pub(super) fn new(rule: CohortRule, first: usize) -> Self {
-        Self { rule, first, anchors: Vec::new(), activity: Arena::new(), newest: Vec::new() }
+        Self {
+            rule,
+            first,
+            anchors: Vec::new(),
+            activity: Arena::new(),
+            newest: Vec::new(),
+        }
     }
 
     fn grow(&mut self, total: usize) {
@@ -43,19 +50,36 @@ impl CohortGroups {
     }
 
     fn active(&mut self, group: usize, value: i64) -> Result<()> {
-        if self.newest[group].replace(value) == Some(value) { Ok(()) } else { self.activity.push(group, value) }
+        if self.newest[group].replace(value) == Some(value) {
+            Ok(())
+        } else {
+            self.activity.push(group, value)
+        }
     }
 
     /// Which period of an actor a value lies in.
     fn period(&self, anchor_us: i64, value: i64) -> Option<usize> {
-        let CohortRule { grain, periods, is_rolling } = self.rule;
-        let period = if is_rolling { (value - anchor_us).div_euclid(grain.rolling_us()) } else { value - grain.index(anchor_us) };
-        usize::try_from(period).ok().filter(|period| *period < periods)
+        let CohortRule {
+            grain,
+            periods,
+            is_rolling,
+        } = self.rule;
+        let period = if is_rolling {
+            (value - anchor_us).div_euclid(grain.rolling_us())
+        } else {
+            value - grain.index(anchor_us)
+        };
+        usize::try_from(period)
+            .ok()
+            .filter(|period| *period < periods)
     }
 
     fn take(&mut self, emit: EmitTo) -> (Vec<Option<i64>>, Grouped<i64>) {
         drop(emit.take_needed(&mut self.newest));
-        (emit.take_needed(&mut self.anchors), self.activity.take(emit))
+        (
+            emit.take_needed(&mut self.anchors),
+            self.activity.take(emit),
+        )
     }
 }
 
@@ -64,10 +88,19 @@ fn is_true(values: &BooleanArray, row: usize) -> bool {
 }
 
 impl GroupsAccumulator for CohortGroups {
-    fn update_batch(&mut self, values: &[ArrayRef], groups: &[usize], filter: Option<&BooleanArray>, total: usize) -> Result<()> {
+    fn update_batch(
+        &mut self,
+        values: &[ArrayRef],
+        groups: &[usize],
+        filter: Option<&BooleanArray>,
+        total: usize,
+    ) -> Result<()> {
         self.grow(total);
         let times = values[self.first].as_primitive::<TimestampMicrosecondType>();
-        let (anchors, activity) = (values[self.first + 1].as_boolean(), values[self.first + 2].as_boolean());
+        let (anchors, activity) = (
+            values[self.first + 1].as_boolean(),
+            values[self.first + 2].as_boolean(),
+        );
         for (row, group) in groups.iter().enumerate() {
             if times.is_null(row) || filter.is_some_and(|filter| !is_true(filter, row)) {
                 continue;
@@ -77,17 +110,32 @@ impl GroupsAccumulator for CohortGroups {
                 self.anchor(*group, at_us);
             }
             if is_true(activity, row) {
-                let value = if self.rule.is_rolling { at_us } else { self.rule.grain.index(at_us) };
+                let value = if self.rule.is_rolling {
+                    at_us
+                } else {
+                    self.rule.grain.index(at_us)
+                };
                 self.active(*group, value)?;
             }
         }
         Ok(())
     }
 
-    fn merge_batch(&mut self, values: &[ArrayRef], groups: &[usize], _: Option<&BooleanArray>, total: usize) -> Result<()> {
+    fn merge_batch(
+        &mut self,
+        values: &[ArrayRef],
+        groups: &[usize],
+        _: Option<&BooleanArray>,
+        total: usize,
+    ) -> Result<()> {
         self.grow(total);
-        let [anchors, activity] = values else { return Ok(()) };
-        let (anchors, activity) = (anchors.as_primitive::<Int64Type>(), activity.as_list::<i32>());
+        let [anchors, activity] = values else {
+            return Ok(());
+        };
+        let (anchors, activity) = (
+            anchors.as_primitive::<Int64Type>(),
+            activity.as_list::<i32>(),
+        );
         for (row, group) in groups.iter().enumerate() {
             if anchors.is_valid(row) {
                 self.anchor(*group, anchors.value(row));
@@ -105,12 +153,16 @@ impl GroupsAccumulator for CohortGroups {
         let mut periods = vec![false; self.rule.periods];
         for (anchor, values) in anchors.iter().zip(grouped.groups()) {
             periods.fill(false);
-            let found = values.iter().filter_map(|index| self.period((*anchor)?, grouped.rows[*index as usize]));
+            let found = values
+                .iter()
+                .filter_map(|index| self.period((*anchor)?, grouped.rows[*index as usize]));
             found.for_each(|period| periods[period] = true);
             active.append_slice(&periods);
         }
         let grain = self.rule.grain;
-        let cohorts = anchors.iter().map(|anchor| anchor.map(|at| grain.start(grain.index(at))));
+        let cohorts = anchors
+            .iter()
+            .map(|anchor| anchor.map(|at| grain.start(grain.index(at))));
         let cohorts: TimestampMicrosecondArray = cohorts.collect();
         let known = NullBuffer::from_iter(anchors.iter().map(Option::is_some));
         let offsets = OffsetBuffer::from_repeated_length(self.rule.periods, anchors.len());
@@ -128,11 +180,23 @@ impl GroupsAccumulator for CohortGroups {
         let (anchors, grouped) = self.take(emit);
         let values = Int64Array::from_iter_values(grouped.column(|value| *value));
         let field = Arc::new(Field::new_list_field(DataType::Int64, true));
-        let activity = ListArray::new(field, OffsetBuffer::from_lengths(grouped.lengths()), Arc::new(values), None);
-        Ok(vec![Arc::new(Int64Array::from(anchors)), Arc::new(activity)])
+        let activity = ListArray::new(
+            field,
+            OffsetBuffer::from_lengths(grouped.lengths()),
+            Arc::new(values),
+            None,
+        );
+        Ok(vec![
+            Arc::new(Int64Array::from(anchors)),
+            Arc::new(activity),
+        ])
     }
 
-    fn convert_to_state(&self, values: &[ArrayRef], filter: Option<&BooleanArray>) -> Result<Vec<ArrayRef>> {
+    fn convert_to_state(
+        &self,
+        values: &[ArrayRef],
+        filter: Option<&BooleanArray>,
+    ) -> Result<Vec<ArrayRef>> {
         let rows = values[self.first].len();
         let mut alone = Self::new(self.rule, self.first);
         alone.update_batch(values, &(0..rows).collect::<Vec<_>>(), filter, rows)?;

@@ -7,11 +7,18 @@ use watershed_schema::proto::Event;
 use super::payload::{Data, id_of, key_values};
 
 pub(super) fn record(event: &Event, data: &Data) -> Result<LogRecord, String> {
-    let text = || event.log_message.clone().map(|text| AnyValue { value: Some(Value::StringValue(text)) });
+    let text = || {
+        event.log_message.clone().map(|text| AnyValue {
+            value: Some(Value::StringValue(text)),
+        })
+    };
     Ok(LogRecord {
         time_unix_nano: data.nanos("time_unix_nano"),
         observed_time_unix_nano: data.nanos("observed_time_unix_nano"),
-        severity_number: event.log_level_num.and_then(|number| i32::try_from(number).ok()).unwrap_or_default(),
+        severity_number: event
+            .log_level_num
+            .and_then(|number| i32::try_from(number).ok())
+            .unwrap_or_default(),
         severity_text: data.text("severity_text"),
         body: data.any("body").cloned().or_else(text),
         attributes: key_values(event.attributes.as_ref())?,

@@ -12,7 +12,8 @@ pub(super) fn key_values(payload: Option<&Payload>) -> Result<Vec<KeyValue>, Str
     match payload.and_then(|payload| payload.form.as_ref()) {
         None => Ok(Vec::new()),
         Some(Form::Otlp(list)) => {
-            let list = KeyValueList::decode(list.encode_to_vec().as_slice()).map_err(|error| error.to_string())?;
+            let list = KeyValueList::decode(list.encode_to_vec().as_slice())
+                .map_err(|error| error.to_string())?;
             Ok(list.values)
         }
         Some(Form::Json(_)) => Err("a payload is JSON: it did not come over OTLP".to_owned()),
@@ -56,7 +57,9 @@ impl Data {
 
     /// A number that was a `u32` or an enum.
     pub(super) fn small<T: TryFrom<i64> + Default>(&self, key: &str) -> T {
-        self.int(key).and_then(|number| T::try_from(number).ok()).unwrap_or_default()
+        self.int(key)
+            .and_then(|number| T::try_from(number).ok())
+            .unwrap_or_default()
     }
 
     pub(super) fn id(&self, key: &str) -> Result<Vec<u8>, String> {
@@ -71,7 +74,9 @@ impl Data {
     }
 
     pub(super) fn objects(&self, key: &str) -> Vec<Self> {
-        let Some(Value::ArrayValue(list)) = self.get(key) else { return Vec::new() };
+        let Some(Value::ArrayValue(list)) = self.get(key) else {
+            return Vec::new();
+        };
         let object = |value: &AnyValue| match &value.value {
             Some(Value::KvlistValue(list)) => Self(list.values.clone()),
             _ => Self::default(),
@@ -86,8 +91,13 @@ pub(super) fn id_of(text: Option<&String>) -> Result<Vec<u8>, String> {
 }
 
 fn unhex(text: &str) -> Result<Vec<u8>, String> {
-    let pairs = (0..text.len()).step_by(2).map(|at| text.get(at..at + 2).and_then(|pair| u8::from_str_radix(pair, 16).ok()));
-    pairs.collect::<Option<_>>().ok_or_else(|| format!("`{text}` is no id"))
+    let pairs = (0..text.len()).step_by(2).map(|at| {
+        text.get(at..at + 2)
+            .and_then(|pair| u8::from_str_radix(pair, 16).ok())
+    });
+    pairs
+        .collect::<Option<_>>()
+        .ok_or_else(|| format!("`{text}` is no id"))
 }
 
 /// Resource and scope of a group of records.
@@ -103,11 +113,18 @@ impl Context {
     pub(super) fn of(event: &Event) -> Result<Self, String> {
         let context = Data(key_values(event.context.as_ref())?);
         let scope = context.object("scope");
-        let entity = |entry: &KeyValue| match entry.value.as_ref().and_then(|value| value.value.as_ref()) {
-            Some(Value::BytesValue(bytes)) => EntityRef::decode(bytes.as_slice()).map_err(|error| error.to_string()),
-            _ => Err("resource_entity_refs: bytes are wanted".to_owned()),
-        };
-        let entities = context.0.iter().filter(|entry| entry.key == "resource_entity_refs").map(entity);
+        let entity =
+            |entry: &KeyValue| match entry.value.as_ref().and_then(|value| value.value.as_ref()) {
+                Some(Value::BytesValue(bytes)) => {
+                    EntityRef::decode(bytes.as_slice()).map_err(|error| error.to_string())
+                }
+                _ => Err("resource_entity_refs: bytes are wanted".to_owned()),
+            };
+        let entities = context
+            .0
+            .iter()
+            .filter(|entry| entry.key == "resource_entity_refs")
+            .map(entity);
         let resource = Resource {
             attributes: context.object("resource").0,
             dropped_attributes_count: context.small("resource_dropped_attributes_count"),

@@ -8,9 +8,10 @@ use super::payload::{Data, id_of, key_values};
 
 pub(super) fn span(event: &Event, data: &Data) -> Result<Span, String> {
     let start = event.timestamp_ns.unwrap_or_default().cast_unsigned();
-    let status = event
-        .status_code
-        .map(|code| Status { code: i32::try_from(code).unwrap_or_default(), message: data.text("status_message") });
+    let status = event.status_code.map(|code| Status {
+        code: i32::try_from(code).unwrap_or_default(),
+        message: data.text("status_message"),
+    });
     Ok(Span {
         trace_id: id_of(event.trace_id.as_ref())?,
         span_id: id_of(event.span_id.as_ref())?,
@@ -25,7 +26,11 @@ pub(super) fn span(event: &Event, data: &Data) -> Result<Span, String> {
         dropped_attributes_count: data.small("dropped_attributes_count"),
         events: data.objects("events").iter().map(span_event).collect(),
         dropped_events_count: data.small("dropped_events_count"),
-        links: data.objects("links").iter().map(link).collect::<Result<_, _>>()?,
+        links: data
+            .objects("links")
+            .iter()
+            .map(link)
+            .collect::<Result<_, _>>()?,
         dropped_links_count: data.small("dropped_links_count"),
         status,
     })
@@ -33,8 +38,14 @@ pub(super) fn span(event: &Event, data: &Data) -> Result<Span, String> {
 
 /// Start and duration give the end exactly, as long as the duration is below 104 days (2^53 ns).
 fn end(event: &Event, data: &Data, start: u64) -> u64 {
-    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a duration is never negative")]
-    let exact = event.duration_ms.map(|ms| start + (ms * 1e6).round() as u64);
+    #[expect(
+        clippy::cast_possible_truncation,
+        clippy::cast_sign_loss,
+        reason = "a duration is never negative"
+    )]
+    let exact = event
+        .duration_ms
+        .map(|ms| start + (ms * 1e6).round() as u64);
     match data.nanos("end_time_unix_nano") {
         0 => exact.unwrap_or_default(),
         end => end,

@@ -13,10 +13,18 @@ use crate::{InvalidRequest, json};
 pub(super) fn check(request: &str) -> Result<(), InvalidRequest> {
     let objects = json::objects(request);
     if objects > JSON_OBJECTS_MAX {
-        return Err(InvalidRequest::Undecodable(format!("JSON: has {objects} objects, limit {JSON_OBJECTS_MAX}")));
+        return Err(InvalidRequest::Undecodable(format!(
+            "JSON: has {objects} objects, limit {JSON_OBJECTS_MAX}"
+        )));
     }
-    let rows = serde_json::from_str::<Request>(request).map_err(undecodable)?.records();
-    if rows > BATCH_ROWS_MAX { Err(BatchError::TooManyRows(rows).into()) } else { Ok(()) }
+    let rows = serde_json::from_str::<Request>(request)
+        .map_err(undecodable)?
+        .records();
+    if rows > BATCH_ROWS_MAX {
+        Err(BatchError::TooManyRows(rows).into())
+    } else {
+        Ok(())
+    }
 }
 
 /// A list that may be absent or null.
@@ -51,20 +59,38 @@ struct ScopeGroup {
 
 impl Request {
     fn records(self) -> usize {
-        let groups = [self.resource_spans, self.resource_metrics, self.resource_logs];
-        groups.into_iter().flatten().flatten().map(ResourceGroup::records).sum()
+        let groups = [
+            self.resource_spans,
+            self.resource_metrics,
+            self.resource_logs,
+        ];
+        groups
+            .into_iter()
+            .flatten()
+            .flatten()
+            .map(ResourceGroup::records)
+            .sum()
     }
 }
 
 impl ResourceGroup {
     fn records(self) -> usize {
         let groups = [self.scope_spans, self.scope_metrics, self.scope_logs];
-        groups.into_iter().flatten().flatten().map(ScopeGroup::records).sum()
+        groups
+            .into_iter()
+            .flatten()
+            .flatten()
+            .map(ScopeGroup::records)
+            .sum()
     }
 }
 
 impl ScopeGroup {
     fn records(self) -> usize {
-        [self.spans, self.metrics, self.log_records].into_iter().flatten().map(|records| records.len()).sum()
+        [self.spans, self.metrics, self.log_records]
+            .into_iter()
+            .flatten()
+            .map(|records| records.len())
+            .sum()
     }
 }

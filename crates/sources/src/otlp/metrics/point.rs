@@ -69,7 +69,10 @@ impl<'a> Point<'a> {
 
     /// On the wire a zero is absent in fields that every point of a kind has.
     fn fill_zeros(&mut self, kind: Kind) {
-        if matches!(kind, Kind::Histogram | Kind::ExponentialHistogram | Kind::Summary) {
+        if matches!(
+            kind,
+            Kind::Histogram | Kind::ExponentialHistogram | Kind::Summary
+        ) {
             self.count.get_or_insert(0);
         }
         if kind == Kind::Summary {
@@ -95,7 +98,10 @@ impl<'a> Point<'a> {
     /// Checked when it is taken: writing it cannot fail.
     fn add_exemplar(&mut self, raw: &'a [u8]) -> Result<(), Fault> {
         let (mut fields, mut filtered) = (Fields::new(raw), Attributes::default());
-        while let Some((field, raw)) = fields.next_field().map_err(|error| ("exemplars", error.to_string()))? {
+        while let Some((field, raw)) = fields
+            .next_field()
+            .map_err(|error| ("exemplars", error.to_string()))?
+        {
             if let (7, Raw::Bytes(attribute)) = (field, raw) {
                 filtered.add(attribute)?;
             }
@@ -133,7 +139,11 @@ impl<'a> Point<'a> {
         Ok(Ok(()))
     }
 
-    fn take_exponential(&mut self, field: u32, raw: Raw<'a>) -> Result<Result<(), Fault>, Malformed> {
+    fn take_exponential(
+        &mut self,
+        field: u32,
+        raw: Raw<'a>,
+    ) -> Result<Result<(), Fault>, Malformed> {
         match (field, raw) {
             (1, Raw::Bytes(attribute)) => return Ok(self.attributes.add(attribute)),
             (6, Raw::Varint(number)) => self.scale = zigzag(number),
@@ -160,15 +170,27 @@ impl<'a> Point<'a> {
         Ok(Ok(()))
     }
 
-    pub(super) fn write(&self, metric: &Metric<'_>, id: &Id, time: EventTime, row: &mut EventWriter<'_>) {
+    pub(super) fn write(
+        &self,
+        metric: &Metric<'_>,
+        id: &Id,
+        time: EventTime,
+        row: &mut EventWriter<'_>,
+    ) {
         row.str(Column::Id, id.as_str());
         row.str(Column::EventName, metric.name);
         time.write(row);
         if self.time_ns != 0 {
-            row.int(Column::TimestampNs, i64::try_from(self.time_ns).unwrap_or(i64::MAX));
+            row.int(
+                Column::TimestampNs,
+                i64::try_from(self.time_ns).unwrap_or(i64::MAX),
+            );
         }
         if self.start_ns != 0 {
-            row.int(Column::StartedAt, i64::try_from(self.start_ns / 1000).unwrap_or(i64::MAX));
+            row.int(
+                Column::StartedAt,
+                i64::try_from(self.start_ns / 1000).unwrap_or(i64::MAX),
+            );
         }
         row.str(Column::MetricName, metric.name);
         row.str(Column::MetricUnit, metric.unit);
@@ -192,14 +214,27 @@ impl<'a> Point<'a> {
             (Column::MetricMin, self.min),
             (Column::MetricMax, self.max),
         ];
-        doubles.into_iter().for_each(|(column, number)| number.into_iter().for_each(|number| row.float(column, number)));
-        self.count.into_iter().for_each(|count| row.int(Column::MetricCount, i64::try_from(count).unwrap_or(i64::MAX)));
+        doubles.into_iter().for_each(|(column, number)| {
+            number
+                .into_iter()
+                .for_each(|number| row.float(column, number))
+        });
+        self.count.into_iter().for_each(|count| {
+            row.int(
+                Column::MetricCount,
+                i64::try_from(count).unwrap_or(i64::MAX),
+            )
+        });
     }
 
     fn write_distribution(&self, kind: Kind, row: &mut EventWriter<'_>) {
         match kind {
             Kind::Histogram => {
-                let text = format!("{{\"bounds\":{},\"counts\":{}}}", doubles(&self.bounds), integers(&self.counts));
+                let text = format!(
+                    "{{\"bounds\":{},\"counts\":{}}}",
+                    doubles(&self.bounds),
+                    integers(&self.counts)
+                );
                 row.str(Column::MetricBuckets, &text);
             }
             Kind::ExponentialHistogram => row.str(Column::MetricBuckets, &self.exponential()),
@@ -217,8 +252,12 @@ impl<'a> Point<'a> {
         );
         for (name, buckets) in [("positive", &self.positive), ("negative", &self.negative)] {
             if let Some(Buckets { offset, counts }) = buckets {
-                write!(text, ",\"{name}\":{{\"offset\":{offset},\"counts\":{}}}", integers(counts))
-                    .expect("invariant: a string takes everything");
+                write!(
+                    text,
+                    ",\"{name}\":{{\"offset\":{offset},\"counts\":{}}}",
+                    integers(counts)
+                )
+                .expect("invariant: a string takes everything");
             }
         }
         text.push('}');
@@ -226,14 +265,25 @@ impl<'a> Point<'a> {
     }
 
     fn quantiles(&self) -> String {
-        let one = |(quantile, value): &(f64, f64)| format!("{{\"quantile\":{},\"value\":{}}}", double(*quantile), double(*value));
-        format!("[{}]", self.quantiles.iter().map(one).collect::<Vec<_>>().join(","))
+        let one = |(quantile, value): &(f64, f64)| {
+            format!(
+                "{{\"quantile\":{},\"value\":{}}}",
+                double(*quantile),
+                double(*value)
+            )
+        };
+        format!(
+            "[{}]",
+            self.quantiles.iter().map(one).collect::<Vec<_>>().join(",")
+        )
     }
 
     fn write_labels(&self, row: &mut EventWriter<'_>) {
         if !self.attributes.is_empty() {
             row.otlp(Column::Labels, |list| {
-                self.attributes.iter().for_each(|attribute| list.str(attribute.key, &as_text(attribute.value)));
+                self.attributes
+                    .iter()
+                    .for_each(|attribute| list.str(attribute.key, &as_text(attribute.value)));
             });
         }
     }
@@ -245,7 +295,9 @@ impl<'a> Point<'a> {
         }
         count(list, "aggregation_temporality", metric.temporality);
         if !metric.metadata.is_empty() {
-            list.object("metadata", |inner| metric.metadata.iter().for_each(|raw| inner.raw(raw)));
+            list.object("metadata", |inner| {
+                metric.metadata.iter().for_each(|raw| inner.raw(raw))
+            });
         }
         if metric.kind == Kind::Sum {
             list.bool("is_monotonic", metric.monotonic);
@@ -254,11 +306,16 @@ impl<'a> Point<'a> {
             list.int("int_value", number);
         }
         // The column ends at 2^63.
-        self.count.filter(|number| i64::try_from(*number).is_err()).into_iter().for_each(|number| count(list, "count", number));
+        self.count
+            .filter(|number| i64::try_from(*number).is_err())
+            .into_iter()
+            .for_each(|number| count(list, "count", number));
         count(list, "start_time_unix_nano", self.start_ns);
         count(list, "flags", self.flags);
         if !self.exemplars.is_empty() {
-            list.objects("exemplars", &self.exemplars, |inner, raw| write_exemplar(raw, inner));
+            list.objects("exemplars", &self.exemplars, |inner, raw| {
+                write_exemplar(raw, inner)
+            });
         }
         time.write_original(list);
     }
@@ -290,10 +347,19 @@ fn push_varints(mut packed: &[u8], into: &mut Vec<u64>) -> Result<(), Malformed>
             return Err(Malformed("varint too long"));
         }
         let (varint, rest) = packed.split_at(length + 1);
-        into.push(varint.iter().rev().fold(0, |number, byte| number << 7 | u64::from(byte & 0x7f)));
+        into.push(
+            varint
+                .iter()
+                .rev()
+                .fold(0, |number, byte| number << 7 | u64::from(byte & 0x7f)),
+        );
         packed = rest;
     }
-    if packed.is_empty() { Ok(()) } else { Err(Malformed("varint cut")) }
+    if packed.is_empty() {
+        Ok(())
+    } else {
+        Err(Malformed("varint cut"))
+    }
 }
 
 /// Packed or single eight-byte numbers.
@@ -301,9 +367,11 @@ fn push_fixed(raw: Raw<'_>, mut push: impl FnMut(u64)) -> Result<(), Malformed> 
     match raw {
         Raw::Fixed64(bits) => push(bits),
         Raw::Bytes(packed) if packed.len().is_multiple_of(8) => {
-            packed
-                .chunks_exact(8)
-                .for_each(|chunk| push(u64::from_le_bytes(chunk.try_into().expect("invariant: chunks of eight"))));
+            packed.chunks_exact(8).for_each(|chunk| {
+                push(u64::from_le_bytes(
+                    chunk.try_into().expect("invariant: chunks of eight"),
+                ))
+            });
         }
         _ => return Err(Malformed("packed 64-bit numbers")),
     }
@@ -333,7 +401,9 @@ fn write_exemplar(raw: &[u8], list: &mut KeyValueWriter<'_>) {
             (6, Raw::Fixed64(bits)) => list.int("int_value", bits.cast_signed()),
             (4, Raw::Bytes(id)) => list.str("span_id", &hex(id)),
             (5, Raw::Bytes(id)) => list.str("trace_id", &hex(id)),
-            (7, Raw::Bytes(attribute)) => filtered.add(attribute).expect("invariant: it was checked when it was taken"),
+            (7, Raw::Bytes(attribute)) => filtered
+                .add(attribute)
+                .expect("invariant: it was checked when it was taken"),
             _ => {}
         }
     }
@@ -353,10 +423,22 @@ fn integers(numbers: &[u64]) -> String {
 }
 
 fn doubles(numbers: &[f64]) -> String {
-    format!("[{}]", numbers.iter().copied().map(double).collect::<Vec<_>>().join(","))
+    format!(
+        "[{}]",
+        numbers
+            .iter()
+            .copied()
+            .map(double)
+            .collect::<Vec<_>>()
+            .join(",")
+    )
 }
 
 /// A double as JSON; what JSON lacks is text.
 fn double(number: f64) -> String {
-    if number.is_finite() { format!("{number:?}") } else { format!("\"{number}\"") }
+    if number.is_finite() {
+        format!("{number:?}")
+    } else {
+        format!("\"{number}\"")
+    }
 }

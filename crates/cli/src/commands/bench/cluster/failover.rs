@@ -30,7 +30,13 @@ pub(super) struct Flags {
 }
 
 pub(super) async fn run(nodes: &mut Nodes, flags: &Flags) -> Result<Value, Failure> {
-    let load = load::Flags { seconds: 0, batch: 128, connections: 3, tenants: 0, rate: flags.rate };
+    let load = load::Flags {
+        seconds: 0,
+        batch: 128,
+        connections: 3,
+        tenants: 0,
+        rate: flags.rate,
+    };
     let (mut seconds, mut refused) = (Vec::new(), 0);
     for number in 0..flags.kills {
         let victim = number % 3;
@@ -43,7 +49,11 @@ pub(super) async fn run(nodes: &mut Nodes, flags: &Flags) -> Result<Value, Failu
         nodes.settled().await?;
     }
     let each = seconds.clone();
-    let (p50, p99, max) = (percentile(&mut seconds, 0.5), percentile(&mut seconds, 0.99), percentile(&mut seconds, 1.0));
+    let (p50, p99, max) = (
+        percentile(&mut seconds, 0.5),
+        percentile(&mut seconds, 0.99),
+        percentile(&mut seconds, 1.0),
+    );
     Ok(json!({
         "phase": "failover", "kills": flags.kills, "rate": flags.rate, "refused_requests": refused,
         "seconds_until_all_shards_take_writes": { "p50": p50, "p99": p99, "max": max, "each": each },
@@ -55,7 +65,9 @@ async fn until_all_shards(targets: &[Target]) -> Result<f64, Failure> {
     let (began, mut random) = (Instant::now(), Random::new(sample::now_ns()));
     for target in targets.iter().cycle() {
         let sender = send::connect(target).await?;
-        let answer: Result<ExportTraceServiceResponse, _> = sender.send(Method::Traces, sample::traces(&mut random, PROBE)).await;
+        let answer: Result<ExportTraceServiceResponse, _> = sender
+            .send(Method::Traces, sample::traces(&mut random, PROBE))
+            .await;
         if answer.is_ok() {
             return Ok(began.elapsed().as_secs_f64());
         }
@@ -63,5 +75,7 @@ async fn until_all_shards(targets: &[Target]) -> Result<f64, Failure> {
             break;
         }
     }
-    Err(Failure::refused("writes to all shards do not succeed again"))
+    Err(Failure::refused(
+        "writes to all shards do not succeed again",
+    ))
 }

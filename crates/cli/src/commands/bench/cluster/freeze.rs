@@ -27,7 +27,13 @@ pub(super) struct Flags {
 }
 
 pub(super) async fn run(nodes: &Nodes, flags: &Flags) -> Result<Value, Failure> {
-    let load = load::Flags { seconds: 0, batch: 512, connections: 4, tenants: 0, rate: flags.rate };
+    let load = load::Flags {
+        seconds: 0,
+        batch: 512,
+        connections: 4,
+        tenants: 0,
+        rate: flags.rate,
+    };
     let frozen = nodes.pids().len() - 1;
     let mut others = nodes.targets();
     others.truncate(frozen);
@@ -39,7 +45,12 @@ pub(super) async fn run(nodes: &Nodes, flags: &Flags) -> Result<Value, Failure> 
             nodes.signal(frozen, if second == from { "STOP" } else { "CONT" })?;
         }
         tokio::time::sleep(Duration::from_secs(1)).await;
-        series.push(pids.iter().filter_map(|pid| procfs::resident_bytes(*pid)).map(|bytes| bytes >> 20).collect::<Vec<_>>());
+        series.push(
+            pids.iter()
+                .filter_map(|pid| procfs::resident_bytes(*pid))
+                .map(|bytes| bytes >> 20)
+                .collect::<Vec<_>>(),
+        );
     }
     let mut sent = senders.stop().await?;
     Ok(json!({

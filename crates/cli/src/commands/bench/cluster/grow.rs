@@ -19,13 +19,24 @@ pub(super) struct Flags {
 /// Shard and node of every voter.
 async fn placed(nodes: &Nodes) -> Result<Vec<(u32, u64)>, Failure> {
     let now = nodes.describe().await?;
-    let leaders = now.replicas.iter().filter(|replica| replica.leader == replica.node);
+    let leaders = now
+        .replicas
+        .iter()
+        .filter(|replica| replica.leader == replica.node);
     let voters = leaders.filter_map(|replica| Some((replica.shard?, &replica.voters)));
-    Ok(voters.flat_map(|(shard, voters)| voters.iter().map(move |node| (shard, *node))).collect())
+    Ok(voters
+        .flat_map(|(shard, voters)| voters.iter().map(move |node| (shard, *node)))
+        .collect())
 }
 
 pub(super) async fn run(nodes: &mut Nodes, flags: &Flags) -> Result<Value, Failure> {
-    let load = load::Flags { seconds: 0, batch: 128, connections: 3, tenants: 0, rate: flags.rate };
+    let load = load::Flags {
+        seconds: 0,
+        batch: 128,
+        connections: 3,
+        tenants: 0,
+        rate: flags.rate,
+    };
     let before = placed(nodes).await?;
     let senders = Load::start(&nodes.targets(), &load);
     tokio::time::sleep(Duration::from_secs(2)).await;

@@ -20,7 +20,11 @@ pub(super) async fn run(nodes: &Nodes, flags: &Flags) -> Result<Value, Failure> 
     let before = nodes.cpu_us();
     tokio::time::sleep(Duration::from_secs(flags.seconds)).await;
     let cpu = nodes.cpu_us() - before;
-    let resident: Vec<_> = nodes.pids().into_iter().filter_map(procfs::resident_bytes).collect();
+    let resident: Vec<_> = nodes
+        .pids()
+        .into_iter()
+        .filter_map(procfs::resident_bytes)
+        .collect();
     Ok(json!({
         "phase": "idle", "seconds": flags.seconds, "cores_together": cpu as f64 / 1e6 / flags.seconds as f64,
         "resident_bytes": resident,

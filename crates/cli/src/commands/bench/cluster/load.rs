@@ -68,13 +68,24 @@ impl Load {
             let mut targets = targets.to_vec();
             if flags.tenants > 0 {
                 let tenant = format!("tenant-{}", number % flags.tenants);
-                targets.iter_mut().for_each(|target| target.tenant = Some(tenant.clone()));
+                targets
+                    .iter_mut()
+                    .for_each(|target| target.tenant = Some(tenant.clone()));
             }
             let first = number % targets.len();
             targets.rotate_left(first);
-            senders.spawn(flood(targets, flags.clone(), Arc::clone(&totals), number as u64));
+            senders.spawn(flood(
+                targets,
+                flags.clone(),
+                Arc::clone(&totals),
+                number as u64,
+            ));
         }
-        Self { totals, senders, began: Instant::now() }
+        Self {
+            totals,
+            senders,
+            began: Instant::now(),
+        }
     }
 
     pub(super) async fn stop(mut self) -> Result<Sent, Failure> {
@@ -85,7 +96,12 @@ impl Load {
             latencies.extend(done.map_err(anyhow::Error::from)?);
         }
         let count = |of: &AtomicU64| of.load(Ordering::Relaxed);
-        Ok(Sent { records: count(&self.totals.records), refused: count(&self.totals.refused), seconds, latencies })
+        Ok(Sent {
+            records: count(&self.totals.records),
+            refused: count(&self.totals.refused),
+            seconds,
+            latencies,
+        })
     }
 }
 
@@ -112,7 +128,12 @@ pub(super) async fn run(nodes: &Nodes, flags: &Flags) -> Result<Value, Failure> 
     result["connections"] = flags.connections.into();
     result["tenants"] = flags.tenants.into();
     result["rate"] = flags.rate.into();
-    result["arrivals"] = if flags.rate > 0 { "evenly spaced" } else { "each connection after its last acknowledgement" }.into();
+    result["arrivals"] = if flags.rate > 0 {
+        "evenly spaced"
+    } else {
+        "each connection after its last acknowledgement"
+    }
+    .into();
     result["compression"] = "none".into();
     Ok(result)
 }
@@ -120,8 +141,11 @@ pub(super) async fn run(nodes: &Nodes, flags: &Flags) -> Result<Value, Failure> 
 async fn flood(targets: Vec<Target>, flags: Flags, totals: Arc<Totals>, number: u64) -> Vec<f64> {
     let mut random = Random::new(sample::now_ns() ^ number);
     let mut latencies = Vec::new();
-    let pause = (flags.rate > 0)
-        .then(|| Duration::from_secs_f64(flags.batch as f64 * flags.connections.max(1) as f64 / flags.rate as f64));
+    let pause = (flags.rate > 0).then(|| {
+        Duration::from_secs_f64(
+            flags.batch as f64 * flags.connections.max(1) as f64 / flags.rate as f64,
+        )
+    });
     for target in targets.iter().cycle() {
         let Ok(sender) = send::connect(target).await else {
             if totals.stop.load(Ordering::Relaxed) {
@@ -131,7 +155,10 @@ async fn flood(targets: Vec<Target>, flags: Flags, totals: Arc<Totals>, number: 
             continue;
         };
         // Requests come one after the other, not one of each connection at the same moment.
-        let mut next = Instant::now() + pause.unwrap_or_default().mul_f64(number as f64 / flags.connections.max(1) as f64);
+        let mut next = Instant::now()
+            + pause
+                .unwrap_or_default()
+                .mul_f64(number as f64 / flags.connections.max(1) as f64);
         tokio::time::sleep_until(next.into()).await;
         loop {
             if totals.stop.load(Ordering::Relaxed) {
@@ -139,14 +166,17 @@ async fn flood(targets: Vec<Target>, flags: Flags, totals: Arc<Totals>, number: 
             }
             let request = sample::traces(&mut random, flags.batch);
             let sent = Instant::now();
-            let answer: Result<ExportTraceServiceResponse, _> = sender.send(Method::Traces, request).await;
+            let answer: Result<ExportTraceServiceResponse, _> =
+                sender.send(Method::Traces, request).await;
             if answer.is_err() {
                 totals.refused.fetch_add(1, Ordering::Relaxed);
                 tokio::time::sleep(AFTER_A_REFUSAL).await;
                 break;
             }
             latencies.push(sent.elapsed().as_secs_f64() * 1_000.0);
-            totals.records.fetch_add(flags.batch as u64, Ordering::Relaxed);
+            totals
+                .records
+                .fetch_add(flags.batch as u64, Ordering::Relaxed);
             if let Some(pause) = pause {
                 next += pause;
                 tokio::time::sleep_until(next.into()).await;

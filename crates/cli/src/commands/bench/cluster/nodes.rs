@@ -30,7 +30,13 @@ impl Nodes {
     pub(super) fn start(count: usize, shards: u16, set: &[String]) -> Result<Self, Failure> {
         let folder = tempfile::tempdir_in(".")?;
         fs::write(folder.path().join("secret"), "the secret of a benchmark")?;
-        let mut nodes = Self { folder, shards, set: set.to_vec(), addresses: Vec::new(), running: Vec::new() };
+        let mut nodes = Self {
+            folder,
+            shards,
+            set: set.to_vec(),
+            addresses: Vec::new(),
+            running: Vec::new(),
+        };
         nodes.addresses = free_addresses(count)?;
         let started: Vec<_> = std::thread::scope(|scope| {
             let starting: Vec<_> = (0..count)
@@ -41,7 +47,10 @@ impl Nodes {
                     })
                 })
                 .collect();
-            starting.into_iter().map(|one| one.join().expect("invariant: a thread that does not panic")).collect()
+            starting
+                .into_iter()
+                .map(|one| one.join().expect("invariant: a thread that does not panic"))
+                .collect()
         });
         for one in started {
             nodes.running.push(Some(one?));
@@ -55,14 +64,27 @@ impl Nodes {
 
     fn launch(&self, place: usize) -> Result<Process, Failure> {
         let file = |name: &str| {
-            self.folder.path().join(name).canonicalize().or_else(|_| std::path::absolute(self.folder.path().join(name)))
+            self.folder
+                .path()
+                .join(name)
+                .canonicalize()
+                .or_else(|_| std::path::absolute(self.folder.path().join(name)))
         };
-        let founders = self.addresses.iter().take(3).cloned().collect::<Vec<_>>().join(",");
+        let founders = self
+            .addresses
+            .iter()
+            .take(3)
+            .cloned()
+            .collect::<Vec<_>>()
+            .join(",");
         let environment = [
             ("WATERSHED_CLUSTER_ADDR", self.addresses[place].clone()),
             ("WATERSHED_ADVERTISE_ADDR", self.addresses[place].clone()),
             ("WATERSHED_JOIN", founders),
-            ("WATERSHED_CLUSTER_SECRET_FILE", file("secret")?.display().to_string()),
+            (
+                "WATERSHED_CLUSTER_SECRET_FILE",
+                file("secret")?.display().to_string(),
+            ),
             ("WATERSHED_LAKE_DIR", file("lake")?.display().to_string()),
             ("WATERSHED_SHARDS", self.shards.to_string()),
             ("WATERSHED_HIGH_VOLUME_TENANTS", TENANT.to_owned()),
@@ -91,13 +113,28 @@ impl Nodes {
 
     /// `STOP` or `CONT`.
     pub(super) fn signal(&self, place: usize, name: &str) -> Result<(), Failure> {
-        let pid = self.running[place].as_ref().context("the node is down")?.pid();
-        let status = Command::new("kill").arg(format!("-{name}")).arg(pid.to_string()).status()?;
-        if status.success() { Ok(()) } else { Err(Failure::refused(&format!("kill -{name} {pid}: {status}"))) }
+        let pid = self.running[place]
+            .as_ref()
+            .context("the node is down")?
+            .pid();
+        let status = Command::new("kill")
+            .arg(format!("-{name}"))
+            .arg(pid.to_string())
+            .status()?;
+        if status.success() {
+            Ok(())
+        } else {
+            Err(Failure::refused(&format!("kill -{name} {pid}: {status}")))
+        }
     }
 
     pub(super) fn targets(&self) -> Vec<Target> {
-        self.up().map(|node| Target { endpoint: node.endpoint().to_owned(), tenant: Some(TENANT.to_owned()) }).collect()
+        self.up()
+            .map(|node| Target {
+                endpoint: node.endpoint().to_owned(),
+                tenant: Some(TENANT.to_owned()),
+            })
+            .collect()
     }
 
     pub(super) fn pids(&self) -> Vec<u32> {
@@ -123,13 +160,21 @@ impl Nodes {
         let (end, wanted) = (Instant::now() + SETTLE_DEADLINE, self.pids().len().min(3));
         loop {
             let now = self.describe().await?;
-            let leads = |shard: u32| now.replicas.iter().find(|one| one.shard == Some(shard) && one.leader == one.node);
-            let whole = (0..u32::from(self.shards)).all(|shard| leads(shard).is_some_and(|one| one.voters.len() == wanted));
+            let leads = |shard: u32| {
+                now.replicas
+                    .iter()
+                    .find(|one| one.shard == Some(shard) && one.leader == one.node)
+            };
+            let whole = (0..u32::from(self.shards))
+                .all(|shard| leads(shard).is_some_and(|one| one.voters.len() == wanted));
             if whole && now.next_step.is_empty() {
                 return Ok(());
             }
             if Instant::now() > end {
-                return Err(Failure::refused(&format!("the cluster does not settle: {}", now.next_step)));
+                return Err(Failure::refused(&format!(
+                    "the cluster does not settle: {}",
+                    now.next_step
+                )));
             }
             tokio::time::sleep(LOOK_AGAIN).await;
         }
@@ -138,6 +183,11 @@ impl Nodes {
 
 fn free_addresses(count: usize) -> Result<Vec<String>, Failure> {
     // Held until all are drawn, so that they differ.
-    let held = (0..count).map(|_| TcpListener::bind("127.0.0.1:0")).collect::<Result<Vec<_>, _>>()?;
-    Ok(held.iter().map(|one| one.local_addr().map(|address| address.to_string())).collect::<Result<Vec<_>, _>>()?)
+    let held = (0..count)
+        .map(|_| TcpListener::bind("127.0.0.1:0"))
+        .collect::<Result<Vec<_>, _>>()?;
+    Ok(held
+        .iter()
+        .map(|one| one.local_addr().map(|address| address.to_string()))
+        .collect::<Result<Vec<_>, _>>()?)
 }
