@@ -3,7 +3,12 @@
 //! Outcomes may be unknown: every attempt looks for the commit id first. Files are deleted that were joined into others, after
 //! the commit: the watermark keeps everybody from committing them, too.
 
+pub(crate) mod dead_letters;
+pub(crate) mod fence;
 mod own;
+pub(crate) mod pinned_catalog;
+pub(crate) mod replay;
+pub(crate) mod staged;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -14,10 +19,10 @@ use iceberg::transaction::{ApplyTransactionAction, Transaction};
 use uuid::Uuid;
 use watershed_schema::{Epoch, Seq, ShardId};
 
-use crate::compact::{Joined, joined};
-use crate::pinned_catalog::PinnedCatalog;
+use crate::commit::pinned_catalog::PinnedCatalog;
+use crate::maintenance::compact::{Joined, joined};
 use crate::table::{COMMIT_ID, EPOCH, EventTable, WATERMARK, fence, watermark_of};
-use crate::{Lake, LakeError, Staged, StagedFile, Watermark, staged, waits};
+use crate::{Lake, LakeError, Staged, StagedFile, Watermark, commit::staged, storage::backoff};
 
 /// The files of `[from_seq, to_seq)` of a shard.
 #[derive(Clone, Debug)]
@@ -84,7 +89,7 @@ impl Lake {
     pub async fn commit(&self, request: &CommitRequest) -> Result<Committed, LakeError> {
         unmixed(&request.ranges)?;
         (|| self.attempt(request))
-            .retry(waits::commit())
+            .retry(backoff::commit())
             .when(LakeError::is_retryable)
             .await
     }

@@ -3,7 +3,7 @@
 use iceberg::ErrorKind;
 use watershed_schema::{Epoch, Seq, ShardId, TenantId};
 
-use crate::own::TableNameTooLong;
+use crate::table::own::TableNameTooLong;
 
 /// Why the lake did not do it.
 #[derive(Debug, thiserror::Error)]

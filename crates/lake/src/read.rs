@@ -1,8 +1,14 @@
 //! One snapshot, held still: its watermark and its files.
 
+pub(crate) mod bloom;
 mod by_seq;
+pub(crate) mod cache;
+pub(crate) mod contents;
+pub(crate) mod filter_cache;
 mod filters;
 mod parquet;
+pub(crate) mod time_travel;
+pub(crate) mod view;
 
 use std::sync::Arc;
 
@@ -13,10 +19,10 @@ use iceberg::spec::Datum;
 use iceberg::table::Table;
 use watershed_schema::Column;
 
-use crate::encoding;
-use crate::filters::Wanted;
+use crate::read::bloom::Wanted;
 use crate::storage::{Files, Place};
 use crate::table::watermark_of;
+use crate::write::encoding;
 use crate::{EventTable, LakeError, Watermark};
 
 pub use by_seq::{FileOfShard, ShardRows};

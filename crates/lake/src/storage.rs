@@ -5,10 +5,13 @@
 //! a multipart upload); parts of big ones are of equal size, which R2 demands. No conditional write is needed: a name
 //! holds its writer's term or a UUID, and what is current is said by the catalog alone.
 
+pub(crate) mod backoff;
 mod credentials_file;
 mod places;
 mod reading;
+pub mod rest;
 mod s3;
+pub(crate) mod secret;
 mod writing;
 
 use std::path::Path;
@@ -29,9 +32,9 @@ use serde::{Deserialize, Serialize};
 pub use places::Place;
 pub use s3::{Keys, S3};
 
-use crate::cache::Cache;
-use crate::filter_cache::FilterCache;
-use crate::turns::Turns;
+use crate::read::cache::Cache;
+use crate::read::filter_cache::FilterCache;
+use crate::write::turns::Turns;
 use places::Places;
 
 /// Files of this machine; locations are `file:///…` or absolute paths.

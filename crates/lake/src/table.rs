@@ -1,5 +1,12 @@
 //! One table of events, shared or a tenant's own, and the numbers kept in its properties.
 
+pub(crate) mod evolve;
+pub(crate) mod lake;
+pub(crate) mod own;
+pub(crate) mod partitioning;
+pub(crate) mod repartition;
+pub mod schema;
+
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
@@ -9,10 +16,10 @@ use iceberg::transaction::{ApplyTransactionAction, Transaction};
 use iceberg::{Catalog, ErrorKind, TableCreation, TableIdent};
 use watershed_schema::{Epoch, Seq, ShardId, TenantId};
 
-use crate::partitioning::Partitioning;
-use crate::pinned_catalog::PinnedCatalog;
+use crate::commit::pinned_catalog::PinnedCatalog;
 use crate::storage::Files;
-use crate::{LakeError, Updates, schema, waits};
+use crate::table::partitioning::Partitioning;
+use crate::{LakeError, Updates, schema, storage::backoff};
 
 /// For each shard the first sequence number that is not in the lake.
 pub type Watermark = BTreeMap<ShardId, Seq>;
@@ -54,7 +61,7 @@ impl EventTable {
     /// Makes namespace, table and columns where they are missing. A table of ours stays partitioned as it is.
     pub(crate) async fn open(&self, by: Partitioning) -> Result<(), LakeError> {
         (|| self.create(by))
-            .retry(waits::commit())
+            .retry(backoff::commit())
             .when(LakeError::is_retryable)
             .await?;
         self.evolve().await
@@ -107,7 +114,7 @@ impl EventTable {
     pub(crate) async fn load(&self) -> Result<Table, LakeError> {
         let load = || async { Ok(self.catalog.load_table(&self.ident).await?) };
         let table = load
-            .retry(waits::read())
+            .retry(backoff::read())
             .when(LakeError::is_passing)
             .await?;
         let theirs = table

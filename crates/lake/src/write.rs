@@ -2,6 +2,13 @@
 //!
 //! Columns are built a thousand rows at a time: what is in memory is the run itself, one slice of it as columns, and the file.
 
+pub(crate) mod data_file;
+pub(crate) mod encoding;
+pub(crate) mod part_file;
+pub(crate) mod paths;
+pub(crate) mod rows;
+pub(crate) mod turns;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -18,14 +25,14 @@ use uuid::Uuid;
 use watershed_schema::Epoch;
 use watershed_schema::arrow::ColumnsBuilder;
 
-use crate::cache::Cache;
-use crate::data_file::Made;
-use crate::filter_cache::Key;
-use crate::own::table_name;
-use crate::part_file::PartFile;
-use crate::partitioning::Partitioning;
-use crate::paths::{Folders, Names};
-use crate::rows::{Part, Partition, Place};
+use crate::read::cache::Cache;
+use crate::read::filter_cache::Key;
+use crate::table::own::table_name;
+use crate::table::partitioning::Partitioning;
+use crate::write::data_file::Made;
+use crate::write::part_file::PartFile;
+use crate::write::paths::{Folders, Names};
+use crate::write::rows::{Part, Partition, Place};
 use crate::{EventTable, FileName, Lake, LakeError, Rows};
 
 /// Rows that a merge moves at a time.

@@ -12,9 +12,9 @@ use watershed_schema::Column;
 use super::parquet::{Ranges, footer};
 use super::{FileToRead, Pinned};
 use crate::LakeError;
-use crate::cache::LOADED_KIB_MAX;
-use crate::filter_cache::{FilterCache, Key};
-use crate::filters::{self, OfColumn, OfFile, Wanted};
+use crate::read::bloom::{self, OfColumn, OfFile, Wanted};
+use crate::read::cache::LOADED_KIB_MAX;
+use crate::read::filter_cache::{FilterCache, Key};
 
 impl Pinned {
     /// Whether the file may hold one value of each.
@@ -49,7 +49,7 @@ impl Pinned {
     ) -> Result<bool, LakeError> {
         let (from, footer) = self.opened(file).await?;
         let _room = self.room(&footer).await;
-        let ranges = filters::ranges(&footer);
+        let ranges = bloom::ranges(&footer);
         let parts = coalesce_ranges(
             &ranges,
             |range| from.read(range),
@@ -72,7 +72,7 @@ impl Pinned {
 
     /// Many files are asked at once, and filters of ids are megabytes: as bytes and taken apart.
     async fn room(&self, footer: &ParquetMetaData) -> Option<SemaphorePermit<'_>> {
-        let bytes: u64 = filters::ranges(footer)
+        let bytes: u64 = bloom::ranges(footer)
             .iter()
             .map(|range| 2 * (range.end - range.start))
             .sum();
@@ -98,7 +98,7 @@ impl Pinned {
         let (from, footer) = self.opened(file).await?;
         let mut filters = OfColumn::with_capacity(footer.num_row_groups());
         for group in footer.row_groups() {
-            filters.push(match filters::range_in(group.columns(), column) {
+            filters.push(match bloom::range_in(group.columns(), column) {
                 Some(range) => Some(Sbbf::from_bytes(&from.read(range).await?)?),
                 None => None,
             });

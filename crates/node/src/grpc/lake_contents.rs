@@ -29,7 +29,9 @@ pub(super) async fn files(
         0 => FILES_DEFAULT,
         limit if limit <= FILES_MAX => limit,
         limit => {
-            return Err(Refusal::Invalid(format!("limit: {limit} is more than {FILES_MAX}")).into());
+            return Err(
+                Refusal::Invalid(format!("limit: {limit} is more than {FILES_MAX}")).into(),
+            );
         }
     };
     let pinned = pinned(there(lake)?, (&request.table, request.snapshot_id)).await?;
