@@ -1,4 +1,4 @@
-//! Upkeep of the lake, asked of whichever node: the committer does it, and what is deleted is gone from all of them. Two of
+//! Maintenance of the lake, asked of whichever node: the committer does it, and what is deleted is gone from all of them. Two of
 //! the tenants have tables of their own, three nodes archive into them.
 
 use std::collections::BTreeMap;
@@ -107,7 +107,7 @@ async fn ids(cluster: &Cluster, place: usize) -> BTreeMap<&'static str, Vec<Stri
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn any_node_takes_upkeep_to_the_committer_and_deletion_reaches_every_node() {
+async fn any_node_takes_maintenance_to_the_committer_and_deletion_reaches_every_node() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut cluster = Cluster::start_with(
         dir.path(),

@@ -120,14 +120,14 @@ async fn nothing_is_lost_or_doubled_while_storage_and_catalog_go_wrong() {
         World::start().await,
         tempfile::tempdir().expect("a folder"),
     );
-    let upkeep = [
+    let maintenance = [
         ("WATERSHED_LAKE_OWN_TABLES", "acme"),
         ("WATERSHED_LAKE_COMPACTION_INTERVAL", "1s"),
         ("WATERSHED_LAKE_SNAPSHOT_RETENTION", "5s"),
         ("WATERSHED_LAKE_SNAPSHOTS_KEPT", "3"),
         ("WATERSHED_LAKE_EXPIRY_INTERVAL", "2s"),
     ];
-    let node = world.node(dir.path(), &upkeep);
+    let node = world.node(dir.path(), &maintenance);
     world.s3.plan(storage_faults(plan.seed, REQUEST_MAX));
     world.rest.plan(catalog_faults(plan.seed + 4, REQUEST_MAX));
     let (history, clock, began) = (Arc::new(History::default()), Clock::start(), Instant::now());
@@ -186,7 +186,7 @@ async fn nothing_is_lost_or_doubled_while_storage_and_catalog_go_wrong() {
     );
     assert!(
         compacted >= 1.0 && expired >= 1.0,
-        "upkeep went on: {compacted} compactions, {expired} snapshots"
+        "maintenance went on: {compacted} compactions, {expired} snapshots"
     );
     assert!(plan.is_enough(&injected), "{injected:#?}");
     assert!(during >= 3, "{during} of {asked} reads were answered");

@@ -204,7 +204,7 @@ async fn listed_and_unlisted_in_turn_sql_and_streams_tell_each_event_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn upkeep_keeps_answers_and_deletion_empties_both_tables() {
+async fn maintenance_keeps_answers_and_deletion_empties_both_tables() {
     let dir = tempfile::tempdir().expect("a folder");
     let server = start(dir.path(), &["--set", "lake_compaction=false"]);
     archive(&server, 0).await;

@@ -6,9 +6,9 @@
 mod commit;
 mod committer;
 mod letters;
+mod maintenance;
 mod read_letters;
 mod stage;
-mod upkeep;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -19,17 +19,17 @@ use ractor::rpc::CallResult;
 use ractor::{Actor, ActorCell, ActorProcessingErr, ActorRef, RpcReplyPort};
 use tokio::sync::mpsc;
 use watershed_lake::{Lake, LakeError};
-use watershed_schema::proto::{PeerDoomed, Purged, Replayed, UpkeepStep};
+use watershed_schema::proto::{PeerDeleteFilter, Purged, Replayed, UpkeepStep};
 use watershed_schema::{Epoch, Seq, ShardId};
 
 use crate::control::ControlHandle;
 use crate::shard::{ReadError, ShardHandle};
 use crate::{Settings, StartError};
 
-pub(crate) use committer::UpkeepError;
-pub use upkeep::Upkeep;
+pub(crate) use committer::MaintenanceError;
+pub use maintenance::Maintenance;
 
-use upkeep::{Job, Rounds, STEPS_MAX, Steps};
+use maintenance::{Job, Rounds, STEPS_MAX, Steps};
 
 const TICK: Duration = Duration::from_secs(1);
 const WAIT_MAX_TICKS: u32 = 60;
@@ -64,9 +64,9 @@ pub(crate) enum Message {
     /// Give dead letters up.
     Purge(Vec<String>, RpcReplyPort<Result<Vec<Purged>, String>>),
     /// Take rows out of the dead letters: after a replay that runs, so that none comes back.
-    Forget(PeerDoomed, RpcReplyPort<Vec<UpkeepStep>>),
+    Forget(PeerDeleteFilter, RpcReplyPort<Vec<UpkeepStep>>),
     /// Do these, one after the other; the answer is whether this node does.
-    Upkeep(Vec<Job>, Steps, RpcReplyPort<Result<(), UpkeepError>>),
+    Maintenance(Vec<Job>, Steps, RpcReplyPort<Result<(), MaintenanceError>>),
 }
 
 impl ractor::Message for Message {}
@@ -88,7 +88,7 @@ pub(crate) struct Archiver {
     due: Due,
     /// Where a shard's next run was refused, and how often.
     refused: BTreeMap<ShardId, (Seq, u32)>,
-    upkeep: Rounds,
+    maintenance: Rounds,
     /// Rounds that failed, one after another.
     failures: u32,
     /// Ticks to sit out after a failure.
@@ -144,11 +144,11 @@ impl Actor for ArchiverActor {
                     ),
                 );
             }
-            Message::Forget(doomed, reply) => {
-                drop(reply.send(Box::pin(archiver.forget(&doomed)).await))
+            Message::Forget(delete_filter, reply) => {
+                drop(reply.send(Box::pin(archiver.forget(&delete_filter)).await))
             }
-            Message::Upkeep(jobs, steps, reply) => {
-                drop(reply.send(archiver.ask_for_upkeep(jobs, &steps)))
+            Message::Maintenance(jobs, steps, reply) => {
+                drop(reply.send(archiver.ask_for_maintenance(jobs, &steps)))
             }
         }
         Ok(())
@@ -159,7 +159,7 @@ impl Actor for ArchiverActor {
         _: ActorRef<Message>,
         archiver: &mut Archiver,
     ) -> Result<(), ActorProcessingErr> {
-        archiver.upkeep.end().await;
+        archiver.maintenance.end().await;
         Ok(())
     }
 }
@@ -210,27 +210,31 @@ impl Archiver {
             }
         }
         if !commits || everything {
-            self.upkeep.end().await;
+            self.maintenance.end().await;
         }
         if !commits {
-            self.upkeep.forget_asked();
+            self.maintenance.forget_asked();
         }
-        if !commits || self.upkeep.hold_commits().await {
+        if !commits || self.maintenance.hold_commits().await {
             return staged;
         }
         staged.and(commit::commit(&self.shards, &self.lake, self.epoch()).await)?;
-        self.upkeep.begin_if_due(self.epoch());
+        self.maintenance.begin_if_due(self.epoch());
         Ok(())
     }
 
-    fn ask_for_upkeep(&mut self, jobs: Vec<Job>, steps: &Steps) -> Result<(), UpkeepError> {
+    fn ask_for_maintenance(
+        &mut self,
+        jobs: Vec<Job>,
+        steps: &Steps,
+    ) -> Result<(), MaintenanceError> {
         if !self.control.is_leader() {
-            return Err(UpkeepError::NotCommitter {
+            return Err(MaintenanceError::NotCommitter {
                 committer: self.control.me_and_leader().1,
             });
         }
         jobs.into_iter()
-            .for_each(|job| self.upkeep.ask(job, steps.clone()));
+            .for_each(|job| self.maintenance.ask(job, steps.clone()));
         Ok(())
     }
 
@@ -272,7 +276,11 @@ impl ArchiverHandle {
             ..
         } = *settings;
         letters::tell_of_former(&settings.data_dir);
-        let upkeep = Rounds::new(Arc::clone(&lake), shards.clone(), settings.upkeep.clone());
+        let maintenance = Rounds::new(
+            Arc::clone(&lake),
+            shards.clone(),
+            settings.maintenance.clone(),
+        );
         let archiver = Archiver {
             shards: shards.clone(),
             control: control.clone(),
@@ -285,7 +293,7 @@ impl ArchiverHandle {
                 attempts,
             },
             refused: BTreeMap::new(),
-            upkeep,
+            maintenance,
             failures: 0,
             wait: 0,
             recovered: false,
@@ -300,38 +308,42 @@ impl ArchiverHandle {
         })
     }
 
-    async fn replay_here(&self, names: Vec<String>) -> Result<Vec<Replayed>, UpkeepError> {
+    async fn replay_here(&self, names: Vec<String>) -> Result<Vec<Replayed>, MaintenanceError> {
         self.called(|reply| Message::Replay(names, reply))
             .await?
-            .map_err(UpkeepError::Not)
+            .map_err(MaintenanceError::Not)
     }
 
-    async fn purge_here(&self, names: Vec<String>) -> Result<Vec<Purged>, UpkeepError> {
+    async fn purge_here(&self, names: Vec<String>) -> Result<Vec<Purged>, MaintenanceError> {
         self.called(|reply| Message::Purge(names, reply))
             .await?
-            .map_err(UpkeepError::Not)
+            .map_err(MaintenanceError::Not)
     }
 
-    async fn forget_letters(&self, doomed: PeerDoomed) -> Result<Vec<UpkeepStep>, UpkeepError> {
-        self.called(|reply| Message::Forget(doomed, reply)).await
+    async fn forget_letters(
+        &self,
+        delete_filter: PeerDeleteFilter,
+    ) -> Result<Vec<UpkeepStep>, MaintenanceError> {
+        self.called(|reply| Message::Forget(delete_filter, reply))
+            .await
     }
 
     async fn called<T: Send + 'static>(
         &self,
         message: impl FnOnce(RpcReplyPort<T>) -> Message,
-    ) -> Result<T, UpkeepError> {
+    ) -> Result<T, MaintenanceError> {
         match self.actor.call(message, None).await {
             Ok(CallResult::Success(done)) => Ok(done),
             Ok(CallResult::Timeout | CallResult::SenderError) | Err(_) => {
-                Err(UpkeepError::Not(STOPPING.to_owned()))
+                Err(MaintenanceError::Not(STOPPING.to_owned()))
             }
         }
     }
 
     /// Has this node's archiver do these.
-    async fn jobs(&self, jobs: Vec<Job>) -> Result<Vec<UpkeepStep>, UpkeepError> {
+    async fn jobs(&self, jobs: Vec<Job>) -> Result<Vec<UpkeepStep>, MaintenanceError> {
         let (steps, mut told) = mpsc::channel(STEPS_MAX);
-        self.called(|reply| Message::Upkeep(jobs, steps, reply))
+        self.called(|reply| Message::Maintenance(jobs, steps, reply))
             .await??;
         let mut done = Vec::new();
         while let Some(step) = told.recv().await {

@@ -22,7 +22,7 @@ mod subscriber;
 mod supervisor;
 mod tick;
 
-pub use archive::Upkeep;
+pub use archive::Maintenance;
 pub use backlog::{Backlog, Failing};
 pub use budget::{Budget, Busy, Permit};
 pub use gateway::Gateway;

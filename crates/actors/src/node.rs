@@ -16,7 +16,7 @@ use watershed_schema::proto::control_command::Command;
 use watershed_schema::proto::{FoundCluster, JoinNode};
 use watershed_schema::{Column, EventBatch, GroupId, NodeId, Row, ShardId, TenantId, Value};
 
-use crate::archive::{ArchiverHandle, Upkeep};
+use crate::archive::{ArchiverHandle, Maintenance};
 use crate::control::{ControlHandle, Controller};
 use crate::ingest::{Ingest, Ingested};
 use crate::keeper::Keeper;
@@ -57,7 +57,7 @@ pub struct Settings {
     /// Attempts after which rows that the lake refuses for good become a dead letter.
     pub archive_attempts: u32,
     /// What keeps the lake in shape.
-    pub upkeep: Upkeep,
+    pub maintenance: Maintenance,
 }
 
 /// Which node of which cluster this is, and its way to the others.

@@ -37,8 +37,8 @@ pub enum Ask {
     Staged = 41,
     /// How the node's replicas are; no body.
     Replicas = 42,
-    /// Keep the lake in shape, take rows out of it, or bring dead letters into it; [`watershed_schema::proto::PeerUpkeep`].
-    Upkeep = 43,
+    /// Keep the lake in shape, take rows out of it, or bring dead letters into it; [`watershed_schema::proto::PeerMaintenance`].
+    Maintenance = 43,
     /// Stage all that is committed in the shards that the node leads; no body.
     Stage = 44,
     /// A shard's dead letters; no body.
@@ -52,25 +52,25 @@ impl Ask {
     #[must_use]
     pub fn from_number(number: u8) -> Option<Self> {
         use Ask::{
-            Append, Heads, Join, Letters, Partial, Propose, ReadIndex, Replicas, Scan, Stage,
-            Staged, Tail, Transfer, Upkeep, Voters,
+            Append, Heads, Join, Letters, Maintenance, Partial, Propose, ReadIndex, Replicas, Scan,
+            Stage, Staged, Tail, Transfer, Voters,
         };
         let shards = [
             Append, ReadIndex, Propose, Voters, Transfer, Join, Scan, Heads, Tail, Staged, Replicas,
         ];
         shards
             .into_iter()
-            .chain([Upkeep, Stage, Partial, Letters])
+            .chain([Maintenance, Stage, Partial, Letters])
             .find(|ask| *ask as u8 == number)
     }
 
     /// Whether its answer may be large.
     #[must_use]
     pub fn is_bulky(self) -> bool {
-        use Ask::{Heads, Letters, Partial, Replicas, Scan, Staged, Upkeep};
+        use Ask::{Heads, Letters, Maintenance, Partial, Replicas, Scan, Staged};
         matches!(
             self,
-            Scan | Heads | Staged | Replicas | Upkeep | Letters | Partial
+            Scan | Heads | Staged | Replicas | Maintenance | Letters | Partial
         )
     }
 }

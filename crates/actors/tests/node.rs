@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use watershed_actors::{
-    AppendError, Cursor, Filter, Membership, Node, OnLag, Settings, Step, Upkeep,
+    AppendError, Cursor, Filter, Maintenance, Membership, Node, OnLag, Settings, Step,
 };
 use watershed_catalog::SqliteCatalog;
 use watershed_hot::ScanRequest;
@@ -24,7 +24,7 @@ fn settings(dir: &Path) -> Settings {
         archive_rows: 1_000,
         archive_bytes: 1 << 20,
         archive_attempts: 5,
-        upkeep: Upkeep::default(),
+        maintenance: Maintenance::default(),
     }
 }
 

@@ -86,7 +86,7 @@ pub enum LakeError {
     #[error("another commit came first")]
     Overtaken,
     /// A table that cannot be kept in shape, or not by way of this catalog.
-    #[error("upkeep: {0}")]
+    #[error("maintenance: {0}")]
     NotCompactable(String),
     /// The table is partitioned otherwise, and its catalog takes no updates of ours.
     #[error("partitioned by {from}: this catalog offers no way to change that to {to}")]

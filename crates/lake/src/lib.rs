@@ -14,7 +14,7 @@ pub use commit::dead_letters::{GivenUp, Struck};
 pub use commit::{CommitRequest, Committed, StagedRange, steps};
 pub use error::LakeError;
 pub use maintenance::compact::{Compacted, CompactionLimits, Updates, updates_by};
-pub use maintenance::delete::{Deleted, Doomed};
+pub use maintenance::delete::{DeleteFilter, Deleted};
 pub use maintenance::expire::{Expired, SnapshotRetention};
 pub use maintenance::orphans::{Logged, OrphanRule, Orphans};
 pub use read::cache::CACHE_BYTES_DEFAULT;

@@ -1,4 +1,4 @@
-//! Upkeep of all tables, one after the other. One that fails does not hold up the others.
+//! Maintenance of all tables, one after the other. One that fails does not hold up the others.
 
 pub(crate) mod compact;
 pub(crate) mod delete;
@@ -10,8 +10,8 @@ use watershed_schema::Epoch;
 
 use crate::table::partitioning::Partitioning;
 use crate::{
-    Compacted, CompactionLimits, Deleted, Doomed, EventTable, Expired, Lake, LakeError, Logged,
-    OrphanRule, Orphans, SnapshotInfo, SnapshotRetention,
+    Compacted, CompactionLimits, DeleteFilter, Deleted, EventTable, Expired, Lake, LakeError,
+    Logged, OrphanRule, Orphans, SnapshotInfo, SnapshotRetention,
 };
 
 impl Lake {
@@ -42,7 +42,7 @@ impl Lake {
     /// As [`EventTable::delete`].
     pub async fn delete(
         &self,
-        doomed: &Doomed,
+        delete_filter: &DeleteFilter,
         limits: &CompactionLimits,
         epoch: Epoch,
     ) -> Result<Option<Deleted>, LakeError> {
@@ -51,9 +51,9 @@ impl Lake {
             .tables()
             .await?
             .into_iter()
-            .filter(|table| may_hold(table, doomed))
+            .filter(|table| may_hold(table, delete_filter))
         {
-            match table.delete(doomed, limits, epoch).await {
+            match table.delete(delete_filter, limits, epoch).await {
                 Ok(None) => {}
                 Ok(done) => return Ok(done),
                 Err(error) => failed = failed.or(Some(error)),
@@ -158,12 +158,12 @@ impl Lake {
 }
 
 /// Whether rows of it may have to go: of a tenant's table, nobody else's.
-fn may_hold(table: &EventTable, doomed: &Doomed) -> bool {
-    match doomed {
-        Doomed::Tenant { ns, .. } => table
+fn may_hold(table: &EventTable, delete_filter: &DeleteFilter) -> bool {
+    match delete_filter {
+        DeleteFilter::Tenant { ns, .. } => table
             .tenant
             .as_ref()
             .is_none_or(|tenant| tenant.as_str() == ns),
-        Doomed::Older { .. } => true,
+        DeleteFilter::Older { .. } => true,
     }
 }

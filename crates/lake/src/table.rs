@@ -187,7 +187,7 @@ pub(crate) fn epoch_of(table: &Table) -> Result<Epoch, LakeError> {
         .map_err(|_no_number: std::num::ParseIntError| LakeError::Property(EPOCH))
 }
 
-/// Only the newest owner changes the table: its archiver and its upkeep.
+/// Only the newest owner changes the table: its archiver and its maintenance.
 pub(crate) fn fence(table: &Table, ours: Epoch) -> Result<(), LakeError> {
     let stored = epoch_of(table)?;
     if ours < stored {

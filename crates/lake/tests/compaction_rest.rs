@@ -1,4 +1,4 @@
-//! Compaction and the rest of upkeep by way of a real REST catalog over a real S3 server, while answers are lost; PyIceberg reads what comes of it.
+//! Compaction and the rest of maintenance by way of a real REST catalog over a real S3 server, while answers are lost; PyIceberg reads what comes of it.
 
 #[path = "support/proxy.rs"]
 mod proxy;
@@ -12,7 +12,7 @@ use std::time::Duration;
 use serde_json::json;
 use watershed_lake::storage::Files;
 use watershed_lake::{
-    CompactionLimits, Doomed, GivenUp, Lake, LakeError, Logged, OrphanRule, Orphans,
+    CompactionLimits, DeleteFilter, GivenUp, Lake, LakeError, Logged, OrphanRule, Orphans,
     SnapshotRetention, rest,
 };
 use watershed_schema::{Epoch, ShardId};
@@ -220,12 +220,12 @@ async fn a_bucket_keeps_what_is_named_and_nothing_else() {
     );
 
     rest.plan(one_lost_answer());
-    let doomed = Doomed::Tenant {
+    let delete_filter = DeleteFilter::Tenant {
         ns: "default".to_owned(),
         actor: None,
     };
     let deleted = lake
-        .delete(&doomed, &CompactionLimits::default(), EPOCH)
+        .delete(&delete_filter, &CompactionLimits::default(), EPOCH)
         .await
         .expect("deletes")
         .expect("something");

@@ -14,7 +14,7 @@ use futures::TryStreamExt as _;
 use iceberg::ErrorKind;
 use iceberg::spec::Operation;
 use iceberg::table::Table;
-use watershed_lake::{CompactionLimits, Deleted, Doomed, LakeError};
+use watershed_lake::{CompactionLimits, DeleteFilter, Deleted, LakeError};
 use watershed_schema::{Epoch, Seq};
 
 use port::Fault;
@@ -77,8 +77,8 @@ async fn archived() -> World {
     world
 }
 
-fn tenant(ns: &str) -> Doomed {
-    Doomed::Tenant {
+fn tenant(ns: &str) -> DeleteFilter {
+    DeleteFilter::Tenant {
         ns: ns.to_owned(),
         actor: None,
     }
@@ -100,17 +100,17 @@ async fn operation(world: &World) -> Operation {
         .clone()
 }
 
-async fn delete(world: &World, doomed: &Doomed) -> Deleted {
+async fn delete(world: &World, delete_filter: &DeleteFilter) -> Deleted {
     world
         .lake
-        .delete(doomed, &limits(), EPOCH)
+        .delete(delete_filter, &limits(), EPOCH)
         .await
         .expect("deletes")
         .expect("something")
 }
 
 /// Deletes and compares with a filter of the same rows here.
-async fn check(doomed: &Doomed, goes: impl Fn(&Row) -> bool) {
+async fn check(delete_filter: &DeleteFilter, goes: impl Fn(&Row) -> bool) {
     let world = archived().await;
     let (before, marks, pinned) = (
         rows(&world.table().await).await,
@@ -122,13 +122,13 @@ async fn check(doomed: &Doomed, goes: impl Fn(&Row) -> bool) {
         !stays.is_empty() && stays.len() < before.len(),
         "it is about some"
     );
-    let done = delete(&world, doomed).await;
+    let done = delete(&world, delete_filter).await;
     assert_eq!(done.rows, (before.len() - stays.len()) as u64);
     assert_eq!(rows(&world.table().await).await, stays);
     assert_eq!(
         world
             .lake
-            .delete(doomed, &limits(), EPOCH)
+            .delete(delete_filter, &limits(), EPOCH)
             .await
             .expect("looks"),
         None,
@@ -157,35 +157,35 @@ async fn a_tenant_goes_and_nobody_else() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_actor_goes_with_what_it_did_before_it_logged_in() {
     let actor = Some("actor-2".to_owned());
-    let doomed = Doomed::Tenant {
+    let delete_filter = DeleteFilter::Tenant {
         ns: "other".to_owned(),
         actor: actor.clone(),
     };
-    check(&doomed, |row| {
+    check(&delete_filter, |row| {
         row.0 == "other" && (row.1 == actor || row.2 == actor)
     })
     .await;
     let device = Some("actor-5".to_owned());
-    let doomed = Doomed::Tenant {
+    let delete_filter = DeleteFilter::Tenant {
         ns: "other".to_owned(),
         actor: device.clone(),
     };
-    check(&doomed, |row| row.0 == "other" && row.2 == device).await;
+    check(&delete_filter, |row| row.0 == "other" && row.2 == device).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_too_old_goes_by_its_tenant() {
-    let old = Doomed::Older {
+    let old = DeleteFilter::Older {
         than_us: Some(6 * HOUR_US),
         of_tenants: BTreeMap::new(),
     };
     check(&old, |row| row.4 < 6).await;
-    let but = Doomed::Older {
+    let but = DeleteFilter::Older {
         than_us: Some(6 * HOUR_US),
         of_tenants: BTreeMap::from([("other".to_owned(), None)]),
     };
     check(&but, |row| row.4 < 6 && row.0 != "other").await;
-    let only = Doomed::Older {
+    let only = DeleteFilter::Older {
         than_us: None,
         of_tenants: BTreeMap::from([("other".to_owned(), Some(6 * HOUR_US))]),
     };
@@ -207,7 +207,7 @@ async fn a_file_of_nothing_else_is_dropped_unread() {
         .expect("is there");
     // It cannot be read.
     std::fs::write(file.path.trim_start_matches("file://"), "x").expect("a file");
-    let old = Doomed::Older {
+    let old = DeleteFilter::Older {
         than_us: Some(3 * HOUR_US),
         of_tenants: BTreeMap::new(),
     };

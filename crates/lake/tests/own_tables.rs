@@ -14,8 +14,8 @@ use iceberg::transaction::{ApplyTransactionAction as _, Transaction};
 use uuid::Uuid;
 use watershed_catalog::SqliteCatalog;
 use watershed_lake::{
-    CommitRequest, CompactionLimits, Doomed, Lake, LakeError, Logged, Moment, OrphanRule, Pinned,
-    Rows, SnapshotRetention, Staged, StagedRange, steps, storage, updates_by,
+    CommitRequest, CompactionLimits, DeleteFilter, Lake, LakeError, Logged, Moment, OrphanRule,
+    Pinned, Rows, SnapshotRetention, Staged, StagedRange, steps, storage, updates_by,
 };
 use watershed_schema::{Epoch, Seq, ShardId, TenantId};
 
@@ -429,7 +429,7 @@ async fn a_replay_between_the_tables_adds_nothing_twice_wherever_rows_go_by_then
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn upkeep_goes_over_all_tables() {
+async fn maintenance_goes_over_all_tables() {
     let (_alone, dir) = (alone(), tempfile::tempdir().expect("works"));
     archive(&lake(dir.path(), &[]).await, (1, 11)).await;
     let lake = lake(dir.path(), &["acme"]).await;
@@ -506,12 +506,16 @@ async fn upkeep_goes_over_all_tables() {
         "{found:?}"
     );
 
-    let doomed = Doomed::Tenant {
+    let delete_filter = DeleteFilter::Tenant {
         ns: "acme".to_owned(),
         actor: None,
     };
     let mut rows = 0;
-    while let Some(done) = lake.delete(&doomed, &limits, EPOCH).await.expect("deletes") {
+    while let Some(done) = lake
+        .delete(&delete_filter, &limits, EPOCH)
+        .await
+        .expect("deletes")
+    {
         rows += done.rows;
     }
     assert_eq!(

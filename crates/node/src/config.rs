@@ -3,10 +3,10 @@
 mod lake;
 mod layers;
 mod limits;
+mod maintenance;
 mod security;
 mod streams;
 mod units;
-mod upkeep;
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -224,7 +224,7 @@ impl Config {
         self.lake.catalog()?;
         self.lake.buckets()?;
         self.lake.own_tables()?;
-        self.lake.upkeep()?;
+        self.lake.maintenance()?;
         Ok(self)
     }
 

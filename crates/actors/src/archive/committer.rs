@@ -1,4 +1,4 @@
-//! Upkeep from any node: the question goes to the committer, and what is to be deleted is brought together first.
+//! Maintenance from any node: the question goes to the committer, and what is to be deleted is brought together first.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,30 +7,30 @@ use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, join_all};
 use prost::Message as _;
-use watershed_lake::Doomed;
+use watershed_lake::DeleteFilter;
 use watershed_schema::proto::{
-    PeerAnswer, PeerDoomed, PeerUpkeep, PurgeDeadLettersRequest, Purged, ReplayDeadLettersRequest,
-    Replayed, UpkeepStep,
+    PeerAnswer, PeerDeleteFilter, PeerMaintenance, PurgeDeadLettersRequest, Purged,
+    ReplayDeadLettersRequest, Replayed, UpkeepStep,
 };
 use watershed_schema::{NodeId, Seq, ShardId};
 
 use super::ArchiverHandle;
-use super::upkeep::Job;
+use super::maintenance::Job;
 use crate::Ask;
 use crate::route::Unanswered;
 
-/// A round of upkeep has its own deadline; there may be many.
-const UPKEEP_DEADLINE: Duration = Duration::from_secs(1_800);
+/// A round of maintenance has its own deadline; there may be many.
+const MAINTENANCE_DEADLINE: Duration = Duration::from_secs(1_800);
 /// The committer may be about to change.
 const LOOK_DEADLINE: Duration = Duration::from_secs(5);
 /// Parquet of all that a node has not staged.
 const STAGE_DEADLINE: Duration = Duration::from_secs(120);
 
-/// Why upkeep was not done as it was asked for.
+/// Why maintenance was not done as it was asked for.
 #[derive(Clone, Debug, thiserror::Error)]
-pub(crate) enum UpkeepError {
+pub(crate) enum MaintenanceError {
     /// Nothing happened.
-    #[error("upkeep is the committer's, which is {}", committer.map_or_else(|| "nobody now".to_owned(), |node| format!("node {node}")))]
+    #[error("maintenance is the committer's, which is {}", committer.map_or_else(|| "nobody now".to_owned(), |node| format!("node {node}")))]
     NotCommitter {
         /// Who is, as far as is known here.
         committer: Option<NodeId>,
@@ -41,7 +41,7 @@ pub(crate) enum UpkeepError {
     Elsewhere { node: NodeId, reason: String },
 }
 
-impl UpkeepError {
+impl MaintenanceError {
     fn may_be_elsewhere(&self) -> bool {
         matches!(self, Self::NotCommitter { .. })
     }
@@ -49,11 +49,14 @@ impl UpkeepError {
 
 impl ArchiverHandle {
     /// Keeps the lake in shape now; what was done.
-    pub(crate) async fn maintain(&self, dry_run: bool) -> Result<Vec<UpkeepStep>, UpkeepError> {
+    pub(crate) async fn maintain(
+        &self,
+        dry_run: bool,
+    ) -> Result<Vec<UpkeepStep>, MaintenanceError> {
         Ok(self
-            .at_committer(PeerUpkeep {
+            .at_committer(PeerMaintenance {
                 dry_run,
-                ..PeerUpkeep::default()
+                ..PeerMaintenance::default()
             })
             .await?
             .steps)
@@ -64,46 +67,49 @@ impl ArchiverHandle {
         &self,
         tenant: String,
         actor: Option<String>,
-    ) -> Result<Vec<UpkeepStep>, UpkeepError> {
-        let doomed = PeerDoomed {
+    ) -> Result<Vec<UpkeepStep>, MaintenanceError> {
+        let delete_filter = PeerDeleteFilter {
             tenant,
             actor: actor.unwrap_or_default(),
         };
         Ok(self
-            .at_committer(PeerUpkeep {
-                delete: Some(doomed),
-                ..PeerUpkeep::default()
+            .at_committer(PeerMaintenance {
+                delete: Some(delete_filter),
+                ..PeerMaintenance::default()
             })
             .await?
             .steps)
     }
 
     /// Writes dead letters into the lake after all; no names: all of them.
-    pub(crate) async fn replay(&self, names: Vec<String>) -> Result<Vec<Replayed>, UpkeepError> {
+    pub(crate) async fn replay(
+        &self,
+        names: Vec<String>,
+    ) -> Result<Vec<Replayed>, MaintenanceError> {
         let replay = Some(ReplayDeadLettersRequest { names });
         Ok(self
-            .at_committer(PeerUpkeep {
+            .at_committer(PeerMaintenance {
                 replay,
-                ..PeerUpkeep::default()
+                ..PeerMaintenance::default()
             })
             .await?
             .replayed)
     }
 
     /// Gives dead letters up.
-    pub(crate) async fn purge(&self, names: Vec<String>) -> Result<Vec<Purged>, UpkeepError> {
+    pub(crate) async fn purge(&self, names: Vec<String>) -> Result<Vec<Purged>, MaintenanceError> {
         let purge = Some(PurgeDeadLettersRequest { names });
         Ok(self
-            .at_committer(PeerUpkeep {
+            .at_committer(PeerMaintenance {
                 purge,
-                ..PeerUpkeep::default()
+                ..PeerMaintenance::default()
             })
             .await?
             .purged)
     }
 
-    async fn at_committer(&self, asked: PeerUpkeep) -> Result<PeerAnswer, UpkeepError> {
-        let nobody = || UpkeepError::NotCommitter { committer: None };
+    async fn at_committer(&self, asked: PeerMaintenance) -> Result<PeerAnswer, MaintenanceError> {
+        let nobody = || MaintenanceError::NotCommitter { committer: None };
         let attempt = |leader, _left| self.asked(leader, asked.clone());
         self.control
             .route()
@@ -111,31 +117,35 @@ impl ArchiverHandle {
                 LOOK_DEADLINE,
                 nobody,
                 attempt,
-                UpkeepError::may_be_elsewhere,
+                MaintenanceError::may_be_elsewhere,
             )
             .await
     }
 
-    async fn asked(&self, leader: NodeId, asked: PeerUpkeep) -> Result<PeerAnswer, UpkeepError> {
+    async fn asked(
+        &self,
+        leader: NodeId,
+        asked: PeerMaintenance,
+    ) -> Result<PeerAnswer, MaintenanceError> {
         let route = self.control.route();
         if leader == route.me {
-            return self.upkeep_here(asked).await;
+            return self.maintenance_here(asked).await;
         }
         let answer = route
             .ask(
                 leader,
-                Ask::Upkeep,
+                Ask::Maintenance,
                 asked.encode_to_vec().into(),
-                UPKEEP_DEADLINE,
+                MAINTENANCE_DEADLINE,
             )
             .await;
         answer.map_err(|error| match error {
-            error if error.is_elsewhere() => UpkeepError::NotCommitter { committer: None },
-            Unanswered::Unknown(reason) => UpkeepError::Elsewhere {
+            error if error.is_elsewhere() => MaintenanceError::NotCommitter { committer: None },
+            Unanswered::Unknown(reason) => MaintenanceError::Elsewhere {
                 node: leader,
                 reason: format!("{reason}; what it has done is unknown"),
             },
-            error => UpkeepError::Elsewhere {
+            error => MaintenanceError::Elsewhere {
                 node: leader,
                 reason: error.to_string(),
             },
@@ -143,36 +153,36 @@ impl ArchiverHandle {
     }
 
     /// What the committer does of it.
-    pub(crate) fn upkeep_here(
+    pub(crate) fn maintenance_here(
         &self,
-        asked: PeerUpkeep,
-    ) -> BoxFuture<'_, Result<PeerAnswer, UpkeepError>> {
+        asked: PeerMaintenance,
+    ) -> BoxFuture<'_, Result<PeerAnswer, MaintenanceError>> {
         self.do_here(asked).boxed()
     }
 
-    async fn do_here(&self, asked: PeerUpkeep) -> Result<PeerAnswer, UpkeepError> {
+    async fn do_here(&self, asked: PeerMaintenance) -> Result<PeerAnswer, MaintenanceError> {
         if !self.control.is_leader() {
-            return Err(UpkeepError::NotCommitter {
+            return Err(MaintenanceError::NotCommitter {
                 committer: self.control.me_and_leader().1,
             });
         }
         let mut done = PeerAnswer::default();
         match asked {
-            PeerUpkeep {
-                delete: Some(doomed),
+            PeerMaintenance {
+                delete: Some(delete_filter),
                 ..
-            } => done.steps = self.delete_here(doomed).await?,
-            PeerUpkeep {
+            } => done.steps = self.delete_here(delete_filter).await?,
+            PeerMaintenance {
                 replay: Some(replay),
                 ..
             } => done.replayed = self.replay_here(replay.names).await?,
-            PeerUpkeep {
+            PeerMaintenance {
                 purge: Some(purge), ..
             } => done.purged = self.purge_here(purge.names).await?,
-            PeerUpkeep { dry_run: true, .. } => {
+            PeerMaintenance { dry_run: true, .. } => {
                 done.steps = self.jobs(vec![Job::Orphans { dry_run: true }]).await?
             }
-            PeerUpkeep { dry_run: false, .. } => {
+            PeerMaintenance { dry_run: false, .. } => {
                 done.steps = self
                     .jobs(vec![
                         Job::Compaction,
@@ -187,33 +197,36 @@ impl ArchiverHandle {
 
     /// All that is committed now goes into the lake first, from whichever node. Dead letters before the lake: what is being
     /// replayed is in the lake by then, and nothing is left to be replayed afterwards.
-    async fn delete_here(&self, doomed: PeerDoomed) -> Result<Vec<UpkeepStep>, UpkeepError> {
+    async fn delete_here(
+        &self,
+        delete_filter: PeerDeleteFilter,
+    ) -> Result<Vec<UpkeepStep>, MaintenanceError> {
         let wanted = self.tails().await?;
         let refused = self.stage_elsewhere().await;
         if !self.flush().await {
-            return Err(UpkeepError::Not(
+            return Err(MaintenanceError::Not(
                 "what is committed could not be archived, so not all would be deleted: nothing is"
                     .to_owned(),
             ));
         }
         self.all_archived(&wanted, &refused).await?;
-        let ns = doomed.tenant.clone();
-        let actor = Some(doomed.actor.clone()).filter(|actor| !actor.is_empty());
-        let letters = self.forget_letters(doomed).await?;
+        let ns = delete_filter.tenant.clone();
+        let actor = Some(delete_filter.actor.clone()).filter(|actor| !actor.is_empty());
+        let letters = self.forget_letters(delete_filter).await?;
         let mut steps = self
-            .jobs(vec![Job::Deletion(Doomed::Tenant { ns, actor })])
+            .jobs(vec![Job::Deletion(DeleteFilter::Tenant { ns, actor })])
             .await?;
         steps.extend(letters);
         Ok(steps)
     }
 
     /// Where each shard ends now.
-    async fn tails(&self) -> Result<BTreeMap<ShardId, Seq>, UpkeepError> {
+    async fn tails(&self) -> Result<BTreeMap<ShardId, Seq>, MaintenanceError> {
         let mut tails = BTreeMap::new();
         for shard in &self.shards {
             let now = shard.read_index().await;
             let now = now.map_err(|error| {
-                UpkeepError::Not(format!("shard {}: {error}: nothing is deleted", shard.id()))
+                MaintenanceError::Not(format!("shard {}: {error}: nothing is deleted", shard.id()))
             })?;
             tails.insert(shard.id(), now.tail());
         }
@@ -249,13 +262,13 @@ impl ArchiverHandle {
         &self,
         wanted: &BTreeMap<ShardId, Seq>,
         refused: &[String],
-    ) -> Result<(), UpkeepError> {
+    ) -> Result<(), MaintenanceError> {
         for (shard, tail) in wanted {
             let handle = &self.shards[usize::from(shard.0)];
             let now = handle.read_index().await.map(|now| now.archived()).ok();
             if now.is_none_or(|archived| archived < *tail) {
                 let at = now.map_or_else(|| "unknown".to_owned(), |seq| seq.to_string());
-                return Err(UpkeepError::Not(format!(
+                return Err(MaintenanceError::Not(format!(
                     "shard {shard}: rows from {at} to {tail} are not in the lake, so not all would be deleted: nothing is; {}",
                     if refused.is_empty() {
                         "its leader has changed: try again".to_owned()

@@ -7,7 +7,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use futures::future::try_join_all;
 use watershed_lake::{GivenUp, Lake, LakeError, Rows, Staged};
-use watershed_schema::proto::{DeadLetter, PeerDoomed, Purged, Replayed, UpkeepStep};
+use watershed_schema::proto::{DeadLetter, PeerDeleteFilter, Purged, Replayed, UpkeepStep};
 use watershed_schema::{Column, Row, Term, Value};
 
 use super::{ArchiveError, Archiver, commit, stage};
@@ -17,7 +17,7 @@ use crate::shard::{Replica, ShardHandle};
 const LETTERS_MAX: usize = 32;
 /// Instead of a name.
 const ALL: &str = "*";
-/// The word for it among the steps of upkeep.
+/// The word for it among the steps of maintenance.
 const JOB: &str = "dead-letters";
 
 /// A letter and the shard whose log names it.
@@ -66,7 +66,7 @@ impl Archiver {
         let (found, unknown) = self
             .named(if names.is_empty() { None } else { Some(names) })
             .await?;
-        self.upkeep.end().await;
+        self.maintenance.end().await;
         // A letter is there once its run is staged; replayed it can be once that is in a snapshot.
         commit::commit(&self.shards, &self.lake, self.epoch()).await?;
         let mut replayed = Vec::new();
@@ -135,14 +135,14 @@ impl Archiver {
 
     /// Takes a tenant's rows out of the letters, or those of one of its actors; what was done, if anything, and where rows
     /// may remain.
-    pub(super) async fn forget(&self, doomed: &PeerDoomed) -> Vec<UpkeepStep> {
+    pub(super) async fn forget(&self, delete_filter: &PeerDeleteFilter) -> Vec<UpkeepStep> {
         let mut done = UpkeepStep {
             job: JOB.to_owned(),
             ..UpkeepStep::default()
         };
         let mut steps = Vec::new();
         for shard in &self.shards {
-            if let Err(error) = self.forget_of(shard, doomed, &mut done).await {
+            if let Err(error) = self.forget_of(shard, delete_filter, &mut done).await {
                 let failed = format!(
                     "shard {}: rows in its dead letters may remain, delete again: {error}",
                     shard.id()
@@ -161,11 +161,14 @@ impl Archiver {
     async fn forget_of(
         &self,
         shard: &ShardHandle,
-        doomed: &PeerDoomed,
+        delete_filter: &PeerDeleteFilter,
         done: &mut UpkeepStep,
     ) -> Result<(), ArchiveError> {
         for letter in shard.dead_letters().await?.iter() {
-            let struck = self.lake.strike(letter, |row| goes(row, doomed)).await?;
+            let struck = self
+                .lake
+                .strike(letter, |row| goes(row, delete_filter))
+                .await?;
             if struck.rows > 0 {
                 done.files_removed += u64::from(struck.left.is_none());
                 change(shard, &self.lake, letter, struck.left).await?;
@@ -246,13 +249,15 @@ async fn change(
 }
 
 /// A row that cannot be read goes with its tenant's, which its batch names.
-fn goes(row: &Row<'_>, doomed: &PeerDoomed) -> bool {
+fn goes(row: &Row<'_>, delete_filter: &PeerDeleteFilter) -> bool {
     let is = |column, wanted: &str| match row.get(column) {
         Ok(value) => value.and_then(Value::as_str) == Some(wanted),
         Err(_) => true,
     };
-    let is_actor = || is(Column::ActorId, &doomed.actor) || is(Column::AnonymousId, &doomed.actor);
-    is(Column::Ns, &doomed.tenant) && (doomed.actor.is_empty() || is_actor())
+    let is_actor = || {
+        is(Column::ActorId, &delete_filter.actor) || is(Column::AnonymousId, &delete_filter.actor)
+    };
+    is(Column::Ns, &delete_filter.tenant) && (delete_filter.actor.is_empty() || is_actor())
 }
 
 /// Rows that are fine and rows that are not; where no single one is to blame, all.

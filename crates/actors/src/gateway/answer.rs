@@ -10,13 +10,15 @@ use watershed_cluster::{Group, RaftCall};
 use watershed_schema::proto::control_command::Command;
 use watershed_schema::proto::peer_refusal::Reason;
 use watershed_schema::proto::{
-    JoinNode, PeerAnswer, PeerAppend, PeerPartial, PeerPositions, PeerPropose, PeerRefusal,
-    PeerScan, PeerTail, PeerTransfer, PeerUpkeep, PeerVoters,
+    JoinNode, PeerAnswer, PeerAppend, PeerMaintenance, PeerPartial, PeerPositions, PeerPropose,
+    PeerRefusal, PeerScan, PeerTail, PeerTransfer, PeerVoters,
 };
 use watershed_schema::{EntryKind, EventBatch, GroupId, NodeId, Seq};
 
 use super::Gateway;
-use super::refusal::{absent, busy, invalid, of_append, of_group, of_read, of_upkeep, refusal};
+use super::refusal::{
+    absent, busy, invalid, of_append, of_group, of_maintenance, of_read, refusal,
+};
 use crate::archive::ArchiverHandle;
 use crate::shard::{Replica, wire};
 use crate::{Ask, members, status};
@@ -77,7 +79,7 @@ impl Gateway {
             Ask::Partial => self.partial(group, body).await,
             Ask::Tail => self.tail(group, body).await,
             Ask::Staged => self.staged(group).await,
-            Ask::Upkeep => self.upkeep(body).await,
+            Ask::Maintenance => self.maintenance(body).await,
             Ask::Stage => self.stage().await,
             Ask::Letters => self.letters(group).await,
             Ask::Replicas => Ok(PeerAnswer {
@@ -297,9 +299,12 @@ impl Gateway {
             .ok_or_else(|| refusal(Reason::Stopped, "this node has no lake"))
     }
 
-    async fn upkeep(&self, body: Bytes) -> Result<PeerAnswer, PeerRefusal> {
-        let asked = PeerUpkeep::decode(body).map_err(invalid)?;
-        self.lake()?.upkeep_here(asked).await.map_err(of_upkeep)
+    async fn maintenance(&self, body: Bytes) -> Result<PeerAnswer, PeerRefusal> {
+        let asked = PeerMaintenance::decode(body).map_err(invalid)?;
+        self.lake()?
+            .maintenance_here(asked)
+            .await
+            .map_err(of_maintenance)
     }
 
     async fn stage(&self) -> Result<PeerAnswer, PeerRefusal> {

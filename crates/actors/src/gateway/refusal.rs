@@ -7,7 +7,7 @@ use watershed_schema::GroupId;
 use watershed_schema::proto::PeerRefusal;
 use watershed_schema::proto::peer_refusal::Reason;
 
-use crate::archive::UpkeepError;
+use crate::archive::MaintenanceError;
 use crate::shard::{AppendError, ReadError};
 
 pub(super) fn refusal(reason: Reason, text: impl ToString) -> PeerRefusal {
@@ -95,12 +95,14 @@ pub(super) fn of_read(error: ReadError) -> PeerRefusal {
     }
 }
 
-pub(super) fn of_upkeep(error: UpkeepError) -> PeerRefusal {
+pub(super) fn of_maintenance(error: MaintenanceError) -> PeerRefusal {
     match &error {
-        UpkeepError::NotCommitter { committer } => PeerRefusal {
+        MaintenanceError::NotCommitter { committer } => PeerRefusal {
             leader: committer.map_or(0, |node| node.0),
             ..refusal(Reason::NotLeader, error)
         },
-        UpkeepError::Not(_) | UpkeepError::Elsewhere { .. } => refusal(Reason::Busy, error),
+        MaintenanceError::Not(_) | MaintenanceError::Elsewhere { .. } => {
+            refusal(Reason::Busy, error)
+        }
     }
 }

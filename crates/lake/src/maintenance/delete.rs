@@ -3,7 +3,7 @@
 //! A file is judged by its statistics first, then by the few columns that the question is about; only what holds both rows
 //! that go and rows that stay is decoded. What was replaced goes from the disk with the snapshots that name it.
 
-mod doomed;
+mod delete_filter;
 mod rewrite;
 
 use std::collections::BTreeSet;
@@ -18,9 +18,9 @@ use crate::maintenance::compact::replace::Replacement;
 use crate::table::fence;
 use crate::{CompactionLimits, EventTable, LakeError};
 
-pub use doomed::Doomed;
+pub use delete_filter::DeleteFilter;
 
-use doomed::{Bounds, Verdict};
+use delete_filter::{Bounds, Verdict};
 
 /// What a round did.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -53,19 +53,19 @@ impl EventTable {
     /// As [`EventTable::compact`].
     pub async fn delete(
         &self,
-        doomed: &Doomed,
+        delete_filter: &DeleteFilter,
         limits: &CompactionLimits,
         epoch: Epoch,
     ) -> Result<Option<Deleted>, LakeError> {
         let updates = self.way_in()?;
         let table = self.load().await?;
         fence(&table, epoch)?;
-        let hits = hits(&table, doomed, limits).await?;
+        let hits = hits(&table, delete_filter, limits).await?;
         if hits.is_empty() {
             return Ok(None);
         }
         let written = Written::new(&table, "compacted", &self.files);
-        let (round, added) = match rewritten(&table, &hits, doomed, limits, &written).await {
+        let (round, added) = match rewritten(&table, &hits, delete_filter, limits, &written).await {
             Ok(done) => done,
             Err(error) => return Err(written.remove_after(error).await),
         };
@@ -90,7 +90,7 @@ impl EventTable {
 /// Files with rows that go, as many as a round may touch.
 async fn hits(
     table: &Table,
-    doomed: &Doomed,
+    delete_filter: &DeleteFilter,
     limits: &CompactionLimits,
 ) -> Result<Vec<Hit>, LakeError> {
     live::check_format(table)?;
@@ -106,12 +106,14 @@ async fn hits(
             .filter(|entry| entry.is_alive())
         {
             let file = entry.data_file();
-            let rows = match doomed.verdict(&Bounds::of(file)) {
+            let rows = match delete_filter.verdict(&Bounds::of(file)) {
                 Verdict::None => 0,
                 Verdict::All => file.record_count(),
                 Verdict::Some => {
                     let place = (file.file_path(), file.file_size_in_bytes());
-                    rewrite::gone(table, place, doomed).await?.count_set_bits() as u64
+                    rewrite::gone(table, place, delete_filter)
+                        .await?
+                        .count_set_bits() as u64
                 }
             };
             if rows == 0 {
@@ -149,7 +151,7 @@ fn spec_of(table: &Table, manifest: &ManifestFile) -> Result<PartitionSpecRef, L
 async fn rewritten(
     table: &Table,
     hits: &[Hit],
-    doomed: &Doomed,
+    delete_filter: &DeleteFilter,
     limits: &CompactionLimits,
     written: &Written,
 ) -> Result<(Deleted, Vec<(PartitionSpecRef, DataFile)>), LakeError> {
@@ -161,7 +163,7 @@ async fn rewritten(
         if hit.rows == hit.file.rows {
             continue;
         }
-        let rewritten = rewrite::without(table, hit, doomed, limits, written).await?;
+        let rewritten = rewrite::without(table, hit, delete_filter, limits, written).await?;
         let files: Vec<DataFile> = rewritten.into_iter().map(|one| one.file).collect();
         let kept: u64 = files.iter().map(DataFile::record_count).sum();
         if kept + hit.rows != hit.file.rows {

@@ -75,7 +75,7 @@ pub struct LakeConfig {
     pub retention: Span,
     /// Between two looks for rows that are too old.
     pub retention_interval: Span,
-    /// Longest time of a round of upkeep that writes files: commits wait for it.
+    /// Longest time of a round of maintenance that writes files: commits wait for it.
     pub upkeep_deadline: Span,
     /// How long rows stay, for single tenants: `[lake.tenant_retention]`, in the file only.
     pub tenant_retention: BTreeMap<String, Span>,

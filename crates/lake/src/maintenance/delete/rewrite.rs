@@ -10,7 +10,7 @@ use iceberg::table::Table;
 use parquet::arrow::ProjectionMask;
 use parquet::arrow::async_reader::ParquetRecordBatchStreamBuilder;
 
-use super::{Doomed, Hit};
+use super::{DeleteFilter, Hit};
 use crate::maintenance::compact::files::Written;
 use crate::maintenance::compact::order::Order;
 use crate::maintenance::compact::rewrite::{Rewrite, Rewritten};
@@ -20,7 +20,7 @@ use crate::{CompactionLimits, LakeError};
 pub(super) async fn gone(
     table: &Table,
     (path, size): (&str, u64),
-    doomed: &Doomed,
+    delete_filter: &DeleteFilter,
 ) -> Result<BooleanBuffer, LakeError> {
     let reader = table.file_io().new_input(path)?.reader().await?;
     let reader = ArrowFileReader::new(FileMetadata { size }, reader);
@@ -29,7 +29,7 @@ pub(super) async fn gone(
         .map_err(ArrowError::from)?;
     let columns = ProjectionMask::columns(
         builder.parquet_schema(),
-        Doomed::COLUMNS.map(|column| column.name()),
+        DeleteFilter::COLUMNS.map(|column| column.name()),
     );
     let mut rows = builder
         .with_projection(columns)
@@ -37,7 +37,7 @@ pub(super) async fn gone(
         .map_err(ArrowError::from)?;
     let mut gone = BooleanBufferBuilder::new(0);
     while let Some(batch) = rows.try_next().await.map_err(ArrowError::from)? {
-        gone.append_buffer(doomed.mask(&batch)?.values());
+        gone.append_buffer(delete_filter.mask(&batch)?.values());
     }
     Ok(gone.finish())
 }
@@ -46,11 +46,12 @@ pub(super) async fn gone(
 pub(super) async fn without(
     table: &Table,
     hit: &Hit,
-    doomed: &Doomed,
+    delete_filter: &DeleteFilter,
     limits: &CompactionLimits,
     written: &Written,
 ) -> Result<Option<Rewritten>, LakeError> {
-    let order = Order::without(&gone(table, (&hit.file.path, hit.file.bytes), doomed).await?);
+    let order =
+        Order::without(&gone(table, (&hit.file.path, hit.file.bytes), delete_filter).await?);
     let rewrite = Rewrite::open(table, std::slice::from_ref(&hit.file), limits, written).await?;
     rewrite
         .write(&order, (&hit.spec, hit.file.partition.clone()))

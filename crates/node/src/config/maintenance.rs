@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use watershed_actors::Upkeep;
+use watershed_actors::Maintenance;
 use watershed_lake::{CompactionLimits, OrphanRule, SnapshotRetention};
 use watershed_schema::TenantId;
 
@@ -21,8 +21,8 @@ const INTERVAL_MIN: Span = Span::from_secs(1);
 const ORPHAN_AGE_MIN: Span = Span::from_secs(3_600);
 
 impl LakeConfig {
-    /// The upkeep of these settings.
-    pub(crate) fn upkeep(&self) -> Result<Upkeep, ConfigError> {
+    /// The maintenance of these settings.
+    pub(crate) fn maintenance(&self) -> Result<Maintenance, ConfigError> {
         if !(TARGET_MIN.0..=TARGET_MAX.0).contains(&self.compaction_target.0) {
             return range("lake.compaction_target", "must be 1MiB to 1GiB");
         }
@@ -58,7 +58,7 @@ impl LakeConfig {
         let deletes = !self.retention.0.is_zero() || tenant_retention.values().any(Option::is_some);
         let count = usize::try_from(self.snapshots_kept).unwrap_or(usize::MAX);
         let with_metadata = matches!(self.catalog()?, Catalog::Sqlite(_));
-        Ok(Upkeep {
+        Ok(Maintenance {
             compaction: self.compaction_limits(),
             compaction_interval: self.compaction.then_some(self.compaction_interval.0),
             snapshots: SnapshotRetention {
@@ -101,29 +101,32 @@ fn tenant(name: &str) -> Result<String, ConfigError> {
 mod tests {
     use super::*;
 
-    fn upkeep(text: &str) -> Result<Upkeep, ConfigError> {
+    fn maintenance(text: &str) -> Result<Maintenance, ConfigError> {
         toml::from_str::<LakeConfig>(text)
             .expect("is TOML")
-            .upkeep()
+            .maintenance()
     }
 
     #[test]
     fn without_settings_there_is_compaction() {
-        let upkeep_of = |text: &str| upkeep(text).expect("fits");
-        assert_eq!(upkeep_of("").compaction, CompactionLimits::default());
-        assert!(upkeep_of("").compaction_interval.is_some() && upkeep_of("").orphans.with_metadata);
+        let maintenance_of = |text: &str| maintenance(text).expect("fits");
+        assert_eq!(maintenance_of("").compaction, CompactionLimits::default());
         assert!(
-            upkeep_of("compaction = false")
+            maintenance_of("").compaction_interval.is_some()
+                && maintenance_of("").orphans.with_metadata
+        );
+        assert!(
+            maintenance_of("compaction = false")
                 .compaction_interval
                 .is_none()
         );
         assert!(
-            upkeep_of("orphan_interval = \"0s\"")
+            maintenance_of("orphan_interval = \"0s\"")
                 .orphan_interval
                 .is_none()
         );
         assert!(
-            !upkeep_of("catalog = \"rest\"\nuri = \"https://x\"")
+            !maintenance_of("catalog = \"rest\"\nuri = \"https://x\"")
                 .orphans
                 .with_metadata
         );
@@ -131,10 +134,10 @@ mod tests {
 
     #[test]
     fn tenants_keep_rows_as_long_as_they_want() {
-        let none = upkeep("").expect("fits");
+        let none = maintenance("").expect("fits");
         assert_eq!((none.retention, none.retention_interval), (None, None));
         let text = "retention = \"90d\"\n[tenant_retention]\nacme = \"1d\"\naudit = \"0s\"\n";
-        let some = upkeep(text).expect("fits");
+        let some = maintenance(text).expect("fits");
         let day = Duration::from_secs(24 * 3_600);
         assert_eq!(
             (some.retention, some.retention_interval),
@@ -164,7 +167,7 @@ mod tests {
             ("upkeep_deadline = \"10ms\"", "lake.upkeep_deadline"),
         ];
         for (text, key) in cases {
-            let refused = upkeep(text).expect_err(text).to_string();
+            let refused = maintenance(text).expect_err(text).to_string();
             assert!(refused.starts_with(key), "{text}: {refused}");
         }
     }

@@ -12,7 +12,7 @@ use crate::schema;
 
 /// Rows that go.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Doomed {
+pub enum DeleteFilter {
     /// All rows of a tenant, or those of one of its actors.
     Tenant {
         /// The tenant.
@@ -103,7 +103,7 @@ impl Texts {
     }
 }
 
-impl Doomed {
+impl DeleteFilter {
     pub(super) fn verdict(&self, bounds: &Bounds) -> Verdict {
         match self {
             Self::Tenant { ns, actor } => of_tenant(bounds, ns, actor.as_deref()),
@@ -261,7 +261,7 @@ mod tests {
     #[test]
     fn a_tenant_goes_whole_where_nobody_else_is() {
         let verdict = |ns| {
-            Doomed::Tenant {
+            DeleteFilter::Tenant {
                 ns: "b".to_owned(),
                 actor: None,
             }
@@ -276,11 +276,11 @@ mod tests {
 
     #[test]
     fn an_actor_goes_with_its_tenant_only() {
-        let doomed = Doomed::Tenant {
+        let delete_filter = DeleteFilter::Tenant {
             ns: "b".to_owned(),
             actor: Some("x".to_owned()),
         };
-        let verdict = |ns, actor| doomed.verdict(&bounds(ns, actor, 0));
+        let verdict = |ns, actor| delete_filter.verdict(&bounds(ns, actor, 0));
         assert_eq!(
             verdict(texts("b", "b", false), texts("x", "x", false)),
             Verdict::All
@@ -307,7 +307,7 @@ mod tests {
     fn a_file_is_as_old_as_its_newest_row_and_its_tenants_want() {
         let of_tenants = BTreeMap::from([("long".to_owned(), Some(10)), ("ever".to_owned(), None)]);
         let verdict = |least, greatest, newest| {
-            Doomed::Older {
+            DeleteFilter::Older {
                 than_us: Some(50),
                 of_tenants: of_tenants.clone(),
             }
@@ -325,7 +325,7 @@ mod tests {
         );
         assert_eq!(verdict("a", "z", 49), Verdict::Some);
         assert_eq!(verdict("a", "z", 51), Verdict::None);
-        let none = Doomed::Older {
+        let none = DeleteFilter::Older {
             than_us: None,
             of_tenants: BTreeMap::new(),
         };

@@ -1,11 +1,11 @@
-//! Upkeep of the lake beside archiving, over real Raft, real SQLite and a real Iceberg table.
+//! Maintenance of the lake beside archiving, over real Raft, real SQLite and a real Iceberg table.
 
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use tokio::time::timeout;
-use watershed_actors::{Membership, Node, Settings, Upkeep};
+use watershed_actors::{Maintenance, Membership, Node, Settings};
 use watershed_catalog::SqliteCatalog;
 use watershed_lake::{FileFilter, Lake, SnapshotRetention, storage, updates_by};
 use watershed_schema::{BatchBuilder, Column, EventBatch, TenantId};
@@ -27,7 +27,7 @@ async fn catalog(dir: &Path) -> Arc<SqliteCatalog> {
     )
 }
 
-async fn start(dir: &Path, lake: Lake, upkeep: Upkeep) -> Node {
+async fn start(dir: &Path, lake: Lake, maintenance: Maintenance) -> Node {
     let settings = Settings {
         data_dir: dir.join("shards"),
         shards: 1,
@@ -38,7 +38,7 @@ async fn start(dir: &Path, lake: Lake, upkeep: Upkeep) -> Node {
         archive_rows: 1_000,
         archive_bytes: 1 << 20,
         archive_attempts: 5,
-        upkeep,
+        maintenance,
     };
     Node::start(
         settings,
@@ -118,25 +118,25 @@ async fn lake(dir: &Path) -> Lake {
         .with_updates(updates)
 }
 
-fn compaction() -> Upkeep {
-    Upkeep {
+fn compaction() -> Maintenance {
+    Maintenance {
         compaction_interval: Some(Duration::from_secs(1)),
-        ..Upkeep::default()
+        ..Maintenance::default()
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_catalog_that_never_answers_upkeep_does_not_stop_archiving() {
+async fn a_catalog_that_never_answers_maintenance_does_not_stop_archiving() {
     let dir = tempfile::tempdir().expect("a folder");
     let lake = Lake::open(catalog(dir.path()).await)
         .await
         .expect("opens")
         .with_updates(updates_by(|_, _, _| std::future::pending()));
-    let upkeep = Upkeep {
+    let maintenance = Maintenance {
         deadline: Duration::from_secs(3),
         ..compaction()
     };
-    let node = start(dir.path(), lake.clone(), upkeep).await;
+    let node = start(dir.path(), lake.clone(), maintenance).await;
     let mut longest = Duration::ZERO;
     for run in 0..8 {
         longest = longest.max(archived(&node, run).await);
@@ -179,7 +179,7 @@ async fn what_is_too_old_goes_by_itself_and_snapshots_after_it() {
     let dir = tempfile::tempdir().expect("a folder");
     let lake = lake(dir.path()).await;
     let second = Some(Duration::from_secs(1));
-    let upkeep = Upkeep {
+    let maintenance = Maintenance {
         retention: Some(Duration::from_secs(3_600)),
         retention_interval: second,
         snapshots: SnapshotRetention {
@@ -187,9 +187,9 @@ async fn what_is_too_old_goes_by_itself_and_snapshots_after_it() {
             count: 1,
         },
         expiry_interval: second,
-        ..Upkeep::default()
+        ..Maintenance::default()
     };
-    let node = start(dir.path(), lake.clone(), upkeep).await;
+    let node = start(dir.path(), lake.clone(), maintenance).await;
     for run in 0..2 {
         archived(&node, run).await;
     }

@@ -1,4 +1,4 @@
-//! Upkeep of the lake by the one committer: between commits, on a thread of its own, so that the archiver answers and
+//! Maintenance of the lake by the one committer: between commits, on a thread of its own, so that the archiver answers and
 //! stages meanwhile.
 //!
 //! Commits wait for a round that writes files, but not longer than its deadline: then it is ended, and what it has written
@@ -22,11 +22,11 @@ use crate::background;
 use crate::shard::ShardHandle;
 
 pub(crate) use job::Job;
-pub use settings::Upkeep;
+pub use settings::Maintenance;
 
 use job::Work;
 
-/// Where somebody who asked for upkeep hears what was done; closed when all is.
+/// Where somebody who asked for maintenance hears what was done; closed when all is.
 pub(crate) type Steps = mpsc::Sender<UpkeepStep>;
 /// Steps that wait to be heard.
 pub(super) const STEPS_MAX: usize = 64;
@@ -35,7 +35,7 @@ pub(super) const STEPS_MAX: usize = 64;
 pub(super) struct Rounds {
     lake: Arc<Lake>,
     shards: Vec<ShardHandle>,
-    upkeep: Arc<Upkeep>,
+    maintenance: Arc<Maintenance>,
     due: Vec<(Job, Instant)>,
     /// What people asked for comes first.
     asked: VecDeque<(Job, Steps)>,
@@ -65,17 +65,17 @@ enum Next {
 }
 
 impl Rounds {
-    pub(super) fn new(lake: Arc<Lake>, shards: Vec<ShardHandle>, upkeep: Upkeep) -> Self {
+    pub(super) fn new(lake: Arc<Lake>, shards: Vec<ShardHandle>, maintenance: Maintenance) -> Self {
         // A node that is started every day looks for orphans, too.
         let due = |job: Job| {
-            let first = Instant::now() + job.interval(&upkeep).min(FIRST_MAX);
+            let first = Instant::now() + job.interval(&maintenance).min(FIRST_MAX);
             (job, first)
         };
-        let due = Job::of(&upkeep).into_iter().map(due).collect();
+        let due = Job::of(&maintenance).into_iter().map(due).collect();
         Self {
             lake,
             shards,
-            upkeep: Arc::new(upkeep),
+            maintenance: Arc::new(maintenance),
             due,
             asked: VecDeque::new(),
             running: None,
@@ -106,12 +106,12 @@ impl Rounds {
         if !round.job.writes_files() {
             return false;
         }
-        if round.since.elapsed() < self.upkeep.deadline {
+        if round.since.elapsed() < self.maintenance.deadline {
             return true;
         }
         let job = round.job.clone();
         metrics::counter!("watershed_upkeep_failures_total", "job" => job.word()).increment(1);
-        tracing::warn!(job = job.word(), deadline = ?self.upkeep.deadline, "upkeep takes too long, it is ended");
+        tracing::warn!(job = job.word(), deadline = ?self.maintenance.deadline, "maintenance takes too long, it is ended");
         self.stop(Next::Retry).await;
         false
     }
@@ -138,7 +138,7 @@ impl Rounds {
             .map_err(io::Error::other)
             .flatten()
             .unwrap_or_else(|error| {
-                tracing::error!(job = job.word(), %error, "upkeep died");
+                tracing::error!(job = job.word(), %error, "maintenance died");
                 Next::Retry
             });
         let next = if next == Next::Again {
@@ -165,8 +165,8 @@ impl Rounds {
     fn postpone(&mut self, job: &Job, next: Next) {
         let wait = match next {
             Next::Now | Next::Again => Duration::ZERO,
-            Next::Later => job.interval(&self.upkeep),
-            Next::Retry => job.interval(&self.upkeep).min(RETRY_MAX),
+            Next::Later => job.interval(&self.maintenance),
+            Next::Retry => job.interval(&self.maintenance).min(RETRY_MAX),
         };
         let due = Instant::now() + wait;
         self.due
@@ -198,7 +198,7 @@ impl Rounds {
         let work = Work {
             lake: Arc::clone(&self.lake),
             shards: self.shards.clone(),
-            upkeep: Arc::clone(&self.upkeep),
+            maintenance: Arc::clone(&self.maintenance),
             epoch,
             steps: steps.clone(),
         };
@@ -208,7 +208,7 @@ impl Rounds {
             job.clone(),
         );
         // Decoding and encoding Parquet is CPU work that nobody waits for.
-        let done = tokio::spawn(background::run("upkeep", move || {
+        let done = tokio::spawn(background::run("maintenance", move || {
             runtime.block_on(Box::pin(work.run(&of, stopped)))
         }));
         self.running = Some(Round {

@@ -1,20 +1,20 @@
-//! One round of one kind of upkeep: what it does and what is told of it.
+//! One round of one kind of maintenance: what it does and what is told of it.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use tokio::sync::oneshot;
-use watershed_lake::{Doomed, Lake, LakeError, Logged, OrphanRule};
+use watershed_lake::{DeleteFilter, Lake, LakeError, Logged, OrphanRule};
 use watershed_schema::Epoch;
 use watershed_schema::proto::UpkeepStep;
 
-use super::{Next, Steps, Upkeep};
+use super::{Maintenance, Next, Steps};
 use crate::shard::{ReadError, ShardHandle};
 
 /// For what nobody wants to be done by itself; a clock can count so far.
 const NEVER: Duration = Duration::from_secs(365 * 24 * 3_600);
 
-/// Kinds of upkeep.
+/// Kinds of maintenance.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Job {
     Compaction,
@@ -25,12 +25,12 @@ pub(crate) enum Job {
     /// What tenants keep no longer.
     Retention,
     /// What somebody wants to be gone.
-    Deletion(Doomed),
+    Deletion(DeleteFilter),
 }
 
 impl Job {
     /// What is done without being asked for, the most urgent first.
-    pub(super) fn of(upkeep: &Upkeep) -> Vec<Self> {
+    pub(super) fn of(maintenance: &Maintenance) -> Vec<Self> {
         let all = [
             Self::Compaction,
             Self::Retention,
@@ -38,7 +38,7 @@ impl Job {
             Self::Orphans { dry_run: false },
         ];
         all.into_iter()
-            .filter(|job| job.every(upkeep).is_some())
+            .filter(|job| job.every(maintenance).is_some())
             .collect()
     }
 
@@ -52,18 +52,18 @@ impl Job {
         }
     }
 
-    fn every(&self, upkeep: &Upkeep) -> Option<Duration> {
+    fn every(&self, maintenance: &Maintenance) -> Option<Duration> {
         match self {
-            Self::Compaction => upkeep.compaction_interval,
-            Self::Expiry => upkeep.expiry_interval,
-            Self::Orphans { .. } => upkeep.orphan_interval,
-            Self::Retention => upkeep.retention_interval,
+            Self::Compaction => maintenance.compaction_interval,
+            Self::Expiry => maintenance.expiry_interval,
+            Self::Orphans { .. } => maintenance.orphan_interval,
+            Self::Retention => maintenance.retention_interval,
             Self::Deletion(_) => None,
         }
     }
 
-    pub(super) fn interval(&self, upkeep: &Upkeep) -> Duration {
-        self.every(upkeep).unwrap_or(NEVER).min(NEVER)
+    pub(super) fn interval(&self, maintenance: &Maintenance) -> Duration {
+        self.every(maintenance).unwrap_or(NEVER).min(NEVER)
     }
 
     /// Whether a commit meanwhile would be its end.
@@ -87,7 +87,7 @@ enum Failed {
 pub(super) struct Work {
     pub(super) lake: Arc<Lake>,
     pub(super) shards: Vec<ShardHandle>,
-    pub(super) upkeep: Arc<Upkeep>,
+    pub(super) maintenance: Arc<Maintenance>,
     pub(super) epoch: Epoch,
     pub(super) steps: Option<Steps>,
 }
@@ -118,7 +118,7 @@ impl Work {
             Err(error) => {
                 metrics::counter!("watershed_upkeep_failures_total", "job" => job.word())
                     .increment(1);
-                tracing::warn!(job = job.word(), %error, "upkeep failed, it is tried again");
+                tracing::warn!(job = job.word(), %error, "maintenance failed, it is tried again");
                 (
                     Next::Retry,
                     UpkeepStep {
@@ -145,15 +145,15 @@ impl Work {
             Job::Compaction => self.compact().await,
             Job::Expiry => self.expire().await,
             Job::Orphans { dry_run } => self.remove_orphans(*dry_run).await,
-            Job::Retention => self.delete(&self.upkeep.too_old(now_us())).await,
-            Job::Deletion(doomed) => self.delete(doomed).await,
+            Job::Retention => self.delete(&self.maintenance.too_old(now_us())).await,
+            Job::Deletion(delete_filter) => self.delete(delete_filter).await,
         }
     }
 
     async fn compact(&self) -> Result<Option<UpkeepStep>, Failed> {
         let Some(done) = self
             .lake
-            .compact(&self.upkeep.compaction, self.epoch)
+            .compact(&self.maintenance.compaction, self.epoch)
             .await?
         else {
             return Ok(None);
@@ -175,7 +175,11 @@ impl Work {
     }
 
     async fn expire(&self) -> Result<Option<UpkeepStep>, Failed> {
-        let Some(done) = self.lake.expire(&self.upkeep.snapshots, self.epoch).await? else {
+        let Some(done) = self
+            .lake
+            .expire(&self.maintenance.snapshots, self.epoch)
+            .await?
+        else {
             return Ok(None);
         };
         metrics::counter!("watershed_snapshots_expired_total").increment(count(done.snapshots));
@@ -188,10 +192,10 @@ impl Work {
         }))
     }
 
-    async fn delete(&self, doomed: &Doomed) -> Result<Option<UpkeepStep>, Failed> {
+    async fn delete(&self, delete_filter: &DeleteFilter) -> Result<Option<UpkeepStep>, Failed> {
         let Some(done) = self
             .lake
-            .delete(doomed, &self.upkeep.compaction, self.epoch)
+            .delete(delete_filter, &self.maintenance.compaction, self.epoch)
             .await?
         else {
             return Ok(None);
@@ -220,7 +224,7 @@ impl Work {
         }
         let rule = OrphanRule {
             dry_run,
-            ..self.upkeep.orphans
+            ..self.maintenance.orphans
         };
         let found = self.lake.remove_orphans(&rule, &logged, self.epoch).await?;
         if found.files == 0 {
@@ -249,7 +253,7 @@ fn log(job: &Job, step: &UpkeepStep, took: Duration) {
         rows_removed = step.rows_removed,
         snapshots_removed = step.snapshots_removed,
         seconds = took.as_secs_f64(),
-        "upkeep"
+        "maintenance"
     );
 }
 

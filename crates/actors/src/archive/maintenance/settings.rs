@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use watershed_lake::{CompactionLimits, Doomed, OrphanRule, SnapshotRetention};
+use watershed_lake::{CompactionLimits, DeleteFilter, OrphanRule, SnapshotRetention};
 
 /// What the committer does to keep the lake in shape, and how often.
 #[derive(Clone, Debug)]
-pub struct Upkeep {
+pub struct Maintenance {
     /// How much a round of compaction may do.
     pub compaction: CompactionLimits,
     /// From the end of a round that found nothing to do to the next; none: small files stay unless somebody asks.
@@ -30,7 +30,7 @@ pub struct Upkeep {
     pub deadline: Duration,
 }
 
-impl Default for Upkeep {
+impl Default for Maintenance {
     /// Nothing is done by itself.
     fn default() -> Self {
         let day = Duration::from_secs(24 * 3_600);
@@ -56,9 +56,9 @@ impl Default for Upkeep {
     }
 }
 
-impl Upkeep {
+impl Maintenance {
     /// What is too old now.
-    pub(super) fn too_old(&self, now_us: i64) -> Doomed {
+    pub(super) fn too_old(&self, now_us: i64) -> DeleteFilter {
         let end = |kept: Duration| {
             now_us.saturating_sub(i64::try_from(kept.as_micros()).unwrap_or(i64::MAX))
         };
@@ -67,7 +67,7 @@ impl Upkeep {
             .iter()
             .map(|(name, kept)| (name.clone(), kept.map(end)))
             .collect();
-        Doomed::Older {
+        DeleteFilter::Older {
             than_us: self.retention.map(end),
             of_tenants,
         }
