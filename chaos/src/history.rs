@@ -1,9 +1,9 @@
 //! What the senders did and what they were told, as it happens. A request without an answer is unknown, not absent.
 
 use std::ops::Range;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
+use parking_lot::{Mutex, MutexGuard};
 use serde::Serialize;
 
 /// The run's clock.
@@ -53,7 +53,7 @@ pub struct History(Mutex<Vec<Batch>>);
 
 impl History {
     fn batches(&self) -> MutexGuard<'_, Vec<Batch>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Notes a batch before it is sent; its number in here.

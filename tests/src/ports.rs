@@ -1,7 +1,8 @@
 //! Ports of 127.0.0.1 for servers that are told where to listen.
 
 use std::net::{Ipv4Addr, TcpListener};
-use std::sync::{Mutex, PoisonError};
+
+use parking_lot::Mutex;
 
 /// Below the ports that the system gives to outgoing connections, which would take one while a server is down.
 const PORTS: std::ops::Range<u16> = 10_000..32_000;
@@ -17,9 +18,7 @@ pub(crate) fn free_port() -> u16 {
         .chain(PORTS.start..begin)
         .find_map(reserve);
     let (port, reserved) = mine.expect("a free port");
-    MINE.lock()
-        .unwrap_or_else(PoisonError::into_inner)
-        .push(reserved);
+    MINE.lock().push(reserved);
     port
 }
 

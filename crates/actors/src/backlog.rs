@@ -1,8 +1,10 @@
 //! Committed events that wait for the lake: so many bytes of them may stand on a node, then its shards take no more.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
+
+use parking_lot::{Mutex, MutexGuard};
 
 /// When a refused sender should come back: the archiver tries once a second at most. Spread by up to as much again.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
@@ -115,10 +117,7 @@ impl Backlog {
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<Failing>> {
-        self.inner
-            .failing
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.inner.failing.lock()
     }
 }
 

@@ -4,8 +4,9 @@ mod answer;
 mod refusal;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::Arc;
 
+use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use watershed_cluster::Group;
 use watershed_schema::{GroupId, NodeId, ShardId};
 
@@ -63,17 +64,11 @@ impl Gateway {
     }
 
     fn here(&self) -> RwLockReadGuard<'_, Here> {
-        self.inner
-            .here
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.inner.here.read()
     }
 
     fn change(&self) -> RwLockWriteGuard<'_, Here> {
-        self.inner
-            .here
-            .write()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.inner.here.write()
     }
 
     pub(crate) fn open_group(&self, id: GroupId, group: Group) {

@@ -4,10 +4,11 @@ mod lake;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::try_join_all;
+use parking_lot::Mutex;
 use ractor::{Actor as _, ActorRef};
 use tokio::sync::watch;
 use watershed_cluster::{ControlView, Pulse, Ring};
@@ -407,7 +408,7 @@ impl Shards {
     /// With every tenant that is spread by now; none ever comes back together.
     pub(crate) fn ring(&self) -> Arc<Ring> {
         let view = self.view.borrow().clone();
-        let mut ring = self.ring.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut ring = self.ring.lock();
         for tenant in &view.spread {
             if !ring.is_high_volume(tenant) {
                 Arc::make_mut(&mut ring).graduate(tenant.clone());

@@ -1,10 +1,11 @@
 //! To the leader of a group, wherever it is: here, or by a call.
 
 use std::future::Future;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use prost::Message as _;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
@@ -109,7 +110,7 @@ impl Route {
     }
 
     fn told(&self) -> Option<NodeId> {
-        *self.guess.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.guess.lock()
     }
 
     /// The next of the other nodes with a replica, those with a connection first.
@@ -145,7 +146,7 @@ impl Route {
             }
             Err(_) => return,
         };
-        *self.guess.lock().unwrap_or_else(PoisonError::into_inner) = next;
+        *self.guess.lock() = next;
     }
 
     /// Waits for another leader than `not`, a little while.

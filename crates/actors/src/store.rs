@@ -5,11 +5,12 @@
 
 use std::collections::VecDeque;
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use watershed_cluster::{Base, Done, ReplicaStore};
 use watershed_hot::{HotError, Store};
 use watershed_schema::{LogRecord, Lsn, Seq, Term};
@@ -50,8 +51,8 @@ impl Disk {
         self.full.load(Ordering::Acquire)
     }
 
-    fn queue(&self) -> std::sync::MutexGuard<'_, Queue> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+    fn queue(&self) -> parking_lot::MutexGuard<'_, Queue> {
+        self.queue.lock()
     }
 
     fn enqueue(self: &Arc<Self>, write: Write, done: Done) {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 use std::path::Path;
 use std::str::FromStr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use iceberg::io::FileIO;
@@ -13,6 +13,7 @@ use iceberg::{
     Catalog, Error, ErrorKind, MetadataLocation, Namespace, NamespaceIdent, Result, Runtime,
     TableCommit, TableCreation, TableIdent, TableRequirement, TableUpdate,
 };
+use parking_lot::Mutex;
 use rusqlite::params;
 
 use crate::db::{Db, all, execute, first};
@@ -69,7 +70,7 @@ impl SqliteCatalog {
     }
 
     async fn metadata(&self, ident: &TableIdent, location: &str) -> Result<TableMetadataRef> {
-        let newest = || self.newest.lock().unwrap_or_else(PoisonError::into_inner);
+        let newest = || self.newest.lock();
         if let Some((_, known)) = newest().get(ident).filter(|(at, _)| at == location) {
             return Ok(Arc::clone(known));
         }

@@ -1,10 +1,11 @@
 //! The SQL: two tables, blocking calls moved off the async threads.
 
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use iceberg::{Error, ErrorKind, Result};
+use parking_lot::Mutex;
 use rusqlite::{Connection, ErrorCode, OptionalExtension, Params, Row};
 
 const BUSY: Duration = Duration::from_secs(10);
@@ -52,7 +53,7 @@ impl Db {
     ) -> Result<T> {
         let db = Arc::clone(&self.0);
         off_thread(move || {
-            let mut connection = db.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut connection = db.lock();
             let behavior = rusqlite::TransactionBehavior::Immediate;
             let transaction = connection
                 .transaction_with_behavior(behavior)
@@ -70,7 +71,7 @@ impl Db {
         work: impl FnOnce(&Connection) -> Result<T> + Send + 'static,
     ) -> Result<T> {
         let db = Arc::clone(&self.0);
-        off_thread(move || work(&db.lock().unwrap_or_else(PoisonError::into_inner))).await
+        off_thread(move || work(&db.lock())).await
     }
 }
 

@@ -1,10 +1,11 @@
 //! The file: opened, checked, written through one thread, read through a few connections.
 
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError, mpsc};
+use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use rusqlite::Connection;
 use watershed_schema::proto::BatchHeader;
 use watershed_schema::{LogRecord, Lsn, Seq};
@@ -232,22 +233,15 @@ impl Store {
         result
     }
 
-    fn readers(&self) -> std::sync::MutexGuard<'_, Vec<Connection>> {
-        self.inner
-            .readers
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+    fn readers(&self) -> parking_lot::MutexGuard<'_, Vec<Connection>> {
+        self.inner.readers.lock()
     }
 }
 
 impl Drop for Inner {
     fn drop(&mut self) {
         self.queue.close();
-        let writer = self
-            .writer
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .take();
+        let writer = self.writer.lock().take();
         if writer.is_some_and(|writer| {
             writer.thread().id() != std::thread::current().id() && writer.join().is_err()
         }) {

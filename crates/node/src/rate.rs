@@ -4,9 +4,10 @@
 //! its tenant is not in debt, what it held is put down afterwards, and the next one waits until that is paid off.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 use watershed_schema::TenantId;
 
@@ -63,7 +64,7 @@ impl Rates {
     /// Lets a request of the tenant through, or says when to come again.
     pub(crate) fn check(&self, tenant: &TenantId) -> Result<(), Refusal> {
         let rate = self.of(tenant);
-        let debts = self.0.debts.lock().unwrap_or_else(PoisonError::into_inner);
+        let debts = self.0.debts.lock();
         let Some(debt) = debts.get(tenant) else {
             return Ok(());
         };
@@ -115,7 +116,7 @@ impl Rates {
             return;
         }
         let now = Instant::now();
-        let mut debts = self.0.debts.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut debts = self.0.debts.lock();
         if debts.len() >= TENANTS_MAX {
             debts.retain(|_, debt| debt.events.max(debt.bytes) > now);
         }
@@ -203,6 +204,6 @@ mod tests {
         }
         tokio::time::advance(Duration::from_secs(1)).await;
         rates.spent(&tenant("one-more"), 1, 1);
-        assert_eq!(rates.0.debts.lock().unwrap().len(), 1);
+        assert_eq!(rates.0.debts.lock().len(), 1);
     }
 }

@@ -32,10 +32,8 @@ pub fn init(config: &Config) -> anyhow::Result<()> {
 
 /// The recorder of this process; several nodes in one process share it.
 pub(crate) fn recorder() -> anyhow::Result<PrometheusHandle> {
-    static HANDLE: std::sync::Mutex<Option<PrometheusHandle>> = std::sync::Mutex::new(None);
-    let mut handle = HANDLE
-        .lock()
-        .unwrap_or_else(std::sync::PoisonError::into_inner);
+    static HANDLE: parking_lot::Mutex<Option<PrometheusHandle>> = parking_lot::Mutex::new(None);
+    let mut handle = HANDLE.lock();
     if let Some(handle) = handle.as_ref() {
         return Ok(handle.clone());
     }

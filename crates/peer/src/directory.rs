@@ -1,8 +1,9 @@
 //! The peer actors of this node, and the nodes that must not come back.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
+use parking_lot::RwLock;
 use tokio::sync::Mutex;
 use watershed_schema::NodeId;
 
@@ -29,20 +30,11 @@ struct Removed {
 
 impl Directory {
     pub(crate) fn get(&self, node: NodeId) -> Option<Peer> {
-        self.peers
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .get(&node)
-            .cloned()
+        self.peers.read().get(&node).cloned()
     }
 
     pub(crate) fn all(&self) -> Vec<Peer> {
-        self.peers
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .values()
-            .cloned()
-            .collect()
+        self.peers.read().values().cloned().collect()
     }
 
     /// The peer by its number, also if it was removed before.
@@ -65,11 +57,7 @@ impl Directory {
     }
 
     async fn end(&self, node: NodeId) {
-        let gone = self
-            .peers
-            .write()
-            .unwrap_or_else(PoisonError::into_inner)
-            .remove(&node);
+        let gone = self.peers.write().remove(&node);
         if let Some(peer) = gone {
             peer.stop().await;
         }
@@ -126,10 +114,7 @@ impl Directory {
                 format!("node {} is stopping: {error}", home.me),
             )
         })?;
-        self.peers
-            .write()
-            .unwrap_or_else(PoisonError::into_inner)
-            .insert(node, peer.clone());
+        self.peers.write().insert(node, peer.clone());
         Ok(peer)
     }
 
@@ -137,8 +122,7 @@ impl Directory {
     pub(crate) async fn stop(&self) {
         let mut changes = self.changes.lock().await;
         changes.stopping = true;
-        let peers =
-            std::mem::take(&mut *self.peers.write().unwrap_or_else(PoisonError::into_inner));
+        let peers = std::mem::take(&mut *self.peers.write());
         futures::future::join_all(
             peers
                 .into_values()

@@ -1,10 +1,11 @@
 //! The one actor of a node that others can reach. It hands a call on and never waits for its answer.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use parking_lot::RwLock;
 use ractor::message::{BoxedDowncastErr, SerializedMessage};
 use ractor::{Actor, ActorCell, ActorId, ActorProcessingErr, ActorRef, RpcReplyPort, pg};
 use tokio::task::JoinSet;
@@ -49,25 +50,15 @@ pub(crate) struct Tokens(RwLock<BTreeMap<u64, NodeId>>);
 
 impl Tokens {
     pub(crate) fn give(&self, token: u64, to: NodeId) {
-        self.0
-            .write()
-            .unwrap_or_else(PoisonError::into_inner)
-            .insert(token, to);
+        self.0.write().insert(token, to);
     }
 
     pub(crate) fn take(&self, token: u64) {
-        self.0
-            .write()
-            .unwrap_or_else(PoisonError::into_inner)
-            .remove(&token);
+        self.0.write().remove(&token);
     }
 
     fn owner(&self, token: u64) -> Option<NodeId> {
-        self.0
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .get(&token)
-            .copied()
+        self.0.read().get(&token).copied()
     }
 }
 

@@ -1,8 +1,9 @@
 //! One connection in the hands of the actor library: from hand-over to its end, with heartbeats between.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use ractor::ActorRef;
 use ractor_cluster::node::NodeServerSessionInformation;
 use ractor_cluster::{NodeEventSubscription, NodeServerMessage, NodeSessionMessage};
@@ -35,27 +36,16 @@ pub(crate) struct Arrivals(Mutex<BTreeMap<String, watch::Sender<Phase>>>);
 impl Arrivals {
     fn expect(&self, label: &str) -> watch::Receiver<Phase> {
         let (sender, receiver) = watch::channel(Phase::HandedOver);
-        self.0
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .insert(label.to_owned(), sender);
+        self.0.lock().insert(label.to_owned(), sender);
         receiver
     }
 
     fn forget(&self, label: &str) {
-        self.0
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .remove(label);
+        self.0.lock().remove(label);
     }
 
     fn tell(&self, label: &str, phase: Phase) {
-        if let Some(sender) = self
-            .0
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .get(label)
-        {
+        if let Some(sender) = self.0.lock().get(label) {
             sender.send_replace(phase);
         }
     }

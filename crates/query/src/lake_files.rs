@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use datafusion::datasource::listing::PartitionedFile;
@@ -16,6 +16,7 @@ use datafusion::physical_plan::metrics::ExecutionPlanMetricsSet;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use object_store::ObjectStore;
+use parking_lot::Mutex;
 use watershed_lake::Pinned;
 
 use crate::Progress;
@@ -99,13 +100,7 @@ struct Part {
 
 impl Drop for Part {
     fn drop(&mut self) {
-        if !self
-            .location
-            .read
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .insert(self.range.start)
-        {
+        if !self.location.read.lock().insert(self.range.start) {
             return;
         }
         // Where a row lies is not known; parts add up to all rows.

@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
+
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::hosts::{self, Entry, Name};
 
@@ -123,7 +124,7 @@ impl Board {
 
     /// Since no code panics while it holds the lock, a poisoned one is whole.
     fn lock(&self) -> MutexGuard<'_, Pods> {
-        self.pods.lock().unwrap_or_else(PoisonError::into_inner)
+        self.pods.lock()
     }
 
     fn publish(&self, pods: &Pods) -> anyhow::Result<()> {

@@ -2,9 +2,10 @@
 
 use std::collections::VecDeque;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
+use parking_lot::{Mutex, MutexGuard};
 use prost::Message as _;
 use tokio::sync::watch;
 use watershed_cluster::StateMachine;
@@ -136,7 +137,7 @@ impl Committed {
     }
 
     pub(crate) fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     pub(crate) fn watch(&self) -> watch::Receiver<Positions> {
@@ -145,11 +146,11 @@ impl Committed {
 
     /// Keeps the decoded form of what is about to be proposed, so that applying it need not decode it again.
     pub(crate) fn remember(&self, payload: Bytes, batches: Vec<Hashed>) {
-        *self.proposed.lock().unwrap_or_else(PoisonError::into_inner) = Some((payload, batches));
+        *self.proposed.lock() = Some((payload, batches));
     }
 
     fn recall(&self, payload: &Bytes) -> Option<Vec<Hashed>> {
-        let mut proposed = self.proposed.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut proposed = self.proposed.lock();
         proposed
             .take_if(|(bytes, _)| bytes == payload)
             .map(|(_, batches)| batches)

@@ -2,9 +2,10 @@
 //! durable; and an entry that is applied right after its commit need not be read back from the disk.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use openraft::EntryPayload;
+use parking_lot::{Mutex, MutexGuard};
 
 use super::types::LogEntry;
 
@@ -25,7 +26,7 @@ struct State {
 
 impl Fresh {
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// New entries, behind all others.

@@ -4,9 +4,10 @@
 //! follower that lost its log.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::GroupError;
@@ -63,13 +64,7 @@ impl Inbound {
     }
 
     fn look(&self, sender: u64, place: Place) -> Turn {
-        let next = self
-            .0
-            .next
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .get(&sender)
-            .copied();
+        let next = self.0.next.lock().get(&sender).copied();
         let same_life = next.filter(|next| next.incarnation == place.incarnation);
         match same_life {
             Some(next) if next.stream > place.stream => Turn::Gone,
@@ -82,7 +77,7 @@ impl Inbound {
 
     /// The append at `place` was handed on.
     pub(crate) fn passed(&self, sender: u64, place: Place) {
-        let mut streams = self.0.next.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut streams = self.0.next.lock();
         let after = Place {
             number: place.number + 1,
             ..place
@@ -117,12 +112,12 @@ mod tests {
             let (inbound, order) = (inbound.clone(), Arc::clone(&order));
             async move {
                 inbound.turn(1, place(0, number)).await.expect("its turn");
-                order.lock().expect("lock").push(number);
+                order.lock().push(number);
                 inbound.passed(1, place(0, number));
             }
         };
         futures::future::join_all([3, 1, 2, 0].map(pass)).await;
-        assert_eq!(*order.lock().expect("lock"), [0, 1, 2, 3]);
+        assert_eq!(*order.lock(), [0, 1, 2, 3]);
         inbound
             .turn(1, place(0, 2))
             .await

@@ -4,11 +4,12 @@
 //! each time for a few bytes. Groups that beat at the same moment have heartbeats that can travel together.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::{Raft, ServerState};
+use parking_lot::Mutex;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
 use super::machine::Machine;
@@ -48,18 +49,14 @@ impl Pulse {
             followed: AtomicBool::new(false),
             _clock: self,
         });
-        beating
-            .0
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .push(Arc::downgrade(&heart));
+        beating.0.lock().push(Arc::downgrade(&heart));
         heart
     }
 }
 
 impl Beating {
     fn hearts(&self) -> Vec<Arc<Heart>> {
-        let mut hearts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut hearts = self.0.lock();
         hearts.retain(|heart| heart.strong_count() > 0);
         hearts.iter().filter_map(Weak::upgrade).collect()
     }

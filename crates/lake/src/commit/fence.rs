@@ -1,7 +1,6 @@
 //! A new committer writes its epoch into every table before its first commit: then no older one can commit to any.
 
 use std::collections::BTreeSet;
-use std::sync::PoisonError;
 
 use iceberg::table::Table;
 use watershed_schema::Epoch;
@@ -38,13 +37,7 @@ impl Lake {
     pub(crate) async fn fence_all(&self, shared: &Table, epoch: Epoch) -> Result<bool, LakeError> {
         fence(shared, epoch)?;
         let own = self.shared.own_tables(shared)?;
-        let is_new = |table: &EventTable| {
-            !self
-                .fenced
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .holds(epoch, table.name())
-        };
+        let is_new = |table: &EventTable| !self.fenced.lock().holds(epoch, table.name());
         if !own.iter().any(is_new) {
             return Ok(false);
         }
@@ -52,10 +45,7 @@ impl Lake {
         for table in [&self.shared].into_iter().chain(&own) {
             if is_new(table) {
                 table.hold(epoch).await?;
-                self.fenced
-                    .lock()
-                    .unwrap_or_else(PoisonError::into_inner)
-                    .add(epoch, table.name());
+                self.fenced.lock().add(epoch, table.name());
             }
         }
         Ok(true)

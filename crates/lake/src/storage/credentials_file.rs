@@ -1,12 +1,13 @@
 //! Keys from a file like `~/.aws/credentials`, read again when it changes: keys that are rotated need no restart.
 
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::SystemTime;
 
 use async_trait::async_trait;
 use object_store::aws::AwsCredential;
 use object_store::{CredentialProvider, Error, Result};
+use parking_lot::Mutex;
 
 type Known = (SystemTime, Arc<AwsCredential>);
 
@@ -27,7 +28,7 @@ impl CredentialsFile {
     }
 
     fn known(&self, changed: SystemTime) -> Option<Arc<AwsCredential>> {
-        let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = self.known.lock();
         known
             .as_ref()
             .filter(|(at, _)| *at == changed)
@@ -60,8 +61,7 @@ impl CredentialProvider for CredentialsFile {
             )
         };
         let keys = Arc::new(parse(&text, &self.profile).ok_or_else(missing)?);
-        *self.known.lock().unwrap_or_else(PoisonError::into_inner) =
-            Some((changed, Arc::clone(&keys)));
+        *self.known.lock() = Some((changed, Arc::clone(&keys)));
         Ok(keys)
     }
 }

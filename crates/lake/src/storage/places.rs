@@ -1,12 +1,13 @@
 //! From a location to the store that has it and the key in it.
 
 use std::collections::{HashMap, VecDeque};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use iceberg::{Error, ErrorKind, Result};
 use object_store::ObjectStore;
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
+use parking_lot::Mutex;
 
 use super::{S3, failed};
 
@@ -101,7 +102,7 @@ impl Places {
     }
 
     fn bucket(&self, bucket: &str) -> object_store::Result<Arc<dyn ObjectStore>> {
-        let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut open = self.open.lock();
         if let Some((_, store)) = open
             .iter()
             .find(|((name, s3), _)| name == bucket && *s3 == self.s3)
@@ -171,6 +172,6 @@ mod tests {
         for n in 0..2 * OPEN_STORES_MAX {
             places.find(&format!("s3://lake-{n}/a")).expect("found");
         }
-        assert_eq!(places.open.lock().expect("whole").len(), OPEN_STORES_MAX);
+        assert_eq!(places.open.lock().len(), OPEN_STORES_MAX);
     }
 }

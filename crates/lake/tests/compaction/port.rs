@@ -3,10 +3,11 @@
 #![allow(dead_code, reason = "not every test file needs all of it")]
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use iceberg::{Error, ErrorKind, Result, TableIdent, TableRequirement, TableUpdate};
+use parking_lot::Mutex;
 use watershed_catalog::SqliteCatalog;
 use watershed_lake::{CommitRequest, Lake, Updates};
 
@@ -39,18 +40,12 @@ impl Port {
 
     /// The next attempts go wrong like this, one after the other.
     pub(crate) fn plan(&self, faults: impl IntoIterator<Item = Fault>) {
-        self.faults
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .extend(faults);
+        self.faults.lock().extend(faults);
     }
 
     /// Faults that did not come up yet.
     pub(crate) fn planned(&self) -> usize {
-        self.faults
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .len()
+        self.faults.lock().len()
     }
 
     /// Returns when an attempt was answered with an error.
@@ -59,10 +54,7 @@ impl Port {
     }
 
     fn next(&self) -> Option<Fault> {
-        self.faults
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .pop_front()
+        self.faults.lock().pop_front()
     }
 }
 

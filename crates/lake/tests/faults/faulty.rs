@@ -1,7 +1,7 @@
 //! A catalog that goes wrong as it is told; every call reaches the real one.
 
 use std::collections::{HashMap, VecDeque};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use iceberg::table::Table;
@@ -9,6 +9,7 @@ use iceberg::{
     Catalog, Error, ErrorKind, Namespace, NamespaceIdent, Result, TableCommit, TableCreation,
     TableIdent,
 };
+use parking_lot::Mutex;
 use watershed_lake::{CommitRequest, Lake};
 
 /// What goes wrong with one attempt.
@@ -40,25 +41,16 @@ impl Faulty {
 
     /// The next attempts go wrong like this, one after the other.
     pub(crate) fn plan(&self, faults: impl IntoIterator<Item = Fault>) {
-        self.faults
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .extend(faults);
+        self.faults.lock().extend(faults);
     }
 
     /// Faults that did not come up yet.
     pub(crate) fn planned(&self) -> usize {
-        self.faults
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .len()
+        self.faults.lock().len()
     }
 
     fn next_if(&self, wanted: impl FnOnce(&mut Fault) -> bool) -> Option<Fault> {
-        self.faults
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .pop_front_if(wanted)
+        self.faults.lock().pop_front_if(wanted)
     }
 
     async fn overtake(&self, request: &CommitRequest) {

@@ -5,9 +5,10 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
@@ -110,20 +111,12 @@ impl Proxy {
 
     /// From now on this goes wrong.
     pub(crate) fn plan(&self, plan: impl FnMut(&Asked) -> Option<Fault> + Send + 'static) {
-        *self
-            .state
-            .plan
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner) = Box::new(plan);
+        *self.state.plan.lock() = Box::new(plan);
     }
 
     /// How often each fault was injected.
     pub(crate) fn injected(&self) -> BTreeMap<String, usize> {
-        self.state
-            .injected
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        self.state.injected.lock().clone()
     }
 }
 
@@ -139,14 +132,9 @@ async fn serve(mut client: TcpStream, state: &State) -> io::Result<()> {
     let Some((request, asked)) = read_request(&mut client).await? else {
         return Ok(());
     };
-    let fault = (state.plan.lock().unwrap_or_else(PoisonError::into_inner))(&asked);
+    let fault = (state.plan.lock())(&asked);
     if let Some(fault) = &fault {
-        *state
-            .injected
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .entry(fault.name())
-            .or_default() += 1;
+        *state.injected.lock().entry(fault.name()).or_default() += 1;
     }
     match fault {
         Some(Fault::Refused(status)) => return answer(&mut client, status).await,

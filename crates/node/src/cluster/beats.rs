@@ -4,11 +4,12 @@
 //! than everything else that it does while nobody asks it anything.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::join_all;
+use parking_lot::Mutex;
 use prost::Message as _;
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
@@ -88,7 +89,7 @@ impl Beats {
             refusal: String::new(),
         };
         let is_first = {
-            let mut waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut waiting = self.waiting.lock();
             let waiting = waiting.entry(to).or_default();
             waiting.push(Waiting {
                 beat,
@@ -109,12 +110,7 @@ impl Beats {
 
     async fn gather(self: Arc<Self>, to: NodeId) {
         sleep(GATHER).await;
-        let mut waiting = self
-            .waiting
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .remove(&to)
-            .unwrap_or_default();
+        let mut waiting = self.waiting.lock().remove(&to).unwrap_or_default();
         while !waiting.is_empty() {
             let rest = waiting.split_off(waiting.len().min(BEATS_MAX));
             tokio::spawn(Arc::clone(&self).together(to, std::mem::replace(&mut waiting, rest)));

@@ -2,9 +2,8 @@
 //!
 //! One part is on its way at a time, so heartbeats pass between them.
 
-use std::sync::{Mutex, PoisonError};
-
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
+use parking_lot::Mutex;
 use watershed_schema::NodeId;
 
 use super::waiting::Waiting;
@@ -52,7 +51,7 @@ impl Parts {
             part.get_u32() as usize,
             part.get_u8(),
         );
-        let mut waiting = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut waiting = self.0.lock();
         if at == 0 {
             waiting.insert((from, id), total, BytesMut::new())?;
         }

@@ -1,9 +1,9 @@
 //! Answers that are larger than a session takes at a time: the first piece at once, the others when they are asked for.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
+use parking_lot::Mutex;
 use watershed_schema::NodeId;
 
 use super::parts::PART_BYTES;
@@ -70,10 +70,7 @@ impl Rests {
         first.put_u64(id);
         first.put_u32(u32::try_from(answer.len()).unwrap_or(u32::MAX));
         first.put_slice(&answer[..PART_BYTES]);
-        self.waiting
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .insert((to, id), answer.len(), answer)?;
+        self.waiting.lock().insert((to, id), answer.len(), answer)?;
         Ok(first.freeze())
     }
 
@@ -86,7 +83,7 @@ impl Rests {
             ));
         }
         let (id, at) = (body.get_u64(), body.get_u32() as usize);
-        let mut waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut waiting = self.waiting.lock();
         let answer = waiting
             .get_mut((to, id))
             .ok_or("an answer that is not known any more")?;

@@ -1,9 +1,10 @@
 //! How many streams there may be, and how fast each is.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use watershed_schema::TenantId;
 
 use super::pace::Pace;
@@ -64,7 +65,7 @@ impl Seats {
 
     /// Takes a place.
     pub(super) fn take(&self, tenant: &TenantId) -> Result<Seat, Refusal> {
-        let mut taken = self.0.taken.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut taken = self.0.taken.lock();
         let (all, own) = (
             taken.values().sum::<u32>(),
             taken.get(tenant).copied().unwrap_or_default(),
@@ -97,12 +98,7 @@ impl Seats {
 
 impl Drop for Seat {
     fn drop(&mut self) {
-        let mut taken = self
-            .seats
-            .0
-            .taken
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut taken = self.seats.0.taken.lock();
         match taken.get_mut(&self.tenant) {
             Some(own) if *own > 1 => *own -= 1,
             _ => drop(taken.remove(&self.tenant)),

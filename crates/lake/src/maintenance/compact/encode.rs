@@ -1,11 +1,11 @@
 //! The columns of a window, encoded by a few threads. No column waits for another but for memory.
 
-use std::sync::{Mutex, PoisonError};
 use std::thread;
 
 use arrow::array::{Array as _, ArrayRef, new_null_array};
 use arrow::compute::interleave;
 use arrow::datatypes::{DataType, FieldRef};
+use parking_lot::Mutex;
 use parquet::arrow::arrow_writer::{ArrowColumnChunk, ArrowColumnWriter};
 
 use super::column::Column;
@@ -52,20 +52,18 @@ impl Window<'_> {
             Mutex::new(Vec::new()),
             Memory::new(self.decoded_bytes_max),
         );
-        let next = || jobs.lock().unwrap_or_else(PoisonError::into_inner).pop();
+        let next = || jobs.lock().pop();
         let work = || {
             while let Some((place, job)) = next() {
                 let encoded = self.encode_one(job, &memory);
-                done.lock()
-                    .unwrap_or_else(PoisonError::into_inner)
-                    .push((place, encoded));
+                done.lock().push((place, encoded));
             }
         };
         thread::scope(|scope| {
             (1..threads).for_each(|_| drop(scope.spawn(work)));
             work();
         });
-        let mut done = done.into_inner().unwrap_or_else(PoisonError::into_inner);
+        let mut done = done.into_inner();
         done.sort_by_key(|(place, _)| *place);
         done.into_iter().map(|(_, encoded)| encoded).collect()
     }

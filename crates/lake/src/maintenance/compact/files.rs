@@ -1,11 +1,12 @@
 //! The files of a round, data and metadata: their names are noted before they are made, so that they can be removed.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use iceberg::io::{FileIO, OutputFile};
 use iceberg::spec::PartitionKey;
 use iceberg::table::Table;
 use iceberg::writer::file_writer::location_generator::{FileNameGenerator, LocationGenerator};
+use parking_lot::Mutex;
 use uuid::Uuid;
 
 use crate::LakeError;
@@ -62,18 +63,12 @@ impl Written {
     }
 
     fn noted(&self, path: String) -> String {
-        self.paths
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .push(path.clone());
+        self.paths.lock().push(path.clone());
         path
     }
 
     pub(crate) fn paths(&self) -> Vec<String> {
-        self.paths
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        self.paths.lock().clone()
     }
 
     /// Removes all of it: only for a round that is no part of any snapshot, and never will be.

@@ -3,7 +3,7 @@
 
 use std::collections::HashMap;
 use std::io::{self, Write};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use arrow::datatypes::FieldRef;
 use bytes::Bytes;
@@ -15,6 +15,7 @@ use iceberg::table::Table;
 use iceberg::writer::file_writer::location_generator::{
     FileNameGenerator as _, LocationGenerator as _,
 };
+use parking_lot::Mutex;
 use parquet::arrow::ArrowWriter;
 use parquet::arrow::arrow_writer::ArrowRowGroupWriterFactory;
 use parquet::file::properties::DEFAULT_PAGE_SIZE;
@@ -246,13 +247,13 @@ const PIECE_BYTES: usize = 1 << 20;
 
 impl Buffer {
     fn take(&self) -> Vec<Vec<u8>> {
-        std::mem::take(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut self.0.lock())
     }
 }
 
 impl Write for Buffer {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let mut pieces = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut pieces = self.0.lock();
         if pieces.last().is_none_or(|piece| piece.len() == PIECE_BYTES) {
             pieces.push(Vec::with_capacity(PIECE_BYTES));
         }
