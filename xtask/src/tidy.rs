@@ -68,7 +68,14 @@ const ROOMS: &[Room] = &[
     ),
     room(
         "cli",
-        &["schema", "sources", "node", "client", "pump", "sample"],
+        &[
+            "schema", "sources", "node", "client", "pump", "sample", "bench",
+        ],
+        &["clap", "tonic", "opentelemetry-proto"],
+    ),
+    room(
+        "bench",
+        &["schema", "sources", "client", "sample"],
         &["clap", "tonic", "opentelemetry-proto"],
     ),
 ];

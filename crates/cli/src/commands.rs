@@ -1,7 +1,6 @@
 //! One file for each command.
 
 pub(crate) mod analytics;
-pub(crate) mod bench;
 pub(crate) mod cdc;
 pub(crate) mod cluster;
 pub(crate) mod demo;
@@ -12,7 +11,6 @@ pub(crate) mod send;
 pub(crate) mod serve;
 pub(crate) mod settings;
 pub(crate) mod sources;
-pub(crate) mod spawned;
 pub(crate) mod status;
 pub(crate) mod tail;
 pub(crate) mod trace;

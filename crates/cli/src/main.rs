@@ -2,21 +2,19 @@
 
 mod columns;
 mod commands;
-mod otlp;
 mod out;
-mod procfs;
 mod signals;
 
 use std::process::ExitCode;
 
 use clap::{Args, Parser, Subcommand};
 use tokio::signal::unix::{SignalKind, signal};
+use watershed_bench as bench;
 use watershed_client::Client;
 
 use commands::analytics::{cohort, funnel, ratio, track};
 use commands::{
-    bench, cdc, cluster, demo, doctor, lake, query, send, serve, settings, sources, status, tail,
-    trace,
+    cdc, cluster, demo, doctor, lake, query, send, serve, settings, sources, status, tail, trace,
 };
 use out::Failure;
 
@@ -157,7 +155,9 @@ fn run(command: Command) -> Result<(), Failure> {
         Command::Status(flags) => block_on(status::run(flags)),
         Command::Cluster(flags) => block_on(cluster::run(flags)),
         Command::Lake(flags) => block_on(lake::run(flags)),
-        Command::Bench(flags) => block_on(bench::run(flags)),
+        Command::Bench(flags) => {
+            block_on(async { Ok(out::data(&Box::pin(bench::run(flags)).await?)?) })
+        }
     }
 }
 

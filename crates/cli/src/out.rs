@@ -48,7 +48,9 @@ impl From<Error> for Failure {
 
 impl From<anyhow::Error> for Failure {
     fn from(error: anyhow::Error) -> Self {
-        Self::Refused(error)
+        error
+            .downcast::<Error>()
+            .map_or_else(Self::Refused, Self::from)
     }
 }
 

@@ -11,10 +11,10 @@ use clap::Args;
 use futures::TryStreamExt as _;
 use watershed_client::{Client, Filter, Start};
 
-use super::spawned;
 use crate::Target;
 use crate::out::{self, Failure};
 use session::Session;
+use watershed_bench::spawned;
 
 pub(crate) const EXAMPLES: &str = "Examples:
   watershed demo

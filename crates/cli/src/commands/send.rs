@@ -7,8 +7,8 @@ use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceResponse
 use tonic::transport::Endpoint;
 
 use crate::Target;
-use crate::otlp::{Method, Sender};
 use crate::out::{self, Failure};
+use watershed_bench::otlp::{Method, Sender};
 use watershed_sample::{self as sample, Random};
 
 pub(crate) const EXAMPLES: &str = "Examples:

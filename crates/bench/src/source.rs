@@ -13,7 +13,6 @@ use watershed_sources::registry::{self, Face, Source};
 
 use super::Subject;
 use super::load::{Connection, Load};
-use crate::out::Failure;
 
 #[derive(Args, Clone)]
 pub(super) struct Flags {
@@ -36,10 +35,11 @@ pub(super) struct Flags {
 /// Records of one connection at most. Their numbers become milliseconds, too: times of the examples must stay in the past.
 const APART: usize = 100_000_000;
 
-pub(super) async fn run(subject: &Subject, flags: &Flags) -> Result<Value, Failure> {
+pub(super) async fn run(subject: &Subject, flags: &Flags) -> anyhow::Result<Value> {
     let source = registry::by_name(&flags.name).filter(|source| source.face != Face::Otlp);
-    let source = source
-        .ok_or_else(|| Failure::usage("a JSON source is wanted: `watershed sources` lists them"))?;
+    let source = source.ok_or_else(|| {
+        anyhow::anyhow!("a JSON source is wanted: `watershed sources` lists them")
+    })?;
     let (path, record) = (path(source), record(source)?);
     let mut load = Load::begin(subject, flags.seconds).await?;
     for number in 0..flags.connections.max(1) {
@@ -150,7 +150,7 @@ fn path(source: &'static Source) -> &'static str {
 }
 
 /// The example's first record.
-fn record(source: &Source) -> Result<Value, Failure> {
+fn record(source: &Source) -> anyhow::Result<Value> {
     let example = serde_json::Deserializer::from_str(source.example)
         .into_iter::<Value>()
         .next();

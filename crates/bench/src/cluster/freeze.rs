@@ -7,7 +7,6 @@ use serde_json::{Value, json};
 
 use super::load::{self, Load};
 use super::nodes::Nodes;
-use crate::out::Failure;
 use crate::procfs;
 
 /// Seconds in which the frozen node catches up.
@@ -26,7 +25,7 @@ pub(super) struct Flags {
     rate: u64,
 }
 
-pub(super) async fn run(nodes: &Nodes, flags: &Flags) -> Result<Value, Failure> {
+pub(super) async fn run(nodes: &Nodes, flags: &Flags) -> anyhow::Result<Value> {
     let load = load::Flags {
         seconds: 0,
         batch: 512,

@@ -11,7 +11,6 @@ use watershed_client::{Client, CohortResponse, FunnelResponse, TrackResponse};
 use watershed_schema::{BatchBuilder, Column, EventBatch, TenantId};
 
 use super::{Subject, lake, percentile};
-use crate::out::Failure;
 use crate::procfs;
 
 #[derive(Args, Clone)]
@@ -45,7 +44,7 @@ const BEGIN_US: u64 = 1_772_323_200_000_000;
 const DAY_US: u64 = 86_400_000_000;
 const PAUSE: Duration = Duration::from_millis(100);
 
-pub(super) async fn run(subject: &Subject, flags: &Flags) -> Result<Value, Failure> {
+pub(super) async fn run(subject: &Subject, flags: &Flags) -> anyhow::Result<Value> {
     let client = subject.target.connect().await?;
     let began = Instant::now();
     fill(&client, flags).await?;
@@ -108,7 +107,7 @@ pub(super) async fn run(subject: &Subject, flags: &Flags) -> Result<Value, Failu
     }))
 }
 
-async fn fill(client: &Client, flags: &Flags) -> Result<(), Failure> {
+async fn fill(client: &Client, flags: &Flags) -> anyhow::Result<()> {
     let Flags { events, actors, .. } = flags.clone();
     let batches = (0..events.div_ceil(BATCH)).map(move |index| {
         batch(
@@ -133,7 +132,7 @@ async fn fill(client: &Client, flags: &Flags) -> Result<(), Failure> {
     if accepted == events {
         Ok(())
     } else {
-        Err(Failure::refused(&format!(
+        Err(anyhow::Error::msg(format!(
             "{accepted} of {events} were taken"
         )))
     }
@@ -147,7 +146,7 @@ fn mixed(number: u64) -> u64 {
     mixed ^ (mixed >> 31)
 }
 
-fn batch(from: u64, to: u64, events: u64, actors: u64) -> Result<EventBatch, Failure> {
+fn batch(from: u64, to: u64, events: u64, actors: u64) -> anyhow::Result<EventBatch> {
     let mut builder = BatchBuilder::new(TenantId::default(), 1 << 20);
     for n in from..to {
         let (chance, at_us) = (mixed(n), BEGIN_US + n * (DAYS * DAY_US / events.max(1)));
@@ -179,7 +178,7 @@ async fn asked(
     subject: &Subject,
     flags: &Flags,
     ask: impl AsyncFn() -> Result<Value, watershed_client::Error>,
-) -> Result<Value, Failure> {
+) -> anyhow::Result<Value> {
     let (mut wall, mut cpu, mut answers) = (Vec::new(), Vec::new(), Vec::new());
     for _ in 0..flags.repeat.max(1) {
         let (began, before) = (Instant::now(), procfs::cpu_us(subject.pid));
@@ -193,7 +192,7 @@ async fn asked(
     }
     answers.dedup();
     let [answer] = &answers[..] else {
-        return Err(Failure::refused("the same question had different answers"));
+        return Err(anyhow::anyhow!("the same question had different answers"));
     };
     Ok(json!({
         "answer": answer, "wall_s": { "median": percentile(&mut wall, 0.5), "max": percentile(&mut wall, 1.0) },

@@ -7,7 +7,6 @@ use serde_json::{Value, json};
 
 use super::load::{self, Load};
 use super::nodes::Nodes;
-use crate::out::Failure;
 
 #[derive(Args, Clone)]
 pub(super) struct Flags {
@@ -17,7 +16,7 @@ pub(super) struct Flags {
 }
 
 /// Shard and node of every voter.
-async fn placed(nodes: &Nodes) -> Result<Vec<(u32, u64)>, Failure> {
+async fn placed(nodes: &Nodes) -> anyhow::Result<Vec<(u32, u64)>> {
     let now = nodes.describe().await?;
     let leaders = now
         .replicas
@@ -29,7 +28,7 @@ async fn placed(nodes: &Nodes) -> Result<Vec<(u32, u64)>, Failure> {
         .collect())
 }
 
-pub(super) async fn run(nodes: &mut Nodes, flags: &Flags) -> Result<Value, Failure> {
+pub(super) async fn run(nodes: &mut Nodes, flags: &Flags) -> anyhow::Result<Value> {
     let load = load::Flags {
         seconds: 0,
         batch: 128,

@@ -10,7 +10,6 @@ use tokio::task::JoinSet;
 use watershed_schema::proto::StatusResponse;
 
 use super::{Subject, percentile};
-use crate::out::Failure;
 use crate::procfs;
 
 /// How long a connection waits after a refusal.
@@ -40,7 +39,7 @@ pub(super) struct Load {
 }
 
 impl Load {
-    pub(super) async fn begin(subject: &Subject, seconds: u64) -> Result<Self, Failure> {
+    pub(super) async fn begin(subject: &Subject, seconds: u64) -> anyhow::Result<Self> {
         let stored = stored(&subject.target.connect().await?.status().await?);
         let (idle_bytes, cpu_us, began) = (
             procfs::resident_bytes(subject.pid),
@@ -65,7 +64,7 @@ impl Load {
     }
 
     /// Waits for the end; how many records were taken, and the report.
-    pub(super) async fn report(mut self, subject: &Subject) -> Result<(u64, Value), Failure> {
+    pub(super) async fn report(mut self, subject: &Subject) -> anyhow::Result<(u64, Value)> {
         let memory = memory_series(subject.pid, self.end).await;
         let (mut latencies, mut refusal) = (Vec::new(), None);
         while let Some(done) = self.connections.join_next().await {
@@ -81,7 +80,7 @@ impl Load {
         if records == 0 {
             return Err(anyhow!(refusal.unwrap_or_default()))
                 .context("nothing was taken")
-                .map_err(Failure::from);
+                .map_err(anyhow::Error::from);
         }
         let status = subject.target.connect().await?.status().await?;
         let stored = stored(&status) - self.stored;

@@ -7,7 +7,6 @@ use serde_json::{Value, json};
 use watershed_client::UpkeepStep;
 
 use super::{Subject, lake, query};
-use crate::out::Failure;
 use crate::procfs;
 
 #[derive(Args, Clone)]
@@ -31,7 +30,7 @@ impl Flags {
     }
 }
 
-pub(super) async fn run(subject: &Subject, flags: &Flags) -> Result<Value, Failure> {
+pub(super) async fn run(subject: &Subject, flags: &Flags) -> anyhow::Result<Value> {
     query::fill(subject, flags.events).await?;
     lake::archived(subject).await?;
     let client = subject.target.connect().await?;
@@ -47,7 +46,7 @@ pub(super) async fn run(subject: &Subject, flags: &Flags) -> Result<Value, Failu
         .zip(cpu_us)
         .map(|(after, before)| after - before);
     if let Some(failed) = steps.iter().find(|step| !step.failed.is_empty()) {
-        return Err(Failure::refused(&format!(
+        return Err(anyhow::Error::msg(format!(
             "{}: {}",
             failed.job, failed.failed
         )));

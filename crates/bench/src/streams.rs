@@ -15,9 +15,8 @@ use watershed_sample::{self as sample, Random};
 use watershed_schema::proto::{SubscribeRequest, SubscribeResponse, subscribe_response::Message};
 
 use super::{Subject, percentile};
-use crate::commands::send;
+use crate::otlp;
 use crate::otlp::{Method, Sender};
-use crate::out::Failure;
 use crate::procfs;
 
 /// Streams of one connection.
@@ -46,8 +45,8 @@ pub(super) struct Flags {
 
 type Stream = Streaming<SubscribeResponse>;
 
-pub(super) async fn run(subject: &Subject, flags: &Flags) -> Result<Value, Failure> {
-    let mut sender = send::connect(&subject.target).await?;
+pub(super) async fn run(subject: &Subject, flags: &Flags) -> anyhow::Result<Value> {
+    let mut sender = otlp::connect(&subject.target).await?;
     let idle = idle(subject, flags.idle, Opened::OneByOne).await?;
     let at_once = self::idle(subject, flags.idle, Opened::AtOnce).await?;
     let few = open(subject, (10, Opened::AtOnce), |number| {
@@ -95,7 +94,7 @@ struct Idle {
 }
 
 /// What streams weigh that sleep, and what they cost.
-async fn idle(subject: &Subject, count: usize, opened: Opened) -> Result<Idle, Failure> {
+async fn idle(subject: &Subject, count: usize, opened: Opened) -> anyhow::Result<Idle> {
     sleep(SETTLED).await;
     let before = procfs::resident_bytes(subject.pid).unwrap_or_default();
     let streams = open(subject, (count, opened), |number| {
@@ -128,7 +127,7 @@ fn sql_of(number: usize) -> String {
 }
 
 /// CPU time of the node for each span with few and with many streams whose SQL matches none.
-async fn sql(subject: &Subject, sender: &mut Sender, flags: &Flags) -> Result<[f64; 2], Failure> {
+async fn sql(subject: &Subject, sender: &mut Sender, flags: &Flags) -> anyhow::Result<[f64; 2]> {
     let by_sql = |number| Filter {
         where_sql: sql_of(number),
         ..Filter::default()
@@ -148,7 +147,7 @@ async fn open(
     subject: &Subject,
     (count, opened): (usize, Opened),
     filter: impl Fn(usize) -> Filter,
-) -> Result<Vec<Stream>, Failure> {
+) -> anyhow::Result<Vec<Stream>> {
     let mut streams = Vec::with_capacity(count);
     for first in (0..count).step_by(TOGETHER) {
         let channel = connect(&subject.target.endpoint).await?;
@@ -166,7 +165,7 @@ async fn open(
     Ok(streams)
 }
 
-async fn connect(endpoint: &str) -> Result<Channel, Failure> {
+async fn connect(endpoint: &str) -> anyhow::Result<Channel> {
     let endpoint = Endpoint::from_shared(endpoint.to_owned()).map_err(anyhow::Error::from)?;
     Ok(endpoint
         .tcp_nodelay(true)
@@ -175,7 +174,7 @@ async fn connect(endpoint: &str) -> Result<Channel, Failure> {
         .map_err(anyhow::Error::from)?)
 }
 
-async fn open_one(channel: Channel, filter: Filter) -> Result<Stream, Failure> {
+async fn open_one(channel: Channel, filter: Filter) -> anyhow::Result<Stream> {
     let mut service =
         SubscribeServiceClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
     let asked = SubscribeRequest {
@@ -192,7 +191,7 @@ async fn open_one(channel: Channel, filter: Filter) -> Result<Stream, Failure> {
 }
 
 /// CPU time of the node for each span.
-async fn load(subject: &Subject, sender: &mut Sender, requests: usize) -> Result<f64, Failure> {
+async fn load(subject: &Subject, sender: &mut Sender, requests: usize) -> anyhow::Result<f64> {
     const SPANS: usize = 500;
     let (mut random, before) = (
         Random::new(sample::now_ns()),
@@ -205,7 +204,7 @@ async fn load(subject: &Subject, sender: &mut Sender, requests: usize) -> Result
     Ok(used as f64 / (requests * SPANS) as f64)
 }
 
-async fn spans(sender: &Sender, random: &mut Random, count: usize) -> Result<(), Failure> {
+async fn spans(sender: &Sender, random: &mut Random, count: usize) -> anyhow::Result<()> {
     let answer = sender
         .send::<_, ExportTraceServiceResponse>(Method::Traces, sample::traces(random, count))
         .await;
@@ -219,7 +218,7 @@ async fn fan_out(
     subject: &Subject,
     sender: &mut Sender,
     flags: &Flags,
-) -> Result<Vec<f64>, Failure> {
+) -> anyhow::Result<Vec<f64>> {
     let mut streams = open(subject, (flags.fan_out, Opened::AtOnce), |_| {
         by_topic("trace.**")
     })
@@ -237,7 +236,7 @@ async fn fan_out(
 }
 
 /// The next message with an event.
-async fn next(stream: &mut Stream) -> Result<(), Failure> {
+async fn next(stream: &mut Stream) -> anyhow::Result<()> {
     loop {
         let told = stream.message().await.map_err(anyhow::Error::from)?;
         match told.and_then(|told| told.message) {

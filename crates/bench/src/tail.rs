@@ -12,9 +12,8 @@ use tokio::sync::mpsc;
 use watershed_client::{Client, Filter, Start};
 
 use super::{Subject, percentile};
-use crate::commands::send;
+use crate::otlp;
 use crate::otlp::Method;
-use crate::out::Failure;
 use watershed_sample::{self as sample, Random};
 
 #[derive(Args, Clone)]
@@ -36,11 +35,11 @@ pub(super) struct Flags {
 /// When the last span of each request was seen or acknowledged.
 type Times = mpsc::Receiver<(String, Instant)>;
 
-pub(super) async fn run(subject: &Subject, flags: &Flags) -> Result<Value, Failure> {
+pub(super) async fn run(subject: &Subject, flags: &Flags) -> anyhow::Result<Value> {
     let client = subject.target.connect().await?;
     let others = follow_sessions(&client, flags.subscriptions - 1);
     let seen = follow(client, flags.batch).await?;
-    let sender = send::connect(&subject.target).await?;
+    let sender = otlp::connect(&subject.target).await?;
     let mut random = Random::new(sample::now_ns());
     let requests =
         usize::try_from(flags.seconds).unwrap_or_default() * flags.rate / flags.batch.max(1);
@@ -83,7 +82,7 @@ pub(super) async fn run(subject: &Subject, flags: &Flags) -> Result<Value, Failu
 }
 
 /// Notes when each request's last span comes out.
-async fn follow(client: Client, batch: usize) -> Result<Times, Failure> {
+async fn follow(client: Client, batch: usize) -> anyhow::Result<Times> {
     let (tell, told) = mpsc::channel(1 << 16);
     let mut stream = client.subscribe(Filter::default(), Start::Earliest);
     tokio::spawn(async move {

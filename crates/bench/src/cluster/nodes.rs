@@ -10,8 +10,7 @@ use anyhow::Context as _;
 use watershed_client::DescribeClusterResponse;
 
 use super::TENANT;
-use crate::commands::spawned::{self, Process};
-use crate::out::Failure;
+use crate::spawned::{self, Process};
 use crate::{Target, procfs};
 
 const SETTLE_DEADLINE: Duration = Duration::from_secs(120);
@@ -27,7 +26,7 @@ pub(super) struct Nodes {
 
 impl Nodes {
     /// Starts them all at once: a cluster is founded when all are there.
-    pub(super) fn start(count: usize, shards: u16, set: &[String]) -> Result<Self, Failure> {
+    pub(super) fn start(count: usize, shards: u16, set: &[String]) -> anyhow::Result<Self> {
         let folder = tempfile::tempdir_in(".")?;
         fs::write(folder.path().join("secret"), "the secret of a benchmark")?;
         let mut nodes = Self {
@@ -62,7 +61,7 @@ impl Nodes {
         self.folder.path().join(format!("node-{place}"))
     }
 
-    fn launch(&self, place: usize) -> Result<Process, Failure> {
+    fn launch(&self, place: usize) -> anyhow::Result<Process> {
         let file = |name: &str| {
             self.folder
                 .path()
@@ -93,7 +92,7 @@ impl Nodes {
     }
 
     /// One more node; its place.
-    pub(super) fn add(&mut self) -> Result<usize, Failure> {
+    pub(super) fn add(&mut self) -> anyhow::Result<usize> {
         self.addresses.extend(free_addresses(1)?);
         let place = self.running.len();
         let node = self.launch(place)?;
@@ -106,13 +105,13 @@ impl Nodes {
         self.running[place] = None;
     }
 
-    pub(super) fn start_again(&mut self, place: usize) -> Result<(), Failure> {
+    pub(super) fn start_again(&mut self, place: usize) -> anyhow::Result<()> {
         self.running[place] = Some(self.launch(place)?);
         Ok(())
     }
 
     /// `STOP` or `CONT`.
-    pub(super) fn signal(&self, place: usize, name: &str) -> Result<(), Failure> {
+    pub(super) fn signal(&self, place: usize, name: &str) -> anyhow::Result<()> {
         let pid = self.running[place]
             .as_ref()
             .context("the node is down")?
@@ -124,7 +123,7 @@ impl Nodes {
         if status.success() {
             Ok(())
         } else {
-            Err(Failure::refused(&format!("kill -{name} {pid}: {status}")))
+            Err(anyhow::Error::msg(format!("kill -{name} {pid}: {status}")))
         }
     }
 
@@ -150,13 +149,13 @@ impl Nodes {
         self.pids().into_iter().filter_map(procfs::cpu_us).sum()
     }
 
-    pub(super) async fn describe(&self) -> Result<DescribeClusterResponse, Failure> {
+    pub(super) async fn describe(&self) -> anyhow::Result<DescribeClusterResponse> {
         let target = self.targets().into_iter().next().context("no node is up")?;
         Ok(target.connect().await?.cluster().describe().await?)
     }
 
     /// Waits until every shard has its replicas, and the leaders are shared.
-    pub(super) async fn settled(&self) -> Result<(), Failure> {
+    pub(super) async fn settled(&self) -> anyhow::Result<()> {
         let (end, wanted) = (Instant::now() + SETTLE_DEADLINE, self.pids().len().min(3));
         loop {
             let now = self.describe().await?;
@@ -171,7 +170,7 @@ impl Nodes {
                 return Ok(());
             }
             if Instant::now() > end {
-                return Err(Failure::refused(&format!(
+                return Err(anyhow::Error::msg(format!(
                     "the cluster does not settle: {}",
                     now.next_step
                 )));
@@ -181,7 +180,7 @@ impl Nodes {
     }
 }
 
-fn free_addresses(count: usize) -> Result<Vec<String>, Failure> {
+fn free_addresses(count: usize) -> anyhow::Result<Vec<String>> {
     // Held until all are drawn, so that they differ.
     let held = (0..count)
         .map(|_| TcpListener::bind("127.0.0.1:0"))

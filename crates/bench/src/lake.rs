@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 
 use super::Subject;
-use crate::out::Failure;
 
 const DEADLINE: Duration = Duration::from_secs(600);
 
@@ -15,11 +14,11 @@ pub(super) async fn weigh(
     subject: &Subject,
     records: u64,
     since: Instant,
-) -> Result<Value, Failure> {
+) -> anyhow::Result<Value> {
     let spawned = subject
         .spawned
         .as_ref()
-        .ok_or_else(|| Failure::usage("--until-archived needs a node of its own"))?;
+        .ok_or_else(|| anyhow::anyhow!("--until-archived needs a node of its own"))?;
     archived(subject).await?;
     let archived_after = since.elapsed().as_secs_f64();
     let files = parquet_bytes(spawned.folder())?;
@@ -30,7 +29,7 @@ pub(super) async fn weigh(
 }
 
 /// Waits until a snapshot holds everything.
-pub(super) async fn archived(subject: &Subject) -> Result<(), Failure> {
+pub(super) async fn archived(subject: &Subject) -> anyhow::Result<()> {
     let client = subject.target.connect().await?;
     let end = Instant::now() + DEADLINE;
     while client
@@ -41,7 +40,7 @@ pub(super) async fn archived(subject: &Subject) -> Result<(), Failure> {
         .any(|shard| shard.archived_seq < shard.tail_seq)
     {
         if Instant::now() > end {
-            return Err(Failure::refused(
+            return Err(anyhow::anyhow!(
                 "not everything was archived in ten minutes",
             ));
         }

@@ -6,21 +6,19 @@ use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context as _, anyhow};
 
-use crate::out::Failure;
-
 /// A node, ended by its handle when dropped.
-pub(crate) struct Process {
+pub struct Process {
     child: Child,
     endpoint: String,
 }
 
 impl Process {
     /// Its gRPC address.
-    pub(crate) fn endpoint(&self) -> &str {
+    pub fn endpoint(&self) -> &str {
         &self.endpoint
     }
 
-    pub(crate) fn pid(&self) -> u32 {
+    pub fn pid(&self) -> u32 {
         self.child.id()
     }
 }
@@ -33,28 +31,31 @@ impl Drop for Process {
 }
 
 /// A node over a folder that goes with it.
-pub(crate) struct Spawned {
+pub struct Spawned {
     process: Process,
     folder: tempfile::TempDir,
 }
 
 impl Spawned {
     /// Its gRPC address.
-    pub(crate) fn endpoint(&self) -> &str {
+    pub fn endpoint(&self) -> &str {
         self.process.endpoint()
     }
 
-    pub(crate) fn pid(&self) -> u32 {
+    pub fn pid(&self) -> u32 {
         self.process.pid()
     }
 
-    pub(crate) fn folder(&self) -> &Path {
+    pub fn folder(&self) -> &Path {
         self.folder.path()
     }
 }
 
 /// Starts a node in the working directory's file system, not in a memory file system: durability is measured.
-pub(crate) fn start(set: &[String]) -> Result<Spawned, Failure> {
+///
+/// # Errors
+/// When the node does not start.
+pub fn start(set: &[String]) -> anyhow::Result<Spawned> {
     let folder = tempfile::tempdir_in(".")?;
     Ok(Spawned {
         process: launch(folder.path(), set, &[])?,
@@ -67,7 +68,7 @@ pub(crate) fn launch(
     data_dir: &Path,
     set: &[String],
     environment: &[(&str, String)],
-) -> Result<Process, Failure> {
+) -> anyhow::Result<Process> {
     let mut command = Command::new(std::env::current_exe()?);
     command
         .args([

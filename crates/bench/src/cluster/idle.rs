@@ -6,7 +6,6 @@ use clap::Args;
 use serde_json::{Value, json};
 
 use super::nodes::Nodes;
-use crate::out::Failure;
 use crate::procfs;
 
 #[derive(Args, Clone)]
@@ -16,7 +15,7 @@ pub(super) struct Flags {
     seconds: u64,
 }
 
-pub(super) async fn run(nodes: &Nodes, flags: &Flags) -> Result<Value, Failure> {
+pub(super) async fn run(nodes: &Nodes, flags: &Flags) -> anyhow::Result<Value> {
     let before = nodes.cpu_us();
     tokio::time::sleep(Duration::from_secs(flags.seconds)).await;
     let cpu = nodes.cpu_us() - before;

@@ -10,7 +10,6 @@ mod nodes;
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 
-use crate::out::Failure;
 use nodes::Nodes;
 
 #[derive(Args, Clone)]
@@ -42,7 +41,7 @@ enum What {
 /// A tenant whose events go to every shard.
 pub(super) const TENANT: &str = "spread";
 
-pub(super) async fn run(flags: &Flags, set: &[String]) -> Result<Value, Failure> {
+pub(super) async fn run(flags: &Flags, set: &[String]) -> anyhow::Result<Value> {
     let mut nodes = Nodes::start(flags.nodes, flags.shards, set)?;
     nodes.settled().await?;
     let result = match &flags.what {

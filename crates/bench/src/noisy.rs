@@ -12,9 +12,8 @@ use tonic::Code;
 use watershed_sample::{self as sample, Random};
 
 use super::{Subject, percentile};
-use crate::commands::send;
+use crate::otlp;
 use crate::otlp::{Method, Sender};
-use crate::out::Failure;
 
 #[derive(Args, Clone)]
 pub(super) struct Flags {
@@ -45,7 +44,7 @@ struct Noise {
     refused: AtomicU64,
 }
 
-pub(super) async fn run(subject: &Subject, flags: &Flags) -> Result<Value, Failure> {
+pub(super) async fn run(subject: &Subject, flags: &Flags) -> anyhow::Result<Value> {
     let quiet = sender(subject, "quiet").await?;
     acknowledged(&quiet, flags, WARM_UP).await?;
     let span = Duration::from_secs(flags.seconds);
@@ -79,15 +78,15 @@ pub(super) async fn run(subject: &Subject, flags: &Flags) -> Result<Value, Failu
     }))
 }
 
-async fn sender(subject: &Subject, tenant: &str) -> Result<Sender, Failure> {
+async fn sender(subject: &Subject, tenant: &str) -> anyhow::Result<Sender> {
     Ok(Sender {
         tenant: Some(tenant.to_owned()),
-        ..send::connect(&subject.target).await?
+        ..otlp::connect(&subject.target).await?
     })
 }
 
 /// Milliseconds to each acknowledgement; requests go out at their rate, whether the one before was answered or not.
-async fn acknowledged(sender: &Sender, flags: &Flags, span: Duration) -> Result<Vec<f64>, Failure> {
+async fn acknowledged(sender: &Sender, flags: &Flags, span: Duration) -> anyhow::Result<Vec<f64>> {
     let (mut random, mut requests) = (Random::new(sample::now_ns()), JoinSet::new());
     let mut pace = tokio::time::interval(
         Duration::from_secs(1) / u32::try_from(flags.rate).unwrap_or(u32::MAX),

@@ -9,7 +9,7 @@ use tonic::{Request, Status};
 
 /// The three methods.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Method {
+pub enum Method {
     Traces,
     Metrics,
     Logs,
@@ -27,15 +27,18 @@ impl Method {
 
 /// Sends requests over one connection.
 #[derive(Clone, Debug)]
-pub(crate) struct Sender {
-    pub(crate) channel: Channel,
-    pub(crate) compression: Option<CompressionEncoding>,
-    pub(crate) tenant: Option<String>,
+pub struct Sender {
+    pub channel: Channel,
+    pub compression: Option<CompressionEncoding>,
+    pub tenant: Option<String>,
 }
 
 impl Sender {
     /// Sends one request and waits for the acknowledgement; the answers of all signals have one form.
-    pub(crate) async fn send<M: Message + Default + 'static, R: Message + Default + 'static>(
+    ///
+    /// # Errors
+    /// The status of a refused request.
+    pub async fn send<M: Message + Default + 'static, R: Message + Default + 'static>(
         &self,
         method: Method,
         message: M,
@@ -59,4 +62,16 @@ impl Sender {
             .await?
             .into_inner())
     }
+}
+
+pub(crate) async fn connect(target: &crate::Target) -> anyhow::Result<Sender> {
+    let channel = Channel::from_shared(target.endpoint.clone())?
+        .connect_timeout(std::time::Duration::from_secs(5))
+        .connect()
+        .await?;
+    Ok(Sender {
+        channel,
+        compression: None,
+        tenant: target.tenant.clone(),
+    })
 }

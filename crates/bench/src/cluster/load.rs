@@ -12,10 +12,9 @@ use watershed_sample::{self as sample, Random};
 
 use super::nodes::Nodes;
 use crate::Target;
-use crate::commands::bench::percentile;
-use crate::commands::send;
+use crate::otlp;
 use crate::otlp::Method;
-use crate::out::Failure;
+use crate::percentile;
 
 const AFTER_A_REFUSAL: Duration = Duration::from_millis(20);
 
@@ -88,7 +87,7 @@ impl Load {
         }
     }
 
-    pub(super) async fn stop(mut self) -> Result<Sent, Failure> {
+    pub(super) async fn stop(mut self) -> anyhow::Result<Sent> {
         self.totals.stop.store(true, Ordering::Relaxed);
         let seconds = self.began.elapsed().as_secs_f64();
         let mut latencies = Vec::new();
@@ -116,7 +115,7 @@ impl Sent {
     }
 }
 
-pub(super) async fn run(nodes: &Nodes, flags: &Flags) -> Result<Value, Failure> {
+pub(super) async fn run(nodes: &Nodes, flags: &Flags) -> anyhow::Result<Value> {
     let before = nodes.cpu_us();
     let load = Load::start(&nodes.targets(), flags);
     tokio::time::sleep(Duration::from_secs(flags.seconds)).await;
@@ -147,7 +146,7 @@ async fn flood(targets: Vec<Target>, flags: Flags, totals: Arc<Totals>, number: 
         )
     });
     for target in targets.iter().cycle() {
-        let Ok(sender) = send::connect(target).await else {
+        let Ok(sender) = otlp::connect(target).await else {
             if totals.stop.load(Ordering::Relaxed) {
                 break;
             }

@@ -10,10 +10,9 @@ use watershed_sample::{self as sample, Random};
 use super::load::{self, Load};
 use super::nodes::Nodes;
 use crate::Target;
-use crate::commands::bench::percentile;
-use crate::commands::send;
+use crate::otlp;
 use crate::otlp::Method;
-use crate::out::Failure;
+use crate::percentile;
 
 /// Traces in a probe: enough to meet every one of 16 shards with near certainty.
 const PROBE: usize = 1024;
@@ -29,7 +28,7 @@ pub(super) struct Flags {
     rate: u64,
 }
 
-pub(super) async fn run(nodes: &mut Nodes, flags: &Flags) -> Result<Value, Failure> {
+pub(super) async fn run(nodes: &mut Nodes, flags: &Flags) -> anyhow::Result<Value> {
     let load = load::Flags {
         seconds: 0,
         batch: 128,
@@ -61,10 +60,10 @@ pub(super) async fn run(nodes: &mut Nodes, flags: &Flags) -> Result<Value, Failu
 }
 
 /// From now until a request with a part for every shard is acknowledged.
-async fn until_all_shards(targets: &[Target]) -> Result<f64, Failure> {
+async fn until_all_shards(targets: &[Target]) -> anyhow::Result<f64> {
     let (began, mut random) = (Instant::now(), Random::new(sample::now_ns()));
     for target in targets.iter().cycle() {
-        let sender = send::connect(target).await?;
+        let sender = otlp::connect(target).await?;
         let answer: Result<ExportTraceServiceResponse, _> = sender
             .send(Method::Traces, sample::traces(&mut random, PROBE))
             .await;
@@ -75,7 +74,5 @@ async fn until_all_shards(targets: &[Target]) -> Result<f64, Failure> {
             break;
         }
     }
-    Err(Failure::refused(
-        "writes to all shards do not succeed again",
-    ))
+    Err(anyhow::anyhow!("writes to all shards do not succeed again",))
 }

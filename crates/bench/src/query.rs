@@ -7,9 +7,8 @@ use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceResponse
 use serde_json::{Value, json};
 
 use super::{Subject, percentile};
-use crate::commands::send;
+use crate::otlp;
 use crate::otlp::Method;
-use crate::out::Failure;
 use watershed_sample::{self as sample, Random};
 
 #[derive(Args, Clone)]
@@ -25,7 +24,7 @@ pub(super) struct Flags {
 const BATCH: usize = 512;
 const AGGREGATE: &str = "SELECT event_type, count(*) FROM events GROUP BY event_type";
 
-pub(super) async fn run(subject: &Subject, flags: &Flags) -> Result<Value, Failure> {
+pub(super) async fn run(subject: &Subject, flags: &Flags) -> anyhow::Result<Value> {
     let traces = fill(subject, flags.events).await?;
     let client = subject.target.connect().await?;
     let mut lookups = Vec::new();
@@ -39,7 +38,7 @@ pub(super) async fn run(subject: &Subject, flags: &Flags) -> Result<Value, Failu
         let found = client.get_trace(trace).await?.len();
         lookups.push(began.elapsed().as_secs_f64() * 1_000.0);
         if found == 0 {
-            return Err(Failure::refused(&format!("trace {trace} is lost")));
+            return Err(anyhow::Error::msg(format!("trace {trace} is lost")));
         }
     }
     let mut aggregates = Vec::new();
@@ -62,8 +61,8 @@ pub(super) async fn run(subject: &Subject, flags: &Flags) -> Result<Value, Failu
 }
 
 /// Stores spans; one trace id of each request.
-pub(super) async fn fill(subject: &Subject, events: usize) -> Result<Vec<String>, Failure> {
-    let sender = send::connect(&subject.target).await?;
+pub(super) async fn fill(subject: &Subject, events: usize) -> anyhow::Result<Vec<String>> {
+    let sender = otlp::connect(&subject.target).await?;
     let mut random = Random::new(sample::now_ns());
     let mut traces = Vec::new();
     for _ in 0..events.div_ceil(BATCH) {
@@ -72,7 +71,7 @@ pub(super) async fn fill(subject: &Subject, events: usize) -> Result<Vec<String>
         traces.push(trace.iter().map(|byte| format!("{byte:02x}")).collect());
         let sent: Result<ExportTraceServiceResponse, _> =
             sender.send(Method::Traces, request).await;
-        sent.map_err(|status| Failure::refused(status.message()))?;
+        sent.map_err(|status| anyhow::anyhow!("{}", status.message()))?;
     }
     Ok(traces)
 }

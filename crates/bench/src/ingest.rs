@@ -9,9 +9,8 @@ use serde_json::Value;
 
 use super::load::{Connection, Load};
 use super::{Compression, Subject, lake};
-use crate::commands::send;
+use crate::otlp;
 use crate::otlp::{Method, Sender};
-use crate::out::Failure;
 use watershed_sample::{self as sample, Random};
 
 #[derive(Args, Clone)]
@@ -42,10 +41,10 @@ enum Signal {
     Logs,
 }
 
-pub(super) async fn run(subject: &Subject, flags: &Flags) -> Result<Value, Failure> {
+pub(super) async fn run(subject: &Subject, flags: &Flags) -> anyhow::Result<Value> {
     let mut load = Load::begin(subject, flags.seconds).await?;
     for number in 0..flags.connections.max(1) {
-        let mut sender = send::connect(&subject.target).await?;
+        let mut sender = otlp::connect(&subject.target).await?;
         sender.compression = flags.compression.encoding();
         load.add(Otlp {
             sender,

@@ -7,8 +7,11 @@ mod ingest;
 mod lake;
 mod load;
 mod noisy;
+pub mod otlp;
+mod procfs;
 mod query;
 mod source;
+pub mod spawned;
 mod streams;
 mod tail;
 
@@ -16,12 +19,11 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
 use tonic::codec::CompressionEncoding;
+use watershed_client::Client;
 
-use super::spawned::{self, Spawned};
-use crate::out::{self, Failure};
-use crate::{Target, procfs};
+use spawned::Spawned;
 
-pub(crate) const EXAMPLES: &str = "Examples:
+pub const EXAMPLES: &str = "Examples:
   watershed bench ingest --seconds 30
   watershed bench ingest --signal logs --compression gzip --json bench/results/logs.json
   watershed bench source segment
@@ -35,7 +37,7 @@ pub(crate) const EXAMPLES: &str = "Examples:
   watershed bench cluster failover --kills 20";
 
 #[derive(Args)]
-pub(crate) struct Flags {
+pub struct Flags {
     #[command(subcommand)]
     what: What,
     /// Write the result to a file, too.
@@ -99,6 +101,23 @@ impl Compression {
     }
 }
 
+/// The address of a node and the tenant to act as.
+#[derive(Clone, Debug)]
+struct Target {
+    endpoint: String,
+    tenant: Option<String>,
+}
+
+impl Target {
+    async fn connect(&self) -> anyhow::Result<Client> {
+        let client = Client::connect(&self.endpoint).await?;
+        Ok(match &self.tenant {
+            Some(tenant) => client.with_tenant(tenant)?,
+            None => client,
+        })
+    }
+}
+
 /// The node under test.
 struct Subject {
     target: Target,
@@ -120,7 +139,11 @@ impl Subject {
     }
 }
 
-pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
+/// Runs a benchmark and returns its result as JSON.
+///
+/// # Errors
+/// When the node cannot be reached or gives a wrong result.
+pub async fn run(flags: Flags) -> anyhow::Result<String> {
     let (mut result, quorum) = if let What::Cluster(cluster) = &flags.what {
         (cluster::run(cluster, &flags.set).await?, "two of three")
     } else {
@@ -135,10 +158,10 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
     if let Some(path) = flags.json {
         std::fs::write(path, &text)?;
     }
-    Ok(out::data(&text)?)
+    Ok(text)
 }
 
-async fn of_one(flags: &Flags) -> Result<serde_json::Value, Failure> {
+async fn of_one(flags: &Flags) -> anyhow::Result<serde_json::Value> {
     let subject = match (&flags.endpoint, flags.pid) {
         (Some(endpoint), Some(pid)) => Subject {
             target: Target {
