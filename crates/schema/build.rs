@@ -30,6 +30,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "log",
         "control",
         "cluster",
+        "keys",
         "peer",
         "ingest",
         "subscribe",

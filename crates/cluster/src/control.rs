@@ -3,8 +3,10 @@
 //! [`Control`] is what its log amounts to, the same on every node; [`next_step`] says what the controller on its
 //! leader should do next. Both are pure: the log, the clock and the network are others'.
 
+mod keys;
 mod plan;
 mod state;
 
+pub use keys::{KEYS_MAX, Key, Keys};
 pub use plan::{Seen, Step, next_step};
 pub use state::{Control, ControlView, Node};

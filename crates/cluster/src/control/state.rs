@@ -13,6 +13,7 @@ use watershed_schema::proto::{
 };
 use watershed_schema::{EntryKind, Lsn, NodeId, ShardId, TenantId};
 
+use super::Keys;
 use crate::{Member, StateMachine};
 
 /// A node of the cluster.
@@ -41,6 +42,8 @@ pub struct ControlView {
     pub shards: Vec<Vec<NodeId>>,
     /// Tenants that are spread over all shards.
     pub spread: BTreeSet<TenantId>,
+    /// API keys.
+    pub keys: Keys,
 }
 
 impl ControlView {
@@ -149,6 +152,7 @@ impl ControlView {
             Command::Found(asked) => self.found(asked),
             Command::Join(asked) => self.join(asked),
             Command::Assign(asked) => self.assign(&asked),
+            Command::KeyChange(change) => self.keys.apply(change).map(|()| NodeId(0)),
             Command::Spread(asked) => {
                 self.spread.insert(TenantId::new(&asked.tenant).ok()?);
                 Some(NodeId(0))
@@ -174,6 +178,7 @@ impl ControlView {
             replicas: u32::try_from(self.replicas).unwrap_or(u32::MAX),
             nodes: self.nodes.iter().map(node).collect(),
             shards: (0..).zip(&self.shards).map(shard).collect(),
+            keys: self.keys.to_proto(),
             spread_tenants: self
                 .spread
                 .iter()
@@ -204,6 +209,7 @@ impl ControlView {
                 .into_iter()
                 .map(|shard| shard.nodes.into_iter().map(NodeId).collect())
                 .collect(),
+            keys: Keys::from_proto(kept.keys),
             spread: kept
                 .spread_tenants
                 .iter()
@@ -261,11 +267,16 @@ impl StateMachine for Control {
         let command = ControlCommand::decode(payload.clone())
             .expect("invariant: the log holds what was proposed")
             .command;
+        let is_key_change = matches!(command, Some(Command::KeyChange(_)));
         let mut view = ControlView::clone(&self.view.borrow());
         let Some(about) = command.and_then(|command| view.apply(command)) else {
             return Bytes::new();
         };
-        self.past.push_back((lsn, Arc::new(view)));
+        match self.past.back_mut() {
+            // Key changes are frequent and idempotent, so a snapshot may include later ones.
+            Some((_, newest)) if is_key_change => *newest = Arc::new(view),
+            _ => self.past.push_back((lsn, Arc::new(view))),
+        }
         self.publish();
         Bytes::copy_from_slice(&about.0.to_le_bytes())
     }
