@@ -6,6 +6,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "subscribe",
         "query",
         "cluster",
+        "keys",
         "lake",
         "analytics",
     ]

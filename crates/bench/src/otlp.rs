@@ -4,8 +4,8 @@ use http::uri::PathAndQuery;
 use prost::Message;
 use tonic::client::Grpc;
 use tonic::codec::CompressionEncoding;
-use tonic::transport::Channel;
 use tonic::{Request, Status};
+use watershed_client::Service;
 
 /// The three methods.
 #[derive(Clone, Copy, Debug)]
@@ -28,7 +28,7 @@ impl Method {
 /// Sends requests over one connection.
 #[derive(Clone, Debug)]
 pub struct Sender {
-    pub channel: Channel,
+    pub channel: Service,
     pub compression: Option<CompressionEncoding>,
     pub tenant: Option<String>,
 }
@@ -54,7 +54,7 @@ impl Sender {
         if let Some(tenant) = &self.tenant {
             let value = tenant
                 .parse()
-                .map_err(|_bad| Status::invalid_argument("tenant cannot stand in a header"))?;
+                .map_err(|_bad| Status::invalid_argument("tenant is not a valid header value"))?;
             request.metadata_mut().insert("x-scope-orgid", value);
         }
         Ok(grpc
@@ -65,10 +65,9 @@ impl Sender {
 }
 
 pub(crate) async fn connect(target: &crate::Target) -> anyhow::Result<Sender> {
-    let channel = Channel::from_shared(target.endpoint.clone())?
-        .connect_timeout(std::time::Duration::from_secs(5))
-        .connect()
-        .await?;
+    let channel = watershed_client::Client::connect(&target.endpoint)
+        .await?
+        .transport();
     Ok(Sender {
         channel,
         compression: None,

@@ -4,19 +4,21 @@ mod columns;
 mod commands;
 mod out;
 mod signals;
+mod target;
 
 use std::process::ExitCode;
 
-use clap::{Args, Parser, Subcommand};
+use clap::{Parser, Subcommand};
 use tokio::signal::unix::{SignalKind, signal};
 use watershed_bench as bench;
-use watershed_client::Client;
 
 use commands::analytics::{cohort, funnel, ratio, track};
 use commands::{
-    cdc, cluster, demo, doctor, lake, query, send, serve, settings, sources, status, tail, trace,
+    cdc, cluster, demo, doctor, keys, lake, query, send, serve, settings, sources, status, tail,
+    trace,
 };
 use out::Failure;
+use target::Target;
 
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
@@ -95,38 +97,15 @@ enum Command {
     /// Look after the lake.
     #[command(after_help = lake::EXAMPLES)]
     Lake(lake::Flags),
+    /// Manage API keys.
+    #[command(after_help = keys::EXAMPLES)]
+    Keys(keys::Flags),
     /// Check disk, clock, ports and catalog.
     #[command(after_help = doctor::EXAMPLES)]
     Doctor(settings::Flags),
     /// Measure a node; the result is JSON.
     #[command(after_help = bench::EXAMPLES)]
     Bench(bench::Flags),
-}
-
-/// Which node, for whom.
-#[derive(Args, Clone, Debug)]
-pub(crate) struct Target {
-    /// gRPC address of a node.
-    #[arg(
-        long,
-        env = "WATERSHED_ENDPOINT",
-        default_value = "http://127.0.0.1:4317",
-        value_name = "URL"
-    )]
-    pub(crate) endpoint: String,
-    /// Tenant to speak for.
-    #[arg(long, env = "WATERSHED_TENANT", value_name = "NAME")]
-    pub(crate) tenant: Option<String>,
-}
-
-impl Target {
-    pub(crate) async fn connect(&self) -> Result<Client, Failure> {
-        let client = Client::connect(&self.endpoint).await?;
-        Ok(match &self.tenant {
-            Some(tenant) => client.with_tenant(tenant)?,
-            None => client,
-        })
-    }
 }
 
 fn main() -> ExitCode {
@@ -152,6 +131,7 @@ fn run(command: Command) -> Result<(), Failure> {
         Command::Trace(flags) => block_on(trace::run(flags)),
         Command::Send(flags) => block_on(send::run(flags)),
         Command::Cdc(flags) => runtime()?.block_on(Box::pin(cdc::run(flags))),
+        Command::Keys(flags) => block_on(keys::run(flags)),
         Command::Status(flags) => block_on(status::run(flags)),
         Command::Cluster(flags) => block_on(cluster::run(flags)),
         Command::Lake(flags) => block_on(lake::run(flags)),

@@ -1,13 +1,10 @@
-//! One connection, and the verbs that answer once.
+//! The client: one connection to a node, and the calls on it.
 
 use futures::Stream;
-use tonic::metadata::{Ascii, MetadataValue};
-use tonic::service::Interceptor;
 use tonic::service::interceptor::InterceptedService;
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Channel;
 use watershed_schema::{EventBatch, limits, proto};
 
-use crate::ClusterAdmin;
 use crate::lake::LakeReader;
 use crate::services::analytics_service_client::AnalyticsServiceClient;
 use crate::services::cluster_service_client::ClusterServiceClient;
@@ -16,23 +13,21 @@ use crate::services::lake_service_client::LakeServiceClient;
 use crate::services::query_service_client::QueryServiceClient;
 use crate::services::subscribe_service_client::SubscribeServiceClient;
 use crate::{
-    Error, Filter, LiveQuery, LiveStream, OnLag, QueryStream, Start, Subscriber, Subscription,
-    Subscriptions,
+    ClientBuilder, ClusterAdmin, Credentials, Error, Filter, KeyAdmin, LiveQuery, LiveStream,
+    OnLag, QueryStream, Start, Subscriber, Subscription, Subscriptions,
 };
 
 /// Largest message either way, bytes: a full batch fits.
 pub const MESSAGE_BYTES_MAX: usize = limits::BATCH_BYTES_MAX;
 
-const CONNECT_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(5);
-
 /// A connection to a node; cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Client {
     channel: Channel,
-    tenant: Tenant,
+    credentials: Credentials,
 }
 
-/// What became of a published batch.
+/// The result of publishing a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Published {
     /// Events that are durable now.
@@ -72,56 +67,65 @@ fn outcome(ack: proto::PublishAck) -> Result<Published, Error> {
         Some(Outcome::Refused(proto::Refused { code, message, .. })) => {
             Err(tonic::Status::new(tonic::Code::from_i32(code), message).into())
         }
-        None => Err(Error::Protocol("an answer without an outcome")),
+        None => Err(Error::Protocol("an acknowledgement without an outcome")),
     }
 }
 
-/// Adds `x-scope-orgid` to every call.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Tenant(Option<MetadataValue<Ascii>>);
-
-impl Interceptor for Tenant {
-    fn call(
-        &mut self,
-        mut request: tonic::Request<()>,
-    ) -> Result<tonic::Request<()>, tonic::Status> {
-        if let Some(tenant) = &self.0 {
-            request
-                .metadata_mut()
-                .insert("x-scope-orgid", tenant.clone());
-        }
-        Ok(request)
-    }
-}
-
-pub(crate) type Service = InterceptedService<Channel, Tenant>;
+/// A connection that adds the key and the tenant to every call; see [`Client::transport`].
+pub type Service = InterceptedService<Channel, Credentials>;
 
 impl Client {
-    /// Connects to a node, for example `http://127.0.0.1:4317`.
-    ///
-    /// # Errors
-    /// [`Error::Endpoint`] for a bad address, [`Error::Unreachable`] when nobody answers.
-    pub async fn connect(endpoint: &str) -> Result<Self, Error> {
-        let address = Endpoint::from_shared(endpoint.to_owned())
-            .map_err(|_invalid| Error::Endpoint(endpoint.to_owned()))?;
-        let address = address.connect_timeout(CONNECT_TIMEOUT).tcp_nodelay(true);
-        let channel = address.connect().await.map_err(Error::Unreachable)?;
-        Ok(Self {
+    pub(crate) fn new(channel: Channel, credentials: Credentials) -> Self {
+        Self {
             channel,
-            tenant: Tenant::default(),
-        })
+            credentials,
+        }
     }
 
-    /// Speaks for `tenant` from now on.
+    /// Starts building a client. `https://` uses TLS; an address without a scheme means `http://`.
+    ///
+    /// ```no_run
+    /// # async fn run(key: String) -> Result<(), watershed_client::Error> {
+    /// let client = watershed_client::Client::builder("https://events.example:4317")
+    ///     .key(key)
+    ///     .tenant("shop")
+    ///     .ca_file("ca.pem")
+    ///     .connect()
+    ///     .await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn builder(endpoint: impl Into<String>) -> ClientBuilder {
+        ClientBuilder::new(endpoint.into())
+    }
+
+    /// Connects to a node without a key, for example `http://127.0.0.1:4317`.
     ///
     /// # Errors
-    /// [`Error::Tenant`] when the name cannot stand in a header.
+    /// As [`ClientBuilder::connect`].
+    pub async fn connect(endpoint: &str) -> Result<Self, Error> {
+        Self::builder(endpoint).connect().await
+    }
+
+    /// Returns a client that acts for `tenant` on the same connection.
+    ///
+    /// # Errors
+    /// [`Error::Tenant`] when the name is not a valid header value.
     pub fn with_tenant(mut self, tenant: &str) -> Result<Self, Error> {
-        let value = tenant
-            .parse()
-            .map_err(|_invalid| Error::Tenant(tenant.to_owned()))?;
-        self.tenant = Tenant(Some(value));
+        self.credentials.set_tenant(tenant)?;
         Ok(self)
+    }
+
+    /// Returns the connection with its key and tenant, for other gRPC stubs such as OTLP's.
+    #[must_use]
+    pub fn transport(&self) -> Service {
+        InterceptedService::new(self.channel.clone(), self.credentials.clone())
+    }
+
+    /// Manages API keys.
+    #[must_use]
+    pub fn keys(&self) -> KeyAdmin {
+        KeyAdmin::new(self.transport())
     }
 
     /// Publishes events; they are durable when this returns. The tenant is the client's, not the batch's.
@@ -211,7 +215,7 @@ impl Client {
         self.subscribe_with(filter, start, OnLag::CatchUp)
     }
 
-    /// Like [`Self::subscribe`], and says what happens when the stream falls behind.
+    /// Like [`Self::subscribe`], with a policy for when the stream falls behind.
     #[must_use]
     pub fn subscribe_with(&self, filter: Filter, start: Start, on_lag: OnLag) -> Subscription {
         Subscription::new(self.subscribe_service(), filter, start, on_lag)
@@ -335,7 +339,7 @@ impl Client {
             .into_inner())
     }
 
-    /// Keeps the lake in shape now: what was done, round by round. `dry_run`: only looks for orphans.
+    /// Runs lake maintenance now and returns its steps. `dry_run` only lists orphan files.
     ///
     /// # Errors
     /// [`Error::Status`]; a round that failed says so in its step.
@@ -348,7 +352,7 @@ impl Client {
             .steps)
     }
 
-    /// Takes the tenant's rows out of the lake, or those of one actor: what was done, round by round.
+    /// Deletes the tenant's rows, or those of one actor, and returns the steps.
     ///
     /// # Errors
     /// [`Error::Status`]; a round that failed says so in its step.
@@ -364,43 +368,37 @@ impl Client {
             .steps)
     }
 
-    /// What is in the lake.
+    /// Inspects the lake.
     #[must_use]
     pub fn lake(&self) -> LakeReader {
         LakeReader::new(self.lake_service())
     }
 
-    /// What the cluster is made of, and changes of it.
+    /// Inspects and manages the cluster.
     #[must_use]
     pub fn cluster(&self) -> ClusterAdmin {
-        ClusterAdmin::new(ClusterServiceClient::with_interceptor(
-            self.channel.clone(),
-            self.tenant.clone(),
-        ))
+        ClusterAdmin::new(ClusterServiceClient::new(self.transport()))
     }
 
-    fn ingest_service(&self) -> IngestServiceClient<Service> {
-        IngestServiceClient::with_interceptor(self.channel.clone(), self.tenant.clone())
+    pub(crate) fn ingest_service(&self) -> IngestServiceClient<Service> {
+        IngestServiceClient::new(self.transport())
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX)
     }
 
     pub(crate) fn analytics_service(&self) -> AnalyticsServiceClient<Service> {
-        AnalyticsServiceClient::with_interceptor(self.channel.clone(), self.tenant.clone())
-            .max_decoding_message_size(MESSAGE_BYTES_MAX)
+        AnalyticsServiceClient::new(self.transport()).max_decoding_message_size(MESSAGE_BYTES_MAX)
     }
 
-    fn subscribe_service(&self) -> SubscribeServiceClient<Service> {
-        SubscribeServiceClient::with_interceptor(self.channel.clone(), self.tenant.clone())
-            .max_decoding_message_size(MESSAGE_BYTES_MAX)
+    pub(crate) fn subscribe_service(&self) -> SubscribeServiceClient<Service> {
+        SubscribeServiceClient::new(self.transport()).max_decoding_message_size(MESSAGE_BYTES_MAX)
     }
 
     pub(crate) fn lake_service(&self) -> LakeServiceClient<Service> {
-        LakeServiceClient::with_interceptor(self.channel.clone(), self.tenant.clone())
+        LakeServiceClient::new(self.transport())
     }
 
-    fn query_service(&self) -> QueryServiceClient<Service> {
-        QueryServiceClient::with_interceptor(self.channel.clone(), self.tenant.clone())
-            .max_decoding_message_size(MESSAGE_BYTES_MAX)
+    pub(crate) fn query_service(&self) -> QueryServiceClient<Service> {
+        QueryServiceClient::new(self.transport()).max_decoding_message_size(MESSAGE_BYTES_MAX)
     }
 }

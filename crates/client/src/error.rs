@@ -3,8 +3,8 @@
 /// Why a call or a stream ended.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The address is no URL that can be called.
-    #[error("endpoint {0:?} is not a valid address")]
+    /// The address, the API key or a TLS file cannot be used.
+    #[error("{0}")]
     Endpoint(String),
     /// The tenant's name cannot be sent.
     #[error("tenant {0:?} is not a valid name")]

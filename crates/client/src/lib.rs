@@ -13,11 +13,13 @@
 
 pub mod analytics;
 mod backoff;
+mod builder;
 mod client;
 mod cluster;
 mod continuity;
 mod dead_letters;
 mod error;
+mod keys;
 mod lake;
 mod live;
 mod position;
@@ -26,15 +28,18 @@ mod start;
 mod subscription;
 mod subscriptions;
 
-pub use client::{Client, MESSAGE_BYTES_MAX, Published};
+pub use builder::{ClientBuilder, Credentials};
+pub use client::{Client, MESSAGE_BYTES_MAX, Published, Service};
 pub use cluster::ClusterAdmin;
 pub use error::Error;
+pub use keys::KeyAdmin;
 pub use lake::LakeReader;
 pub use live::{LiveQuery, LiveRows, LiveStream};
 pub use query::QueryStream;
 pub use start::{NoStart, Start};
 pub use subscription::{Item, Lost, Subscription};
 pub use subscriptions::{Change, Subscriber, Subscriptions};
+pub use watershed_schema::proto::{ApiKey, CreateKeyRequest, CreatedKey};
 pub use watershed_schema::proto::{
     CohortEntry, CohortRequest, CohortResponse, Coverage, EventStep, FunnelGroup, FunnelRequest,
     FunnelResponse, FunnelStep, Progress, RatioRequest, RatioResponse, TrackPoint, TrackRequest,

@@ -11,8 +11,8 @@ use clap::Args;
 use futures::TryStreamExt as _;
 use watershed_client::{Client, Filter, Start};
 
-use crate::Target;
 use crate::out::{self, Failure};
+use crate::target::{Access, NodeAddress};
 use session::Session;
 use watershed_bench::spawned;
 
@@ -35,12 +35,11 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
     };
     let own = || node.as_ref().map(|node| node.endpoint().to_owned());
     let endpoint = flags.endpoint.or_else(own).unwrap_or_default();
-    let client = Target {
-        endpoint,
-        tenant: None,
-    }
-    .connect()
-    .await?;
+    let access = Access::default();
+    let client = NodeAddress { endpoint, access }
+        .builder()?
+        .connect()
+        .await?;
     let session = Session::now();
     let sent = play(&client, &session).await?;
     let sql = statement(&session);

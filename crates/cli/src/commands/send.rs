@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceResponse;
-use tonic::transport::Endpoint;
 
 use crate::Target;
 use crate::out::{self, Failure};
@@ -96,15 +95,7 @@ async fn one(
 }
 
 pub(crate) async fn connect(target: &Target) -> Result<Sender, Failure> {
-    let endpoint = Endpoint::from_shared(target.endpoint.clone())
-        .map_err(|error| Failure::Usage(error.into()))?;
-    let endpoint = endpoint
-        .connect_timeout(Duration::from_secs(5))
-        .tcp_nodelay(true);
-    let channel = endpoint.connect().await;
-    let channel = channel.map_err(|error| {
-        Failure::Unreachable(anyhow::Error::from(error).context(target.endpoint.clone()))
-    })?;
+    let channel = target.connect().await?.transport();
     Ok(Sender {
         channel,
         compression: None,

@@ -1,0 +1,230 @@
+//! Connection settings: address, TLS, API key and tenant.
+//!
+//! An `https://` address is always encrypted, and TLS settings with any other address are an
+//! error, so a connection is never less protected than it looks.
+
+use std::fmt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use tonic::metadata::{Ascii, MetadataValue};
+use tonic::service::Interceptor;
+use tonic::transport::{Certificate, ClientTlsConfig, Endpoint, Identity};
+
+use crate::{Client, Error};
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Builds a [`Client`]; see [`Client::builder`].
+#[derive(Clone)]
+#[must_use]
+pub struct ClientBuilder {
+    endpoint: String,
+    key: Option<String>,
+    tenant: Option<String>,
+    ca_file: Option<PathBuf>,
+    identity: Option<IdentityFiles>,
+    connect_timeout: Duration,
+}
+
+#[derive(Clone)]
+struct IdentityFiles {
+    cert: PathBuf,
+    key: PathBuf,
+}
+
+impl ClientBuilder {
+    pub(crate) fn new(endpoint: String) -> Self {
+        Self {
+            endpoint,
+            key: None,
+            tenant: None,
+            ca_file: None,
+            identity: None,
+            connect_timeout: CONNECT_TIMEOUT,
+        }
+    }
+
+    /// Sends this API key with every call. Surrounding whitespace is ignored.
+    pub fn key(mut self, key: impl Into<String>) -> Self {
+        self.key = Some(key.into());
+        self
+    }
+
+    /// Selects a tenant. A key for a single tenant does not need this.
+    pub fn tenant(mut self, tenant: impl Into<String>) -> Self {
+        self.tenant = Some(tenant.into());
+        self
+    }
+
+    /// Trusts the certificates in this PEM file instead of those of the system.
+    pub fn ca_file(mut self, path: impl Into<PathBuf>) -> Self {
+        self.ca_file = Some(path.into());
+        self
+    }
+
+    /// Presents a client certificate, for nodes with `tls_client_ca_file`. Both files are PEM.
+    pub fn identity_files(mut self, cert: impl Into<PathBuf>, key: impl Into<PathBuf>) -> Self {
+        self.identity = Some(IdentityFiles {
+            cert: cert.into(),
+            key: key.into(),
+        });
+        self
+    }
+
+    /// Limits the time to connect and the time for the TLS handshake. The default is 5 seconds.
+    pub fn connect_timeout(mut self, timeout: Duration) -> Self {
+        self.connect_timeout = timeout;
+        self
+    }
+
+    /// Connects now.
+    ///
+    /// # Errors
+    /// As [`Self::connect_lazy`], and [`Error::Unreachable`] when the connection or the TLS
+    /// handshake fails.
+    pub async fn connect(self) -> Result<Client, Error> {
+        let credentials = self.credentials()?;
+        let endpoint = self.endpoint()?;
+        let channel = endpoint.connect().await.map_err(Error::Unreachable)?;
+        Ok(Client::new(channel, credentials))
+    }
+
+    /// Returns a client that connects on its first call. Needs a Tokio runtime.
+    ///
+    /// # Errors
+    /// [`Error::Endpoint`] or [`Error::Tenant`] for an invalid setting.
+    pub fn connect_lazy(self) -> Result<Client, Error> {
+        let credentials = self.credentials()?;
+        Ok(Client::new(self.endpoint()?.connect_lazy(), credentials))
+    }
+
+    fn credentials(&self) -> Result<Credentials, Error> {
+        let mut credentials = Credentials::default();
+        if let Some(tenant) = &self.tenant {
+            credentials.set_tenant(tenant)?;
+        }
+        if let Some(key) = &self.key {
+            credentials.set_key(key.trim())?;
+        }
+        Ok(credentials)
+    }
+
+    fn endpoint(&self) -> Result<Endpoint, Error> {
+        let invalid = || {
+            Error::Endpoint(format!(
+                "endpoint {:?} is not a valid address",
+                self.endpoint
+            ))
+        };
+        let address = if self.endpoint.contains("://") || self.endpoint.starts_with("unix:") {
+            self.endpoint.clone()
+        } else {
+            format!("http://{}", self.endpoint)
+        };
+        let endpoint = Endpoint::from_shared(address)
+            .map_err(|_invalid| invalid())?
+            .connect_timeout(self.connect_timeout)
+            .tcp_nodelay(true);
+        match endpoint.uri().scheme_str() {
+            Some("https") => endpoint.tls_config(self.tls()?).map_err(|error| {
+                let cause = std::error::Error::source(&error).unwrap_or(&error);
+                setting("TLS", cause)
+            }),
+            Some("http" | "grpc") if self.ca_file.is_none() && self.identity.is_none() => {
+                Ok(endpoint)
+            }
+            Some("http" | "grpc") => Err(setting(
+                "endpoint",
+                format!(
+                    "{} is not encrypted, but certificate files were given; use https://",
+                    self.endpoint
+                ),
+            )),
+            _ => Err(invalid()),
+        }
+    }
+
+    fn tls(&self) -> Result<ClientTlsConfig, Error> {
+        let tls = ClientTlsConfig::new().timeout(self.connect_timeout);
+        let tls = match &self.ca_file {
+            Some(path) => {
+                let pem = read_pem("CA file", path, "CERTIFICATE")?;
+                tls.ca_certificate(Certificate::from_pem(pem))
+            }
+            None => tls.with_native_roots(),
+        };
+        Ok(match &self.identity {
+            Some(files) => tls.identity(Identity::from_pem(
+                read_pem("client certificate", &files.cert, "CERTIFICATE")?,
+                read_pem("client certificate key", &files.key, "PRIVATE KEY")?,
+            )),
+            None => tls,
+        })
+    }
+}
+
+impl fmt::Debug for ClientBuilder {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter
+            .debug_struct("ClientBuilder")
+            .field("endpoint", &self.endpoint)
+            .field("tenant", &self.tenant)
+            .finish_non_exhaustive()
+    }
+}
+
+fn read_pem(name: &'static str, path: &Path, label: &str) -> Result<String, Error> {
+    let shown = path.display();
+    match std::fs::read_to_string(path) {
+        Ok(pem) if pem.contains(&format!("{label}-----")) => Ok(pem),
+        Ok(_) => Err(setting(name, format!("{shown} has no PEM block {label}"))),
+        Err(error) => Err(setting(name, format!("{shown}: {error}"))),
+    }
+}
+
+fn setting(name: &'static str, reason: impl fmt::Display) -> Error {
+    Error::Endpoint(format!("{name}: {reason}"))
+}
+
+/// Adds the key and the tenant to every call.
+#[derive(Clone, Debug, Default)]
+pub struct Credentials {
+    authorization: Option<MetadataValue<Ascii>>,
+    tenant: Option<MetadataValue<Ascii>>,
+}
+
+impl Credentials {
+    pub(crate) fn set_tenant(&mut self, tenant: &str) -> Result<(), Error> {
+        let invalid = |_invalid| Error::Tenant(tenant.to_owned());
+        self.tenant = Some(tenant.parse().map_err(invalid)?);
+        Ok(())
+    }
+
+    fn set_key(&mut self, key: &str) -> Result<(), Error> {
+        let is_token = !key.is_empty() && key.bytes().all(|byte| byte.is_ascii_graphic());
+        let value = format!("Bearer {key}").parse().ok().filter(|_| is_token);
+        let mut value: MetadataValue<Ascii> =
+            value.ok_or_else(|| setting("API key", "must be one word of printable ASCII"))?;
+        // Keeps the key out of `Debug` output.
+        value.set_sensitive(true);
+        self.authorization = Some(value);
+        Ok(())
+    }
+}
+
+impl Interceptor for Credentials {
+    fn call(
+        &mut self,
+        mut request: tonic::Request<()>,
+    ) -> Result<tonic::Request<()>, tonic::Status> {
+        let metadata = request.metadata_mut();
+        if let Some(authorization) = &self.authorization {
+            metadata.insert("authorization", authorization.clone());
+        }
+        if let Some(tenant) = &self.tenant {
+            metadata.insert("x-scope-orgid", tenant.clone());
+        }
+        Ok(request)
+    }
+}
