@@ -24,6 +24,7 @@ const fn room(
 
 const ROOMS: &[Room] = &[
     room("schema", &[], &["arrow-array"]),
+    room("memory", &[], &[]),
     room("sample", &[], &["opentelemetry-proto"]),
     room("sources", &["schema", "sample"], &["opentelemetry-proto"]),
     room("cluster", &["schema"], &["openraft", "hashring"]),
@@ -48,12 +49,12 @@ const ROOMS: &[Room] = &[
     ),
     room(
         "query",
-        &["schema", "lake", "catalog"],
+        &["schema", "memory", "lake", "catalog"],
         &["datafusion", "object_store", "parquet"],
     ),
     room(
         "actors",
-        &["schema", "cluster", "hot", "lake", "catalog"],
+        &["schema", "memory", "cluster", "hot", "lake", "catalog"],
         &["ractor"],
     ),
     room("client", &["schema"], &["tonic"]),
@@ -62,7 +63,7 @@ const ROOMS: &[Room] = &[
         "node",
         &[
             "schema", "sample", "sources", "cluster", "hot", "catalog", "lake", "query", "actors",
-            "peer", "client",
+            "peer", "client", "memory",
         ],
         &["tonic", "axum", "opentelemetry-proto", "object_store"],
     ),

@@ -16,6 +16,7 @@ use datafusion::prelude::{SQLOptions, SessionConfig, SessionContext};
 use futures::stream::{self, BoxStream, StreamExt as _};
 use tokio::time::Instant;
 use watershed_lake::Lake;
+use watershed_memory::MemoryBudget;
 use watershed_schema::TenantId;
 
 use crate::history::Rooms;
@@ -48,6 +49,7 @@ pub struct Engine {
     pub(crate) hot: Arc<dyn HotTier>,
     pub(crate) lake: Option<Arc<Lake>>,
     pub(crate) limits: Limits,
+    pub(crate) memory: MemoryBudget,
     pub(crate) rooms: Rooms,
     /// Told by analytics as they go on.
     pub(crate) progress: Progress,
@@ -66,9 +68,22 @@ impl Engine {
             hot,
             lake,
             limits,
+            memory: MemoryBudget::unlimited(),
             rooms: Rooms::default(),
             progress: Progress::default(),
         }
+    }
+
+    /// The same engine, drawing on the node's memory budget.
+    #[must_use]
+    pub fn with_memory(self, memory: MemoryBudget) -> Self {
+        Self { memory, ..self }
+    }
+
+    /// The memory budget that queries draw on.
+    #[must_use]
+    pub fn memory(&self) -> &MemoryBudget {
+        &self.memory
     }
 
     /// The same, of which one question of analytics counts what it reads in `progress`.

@@ -1,0 +1,15 @@
+//! The memory budget of a node: one limit for all memory that clients can make it use.
+//!
+//! Code reserves bytes before it allocates them and keeps the [`Reservation`] next to the data.
+//! Each [`Purpose`] may use only a share of the budget, so queries and streams together always
+//! leave a quarter to ingest, and ingest always leaves a quarter to them.
+
+mod budget;
+mod exhausted;
+mod purpose;
+mod system;
+
+pub use budget::{BRIEF_WAIT, MemoryBudget, Reservation};
+pub use exhausted::Exhausted;
+pub use purpose::Purpose;
+pub use system::process_limit_bytes;

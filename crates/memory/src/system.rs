@@ -1,0 +1,41 @@
+//! The memory limit that Linux sets for this process.
+
+use std::fs::read_to_string;
+use std::path::Path;
+
+/// The smallest of the machine's memory and the limits of the process's cgroup (v1 or v2) and its
+/// ancestors. `None` on systems that report neither.
+#[must_use]
+pub fn process_limit_bytes() -> Option<usize> {
+    limit_below(Path::new("/"))
+}
+
+fn limit_below(root: &Path) -> Option<usize> {
+    let groups = read_to_string(root.join("proc/self/cgroup")).unwrap_or_default();
+    let limits = groups.lines().filter_map(|line| cgroup_limit(root, line));
+    limits.chain(physical(root)).min()
+}
+
+/// A container sees its own group at the mount point, which is the last of the ancestors.
+fn cgroup_limit(root: &Path, line: &str) -> Option<usize> {
+    let (controllers, group) = line.split_once(':')?.1.split_once(":/")?;
+    let (mount, file) = if controllers.is_empty() {
+        ("sys/fs/cgroup", "memory.max")
+    } else if controllers.split(',').any(|name| name == "memory") {
+        ("sys/fs/cgroup/memory", "memory.limit_in_bytes")
+    } else {
+        return None;
+    };
+    let limit = |group: &Path| {
+        let text = read_to_string(root.join(mount).join(group).join(file)).ok()?;
+        text.trim().parse::<usize>().ok()
+    };
+    Path::new(group).ancestors().filter_map(limit).min()
+}
+
+fn physical(root: &Path) -> Option<usize> {
+    let text = read_to_string(root.join("proc/meminfo")).ok()?;
+    let total = text.lines().find_map(|line| line.strip_prefix("MemTotal:"));
+    let kibibytes: usize = total?.split_whitespace().next()?.parse().ok()?;
+    kibibytes.checked_mul(1024)
+}
