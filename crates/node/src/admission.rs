@@ -2,7 +2,6 @@
 
 use watershed_actors::Permit;
 use watershed_schema::TenantId;
-use watershed_schema::limits::MESSAGE_BYTES_MAX;
 
 use crate::drain::Drain;
 use crate::ingest::Intake;
@@ -15,9 +14,10 @@ pub(crate) fn admit(
     bytes: usize,
 ) -> Result<Permit, Refusal> {
     drain.refuse_if_begun()?;
-    if bytes > MESSAGE_BYTES_MAX {
-        return Err(Refusal::Invalid(format!(
-            "request has {bytes} bytes, limit {MESSAGE_BYTES_MAX}"
+    let limit = intake.request_bytes_max;
+    if bytes > limit {
+        return Err(Refusal::TooLarge(format!(
+            "request has {bytes} bytes, limit {limit}"
         )));
     }
     intake.rates.check(tenant)?;

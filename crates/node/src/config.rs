@@ -58,6 +58,8 @@ pub struct Config {
     pub shards: u16,
     /// Tenants that are spread over all shards by trace. The data folder remembers them: who was spread once stays so.
     pub high_volume_tenants: Vec<String>,
+    /// Memory for everything that clients cause: request bodies, queries and streams. `0B`: half of the container's memory limit, or of the machine's memory.
+    pub memory_budget: Bytes,
     /// Bytes of requests in flight; more is refused with `RESOURCE_EXHAUSTED`.
     pub budget: Bytes,
     /// How long archived events stay in the hot tier, at least (never less than the dedupe window of ten minutes).
@@ -111,6 +113,7 @@ impl Default for Config {
             zone: String::new(),
             shards: 4,
             high_volume_tenants: Vec::new(),
+            memory_budget: Bytes(0),
             budget: Bytes(64 << 20),
             hot_retention: Span::from_secs(300),
             flush_interval: Span::from_secs(60),

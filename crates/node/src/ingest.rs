@@ -57,6 +57,8 @@ pub(crate) struct Intake {
     pub(crate) node: Node,
     pub(crate) redactions: Arc<Redactions>,
     pub(crate) rates: Rates,
+    /// The setting `limits.request_size`.
+    pub(crate) request_bytes_max: usize,
 }
 
 /// How many events are durable, and what was not taken.

@@ -11,6 +11,7 @@ mod grpc;
 mod hot_tier;
 mod http;
 mod ingest;
+mod listen;
 mod rate;
 mod refusal;
 mod serve;

@@ -6,6 +6,7 @@ use axum::http::StatusCode;
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt as _};
 use watershed_actors::{AppendError, Busy};
+use watershed_memory::Exhausted;
 use watershed_schema::proto;
 
 /// A request that was not served.
@@ -14,6 +15,9 @@ pub(crate) enum Refusal {
     /// Bad input: names the field and the limit. Nothing was written.
     #[error("{0}")]
     Invalid(String),
+    /// The request exceeds a size limit. Nothing was written.
+    #[error("{0}")]
+    TooLarge(String),
     /// Too much at the moment. Nothing was written.
     #[error("{reason}")]
     Overloaded {
@@ -54,7 +58,7 @@ impl Refusal {
     /// One word for metrics.
     pub(crate) fn word(&self) -> &'static str {
         match self {
-            Self::Invalid(_) => "invalid",
+            Self::Invalid(_) | Self::TooLarge(_) => "invalid",
             Self::Overloaded { .. } => "overloaded",
             Self::Limited { .. } => "rate_limited",
             Self::Unavailable(_) => "unavailable",
@@ -65,7 +69,7 @@ impl Refusal {
 
     pub(crate) fn code(&self) -> Code {
         match self {
-            Self::Invalid(_) => Code::InvalidArgument,
+            Self::Invalid(_) | Self::TooLarge(_) => Code::InvalidArgument,
             Self::Overloaded { .. } | Self::Limited { .. } => Code::ResourceExhausted,
             Self::Unavailable(_) => Code::Unavailable,
             Self::Deadline(_) => Code::DeadlineExceeded,
@@ -76,6 +80,7 @@ impl Refusal {
     pub(crate) fn http(&self) -> StatusCode {
         match self {
             Self::Invalid(_) => StatusCode::BAD_REQUEST,
+            Self::TooLarge(_) => StatusCode::PAYLOAD_TOO_LARGE,
             Self::Overloaded { .. } | Self::Limited { .. } => StatusCode::TOO_MANY_REQUESTS,
             Self::Unavailable(_) => StatusCode::SERVICE_UNAVAILABLE,
             Self::Deadline(_) => StatusCode::GATEWAY_TIMEOUT,
@@ -89,7 +94,7 @@ impl Refusal {
                 Some(*retry_after)
             }
             Self::Unavailable(_) => Some(UNAVAILABLE_RETRY),
-            Self::Invalid(_) | Self::Deadline(_) | Self::Internal(_) => None,
+            Self::Invalid(_) | Self::TooLarge(_) | Self::Deadline(_) | Self::Internal(_) => None,
         }
     }
 }
@@ -125,6 +130,19 @@ impl From<Busy> for Refusal {
         Self::Overloaded {
             reason: busy.to_string(),
             retry_after: busy.retry_after,
+        }
+    }
+}
+
+impl From<Exhausted> for Refusal {
+    fn from(exhausted: Exhausted) -> Self {
+        let reason = exhausted.to_string();
+        if exhausted.is_permanent() {
+            return Self::TooLarge(reason);
+        }
+        Self::Overloaded {
+            reason,
+            retry_after: exhausted.retry_after,
         }
     }
 }

@@ -11,11 +11,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use tokio::net::TcpListener;
-use tokio::sync::oneshot;
 use tonic_health::ServingStatus;
 use watershed_actors::{Node, Settings};
 use watershed_lake::Lake;
+use watershed_memory::MemoryBudget;
 use watershed_query::{Engine, Limits};
 use watershed_sources::redact::Redactions;
 
@@ -26,6 +25,7 @@ use crate::aggregates::Slices;
 use crate::drain::Drain;
 use crate::hot_tier::ClusterShards;
 use crate::ingest::Intake;
+use crate::listen::{Port, Server};
 use crate::subscribe::{Seats, Streams, Tokens};
 use crate::{grpc, http, telemetry};
 
@@ -56,10 +56,11 @@ pub async fn serve(
     let rates = config.limits.rates()?;
     let _lock = data_dir::lock(&config.data_dir)?;
     let metrics = telemetry::recorder()?;
-    let listeners = Listeners::bind(&config).await?;
+    let memory = MemoryBudget::new(config.memory_budget_bytes());
+    let server = Server::bind(&config, &memory).await?;
     let lake = lake::open(&config).await.context("lake")?;
     let node = start(&config, lake.clone()).await?;
-    let engine = engine(&config, &node, lake.clone());
+    let engine = engine(&config, &node, lake.clone()).with_memory(memory.clone());
     node.aggregate_with(Arc::new(Slices::new(engine.clone())));
     let drain = Drain::new();
     let tokens = Tokens::new(cluster_id::number(&node.cluster().cluster_id)?);
@@ -67,6 +68,7 @@ pub async fn serve(
         node: node.clone(),
         redactions,
         rates,
+        request_bytes_max: config.limits.request_size.0,
     };
     let seats = Seats::new(config.streams.limits());
     let streams = Streams {
@@ -92,9 +94,15 @@ pub async fn serve(
         engine,
         lake,
     };
-    let (http, grpc) = (http::router(http), grpc::routes(&grpc)?);
-    started(&listeners.started(config.data_dir.clone())?);
-    let servers = Servers::spawn(listeners, grpc, http).await;
+    let (health, health_service) = tonic_health::server::health_reporter();
+    let grpc = grpc::routes(&grpc)?.add_service(health_service);
+    server.route(Port::Grpc, grpc.into_axum_router());
+    server.route(Port::Http, http::router(http));
+    started(&Started {
+        grpc_addr: server.address(Port::Grpc),
+        http_addr: server.address(Port::Http),
+        data_dir: config.data_dir.clone(),
+    });
     let ended = tokio::select! {
         () = shutdown => Ok(()),
         reason = node.failed() => Err(anyhow::anyhow!("an actor failed: {reason}")),
@@ -107,7 +115,10 @@ pub async fn serve(
     {
         tracing::info!("not everything was handed over in time");
     }
-    servers.stop(config.drain_timeout.0).await;
+    health
+        .set_service_status("", ServingStatus::NotServing)
+        .await;
+    server.stop(config.drain_timeout.0).await;
     if ended.is_ok()
         && tokio::time::timeout(config.drain_timeout.0, node.flush())
             .await
@@ -143,89 +154,4 @@ async fn start(config: &Config, lake: Option<Arc<Lake>>) -> anyhow::Result<Node>
     };
     let membership = crate::cluster::membership(config, settings.shards).await?;
     Ok(Node::start(settings, membership, lake).await?)
-}
-
-struct Listeners {
-    grpc: TcpListener,
-    http: TcpListener,
-}
-
-impl Listeners {
-    async fn bind(config: &Config) -> anyhow::Result<Self> {
-        let bind = |key, address: SocketAddr| async move {
-            TcpListener::bind(address)
-                .await
-                .with_context(|| format!("{key} {address}"))
-        };
-        Ok(Self {
-            grpc: bind("grpc_addr", config.grpc_addr).await?,
-            http: bind("http_addr", config.http_addr).await?,
-        })
-    }
-
-    fn started(&self, data_dir: PathBuf) -> anyhow::Result<Started> {
-        Ok(Started {
-            grpc_addr: self.grpc.local_addr()?,
-            http_addr: self.http.local_addr()?,
-            data_dir,
-        })
-    }
-}
-
-struct Servers {
-    stop: Vec<oneshot::Sender<()>>,
-    ended: tokio::task::JoinSet<anyhow::Result<()>>,
-    health: tonic_health::server::HealthReporter,
-}
-
-impl Servers {
-    async fn spawn(listeners: Listeners, grpc: tonic::service::Routes, http: axum::Router) -> Self {
-        let (stop_grpc, grpc_stopped) = oneshot::channel::<()>();
-        let (stop_http, http_stopped) = oneshot::channel::<()>();
-        let (health, health_service) = tonic_health::server::health_reporter();
-        health.set_service_status("", ServingStatus::Serving).await;
-        let mut ended = tokio::task::JoinSet::new();
-        let incoming =
-            tonic::transport::server::TcpIncoming::from(listeners.grpc).with_nodelay(Some(true));
-        let server = tonic::transport::Server::builder()
-            .http2_keepalive_interval(Some(Duration::from_secs(30)))
-            .add_routes(grpc.add_service(health_service));
-        ended.spawn(async move {
-            Ok(server
-                .serve_with_incoming_shutdown(incoming, gone(grpc_stopped))
-                .await?)
-        });
-        ended.spawn(async move {
-            Ok(axum::serve(listeners.http, http)
-                .with_graceful_shutdown(gone(http_stopped))
-                .await?)
-        });
-        Self {
-            stop: vec![stop_grpc, stop_http],
-            ended,
-            health,
-        }
-    }
-
-    async fn stop(mut self, deadline: Duration) {
-        self.health
-            .set_service_status("", ServingStatus::NotServing)
-            .await;
-        self.stop.clear();
-        let all = async {
-            while let Some(ended) = self.ended.join_next().await {
-                if let Ok(Err(error)) = ended {
-                    tracing::warn!(%error, "a server ended badly");
-                }
-            }
-        };
-        if tokio::time::timeout(deadline, all).await.is_err() {
-            tracing::warn!("requests were still in flight when the time to drain was over");
-        }
-    }
-}
-
-/// Returns when the other end is dropped.
-async fn gone(stopped: oneshot::Receiver<()>) {
-    drop(stopped.await);
 }

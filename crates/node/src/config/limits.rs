@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use watershed_schema::TenantId;
 
-use super::{Bytes, ConfigError, Span, range};
+use super::{Bytes, Config, ConfigError, Span, range};
 use crate::rate::{Rate, Rates};
 
 /// Limits of every tenant; `WATERSHED_LIMITS_EVENTS_PER_SECOND` is `events_per_second`. 0 = no limit.
@@ -18,6 +18,8 @@ pub struct LimitsConfig {
     pub bytes_per_second: Bytes,
     /// So many seconds' worth may come at once after a rest.
     pub burst: Span,
+    /// Largest ingest request, before and after decompression. A larger one is refused with 413.
+    pub request_size: Bytes,
     /// Limits of single tenants: `[limits.tenants.NAME]`, in the file only.
     pub tenants: BTreeMap<String, TenantLimits>,
 }
@@ -42,6 +44,7 @@ impl Default for LimitsConfig {
             events_per_second,
             bytes_per_second,
             burst: Span::from_secs(2),
+            request_size: Bytes(64 << 20),
             tenants: BTreeMap::new(),
         }
     }
@@ -78,5 +81,17 @@ impl LimitsConfig {
             tenants,
             self.burst.0,
         ))
+    }
+}
+
+impl Config {
+    /// The effective `memory_budget`. The other half of the limit is for the node's own work:
+    /// caches, archiving, compaction and the allocator's overhead.
+    pub(crate) fn memory_budget_bytes(&self) -> usize {
+        const ASSUMED_LIMIT_BYTES: usize = 2 << 30;
+        match self.memory_budget.0 {
+            0 => watershed_memory::process_limit_bytes().unwrap_or(ASSUMED_LIMIT_BYTES) / 2,
+            bytes => bytes,
+        }
     }
 }

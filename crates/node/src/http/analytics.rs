@@ -91,7 +91,7 @@ async fn read(
 ) -> Result<(TenantId, Question), Refusal> {
     let (parts, body) = request.into_parts();
     let tenant = tenant::of(&parts.headers)?;
-    let body = body::plain(&parts.headers, body, BODY_BYTES_MAX).await?;
+    let body = body::plain(&parts, body, BODY_BYTES_MAX).await?;
     let question = of(&body).map_err(|error| Refusal::Invalid(format!("body: {error}")))?;
     Ok((tenant, question))
 }

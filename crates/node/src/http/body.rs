@@ -6,23 +6,40 @@ use axum::body::Body;
 use bytes::Bytes;
 use http::HeaderMap;
 use http::header::{CONTENT_ENCODING, CONTENT_LENGTH};
+use http::request::Parts;
 use http_body_util::{BodyExt as _, LengthLimitError, Limited};
+use watershed_actors::Permit;
+use watershed_schema::TenantId;
 use watershed_schema::limits::DECOMPRESSION_RATIO_MAX;
 
+use super::Context;
+use crate::admission;
 use crate::refusal::Refusal;
 
 /// The length that a request says its body has.
-pub(super) fn declared(headers: &HeaderMap) -> Option<usize> {
+fn declared(headers: &HeaderMap) -> Option<usize> {
     headers.get(CONTENT_LENGTH)?.to_str().ok()?.parse().ok()
 }
 
-/// Reads a body and undoes its `Content-Encoding`; neither form has more than `bytes_max`.
-pub(super) async fn plain(
-    headers: &HeaderMap,
+/// Admits an ingest request and reads its body.
+pub(super) async fn admitted(
+    context: &Context,
+    tenant: &TenantId,
+    parts: &Parts,
     body: Body,
     bytes_max: usize,
-) -> Result<Bytes, Refusal> {
-    decompressed(headers, read(body, bytes_max).await?, bytes_max)
+) -> Result<(Bytes, Permit), Refusal> {
+    let bytes_max = bytes_max.min(context.intake.request_bytes_max);
+    let declared = declared(&parts.headers).unwrap_or(0);
+    let mut permit = admission::admit(&context.intake, &context.drain, tenant, declared)?;
+    let plain = plain(parts, body, bytes_max).await?;
+    permit.grow_to(plain.len())?;
+    Ok((plain, permit))
+}
+
+/// Reads a body and undoes its `Content-Encoding`; neither form has more than `bytes_max`.
+pub(super) async fn plain(parts: &Parts, body: Body, bytes_max: usize) -> Result<Bytes, Refusal> {
+    decompressed(&parts.headers, read(body, bytes_max).await?, bytes_max)
 }
 
 async fn read(body: Body, bytes_max: usize) -> Result<Bytes, Refusal> {

@@ -15,7 +15,7 @@ use watershed_sources::otlp::Signal;
 use super::answer::{self, JSON};
 use super::{Context, body};
 use crate::ingest::{self, Accepted, Encoding};
-use crate::{admission, refusal::Refusal, tenant};
+use crate::{refusal::Refusal, tenant};
 
 const PROTOBUF: &str = "application/x-protobuf";
 
@@ -49,8 +49,6 @@ fn encoding_of(headers: &HeaderMap) -> Option<Encoding> {
     }
 }
 
-/// Admission by the declared length comes first, so that a flood is refused before it is read; what is unfolded then counts
-/// as it is.
 async fn take(
     context: &Context,
     (signal, encoding): (Signal, Encoding),
@@ -62,15 +60,9 @@ async fn take(
     };
     let (parts, body) = request.into_parts();
     let tenant = tenant::of(&parts.headers).map_err(counted)?;
-    let declared = body::declared(&parts.headers).unwrap_or(MESSAGE_BYTES_MAX);
-    let mut permit =
-        admission::admit(&context.intake, &context.drain, &tenant, declared).map_err(counted)?;
-    let plain = body::plain(&parts.headers, body, MESSAGE_BYTES_MAX)
+    let (plain, permit) = body::admitted(context, &tenant, &parts, body, MESSAGE_BYTES_MAX)
         .await
         .map_err(counted)?;
-    permit
-        .grow_to(plain.len())
-        .map_err(|busy| counted(busy.into()))?;
     context
         .intake
         .otlp((signal, encoding), plain, tenant, permit)

@@ -14,7 +14,7 @@ use watershed_sources::snippet;
 
 use super::{Context, answer, body};
 use crate::ingest::{self, Counts};
-use crate::{admission, refusal::Refusal, tenant};
+use crate::{refusal::Refusal, tenant};
 
 pub(super) fn routes() -> Router<Context> {
     let script = Router::new().route("/snippet.js", get(script));
@@ -80,8 +80,6 @@ async fn receive(
     }
 }
 
-/// Admission by the declared length comes first, so that a flood is refused before it is read; what is unfolded then counts
-/// as it is.
 async fn take(
     context: &Context,
     source: &'static Source,
@@ -94,15 +92,9 @@ async fn take(
     };
     let (parts, body) = request.into_parts();
     let tenant = tenant::of(&parts.headers).map_err(counted)?;
-    let declared = body::declared(&parts.headers).unwrap_or(endpoint.bytes_max);
-    let mut permit =
-        admission::admit(&context.intake, &context.drain, &tenant, declared).map_err(counted)?;
-    let plain = body::plain(&parts.headers, body, endpoint.bytes_max)
+    let (plain, permit) = body::admitted(context, &tenant, &parts, body, endpoint.bytes_max)
         .await
         .map_err(counted)?;
-    permit
-        .grow_to(plain.len())
-        .map_err(|busy| counted(busy.into()))?;
     context
         .intake
         .source((source, endpoint), plain, tenant, permit)

@@ -79,7 +79,7 @@ impl Question {
 async fn read(request: Request) -> Result<(TenantId, Question), Refusal> {
     let (parts, body) = request.into_parts();
     let tenant = tenant::of(&parts.headers)?;
-    let body = body::plain(&parts.headers, body, BODY_BYTES_MAX).await?;
+    let body = body::plain(&parts, body, BODY_BYTES_MAX).await?;
     Ok((
         tenant,
         serde_json::from_slice(&body)

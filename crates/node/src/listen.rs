@@ -1,0 +1,103 @@
+//! The two client ports: one accept loop for each, serving a router that can be replaced.
+//!
+//! Every request carries the client's address as `ConnectInfo<SocketAddr>` in its extensions.
+
+mod connection;
+mod endpoint;
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Router;
+use tokio::net::{TcpListener, TcpStream};
+use tokio_util::sync::{CancellationToken, DropGuard};
+use tokio_util::task::TaskTracker;
+use watershed_memory::MemoryBudget;
+
+pub(crate) use endpoint::Port;
+
+use crate::Config;
+use connection::Connection;
+use endpoint::{Endpoint, Shared};
+
+/// The listeners of a node. Dropping it closes them and their connections.
+pub(crate) struct Server {
+    shared: Arc<Shared>,
+    tasks: TaskTracker,
+    _abort: DropGuard,
+}
+
+impl Server {
+    /// Binds both ports and accepts connections. Requests wait until their port has a router.
+    pub(crate) async fn bind(config: &Config, memory: &MemoryBudget) -> anyhow::Result<Self> {
+        let (grpc, grpc_listener) = Endpoint::bind(Port::Grpc, config.grpc_addr).await?;
+        let (http, http_listener) = Endpoint::bind(Port::Http, config.http_addr).await?;
+        let shared = Arc::new(Shared::new(config, memory, grpc, http));
+        let (tasks, abort) = (TaskTracker::new(), CancellationToken::new());
+        for (port, listener) in [(Port::Grpc, grpc_listener), (Port::Http, http_listener)] {
+            let acceptor = Arc::new(Acceptor {
+                port,
+                shared: Arc::clone(&shared),
+                tasks: tasks.clone(),
+                abort: abort.clone(),
+            });
+            let accepting = acceptor.run(listener);
+            tasks.spawn(abort.clone().run_until_cancelled_owned(accepting));
+        }
+        Ok(Self {
+            shared,
+            tasks,
+            _abort: abort.drop_guard(),
+        })
+    }
+
+    /// The address that a port is bound to.
+    pub(crate) fn address(&self, port: Port) -> SocketAddr {
+        self.shared.endpoint(port).address
+    }
+
+    /// Serves all further requests to a port with `router`, also on connections that are open.
+    pub(crate) fn route(&self, port: Port, router: Router) {
+        self.shared.route(port, router);
+    }
+
+    /// Stops accepting, lets requests in progress finish until `deadline`, and closes the rest.
+    pub(crate) async fn stop(self, deadline: Duration) {
+        self.shared.stopping.cancel();
+        self.tasks.close();
+        let finished = tokio::time::timeout(deadline, self.tasks.wait()).await;
+        if finished.is_err() {
+            tracing::warn!(
+                connections = self.tasks.len(),
+                "closing connections whose requests did not finish within drain_timeout"
+            );
+        }
+    }
+}
+
+/// The accept loop of one port.
+struct Acceptor {
+    port: Port,
+    shared: Arc<Shared>,
+    tasks: TaskTracker,
+    abort: CancellationToken,
+}
+
+impl Acceptor {
+    async fn run(self: Arc<Self>, listener: TcpListener) {
+        while let Some((stream, connection)) =
+            Connection::accept(&listener, self.port, &self.shared).await
+        {
+            let serving = Arc::clone(&self).serve(stream, connection);
+            self.tasks
+                .spawn(self.abort.child_token().run_until_cancelled_owned(serving));
+        }
+    }
+
+    /// Chooses the transport of a connection and serves it.
+    async fn serve(self: Arc<Self>, stream: TcpStream, connection: Connection) {
+        let transport = std::future::ready(Ok(stream));
+        connection.serve(transport).await;
+    }
+}
