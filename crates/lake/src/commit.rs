@@ -22,7 +22,7 @@ use watershed_schema::{Epoch, Seq, ShardId};
 use crate::commit::pinned_catalog::PinnedCatalog;
 use crate::maintenance::compact::{Joined, joined};
 use crate::table::{COMMIT_ID, EPOCH, EventTable, WATERMARK, fence, watermark_of};
-use crate::{Lake, LakeError, Staged, StagedFile, Watermark, commit::staged, storage::backoff};
+use crate::{Lake, LakeError, Staged, StagedFile, Watermark, storage::backoff};
 
 /// The files of `[from_seq, to_seq)` of a shard.
 #[derive(Clone, Debug)]

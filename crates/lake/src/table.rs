@@ -19,7 +19,7 @@ use watershed_schema::{Epoch, Seq, ShardId, TenantId};
 use crate::commit::pinned_catalog::PinnedCatalog;
 use crate::storage::Files;
 use crate::table::partitioning::Partitioning;
-use crate::{LakeError, Updates, schema, storage::backoff};
+use crate::{LakeError, Updates, storage::backoff};
 
 /// For each shard the first sequence number that is not in the lake.
 pub type Watermark = BTreeMap<ShardId, Seq>;

@@ -1,10 +1,11 @@
 //! The lake: one table that all tenants share, and one for each tenant that has its own.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use backon::Retryable;
 use iceberg::{Catalog, NamespaceIdent, TableIdent};
+use parking_lot::Mutex;
 use watershed_schema::TenantId;
 
 use crate::commit::fence::Fenced;
