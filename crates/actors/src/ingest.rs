@@ -10,7 +10,7 @@ use ractor::{Actor, ActorCell, ActorProcessingErr, ActorRef};
 use tokio::sync::oneshot;
 use watershed_schema::EventBatch;
 
-use crate::node::Shards;
+use crate::shards::Shards;
 use crate::{AppendError, Appended, Permit};
 
 /// A decoded request: what the decoder says of it, and the fate of its batch.

@@ -2,64 +2,35 @@
 
 mod lake;
 
-use std::collections::BTreeMap;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::try_join_all;
-use parking_lot::Mutex;
 use ractor::{Actor as _, ActorRef};
 use tokio::sync::watch;
 use watershed_cluster::{ControlView, Pulse, Ring};
 use watershed_lake::Lake;
 use watershed_schema::proto::control_command::Command;
 use watershed_schema::proto::{FoundCluster, JoinNode};
-use watershed_schema::{Column, EventBatch, GroupId, NodeId, Row, ShardId, TenantId, Value};
+use watershed_schema::{EventBatch, NodeId, TenantId};
 
-use crate::archive::{ArchiverHandle, Maintenance};
+use crate::archive::ArchiverHandle;
 use crate::control::{ControlHandle, Controller};
 use crate::ingest::{Ingest, Ingested};
 use crate::keeper::Keeper;
 use crate::operator::Operator;
 use crate::peers::Alone;
-use crate::route::Route;
 use crate::shard::{
     AppendError, Appended, Opening, ReadError, Replica, ShardHandle, ShardSettings,
 };
+use crate::shards::Shards;
 use crate::subscriber::{Cursor, Filter, Hub, OnLag, Subscriber};
 use crate::supervisor::{self, Supervisor};
 use crate::tick::{Now, Tick as _};
-use crate::{Aggregates, Backlog, Budget, Gateway, Peers, Permit};
+use crate::{Aggregates, Backlog, Budget, Gateway, Peers, Permit, Settings, StartError};
 
 /// Replicas that a shard has, as soon as there are so many nodes.
 const REPLICAS: u32 = 3;
 const READY_AGAIN: Duration = Duration::from_millis(100);
-
-/// How a node behaves.
-#[derive(Clone, Debug)]
-pub struct Settings {
-    /// Folder of the shards' files.
-    pub data_dir: PathBuf,
-    /// Shards of the cluster.
-    pub shards: u16,
-    /// Tenants that are spread over all shards by trace.
-    pub high_volume: Vec<TenantId>,
-    /// Requests that are decoded at a time.
-    pub ingest_actors: usize,
-    /// How long archived events stay hot, at least.
-    pub hot_retention: Duration,
-    /// Longest time between an event's commit and its data file.
-    pub flush_interval: Duration,
-    /// Rows that close a file set early.
-    pub archive_rows: u64,
-    /// Bytes of rows that close a file set early.
-    pub archive_bytes: usize,
-    /// Attempts after which rows that the lake refuses for good become a dead letter.
-    pub archive_attempts: u32,
-    /// What keeps the lake in shape.
-    pub maintenance: Maintenance,
-}
 
 /// Which node of which cluster this is, and its way to the others.
 pub struct Membership {
@@ -100,35 +71,6 @@ impl Membership {
             who: founder,
         }
     }
-}
-
-/// Why a node does not start.
-#[derive(Debug, thiserror::Error)]
-pub enum StartError {
-    /// A shard's file.
-    #[error("shard {shard}: {reason}")]
-    Shard {
-        /// The shard.
-        shard: ShardId,
-        /// What happened.
-        reason: String,
-    },
-    /// The control group.
-    #[error("control group: {0}")]
-    Control(String),
-    /// The data folder.
-    #[error("data folder: {0}")]
-    DataDir(#[from] std::io::Error),
-    /// An actor.
-    #[error("actor: {0}")]
-    Actor(#[from] ractor::SpawnErr),
-}
-
-/// The shards of the cluster and the way to them.
-pub(crate) struct Shards {
-    view: watch::Receiver<Arc<ControlView>>,
-    ring: Mutex<Arc<Ring>>,
-    handles: Vec<ShardHandle>,
 }
 
 /// A handle on everything local. Cheap to clone.
@@ -380,99 +322,4 @@ async fn join(
         tokio::time::sleep(READY_AGAIN).await;
     }
     Ok(control)
-}
-
-impl Shards {
-    fn new(opening: &Opening, control: &ControlHandle) -> Self {
-        let view = control.view();
-        let handle = |shard: u16| {
-            let (gateway, peers) = (opening.gateway.clone(), Arc::clone(&opening.peers));
-            ShardHandle::new(
-                ShardId(shard),
-                Route::new(
-                    GroupId::of_shard(ShardId(shard)),
-                    gateway,
-                    peers,
-                    Some(control.watch()),
-                ),
-            )
-        };
-        let shards = u16::try_from(view.shards.len()).unwrap_or(u16::MAX);
-        Self {
-            view: control.watch(),
-            ring: Mutex::new(Arc::new(Ring::new(shards))),
-            handles: (0..shards).map(handle).collect(),
-        }
-    }
-
-    /// With every tenant that is spread by now; none ever comes back together.
-    pub(crate) fn ring(&self) -> Arc<Ring> {
-        let view = self.view.borrow().clone();
-        let mut ring = self.ring.lock();
-        for tenant in &view.spread {
-            if !ring.is_high_volume(tenant) {
-                Arc::make_mut(&mut ring).graduate(tenant.clone());
-            }
-        }
-        Arc::clone(&ring)
-    }
-
-    /// Waits until every shard has a leader and what is committed is applied here: a resume token must not be ahead.
-    async fn ready(&self) {
-        for shard in &self.handles {
-            while let Err(error) = shard.read_index().await {
-                tracing::info!(shard = %shard.id(), %error, "waiting for the shard");
-                tokio::time::sleep(READY_AGAIN).await;
-            }
-        }
-    }
-
-    pub(crate) async fn append(
-        &self,
-        batch: EventBatch,
-        permit: Permit,
-    ) -> Result<Appended, AppendError> {
-        let permit = Arc::new(permit);
-        let append = |(shard, part): (ShardId, EventBatch)| {
-            self.handles[usize::from(shard.0)].append(part, Arc::clone(&permit))
-        };
-        let done = try_join_all(split(&self.ring(), batch).into_iter().map(append)).await?;
-        let sum = |field: fn(&Appended) -> u64| done.iter().map(field).sum();
-        Ok(Appended {
-            events: sum(|one| one.events),
-            duplicates: sum(|one| one.duplicates),
-        })
-    }
-}
-
-/// The routing key of an event: trace, else session, else actor, else the event itself.
-fn key_of<'a>(row: &Row<'a>) -> &'a str {
-    [
-        Column::TraceId,
-        Column::SessionId,
-        Column::ActorId,
-        Column::AnonymousId,
-        Column::Id,
-    ]
-    .into_iter()
-    .find_map(|column| row.get(column).ok().flatten().and_then(Value::as_str))
-    .unwrap_or("")
-}
-
-fn split(ring: &Ring, batch: EventBatch) -> Vec<(ShardId, EventBatch)> {
-    let tenant: TenantId = batch.tenant().clone();
-    if !ring.is_high_volume(&tenant) {
-        return vec![(ring.shard(&tenant, b""), batch)];
-    }
-    let mut parts = BTreeMap::<ShardId, Vec<usize>>::new();
-    for (index, row) in batch.rows().enumerate() {
-        parts
-            .entry(ring.shard(&tenant, key_of(&row).as_bytes()))
-            .or_default()
-            .push(index);
-    }
-    parts
-        .into_iter()
-        .filter_map(|(shard, rows)| Some((shard, batch.select(&rows)?)))
-        .collect()
 }

@@ -10,6 +10,7 @@ mod mirror;
 mod recent;
 mod replica;
 mod trim;
+mod types;
 pub(crate) mod wire;
 
 use std::path::{Path, PathBuf};
@@ -25,9 +26,11 @@ use watershed_hot::Store;
 use watershed_schema::{GroupId, NodeId, ShardId};
 
 pub use error::{AppendError, ReadError};
-pub use handle::{Appended, Page, ShardHandle};
-pub(crate) use handle::{ShardSettings, StagedFiles, propose};
+pub use handle::ShardHandle;
+pub(crate) use handle::propose;
 pub use replica::Replica;
+pub use types::{Appended, Page};
+pub(crate) use types::{ShardSettings, StagedFiles};
 
 use crate::store::{Disk, GroupStore};
 use crate::{Gateway, Peers, StartError};

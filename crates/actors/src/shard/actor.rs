@@ -14,9 +14,9 @@ use watershed_schema::{EntryKind, EventBatch, NodeId, ShardId, Term, proto};
 
 use super::dedupe::Dedupe;
 use super::error::AppendError;
-use super::handle::{Appended, ShardSettings};
 use super::machine::{Committed, Hashed, hashed};
 use super::trim;
+use super::types::{Appended, ShardSettings};
 use crate::Permit;
 
 type Reply = RpcReplyPort<Result<Appended, AppendError>>;

@@ -9,7 +9,6 @@ use prost::Message as _;
 use tokio::sync::watch;
 use watershed_cluster::GroupError;
 use watershed_hot::ScanRequest;
-use watershed_lake::{Staged, StagedFile};
 use watershed_schema::proto::peer_refusal::Reason;
 use watershed_schema::proto::{
     BatchHeader, DeadLetter, PeerAnswer, PeerAppend, PeerPage, PeerPartial, PeerPositions,
@@ -21,6 +20,7 @@ use super::error::{AppendError, ReadError};
 use super::machine::ACCEPTED;
 use super::mirror::Mirror;
 use super::replica::{APPEND_DEADLINE, READ_DEADLINE, Replica};
+use super::types::{Appended, Page, StagedFiles};
 use super::wire;
 use crate::route::{Route, Unanswered};
 use crate::{Ask, Permit};
@@ -28,41 +28,6 @@ use crate::{Ask, Permit};
 const PROPOSE_DEADLINE: Duration = Duration::from_secs(10);
 /// How long a question for news waits where nothing happens.
 const TAIL_WAIT: Duration = Duration::from_secs(2);
-
-/// How a shard behaves.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct ShardSettings {
-    pub(crate) hot_retention: Duration,
-}
-
-/// A range whose rows stand in data files that no snapshot names yet.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct StagedFiles {
-    pub(crate) from_seq: Seq,
-    pub(crate) to_seq: Seq,
-    /// In the lake's own form, tens of kilobytes each. Shared: every mark of the past holds what was staged then.
-    pub(crate) files: Arc<Staged>,
-    /// Those of its rows that the lake refused for good. Boxed: marks hold hundreds of ranges, and hardly one has a letter.
-    pub(crate) letter: Option<Box<DeadLetter>>,
-}
-
-/// A committed append.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Appended {
-    /// Events that are new.
-    pub events: u64,
-    /// Events that were here already.
-    pub duplicates: u64,
-}
-
-/// Committed events, in order.
-#[derive(Clone, Debug)]
-pub struct Page {
-    /// Batches with the number of their first event; the first may begin before what was asked for.
-    pub blocks: Vec<(Seq, Arc<EventBatch>)>,
-    /// Where to go on; nothing wanted lies between the last block and here.
-    pub next: Seq,
-}
 
 /// A shard of the cluster. Cheap to clone.
 #[derive(Clone)]
@@ -124,8 +89,14 @@ impl ShardHandle {
     /// Where it stands, whenever that changes. A replica may come or go: ask again now and then.
     #[must_use]
     pub fn watch(&self) -> watch::Receiver<Positions> {
-        self.here()
-            .map_or_else(|| self.mirror.watch(self), |replica| replica.watch())
+        if let Some(replica) = self.here() {
+            return replica.watch();
+        }
+        let shard = self.clone();
+        self.mirror.watch(move |after| {
+            let shard = shard.clone();
+            async move { shard.tail_elsewhere(after).await }
+        })
     }
 
     /// Appends on the leader, wherever it is; returns when the events are committed.
@@ -317,7 +288,7 @@ impl ShardHandle {
     }
 
     /// Where it stands as soon as that is beyond `after`, from the node that leads.
-    pub(super) async fn tail_elsewhere(&self, after: Seq) -> Result<Positions, ReadError> {
+    async fn tail_elsewhere(&self, after: Seq) -> Result<Positions, ReadError> {
         let wait_ms = u32::try_from(TAIL_WAIT.as_millis()).unwrap_or(u32::MAX);
         let body = Bytes::from(
             PeerTail {
@@ -497,42 +468,5 @@ pub(crate) async fn propose(
         Ok(answer) => Ok(answer.applied),
         Err(error) if error.is_elsewhere() => Err(GroupError::NotLeader { leader: None }),
         Err(_unknown) => Err(GroupError::Unknown),
-    }
-}
-
-impl StagedFiles {
-    pub(crate) fn to_proto(&self) -> proto::Staged {
-        let text = |files: &[StagedFile]| files.iter().map(|file| file.0.clone()).collect();
-        let own = |(tenant, files): (&String, &Vec<StagedFile>)| proto::StagedOwn {
-            tenant: tenant.clone(),
-            files: text(files),
-        };
-        proto::Staged {
-            from_seq_inclusive: self.from_seq.0,
-            to_seq_exclusive: self.to_seq.0,
-            files: text(&self.files.shared),
-            own: self.files.own.iter().map(own).collect(),
-            dead_letter: self.letter.as_deref().cloned(),
-        }
-    }
-
-    pub(crate) fn from_proto(staged: proto::Staged) -> Self {
-        let files = |texts: Vec<String>| texts.into_iter().map(StagedFile).collect();
-        let own = staged
-            .own
-            .into_iter()
-            .map(|own| (own.tenant, files(own.files)))
-            .collect();
-        let (from_seq, to_seq) = (Seq(staged.from_seq_inclusive), Seq(staged.to_seq_exclusive));
-        let letter = staged.dead_letter.map(Box::new);
-        Self {
-            from_seq,
-            to_seq,
-            files: Arc::new(Staged {
-                shared: files(staged.files),
-                own,
-            }),
-            letter,
-        }
     }
 }

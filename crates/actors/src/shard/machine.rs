@@ -15,8 +15,8 @@ use watershed_schema::{EntryKind, EventBatch, Lsn, Positions, Seq, proto};
 
 use super::ages::Ages;
 use super::dedupe::Dedupe;
-use super::handle::StagedFiles;
 use super::recent::Recent;
+use super::types::StagedFiles;
 use crate::Backlog;
 use crate::backlog::Share;
 

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::time::sleep;
-use watershed_schema::Positions;
+use watershed_schema::{Positions, Seq};
 
-use super::ShardHandle;
+use super::error::ReadError;
 
 const AFTER_AN_ERROR: Duration = Duration::from_millis(100);
 
@@ -42,19 +42,28 @@ impl Mirror {
     }
 
     /// Follows the shard for as long as somebody listens.
-    pub(super) fn watch(self: &Arc<Self>, shard: &ShardHandle) -> watch::Receiver<Positions> {
+    pub(super) fn watch<F>(
+        self: &Arc<Self>,
+        poll: impl Fn(Seq) -> F + Send + Sync + 'static,
+    ) -> watch::Receiver<Positions>
+    where
+        F: Future<Output = Result<Positions, ReadError>> + Send + 'static,
+    {
         let receiver = self.positions.subscribe();
         if !self.is_asking.swap(true, Ordering::SeqCst) {
-            let (mirror, shard) = (Arc::clone(self), shard.clone());
-            tokio::spawn(async move { mirror.follow(&shard).await });
+            let mirror = Arc::clone(self);
+            tokio::spawn(async move { mirror.follow(poll).await });
         }
         receiver
     }
 
-    async fn follow(&self, shard: &ShardHandle) {
+    async fn follow<F>(&self, poll: impl Fn(Seq) -> F)
+    where
+        F: Future<Output = Result<Positions, ReadError>> + Send,
+    {
         loop {
             while self.positions.receiver_count() > 0 {
-                match shard.tail_elsewhere(self.positions().tail()).await {
+                match poll(self.positions().tail()).await {
                     Ok(now) => self.heard(now),
                     Err(_again) => sleep(AFTER_AN_ERROR).await,
                 }

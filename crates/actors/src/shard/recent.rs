@@ -6,7 +6,7 @@ use std::sync::Arc;
 use watershed_hot::ScanRequest;
 use watershed_schema::{EventBatch, Seq};
 
-use super::handle::Page;
+use super::types::Page;
 
 /// Bytes kept for each shard, with what is known of the events beside their own bytes.
 const RECENT_BYTES_MAX: usize = 4 * 1024 * 1024;

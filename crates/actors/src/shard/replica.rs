@@ -12,8 +12,8 @@ use watershed_schema::{EventBatch, NodeId, Positions, Seq, ShardId, Term, proto}
 
 use super::actor::Message;
 use super::error::{AppendError, ReadError};
-use super::handle::{Appended, Page, StagedFiles};
 use super::machine::Committed;
+use super::types::{Appended, Page, StagedFiles};
 use crate::store::Disk;
 use crate::{Backlog, Permit};
 

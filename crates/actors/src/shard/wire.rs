@@ -5,7 +5,7 @@ use std::sync::Arc;
 use watershed_hot::ScanRequest;
 use watershed_schema::{EventBatch, Positions, Seq, TenantId, proto};
 
-use super::handle::Page;
+use super::types::Page;
 
 pub(crate) fn positions(now: &Positions) -> proto::PeerPositions {
     proto::PeerPositions {

@@ -1,0 +1,80 @@
+//! Types that the files of a shard share.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use watershed_lake::{Staged, StagedFile};
+use watershed_schema::proto::DeadLetter;
+use watershed_schema::{EventBatch, Seq, proto};
+
+/// How a shard behaves.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ShardSettings {
+    pub(crate) hot_retention: Duration,
+}
+
+/// A range whose rows stand in data files that no snapshot names yet.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct StagedFiles {
+    pub(crate) from_seq: Seq,
+    pub(crate) to_seq: Seq,
+    /// In the lake's own form, tens of kilobytes each. Shared: every mark of the past holds what was staged then.
+    pub(crate) files: Arc<Staged>,
+    /// Those of its rows that the lake refused for good. Boxed: marks hold hundreds of ranges, and hardly one has a letter.
+    pub(crate) letter: Option<Box<DeadLetter>>,
+}
+
+/// A committed append.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Appended {
+    /// Events that are new.
+    pub events: u64,
+    /// Events that were here already.
+    pub duplicates: u64,
+}
+
+/// Committed events, in order.
+#[derive(Clone, Debug)]
+pub struct Page {
+    /// Batches with the number of their first event; the first may begin before what was asked for.
+    pub blocks: Vec<(Seq, Arc<EventBatch>)>,
+    /// Where to go on; nothing wanted lies between the last block and here.
+    pub next: Seq,
+}
+
+impl StagedFiles {
+    pub(crate) fn to_proto(&self) -> proto::Staged {
+        let text = |files: &[StagedFile]| files.iter().map(|file| file.0.clone()).collect();
+        let own = |(tenant, files): (&String, &Vec<StagedFile>)| proto::StagedOwn {
+            tenant: tenant.clone(),
+            files: text(files),
+        };
+        proto::Staged {
+            from_seq_inclusive: self.from_seq.0,
+            to_seq_exclusive: self.to_seq.0,
+            files: text(&self.files.shared),
+            own: self.files.own.iter().map(own).collect(),
+            dead_letter: self.letter.as_deref().cloned(),
+        }
+    }
+
+    pub(crate) fn from_proto(staged: proto::Staged) -> Self {
+        let files = |texts: Vec<String>| texts.into_iter().map(StagedFile).collect();
+        let own = staged
+            .own
+            .into_iter()
+            .map(|own| (own.tenant, files(own.files)))
+            .collect();
+        let (from_seq, to_seq) = (Seq(staged.from_seq_inclusive), Seq(staged.to_seq_exclusive));
+        let letter = staged.dead_letter.map(Box::new);
+        Self {
+            from_seq,
+            to_seq,
+            files: Arc::new(Staged {
+                shared: files(staged.files),
+                own,
+            }),
+            letter,
+        }
+    }
+}

@@ -1,0 +1,120 @@
+//! All shards of the cluster, and the routing of events to them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::try_join_all;
+use parking_lot::Mutex;
+use tokio::sync::watch;
+use watershed_cluster::{ControlView, Ring};
+use watershed_schema::{Column, EventBatch, GroupId, Row, ShardId, TenantId, Value};
+
+use crate::Permit;
+use crate::control::ControlHandle;
+use crate::route::Route;
+use crate::shard::{AppendError, Appended, Opening, ShardHandle};
+
+const READY_AGAIN: Duration = Duration::from_millis(100);
+
+/// The shards of the cluster and the way to them.
+pub(crate) struct Shards {
+    view: watch::Receiver<Arc<ControlView>>,
+    ring: Mutex<Arc<Ring>>,
+    pub(crate) handles: Vec<ShardHandle>,
+}
+
+impl Shards {
+    pub(crate) fn new(opening: &Opening, control: &ControlHandle) -> Self {
+        let view = control.view();
+        let handle = |shard: u16| {
+            let (gateway, peers) = (opening.gateway.clone(), Arc::clone(&opening.peers));
+            ShardHandle::new(
+                ShardId(shard),
+                Route::new(
+                    GroupId::of_shard(ShardId(shard)),
+                    gateway,
+                    peers,
+                    Some(control.watch()),
+                ),
+            )
+        };
+        let shards = u16::try_from(view.shards.len()).unwrap_or(u16::MAX);
+        Self {
+            view: control.watch(),
+            ring: Mutex::new(Arc::new(Ring::new(shards))),
+            handles: (0..shards).map(handle).collect(),
+        }
+    }
+
+    /// With every tenant that is spread by now; none ever comes back together.
+    pub(crate) fn ring(&self) -> Arc<Ring> {
+        let view = self.view.borrow().clone();
+        let mut ring = self.ring.lock();
+        for tenant in &view.spread {
+            if !ring.is_high_volume(tenant) {
+                Arc::make_mut(&mut ring).graduate(tenant.clone());
+            }
+        }
+        Arc::clone(&ring)
+    }
+
+    /// Waits until every shard has a leader and what is committed is applied here: a resume token must not be ahead.
+    pub(crate) async fn ready(&self) {
+        for shard in &self.handles {
+            while let Err(error) = shard.read_index().await {
+                tracing::info!(shard = %shard.id(), %error, "waiting for the shard");
+                tokio::time::sleep(READY_AGAIN).await;
+            }
+        }
+    }
+
+    pub(crate) async fn append(
+        &self,
+        batch: EventBatch,
+        permit: Permit,
+    ) -> Result<Appended, AppendError> {
+        let permit = Arc::new(permit);
+        let append = |(shard, part): (ShardId, EventBatch)| {
+            self.handles[usize::from(shard.0)].append(part, Arc::clone(&permit))
+        };
+        let done = try_join_all(split(&self.ring(), batch).into_iter().map(append)).await?;
+        let sum = |field: fn(&Appended) -> u64| done.iter().map(field).sum();
+        Ok(Appended {
+            events: sum(|one| one.events),
+            duplicates: sum(|one| one.duplicates),
+        })
+    }
+}
+
+/// The routing key of an event: trace, else session, else actor, else the event itself.
+fn key_of<'a>(row: &Row<'a>) -> &'a str {
+    [
+        Column::TraceId,
+        Column::SessionId,
+        Column::ActorId,
+        Column::AnonymousId,
+        Column::Id,
+    ]
+    .into_iter()
+    .find_map(|column| row.get(column).ok().flatten().and_then(Value::as_str))
+    .unwrap_or("")
+}
+
+fn split(ring: &Ring, batch: EventBatch) -> Vec<(ShardId, EventBatch)> {
+    let tenant: TenantId = batch.tenant().clone();
+    if !ring.is_high_volume(&tenant) {
+        return vec![(ring.shard(&tenant, b""), batch)];
+    }
+    let mut parts = BTreeMap::<ShardId, Vec<usize>>::new();
+    for (index, row) in batch.rows().enumerate() {
+        parts
+            .entry(ring.shard(&tenant, key_of(&row).as_bytes()))
+            .or_default()
+            .push(index);
+    }
+    parts
+        .into_iter()
+        .filter_map(|(shard, rows)| Some((shard, batch.select(&rows)?)))
+        .collect()
+}
