@@ -178,7 +178,7 @@ impl Archiver {
         match Box::pin(self.try_round(everything)).await {
             Ok(()) => {
                 self.failures = 0;
-                self.control.route().gateway.backlog().worked();
+                self.control.route().local.backlog().worked();
             }
             Err(error) => {
                 self.failures += 1;
@@ -186,7 +186,7 @@ impl Archiver {
                 metrics::counter!("watershed_archive_failures_total").increment(1);
                 self.control
                     .route()
-                    .gateway
+                    .local
                     .backlog()
                     .failed(error.to_string());
                 tracing::warn!(%error, again_in_seconds = self.wait, "archiving failed, it is tried again");

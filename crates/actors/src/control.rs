@@ -1,7 +1,5 @@
 //! This node's replica of the control group: what the cluster is, and changes of it.
 
-mod controller;
-
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -19,8 +17,6 @@ use crate::route::Route;
 use crate::shard::{Opening, propose};
 use crate::store::Disk;
 use crate::{Ask, StartError};
-
-pub(crate) use controller::{Controller, seen};
 
 const FOUND_DEADLINE: Duration = Duration::from_secs(10);
 const FRESH_DEADLINE: Duration = Duration::from_secs(5);
@@ -50,7 +46,7 @@ impl ControlHandle {
             .await;
         let route = Route::new(
             GroupId::CONTROL,
-            opening.gateway.clone(),
+            opening.local.clone(),
             Arc::clone(&opening.peers),
             None,
         );

@@ -34,7 +34,7 @@ impl Keeper {
         let (view, me) = (self.control.view(), self.opening.me);
         let missing = view
             .shards_of(me)
-            .filter(|shard| self.opening.gateway.replica(*shard).is_none());
+            .filter(|shard| self.opening.local.replica(*shard).is_none());
         for shard in missing.collect::<Vec<_>>() {
             self.opening
                 .shard(shard, self.control.holds_alone(shard))
@@ -59,7 +59,7 @@ impl Keeper {
     }
 
     fn surplus(&self, view: &ControlView) -> Vec<ShardId> {
-        let replicas = self.opening.gateway.replicas();
+        let replicas = self.opening.local.replicas();
         let elsewhere = replicas
             .iter()
             .filter(|replica| !view.replicas_of(replica.id()).contains(&self.opening.me));

@@ -14,7 +14,8 @@ use watershed_schema::proto::{FoundCluster, JoinNode};
 use watershed_schema::{EventBatch, NodeId, TenantId};
 
 use crate::archive::ArchiverHandle;
-use crate::control::{ControlHandle, Controller};
+use crate::control::ControlHandle;
+use crate::controller::Controller;
 use crate::ingest::{Ingest, Ingested};
 use crate::keeper::Keeper;
 use crate::operator::Operator;
@@ -121,11 +122,11 @@ impl Node {
                 hot_retention: settings.hot_retention,
             },
             peers,
-            gateway: gateway.clone(),
+            local: gateway.local.clone(),
             supervisor: supervisor.get_cell(),
             pulse: Pulse::start(),
         };
-        let control = join(&opening, founding).await?;
+        let control = join(&opening, &gateway, founding).await?;
         control.tell_move(me, who);
         let keeper = Keeper::new(opening.clone(), control.clone());
         keeper.open().await?;
@@ -172,13 +173,13 @@ impl Node {
     /// Bytes in flight.
     #[must_use]
     pub fn budget(&self) -> &Budget {
-        self.inner.gateway.budget()
+        self.inner.gateway.local.budget()
     }
 
     /// What waits for the lake.
     #[must_use]
     pub fn backlog(&self) -> &Backlog {
-        self.inner.gateway.backlog()
+        self.inner.gateway.local.backlog()
     }
 
     /// The cluster, as this node knows it.
@@ -221,7 +222,7 @@ impl Node {
     /// Replicas on this node, by shard.
     #[must_use]
     pub fn replicas(&self) -> Vec<Replica> {
-        self.inner.gateway.replicas()
+        self.inner.gateway.local.replicas()
     }
 
     /// The shards of the cluster, by number.
@@ -297,7 +298,7 @@ impl Node {
             replica.stop().await;
         }
         self.inner.control.stop().await;
-        self.inner.gateway.close_door();
+        self.inner.gateway.close();
         supervisor::join(&self.inner.supervisor).await;
     }
 }
@@ -305,13 +306,14 @@ impl Node {
 /// The control group, once it knows this node and this node knows all that it decided: nothing is opened by an old entry.
 async fn join(
     opening: &Opening,
+    gateway: &Gateway,
     founding: Option<FoundCluster>,
 ) -> Result<ControlHandle, StartError> {
     let control = ControlHandle::open(opening, founding.is_some()).await?;
     if let Some(found) = founding.filter(|_| control.is_alone()) {
         control.found(Command::Found(found)).await?;
     }
-    opening.gateway.open_door(control.clone());
+    gateway.open_control(control.clone());
     let known = control
         .wait_for(|view| view.nodes.contains_key(&opening.me))
         .await;

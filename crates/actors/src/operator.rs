@@ -13,9 +13,10 @@ use watershed_schema::proto::{
 };
 use watershed_schema::{GroupId, NodeId};
 
-use crate::control::{ControlHandle, seen};
+use crate::control::ControlHandle;
 use crate::route::Route;
 use crate::shard::ShardHandle;
+use crate::status::seen;
 use crate::{Ask, members, status};
 
 const CHANGE_DEADLINE: Duration = Duration::from_secs(30);
@@ -60,7 +61,7 @@ impl Operator {
             .into_iter()
             .filter(|(node, _)| self.control.is_reachable(*node));
         let told = join_all(others.map(|(node, _)| ask(node))).await;
-        status::replicas(&route.gateway)
+        status::replicas(&route.local)
             .into_iter()
             .chain(told.into_iter().flatten())
             .collect()

@@ -14,7 +14,8 @@ use watershed_schema::proto::peer_refusal::Reason;
 use watershed_schema::proto::{PeerAnswer, PeerRefusal};
 use watershed_schema::{GroupId, NodeId};
 
-use crate::{Ask, Gateway, Peers, Question};
+use crate::local::Local;
+use crate::{Ask, Peers, Question};
 
 /// How long to wait for news of a leader before it is looked for again.
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
@@ -25,7 +26,7 @@ const PAUSE: Duration = Duration::from_millis(10);
 pub(crate) struct Route {
     pub(crate) me: NodeId,
     pub(crate) id: GroupId,
-    pub(crate) gateway: Gateway,
+    pub(crate) local: Local,
     pub(crate) peers: Arc<dyn Peers>,
     /// Who has a replica; of the control group everybody.
     view: Option<watch::Receiver<Arc<ControlView>>>,
@@ -69,14 +70,14 @@ impl std::fmt::Display for Unanswered {
 impl Route {
     pub(crate) fn new(
         id: GroupId,
-        gateway: Gateway,
+        local: Local,
         peers: Arc<dyn Peers>,
         view: Option<watch::Receiver<Arc<ControlView>>>,
     ) -> Self {
         Self {
-            me: gateway.me(),
+            me: local.me(),
             id,
-            gateway,
+            local,
             peers,
             view,
             guess: Arc::default(),
@@ -85,7 +86,7 @@ impl Route {
 
     /// This node's replica.
     pub(crate) fn group(&self) -> Option<Group> {
-        self.gateway.group(self.id)
+        self.local.group(self.id)
     }
 
     /// Who leads, as far as is known here; where nothing is known, somebody who may know. A replica without a vote may have

@@ -32,8 +32,9 @@ pub use replica::Replica;
 pub use types::{Appended, Page};
 pub(crate) use types::{ShardSettings, StagedFiles};
 
+use crate::local::Local;
 use crate::store::{Disk, GroupStore};
-use crate::{Gateway, Peers, StartError};
+use crate::{Peers, StartError};
 
 const TRIM_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -44,7 +45,7 @@ pub(crate) struct Opening {
     pub(crate) data_dir: Arc<Path>,
     pub(crate) settings: ShardSettings,
     pub(crate) peers: Arc<dyn Peers>,
-    pub(crate) gateway: Gateway,
+    pub(crate) local: Local,
     pub(crate) supervisor: ActorCell,
     pub(crate) pulse: Pulse,
 }
@@ -61,7 +62,7 @@ impl Opening {
             .map_err(|error| failed(error.to_string()))?;
         let (disk, committed) = (
             Disk::new(store.clone()),
-            Arc::new(machine::Committed::new(self.gateway.backlog().clone())),
+            Arc::new(machine::Committed::new(self.local.backlog().clone())),
         );
         let state = Box::new(machine::Machine {
             committed: Arc::clone(&committed),
@@ -86,8 +87,8 @@ impl Opening {
         )
         .await?;
         drop(actor.send_interval(TRIM_INTERVAL, || actor::Message::Trim));
-        let backlog = self.gateway.backlog().clone();
-        self.gateway.open_replica(Replica {
+        let backlog = self.local.backlog().clone();
+        self.local.open_replica(Replica {
             id,
             me: self.me,
             actor,
@@ -102,7 +103,7 @@ impl Opening {
 
     /// Ends a replica and deletes its file: its events are elsewhere.
     pub(crate) async fn drop_shard(&self, id: ShardId) -> std::io::Result<()> {
-        let Some(replica) = self.gateway.close_replica(id) else {
+        let Some(replica) = self.local.close_replica(id) else {
             return Ok(());
         };
         replica.stop().await;
@@ -140,7 +141,7 @@ impl Opening {
             pulse,
         })
         .await?;
-        self.gateway.open_group(id, group.clone());
+        self.local.open_group(id, group.clone());
         // A founder that others have joined since waits for an election like them.
         if is_founder && group.status().voters.iter().all(|voter| *voter == self.me) {
             group.bootstrap(&[self.me]).await?;

@@ -28,12 +28,12 @@ impl Shards {
     pub(crate) fn new(opening: &Opening, control: &ControlHandle) -> Self {
         let view = control.view();
         let handle = |shard: u16| {
-            let (gateway, peers) = (opening.gateway.clone(), Arc::clone(&opening.peers));
+            let (local, peers) = (opening.local.clone(), Arc::clone(&opening.peers));
             ShardHandle::new(
                 ShardId(shard),
                 Route::new(
                     GroupId::of_shard(ShardId(shard)),
-                    gateway,
+                    local,
                     peers,
                     Some(control.watch()),
                 ),

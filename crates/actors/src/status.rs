@@ -1,24 +1,26 @@
 //! What this node says of its replicas.
 
-use watershed_cluster::Status;
-use watershed_schema::proto::ReplicaStatus;
-use watershed_schema::{GroupId, Lsn, NodeId, Positions};
+use std::collections::BTreeMap;
 
-use crate::Gateway;
+use watershed_cluster::{Seen, Status};
+use watershed_schema::proto::ReplicaStatus;
+use watershed_schema::{GroupId, Lsn, NodeId, Positions, ShardId};
+
+use crate::local::Local;
 
 /// Of every shard here, and of the control group.
-pub(crate) fn replicas(gateway: &Gateway) -> Vec<ReplicaStatus> {
+pub(crate) fn replicas(local: &Local) -> Vec<ReplicaStatus> {
     let of_shard = |replica: &crate::shard::Replica| ReplicaStatus {
         shard: Some(u32::from(replica.id().0)),
         hot_bytes: replica.hot_bytes(),
-        ..of(gateway.me(), &replica.status(), &replica.positions())
+        ..of(local.me(), &replica.status(), &replica.positions())
     };
-    let control = gateway
+    let control = local
         .group(GroupId::CONTROL)
-        .map(|group| of(gateway.me(), &group.status(), &Positions::default()));
+        .map(|group| of(local.me(), &group.status(), &Positions::default()));
     control
         .into_iter()
-        .chain(gateway.replicas().iter().map(of_shard))
+        .chain(local.replicas().iter().map(of_shard))
         .collect()
 }
 
@@ -42,4 +44,31 @@ fn of(me: NodeId, group: &Status, positions: &Positions) -> ReplicaStatus {
         voters: numbers(&group.voters),
         learners: numbers(&group.learners),
     }
+}
+
+/// Groups with a leader, as their leaders see them: of two that say so the one with the higher term.
+pub(crate) fn seen(replicas: &[ReplicaStatus]) -> BTreeMap<GroupId, Seen> {
+    let mut leaders = BTreeMap::<GroupId, &ReplicaStatus>::new();
+    for replica in replicas
+        .iter()
+        .filter(|replica| replica.leader == replica.node)
+    {
+        let shard = replica
+            .shard
+            .map(|shard| ShardId(u16::try_from(shard).unwrap_or(u16::MAX)));
+        let known = leaders
+            .entry(shard.map_or(GroupId::CONTROL, GroupId::of_shard))
+            .or_insert(replica);
+        if replica.term > known.term {
+            *known = replica;
+        }
+    }
+    let of = |replica: &ReplicaStatus| Seen {
+        leader: NodeId(replica.leader),
+        voters: replica.voters.iter().copied().map(NodeId).collect(),
+    };
+    leaders
+        .into_iter()
+        .map(|(group, replica)| (group, of(replica)))
+        .collect()
 }

@@ -34,6 +34,7 @@ impl Gateway {
     pub async fn answer(&self, kind: u8, group: GroupId, body: Bytes) -> Result<Bytes, String> {
         if let Some(call) = RaftCall::from_number(kind) {
             let here = self
+                .local
                 .group(group)
                 .ok_or_else(|| format!("group {group} is not here"))?;
             return on(async move {
@@ -59,6 +60,7 @@ impl Gateway {
     /// Why it cannot be answered.
     pub async fn beat(&self, group: GroupId, body: Bytes) -> Result<Bytes, String> {
         let here = self
+            .local
             .group(group)
             .ok_or_else(|| format!("group {group} is not here"))?;
         here.receive(RaftCall::Heartbeat, body)
@@ -83,7 +85,7 @@ impl Gateway {
             Ask::Stage => self.stage().await,
             Ask::Letters => self.letters(group).await,
             Ask::Replicas => Ok(PeerAnswer {
-                replicas: status::replicas(self),
+                replicas: status::replicas(&self.local),
                 ..PeerAnswer::default()
             }),
         };
@@ -95,14 +97,14 @@ impl Gateway {
 
     /// A group of this node.
     fn grouped(&self, id: GroupId) -> Result<Group, PeerRefusal> {
-        self.group(id).ok_or_else(|| absent(id))
+        self.local.group(id).ok_or_else(|| absent(id))
     }
 
     /// The replica that leads a shard, if it is here.
     fn leading(&self, id: GroupId) -> Result<Replica, PeerRefusal> {
         let replica = id
             .shard()
-            .and_then(|shard| self.replica(shard))
+            .and_then(|shard| self.local.replica(shard))
             .ok_or_else(|| absent(id))?;
         if replica.is_leader() {
             Ok(replica)
@@ -114,6 +116,7 @@ impl Gateway {
     async fn append(&self, group: GroupId, body: Bytes) -> Result<PeerAnswer, PeerRefusal> {
         let replica = self.leading(group)?;
         let permit = self
+            .local
             .budget()
             .admit(body.len())
             .map_err(|full| busy(full.to_string(), full.retry_after))?;

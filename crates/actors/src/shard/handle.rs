@@ -62,7 +62,7 @@ impl ShardHandle {
     /// Its replica on this node, whatever state it is in.
     #[must_use]
     pub fn replica(&self) -> Option<Replica> {
-        self.route.gateway.replica(self.id)
+        self.route.local.replica(self.id)
     }
 
     pub(crate) fn route(&self) -> &Route {

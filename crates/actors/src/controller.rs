@@ -6,13 +6,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use ractor::ActorProcessingErr;
-use watershed_cluster::{GroupError, Seen, Step, next_step};
+use watershed_cluster::{GroupError, Step, next_step};
+use watershed_schema::NodeId;
 use watershed_schema::proto::control_command::Command;
-use watershed_schema::proto::{AssignShard, NodeState, ReplicaStatus};
-use watershed_schema::{GroupId, NodeId, ShardId};
+use watershed_schema::proto::{AssignShard, NodeState};
 
-use super::ControlHandle;
+use crate::control::ControlHandle;
 use crate::operator::Operator;
+use crate::status::seen;
 use crate::tick::Tick;
 
 /// Steps between two looks at who is there.
@@ -120,33 +121,6 @@ impl Controller {
             Step::Transfer { group, to } => self.operator.transfer(group, to).await,
         }
     }
-}
-
-/// Groups with a leader, as their leaders see them: of two that say so the one with the higher term.
-pub(crate) fn seen(replicas: &[ReplicaStatus]) -> BTreeMap<GroupId, Seen> {
-    let mut leaders = BTreeMap::<GroupId, &ReplicaStatus>::new();
-    for replica in replicas
-        .iter()
-        .filter(|replica| replica.leader == replica.node)
-    {
-        let shard = replica
-            .shard
-            .map(|shard| ShardId(u16::try_from(shard).unwrap_or(u16::MAX)));
-        let known = leaders
-            .entry(shard.map_or(GroupId::CONTROL, GroupId::of_shard))
-            .or_insert(replica);
-        if replica.term > known.term {
-            *known = replica;
-        }
-    }
-    let of = |replica: &ReplicaStatus| Seen {
-        leader: NodeId(replica.leader),
-        voters: replica.voters.iter().copied().map(NodeId).collect(),
-    };
-    leaders
-        .into_iter()
-        .map(|(group, replica)| (group, of(replica)))
-        .collect()
 }
 
 impl Tick for Controller {
