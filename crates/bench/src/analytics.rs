@@ -170,7 +170,7 @@ fn batch(from: u64, to: u64, events: u64, actors: u64) -> anyhow::Result<EventBa
             );
         });
     }
-    Ok(builder.finish().context("a batch")?)
+    builder.finish().context("a batch")
 }
 
 /// Wall and processor time of the node for each repetition; all answers must be the same.

@@ -78,17 +78,14 @@ impl Load {
             .map(|(after, before)| after - before);
         let records = self.totals.records.load(Ordering::Relaxed);
         if records == 0 {
-            return Err(anyhow!(refusal.unwrap_or_default()))
-                .context("nothing was taken")
-                .map_err(anyhow::Error::from);
+            return Err(anyhow!(refusal.unwrap_or_default())).context("nothing was taken");
         }
         let status = subject.target.connect().await?.status().await?;
         let stored = stored(&status) - self.stored;
         if stored < records {
             return Err(anyhow!(
                 "{records} were taken and {stored} stored: the others were sent twice"
-            )
-            .into());
+            ));
         }
         let hot: u64 = status.shards.iter().map(|shard| shard.hot_bytes).sum();
         let report = json!({

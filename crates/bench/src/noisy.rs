@@ -108,11 +108,7 @@ async fn acknowledged(sender: &Sender, flags: &Flags, span: Duration) -> anyhow:
         .await
         .into_iter()
         .collect::<Result<Vec<_>, _>>();
-    all.map_err(|refused| {
-        anyhow::Error::from(refused)
-            .context("the quiet tenant was refused")
-            .into()
-    })
+    all.map_err(|refused| anyhow::Error::from(refused).context("the quiet tenant was refused"))
 }
 
 async fn flood(sender: Sender, number: u64, batch: usize, noise: Arc<Noise>) {

@@ -55,9 +55,9 @@ pub(super) async fn run(subject: &Subject, flags: &Flags) -> anyhow::Result<Valu
             batch: flags.batch,
         };
         if flags.events {
-            load.add(Events(sender))
+            load.add(Events(sender));
         } else {
-            load.add(sender)
+            load.add(sender);
         }
     }
     let (_, mut report) = load.report(subject).await?;
@@ -215,7 +215,7 @@ fn renew(value: &mut Value, number: usize) {
         Value::Object(members) => members.iter_mut().for_each(|(name, member)| match member {
             Value::Number(_) if IDENTITIES.contains(&name.as_str()) => renew_number(member, number),
             Value::String(text) if name == "id" || name == "messageId" => {
-                *text = format!("{text}-{number}")
+                *text = format!("{text}-{number}");
             }
             _ => renew(member, number),
         }),

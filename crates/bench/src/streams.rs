@@ -167,11 +167,11 @@ async fn open(
 
 async fn connect(endpoint: &str) -> anyhow::Result<Channel> {
     let endpoint = Endpoint::from_shared(endpoint.to_owned()).map_err(anyhow::Error::from)?;
-    Ok(endpoint
+    endpoint
         .tcp_nodelay(true)
         .connect()
         .await
-        .map_err(anyhow::Error::from)?)
+        .map_err(anyhow::Error::from)
 }
 
 async fn open_one(channel: Channel, filter: Filter) -> anyhow::Result<Stream> {
@@ -208,9 +208,7 @@ async fn spans(sender: &Sender, random: &mut Random, count: usize) -> anyhow::Re
     let answer = sender
         .send::<_, ExportTraceServiceResponse>(Method::Traces, sample::traces(random, count))
         .await;
-    answer
-        .map(drop)
-        .map_err(|error| anyhow::Error::from(error).into())
+    answer.map(drop).map_err(|error| anyhow::Error::from(error))
 }
 
 /// How long it takes until every stream has a span that is sent, milliseconds.
@@ -242,7 +240,7 @@ async fn next(stream: &mut Stream) -> anyhow::Result<()> {
         match told.and_then(|told| told.message) {
             Some(Message::Delivery(delivery)) if !delivery.seqs.is_empty() => return Ok(()),
             Some(_) => {}
-            None => return Err(anyhow::anyhow!("a stream ended").into()),
+            None => return Err(anyhow::anyhow!("a stream ended")),
         }
     }
 }
