@@ -208,7 +208,7 @@ async fn spans(sender: &Sender, random: &mut Random, count: usize) -> anyhow::Re
     let answer = sender
         .send::<_, ExportTraceServiceResponse>(Method::Traces, sample::traces(random, count))
         .await;
-    answer.map(drop).map_err(|error| anyhow::Error::from(error))
+    answer.map(drop).map_err(anyhow::Error::from)
 }
 
 /// How long it takes until every stream has a span that is sent, milliseconds.

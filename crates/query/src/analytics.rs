@@ -39,22 +39,24 @@ impl Engine {
     ///
     /// # Errors
     /// [`QueryError`]; [`QueryError::InvalidSpec`] names the field.
-    pub async fn track(
-        &self,
-        tenant: &TenantId,
-        request: &proto::TrackRequest,
+    pub fn track<'a>(
+        &'a self,
+        tenant: &'a TenantId,
+        request: &'a proto::TrackRequest,
         now_us: i64,
-    ) -> Result<proto::TrackResponse, QueryError> {
-        let track = track::Track::of(request, now_us)?;
-        let asked = Asked {
-            tenant,
-            question: Question::Track(request.clone()),
-            now_us,
-        };
-        let (points, coverage) = self.analyse(&asked, &track, &track.range).await?;
-        Ok(proto::TrackResponse {
-            points: track.answer(points, now_us)?,
-            coverage: Some(coverage),
+    ) -> futures::future::BoxFuture<'a, Result<proto::TrackResponse, QueryError>> {
+        Box::pin(async move {
+            let track = track::Track::of(request, now_us)?;
+            let asked = Asked {
+                tenant,
+                question: Question::Track(request.clone()),
+                now_us,
+            };
+            let (points, coverage) = self.analyse(&asked, &track, &track.range).await?;
+            Ok(proto::TrackResponse {
+                points: track.answer(points, now_us)?,
+                coverage: Some(coverage),
+            })
         })
     }
 
@@ -62,22 +64,24 @@ impl Engine {
     ///
     /// # Errors
     /// As [`Engine::track`].
-    pub async fn funnel(
-        &self,
-        tenant: &TenantId,
-        request: &proto::FunnelRequest,
+    pub fn funnel<'a>(
+        &'a self,
+        tenant: &'a TenantId,
+        request: &'a proto::FunnelRequest,
         now_us: i64,
-    ) -> Result<proto::FunnelResponse, QueryError> {
-        let funnel = funnel::Funnel::of(request, now_us)?;
-        let asked = Asked {
-            tenant,
-            question: Question::Funnel(request.clone()),
-            now_us,
-        };
-        let (groups, coverage) = self.analyse(&asked, &funnel, &funnel.range).await?;
-        Ok(proto::FunnelResponse {
-            groups: funnel.answer(groups),
-            coverage: Some(coverage),
+    ) -> futures::future::BoxFuture<'a, Result<proto::FunnelResponse, QueryError>> {
+        Box::pin(async move {
+            let funnel = funnel::Funnel::of(request, now_us)?;
+            let asked = Asked {
+                tenant,
+                question: Question::Funnel(request.clone()),
+                now_us,
+            };
+            let (groups, coverage) = self.analyse(&asked, &funnel, &funnel.range).await?;
+            Ok(proto::FunnelResponse {
+                groups: funnel.answer(groups),
+                coverage: Some(coverage),
+            })
         })
     }
 
@@ -85,22 +89,24 @@ impl Engine {
     ///
     /// # Errors
     /// As [`Engine::track`].
-    pub async fn cohort(
-        &self,
-        tenant: &TenantId,
-        request: &proto::CohortRequest,
+    pub fn cohort<'a>(
+        &'a self,
+        tenant: &'a TenantId,
+        request: &'a proto::CohortRequest,
         now_us: i64,
-    ) -> Result<proto::CohortResponse, QueryError> {
-        let cohort = cohort::CohortSpec::of(request, now_us)?;
-        let asked = Asked {
-            tenant,
-            question: Question::Cohort(request.clone()),
-            now_us,
-        };
-        let (cohorts, coverage) = self.analyse(&asked, &cohort, &cohort.range).await?;
-        Ok(proto::CohortResponse {
-            cohorts: cohort.answer(cohorts, now_us),
-            coverage: Some(coverage),
+    ) -> futures::future::BoxFuture<'a, Result<proto::CohortResponse, QueryError>> {
+        Box::pin(async move {
+            let cohort = cohort::CohortSpec::of(request, now_us)?;
+            let asked = Asked {
+                tenant,
+                question: Question::Cohort(request.clone()),
+                now_us,
+            };
+            let (cohorts, coverage) = self.analyse(&asked, &cohort, &cohort.range).await?;
+            Ok(proto::CohortResponse {
+                cohorts: cohort.answer(cohorts, now_us),
+                coverage: Some(coverage),
+            })
         })
     }
 
@@ -108,25 +114,27 @@ impl Engine {
     ///
     /// # Errors
     /// As [`Engine::track`].
-    pub async fn ratio(
-        &self,
-        tenant: &TenantId,
-        request: &proto::RatioRequest,
+    pub fn ratio<'a>(
+        &'a self,
+        tenant: &'a TenantId,
+        request: &'a proto::RatioRequest,
         now_us: i64,
-    ) -> Result<proto::RatioResponse, QueryError> {
-        let ratio = ratio::Ratio::of(request, now_us)?;
-        let asked = Asked {
-            tenant,
-            question: Question::Ratio(request.clone()),
-            now_us,
-        };
-        let ((a, b), coverage) = self.analyse(&asked, &ratio, &ratio.range).await?;
-        let value = if b == 0 { 0.0 } else { a as f64 / b as f64 };
-        Ok(proto::RatioResponse {
-            a,
-            b,
-            value,
-            coverage: Some(coverage),
+    ) -> futures::future::BoxFuture<'a, Result<proto::RatioResponse, QueryError>> {
+        Box::pin(async move {
+            let ratio = ratio::Ratio::of(request, now_us)?;
+            let asked = Asked {
+                tenant,
+                question: Question::Ratio(request.clone()),
+                now_us,
+            };
+            let ((a, b), coverage) = self.analyse(&asked, &ratio, &ratio.range).await?;
+            let value = if b == 0 { 0.0 } else { a as f64 / b as f64 };
+            Ok(proto::RatioResponse {
+                a,
+                b,
+                value,
+                coverage: Some(coverage),
+            })
         })
     }
 }

@@ -99,27 +99,29 @@ impl Engine {
     ///
     /// # Errors
     /// [`QueryError`]; further ones may come with the rows.
-    pub async fn sql(
-        &self,
-        tenant: &TenantId,
-        sql: &str,
+    pub fn sql<'a>(
+        &'a self,
+        tenant: &'a TenantId,
+        sql: &'a str,
         deadline: Option<Duration>,
-    ) -> Result<Rows, QueryError> {
-        self.sql_with(tenant, (sql, &[]), deadline).await
+    ) -> futures::future::BoxFuture<'a, Result<Rows, QueryError>> {
+        Box::pin(async move { self.sql_with(tenant, (sql, &[]), deadline).await })
     }
 
     /// The same with a value for each of `$1`, `$2`, … in the statement.
     ///
     /// # Errors
     /// [`QueryError`]; further ones may come with the rows.
-    pub async fn sql_with(
-        &self,
-        tenant: &TenantId,
-        asked: (&str, &[Param]),
+    pub fn sql_with<'a>(
+        &'a self,
+        tenant: &'a TenantId,
+        asked: (&'a str, &'a [Param]),
         deadline: Option<Duration>,
-    ) -> Result<Rows, QueryError> {
-        guard::check(asked.0)?;
-        self.run(tenant, deadline, asked).await
+    ) -> futures::future::BoxFuture<'a, Result<Rows, QueryError>> {
+        Box::pin(async move {
+            guard::check(asked.0)?;
+            self.run(tenant, deadline, asked).await
+        })
     }
 
     async fn run(

@@ -39,34 +39,38 @@ impl Engine {
     ///
     /// # Errors
     /// [`QueryError`].
-    pub async fn trace(
-        &self,
-        tenant: &TenantId,
-        trace_id: &str,
-    ) -> Result<Vec<proto::Event>, QueryError> {
-        self.lookup(Wanted {
-            tenant,
-            column: Column::TraceId,
-            id: trace_id,
+    pub fn trace<'a>(
+        &'a self,
+        tenant: &'a TenantId,
+        trace_id: &'a str,
+    ) -> futures::future::BoxFuture<'a, Result<Vec<proto::Event>, QueryError>> {
+        Box::pin(async move {
+            self.lookup(Wanted {
+                tenant,
+                column: Column::TraceId,
+                id: trace_id,
+            })
+            .await
         })
-        .await
     }
 
     /// All events of a session, ordered by time.
     ///
     /// # Errors
     /// [`QueryError`].
-    pub async fn session(
-        &self,
-        tenant: &TenantId,
-        session_id: &str,
-    ) -> Result<Vec<proto::Event>, QueryError> {
-        self.lookup(Wanted {
-            tenant,
-            column: Column::SessionId,
-            id: session_id,
+    pub fn session<'a>(
+        &'a self,
+        tenant: &'a TenantId,
+        session_id: &'a str,
+    ) -> futures::future::BoxFuture<'a, Result<Vec<proto::Event>, QueryError>> {
+        Box::pin(async move {
+            self.lookup(Wanted {
+                tenant,
+                column: Column::SessionId,
+                id: session_id,
+            })
+            .await
         })
-        .await
     }
 
     /// Rows that were trimmed under the lookup are in a newer snapshot: it starts again.

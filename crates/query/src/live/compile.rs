@@ -45,39 +45,41 @@ impl LiveQuery {
     ///
     /// # Errors
     /// [`QueryError::InvalidSql`]: no SQL, a clause that has no meaning here, a column that does not exist.
-    pub async fn compile(sql: &str) -> Result<Self, QueryError> {
-        if sql.len() > TEXT_BYTES_MAX {
-            return Err(invalid(format!(
-                "the live query has {} bytes, limit {TEXT_BYTES_MAX}",
-                sql.len()
-            )));
-        }
-        shape::check(sql)?;
-        let session = condition::context();
-        let planned = planned(sql, &session).await?;
-        let LogicalPlan::Projection(Projection {
-            expr,
-            input,
-            schema,
-            ..
-        }) = &planned
-        else {
-            return Err(odd(&planned));
-        };
-        let LogicalPlan::Aggregate(aggregate) = input.as_ref() else {
-            return Err(shape::refused("a SELECT without an aggregate"));
-        };
-        let (filter, source) = match aggregate.input.as_ref() {
-            LogicalPlan::Filter(filter) => (Some(&filter.predicate), filter.input.as_ref()),
-            source => (None, source),
-        };
-        let parts = Parts {
-            session: &session,
-            aggregate,
-            filter,
-            source,
-        };
-        parts.compiled(expr, schema)
+    pub fn compile(sql: &str) -> futures::future::BoxFuture<'_, Result<Self, QueryError>> {
+        Box::pin(async move {
+            if sql.len() > TEXT_BYTES_MAX {
+                return Err(invalid(format!(
+                    "the live query has {} bytes, limit {TEXT_BYTES_MAX}",
+                    sql.len()
+                )));
+            }
+            shape::check(sql)?;
+            let session = condition::context();
+            let planned = planned(sql, &session).await?;
+            let LogicalPlan::Projection(Projection {
+                expr,
+                input,
+                schema,
+                ..
+            }) = &planned
+            else {
+                return Err(odd(&planned));
+            };
+            let LogicalPlan::Aggregate(aggregate) = input.as_ref() else {
+                return Err(shape::refused("a SELECT without an aggregate"));
+            };
+            let (filter, source) = match aggregate.input.as_ref() {
+                LogicalPlan::Filter(filter) => (Some(&filter.predicate), filter.input.as_ref()),
+                source => (None, source),
+            };
+            let parts = Parts {
+                session: &session,
+                aggregate,
+                filter,
+                source,
+            };
+            parts.compiled(expr, schema)
+        })
     }
 
     pub(crate) fn columns(&self) -> &[Column] {

@@ -23,33 +23,35 @@ impl Engine {
     ///
     /// # Errors
     /// [`QueryError`].
-    pub async fn states(
-        &self,
+    pub fn states<'a>(
+        &'a self,
         shard: ShardId,
-        asked: &PeerPartial,
-    ) -> Result<PeerStates, QueryError> {
-        let question = asked
-            .question
-            .as_ref()
-            .and_then(|request| request.question.as_ref());
-        match question.ok_or_else(|| QueryError::invalid("question", "is missing"))? {
-            Question::Track(track) => {
-                self.states_of(shard, asked, &Track::of(track, asked.now_us)?)
-                    .await
+        asked: &'a PeerPartial,
+    ) -> futures::future::BoxFuture<'a, Result<PeerStates, QueryError>> {
+        Box::pin(async move {
+            let question = asked
+                .question
+                .as_ref()
+                .and_then(|request| request.question.as_ref());
+            match question.ok_or_else(|| QueryError::invalid("question", "is missing"))? {
+                Question::Track(track) => {
+                    self.states_of(shard, asked, &Track::of(track, asked.now_us)?)
+                        .await
+                }
+                Question::Funnel(funnel) => {
+                    self.states_of(shard, asked, &Funnel::of(funnel, asked.now_us)?)
+                        .await
+                }
+                Question::Cohort(cohort) => {
+                    self.states_of(shard, asked, &CohortSpec::of(cohort, asked.now_us)?)
+                        .await
+                }
+                Question::Ratio(ratio) => {
+                    self.states_of(shard, asked, &Ratio::of(ratio, asked.now_us)?)
+                        .await
+                }
             }
-            Question::Funnel(funnel) => {
-                self.states_of(shard, asked, &Funnel::of(funnel, asked.now_us)?)
-                    .await
-            }
-            Question::Cohort(cohort) => {
-                self.states_of(shard, asked, &CohortSpec::of(cohort, asked.now_us)?)
-                    .await
-            }
-            Question::Ratio(ratio) => {
-                self.states_of(shard, asked, &Ratio::of(ratio, asked.now_us)?)
-                    .await
-            }
-        }
+        })
     }
 
     async fn states_of(
