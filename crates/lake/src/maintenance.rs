@@ -5,6 +5,7 @@ pub(crate) mod delete;
 pub(crate) mod expire;
 pub(crate) mod orphans;
 pub(crate) mod referenced;
+mod repair;
 
 use watershed_schema::Epoch;
 

@@ -6,6 +6,7 @@ pub(crate) mod cache;
 pub(crate) mod contents;
 pub(crate) mod filter_cache;
 mod filters;
+pub(crate) mod manifests;
 mod parquet;
 pub(crate) mod time_travel;
 pub(crate) mod view;
@@ -13,17 +14,16 @@ pub(crate) mod view;
 use std::sync::Arc;
 
 use futures::{StreamExt, TryStreamExt, stream};
-use iceberg::expr::{Predicate, Reference};
-use iceberg::scan::FileScanTask;
-use iceberg::spec::Datum;
+use iceberg::spec::DataContentType;
 use iceberg::table::Table;
 use watershed_schema::Column;
 
 use crate::read::bloom::Wanted;
+use crate::read::manifests::Entry;
 use crate::storage::{Files, Place};
 use crate::table::watermark_of;
 use crate::write::encoding;
-use crate::{EventTable, LakeError, Watermark};
+use crate::{EventTable, FileStatistics, LakeError, Watermark};
 
 pub use by_seq::{FileOfShard, ShardRows};
 
@@ -59,8 +59,10 @@ pub struct FileToRead {
     pub size: u64,
     /// Rows.
     pub rows: u64,
-    /// Whose all of them are, if they are one tenant's and the file was opened before.
+    /// The tenant of all rows, if the statistics prove that there is only one.
     pub owner: Option<Arc<str>>,
+    /// Its statistics.
+    pub statistics: Arc<FileStatistics>,
 }
 
 /// A snapshot of the table; later commits do not change it.
@@ -109,22 +111,10 @@ impl Pinned {
     /// # Errors
     /// When manifests cannot be read.
     pub async fn files(&self, filter: &FileFilter) -> Result<Vec<FileToRead>, LakeError> {
-        let Some(snapshot) = self.snapshot_id else {
-            return Ok(Vec::new());
-        };
-        let scan = self
-            .table
-            .scan()
-            .snapshot_id(snapshot)
-            .select_empty()
-            .with_filter(predicate(filter))
-            .build()?;
-        let tasks: Vec<FileScanTask> = scan.plan_files().await?.try_collect().await?;
-        let files: Vec<_> = tasks.into_iter().map(file).collect();
+        let data =
+            |entry: &Entry| (entry.content == DataContentType::Data).then(|| entry.file.clone());
+        let files = self.select(filter, data).await?;
         let mut files = self.by_bloom_filters(files, &filter.ids).await?;
-        for file in &mut files {
-            file.owner = self.owner(&file.path).await;
-        }
         files.sort_by(|a, b| a.path.cmp(&b.path));
         Ok(files)
     }
@@ -150,41 +140,5 @@ impl Pinned {
             .try_collect()
             .await?;
         Ok(kept.into_iter().flatten().collect())
-    }
-}
-
-fn predicate(filter: &FileFilter) -> Predicate {
-    let time = || Reference::new(Column::Timestamp.name());
-    let from = filter
-        .from_us
-        .map(|us| time().greater_than_or_equal_to(Datum::timestamptz_micros(us)));
-    let to = filter
-        .to_us
-        .map(|us| time().less_than(Datum::timestamptz_micros(us)));
-    let words = filter.event_types.iter().map(Datum::string);
-    let kinds = (!filter.event_types.is_empty())
-        .then(|| Reference::new(Column::EventType.name()).is_in(words));
-    let ns = filter
-        .tenant
-        .iter()
-        .map(|ns| Reference::new(Column::Ns.name()).equal_to(Datum::string(ns)));
-    let ids = filter.ids.iter().map(|(column, values)| {
-        Reference::new(column.name()).is_in(values.iter().map(Datum::string))
-    });
-    [from, to, kinds]
-        .into_iter()
-        .flatten()
-        .chain(ns)
-        .chain(ids)
-        .fold(Predicate::AlwaysTrue, Predicate::and)
-}
-
-fn file(task: FileScanTask) -> FileToRead {
-    let rows = task.record_count.unwrap_or_default();
-    FileToRead {
-        path: task.data_file_path,
-        size: task.file_size_in_bytes,
-        rows,
-        owner: None,
     }
 }

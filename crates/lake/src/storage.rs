@@ -34,6 +34,7 @@ pub use s3::{Keys, S3};
 
 use crate::read::cache::Cache;
 use crate::read::filter_cache::FilterCache;
+use crate::write::encoding::{Encodings, Layout};
 use crate::write::turns::Turns;
 use places::Places;
 
@@ -50,6 +51,7 @@ pub struct Files {
     places: Places,
     cache: Cache,
     turns: Turns,
+    layout: Layout,
 }
 
 impl Files {
@@ -99,6 +101,24 @@ impl Files {
 
     pub(crate) fn cache(&self) -> &Cache {
         &self.cache
+    }
+
+    /// Sets the Parquet encodings of new files.
+    #[must_use]
+    pub fn with_encodings(mut self, encodings: Encodings) -> Self {
+        self.layout.encodings = encodings;
+        self
+    }
+
+    /// Sets the rows per row group of merged and rewritten files.
+    #[must_use]
+    pub fn with_row_group_rows(mut self, rows_max: usize) -> Self {
+        self.layout.group_rows_max = rows_max.max(1);
+        self
+    }
+
+    pub(crate) fn layout(&self) -> Layout {
+        self.layout
     }
 
     pub(crate) fn turns(&self) -> &Turns {

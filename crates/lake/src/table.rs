@@ -11,9 +11,10 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use backon::Retryable;
+use iceberg::spec::MAIN_BRANCH;
 use iceberg::table::Table;
 use iceberg::transaction::{ApplyTransactionAction, Transaction};
-use iceberg::{Catalog, ErrorKind, TableCreation, TableIdent};
+use iceberg::{Catalog, ErrorKind, TableCreation, TableIdent, TableRequirement};
 use watershed_schema::{Epoch, Seq, ShardId, TenantId};
 
 use crate::commit::pinned_catalog::PinnedCatalog;
@@ -195,4 +196,19 @@ pub(crate) fn fence(table: &Table, ours: Epoch) -> Result<(), LakeError> {
     } else {
         Ok(())
     }
+}
+
+/// Commit requirements: it is still the same table, and no snapshot was committed since it was loaded.
+pub(crate) fn unchanged(table: &Table) -> Vec<TableRequirement> {
+    let (uuid, snapshot_id) = (
+        table.metadata().uuid(),
+        table.metadata().current_snapshot_id(),
+    );
+    vec![
+        TableRequirement::UuidMatch { uuid },
+        TableRequirement::RefSnapshotIdMatch {
+            r#ref: MAIN_BRANCH.to_owned(),
+            snapshot_id,
+        },
+    ]
 }

@@ -25,11 +25,11 @@ use uuid::Uuid;
 use watershed_schema::Epoch;
 use watershed_schema::arrow::ColumnsBuilder;
 
-use crate::read::cache::Cache;
 use crate::read::filter_cache::Key;
+use crate::storage::Files;
 use crate::table::own::table_name;
 use crate::table::partitioning::Partitioning;
-use crate::write::data_file::Made;
+use crate::write::data_file::ParquetFile;
 use crate::write::part_file::PartFile;
 use crate::write::paths::{Folders, Names};
 use crate::write::rows::{Part, Partition, Place};
@@ -122,9 +122,7 @@ impl EventTable {
         let by =
             by.ok_or_else(|| LakeError::Foreign("its partitioning is none of ours".to_owned()))?;
         for (partition, part) in rows.partitions(by)? {
-            for file in
-                write_part((&table, self.files.cache()), partition, rows, &part, name).await?
-            {
+            for file in write_part(&table, &self.files, partition, rows, &part, name).await? {
                 let kind = table.metadata().default_partition_type();
                 staged.push(StagedFile(serialize_data_file_to_json(
                     file,
@@ -138,7 +136,8 @@ impl EventTable {
 }
 
 async fn write_part(
-    (table, cache): (&Table, &Cache),
+    table: &Table,
+    storage: &Files,
     partition: Partition,
     rows: &Rows,
     part: &Part,
@@ -152,13 +151,18 @@ async fn write_part(
     let mut columns = ColumnsBuilder::new(&filled);
     let mut left = part.places.as_slice();
     while !left.is_empty() {
-        let mut file = PartFile::open(table.metadata().current_schema(), left.len(), &filled)?;
+        let mut file = PartFile::open(
+            table.metadata().current_schema(),
+            storage.layout().encodings,
+            left.len(),
+            &filled,
+        )?;
         while let Some((slice, rest)) = next_slice(left).filter(|_| file.has_room()) {
             columns.extend(slice.iter().map(|place| rows.row(*place)))?;
             file.write(&columns.finish())?;
             left = rest;
         }
-        files.push(put((table, cache), &partition, file, &names).await?);
+        files.push(put(table, storage, &partition, file, &names).await?);
     }
     Ok(files)
 }
@@ -169,7 +173,8 @@ fn next_slice(places: &[Place]) -> Option<(&[Place], &[Place])> {
 
 /// Puts a file where it belongs, and lists it.
 async fn put(
-    (table, cache): (&Table, &Cache),
+    table: &Table,
+    storage: &Files,
     (time, kind): &Partition,
     file: PartFile,
     names: &Names,
@@ -188,21 +193,23 @@ async fn put(
     let mut out = table.file_io().new_output(&path)?.writer().await?;
     out.write(content.clone()).await?;
     out.close().await?;
-    cache
+    storage
+        .cache()
         .keep_written(
             Key {
                 path: path.clone(),
                 size: bytes,
             },
-            (&content, 0),
+            &content,
+            0,
             &footer,
         )
         .await;
-    Made {
+    ParquetFile {
         path,
         bytes,
         footer,
         nans,
     }
-    .listed(schema, (spec, values))
+    .into_data_file(schema, spec, values)
 }

@@ -53,7 +53,7 @@ async fn filled_with(rows: &Rows) -> (Lake, tempfile::TempDir) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn whose_a_file_is_is_known_once_it_was_opened_and_only_when_all_of_it_is() {
+async fn owner_is_known_only_for_single_tenant_files() {
     let mixed = rows_of(|seq| if seq == ROWS / 2 { "other" } else { "default" });
     for (rows, expected) in [(rows(), Some("default")), (mixed, None)] {
         let (lake, _dir) = filled_with(&rows).await;
@@ -69,7 +69,7 @@ async fn whose_a_file_is_is_known_once_it_was_opened_and_only_when_all_of_it_is(
             (file.owner.clone(), file)
         };
         let (before, file) = owner().await;
-        assert_eq!(before, None, "it was not opened");
+        assert_eq!(before.as_deref(), expected, "from the manifest");
         lake.pin()
             .await
             .expect("pins")

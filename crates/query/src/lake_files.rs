@@ -17,23 +17,21 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use object_store::ObjectStore;
 use parking_lot::Mutex;
-use watershed_lake::Pinned;
+use watershed_lake::{FileToRead, Pinned};
 
 use crate::Progress;
 
 /// A file as the lake knows it; goes along with its key in the store.
 pub(crate) struct Location {
-    path: String,
-    rows: u64,
+    file: FileToRead,
     /// Where the parts begin that were read already: there may be two readers for one, the first for its filters.
     read: Mutex<BTreeSet<u64>>,
 }
 
 impl Location {
-    pub(crate) fn new(path: String, rows: u64) -> Self {
+    pub(crate) fn new(file: FileToRead) -> Self {
         Self {
-            path,
-            rows,
+            file,
             read: Mutex::default(),
         }
     }
@@ -73,7 +71,6 @@ impl ParquetFileReaderFactory for LakeFiles {
         Ok(Box::new(LakeFile {
             pinned: self.pinned.clone(),
             location,
-            size,
             bytes,
             metrics,
             _part: part,
@@ -84,7 +81,6 @@ impl ParquetFileReaderFactory for LakeFiles {
 struct LakeFile {
     pinned: Pinned,
     location: Arc<Location>,
-    size: u64,
     bytes: ParquetObjectReader,
     metrics: ParquetFileMetrics,
     _part: Part,
@@ -104,7 +100,7 @@ impl Drop for Part {
             return;
         }
         // Where a row lies is not known; parts add up to all rows.
-        let before = |byte: u64| self.location.rows * byte.min(self.size) / self.size.max(1);
+        let before = |byte: u64| self.location.file.rows * byte.min(self.size) / self.size.max(1);
         self.progress.read_part(
             before(self.range.end) - before(self.range.start),
             self.range.end >= self.size,
@@ -138,11 +134,11 @@ impl AsyncFileReader for LakeFile {
         &'a mut self,
         _: Option<&'a ArrowReaderOptions>,
     ) -> BoxFuture<'a, ParquetResult<Arc<ParquetMetaData>>> {
-        let footer = self.pinned.footer(&self.location.path, self.size);
-        async {
-            footer
-                .await
-                .map_err(|error| ParquetError::External(Box::new(error)))
+        let (pinned, file) = (&self.pinned, &self.location.file);
+        async move {
+            let footer = pinned.footer(&file.path, file.size).await;
+            let footer = footer.map_err(|error| ParquetError::External(Box::new(error)))?;
+            file.statistics.footer_for_pruning(footer)
         }
         .boxed()
     }

@@ -146,9 +146,7 @@ impl Scan<'_> {
         };
         let mut partitioned = PartitionedFile::from(meta);
         self.progress.plan_file(file.rows);
-        partitioned
-            .extensions
-            .insert(Location::new(file.path, file.rows));
+        partitioned.extensions.insert(Location::new(file));
         Ok(partitioned)
     }
 

@@ -10,7 +10,7 @@ pub(crate) mod files;
 mod held;
 mod join;
 pub(crate) mod live;
-mod manifests;
+pub(crate) mod manifests;
 mod memory;
 pub(crate) mod order;
 mod pick;
@@ -19,7 +19,7 @@ mod reader;
 pub(crate) mod replace;
 pub(crate) mod rewrite;
 mod source;
-mod summary;
+pub(crate) mod summary;
 mod updates;
 
 use std::thread;
@@ -104,7 +104,7 @@ impl EventTable {
         limits: &CompactionLimits,
         epoch: Epoch,
     ) -> Result<Option<Compacted>, LakeError> {
-        let updates = self.way_in()?;
+        let updates = self.updates()?;
         let table = self.load().await?;
         fence(&table, epoch)?;
         let groups = pick::groups(
@@ -131,7 +131,7 @@ impl EventTable {
             Ok(next) => next,
             Err(error) => return Err(written.remove_after(error).await),
         };
-        self.publish(updates, &next, epoch, &written).await?;
+        self.publish(updates, &next, Some(epoch), &written).await?;
         Ok(Some(round))
     }
 }
@@ -176,10 +176,8 @@ async fn rewrite(
     rewrite
         .write(
             &order,
-            (
-                table.metadata().default_partition_spec(),
-                group.partition.clone(),
-            ),
+            table.metadata().default_partition_spec(),
+            group.partition.clone(),
         )
         .await
 }

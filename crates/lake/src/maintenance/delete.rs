@@ -8,19 +8,20 @@ mod rewrite;
 
 use std::collections::BTreeSet;
 
-use iceberg::spec::{DataFile, ManifestFile, Operation, PartitionSpecRef};
+use iceberg::spec::{DataFile, Operation, PartitionSpecRef};
 use iceberg::table::Table;
 use watershed_schema::Epoch;
 
 use crate::maintenance::compact::files::Written;
 use crate::maintenance::compact::live::{self, LiveFile};
 use crate::maintenance::compact::replace::Replacement;
+use crate::read::manifests::spec_of;
 use crate::table::fence;
-use crate::{CompactionLimits, EventTable, LakeError};
+use crate::{CompactionLimits, EventTable, FileStatistics, LakeError};
 
 pub use delete_filter::DeleteFilter;
 
-use delete_filter::{Bounds, Verdict};
+use delete_filter::Verdict;
 
 /// What a round did.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -57,7 +58,7 @@ impl EventTable {
         limits: &CompactionLimits,
         epoch: Epoch,
     ) -> Result<Option<Deleted>, LakeError> {
-        let updates = self.way_in()?;
+        let updates = self.updates()?;
         let table = self.load().await?;
         fence(&table, epoch)?;
         let hits = hits(&table, delete_filter, limits).await?;
@@ -82,7 +83,7 @@ impl EventTable {
             Ok(next) => next,
             Err(error) => return Err(written.remove_after(error).await),
         };
-        self.publish(updates, &next, epoch, &written).await?;
+        self.publish(updates, &next, Some(epoch), &written).await?;
         Ok(Some(round))
     }
 }
@@ -106,21 +107,23 @@ async fn hits(
             .filter(|entry| entry.is_alive())
         {
             let file = entry.data_file();
-            let rows = match delete_filter.verdict(&Bounds::of(file)) {
+            let rows = match delete_filter.verdict(&FileStatistics::of(file)) {
                 Verdict::None => 0,
                 Verdict::All => file.record_count(),
-                Verdict::Some => {
-                    let place = (file.file_path(), file.file_size_in_bytes());
-                    rewrite::gone(table, place, delete_filter)
-                        .await?
-                        .count_set_bits() as u64
-                }
+                Verdict::Some => rewrite::gone(
+                    table,
+                    file.file_path(),
+                    file.file_size_in_bytes(),
+                    delete_filter,
+                )
+                .await?
+                .count_set_bits() as u64,
             };
             if rows == 0 {
                 continue;
             }
             let is_written = rows < file.record_count();
-            let file = LiveFile::of(file, &spec, table);
+            let file = LiveFile::of(file, spec, table);
             if hits.len() >= limits.files_max
                 || is_written && !hits.is_empty() && file.bytes > bytes_left
             {
@@ -135,16 +138,6 @@ async fn hits(
         }
     }
     Ok(hits)
-}
-
-fn spec_of(table: &Table, manifest: &ManifestFile) -> Result<PartitionSpecRef, LakeError> {
-    let id = manifest.partition_spec_id;
-    let unknown = || LakeError::NotCompactable(format!("the table has no partition spec {id}"));
-    table
-        .metadata()
-        .partition_spec_by_id(id)
-        .cloned()
-        .ok_or_else(unknown)
 }
 
 /// The files in place of those that were hit, each of the spec of the one it comes from.

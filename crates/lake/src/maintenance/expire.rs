@@ -9,12 +9,11 @@ mod history;
 use std::time::Duration;
 
 use backon::Retryable;
-use iceberg::spec::MAIN_BRANCH;
+use iceberg::TableUpdate;
 use iceberg::table::Table;
-use iceberg::{TableRequirement, TableUpdate};
 use watershed_schema::Epoch;
 
-use crate::table::fence;
+use crate::table::{fence, unchanged};
 use crate::{EventTable, LakeError, Updates, storage::backoff};
 
 /// Which snapshots stay.
@@ -50,7 +49,7 @@ impl EventTable {
         retention: &SnapshotRetention,
         epoch: Epoch,
     ) -> Result<Option<Expired>, LakeError> {
-        let updates = self.way_in()?;
+        let updates = self.updates()?;
         let table = self.load().await?;
         fence(&table, epoch)?;
         let plan = plan(&table, retention)?;
@@ -112,13 +111,13 @@ impl EventTable {
             return Err(LakeError::Overtaken);
         }
         updates
-            .update(&self.ident, requirements(&table), changes(&table, ids))
+            .update(&self.ident, unchanged(&table), changes(&table, ids))
             .await?;
         Ok(())
     }
 
     /// The way into the catalog.
-    pub(crate) fn way_in(&self) -> Result<&dyn Updates, LakeError> {
+    pub(crate) fn updates(&self) -> Result<&dyn Updates, LakeError> {
         let without =
             || LakeError::NotCompactable("the catalog takes no updates of ours".to_owned());
         self.updates.as_deref().ok_or_else(without)
@@ -150,21 +149,6 @@ pub(crate) fn collectable(table: &Table) -> Result<(), LakeError> {
             "the table's property gc.enabled is false".to_owned(),
         ))
     }
-}
-
-/// Nobody has committed since: no snapshot can have come to need one of the removed.
-fn requirements(table: &Table) -> Vec<TableRequirement> {
-    let (uuid, snapshot_id) = (
-        table.metadata().uuid(),
-        table.metadata().current_snapshot_id(),
-    );
-    vec![
-        TableRequirement::UuidMatch { uuid },
-        TableRequirement::RefSnapshotIdMatch {
-            r#ref: MAIN_BRANCH.to_owned(),
-            snapshot_id,
-        },
-    ]
 }
 
 fn changes(table: &Table, plan: &[i64]) -> Vec<TableUpdate> {

@@ -1,8 +1,10 @@
 //! Files of one shard by sequence number: for who reads its past in order.
 
-use watershed_schema::{Seq, ShardId, TenantId};
+use watershed_schema::{Column, Seq, ShardId, TenantId};
 
-use super::{FileToRead, Pinned};
+use super::contents::info;
+use super::manifests::Entry;
+use super::{FileFilter, FileToRead, Pinned};
 use crate::{FileInfo, LakeError};
 
 /// Which rows: a tenant's of one shard, `[from, to)`, not before a time.
@@ -38,12 +40,12 @@ impl Pinned {
     /// # Errors
     /// When manifests cannot be read.
     pub async fn files_of_shard(&self, wanted: &ShardRows) -> Result<Vec<FileOfShard>, LakeError> {
-        let all = self.contents("").await?;
-        let mut files: Vec<_> = all
-            .into_iter()
-            .filter(|file| wanted.may_be_in(file))
-            .map(of_shard)
-            .collect();
+        let matching = |entry: &Entry| {
+            wanted
+                .may_be_in(&info(entry))
+                .then(|| of_shard(entry.file.clone()))
+        };
+        let mut files = self.select(&FileFilter::default(), matching).await?;
         files.sort_by(|a, b| (a.from, &a.file.path).cmp(&(b.from, &b.file.path)));
         Ok(files)
     }
@@ -71,22 +73,14 @@ impl ShardRows {
     }
 }
 
-fn of_shard(file: FileInfo) -> FileOfShard {
+fn of_shard(file: FileToRead) -> FileOfShard {
     let (from, to) = file
-        .seqs
+        .statistics
+        .range(Column::Sequence)
         .map_or((Seq::FIRST, Seq(u64::MAX)), |(first, last)| {
             (number(first), Seq(number(last).0 + 1))
         });
-    FileOfShard {
-        file: FileToRead {
-            path: file.path,
-            size: file.bytes,
-            rows: file.rows,
-            owner: None,
-        },
-        from,
-        to,
-    }
+    FileOfShard { file, from, to }
 }
 
 fn number(seq: i64) -> Seq {

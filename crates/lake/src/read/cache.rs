@@ -7,20 +7,25 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use iceberg::spec::ManifestFile;
 use moka::future::Cache as Kept;
+use moka::policy::EvictionPolicy;
 use parquet::file::metadata::ParquetMetaData;
 use tokio::sync::Semaphore;
 
 use crate::read::bloom::{BLOCK_BYTES, OfColumn, OfFile};
 use crate::read::filter_cache::{FilterCache, Key};
+use crate::read::manifests::Entry;
 
 /// Bytes when nothing else is said.
 pub const CACHE_BYTES_DEFAULT: usize = 64 << 20;
 
-/// Of all bytes: a quarter for metadata, a quarter for footers, a part of that for tenants, the rest for filters.
+/// Of all bytes: a quarter for metadata, a quarter for footers, 3/16 for decoded manifests, the rest for filters.
 const SHARE: u64 = 4;
 /// Beside the value: key, lists, counters.
 const ENTRY_BYTES: usize = 128;
+/// Approximate size of a decoded manifest list entry.
+const LIST_ENTRY_BYTES: usize = 512;
 
 /// Bytes of filters that are on their way from files to the disk at once, in KiB.
 pub(crate) const LOADED_KIB_MAX: u32 = 16 << 10;
@@ -31,8 +36,8 @@ pub(crate) struct Cache {
     pub(crate) metadata: Kept<String, Bytes>,
     pub(crate) footers: Kept<String, Arc<ParquetMetaData>>,
     pub(crate) filters: Kept<(String, &'static str), Arc<OfColumn>>,
-    /// Of files whose footer was read: whose all of its rows are, if they are one tenant's. Small, so it outlives the footer.
-    pub(crate) owners: Kept<String, Option<Arc<str>>>,
+    pub(crate) manifest_lists: Kept<String, Arc<[ManifestFile]>>,
+    pub(crate) manifests: Kept<String, Arc<[Entry]>>,
     pub(crate) disk: Option<Arc<FilterCache>>,
     /// Permits of a KiB each for filters that are read to be put onto the disk.
     pub(crate) loads: Arc<Semaphore>,
@@ -57,14 +62,23 @@ impl Cache {
         });
         let filters = Kept::builder()
             .weigher(|(path, _): &(String, &str), of: &Arc<OfColumn>| weight(path, bytes_of(of)));
-        let owners = Kept::builder().weigher(|path: &String, of: &Option<Arc<str>>| {
-            weight(path, of.as_ref().map_or(0, |of| of.len()))
+        let manifests = Kept::builder().weigher(|path: &String, entries: &Arc<[Entry]>| {
+            weight(path, entries.iter().map(Entry::memory_bytes).sum())
         });
+        // The newest list is the one in use, however often the older ones were read.
+        let manifest_lists = Kept::builder()
+            .eviction_policy(EvictionPolicy::lru())
+            .weigher(|path: &String, list: &Arc<[ManifestFile]>| {
+                weight(path, list.len() * LIST_ENTRY_BYTES)
+            });
         Self {
             metadata: metadata.max_capacity(quarter).build(),
             footers: footers.max_capacity(quarter).build(),
-            filters: filters.max_capacity(bytes_max - 2 * quarter - part).build(),
-            owners: owners.max_capacity(part).build(),
+            filters: filters
+                .max_capacity(bytes_max - 2 * quarter - 3 * part)
+                .build(),
+            manifest_lists: manifest_lists.max_capacity(part / 2).build(),
+            manifests: manifests.max_capacity(5 * part / 2).build(),
             disk: None,
             loads: Arc::new(Semaphore::new(LOADED_KIB_MAX as usize)),
         }
@@ -74,7 +88,8 @@ impl Cache {
     pub(crate) async fn keep_written(
         &self,
         key: Key,
-        (tail, from): (&Bytes, u64),
+        tail: &Bytes,
+        from: u64,
         footer: &ParquetMetaData,
     ) {
         if let Some(disk) = &self.disk
@@ -90,9 +105,9 @@ impl Cache {
         self.metadata.run_pending_tasks().await;
         self.footers.run_pending_tasks().await;
         self.filters.run_pending_tasks().await;
-        self.owners.run_pending_tasks().await;
+        self.manifests.run_pending_tasks().await;
         let metadata = self.metadata.weighted_size() + self.footers.weighted_size();
-        metadata + self.filters.weighted_size() + self.owners.weighted_size()
+        metadata + self.filters.weighted_size() + self.manifests.weighted_size()
     }
 }
 

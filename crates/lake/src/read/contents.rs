@@ -2,15 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use iceberg::spec::{
-    DataContentType, DataFile, Datum, ManifestEntry, PartitionSpec, PrimitiveLiteral,
-};
+use iceberg::spec::DataContentType;
 use watershed_schema::Column;
 
 use crate::LakeError;
-use crate::read::Pinned;
-use crate::schema::id;
-use crate::write::paths::folder;
+use crate::read::manifests::Entry;
+use crate::read::{FileFilter, Pinned};
 
 /// A file of a snapshot. Ranges are of its rows, both ends inclusive; `None` where the file does not say.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -56,35 +53,13 @@ impl Pinned {
     /// # Errors
     /// When manifests cannot be read.
     pub async fn contents(&self, partition_prefix: &str) -> Result<Vec<FileInfo>, LakeError> {
-        let mut files = Vec::new();
-        let Some(snapshot) = self
-            .snapshot_id
-            .and_then(|id| self.table.metadata().snapshot_by_id(id))
-        else {
-            return Ok(files);
+        let matching = |entry: &Entry| {
+            entry
+                .partition
+                .starts_with(partition_prefix)
+                .then(|| info(entry))
         };
-        for manifest in self
-            .table
-            .manifest_list_reader(snapshot)
-            .load()
-            .await?
-            .entries()
-        {
-            let spec = self
-                .table
-                .metadata()
-                .partition_spec_by_id(manifest.partition_spec_id);
-            let spec = spec.ok_or_else(|| {
-                LakeError::Foreign(format!("no partition spec {}", manifest.partition_spec_id))
-            })?;
-            let entries = manifest.load_manifest(self.table.file_io()).await?;
-            let alive = entries
-                .entries()
-                .iter()
-                .filter(|entry: &&std::sync::Arc<ManifestEntry>| entry.is_alive());
-            let told = alive.map(|entry| info(entry.data_file(), spec));
-            files.extend(told.filter(|file| file.partition.starts_with(partition_prefix)));
-        }
+        let mut files = self.select(&FileFilter::default(), matching).await?;
         files.sort_by(|a, b| (&a.partition, &a.path).cmp(&(&b.partition, &b.path)));
         Ok(files)
     }
@@ -112,49 +87,23 @@ pub fn partitions(files: &[FileInfo]) -> Vec<PartitionInfo> {
         .collect()
 }
 
-fn info(file: &DataFile, spec: &PartitionSpec) -> FileInfo {
-    let range = |column: Column| {
-        let (from, to) = (
-            file.lower_bounds().get(&id(column))?,
-            file.upper_bounds().get(&id(column))?,
-        );
-        number(from).zip(number(to))
-    };
-    let names = || {
-        let (from, to) = (
-            file.lower_bounds().get(&id(Column::Ns))?,
-            file.upper_bounds().get(&id(Column::Ns))?,
-        );
-        text(from).zip(text(to))
-    };
+pub(super) fn info(entry: &Entry) -> FileInfo {
+    let statistics = &entry.file.statistics;
     FileInfo {
-        path: file.file_path().to_owned(),
-        partition: folder(spec, file.partition()),
-        content: match file.content_type() {
+        path: entry.file.path.clone(),
+        partition: entry.partition.clone(),
+        content: match entry.content {
             DataContentType::Data => "data",
             DataContentType::PositionDeletes => "position-deletes",
             DataContentType::EqualityDeletes => "equality-deletes",
         },
-        rows: file.record_count(),
-        bytes: file.file_size_in_bytes(),
-        shards: range(Column::Shard),
-        seqs: range(Column::Sequence),
-        times_us: range(Column::Timestamp),
-        tenants: names(),
-    }
-}
-
-fn number(bound: &Datum) -> Option<i64> {
-    match bound.literal() {
-        PrimitiveLiteral::Int(number) => Some(i64::from(*number)),
-        PrimitiveLiteral::Long(number) => Some(*number),
-        _ => None,
-    }
-}
-
-fn text(bound: &Datum) -> Option<String> {
-    match bound.literal() {
-        PrimitiveLiteral::String(text) => Some(text.clone()),
-        _ => None,
+        rows: entry.file.rows,
+        bytes: entry.file.size,
+        shards: statistics.range(Column::Shard),
+        seqs: statistics.range(Column::Sequence),
+        times_us: statistics.range(Column::Timestamp),
+        tenants: statistics
+            .text_range(Column::Ns)
+            .map(|(lower, upper)| (lower.to_owned(), upper.to_owned())),
     }
 }

@@ -5,11 +5,10 @@ use std::sync::Arc;
 
 use object_store::{OBJECT_STORE_COALESCE_DEFAULT, coalesce_ranges};
 use parquet::bloom_filter::Sbbf;
-use parquet::file::metadata::{PageIndexPolicy, ParquetMetaData};
+use parquet::file::metadata::ParquetMetaData;
 use tokio::sync::SemaphorePermit;
 use watershed_schema::Column;
 
-use super::parquet::{Ranges, footer};
 use super::{FileToRead, Pinned};
 use crate::LakeError;
 use crate::read::bloom::{self, OfColumn, OfFile, Wanted};
@@ -47,7 +46,7 @@ impl Pinned {
         disk: &Arc<FilterCache>,
         wanted: &[Wanted],
     ) -> Result<bool, LakeError> {
-        let (from, footer) = self.opened(file).await?;
+        let (from, footer) = self.open_uncached(&file.path, file.size).await?;
         let _room = self.room(&footer).await;
         let ranges = bloom::ranges(&footer);
         let parts = coalesce_ranges(
@@ -95,7 +94,7 @@ impl Pinned {
         if let Some(filters) = kept.get(&key).await {
             return Ok(filters);
         }
-        let (from, footer) = self.opened(file).await?;
+        let (from, footer) = self.open_uncached(&file.path, file.size).await?;
         let mut filters = OfColumn::with_capacity(footer.num_row_groups());
         for group in footer.row_groups() {
             filters.push(match bloom::range_in(group.columns(), column) {
@@ -106,13 +105,6 @@ impl Pinned {
         let filters = Arc::new(filters);
         kept.insert(key, Arc::clone(&filters)).await;
         Ok(filters)
-    }
-
-    /// With its footer, which is not kept: a lookup passes over most files, and theirs would push those out that are read.
-    async fn opened(&self, file: &FileToRead) -> Result<(Ranges, ParquetMetaData), LakeError> {
-        let mut from = self.open(&file.path, file.size).await?;
-        let footer = footer(&mut from, file.size, PageIndexPolicy::Skip).await?;
-        Ok((from, footer))
     }
 }
 

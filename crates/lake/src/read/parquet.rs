@@ -9,11 +9,7 @@ use futures::future::BoxFuture;
 use iceberg::io::FileRead;
 use parquet::arrow::async_reader::MetadataFetch;
 use parquet::errors::ParquetError;
-use parquet::file::metadata::{
-    ColumnChunkMetaData, PageIndexPolicy, ParquetMetaData, ParquetMetaDataReader,
-};
-use parquet::file::statistics::Statistics;
-use watershed_schema::Column;
+use parquet::file::metadata::{PageIndexPolicy, ParquetMetaData, ParquetMetaDataReader};
 
 use super::Pinned;
 use crate::LakeError;
@@ -40,17 +36,19 @@ impl Pinned {
             .await?,
         );
         kept.insert(path.to_owned(), Arc::clone(&footer)).await;
-        self.files
-            .cache()
-            .owners
-            .insert(path.to_owned(), owner(&footer))
-            .await;
         Ok(footer)
     }
 
-    /// Whose all rows of a file are, if they are one tenant's and that is known without opening it.
-    pub(super) async fn owner(&self, path: &str) -> Option<Arc<str>> {
-        self.files.cache().owners.get(path).await.flatten()
+    /// Opens a file and reads its footer without the page index. The footer is not cached: it would evict
+    /// those of files that queries read.
+    pub(crate) async fn open_uncached(
+        &self,
+        path: &str,
+        size: u64,
+    ) -> Result<(Ranges, ParquetMetaData), LakeError> {
+        let mut file = self.open(path, size).await?;
+        let footer = footer(&mut file, size, PageIndexPolicy::Skip).await?;
+        Ok((file, footer))
     }
 
     pub(super) async fn open(&self, path: &str, size: u64) -> Result<Ranges, LakeError> {
@@ -61,32 +59,6 @@ impl Pinned {
             tail_from,
             reader,
         })
-    }
-}
-
-/// The tenant of all rows, by bounds that are whole: a writer may cut long ones off.
-fn owner(footer: &ParquetMetaData) -> Option<Arc<str>> {
-    let named = |chunk: &&ColumnChunkMetaData| chunk.column_path().string() == Column::Ns.name();
-    let mut owners = footer
-        .row_groups()
-        .iter()
-        .map(|group| sole_value(group.columns().iter().find(named)?));
-    let first = owners.next()??;
-    owners
-        .all(|other| other == Some(first))
-        .then(|| first.into())
-}
-
-fn sole_value(chunk: &ColumnChunkMetaData) -> Option<&str> {
-    let Statistics::ByteArray(of) = chunk.statistics()? else {
-        return None;
-    };
-    let is_whole = of.min_is_exact() && of.max_is_exact() && of.null_count_opt() == Some(0);
-    let (min, max) = (of.min_opt()?, of.max_opt()?);
-    if is_whole && min == max {
-        min.as_utf8().ok()
-    } else {
-        None
     }
 }
 
@@ -102,7 +74,7 @@ pub(super) async fn footer(
 }
 
 /// A file whose end is read already: there are the footer, the page index and, of files that are not long, the filters.
-pub(super) struct Ranges {
+pub(crate) struct Ranges {
     reader: Box<dyn FileRead>,
     tail: Bytes,
     tail_from: u64,

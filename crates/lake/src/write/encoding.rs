@@ -4,7 +4,36 @@
 use parquet::basic::{Compression, Encoding, ZstdLevel};
 use parquet::file::properties::{BloomFilterPosition, WriterProperties};
 use parquet::schema::types::ColumnPath;
+use serde::{Deserialize, Serialize};
 use watershed_schema::Column;
+
+/// The Parquet encodings of new files.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Encodings {
+    /// Delta and byte-stream-split encodings where they save space.
+    #[default]
+    Compact,
+    /// Only plain and dictionary encoding, which every Parquet reader supports.
+    Compatible,
+}
+
+/// The physical layout of new files.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Layout {
+    pub(crate) encodings: Encodings,
+    /// Rows per row group of a merged or rewritten file.
+    pub(crate) group_rows_max: usize,
+}
+
+impl Default for Layout {
+    fn default() -> Self {
+        Self {
+            encodings: Encodings::default(),
+            group_rows_max: usize::try_from(GROUP_ROWS_MAX).unwrap_or(usize::MAX),
+        }
+    }
+}
 
 /// For what is small already.
 const LEVEL: i32 = 3;
@@ -63,6 +92,7 @@ pub(crate) const GROUP_ROWS_MAX: u64 = 1 << 20;
 /// Filters begin as long as all different values would make them and are folded to what the values need when they are
 /// written; they lie together before the footer.
 pub(crate) fn settings(
+    encodings: Encodings,
     rows_max: u64,
     page_bytes: usize,
     is_filled: impl Fn(Column) -> bool,
@@ -78,6 +108,10 @@ pub(crate) fn settings(
             .set_column_bloom_filter_ndv(path, rows_max.clamp(1, GROUP_ROWS_MAX));
     }
     for (columns, encoding, level) in ENCODINGS {
+        let encoding = match encodings {
+            Encodings::Compact => encoding,
+            Encodings::Compatible => Encoding::PLAIN,
+        };
         for column in columns {
             let path = ColumnPath::from(column.name());
             settings = settings

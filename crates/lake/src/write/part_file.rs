@@ -16,7 +16,8 @@ use parquet::file::writer::SerializedFileWriter;
 use watershed_schema::Column;
 
 use crate::LakeError;
-use crate::write::encoding::{self, GROUP_ROWS_MAX};
+use crate::statistics::footer::remove_bounds;
+use crate::write::encoding::{self, Encodings, GROUP_ROWS_MAX};
 
 /// Longest file of the archiver; Iceberg's default.
 const TARGET_BYTES: usize = TableProperties::PROPERTY_WRITE_TARGET_FILE_SIZE_BYTES_DEFAULT;
@@ -42,11 +43,12 @@ impl PartFile {
     /// For at most so many rows, with something in these columns.
     pub(crate) fn open(
         table: &Schema,
+        encodings: Encodings,
         rows_max: usize,
         filled: &[Column],
     ) -> Result<Self, LakeError> {
         let schema = Arc::new(schema_to_arrow_schema(table)?);
-        let settings = encoding::settings(rows_max as u64, PAGE_BYTES, |column| {
+        let settings = encoding::settings(encodings, rows_max as u64, PAGE_BYTES, |column| {
             filled.contains(&column)
         });
         let (file, groups) = ArrowWriter::try_new(Vec::new(), Arc::clone(&schema), Some(settings))?
@@ -108,11 +110,18 @@ impl PartFile {
             arrays: Vec::new(),
         };
         for (place, mut writer) in self.writers.into_iter().enumerate() {
+            let field = self.schema.field(place);
             if !self.places.contains(&place) {
-                let field = self.schema.field(place);
                 write(&mut writer, field, &nothing.of(field.data_type()))?;
             }
-            writer.close()?.append_to_row_group(&mut group)?;
+            let mut chunk = writer.close()?;
+            if field.data_type() == &DataType::Float64
+                && let Some(column) = Column::from_name(field.name())
+                && self.nans.get(&i32::from(column.id())) != Some(&0)
+            {
+                remove_bounds(&mut chunk)?;
+            }
+            chunk.append_to_row_group(&mut group)?;
         }
         group.close()?;
         let footer = self.file.finish()?;

@@ -175,6 +175,10 @@ impl Work {
     }
 
     async fn expire(&self) -> Result<Option<UpkeepStep>, Failed> {
+        // A node of an earlier release may have written files since this one started.
+        if let Err(error) = self.lake.repair_statistics().await {
+            tracing::warn!(%error, "cannot repair column bounds, retrying with the next snapshot expiry");
+        }
         let Some(done) = self
             .lake
             .expire(&self.maintenance.snapshots, self.epoch)
@@ -244,6 +248,15 @@ impl Work {
 }
 
 fn log(job: &Job, step: &UpkeepStep, took: Duration) {
+    if matches!(job, Job::Orphans { dry_run: true }) {
+        tracing::info!(
+            job = job.word(),
+            files_found = step.files_removed,
+            bytes_found = step.bytes_removed,
+            "maintenance dry run, no file was deleted"
+        );
+        return;
+    }
     tracing::info!(
         job = job.word(),
         files_removed = step.files_removed,

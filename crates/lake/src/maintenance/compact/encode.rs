@@ -14,6 +14,7 @@ use super::order::Part;
 use super::reader::{Reader, copied};
 use super::source::{Batch, Chunks, Source};
 use crate::LakeError;
+use crate::statistics::footer::remove_bounds;
 use crate::write::part_file::{nans_of, write};
 
 /// Rows that are written at a time where all are the same.
@@ -98,8 +99,12 @@ impl Window<'_> {
             nans.iter_mut().for_each(|nans| *nans += nans_of(&slice));
             write(&mut writer, field, &slice)?;
         }
+        let mut chunk = writer.close()?;
+        if nans.is_some_and(|nans| nans > 0) {
+            remove_bounds(&mut chunk)?;
+        }
         Ok(Encoded {
-            chunk: writer.close()?,
+            chunk,
             nans,
             decoded_bytes_peak: values.decoded_bytes_peak(),
         })
@@ -120,7 +125,7 @@ impl Window<'_> {
                 .inputs
                 .iter()
                 .all(|(source, _)| source.only_value(*id) == value);
-        if !is_same || is_fraction(field) {
+        if !is_same {
             return Ok(None);
         }
         let first = Batch {

@@ -24,12 +24,12 @@ enum State {
 }
 
 impl EventTable {
-    /// Makes the snapshot the newest.
+    /// Makes the snapshot the current one. Without an epoch the commit is not fenced.
     pub(crate) async fn publish(
         &self,
         updates: &dyn Updates,
         next: &Next,
-        epoch: Epoch,
+        epoch: Option<Epoch>,
         written: &Written,
     ) -> Result<(), LakeError> {
         let attempt = || self.try_publish(updates, next, epoch, written);
@@ -47,14 +47,14 @@ impl EventTable {
         &self,
         updates: &dyn Updates,
         next: &Next,
-        epoch: Epoch,
+        epoch: Option<Epoch>,
         written: &Written,
     ) -> Result<(), LakeError> {
         let table = self.load().await?;
         match state(&table, next, written).await? {
             State::Applied => return Ok(()),
             State::Overtaken => return Err(LakeError::Overtaken),
-            State::Pending => fence(&table, epoch)?,
+            State::Pending => epoch.map_or(Ok(()), |epoch| fence(&table, epoch))?,
         }
         fail::fail_point!("lake::before_replace");
         let (requirements, changes) = next.commit();

@@ -19,6 +19,8 @@ use super::live;
 use super::manifests::Manifests;
 use super::summary::Changes;
 use crate::LakeError;
+use crate::read::manifests::spec_of;
+use crate::table::unchanged;
 
 /// Files that take the place of others.
 pub(crate) struct Replacement<'a> {
@@ -35,6 +37,48 @@ pub(crate) struct Next {
 }
 
 impl Next {
+    /// Writes the manifest list of a child of the table's current snapshot.
+    pub(crate) async fn write(
+        table: &Table,
+        id: i64,
+        manifests: Vec<ManifestFile>,
+        operation: Operation,
+        changes: &Changes<'_>,
+        written: &Written,
+    ) -> Result<Self, LakeError> {
+        let metadata = table.metadata();
+        let (parent, sequence_number) = (
+            metadata.current_snapshot_id(),
+            metadata.next_sequence_number(),
+        );
+        let list = written.metadata("list")?;
+        let location = list.location().to_owned();
+        let mut writer = ManifestListWriter::v2(list.writer().await?, id, parent, sequence_number);
+        writer.add_manifests(manifests.into_iter())?;
+        writer.close().await?;
+        let snapshot = Snapshot::builder()
+            .with_manifest_list(location)
+            .with_snapshot_id(id)
+            .with_parent_snapshot_id(parent)
+            .with_sequence_number(sequence_number)
+            .with_summary(Summary {
+                operation,
+                additional_properties: changes.summary(),
+            })
+            .with_schema_id(metadata.current_schema_id())
+            // A clock that goes back must not make the history do so.
+            .with_timestamp_ms(
+                chrono::Utc::now()
+                    .timestamp_millis()
+                    .max(metadata.last_updated_ms()),
+            )
+            .build();
+        Ok(Self {
+            snapshot,
+            requirements: unchanged(table),
+        })
+    }
+
     /// What the catalog is asked: the updates, and what must be the case.
     pub(crate) fn commit(&self) -> (Vec<TableRequirement>, Vec<TableUpdate>) {
         let retention = SnapshotRetention::branch(None, None, None);
@@ -69,12 +113,7 @@ impl<'a> Replacement<'a> {
 
     /// Writes manifests and their list; `operation` says what readers are to think of it.
     pub(crate) async fn snapshot(mut self, operation: Operation) -> Result<Next, LakeError> {
-        let metadata = self.table.metadata();
-        let (parent, sequence_number, id) = (
-            metadata.current_snapshot_id(),
-            metadata.next_sequence_number(),
-            self.new_id(),
-        );
+        let id = new_snapshot_id(self.table);
         let mut changes = Changes::new(self.table);
         let manifests = self.manifests(id, &mut changes).await?;
         if let Some(missing) = self.replaced.first() {
@@ -82,32 +121,7 @@ impl<'a> Replacement<'a> {
                 "the snapshot that was read does not list {missing}"
             )));
         }
-        let list = self.written.metadata("list")?;
-        let location = list.location().to_owned();
-        let mut writer = ManifestListWriter::v2(list.writer().await?, id, parent, sequence_number);
-        writer.add_manifests(manifests.into_iter())?;
-        writer.close().await?;
-        let snapshot = Snapshot::builder()
-            .with_manifest_list(location)
-            .with_snapshot_id(id)
-            .with_parent_snapshot_id(parent)
-            .with_sequence_number(sequence_number)
-            .with_summary(Summary {
-                operation,
-                additional_properties: changes.summary(),
-            })
-            .with_schema_id(metadata.current_schema_id())
-            // A clock that goes back must not make the history do so.
-            .with_timestamp_ms(
-                chrono::Utc::now()
-                    .timestamp_millis()
-                    .max(metadata.last_updated_ms()),
-            )
-            .build();
-        Ok(Next {
-            snapshot,
-            requirements: self.requirements(),
-        })
+        Next::write(self.table, id, manifests, operation, &changes, self.written).await
     }
 
     /// The new snapshot's manifests; removes from `replaced` what they tell of.
@@ -127,17 +141,7 @@ impl<'a> Replacement<'a> {
                 kept.push(manifest);
                 continue;
             }
-            let spec = self
-                .table
-                .metadata()
-                .partition_spec_by_id(manifest.partition_spec_id);
-            let unknown = || {
-                LakeError::NotCompactable(format!(
-                    "no partition spec is known of {}",
-                    manifest.manifest_path
-                ))
-            };
-            let spec = spec.ok_or_else(unknown)?;
+            let spec = spec_of(self.table, &manifest)?;
             for entry in alive {
                 if self.replaced.remove(entry.file_path()) {
                     changes.removed(entry.data_file(), spec);
@@ -155,29 +159,14 @@ impl<'a> Replacement<'a> {
         manifests.append(&mut kept);
         Ok(manifests)
     }
+}
 
-    /// The table is the one that was read, and nobody has committed to it.
-    fn requirements(&self) -> Vec<TableRequirement> {
-        let metadata = self.table.metadata();
-        let snapshot_id = metadata.current_snapshot_id();
-        vec![
-            TableRequirement::UuidMatch {
-                uuid: metadata.uuid(),
-            },
-            TableRequirement::RefSnapshotIdMatch {
-                r#ref: MAIN_BRANCH.to_owned(),
-                snapshot_id,
-            },
-        ]
-    }
-
-    fn new_id(&self) -> i64 {
-        loop {
-            let (high, low) = Uuid::new_v4().as_u64_pair();
-            let id = ((high ^ low) >> 1).cast_signed();
-            if self.table.metadata().snapshot_by_id(id).is_none() {
-                return id;
-            }
+pub(crate) fn new_snapshot_id(table: &Table) -> i64 {
+    loop {
+        let (high, low) = Uuid::new_v4().as_u64_pair();
+        let id = ((high ^ low) >> 1).cast_signed();
+        if table.metadata().snapshot_by_id(id).is_none() {
+            return id;
         }
     }
 }

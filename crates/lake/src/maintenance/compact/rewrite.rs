@@ -30,8 +30,8 @@ use super::live::LiveFile;
 use super::order::{Order, Part};
 use super::source::{Chunks, Source};
 use crate::read::filter_cache::Key;
-use crate::write::data_file::Made;
-use crate::write::encoding::{self, GROUP_ROWS_MAX};
+use crate::write::data_file::ParquetFile;
+use crate::write::encoding;
 use crate::write::turns::Turn;
 use crate::{CompactionLimits, LakeError, schema};
 
@@ -99,7 +99,8 @@ impl<'a> Rewrite<'a> {
     pub(crate) async fn write(
         &self,
         order: &Order,
-        (spec, partition): (&PartitionSpecRef, Struct),
+        spec: &PartitionSpecRef,
+        partition: Struct,
     ) -> Result<Option<Rewritten>, LakeError> {
         let rows = order.rows();
         if rows == 0 {
@@ -112,19 +113,24 @@ impl<'a> Rewrite<'a> {
             .generate_location(Some(&key), &self.written.names().generate_file_name());
         let mut out = Out::new(self.table.file_io().new_output(&path)?.writer().await?);
         let columns = Arc::new(schema_to_arrow_schema(schema)?);
+        let layout = self.written.files().layout();
         let writer = ArrowWriter::try_new(
             out.buffer.clone(),
             columns,
             Some(encoding::settings(
-                rows as u64,
+                layout.encodings,
+                rows.min(layout.group_rows_max) as u64,
                 DEFAULT_PAGE_SIZE,
                 |column| self.holds(column),
             )),
         )?;
         let (mut file, groups) = writer.into_serialized_writer()?;
-        let group_rows = usize::try_from(GROUP_ROWS_MAX).unwrap_or(usize::MAX);
-        for (number, part) in order.cut(self.sources.len(), group_rows).iter().enumerate() {
-            self.write_group((number, part), (&mut file, &groups), &mut out)
+        for (number, part) in order
+            .cut(self.sources.len(), layout.group_rows_max)
+            .iter()
+            .enumerate()
+        {
+            self.write_group(number, part, &mut file, &groups, &mut out)
                 .await?;
         }
         let footer = file.close()?;
@@ -138,17 +144,18 @@ impl<'a> Rewrite<'a> {
                     path: path.clone(),
                     size: bytes,
                 },
-                (&tail.0, tail.1),
+                &tail.0,
+                tail.1,
                 &footer,
             )
             .await;
-        let file = Made {
+        let file = ParquetFile {
             path,
             bytes,
             footer,
             nans,
         }
-        .listed(schema, (spec, partition))?;
+        .into_data_file(schema, spec, partition)?;
         Ok(Some(Rewritten {
             file,
             decoded_bytes_peak,
@@ -157,11 +164,10 @@ impl<'a> Rewrite<'a> {
 
     async fn write_group(
         &self,
-        (number, part): (usize, &Part<'_>),
-        (file, groups): (
-            &mut SerializedFileWriter<Buffer>,
-            &ArrowRowGroupWriterFactory,
-        ),
+        number: usize,
+        part: &Part<'_>,
+        file: &mut SerializedFileWriter<Buffer>,
+        groups: &ArrowRowGroupWriterFactory,
         out: &mut Out,
     ) -> Result<(), LakeError> {
         let mut writers = groups.create_column_writers(number)?.into_iter();

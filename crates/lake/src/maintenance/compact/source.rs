@@ -24,6 +24,7 @@ use parquet::file::reader::{ChunkReader, Length};
 
 use super::live::LiveFile;
 use crate::LakeError;
+use crate::statistics::footer::{is_all_null, only_value};
 
 /// Read from a file's end at first: what our footers take, for a row group or two.
 const TAIL_BYTES: usize = 64 * 1024;
@@ -64,7 +65,7 @@ impl Source {
             numbered.map(|(leaf, column)| (column.self_type().get_basic_info().id(), leaf));
         let groups = footer.metadata().row_groups();
         let leaves = numbered
-            .filter(|(_, leaf)| !groups.iter().all(|group| is_empty(group.column(*leaf))))
+            .filter(|(_, leaf)| !groups.iter().all(|group| is_all_null(group.column(*leaf))))
             .collect();
         Ok(Self {
             bytes: file.bytes,
@@ -211,22 +212,6 @@ fn decoded(column: &ColumnChunkMetaData) -> i64 {
     column
         .unencoded_byte_array_data_bytes()
         .unwrap_or_else(|| column.uncompressed_size())
-}
-
-fn is_empty(column: &ColumnChunkMetaData) -> bool {
-    let nulls = column
-        .statistics()
-        .and_then(|statistics| statistics.null_count_opt());
-    nulls.is_some_and(|nulls| i64::try_from(nulls).is_ok_and(|nulls| nulls == column.num_values()))
-}
-
-fn only_value(column: &ColumnChunkMetaData) -> Option<&[u8]> {
-    let statistics = column.statistics()?;
-    let is_exact = statistics.min_is_exact()
-        && statistics.max_is_exact()
-        && statistics.null_count_opt() == Some(0);
-    let (least, most) = (statistics.min_bytes_opt()?, statistics.max_bytes_opt()?);
-    (is_exact && least == most).then_some(least)
 }
 
 pub(crate) fn as_views(schema: &SchemaRef) -> SchemaRef {

@@ -5,10 +5,9 @@ use std::collections::BTreeMap;
 use arrow::array::{Array as _, AsArray as _, BooleanArray, RecordBatch, StringArray};
 use arrow::datatypes::TimestampMicrosecondType;
 use arrow::error::ArrowError;
-use iceberg::spec::{DataFile, Datum, PrimitiveLiteral};
 use watershed_schema::Column;
 
-use crate::schema;
+use crate::FileStatistics;
 
 /// Rows that go.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,79 +37,17 @@ pub(super) enum Verdict {
     Some,
 }
 
-/// Least and greatest text of a column, and whether some rows have none.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Texts {
-    least: String,
-    greatest: String,
-    some_are_null: bool,
-}
-
-/// What a manifest says of a file; none: it does not.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Bounds {
-    ns: Option<Texts>,
-    actors: [Option<Texts>; 2],
-    newest_us: Option<i64>,
-}
-
 /// Columns that say who a row is of.
 const ACTORS: [Column; 2] = [Column::ActorId, Column::AnonymousId];
 
-impl Bounds {
-    pub(super) fn of(file: &DataFile) -> Self {
-        let newest_us = match file
-            .upper_bounds()
-            .get(&schema::id(Column::Timestamp))
-            .map(Datum::literal)
-        {
-            Some(PrimitiveLiteral::Long(newest)) => Some(*newest),
-            _ => None,
-        };
-        Self {
-            ns: Texts::of(file, Column::Ns),
-            actors: ACTORS.map(|column| Texts::of(file, column)),
-            newest_us,
-        }
-    }
-}
-
-impl Texts {
-    fn of(file: &DataFile, column: Column) -> Option<Self> {
-        let id = schema::id(column);
-        let text = |bound: &Datum| match bound.literal() {
-            PrimitiveLiteral::String(text) => Some(text.clone()),
-            _ => None,
-        };
-        let (least, greatest) = file
-            .lower_bounds()
-            .get(&id)
-            .and_then(text)
-            .zip(file.upper_bounds().get(&id).and_then(text))?;
-        Some(Self {
-            least,
-            greatest,
-            some_are_null: file.null_value_counts().get(&id) != Some(&0),
-        })
-    }
-
-    fn may_hold(&self, text: &str) -> bool {
-        self.least.as_str() <= text && text <= self.greatest.as_str()
-    }
-
-    fn is_only(&self, text: &str) -> bool {
-        self.least == text && self.greatest == text && !self.some_are_null
-    }
-}
-
 impl DeleteFilter {
-    pub(super) fn verdict(&self, bounds: &Bounds) -> Verdict {
+    pub(super) fn verdict(&self, file: &FileStatistics) -> Verdict {
         match self {
-            Self::Tenant { ns, actor } => of_tenant(bounds, ns, actor.as_deref()),
+            Self::Tenant { ns, actor } => of_tenant(file, ns, actor.as_deref()),
             Self::Older {
                 than_us,
                 of_tenants,
-            } => older(bounds, *than_us, of_tenants),
+            } => older(file, *than_us, of_tenants),
         }
     }
 
@@ -190,16 +127,16 @@ fn unfit(column: Column) -> ArrowError {
     ))
 }
 
-fn of_tenant(bounds: &Bounds, ns: &str, actor: Option<&str>) -> Verdict {
-    let may_be =
-        |texts: &Option<Texts>, text: &str| texts.as_ref().is_none_or(|texts| texts.may_hold(text));
-    let is_only =
-        |texts: &Option<Texts>, text: &str| texts.as_ref().is_some_and(|texts| texts.is_only(text));
-    let may_be_actor = |actor: &str| bounds.actors.iter().any(|texts| may_be(texts, actor));
-    let is_only_actor = |actor: &str| bounds.actors.iter().any(|texts| is_only(texts, actor));
-    if !may_be(&bounds.ns, ns) || !actor.is_none_or(may_be_actor) {
+fn of_tenant(file: &FileStatistics, ns: &str, actor: Option<&str>) -> Verdict {
+    let may_be_actor = |actor| ACTORS.iter().any(|column| file.may_contain(*column, actor));
+    let is_only_actor = |actor| {
+        ACTORS
+            .iter()
+            .any(|column| file.only_value(*column) == Some(actor))
+    };
+    if !file.may_contain(Column::Ns, ns) || !actor.is_none_or(may_be_actor) {
         Verdict::None
-    } else if is_only(&bounds.ns, ns) && actor.is_none_or(is_only_actor) {
+    } else if file.only_value(Column::Ns) == Some(ns) && actor.is_none_or(is_only_actor) {
         Verdict::All
     } else {
         Verdict::Some
@@ -207,20 +144,16 @@ fn of_tenant(bounds: &Bounds, ns: &str, actor: Option<&str>) -> Verdict {
 }
 
 fn older(
-    bounds: &Bounds,
+    file: &FileStatistics,
     than_us: Option<i64>,
     of_tenants: &BTreeMap<String, Option<i64>>,
 ) -> Verdict {
-    let Some(newest_us) = bounds.newest_us else {
-        return Verdict::None;
+    let Some((_, newest_us)) = file.range(Column::Timestamp) else {
+        return Verdict::Some;
     };
     let goes = |end: Option<i64>| end.is_some_and(|end| newest_us < end);
-    let Some(ns) = &bounds.ns else {
-        let any = of_tenants.values().copied().chain([than_us]).any(goes);
-        return if any { Verdict::Some } else { Verdict::None };
-    };
-    if ns.is_only(&ns.least) {
-        return if goes(of_tenants.get(&ns.least).copied().unwrap_or(than_us)) {
+    if let Some(ns) = file.only_value(Column::Ns) {
+        return if goes(of_tenants.get(ns).copied().unwrap_or(than_us)) {
             Verdict::All
         } else {
             Verdict::None
@@ -228,7 +161,7 @@ fn older(
     }
     let named = of_tenants
         .iter()
-        .filter(|(name, _)| ns.may_hold(name))
+        .filter(|(name, _)| file.may_contain(Column::Ns, name))
         .map(|(_, end)| goes(*end));
     let verdicts: Vec<bool> = named.chain([goes(than_us)]).collect();
     match (verdicts.contains(&true), verdicts.contains(&false)) {
@@ -240,7 +173,18 @@ fn older(
 
 #[cfg(test)]
 mod tests {
+    use std::collections::HashMap;
+
+    use iceberg::spec::{DataContentType, DataFileBuilder, DataFileFormat, Datum};
+
     use super::*;
+    use crate::schema::id;
+
+    struct Texts {
+        least: String,
+        greatest: String,
+        some_are_null: bool,
+    }
 
     fn texts(least: &str, greatest: &str, some_are_null: bool) -> Option<Texts> {
         Some(Texts {
@@ -250,12 +194,28 @@ mod tests {
         })
     }
 
-    fn bounds(ns: Option<Texts>, actor: Option<Texts>, newest_us: i64) -> Bounds {
-        Bounds {
-            ns,
-            actors: [actor.clone(), actor],
-            newest_us: Some(newest_us),
+    fn bounds(ns: Option<Texts>, actor: Option<Texts>, newest_us: i64) -> FileStatistics {
+        let time = |us| HashMap::from([(id(Column::Timestamp), Datum::timestamptz_micros(us))]);
+        let (mut lower, mut upper, mut nulls) = (time(0), time(newest_us), HashMap::new());
+        for (column, texts) in [(Column::Ns, &ns), (ACTORS[0], &actor), (ACTORS[1], &actor)] {
+            if let Some(texts) = texts {
+                lower.insert(id(column), Datum::string(&texts.least));
+                upper.insert(id(column), Datum::string(&texts.greatest));
+                nulls.insert(id(column), u64::from(texts.some_are_null));
+            }
         }
+        let file = DataFileBuilder::default()
+            .content(DataContentType::Data)
+            .file_path(String::new())
+            .file_format(DataFileFormat::Parquet)
+            .record_count(10)
+            .file_size_in_bytes(1)
+            .lower_bounds(lower)
+            .upper_bounds(upper)
+            .null_value_counts(nulls)
+            .sort_order_id(0)
+            .build();
+        FileStatistics::of(&file.expect("complete"))
     }
 
     #[test]

@@ -19,7 +19,8 @@ use crate::{CompactionLimits, LakeError};
 /// Which rows go: only the columns that say so are read.
 pub(super) async fn gone(
     table: &Table,
-    (path, size): (&str, u64),
+    path: &str,
+    size: u64,
     delete_filter: &DeleteFilter,
 ) -> Result<BooleanBuffer, LakeError> {
     let reader = table.file_io().new_input(path)?.reader().await?;
@@ -50,10 +51,9 @@ pub(super) async fn without(
     limits: &CompactionLimits,
     written: &Written,
 ) -> Result<Option<Rewritten>, LakeError> {
-    let order =
-        Order::without(&gone(table, (&hit.file.path, hit.file.bytes), delete_filter).await?);
+    let order = Order::without(&gone(table, &hit.file.path, hit.file.bytes, delete_filter).await?);
     let rewrite = Rewrite::open(table, std::slice::from_ref(&hit.file), limits, written).await?;
     rewrite
-        .write(&order, (&hit.spec, hit.file.partition.clone()))
+        .write(&order, &hit.spec, hit.file.partition.clone())
         .await
 }

@@ -1,0 +1,178 @@
+//! Scan planning: the files of a snapshot that may match a filter.
+//!
+//! Manifests never change, so each is decoded once and cached in a compact form. iceberg-rust's
+//! planner is not used: it decodes them for every query and trusts every bound.
+
+use std::sync::Arc;
+
+use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
+use iceberg::spec::{
+    DataContentType, DataFile, DataFileFormat, ManifestFile, PartitionSpec, PartitionSpecRef,
+};
+use iceberg::table::Table;
+use watershed_schema::Column;
+
+use super::{FileFilter, FileToRead, Pinned};
+use crate::statistics::needs_repair;
+use crate::write::paths::folder;
+use crate::{FileStatistics, LakeError, Partitioning};
+
+const CONCURRENT_READS: usize = 8;
+
+/// A live manifest entry.
+#[derive(Debug)]
+pub(crate) struct Entry {
+    pub(crate) file: FileToRead,
+    pub(crate) partition: String,
+    pub(crate) content: DataContentType,
+    pub(crate) needs_repair: bool,
+}
+
+impl Entry {
+    fn of(file: &DataFile, spec: &PartitionSpec) -> Self {
+        let statistics = Arc::new(FileStatistics::of(file));
+        Self {
+            file: FileToRead {
+                path: file.file_path().to_owned(),
+                size: file.file_size_in_bytes(),
+                rows: file.record_count(),
+                owner: statistics.only_value(Column::Ns).map(Arc::from),
+                statistics,
+            },
+            partition: folder(spec, file.partition()),
+            content: file.content_type(),
+            needs_repair: is_repairable(file),
+        }
+    }
+
+    pub(crate) fn memory_bytes(&self) -> usize {
+        let texts = self.file.path.len() + self.partition.len();
+        size_of::<Self>() + texts + self.file.statistics.memory_bytes()
+    }
+}
+
+/// Whether the entry has unreliable bounds that the file's footer can replace.
+pub(crate) fn is_repairable(file: &DataFile) -> bool {
+    file.content_type() == DataContentType::Data
+        && file.file_format() == DataFileFormat::Parquet
+        && needs_repair(file)
+}
+
+/// The partition spec of a manifest's entries.
+pub(crate) fn spec_of<'a>(
+    table: &'a Table,
+    manifest: &ManifestFile,
+) -> Result<&'a PartitionSpecRef, LakeError> {
+    let id = manifest.partition_spec_id;
+    let spec = table.metadata().partition_spec_by_id(id);
+    spec.ok_or_else(|| LakeError::Foreign(format!("it has no partition spec {id}")))
+}
+
+impl Pinned {
+    /// Applies `select` to the entries that may match the filter.
+    pub(crate) async fn select<T: Send>(
+        &self,
+        filter: &FileFilter,
+        select: impl Fn(&Entry) -> Option<T> + Send + Sync,
+    ) -> Result<Vec<T>, LakeError> {
+        let manifests = self.manifests().await?;
+        let mut reads = Vec::new();
+        for manifest in manifests.iter() {
+            if filter.may_match_manifest(manifest, spec_of(&self.table, manifest)?) {
+                reads.push(self.entries(manifest).boxed());
+            }
+        }
+        let (mut reads, mut selected) =
+            (stream::iter(reads).buffered(CONCURRENT_READS), Vec::new());
+        while let Some(entries) = reads.try_next().await? {
+            let matching = entries
+                .iter()
+                .filter(|entry| filter.may_match(&entry.file.statistics));
+            selected.extend(matching.filter_map(&select));
+        }
+        Ok(selected)
+    }
+
+    /// The snapshot's manifests that have live entries.
+    pub(crate) async fn manifests(&self) -> Result<Arc<[ManifestFile]>, LakeError> {
+        let Some(id) = self.snapshot_id else {
+            return Ok(Arc::default());
+        };
+        let snapshot = self.table.metadata().snapshot_by_id(id);
+        let snapshot =
+            snapshot.ok_or_else(|| LakeError::Foreign(format!("it has no snapshot {id}")))?;
+        let (cache, path) = (&self.files.cache().manifest_lists, snapshot.manifest_list());
+        if let Some(manifests) = cache.get(path).await {
+            return Ok(manifests);
+        }
+        let list = self.table.manifest_list_reader(snapshot).load().await?;
+        let manifests: Arc<[_]> = (list.consume_entries().into_iter())
+            .filter(|manifest| manifest.has_added_files() || manifest.has_existing_files())
+            .collect();
+        cache.insert(path.to_owned(), Arc::clone(&manifests)).await;
+        Ok(manifests)
+    }
+
+    pub(crate) async fn entries(&self, manifest: &ManifestFile) -> Result<Arc<[Entry]>, LakeError> {
+        let (cache, path) = (&self.files.cache().manifests, &manifest.manifest_path);
+        if let Some(entries) = cache.get(path).await {
+            return Ok(entries);
+        }
+        let spec = spec_of(&self.table, manifest)?;
+        let decoded = manifest.load_manifest(self.table.file_io()).await?;
+        let entries: Arc<[_]> = (decoded.entries().iter())
+            .filter(|entry| entry.is_alive())
+            .map(|entry| Entry::of(entry.data_file(), spec))
+            .collect();
+        cache.insert(path.clone(), Arc::clone(&entries)).await;
+        Ok(entries)
+    }
+}
+
+impl FileFilter {
+    fn may_match(&self, file: &FileStatistics) -> bool {
+        let any_of =
+            |column, values: &[String]| values.iter().any(|value| file.may_contain(column, value));
+        let is_in_range = file.range(Column::Timestamp).is_none_or(|(first, last)| {
+            self.from_us.is_none_or(|from| from <= last) && self.to_us.is_none_or(|to| first < to)
+        });
+        is_in_range
+            && (self.event_types.is_empty() || any_of(Column::EventType, &self.event_types))
+            && self
+                .tenant
+                .iter()
+                .all(|ns| file.may_contain(Column::Ns, ns))
+            && self
+                .ids
+                .iter()
+                .all(|(column, values)| any_of(*column, values))
+    }
+
+    /// Compares the filter with the partition summaries of the manifest list.
+    fn may_match_manifest(&self, manifest: &ManifestFile, spec: &PartitionSpec) -> bool {
+        let (Some(by), Some([time, kind])) =
+            (Partitioning::of_spec(spec), manifest.partitions.as_deref())
+        else {
+            return true;
+        };
+        let [first, last] = [&time.lower_bound, &time.upper_bound].map(|bound| {
+            Some(i32::from_le_bytes(
+                bound.as_ref()?.as_slice().try_into().ok()?,
+            ))
+        });
+        let from = self.from_us.and_then(|us| by.value(us));
+        let to = self.to_us.and_then(|us| by.value(us.saturating_sub(1)));
+        let may_contain = |name: &String| {
+            kind.lower_bound
+                .iter()
+                .all(|lower| lower.as_slice() <= name.as_bytes())
+                && kind
+                    .upper_bound
+                    .iter()
+                    .all(|upper| name.as_bytes() <= upper.as_slice())
+        };
+        from.zip(last).is_none_or(|(from, last)| from <= last)
+            && to.zip(first).is_none_or(|(to, first)| first <= to)
+            && (self.event_types.is_empty() || self.event_types.iter().any(may_contain))
+    }
+}
