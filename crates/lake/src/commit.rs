@@ -10,7 +10,7 @@ pub(crate) mod pinned_catalog;
 pub(crate) mod replay;
 pub(crate) mod staged;
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use backon::Retryable;
@@ -21,6 +21,7 @@ use watershed_schema::{Epoch, Seq, ShardId};
 
 use crate::commit::pinned_catalog::PinnedCatalog;
 use crate::maintenance::compact::{Joined, joined};
+use crate::maintenance::expire::gone;
 use crate::table::{COMMIT_ID, EPOCH, EventTable, WATERMARK, fence, watermark_of};
 use crate::{Lake, LakeError, Staged, StagedFile, Watermark, storage::backoff};
 
@@ -95,6 +96,7 @@ impl Lake {
     }
 
     async fn attempt(&self, request: &CommitRequest) -> Result<Committed, LakeError> {
+        self.prepare().await?;
         let mut shared = self.shared.load().await?;
         if let Some(done) = applied(&shared, request.commit_id) {
             return Ok(done);
@@ -145,19 +147,12 @@ impl EventTable {
         let catalog = PinnedCatalog {
             inner: Arc::clone(&self.catalog),
             table,
+            guard: None,
         };
         let done = transaction.commit(&catalog).await?;
-        remove(&done, replaced).await;
+        // Only the table that was loaded has the vended credentials.
+        gone::delete(catalog.table.file_io(), replaced).await;
         Ok(done)
-    }
-}
-
-/// What stays is an orphan.
-async fn remove(table: &Table, paths: BTreeSet<String>) {
-    for path in paths {
-        if let Err(error) = table.file_io().delete(&path).await {
-            tracing::warn!(path, %error, "a file that was joined into another stays, as an orphan");
-        }
     }
 }
 

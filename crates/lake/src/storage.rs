@@ -7,11 +7,14 @@
 
 pub(crate) mod backoff;
 mod credentials_file;
+mod multipart;
 mod places;
 mod reading;
 pub mod rest;
+mod retry_after;
 mod s3;
 pub(crate) mod secret;
+mod vended;
 mod writing;
 
 use std::path::Path;
@@ -37,6 +40,7 @@ use crate::read::filter_cache::FilterCache;
 use crate::write::encoding::{Encodings, Layout};
 use crate::write::turns::Turns;
 use places::Places;
+use vended::TableStores;
 
 /// Files of this machine; locations are `file:///…` or absolute paths.
 #[must_use]
@@ -145,7 +149,7 @@ impl Files {
     /// # Errors
     /// When the location is of an unknown kind, or the settings of its bucket cannot be used.
     pub fn find(&self, io: &FileIO, location: &str) -> Result<Place> {
-        self.places.vended(io.config().props()).find(location)
+        TableStores::new(&self.places, io.config().props())?.find(location)
     }
 }
 
@@ -163,7 +167,7 @@ struct Factory {
 impl StorageFactory for Factory {
     fn build(&self, config: &StorageConfig) -> Result<Arc<dyn Storage>> {
         Ok(Arc::new(ObjectStorage {
-            places: self.places.vended(config.props()),
+            places: TableStores::new(&self.places, config.props())?,
             cache: self.cache.clone(),
         }))
     }
@@ -173,7 +177,7 @@ impl StorageFactory for Factory {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 struct ObjectStorage {
     #[serde(skip)]
-    places: Places,
+    places: TableStores,
     #[serde(skip)]
     cache: Cache,
 }

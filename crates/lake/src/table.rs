@@ -4,6 +4,7 @@ pub(crate) mod evolve;
 pub(crate) mod lake;
 pub(crate) mod own;
 pub(crate) mod partitioning;
+mod prepare;
 pub(crate) mod repartition;
 pub mod schema;
 
@@ -20,7 +21,7 @@ use watershed_schema::{Epoch, Seq, ShardId, TenantId};
 use crate::commit::pinned_catalog::PinnedCatalog;
 use crate::storage::Files;
 use crate::table::partitioning::Partitioning;
-use crate::{LakeError, Updates, storage::backoff};
+use crate::{Encodings, LakeError, Updates, storage::backoff};
 
 /// For each shard the first sequence number that is not in the lake.
 pub type Watermark = BTreeMap<ShardId, Seq>;
@@ -32,14 +33,6 @@ pub(crate) const COMMIT_ID: &str = "watershed.commit_id";
 const TENANT: &str = "watershed.tenant";
 /// When an own table was made, milliseconds since 1970: before, nothing can have been in it.
 const MADE: &str = "watershed.made_ms";
-/// What a table says to all who work with it.
-pub(crate) const SAYS: [(&str, &str); 3] = [
-    ("commit.retry.num-retries", "0"),
-    // A metadata file that no catalog needs any longer goes with the commit that makes it so.
-    ("write.metadata.delete-after-commit.enabled", "true"),
-    // Spark's reader of whole vectors stops at byte stream split and at lengths in differences (Iceberg 1.10); its other one does not.
-    ("read.parquet.vectorization.enabled", "false"),
-];
 
 /// A table of events in the catalog.
 #[derive(Clone, Debug)]
@@ -87,13 +80,24 @@ impl EventTable {
         )
     }
 
+    /// Properties that the table gets unless it has a value of its own.
+    fn default_properties(&self) -> Vec<(&'static str, &'static str)> {
+        // Without this, every commit would leave a metadata file behind.
+        let mut properties = vec![("write.metadata.delete-after-commit.enabled", "true")];
+        if self.files.layout().encodings == Encodings::Compact {
+            // Spark's vectorized reader (Iceberg 1.10) fails on these encodings; its row reader works.
+            properties.push(("read.parquet.vectorization.enabled", "false"));
+        }
+        properties
+    }
+
     fn creation(&self, by: Partitioning) -> iceberg::Result<TableCreation> {
         let now = chrono::Utc::now().timestamp_millis().to_string();
         let own = self
             .tenant
             .iter()
             .flat_map(|tenant| [(TENANT, tenant.as_str()), (MADE, now.as_str())]);
-        let properties = SAYS.into_iter().chain(own);
+        let properties = self.default_properties().into_iter().chain(own);
         Ok(TableCreation::builder()
             .name(self.name().to_owned())
             .schema(schema::events()?)
@@ -148,11 +152,21 @@ impl EventTable {
         let update = properties.iter().fold(update, |update, (key, value)| {
             update.set((*key).to_owned(), (*value).to_owned())
         });
-        let transaction = update.apply(transaction)?;
+        self.commit_metadata(table, update.apply(transaction)?)
+            .await
+    }
+
+    /// Commits a transaction that adds no snapshot, unless the table has changed since it was loaded.
+    async fn commit_metadata(
+        &self,
+        table: Table,
+        transaction: Transaction,
+    ) -> Result<(), LakeError> {
         transaction
             .commit(&PinnedCatalog {
                 inner: Arc::clone(&self.catalog),
                 table,
+                guard: self.updates.clone(),
             })
             .await?;
         Ok(())

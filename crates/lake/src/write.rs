@@ -85,6 +85,7 @@ impl Lake {
         epoch: Epoch,
         apart: Option<Uuid>,
     ) -> Result<Staged, LakeError> {
+        self.prepare().await?;
         let name = FileName {
             shard: rows.shard,
             from_seq: rows.from_seq,

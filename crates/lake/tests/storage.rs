@@ -57,7 +57,7 @@ fn expect_whole(seen: &Value) {
         json!(["hour(timestamp)", "identity(event_type)"])
     );
     assert_eq!(seen["sorted"], json!(["ns", "trace_id", "timestamp"]));
-    assert_eq!(seen["properties"]["commit.retry.num-retries"], "0");
+    assert_eq!(seen["properties"].get("commit.retry.num-retries"), None);
     assert_eq!(seen["properties"]["watershed.watermark"], r#"{"3":8}"#);
 }
 

@@ -81,6 +81,16 @@ impl HotTier for ClusterShards {
         Ok(heads.into_iter().map(head).collect())
     }
 
+    async fn has_all_events(&self, shard: ShardId) -> bool {
+        let Ok(shard) = self.shard(shard) else {
+            return false;
+        };
+        shard
+            .read_index()
+            .await
+            .is_ok_and(|now| now.archived() == Seq::FIRST)
+    }
+
     fn is_here(&self, shard: ShardId) -> bool {
         self.shard(shard).is_ok_and(ShardHandle::is_here)
     }

@@ -3,6 +3,7 @@
 pub(crate) mod cluster_id;
 mod data_dir;
 mod lake;
+pub(crate) mod lake_start;
 
 use std::future::Future;
 use std::net::SocketAddr;

@@ -29,6 +29,11 @@ pub trait HotTier: Send + Sync + Debug {
         request: &HotRequest,
     ) -> Result<Vec<HotHead>, HotTierError>;
 
+    /// True only if no event of the shard has been archived, so that a query does not need the lake.
+    async fn has_all_events(&self, _shard: ShardId) -> bool {
+        false
+    }
+
     /// Whether a shard's events are read on this node.
     fn is_here(&self, shard: ShardId) -> bool;
 

@@ -1,6 +1,7 @@
 //! The table `events` of one tenant at one moment: the lake below the watermark, the hot tier from there on.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use async_trait::async_trait;
@@ -72,7 +73,7 @@ impl Events {
     ) -> Result<Self, QueryError> {
         let tails = hot.tails(tenant, trace).await?;
         let pinned = match lake {
-            Some(lake) => Some(lake.view(tenant).await?),
+            Some(lake) => view(lake, tenant, hot.as_ref(), &tails).await?,
             None => None,
         };
         let watermark = |range: &HotRange| {
@@ -140,6 +141,33 @@ impl Events {
             slice: None,
             schema: full_schema(),
         }
+    }
+}
+
+/// The time after which a query checks whether it can do without the catalog.
+const CATALOG_SLOW: Duration = Duration::from_secs(2);
+
+/// Pins the lake. Returns `None` if it is unavailable and has no events of these shards anyway.
+async fn view(
+    lake: &Lake,
+    tenant: &TenantId,
+    hot: &dyn HotTier,
+    tails: &[HotRange],
+) -> Result<Option<View>, QueryError> {
+    let mut view = Box::pin(lake.view(tenant));
+    let failure = match tokio::time::timeout(CATALOG_SLOW, &mut view).await {
+        Ok(Err(error)) if error.is_retryable() => Some(error),
+        Ok(result) => return Ok(Some(result?)),
+        Err(_elapsed) => None,
+    };
+    let mut is_all_hot = !tails.is_empty();
+    for tail in tails {
+        is_all_hot = is_all_hot && hot.has_all_events(tail.shard).await;
+    }
+    match failure {
+        _ if is_all_hot => Ok(None),
+        Some(error) => Err(error.into()),
+        None => Ok(Some(view.await?)),
     }
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use iceberg::table::Table;
 use watershed_schema::Epoch;
 
-use crate::table::{EPOCH, EventTable, epoch_of, fence};
+use crate::table::{EPOCH, EventTable, WATERMARK, epoch_of, fence, watermark_of};
 use crate::{Lake, LakeError};
 
 /// Tables that hold the newest epoch of this process: they need not be asked again.
@@ -64,6 +64,19 @@ impl EventTable {
             return Ok(());
         }
         fail::fail_point!("lake::unfenced_own", |_| Ok(()));
-        self.set(table, &[(EPOCH, &epoch.to_string())]).await
+        if epoch <= Epoch(1) {
+            // The first committer has no predecessor to fence off.
+            return self.set(table, &[(EPOCH, &epoch.to_string())]).await;
+        }
+        // A requirement cannot refer to a property. Only a new snapshot, here an empty one, makes the
+        // catalog reject an older committer's request that is already in flight.
+        let watermark = serde_json::to_string(&watermark_of(&table)?)?;
+        let marks = [
+            (EPOCH.to_owned(), epoch.to_string()),
+            (WATERMARK.to_owned(), watermark),
+        ];
+        Box::pin(self.append(table, std::iter::empty(), marks.into()))
+            .await
+            .map(drop)
     }
 }

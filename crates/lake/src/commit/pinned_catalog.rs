@@ -10,10 +10,16 @@ use iceberg::{
     TableIdent,
 };
 
+use crate::Updates;
+use crate::table::unchanged;
+
 #[derive(Debug)]
 pub(crate) struct PinnedCatalog {
     pub(crate) inner: Arc<dyn Catalog>,
     pub(crate) table: Table,
+    /// Set for transactions without a snapshot, to add the requirements that iceberg-rust omits for them.
+    /// Such a commit returns the pinned table.
+    pub(crate) guard: Option<Arc<dyn Updates>>,
 }
 
 /// `chaos` takes the pin out on purpose, to see its checker find it.
@@ -37,8 +43,20 @@ impl Catalog for PinnedCatalog {
         }
         Ok(self.table.clone())
     }
-    async fn update_table(&self, commit: TableCommit) -> Result<Table> {
-        self.inner.update_table(commit).await
+    async fn update_table(&self, mut commit: TableCommit) -> Result<Table> {
+        let result = match &self.guard {
+            None => self.inner.update_table(commit).await,
+            Some(guard) => {
+                let requirements = [unchanged(&self.table), commit.take_requirements()].concat();
+                let updates = commit.take_updates();
+                let result = guard
+                    .update(commit.identifier(), requirements, updates)
+                    .await;
+                result.map(|()| self.table.clone())
+            }
+        };
+        // Turns off the transaction's own retries: the caller must examine the table again first.
+        result.map_err(|error| error.with_retryable(false))
     }
     async fn list_namespaces(
         &self,

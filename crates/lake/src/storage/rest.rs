@@ -1,17 +1,18 @@
-//! A REST catalog: Lakekeeper, Polaris, Nessie, R2 Data Catalog and whatever else speaks Iceberg's REST interface.
+//! A client for Iceberg REST catalogs such as Lakekeeper, Polaris, Nessie and Cloudflare's.
+//!
+//! It uses the message types of `iceberg-catalog-rest` but not its client, which ignores
+//! `storage-credentials` and `Retry-After`, never renews a token and cannot commit arbitrary updates.
+//! Every request has a timeout, so that a silent catalog cannot stop archiving indefinitely.
 
-mod renewing;
-mod updates;
+mod catalog;
+mod client;
 
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use iceberg::{Catalog, CatalogBuilder, Error, ErrorKind, Result};
-use iceberg_catalog_rest::{
-    REST_CATALOG_PROP_URI, REST_CATALOG_PROP_WAREHOUSE, RestCatalogBuilder,
-};
-use reqwest::Client;
+use iceberg::{Catalog, Result};
+
+pub use catalog::RestCatalog;
 
 use crate::storage::Files;
 use crate::{Secret, Updates};
@@ -61,14 +62,7 @@ pub struct Settings {
 /// # Errors
 /// When the settings cannot be used.
 pub async fn catalog(settings: &Settings, files: &Files) -> Result<Arc<dyn Catalog>> {
-    let builder = RestCatalogBuilder::default()
-        .with_client(client(settings)?)
-        .with_storage_factory(files.factory());
-    let inner = builder.load("watershed", properties(settings)).await?;
-    Ok(Arc::new(renewing::Renewing {
-        inner,
-        renews: matches!(settings.login, Login::Client { .. }),
-    }))
+    Ok(Arc::new(RestCatalog::new(settings, files)?))
 }
 
 /// The way into the same catalog for compaction ([`crate::Lake::with_updates`]).
@@ -76,51 +70,5 @@ pub async fn catalog(settings: &Settings, files: &Files) -> Result<Arc<dyn Catal
 /// # Errors
 /// When the settings cannot be used.
 pub fn updates(settings: &Settings) -> Result<Arc<dyn Updates>> {
-    Ok(Arc::new(updates::RestUpdates {
-        client: client(settings)?,
-        settings: settings.clone(),
-    }))
-}
-
-fn client(settings: &Settings) -> Result<Client> {
-    let client = Client::builder()
-        .timeout(settings.request_timeout)
-        .connect_timeout(settings.connect_timeout)
-        .build();
-    client.map_err(|error| {
-        Error::new(ErrorKind::Unexpected, "catalog: no HTTP client").with_source(error)
-    })
-}
-
-fn properties(settings: &Settings) -> HashMap<String, String> {
-    let mut properties = HashMap::from([(
-        REST_CATALOG_PROP_URI.to_owned(),
-        settings.uri.trim_end_matches('/').to_owned(),
-    )]);
-    let mut set = |key: &str, value: &Option<String>| {
-        if let Some(value) = value {
-            properties.insert(key.to_owned(), value.clone());
-        }
-    };
-    set(REST_CATALOG_PROP_WAREHOUSE, &settings.warehouse);
-    set("prefix", &settings.prefix);
-    set(
-        "header.x-iceberg-access-delegation",
-        &settings.vended.then(|| "vended-credentials".to_owned()),
-    );
-    match &settings.login {
-        Login::None => {}
-        Login::Token(token) => set("token", &Some(token.reveal().to_owned())),
-        Login::Client {
-            id,
-            secret,
-            token_uri,
-            scope,
-        } => {
-            set("credential", &Some(format!("{id}:{}", secret.reveal())));
-            set("oauth2-server-uri", token_uri);
-            set("scope", scope);
-        }
-    }
-    properties
+    Ok(Arc::new(RestCatalog::new(settings, &Files::default())?))
 }

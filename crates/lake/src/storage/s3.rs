@@ -10,6 +10,8 @@ use object_store::limit::LimitStore;
 use object_store::{BackoffConfig, ClientOptions, ObjectStore, Result, RetryConfig};
 
 use super::credentials_file::CredentialsFile;
+use super::multipart::AbortOnDrop;
+use super::retry_after::Connector;
 use crate::Secret;
 
 /// Where keys come from. What is said here wins over what a catalog lends.
@@ -115,7 +117,7 @@ impl S3 {
     /// A bucket.
     pub(super) fn open(&self, bucket: &str) -> Result<Arc<dyn ObjectStore>> {
         Ok(Arc::new(LimitStore::new(
-            self.build(bucket)?,
+            AbortOnDrop(self.build(bucket)?),
             self.requests_max,
         )))
     }
@@ -125,6 +127,9 @@ impl S3 {
             .start()
             .with_bucket_name(bucket)
             .with_retry(self.retry())
+            .with_http_connector(Connector {
+                delay_max: self.retry_timeout,
+            })
             .with_client_options(self.client());
         builder = builder.with_virtual_hosted_style_request(!self.path_style);
         if let Some(endpoint) = &self.endpoint {

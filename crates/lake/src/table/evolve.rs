@@ -3,18 +3,17 @@
 //! Iceberg's schema update numbers new columns itself, in order. Ours have fixed numbers, so it is checked first that
 //! the numbers will be the same: that holds as long as the registry grows at its end.
 
-use std::sync::Arc;
-
 use backon::Retryable;
 use iceberg::spec::Type;
 use iceberg::table::Table;
 use iceberg::transaction::{AddColumn, ApplyTransactionAction, Transaction};
 use watershed_schema::Column;
 
-use crate::commit::pinned_catalog::PinnedCatalog;
-use crate::table::SAYS;
 use crate::table::partitioning::Partitioning;
 use crate::{EventTable, LakeError, schema, storage::backoff};
+
+/// Earlier releases set this property to 0, which also turned off the retries of other engines.
+const RETRIES: &str = "commit.retry.num-retries";
 
 impl EventTable {
     /// Adds what is missing. Several nodes may do so at once: who comes second finds nothing missing.
@@ -25,18 +24,20 @@ impl EventTable {
             .await
     }
 
-    async fn add_missing(&self) -> Result<(), LakeError> {
+    pub(super) async fn add_missing(&self) -> Result<(), LakeError> {
         let table = self.load().await?;
         check_partitions(&table)?;
-        let (missing, unsaid) = (missing(&table)?, unsaid(&table));
-        if missing.is_empty() && unsaid.is_empty() {
+        let (missing, current) = (missing(&table)?, table.metadata().properties());
+        let mut properties = self.default_properties();
+        properties.retain(|(key, _)| !current.contains_key(*key));
+        let obsolete = current
+            .get(RETRIES)
+            .is_some_and(|value| value == "0")
+            .then_some(RETRIES);
+        if missing.is_empty() && properties.is_empty() && obsolete.is_none() {
             return Ok(());
         }
-        tracing::info!(
-            ?missing,
-            ?unsaid,
-            "the table gets the columns and properties that it lacks"
-        );
+        tracing::info!(table = self.name(), added_columns = ?missing, added_properties = ?properties, removed_property = obsolete, "upgrading the table");
         let mut transaction = Transaction::new(&table);
         if !missing.is_empty() {
             let columns = missing
@@ -46,18 +47,15 @@ impl EventTable {
                 });
             transaction = columns.apply(transaction)?;
         }
-        let says = transaction.update_table_properties();
-        let says = unsaid.into_iter().fold(says, |update, (key, value)| {
-            update.set(key.to_owned(), value.to_owned())
-        });
-        let transaction = says.apply(transaction)?;
-        transaction
-            .commit(&PinnedCatalog {
-                inner: Arc::clone(&self.catalog),
-                table,
-            })
-            .await?;
-        Ok(())
+        let mut update = transaction.update_table_properties();
+        for (key, value) in properties {
+            update = update.set(key.to_owned(), value.to_owned());
+        }
+        if let Some(key) = obsolete {
+            update = update.remove(key.to_owned());
+        }
+        self.commit_metadata(table, update.apply(transaction)?)
+            .await
     }
 }
 
@@ -68,14 +66,6 @@ fn added(column: Column) -> AddColumn {
         .field_type(kind)
         .doc(column.spec().doc)
         .build()
-}
-
-/// Tables that were made by an older build do not say everything; what somebody has changed stays.
-fn unsaid(table: &Table) -> Vec<(&'static str, &'static str)> {
-    let said = table.metadata().properties();
-    SAYS.into_iter()
-        .filter(|(key, _)| !said.contains_key(*key))
-        .collect()
 }
 
 /// Columns that the table lacks, in the order of their numbers.

@@ -13,6 +13,7 @@ use crate::storage::Files;
 use crate::table::EventTable;
 use crate::table::own::{TableNameTooLong, table_name};
 use crate::table::partitioning::Partitioning;
+use crate::table::prepare::Preparation;
 use crate::write::turns::Turn;
 use crate::{LakeError, Pinned, Updates, Watermark, storage::backoff};
 
@@ -26,11 +27,42 @@ pub struct Lake {
     /// Whose rows go to a table of their own from now on.
     pub(crate) listed: BTreeSet<TenantId>,
     /// How tables are partitioned that are not there yet.
-    by: Partitioning,
+    pub(super) by: Partitioning,
+    pub(super) preparation: Arc<tokio::sync::Mutex<Preparation>>,
     pub(crate) fenced: Arc<Mutex<Fenced>>,
 }
 
 impl Lake {
+    /// Creates the lake without contacting the catalog; [`Lake::prepare`] or the first write does that.
+    #[must_use]
+    pub fn new(catalog: Arc<dyn Catalog>, by: Partitioning) -> Self {
+        let ident = TableIdent::new(NamespaceIdent::new(NAMESPACE.to_owned()), SHARED.to_owned());
+        let shared = EventTable {
+            catalog,
+            ident,
+            tenant: None,
+            files: Files::default(),
+            updates: None,
+        };
+        Self {
+            shared,
+            listed: BTreeSet::new(),
+            by,
+            preparation: Arc::default(),
+            fenced: Arc::default(),
+        }
+    }
+
+    /// Like [`Lake::with_own_tables`], but leaves the creation of the tables to [`Lake::prepare`].
+    #[must_use]
+    pub fn listing(self, tenants: impl IntoIterator<Item = TenantId>) -> Self {
+        Self {
+            listed: tenants.into_iter().collect(),
+            preparation: Arc::default(),
+            ..self
+        }
+    }
+
     /// Opens all tables; creates namespace, shared table and columns where they are missing. A table of ours stays
     /// partitioned as it is, a new one is by hour.
     ///
@@ -46,21 +78,9 @@ impl Lake {
     /// # Errors
     /// Like [`Lake::open`].
     pub async fn open_by(catalog: Arc<dyn Catalog>, by: Partitioning) -> Result<Self, LakeError> {
-        let ident = TableIdent::new(NamespaceIdent::new(NAMESPACE.to_owned()), SHARED.to_owned());
-        let shared = EventTable {
-            catalog,
-            ident,
-            tenant: None,
-            files: Files::default(),
-            updates: None,
-        };
-        shared.open(by).await?;
-        let lake = Self {
-            shared,
-            listed: BTreeSet::new(),
-            by,
-            fenced: Arc::default(),
-        };
+        let lake = Self::new(catalog, by);
+        lake.shared.open(by).await?;
+        lake.preparation.lock().await.is_complete = true;
         for table in lake.tables().await? {
             table.evolve().await?;
         }
@@ -143,6 +163,7 @@ impl Lake {
     /// # Errors
     /// When the catalog or the storage fails.
     pub async fn watermark(&self) -> Result<Watermark, LakeError> {
+        self.prepare().await?;
         self.shared.watermark().await
     }
 

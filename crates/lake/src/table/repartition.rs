@@ -23,7 +23,7 @@ impl EventTable {
             .await
     }
 
-    async fn change_to(&self, by: Partitioning) -> Result<(), LakeError> {
+    pub(super) async fn change_to(&self, by: Partitioning) -> Result<(), LakeError> {
         let table = self.load().await?;
         let metadata = table.metadata();
         let now = Partitioning::of_spec(metadata.default_partition_spec());

@@ -29,6 +29,13 @@ pub(crate) enum Fault {
     CutAfter,
     /// It reaches the server when a permit is there, whether the client still waits or not.
     Held(Arc<Semaphore>),
+    /// It never reaches the server; the response is 429 with a `Retry-After` of this many seconds.
+    Throttled(u64),
+    /// It goes to another path, and a JSON response is edited: the dialect of another catalog.
+    Edited {
+        path: String,
+        edit: fn(&mut serde_json::Value),
+    },
 }
 
 impl Fault {
@@ -39,6 +46,8 @@ impl Fault {
             Self::Slow(_) => "slow".to_owned(),
             Self::CutBefore => "cut before".to_owned(),
             Self::CutAfter => "cut after".to_owned(),
+            Self::Throttled(_) => "throttled".to_owned(),
+            Self::Edited { .. } => "edited".to_owned(),
             Self::Held(_) => "held".to_owned(),
         }
     }
@@ -50,6 +59,7 @@ pub(crate) struct Asked {
     pub(crate) method: String,
     pub(crate) path: String,
     pub(crate) authorization: Option<String>,
+    pub(crate) body: Vec<u8>,
 }
 
 type Plan = Box<dyn FnMut(&Asked) -> Option<Fault> + Send>;
@@ -138,6 +148,19 @@ async fn serve(mut client: TcpStream, state: &State) -> io::Result<()> {
     }
     match fault {
         Some(Fault::Refused(status)) => return answer(&mut client, status).await,
+        Some(Fault::Throttled(seconds)) => {
+            let head = format!(
+                "HTTP/1.1 429 Planned\r\nRetry-After: {seconds}\r\nConnection: close\r\n\r\n"
+            );
+            return client.write_all(head.as_bytes()).await;
+        }
+        Some(Fault::Edited { path, edit }) => {
+            let request = String::from_utf8_lossy(&request).replacen(&asked.path, &path, 1);
+            let response = forward(state.upstream, request.as_bytes()).await?;
+            return client
+                .write_all(&edited(&response, edit).unwrap_or(response))
+                .await;
+        }
         Some(Fault::CutBefore) => return Ok(()),
         Some(Fault::Held(ref gate)) => gate.acquire().await.expect("stays open").forget(),
         _ => {}
@@ -203,6 +226,7 @@ async fn read_request(client: &mut TcpStream) -> io::Result<Option<(Vec<u8>, Ask
             method,
             path,
             authorization,
+            body: bytes.split_off(end + 4),
         },
     )))
 }
@@ -213,4 +237,11 @@ async fn forward(upstream: SocketAddr, request: &[u8]) -> io::Result<Vec<u8>> {
     let mut answered = Vec::new();
     server.read_to_end(&mut answered).await?;
     Ok(answered)
+}
+
+fn edited(response: &[u8], edit: fn(&mut serde_json::Value)) -> Option<Vec<u8>> {
+    let (head, body) = str::from_utf8(response).ok()?.split_once("\r\n\r\n")?;
+    let (status, mut body) = (head.lines().next()?, serde_json::from_str(body).ok()?);
+    edit(&mut body);
+    Some(format!("{status}\r\nConnection: close\r\n\r\n{body}").into())
 }

@@ -166,6 +166,8 @@ impl Rustberg {
             .args(["-w", &format!("s3://{BUCKET}/rest"), "--log-level", "warn"])
             .env("TMPDIR", dir.path());
         let mut process = Process::spawn(&mut command, dir.path());
+        let pid = process.child.id();
+        process.wait_for("rustberg", |_| listens(pid, address).then_some(()));
         process.wait_for("rustberg", |_| {
             get(address, "GET", "/ready").filter(|status| *status == 200)
         });
@@ -175,6 +177,23 @@ impl Rustberg {
             _dir: dir,
         }
     }
+}
+
+/// Whether the socket at this address belongs to the process: another may have taken the port.
+fn listens(pid: u32, address: SocketAddr) -> bool {
+    let descriptors = std::fs::read_dir(format!("/proc/{pid}/fd"))
+        .into_iter()
+        .flatten()
+        .flatten();
+    let open: Vec<_> = descriptors
+        .filter_map(|entry| entry.path().read_link().ok())
+        .collect();
+    let sockets = std::fs::read_to_string(format!("/proc/{pid}/net/tcp")).unwrap_or_default();
+    sockets.lines().skip(1).any(|line| {
+        let fields: Vec<_> = line.split_whitespace().collect();
+        fields[1].ends_with(&format!(":{:04X}", address.port()))
+            && open.contains(&format!("socket:[{}]", fields[9]).into())
+    })
 }
 
 /// A port that was free a moment ago.

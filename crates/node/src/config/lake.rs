@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 use watershed_lake::rest::{self, Login};
 use watershed_lake::storage::{Keys, S3};
 use watershed_lake::{
-    CACHE_BYTES_DEFAULT, FILTER_CACHE_BYTES_DEFAULT, Partitioning, Secret, UnknownPartitioning,
-    table_name,
+    CACHE_BYTES_DEFAULT, Encodings, FILTER_CACHE_BYTES_DEFAULT, Partitioning, Secret,
+    UnknownPartitioning, table_name,
 };
 use watershed_schema::TenantId;
 
@@ -18,90 +18,100 @@ use super::{Bytes, ConfigError, Span, range};
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct LakeConfig {
-    /// `sqlite` (a file), `rest`, or `none`: then everything stays in the shards, as long as their disks have room.
+    /// The Iceberg catalog: `sqlite` (a file), `rest`, or `none` to keep all events in the hot
+    /// tier.
     pub catalog: String,
-    /// SQLite: folder of the catalog, one for all nodes of a cluster; none means `lake` in the data folder.
+    /// Folder of the SQLite catalog; empty means `lake` in the data folder. Nodes that share it
+    /// must run on one host: a network file system is not safe.
     pub dir: String,
-    /// `r2` for Cloudflare R2 with its data catalog: fills in what follows from `account`, `bucket` and `token`.
+    /// `r2` derives the settings for Cloudflare R2 and its catalog from `account`, `bucket` and
+    /// `token`.
     pub profile: String,
     /// R2: the account id.
     pub account: String,
     /// R2: the bucket.
     pub bucket: String,
-    /// With `sqlite` the address that files go under: `s3://bucket/prefix` or `file:///folder`; none means the data
-    /// folder. With `rest` the warehouse as the catalog knows it.
+    /// With `sqlite`, the location of the files: `s3://bucket/prefix` or `file:///folder`; empty
+    /// means beside the catalog. With `rest`, the catalog's name for the warehouse.
     pub warehouse: String,
-    /// REST: address, without `/v1`.
+    /// REST: URL of the catalog, without `/v1`.
     pub uri: String,
-    /// REST: what stands between `/v1` and `/namespaces`; usually the catalog says it itself.
+    /// REST: the path between `/v1` and `/namespaces`, percent-encoded. Most catalogs provide it
+    /// themselves.
     pub prefix: String,
     /// REST: a bearer token.
     pub token: Secret,
-    /// REST: a file with the token instead.
+    /// REST: a file that contains the bearer token.
     pub token_file: String,
     /// REST: OAuth2 client id.
     pub client_id: String,
     /// REST: OAuth2 client secret.
     pub client_secret: Secret,
-    /// REST: where OAuth2 tokens are; none means the catalog itself.
+    /// REST: the OAuth2 token endpoint; empty means the catalog's own.
     pub oauth2_uri: String,
-    /// REST: OAuth2 scope; none means `catalog`.
+    /// REST: OAuth2 scope; empty means `catalog`.
     pub scope: String,
-    /// REST: whether the catalog is asked to lend credentials of the storage.
+    /// REST: request storage credentials from the catalog.
     pub vended_credentials: bool,
-    /// REST: longest time for one request.
+    /// Timeout of one request.
     pub request_timeout: Span,
-    /// REST: longest time until a connection stands.
+    /// Timeout for establishing a connection.
     pub connect_timeout: Span,
-    /// Whether small files become long ones.
+    /// Merge small files in the background.
     pub compaction: bool,
-    /// How long to wait after a round of compaction that found nothing to do.
+    /// Pause after a compaction round that found nothing to do.
     pub compaction_interval: Span,
-    /// Length of the files that compaction aims at.
+    /// Target size of compacted files.
     pub compaction_target: Bytes,
-    /// Memory for decoded rows in a round of compaction; the files' own bytes, as long as the target, come on top of it.
+    /// Memory for decoded rows during compaction. Compressed data takes about as much again.
     pub compaction_memory: Bytes,
-    /// How long a snapshot that was replaced stays, with the files that only it names: longer than any query takes.
+    /// Time for which a replaced snapshot and its files are kept. Must exceed the longest query.
     pub snapshot_retention: Span,
-    /// As many of the newest snapshots stay, whatever their age.
+    /// Number of newest snapshots that are kept regardless of age.
     pub snapshots_kept: u32,
-    /// How old a file must be that nobody names to be removed.
+    /// Minimum age at which an unreferenced file is deleted.
     pub orphan_age: Span,
-    /// Between two looks for old snapshots.
+    /// Interval of snapshot expiry.
     pub expiry_interval: Span,
-    /// Between two looks for orphans, which list all files; `0s`: only by `watershed lake maintain`.
+    /// Interval of orphan file removal, which lists all files; with `0s` only `watershed lake
+    /// maintain` runs it.
     pub orphan_interval: Span,
-    /// How long rows stay in the lake; `0s`: for ever.
+    /// Age at which events are deleted from the lake; `0s` keeps them indefinitely.
     pub retention: Span,
-    /// Between two looks for rows that are too old.
+    /// Interval at which `retention` is applied.
     pub retention_interval: Span,
-    /// Longest time of a round of maintenance that writes files: commits wait for it.
+    /// Time limit of a maintenance round that writes files. Commits wait for such a round.
     pub upkeep_deadline: Span,
-    /// How long rows stay, for single tenants: `[lake.tenant_retention]`, in the file only.
+    /// `retention` for individual tenants: `[lake.tenant_retention]`, only in the settings file.
     pub tenant_retention: BTreeMap<String, Span>,
-    /// What one partition holds: `hour`, `day` or `month` of `timestamp`. Another word than before holds for new files.
+    /// Time span of a partition: `hour`, `day` or `month`. A change applies to new files.
     pub partition: String,
-    /// Tenants whose rows go to a table of their own, `events_<tenant>`, from now on. Those of others go to `events`.
+    /// Parquet encodings of new files: `compact`, or `compatible` for engines that lack the delta
+    /// and byte-stream-split encodings. Compatible files are larger.
+    pub encodings: Encodings,
+    /// Tenants whose new events go to a table of their own, `events_<tenant>`, instead of `events`.
     pub own_tables: Vec<String>,
-    /// Memory for metadata, footers and bloom filters of files that were read; 0 keeps none.
+    /// Memory for cached manifests, Parquet footers and Bloom filters; 0 disables the cache.
     pub cache: Bytes,
-    /// Room in `lake-cache` of the data folder for bloom filters, some 3 bytes a row of the lake; 0 keeps none there.
+    /// Disk space for Bloom filters in `lake-cache` of the data folder, about 3 bytes per event; 0
+    /// keeps them in memory only.
     pub disk_cache: Bytes,
-    /// S3 and what speaks like it.
+    /// S3 and compatible object stores.
     pub s3: S3Config,
 }
 
-/// How buckets are reached.
+/// Connection settings of the object store.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct S3Config {
-    /// Address of the service; none means AWS, or what the catalog says.
+    /// URL of the service; empty means the one that the catalog provides, or AWS.
     pub endpoint: String,
     /// Region.
     pub region: String,
-    /// Whether the bucket stands in the path and not in the host name.
+    /// Put the bucket name in the URL path instead of the host name.
     pub path_style: bool,
-    /// Access key id; without keys those of the catalog, of `AWS_*`, of a web identity or of the instance are used.
+    /// Access key id. Without one, credentials come from the catalog, `AWS_*` variables, a web
+    /// identity or the instance.
     pub access_key_id: String,
     /// Secret access key.
     pub secret_access_key: Secret,
@@ -109,23 +119,23 @@ pub struct S3Config {
     pub session_token: Secret,
     /// A file like `~/.aws/credentials` to read keys from; read again when it changes.
     pub credentials_file: String,
-    /// The section of that file.
+    /// The profile to use in `credentials_file`.
     pub credentials_profile: String,
-    /// Requests in flight at once.
+    /// Maximum number of concurrent requests.
     pub requests: u32,
-    /// Longest time for one request with its body.
+    /// Timeout of one request.
     pub request_timeout: Span,
-    /// Longest time until a connection stands.
+    /// Timeout for establishing a connection.
     pub connect_timeout: Span,
-    /// How often one request is repeated.
+    /// Maximum number of retries of one request.
     pub retries: u32,
-    /// Longest time for a request with all its repetitions.
+    /// Time limit of a request including its retries; at most `5m`.
     pub retry_timeout: Span,
 }
 
 const DAY_S: u64 = 24 * 3_600;
 
-/// Signatures grow old.
+/// Request signatures expire.
 const RETRY_TIMEOUT_MAX: Span = Span::from_secs(300);
 
 impl Default for LakeConfig {
@@ -163,6 +173,7 @@ impl Default for LakeConfig {
             retention_interval: Span::from_secs(DAY_S),
             upkeep_deadline: Span::from_secs(60),
             partition: Partitioning::default().word().to_owned(),
+            encodings: Encodings::default(),
             own_tables: Vec::new(),
             cache: Bytes(CACHE_BYTES_DEFAULT),
             disk_cache: Bytes(FILTER_CACHE_BYTES_DEFAULT),
@@ -219,7 +230,7 @@ impl LakeConfig {
         Ok(matches!(self.catalog()?, Catalog::Sqlite(_)) && self.dir.is_empty())
     }
 
-    /// How the table is partitioned.
+    /// The partitioning of new files.
     pub(crate) fn partitioning(&self) -> Result<Partitioning, ConfigError> {
         self.partition
             .parse()
@@ -243,7 +254,7 @@ impl LakeConfig {
         self.own_tables.iter().map(tenant).collect()
     }
 
-    /// How buckets are reached.
+    /// Connection settings of the object store.
     pub(crate) fn buckets(&self) -> Result<S3, ConfigError> {
         self.filled()?.s3.checked()
     }
@@ -262,12 +273,12 @@ impl LakeConfig {
         }
     }
 
-    /// With the token that stands in a file.
+    /// With the token read from `token_file`.
     fn with_token(&self) -> Result<Self, ConfigError> {
         let mut read = self.clone();
         if let Some(path) = set(&self.token_file) {
             if !self.token.is_empty() {
-                return range("lake.token_file", "either a token or a file with it");
+                return range("lake.token_file", "set either a token or a file with it");
             }
             let text = std::fs::read_to_string(&path);
             let text =
@@ -337,13 +348,13 @@ impl LakeConfig {
         if has_client == self.client_secret.is_empty() {
             return range(
                 "lake.client_secret",
-                "client_id and client_secret come together",
+                "client_id and client_secret must be set together",
             );
         }
         match (has_token, has_client) {
             (true, true) => range(
                 "lake.token",
-                "either a token or client_id and client_secret",
+                "set either a token or client_id and client_secret",
             ),
             (true, false) => Ok(Login::Token(self.token.clone())),
             (false, false) => Ok(Login::None),
@@ -368,7 +379,7 @@ impl S3Config {
         if self.retry_timeout.0 > RETRY_TIMEOUT_MAX.0 {
             return range(
                 "lake.s3.retry_timeout",
-                "must be at most 5m, as signatures grow old",
+                "must be at most 5m, because request signatures expire",
             );
         }
         let count = |number: u32| usize::try_from(number).unwrap_or(usize::MAX);
@@ -390,11 +401,11 @@ impl S3Config {
         if id.is_some() == self.secret_access_key.is_empty() {
             return range(
                 "lake.s3.secret_access_key",
-                "access_key_id and secret_access_key come together",
+                "access_key_id and secret_access_key must be set together",
             );
         }
         match (id, set(&self.credentials_file)) {
-            (Some(_), Some(_)) => range("lake.s3.credentials_file", "either a file or keys"),
+            (Some(_), Some(_)) => range("lake.s3.credentials_file", "set either a file or keys"),
             (Some(id), None) => Ok(Keys::Static {
                 id,
                 secret: self.secret_access_key.clone(),
@@ -415,7 +426,7 @@ fn set(text: &str) -> Option<String> {
 
 fn needed<'a>(key: &'static str, text: &'a str) -> Result<&'a str, ConfigError> {
     if text.is_empty() {
-        range(key, "is needed")
+        range(key, "is required")
     } else {
         Ok(text)
     }
@@ -428,130 +439,4 @@ fn or_else(text: &mut String, other: impl FnOnce() -> String) {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn parsed(text: &str) -> LakeConfig {
-        toml::from_str(text).unwrap()
-    }
-
-    fn rest(text: &str) -> rest::Settings {
-        match parsed(text).catalog().unwrap() {
-            Catalog::Rest(settings) => settings,
-            other => panic!("{other:?}"),
-        }
-    }
-
-    fn refusal(text: &str) -> String {
-        let config = parsed(text);
-        let whole = config
-            .catalog()
-            .map(drop)
-            .and_then(|()| config.buckets().map(drop));
-        let whole = whole.and_then(|()| config.partitioning().map(drop));
-        whole
-            .and_then(|()| config.own_tables().map(drop))
-            .unwrap_err()
-            .to_string()
-    }
-
-    #[test]
-    fn without_settings_the_lake_lies_in_the_data_folder() {
-        assert!(matches!(
-            parsed("").catalog().unwrap(),
-            Catalog::Sqlite(None)
-        ));
-        assert_eq!(parsed("").buckets().unwrap(), S3::default());
-    }
-
-    #[test]
-    fn r2_follows_from_account_bucket_and_token() {
-        let text = "profile = \"r2\"\naccount = \"acc\"\nbucket = \"buc\"\ntoken = \"t\"\n";
-        let settings = rest(text);
-        assert_eq!(
-            settings.uri,
-            "https://catalog.cloudflarestorage.com/acc/buc"
-        );
-        assert_eq!(
-            (settings.warehouse.as_deref(), settings.vended),
-            (Some("acc_buc"), true)
-        );
-        assert_eq!(settings.login, Login::Token(Secret::new("t")));
-        let s3 = parsed(text).buckets().unwrap();
-        assert_eq!(
-            s3.endpoint.as_deref(),
-            Some("https://acc.r2.cloudflarestorage.com")
-        );
-        assert_eq!(
-            (s3.region.as_deref(), s3.path_style, s3.keys),
-            (Some("auto"), true, Keys::Found)
-        );
-        let own = format!(
-            "{text}uri = \"https://x\"\n[s3]\naccess_key_id = \"a\"\nsecret_access_key = \"b\"\n"
-        );
-        assert_eq!(
-            (rest(&own).uri.as_str(), rest(&own).vended),
-            ("https://x", false)
-        );
-    }
-
-    #[test]
-    fn client_credentials_are_a_login() {
-        let login = rest(
-            "catalog = \"rest\"\nuri = \"https://x\"\nclient_id = \"a\"\nclient_secret = \"b\"\n",
-        )
-        .login;
-        assert!(matches!(login, Login::Client { id, .. } if id == "a"));
-    }
-
-    #[test]
-    fn what_does_not_go_together_is_refused_by_name() {
-        let cases = [
-            ("catalog = \"hive\"", "lake.catalog"),
-            ("catalog = \"rest\"", "lake.uri"),
-            ("catalog = \"rest\"\nuri = \"x\"", "lake.uri"),
-            ("uri = \"https://x\"", "lake.uri"),
-            ("warehouse = \"gs://x\"", "lake.warehouse"),
-            ("profile = \"minio\"", "lake.profile"),
-            ("bucket = \"x\"", "lake.profile"),
-            ("profile = \"r2\"", "lake.account"),
-            (
-                "profile = \"r2\"\naccount = \"a\"\nbucket = \"b\"",
-                "lake.token",
-            ),
-            (
-                "catalog = \"rest\"\nuri = \"https://x\"\nclient_id = \"a\"",
-                "lake.client_secret",
-            ),
-            (
-                "catalog = \"rest\"\nuri = \"https://x\"\ntoken = \"t\"\nclient_id = \"a\"\nclient_secret = \"b\"",
-                "lake.token",
-            ),
-            (
-                "catalog = \"rest\"\nuri = \"https://x\"\ntoken_file = \"/nowhere\"",
-                "lake.token_file",
-            ),
-            (
-                "token = \"t\"\ntoken_file = \"/nowhere\"",
-                "lake.token_file",
-            ),
-            ("partition = \"week\"", "lake.partition"),
-            (
-                "own_tables = [\"acme\", \"a b\"]",
-                "lake.own_tables: \"a b\"",
-            ),
-            ("own_tables = [\"%\"]", "lake.own_tables"),
-            (
-                "catalog = \"none\"\nown_tables = [\"acme\"]",
-                "lake.own_tables: there is no lake",
-            ),
-            ("[s3]\naccess_key_id = \"a\"", "lake.s3.secret_access_key"),
-            ("[s3]\nrequests = 0", "lake.s3.requests"),
-            ("[s3]\nretry_timeout = \"10m\"", "lake.s3.retry_timeout"),
-        ];
-        for (text, key) in cases {
-            let refused = refusal(text);
-            assert!(refused.starts_with(key), "{text}: {refused}");
-        }
-    }
-}
+mod tests;

@@ -7,6 +7,7 @@ use watershed_catalog::SqliteCatalog;
 use watershed_lake::storage::Files;
 use watershed_lake::{Lake, Updates, rest, updates_by};
 
+use super::lake_start;
 use crate::Config;
 use crate::config::Catalog;
 
@@ -20,23 +21,19 @@ pub(super) async fn open(config: &Config) -> anyhow::Result<Option<Arc<Lake>>> {
     let lake = match config.lake.catalog()? {
         Catalog::None => return Ok(None),
         Catalog::Rest(settings) => {
-            let updates = rest::updates(&settings)?;
-            Lake::open_by(rest::catalog(&settings, &files).await?, by)
-                .await?
-                .with_updates(updates)
+            let catalog = Arc::new(rest::RestCatalog::new(&settings, &files)?);
+            Lake::new(Arc::clone(&catalog) as _, by).with_updates(catalog)
         }
         Catalog::Sqlite(warehouse) => {
             let catalog = Arc::new(embedded(&folder(config)?, warehouse, &files).await?);
-            Lake::open_by(Arc::clone(&catalog) as _, by)
-                .await?
-                .with_updates(updates_of(catalog))
+            lake_start::warn_of_network_file_system(&folder(config)?);
+            Lake::new(Arc::clone(&catalog) as _, by).with_updates(updates_of(catalog))
         }
     };
     let lake = lake
-        .with_files(files)
-        .with_own_tables(config.lake.own_tables()?)
-        .await?;
-    lake.partition_by(by).await?;
+        .with_files(files.with_encodings(config.lake.encodings))
+        .listing(config.lake.own_tables()?);
+    lake_start::prepare(&lake).await?;
     Ok(Some(Arc::new(lake)))
 }
 

@@ -189,6 +189,11 @@ async fn open(
     let files = kept.iter().fold(files, |files, folder| {
         files.with_filter_cache(folder, FILTER_CACHE_BYTES_DEFAULT)
     });
+    open_with(dir, files).await
+}
+
+/// Opens the lake in a folder with these storage settings.
+pub(crate) async fn open_with(dir: &tempfile::TempDir, files: Files) -> Lake {
     let warehouse = format!("file://{}/warehouse", dir.path().display());
     let path = dir.path().join("catalog.db");
     let catalog = Arc::new(

@@ -1,0 +1,95 @@
+//! The `Retry-After` header of catalogs and object stores.
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use chrono::{DateTime, Utc};
+use object_store::ClientOptions;
+use object_store::client::{
+    HttpClient, HttpConnector, HttpError, HttpRequest, HttpResponse, HttpService, ReqwestConnector,
+};
+use reqwest::StatusCode;
+use reqwest::header::{HeaderMap, RETRY_AFTER};
+
+/// One wrong header must not stop archiving for days.
+const DELAY_MAX: Duration = Duration::from_secs(600);
+
+/// The pause that a 429 or 503 response requests, in seconds or as a date.
+pub(super) fn delay(status: StatusCode, headers: &HeaderMap) -> Option<Duration> {
+    if ![
+        StatusCode::TOO_MANY_REQUESTS,
+        StatusCode::SERVICE_UNAVAILABLE,
+    ]
+    .contains(&status)
+    {
+        return None;
+    }
+    let value = headers.get(RETRY_AFTER)?.to_str().ok()?.trim();
+    let delay = match value.parse() {
+        Ok(seconds) => Duration::try_from_secs_f64(seconds).ok()?,
+        Err(_) => (DateTime::parse_from_rfc2822(value).ok()?.to_utc() - Utc::now())
+            .to_std()
+            .ok()?,
+    };
+    Some(delay.min(DELAY_MAX))
+}
+
+/// Delays throttled responses, because the retry loop of `object_store` ignores the header.
+#[derive(Debug)]
+pub(super) struct Connector {
+    pub(super) delay_max: Duration,
+}
+
+impl HttpConnector for Connector {
+    fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
+        let inner = ReqwestConnector::default().connect(options)?;
+        Ok(HttpClient::new(Service {
+            inner,
+            delay_max: self.delay_max,
+        }))
+    }
+}
+
+#[derive(Debug)]
+struct Service {
+    inner: HttpClient,
+    delay_max: Duration,
+}
+
+#[async_trait]
+impl HttpService for Service {
+    async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        let response = self.inner.execute(request).await?;
+        if let Some(delay) = delay(response.status(), response.headers()) {
+            tokio::time::sleep(delay.min(self.delay_max)).await;
+        }
+        Ok(response)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn delay_is_seconds_or_a_date_and_bounded() {
+        let of = |value: &str| {
+            let headers = HeaderMap::from_iter([(RETRY_AFTER, value.parse().unwrap())]);
+            assert_eq!(delay(StatusCode::OK, &headers), None);
+            delay(StatusCode::TOO_MANY_REQUESTS, &headers)
+        };
+        assert_eq!(of("7"), Some(Duration::from_secs(7)));
+        assert_eq!(of("99999999"), Some(DELAY_MAX));
+        assert_eq!(of("Fri, 31 Dec 9999 23:59:59 GMT"), Some(DELAY_MAX));
+        for unusable in [
+            "",
+            "-1",
+            "NaN",
+            "inf",
+            "soon",
+            "Thu, 01 Jan 1970 00:00:00 GMT",
+        ] {
+            assert_eq!(of(unusable), None, "{unusable}");
+        }
+    }
+}

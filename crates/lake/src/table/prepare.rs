@@ -1,0 +1,60 @@
+//! Deferred creation and upgrade of the tables, so that a node can start without its catalog.
+//!
+//! Writes complete the preparation first. Reads do not need it.
+
+use std::collections::BTreeSet;
+
+use crate::table::own::table_name;
+use crate::{EventTable, Lake, LakeError};
+
+/// The steps that are done. A rate-limited catalog may allow only a few per attempt.
+#[derive(Debug, Default)]
+pub(crate) struct Preparation {
+    pub(crate) is_complete: bool,
+    tables: BTreeSet<String>,
+}
+
+impl Lake {
+    /// Creates missing tables, adds missing columns and applies the partitioning. After a failure the
+    /// next call continues; after a success it does nothing.
+    ///
+    /// # Errors
+    /// [`LakeError::Foreign`] for an incompatible table; when the catalog or the storage fails.
+    pub async fn prepare(&self) -> Result<(), LakeError> {
+        let mut state = self.preparation.lock().await;
+        if !state.is_complete {
+            Box::pin(self.prepare_tables(&mut state.tables)).await?;
+            state.is_complete = true;
+        }
+        Ok(())
+    }
+
+    async fn prepare_tables(&self, done: &mut BTreeSet<String>) -> Result<(), LakeError> {
+        let mut configured = vec![self.shared.clone()];
+        for tenant in &self.listed {
+            configured.push(self.shared.beside(&table_name(tenant)?, tenant.clone()));
+        }
+        configured.retain(|table| !done.contains(table.name()));
+        for table in configured {
+            table.create(self.by).await?;
+            self.upgrade(&table).await?;
+            if table.tenant.is_some() {
+                self.shared.name_own(&table).await?;
+            }
+            done.insert(table.name().to_owned());
+        }
+        // Tables of tenants that are no longer configured are still read and maintained.
+        for table in self.shared.own_tables(&self.shared.load().await?)? {
+            if !done.contains(table.name()) && table.catalog.table_exists(&table.ident).await? {
+                self.upgrade(&table).await?;
+                done.insert(table.name().to_owned());
+            }
+        }
+        Ok(())
+    }
+
+    async fn upgrade(&self, table: &EventTable) -> Result<(), LakeError> {
+        table.add_missing().await?;
+        table.change_to(self.by).await
+    }
+}
