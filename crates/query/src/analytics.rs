@@ -7,6 +7,7 @@ pub(crate) mod attempt;
 pub(crate) mod calendar;
 pub(crate) mod cohort;
 pub(crate) mod duration;
+pub(crate) mod facets;
 mod field;
 mod filter;
 pub(crate) mod funnel;

@@ -7,6 +7,7 @@ mod json_get;
 pub(crate) mod percentile;
 mod single;
 mod time_bucket;
+pub(crate) mod value_counts;
 mod window_funnel;
 mod words;
 
@@ -40,7 +41,28 @@ pub(crate) fn register(session: &SessionContext) {
     for function in [&JSON_GET, &JSON_NUMBER, &TIME_BUCKET] {
         session.register_udf(function.as_ref().clone());
     }
+    session.register_udaf(value_counts::function());
     for function in [&EXACT_SUM, &WINDOW_FUNNEL, &COHORT_RETENTION] {
         session.register_udaf(function.as_ref().clone());
     }
+}
+
+/// The names of all SQL functions, sorted.
+#[must_use]
+pub fn function_names() -> &'static [String] {
+    static NAMES: LazyLock<Vec<String>> = LazyLock::new(|| {
+        let state = crate::condition::context().state();
+        let names = state
+            .scalar_functions()
+            .keys()
+            .chain(state.aggregate_functions().keys());
+        let mut names: Vec<_> = names
+            .chain(state.window_functions().keys())
+            .cloned()
+            .collect();
+        names.sort_unstable();
+        names.dedup();
+        names
+    });
+    &NAMES
 }

@@ -1,0 +1,170 @@
+//! `value_counts(x)`: the frequent values of an expression with their counts, as JSON, in bounded memory.
+//!
+//! Counts are exact up to [`VALUES_MAX`] distinct values. Beyond that the rarer half is evicted whenever the table is
+//! full (lossy counting), and the result states by how much a count can be too low. Unlike `GROUP BY`, any number of
+//! these aggregates share one scan without multiplying each other's groups.
+
+use std::sync::Arc;
+
+use arrow::array::{Array as _, ArrayRef, AsArray as _};
+use arrow::compute::cast;
+use arrow::datatypes::{DataType, Field, FieldRef, Int64Type};
+use datafusion::common::{HashMap, ScalarValue};
+use datafusion::error::{DataFusionError, Result};
+use datafusion::logical_expr::function::{AccumulatorArgs, StateFieldsArgs};
+use datafusion::logical_expr::{
+    Accumulator, AggregateUDF, AggregateUDFImpl, Signature, Volatility,
+};
+use serde::{Deserialize, Serialize};
+
+/// Distinct values that are counted exactly.
+pub(crate) const VALUES_MAX: usize = 4096;
+/// Longer values count in the total but are not listed.
+const VALUE_BYTES_MAX: usize = 1024;
+
+/// The frequent values of a field.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct ValueCounts {
+    /// The most frequent value first.
+    pub(crate) values: Vec<ValueCount>,
+    /// Rows that have a value, listed or not.
+    pub(crate) total: u64,
+    /// A count is too low by at most this much; 0 means exact.
+    pub(crate) max_error: u64,
+}
+
+/// A value as text and the number of rows that have it.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct ValueCount {
+    /// The value.
+    pub(crate) value: String,
+    /// Its rows.
+    pub(crate) count: u64,
+}
+
+pub(super) fn function() -> AggregateUDF {
+    Function(Signature::any(1, Volatility::Immutable)).into()
+}
+
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct Function(Signature);
+
+impl AggregateUDFImpl for Function {
+    fn name(&self) -> &'static str {
+        "value_counts"
+    }
+
+    fn signature(&self) -> &Signature {
+        &self.0
+    }
+
+    fn return_type(&self, _: &[DataType]) -> Result<DataType> {
+        Ok(DataType::Utf8)
+    }
+
+    fn state_fields(&self, args: StateFieldsArgs<'_>) -> Result<Vec<FieldRef>> {
+        let name = format!("{}[counts]", args.name);
+        Ok(vec![Arc::new(Field::new(name, DataType::Utf8, true))])
+    }
+
+    fn accumulator(&self, _: AccumulatorArgs<'_>) -> Result<Box<dyn Accumulator>> {
+        Ok(Box::<Counter>::default())
+    }
+}
+
+#[derive(Debug, Default)]
+struct Counter {
+    counts: HashMap<String, u64>,
+    value_bytes: usize,
+    total: u64,
+    max_error: u64,
+}
+
+impl Counter {
+    fn add(&mut self, value: &str, count: u64) {
+        if let Some(known) = self.counts.get_mut(value) {
+            *known += count;
+        } else if value.len() <= VALUE_BYTES_MAX {
+            if self.counts.len() == VALUES_MAX {
+                self.evict();
+            }
+            self.value_bytes += value.len();
+            self.counts.insert(value.to_owned(), count);
+        }
+    }
+
+    fn evict(&mut self) {
+        let mut counts: Vec<u64> = self.counts.values().copied().collect();
+        let median = *counts.select_nth_unstable(VALUES_MAX / 2).1;
+        self.counts.retain(|_, count| *count > median);
+        self.value_bytes = self.counts.keys().map(String::len).sum();
+        self.max_error += median;
+    }
+}
+
+impl Accumulator for Counter {
+    fn update_batch(&mut self, arguments: &[ArrayRef]) -> Result<()> {
+        let values = &arguments[0];
+        let present = values.len() - values.logical_null_count();
+        if present == 0 {
+            return Ok(());
+        }
+        self.total += present as u64;
+        if let Some(numbers) = values.as_primitive_opt::<Int64Type>() {
+            // Formats each distinct number once instead of once per row.
+            let mut numbers: Vec<i64> = numbers.iter().flatten().collect();
+            numbers.sort_unstable();
+            for run in numbers.chunk_by(PartialEq::eq) {
+                self.add(&run[0].to_string(), run.len() as u64);
+            }
+        } else {
+            let texts = cast(values, &DataType::Utf8)?;
+            for text in texts.as_string::<i32>().iter().flatten() {
+                self.add(text, 1);
+            }
+        }
+        Ok(())
+    }
+
+    fn merge_batch(&mut self, states: &[ArrayRef]) -> Result<()> {
+        for state in states[0].as_string::<i32>().iter().flatten() {
+            let other: ValueCounts = serde_json::from_str(state).map_err(external)?;
+            self.total += other.total;
+            self.max_error += other.max_error;
+            for ValueCount { value, count } in other.values {
+                self.add(&value, count);
+            }
+        }
+        Ok(())
+    }
+
+    fn state(&mut self) -> Result<Vec<ScalarValue>> {
+        Ok(vec![self.evaluate()?])
+    }
+
+    fn evaluate(&mut self) -> Result<ScalarValue> {
+        let mut values: Vec<_> = self
+            .counts
+            .iter()
+            .map(|(value, count)| ValueCount {
+                value: value.clone(),
+                count: *count,
+            })
+            .collect();
+        values.sort_unstable_by(|a, b| b.count.cmp(&a.count).then_with(|| a.value.cmp(&b.value)));
+        let result = ValueCounts {
+            values,
+            total: self.total,
+            max_error: self.max_error,
+        };
+        Ok(serde_json::to_string(&result).map_err(external)?.into())
+    }
+
+    fn size(&self) -> usize {
+        size_of::<Self>() + self.value_bytes + self.counts.capacity() * size_of::<(String, u64)>()
+    }
+}
+
+fn external(error: serde_json::Error) -> DataFusionError {
+    DataFusionError::External(Box::new(error))
+}
