@@ -1,6 +1,7 @@
 //! `watershed demo`: a shop session from all sources, joined by its trace: one SQL statement, one subscription.
 
 mod session;
+mod shop;
 
 use std::fmt::Write as _;
 
@@ -18,13 +19,22 @@ use watershed_bench::spawned;
 
 pub(crate) const EXAMPLES: &str = "Examples:
   watershed demo
-  watershed demo --endpoint http://127.0.0.1:4317";
+  watershed demo --endpoint http://127.0.0.1:4317
+  watershed demo --shop --endpoint http://127.0.0.1:4317";
 
 #[derive(Args)]
 pub(crate) struct Flags {
-    /// A node that runs already; without it one is started and ended again.
+    /// gRPC address of a running node. Without it, a temporary node is started.
     #[arg(long, value_name = "URL")]
     endpoint: Option<String>,
+    /// Send two weeks of generated shop traffic instead, to explore in the web console.
+    #[arg(long, requires = "endpoint")]
+    shop: bool,
+    /// Visits to the shop in the last hour.
+    #[arg(long, requires = "shop", default_value_t = 300, value_parser = clap::value_parser!(u64).range(1..=100_000))]
+    visitors: u64,
+    #[command(flatten)]
+    access: Access,
 }
 
 pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
@@ -35,11 +45,17 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
     };
     let own = || node.as_ref().map(|node| node.endpoint().to_owned());
     let endpoint = flags.endpoint.or_else(own).unwrap_or_default();
-    let access = Access::default();
+    let access = flags.access;
     let client = NodeAddress { endpoint, access }
         .builder()?
         .connect()
         .await?;
+    if flags.shop {
+        let sent = shop::send(&client, flags.visitors).await?;
+        return Ok(out::data(&format!(
+            "{sent} events were sent; open the node's web console to explore them.\n"
+        ))?);
+    }
     let session = Session::now();
     let sent = play(&client, &session).await?;
     let sql = statement(&session);
@@ -48,7 +64,7 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
     let live = follow(&client, &session, stored).await?;
     if live != in_order_of_the_log(&found)? {
         return Err(Failure::refused(
-            "the subscription delivered something else than SQL finds",
+            "the subscription and the SQL query returned different events",
         ));
     }
     let text = format!(
@@ -59,20 +75,24 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
     Ok(out::data(&text)?)
 }
 
-/// How many events are durable.
+/// Sends the session and returns the number of acknowledged events.
 async fn play(client: &Client, session: &Session) -> Result<u64, Failure> {
     let mut sent = 0;
     for (path, body) in session.requests()? {
-        let published = client.send(&path, body.into_bytes()).await?;
-        if published.rejected > 0 {
-            return Err(Failure::refused(&format!(
-                "{path}: {}",
-                published.reasons.join("; ")
-            )));
-        }
-        sent += published.accepted;
+        sent += send(client, &path, body).await?;
     }
     Ok(sent)
+}
+
+async fn send(client: &Client, path: &str, body: String) -> Result<u64, Failure> {
+    let published = client.send(path, body.into_bytes()).await?;
+    if published.rejected > 0 {
+        return Err(Failure::refused(&format!(
+            "{path}: {}",
+            published.reasons.join("; ")
+        )));
+    }
+    Ok(published.accepted)
 }
 
 fn statement(session: &Session) -> String {
@@ -105,14 +125,14 @@ async fn follow(client: &Client, session: &Session, stored: usize) -> Result<Vec
     Ok(seen)
 }
 
-/// Ids by the number in the log: a trace is in one shard.
+/// Ids by sequence number; all events of a trace are in one shard.
 fn in_order_of_the_log(found: &[RecordBatch]) -> Result<Vec<String>, Failure> {
     let mut rows = Vec::new();
     for batch in found {
         let seqs = batch
             .column(6)
             .as_primitive_opt::<Int64Type>()
-            .ok_or_else(|| Failure::refused("`seq` is no number"))?;
+            .ok_or_else(|| Failure::refused("`seq` is not a number"))?;
         let ids = batch.column(5).as_string::<i32>();
         rows.extend((0..batch.num_rows()).map(|row| (seqs.value(row), ids.value(row).to_owned())));
     }
@@ -127,7 +147,7 @@ fn timeline(found: &[RecordBatch]) -> Result<String, Failure> {
         let at = batch
             .column(0)
             .as_primitive_opt::<Int64Type>()
-            .ok_or_else(|| Failure::refused("`at` is no number"))?;
+            .ok_or_else(|| Failure::refused("`at` is not a number"))?;
         for row in 0..batch.num_rows() {
             let word = |column: usize| {
                 let column = batch.column(column).as_string::<i32>();

@@ -1,4 +1,4 @@
-//! The recorded session: requests of all sources with marks where ids and times go.
+//! The recorded session: requests of all sources with placeholders for ids and times.
 
 use anyhow::Context as _;
 use serde_json::Value;
@@ -6,7 +6,7 @@ use watershed_sample::{Random, now_ns};
 
 const RECORDED: &str = include_str!("session.json");
 
-/// One playing of it.
+/// The ids and the start time of one run.
 pub(super) struct Session {
     trace: String,
     span: String,
@@ -15,7 +15,7 @@ pub(super) struct Session {
 }
 
 impl Session {
-    /// Ids nobody had before, and now as the beginning.
+    /// A session with new ids that began ten seconds ago.
     pub(super) fn now() -> Self {
         let now = now_ns();
         let mut random = Random::new(now);
