@@ -82,6 +82,8 @@ pub struct Config {
     pub query_rows: u64,
     /// Longest time to finish what is in flight at SIGTERM.
     pub drain_timeout: Span,
+    /// Folder to serve the web console from, for work on the console. Empty: the copy in the binary.
+    pub console_dir: PathBuf,
     /// Filter of the log, as `tracing` spells it.
     pub log: String,
     /// `text` or `json`.
@@ -125,6 +127,7 @@ impl Default for Config {
             query_memory: Bytes(128 << 20),
             query_rows: 1_000_000,
             drain_timeout: Span::from_secs(20),
+            console_dir: PathBuf::new(),
             log: "info,openraft=error".to_owned(),
             log_format: "text".to_owned(),
             redaction: redact::Settings::default(),

@@ -25,6 +25,9 @@ use watershed_lake::Lake;
 use watershed_query::Engine;
 use watershed_schema::limits::MESSAGE_BYTES_MAX;
 
+pub(crate) use lake_contents::snapshots;
+pub(crate) use query::shard_status;
+
 use crate::drain::Drain;
 use crate::ingest::Intake;
 use crate::subscribe::Streams;

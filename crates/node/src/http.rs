@@ -2,16 +2,22 @@
 
 mod analytics;
 mod answer;
+mod api;
 mod body;
+mod console;
 mod health;
 mod otlp;
 mod sources;
 mod sql;
 mod stream;
 
+use std::path::Path;
+use std::sync::Arc;
+
 use axum::Router;
 use metrics_exporter_prometheus::PrometheusHandle;
 use watershed_actors::Node;
+use watershed_lake::Lake;
 use watershed_query::Engine;
 
 use crate::drain::Drain;
@@ -23,6 +29,9 @@ use crate::subscribe::Streams;
 pub(crate) struct Context {
     pub(crate) node: Node,
     pub(crate) intake: Intake,
+    pub(crate) lake: Option<Arc<Lake>>,
+    pub(crate) console_dir: Arc<Path>,
+    pub(crate) grpc_port: u16,
     pub(crate) drain: Drain,
     pub(crate) streams: Streams,
     pub(crate) metrics: PrometheusHandle,
@@ -35,6 +44,8 @@ pub(crate) fn router(context: Context) -> Router {
         .merge(otlp::routes())
         .merge(sources::routes())
         .merge(analytics::routes())
+        .merge(api::routes())
+        .merge(console::routes())
         .merge(sql::routes())
         .merge(stream::routes())
         .merge(health::routes())

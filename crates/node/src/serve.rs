@@ -82,6 +82,9 @@ pub async fn serve(
     let http = http::Context {
         node: node.clone(),
         intake: intake.clone(),
+        lake: lake.clone(),
+        console_dir: config.console_dir.as_path().into(),
+        grpc_port: server.address(Port::Grpc).port(),
         drain: drain.clone(),
         streams: streams.clone(),
         metrics,

@@ -40,6 +40,7 @@ fn announce(started: &Started) {
         "watershed is ready; data in {}",
         data_dir.display()
     ));
+    out::say(&format!("  console     http://{http_addr}/console/"));
     out::say(&format!(
         "  OTLP/gRPC   OTEL_EXPORTER_OTLP_ENDPOINT=http://{grpc_addr}"
     ));

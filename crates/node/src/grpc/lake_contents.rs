@@ -10,7 +10,7 @@ const FILES_DEFAULT: u32 = 1_000;
 /// Some 200 bytes each.
 const FILES_MAX: u32 = 100_000;
 
-pub(super) async fn snapshots(
+pub(crate) async fn snapshots(
     lake: Option<&Lake>,
     request: &proto::ListSnapshotsRequest,
 ) -> Result<proto::ListSnapshotsResponse, Status> {

@@ -127,7 +127,7 @@ impl QueryService for Query {
     }
 }
 
-fn shard_status(replica: &watershed_actors::Replica) -> proto::ShardStatus {
+pub(crate) fn shard_status(replica: &watershed_actors::Replica) -> proto::ShardStatus {
     let (positions, group) = (replica.positions(), replica.status());
     proto::ShardStatus {
         shard: u32::from(replica.id().0),

@@ -22,7 +22,8 @@ use watershed_schema::TenantId;
 use super::{Context, answer, body};
 use crate::refusal::Refusal;
 use crate::tenant;
-use write::{Format, Writer};
+pub(super) use write::Format;
+use write::Writer;
 
 /// Longest question, bytes.
 const BODY_BYTES_MAX: usize = 1 << 20;
@@ -58,16 +59,20 @@ async fn sql(State(context): State<Context>, request: Request) -> Response {
                 question.deadline(),
             )
             .await?;
-        Ok::<_, Refusal>((Writer::new(question.format, &rows.schema)?, rows))
+        respond(question.format, rows)
     };
-    match rows.await {
-        Ok((writer, rows)) => answer::respond(
-            StatusCode::OK,
-            writer.content_type(),
-            Body::from_stream(pieces(writer, rows)),
-        ),
-        Err(refusal) => answer::refusal_json(&refusal),
-    }
+    rows.await
+        .unwrap_or_else(|refusal| answer::refusal_json(&refusal))
+}
+
+/// Streams rows as the body of a response.
+pub(super) fn respond(format: Format, rows: Rows) -> Result<Response, Refusal> {
+    let writer = Writer::new(format, &rows.schema)?;
+    Ok(answer::respond(
+        StatusCode::OK,
+        writer.content_type(),
+        Body::from_stream(pieces(writer, rows)),
+    ))
 }
 
 impl Question {

@@ -6,14 +6,14 @@ use arrow::error::ArrowError;
 use arrow::ipc::writer::StreamWriter;
 use bytes::Bytes;
 use serde::Deserialize;
-use watershed_query::QueryError;
+use watershed_query::{ParquetWriter, QueryError};
 
 use crate::http::answer;
 
 /// How rows are written.
 #[derive(Clone, Copy, Default, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(super) enum Format {
+pub(in crate::http) enum Format {
     /// An array of objects; columns without a value are left out.
     #[default]
     Json,
@@ -23,6 +23,8 @@ pub(super) enum Format {
     Csv,
     /// Arrow IPC, the streaming format.
     Arrow,
+    /// A Parquet file.
+    Parquet,
 }
 
 /// Writes batch by batch.
@@ -31,6 +33,7 @@ pub(super) enum Writer {
     Ndjson,
     Csv { has_names: bool, names: Vec<u8> },
     Arrow(StreamWriter<Vec<u8>>),
+    Parquet(ParquetWriter),
 }
 
 fn broken(error: ArrowError) -> QueryError {
@@ -49,6 +52,7 @@ impl Writer {
                     names: csv(&empty, true)?,
                 }
             }
+            Format::Parquet => Self::Parquet(ParquetWriter::new(schema.clone().into())?),
             Format::Arrow => {
                 Self::Arrow(StreamWriter::try_new(Vec::new(), schema).map_err(broken)?)
             }
@@ -60,6 +64,7 @@ impl Writer {
             Self::Json { .. } => answer::JSON,
             Self::Ndjson => "application/x-ndjson",
             Self::Csv { .. } => "text/csv; charset=utf-8",
+            Self::Parquet(_) => "application/vnd.apache.parquet",
             Self::Arrow(_) => "application/vnd.apache.arrow.stream",
         }
     }
@@ -67,6 +72,7 @@ impl Writer {
     pub(super) fn batch(&mut self, batch: &RecordBatch) -> Result<Bytes, QueryError> {
         Ok(Bytes::from(match self {
             Self::Json { is_first } => array(&lines(batch)?, is_first),
+            Self::Parquet(writer) => writer.write(batch)?,
             Self::Ndjson => lines(batch)?,
             Self::Csv { has_names, names } => {
                 let mut text = if std::mem::replace(has_names, true) {
@@ -87,6 +93,7 @@ impl Writer {
     /// What stands behind the last row.
     pub(super) fn end(&mut self) -> Result<Bytes, QueryError> {
         Ok(Bytes::from(match self {
+            Self::Parquet(writer) => writer.finish()?,
             Self::Json { is_first: true } => b"[]\n".to_vec(),
             Self::Json { is_first: false } => b"\n]\n".to_vec(),
             Self::Ndjson

@@ -1,0 +1,50 @@
+/** @file Builds elements. Strings always become text nodes: the console never parses HTML. */
+
+/** @typedef {Node | string | number | false | null | undefined} Child */
+/** @typedef {Record<string, string | number | boolean | undefined | Record<string, string> | ((event: any) => void)>} Attributes */
+
+/**
+ * Sets attributes (functions are listeners, an object is the style) and appends children.
+ * @template {HTMLElement | SVGElement} T
+ * @param {T} element @param {Attributes | string} attributes a string is the class
+ * @param {...(Child | Child[])} children
+ */
+export function fill(element, attributes, ...children) {
+  for (const [name, value] of Object.entries(
+    typeof attributes === "string" ? { class: attributes || undefined } : attributes,
+  )) {
+    if (typeof value === "function") element.addEventListener(name.slice(2), value);
+    else if (typeof value === "object") for (const key in value) element.style.setProperty(key, value[key]);
+    else if (value !== undefined && (value !== false || name.startsWith("aria-")))
+      element.setAttribute(name, `${value}`);
+  }
+  for (const child of children.flat()) {
+    if (child || child === 0) element.append(typeof child === "number" ? `${child}` : child);
+  }
+  return element;
+}
+
+/**
+ * @template {keyof HTMLElementTagNameMap} Tag
+ * @param {Tag} tag @param {Attributes | string} attributes @param {...(Child | Child[])} children
+ */
+export const h = (tag, attributes = {}, ...children) => fill(document.createElement(tag), attributes, ...children);
+
+/** @param {string} tag @param {Attributes} attributes @param {...(Child | Child[])} children */
+export const svg = (tag, attributes, ...children) =>
+  fill(document.createElementNS("http://www.w3.org/2000/svg", tag), attributes, ...children);
+
+/** @param {unknown} error */
+export const errorBox = (error) =>
+  h("p", { class: "alert bad", role: "alert" }, error instanceof Error ? error.message : `${error}`);
+
+/** @type {Record<string, Promise<unknown>>} */
+const styles = {};
+
+/** @param {string} href */
+export function loadStyle(href) {
+  styles[href] ??= new Promise((done) =>
+    document.head.append(h("link", { rel: "stylesheet", href, onload: done, onerror: done })),
+  );
+  return styles[href];
+}

@@ -1,0 +1,55 @@
+/** @file The meaning of an event's columns for display. */
+import { parseTime } from "./time.js";
+
+/** @import { Row } from "./api.js" */
+
+/** The columns that one line about an event needs. */
+export const SUMMARY_COLUMNS =
+  "_shard,_seq,timestamp,event_type,event_name,service_name,duration_ms,outcome,log_level,log_message,error_message";
+/** Explore also shows the person, and a value where there is no duration. */
+export const LIST_COLUMNS = `${SUMMARY_COLUMNS},actor_id,http_status,metric_value,vital_value`;
+export const ERROR_SQL = "(outcome = 'error' OR log_level IN ('error', 'fatal'))";
+export const PAYLOADS = ["attributes", "properties", "labels", "context", "traits", "data"];
+
+/** @param {Row} event */
+export const isError = (event) =>
+  event.outcome === "error" || event.log_level === "error" || event.log_level === "fatal";
+
+/** @param {Row} event @returns {string} */
+export const titleOf = (event) => (event.log_message || event.event_name).slice(0, 300);
+
+/** Identifies an event in a URL. The time lets the server skip most data. @param {Row} event */
+export const refOf = (event) => `${event._shard}.${event._seq}.${Math.floor(parseTime(event.timestamp))}`;
+
+/** Parses JSON, keeping the digits of integers that a double would round. @param {string} text */
+export function parseExact(text) {
+  /** @type {(key: string, value: unknown, context?: { source: string }) => unknown} */
+  const revive = (_, value, context) =>
+    Number.isInteger(value) && !Number.isSafeInteger(value) ? (context?.source ?? value) : value;
+  return JSON.parse(text, revive);
+}
+
+/** @param {unknown} value */
+export const asText = (value) => (typeof value === "string" ? value : (JSON.stringify(value) ?? ""));
+
+/** Returns all values of a SQL row by field; payloads become paths such as `attributes.http.route`. @param {Row} event */
+export function flatten(event) {
+  /** @type {Map<string, unknown>} */
+  const flat = new Map();
+  /** @param {string} path @param {unknown} value */
+  const add = (path, value) => {
+    if (typeof value !== "object" || Array.isArray(value)) flat.set(path, value);
+    else for (const [key, inner] of Object.entries(value ?? {})) add(`${path}.${key}`, inner);
+  };
+  for (const [name, value] of Object.entries(event)) add(name, PAYLOADS.includes(name) ? parsePayload(value) : value);
+  return flat;
+}
+
+/** Text that is not JSON, for example because it was truncated, is returned as it is. @param {string} text */
+export function parsePayload(text) {
+  try {
+    return /\d{16}/.test(text) ? parseExact(text) : JSON.parse(text);
+  } catch {
+    return text;
+  }
+}

@@ -1,0 +1,64 @@
+/** @file Numbers, times and colours for display. */
+import { iso, zoneOffset } from "./time.js";
+
+export const BLUE = "#5b9bf3";
+export const RED = "#ea5565";
+export const GREY = "#a3afc2";
+/** Readable in both themes, and without red, which marks errors. */
+export const PALETTE = [BLUE, "#35b8a4", "#e9a93c", "#a488ee", "#86bd55", "#e08ac6", "#4fc0e0", "#c49a74"];
+
+/** @type {Map<string, string>} */
+const colors = new Map();
+
+/** A name keeps its colour in all views until the page is reloaded. @param {string} name */
+export function colorOf(name) {
+  const color = colors.get(name) ?? PALETTE[colors.size % PALETTE.length];
+  if (colors.size < 10_000) colors.set(name, color);
+  return color;
+}
+
+/** @param {number} value */
+const rounded = (value) => Number(value.toPrecision(3));
+
+/** @param {number} value */
+export const count = (value) => `${Math.round(value)}`.replace(/\B(?=(\d{3})+$)/g, ",");
+
+/** @param {number} value @param {string} noun */
+export const plural = (value, noun) => `${count(value)} ${noun}${value === 1 ? "" : "s"}`;
+
+/** @param {number} value @param {number} base @param {string[]} units @returns {string} */
+const scaled = (value, base, [unit, ...larger]) =>
+  Math.abs(value) >= base && larger.length > 0 ? scaled(value / base, base, larger) : rounded(value) + unit;
+
+/** @param {number} value */
+export const compact = (value) => scaled(value, 1000, ["", "k", "M", "B"]);
+
+/** @param {number} value */
+export const bytes = (value) => scaled(value, 1024, [" B", " KiB", " MiB", " GiB", " TiB"]);
+
+/** @param {number} share */
+export const percent = (share) => (share > 0 && share < 0.001 ? "<0.1%" : `${Number((share * 100 || 0).toFixed(1))}%`);
+
+/** @param {unknown} ms */
+export function duration(ms) {
+  if (typeof ms !== "number") return "";
+  if (ms >= 1000) return scaled(ms / 1000, 60, [" s", " min", " h"]);
+  return ms > 0 && ms < 1 ? `${Math.round(ms * 1000)} µs` : `${rounded(ms)} ms`;
+}
+
+/** `2026-03-01 14:05:09.250` in the chosen zone. @param {number} time */
+export const timestamp = (time) =>
+  Number.isFinite(time)
+    ? iso(time + zoneOffset(time))
+        .slice(0, -1)
+        .replace("T", " ")
+    : "";
+
+/** @param {number} time */
+export const dateTime = (time) => timestamp(time).slice(0, -4);
+
+/** A position in a replay, `1:05`. @param {number} ms */
+export function clock(ms) {
+  const seconds = Math.floor(Math.max(0, ms) / 1000);
+  return `${Math.floor(seconds / 60)}:${`${seconds % 60}`.padStart(2, "0")}`;
+}

@@ -1,0 +1,82 @@
+/** @file Entry point: shows the view that the URL names, and handles links and global keys. */
+import { sql } from "./lib/api.js";
+import { errorBox, loadStyle } from "./lib/dom.js";
+import { currentView, link, navigate, param } from "./lib/url.js";
+
+/**
+ * A view fills the page once and returns a function that applies the URL. The signal aborts when the view is left.
+ * @typedef {(page: HTMLElement, signal: AbortSignal) => () => void} View
+ */
+
+const page = /** @type {HTMLElement} */ (document.querySelector("main"));
+const tabs = new Map([...document.querySelectorAll("#views a")].map((tab) => [tab.getAttribute("href") ?? "", tab]));
+let shown = { key: "", lifetime: new AbortController(), update() {} };
+
+async function route() {
+  const name = currentView();
+  for (const [view, tab] of tabs) {
+    tab.setAttribute("href", link(view));
+    tab.ariaCurrent = view === name ? "page" : null;
+  }
+  const key = JSON.stringify([name, param("id"), param("tab"), param("tenant")]);
+  if (key === shown.key) return shown.update();
+  shown.lifetime.abort();
+  shown = { key, lifetime: new AbortController(), update() {} };
+  const { signal } = shown.lifetime;
+  page.ariaBusy = "true";
+  try {
+    await (name ? open(name, signal) : openFirstView(signal));
+  } catch (error) {
+    if (signal.aborted) return;
+    shown.key = "";
+    page.replaceChildren(errorBox(error));
+  }
+  if (!signal.aborted) page.ariaBusy = "false";
+}
+
+/** @param {string} name @param {AbortSignal} signal */
+async function open(name, signal) {
+  if (!tabs.has(name)) throw new Error(`There is no view "${name}".`);
+  const [view] = await Promise.all([import(`./views/${name}/view.js`), loadStyle(`views/${name}/style.css`)]);
+  signal.throwIfAborted();
+  document.title = [tabs.get(name)?.textContent, param("tenant"), "Watershed"].filter(Boolean).join(" · ");
+  page.replaceChildren();
+  shown.update = view.default(page, signal);
+  shown.update();
+}
+
+/** @param {AbortSignal} signal */
+async function openFirstView(signal) {
+  const stored = await sql("SELECT event_type FROM events LIMIT 1", signal);
+  navigate(link(stored.length > 0 ? "explore" : "start"), { replace: true });
+}
+
+addEventListener("click", (event) => {
+  const anchor = /** @type {Element} */ (event.target).closest("a[href]:not([download])");
+  if (!anchor || event.ctrlKey || event.metaKey || event.shiftKey) return;
+  event.preventDefault();
+  navigate(anchor.getAttribute("href") ?? "");
+});
+
+addEventListener(
+  "keydown",
+  (event) => {
+    const typing = /** @type {Element} */ (event.target).closest("input, textarea, select, dialog");
+    if (typing || event.ctrlKey || event.metaKey || event.altKey) return;
+    const find = (/** @type {string} */ selector) => /** @type {HTMLElement?} */ (page.querySelector(selector));
+    if (event.key === "/") {
+      event.preventDefault();
+      find("input, textarea")?.focus();
+    }
+    if (event.key === "j" || event.key === "k") find("ws-list")?.focus();
+    if (event.key === "Escape") find("[data-close]")?.click();
+  },
+  { capture: true },
+);
+
+document
+  .getElementById("settings")
+  ?.addEventListener("click", async () => (await import("./ui/dialogs.js")).editSettings());
+document.documentElement.dataset.theme = localStorage.getItem("theme") ?? "";
+addEventListener("popstate", route);
+route();

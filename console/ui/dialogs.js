@@ -1,0 +1,83 @@
+/** @file The dialogs for the API key, the settings and a custom time range. */
+import { errorBox, h } from "../lib/dom.js";
+import { dateTime } from "../lib/format.js";
+import { currentRange, rangeParams, zoneOffset } from "../lib/time.js";
+import { linkWith, param, setParams } from "../lib/url.js";
+import { button, muted, select } from "./parts.js";
+
+/** Resolves to whether the form was submitted. @param {string} title @param {string} action @param {import("../lib/dom.js").Child[]} content @returns {Promise<boolean>} */
+function showForm(title, action, content) {
+  const dialog = h("dialog", { "aria-label": title });
+  const actions = h(
+    "div",
+    "row",
+    h("button", { class: "primary", value: "submit" }, action),
+    button("Cancel", () => dialog.close()),
+  );
+  dialog.append(h("form", { method: "dialog", class: "stack" }, h("h1", {}, title), content, actions));
+  document.body.append(dialog);
+  dialog.showModal();
+  return new Promise((resolve) =>
+    dialog.addEventListener("close", () => {
+      dialog.remove();
+      resolve(dialog.returnValue === "submit");
+    }),
+  );
+}
+
+/** The pattern admits only what an HTTP header can carry. @param {boolean} required */
+const keyInput = (required) => h("input", { type: "password", autocomplete: "off", pattern: "[ -~]*", required });
+
+/** Requests that fail together share one prompt. @type {Promise<boolean> | undefined} */
+let prompt;
+
+/** Resolves to whether a key was entered. @param {string} rejection the server's reason for refusing the previous key */
+export function promptForKey(rejection) {
+  const key = keyInput(true);
+  const hint = muted("This server requires an API key with the query scope. The key is kept until you close this tab.");
+  prompt ??= showForm("Sign in", "Sign in", [
+    hint,
+    rejection && errorBox(rejection),
+    h("label", {}, "API key", key),
+  ]).then((entered) => {
+    if (entered) sessionStorage.setItem("key", key.value.trim());
+    prompt = undefined;
+    return entered;
+  });
+  return prompt;
+}
+
+export async function editSettings() {
+  const theme = select({ "": "System", light: "Light", dark: "Dark" }, localStorage.getItem("theme") ?? "", {});
+  const zone = select({ "": "Local", utc: "UTC" }, localStorage.getItem("zone") ?? "", {});
+  const tenant = h("input", { value: param("tenant"), placeholder: "default", pattern: "[!-~]*" });
+  const key = keyInput(false);
+  key.value = sessionStorage.getItem("key") ?? "";
+  const controls = { Theme: theme, "Time zone": zone, Tenant: tenant, "API key (clear it to sign out)": key };
+  const labels = Object.entries(controls).map(([label, control]) => h("label", {}, label, control));
+  if (
+    !(await showForm("Settings", "Save", [
+      ...labels,
+      muted("Keyboard: / searches, j and k move, Enter opens, Esc closes."),
+    ]))
+  )
+    return;
+  localStorage.setItem("theme", theme.value);
+  localStorage.setItem("zone", zone.value);
+  sessionStorage.setItem("key", key.value.trim());
+  location.assign(linkWith({ tenant: tenant.value }));
+}
+
+/** @param {string} defaultRange */
+export async function editRange(defaultRange) {
+  const range = currentRange(defaultRange);
+  const inputs = [range.from, range.to].map((time) =>
+    h("input", { type: "datetime-local", step: 1, required: true, value: dateTime(time) }),
+  );
+  if (!(await showForm("Time range", "Apply", [h("label", {}, "From", inputs[0]), h("label", {}, "To", inputs[1])])))
+    return;
+  const [from, to] = inputs
+    .map(({ valueAsNumber: wall }) => wall - zoneOffset(wall - zoneOffset(wall)))
+    .sort((a, b) => a - b);
+  setParams(rangeParams({ from, to: Math.max(to, from + 1000) }));
+}

@@ -1,0 +1,36 @@
+/** @file A part of a page that loads its content: shows progress and errors, and cancels outdated requests. */
+import { errorBox, fill } from "../lib/dom.js";
+import { refreshes } from "../lib/url.js";
+
+/** @import { Child } from "../lib/dom.js" */
+
+export class Region extends HTMLElement {
+  #key = "";
+  #loading = new AbortController();
+
+  /**
+   * Renders again if the inputs changed. The signal aborts when the content is replaced or removed.
+   * @param {unknown[]} inputs @param {(signal: AbortSignal) => Promise<Child | Child[]>} render
+   */
+  async load(inputs, render) {
+    const key = JSON.stringify([refreshes, inputs]);
+    if (key === this.#key) return;
+    this.#key = key;
+    this.#loading.abort();
+    this.#loading = new AbortController();
+    const { signal } = this.#loading;
+    this.ariaBusy = "true";
+    const content = await render(signal).catch(errorBox);
+    if (signal.aborted) return;
+    this.replaceChildren();
+    fill(this, { "aria-busy": false }, content);
+  }
+
+  disconnectedCallback() {
+    this.#loading.abort();
+    this.#key = "";
+  }
+}
+customElements.define("ws-region", Region);
+
+export const region = (className = "") => fill(new Region(), className);

@@ -1,0 +1,104 @@
+/** @file Explore: a search with its facets, its histogram and its events. */
+import { bars, legend } from "../../charts/series.js";
+import { facets } from "../../lib/api.js";
+import { h } from "../../lib/dom.js";
+import { BLUE, compact, GREY, plural, RED } from "../../lib/format.js";
+import { parse, searchSql, toggle } from "../../lib/search.js";
+import { bounds, currentRange, rangeKey, rangeParams, stepOf } from "../../lib/time.js";
+import { param, params, setParams } from "../../lib/url.js";
+import { detailsPanel, rangePicker, searchBox, toggleButton } from "../../ui/controls.js";
+import { button, heading, toolbar } from "../../ui/parts.js";
+import { region } from "../../ui/region.js";
+import { eventList } from "./events.js";
+
+const FACETS = ["event_type", "service_name", "outcome", "log_level", "event_name"];
+const RECOUNT_MS_MIN = 5000;
+
+/** @type {import("../../main.js").View} */
+export default function explore(page, signal) {
+  const facetList = h("div", "stack");
+  const summary = region("card summary");
+  const events = region("card grow events");
+  const added = h("input", {
+    "aria-label": "More facets",
+    placeholder: "More facets: geo_country …",
+    onchange: () => setParams({ facet: added.value.split(/[\s,]+/) }),
+  });
+  page.append(
+    toolbar(
+      "Explore",
+      searchBox(signal),
+      rangePicker(signal),
+      toggleButton("live", "Live", signal, () => ({ from: "", to: "" })),
+    ),
+    h(
+      "div",
+      "split explore",
+      h("aside", { class: "facets stack scroll", "aria-label": "Facets" }, facetList, added),
+      h("div", "stack grow", summary, events),
+      detailsPanel(signal),
+    ),
+  );
+
+  let arrivals = 0;
+  let nextCountAt = 0;
+  const count = () =>
+    summary.load([param("q"), params("facet"), rangeKey(), arrivals], async (loading) => {
+      const startedAt = Date.now();
+      const range = currentRange();
+      const step = stepOf(range, 120);
+      const fields = [...new Set([...params("facet"), ...FACETS])];
+      const found = await facets(
+        { fields, filters: [await searchSql(param("q"))], bucket_ms: step, ...bounds(range) },
+        loading,
+      );
+      // A live tail keeps the server counting for at most a tenth of the time.
+      nextCountAt = Date.now() + Math.max(RECOUNT_MS_MIN, 10 * (Date.now() - startedAt));
+      facetList.replaceChildren(...found.facets.filter(({ total }) => total > 0).map(facet));
+      const series = Object.entries({ error: RED, success: BLUE, other: GREY }).map(([name, color]) => ({
+        name,
+        color,
+        points: new Map(found.histogram.map((bucket) => [Date.parse(bucket.start), bucket[name]])),
+      }));
+      return [
+        heading(plural(found.total, "event"), legend(series)),
+        bars({
+          label: "Events over time; drag to zoom",
+          series,
+          range,
+          step,
+          height: 120,
+          onZoom: (zoom) => setParams(rangeParams(zoom)),
+        }),
+      ];
+    });
+  const timer = setInterval(() => summary.ariaBusy === "false" && Date.now() > nextCountAt && count(), 1000);
+  signal.addEventListener("abort", () => clearInterval(timer));
+
+  return () => {
+    added.value = params("facet").join(" ");
+    events.load([param("q"), param("live"), rangeKey()], (loading) => eventList(loading, () => arrivals++));
+    count();
+  };
+}
+
+/** @param {import("../../lib/api.js").Facet} facet */
+function facet({ field, values, total, max_error }) {
+  const active = parse(param("q")).filter((term) => term.field === field && !term.negated);
+  return h(
+    "section",
+    { "aria-label": field },
+    h("h2", {}, field),
+    values.map(({ value, count }) =>
+      button(
+        [h("span", "clip grow", value || '""'), h("span", "muted number", max_error > 0 && "≥ ", compact(count))],
+        (click) => setParams({ q: toggle(param("q"), field, value, click.altKey) }),
+        {
+          title: `${value}\nClick to filter, Alt-click to exclude`,
+          "aria-pressed": active.some((term) => term.value === value),
+          style: { "--share": `${(100 * count) / total}%` },
+        },
+      ),
+    ),
+  );
+}

@@ -1,0 +1,171 @@
+/** @file One session: its replay next to all of its events; without an id, the list of recent sessions. */
+import { quote, request } from "../../lib/api.js";
+import { errorBox, h } from "../../lib/dom.js";
+import { isError, refOf, SUMMARY_COLUMNS, titleOf } from "../../lib/event.js";
+import { clock, count, dateTime, duration, plural } from "../../lib/format.js";
+import { lines, lookup } from "../../lib/stream.js";
+import { parseTime } from "../../lib/time.js";
+import { link, param, setParams } from "../../lib/url.js";
+import { Player } from "../../replay/player.js";
+import { readRecording } from "../../replay/recording.js";
+import { detailsPanel, tabs, watch } from "../../ui/controls.js";
+import { VirtualList } from "../../ui/list.js";
+import { button, empty, heading, linkButton, muted, toolbar, typeBadge } from "../../ui/parts.js";
+import { region } from "../../ui/region.js";
+import recentSessions from "./recent.js";
+
+/** @import { Row } from "../../lib/api.js" */
+
+const COLUMNS = `${SUMMARY_COLUMNS},trace_id,actor_id,actor_name,anonymous_id,device_type,geo_country`;
+const RECORDING_CHARS_MAX = 256 << 20;
+
+/** @type {import("../../main.js").View} */
+export default function sessionView(page, signal) {
+  const id = param("id");
+  if (!id) return recentSessions(page, signal);
+  const content = page.appendChild(region("stack grow session"));
+  return () =>
+    content.load([], async (loading) => {
+      const [all, replay] = await Promise.all([
+        lookup("sessions", id, COLUMNS, loading),
+        loadReplay(id, loading).catch(errorBox),
+      ]);
+      if (all.length === 0) return empty("Session not found", `No event has the session id ${id}.`);
+      for (const event of all) event.time = parseTime(event.timestamp);
+      all.sort((a, b) => a.time - b.time);
+      const known = (/** @type {string} */ column) => all.find((event) => event[column])?.[column];
+      const facts = [
+        known("actor_name") && known("actor_id"),
+        dateTime(all[0].time),
+        known("device_type"),
+        known("geo_country"),
+      ];
+      const events = all.filter((event) => event.event_type !== "replay");
+      return [
+        toolbar(
+          known("actor_name") ?? known("actor_id") ?? known("anonymous_id") ?? "Session",
+          muted(facts.filter(Boolean).join(" · ")),
+          h("span", "mono muted clip grow number", id),
+        ),
+        h(
+          "div",
+          "split",
+          h("section", "card grow", replay),
+          timeline(events, replay instanceof Player ? replay : undefined, loading),
+          detailsPanel(loading),
+        ),
+      ];
+    });
+}
+
+/** @param {string} id @param {AbortSignal} signal */
+async function loadReplay(id, signal) {
+  const sql = `SELECT replay_sequence AS sequence, TRY_CAST(replay_data AS TEXT) AS json FROM events
+    WHERE session_id = ${quote(id)} AND event_type = 'replay'`;
+  const rows = [];
+  let size = 0;
+  for await (const chunk of lines(await request("sql", { body: { sql, format: "ndjson" }, signal }))) {
+    for (const line of chunk) {
+      size += line.length;
+      rows.push(JSON.parse(line));
+    }
+    if (size > RECORDING_CHARS_MAX)
+      return empty("This replay cannot be played", `The recording is larger than ${RECORDING_CHARS_MAX >> 20} MiB.`);
+  }
+  if (rows.length === 0)
+    return empty(
+      "This session was not recorded",
+      "To record sessions, load rrweb and add data-replay to the snippet's tag.",
+    );
+  const recording = readRecording(rows);
+  return recording.problem ? empty("This replay cannot be played", recording.problem) : new Player(recording);
+}
+
+/** @param {Row[]} events by time @param {Player | undefined} player @param {AbortSignal} signal */
+function timeline(events, player, signal) {
+  const start = player?.recording.start ?? events[0]?.time;
+  const errors = events.filter(isError);
+  const userEvents = events.filter(({ event_type }) => event_type === "track" || event_type === "page");
+  const actions = h("footer", "row");
+  /** @type {VirtualList<Row>} */
+  const list = new VirtualList({
+    label: "Timeline",
+    render: (event) =>
+      h(
+        "div",
+        {},
+        h("time", "mono muted", clock(event.time - start)),
+        h("span", "type", typeBadge(event)),
+        h("span", isError(event) ? "clip grow bad" : "clip grow", titleOf(event)),
+        h("span", "muted number", duration(event.duration_ms)),
+      ),
+    open(event) {
+      setParams({ at: Math.ceil(event.time), event: param("event") && refOf(event) }, { replace: true });
+      player?.seek(Math.ceil(event.time));
+      select(event);
+    },
+  });
+
+  /** @param {Row} event */
+  const traceLink = (event) =>
+    event.trace_id ? linkButton("Open trace", link("trace", { id: event.trace_id, event: refOf(event) })) : "";
+
+  /** @param {Row | undefined} event */
+  function select(event) {
+    list.select(event);
+    actions.replaceChildren(
+      ...(event
+        ? [
+            h("span", "clip grow", titleOf(event)),
+            button("Details", () => setParams({ event: refOf(event) }), { class: "small" }),
+            traceLink(event),
+          ]
+        : []),
+    );
+  }
+
+  /** @param {number} time */
+  function followTo(time) {
+    const event = list.items.findLast((one) => one.time <= time);
+    if (event !== list.selected) select(event);
+  }
+
+  watch(["only"], signal, () =>
+    list.show(param("only") === "errors" ? errors : param("only") === "user" ? userEvents : events),
+  );
+  watch(["at"], signal, () => {
+    const time = Number(param("at")) || start;
+    player?.seek(time);
+    followTo(time);
+  });
+  player?.mark(
+    events
+      .filter((event) => isError(event) || event.event_type === "track")
+      .map((event) => ({ time: event.time, isError: isError(event) })),
+  );
+  player?.addEventListener("timeupdate", () => followTo(player.time));
+  player?.addEventListener("seeked", () => setParams({ at: Math.ceil(player.time) }, { replace: true }));
+
+  const [first] = errors;
+  return h(
+    "section",
+    "card timeline",
+    heading(
+      plural(events.length, "event"),
+      tabs("only", { "": "All", user: "User", errors: `Errors (${count(errors.length)})` }, signal),
+    ),
+    first &&
+      h(
+        "div",
+        "first-error row",
+        h("p", "bad", h("b", {}, "First error: "), (first.error_message ?? titleOf(first)).slice(0, 120)),
+        linkButton(
+          `Jump to ${clock(first.time - start)}`,
+          link("session", { id: param("id"), at: Math.ceil(first.time) }),
+        ),
+        traceLink(first),
+      ),
+    list,
+    actions,
+  );
+}

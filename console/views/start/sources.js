@@ -1,0 +1,58 @@
+/** @file One line to copy for each source. */
+
+/** @param {string} text */
+const shellQuote = (text) => `'${text.replaceAll("'", "'\\''")}'`;
+
+/** @param {{ http: string, grpc: string, tenant: string, needsKey: boolean }} server */
+export function sources({ http, grpc, tenant, needsKey }) {
+  const headers =
+    (tenant && ` -H ${shellQuote(`x-scope-orgid: ${tenant}`)}`) +
+    (needsKey ? ' -H "authorization: Bearer $WATERSHED_KEY"' : "");
+  const otelHeaders = [
+    tenant && shellQuote(`x-scope-orgid=${tenant}`),
+    needsKey && "authorization=Bearer%20$WATERSHED_KEY",
+  ]
+    .filter(Boolean)
+    .join(",");
+  /** @param {string} path @param {object} body */
+  const post = (path, body) => `curl ${http}/v1/${path}${headers} --json '${JSON.stringify(body)}'`;
+  return [
+    { name: "Any event", hint: "Columns by name", line: post("native", { event_type: "log", event_name: "hello" }) },
+    { name: "Demo shop", hint: "Sample data for every view", line: `watershed demo --shop --endpoint ${grpc}` },
+    {
+      name: "OpenTelemetry",
+      hint: "Traces, logs and metrics",
+      line: `export OTEL_EXPORTER_OTLP_ENDPOINT=${http} OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf${otelHeaders && ` OTEL_EXPORTER_OTLP_HEADERS=${otelHeaders}`}`,
+    },
+    {
+      name: "Web pages",
+      hint: "Views, vitals; replay with rrweb",
+      line: `<script src="${http}/snippet.js" data-endpoint="${http}"${needsKey ? ' data-key="PUBLIC_KEY"' : ""} data-replay></script>`,
+    },
+    {
+      name: "Segment",
+      hint: "Or set the host of its library",
+      line: post("track", { userId: "user-1", event: "Signed Up" }),
+    },
+    {
+      name: "Database changes",
+      hint: "Debezium, wal2json or plain",
+      line: post("cdc", { operation: "INSERT", table: "orders", primaryKey: "1", after: { id: 1 } }),
+    },
+    {
+      name: "Workers Tail",
+      hint: "From a Tail Worker",
+      line: post("tail", { scriptName: "edge", outcome: "ok", eventTimestamp: Date.now() }),
+    },
+    {
+      name: "Domain events",
+      hint: "Facts about your business",
+      line: post("events", { verb: "order.placed", source: "orders/1" }),
+    },
+    {
+      name: "Actions",
+      hint: "Commands and their results",
+      line: post("actions", { id: "a-1", verb: "reserve", status: "completed" }),
+    },
+  ];
+}

@@ -1,0 +1,88 @@
+/** @file Getting started: how to send events to this server, and the first one as it arrives. */
+import { json } from "../../lib/api.js";
+import { errorBox, h } from "../../lib/dom.js";
+import { refOf, titleOf } from "../../lib/event.js";
+import { follow } from "../../lib/stream.js";
+import { parseTime, rangeParams } from "../../lib/time.js";
+import { link, param } from "../../lib/url.js";
+import { button, muted, typeBadge } from "../../ui/parts.js";
+import { region } from "../../ui/region.js";
+import { sources } from "./sources.js";
+
+const DEFAULT_GRPC_PORT = 4317;
+const HALF_HOUR_MS = 1_800_000;
+
+/** @type {import("../../main.js").View} */
+export default function start(page, signal) {
+  const list = region("card");
+  page.append(
+    h(
+      "div",
+      "start stack",
+      h("h1", {}, "Send your first event"),
+      muted("Traces, logs, clicks, replays and database changes all become rows of one table. Copy a line to begin."),
+      arrival(signal),
+      list,
+    ),
+  );
+  return () =>
+    list.load([], async (loading) => {
+      // A key may lack the scope for the status.
+      const { grpc_port = DEFAULT_GRPC_PORT } = await json("status", { signal: loading }).catch(() => ({}));
+      return sources({
+        http: new URL("..", location.href).href.slice(0, -1),
+        grpc: `${location.protocol}//${location.hostname}:${grpc_port}`,
+        tenant: param("tenant"),
+        needsKey: Boolean(sessionStorage.getItem("key")),
+      }).map(source);
+    });
+}
+
+/** @param {{ name: string, hint: string, line: string }} source */
+function source({ name, hint, line }) {
+  const code = h("pre", {}, line);
+  const copy = button(
+    "Copy",
+    () => {
+      getSelection()?.selectAllChildren(code);
+      // Unlike the clipboard API, this also works on plain HTTP.
+      copy.textContent = document.execCommand("copy") ? "Copied" : "Selected";
+    },
+    { class: "small", "aria-label": `Copy: ${name}` },
+  );
+  return h("div", "source", h("div", {}, h("h2", {}, name), muted(hint)), code, copy);
+}
+
+/** @param {AbortSignal} signal */
+function arrival(signal) {
+  const banner = h("div", { class: "arrival row", role: "status" }, "Connecting…");
+  const arrived = new AbortController();
+  follow(
+    {},
+    {
+      signal: AbortSignal.any([signal, arrived.signal]),
+      onConnection: (connected) =>
+        banner.replaceChildren(
+          h("span", "dot", connected ? "Listening. Your event appears here the moment it arrives." : "Reconnecting…"),
+        ),
+      onMessage(message) {
+        const event = message.events?.[0];
+        if (!event || arrived.signal.aborted) return;
+        arrived.abort();
+        const time = parseTime(event.timestamp);
+        const age = Date.now() - time;
+        const range =
+          age >= 0 && age < HALF_HOUR_MS
+            ? {}
+            : rangeParams({ from: time - HALF_HOUR_MS, to: Math.max(Date.now(), time + 1) });
+        banner.replaceChildren(
+          h("b", "good", "Received"),
+          typeBadge(event),
+          h("span", "clip grow", titleOf(event)),
+          h("a", { class: "button primary", href: link("explore", { ...range, event: refOf(event) }) }, "Explore it"),
+        );
+      },
+    },
+  ).catch((error) => banner.replaceChildren(errorBox(error)));
+  return banner;
+}

@@ -1,0 +1,195 @@
+/** @file One trace as a waterfall or a flame graph; without an id, the list of recent traces. */
+import { flameLane, overview, ruler, spanAt, waterfallRow } from "../../charts/waterfall.js";
+import { h } from "../../lib/dom.js";
+import { isError, refOf, SUMMARY_COLUMNS, titleOf } from "../../lib/event.js";
+import { count, dateTime, duration, percent, plural } from "../../lib/format.js";
+import { lookup } from "../../lib/stream.js";
+import { buildTrace, expanded, lanesOf, markCriticalPath, ownTimeShares } from "../../lib/trace.js";
+import { link, param, setParams } from "../../lib/url.js";
+import { detailsPanel, tabs, toggleButton, watch } from "../../ui/controls.js";
+import { VirtualList } from "../../ui/list.js";
+import { button, card, empty, linkButton, muted, stats, swatch, toolbar } from "../../ui/parts.js";
+import { region } from "../../ui/region.js";
+import recentTraces from "./recent.js";
+
+/** @import { Range } from "../../lib/time.js" */
+/** @import { Trace, TraceNode } from "../../lib/trace.js" */
+
+/** @type {import("../../main.js").View} */
+export default function traceView(page, signal) {
+  const id = param("id");
+  if (!id) return recentTraces(page, signal);
+  const content = page.appendChild(region("stack grow trace"));
+  return () =>
+    content.load([], async (loading) => {
+      const events = await lookup("traces", id, `${SUMMARY_COLUMNS},span_id,parent_id,session_id`, loading);
+      return events.length > 0
+        ? render(buildTrace(events), loading)
+        : empty("Trace not found", `No event has the trace id ${id}.`);
+    });
+}
+
+/** @param {Trace} trace @returns {Range} */
+function zoomOf(trace) {
+  const [from, to] = param("zoom").split("_").map(Number);
+  return from < to && Number.isFinite(to - from) ? { from, to } : { from: 0, to: trace.length };
+}
+
+/** @param {Range} range */
+const zoomTo = ({ from, to }) => setParams({ zoom: `${from.toFixed(3)}_${to.toFixed(3)}` });
+
+/** @param {TraceNode | undefined} node */
+const open = (node) => node && setParams({ event: refOf(node.event) });
+
+/** @param {TraceNode[]} nodes */
+function selectedAmong(nodes) {
+  const [shard, seq] = param("event").split(".").map(Number);
+  return nodes.find(({ event }) => event._seq === seq && event._shard === shard);
+}
+
+/** Opens the match after the selected one. @param {TraceNode[]} matches */
+function openNext(matches) {
+  const selected = selectedAmong(matches);
+  open(matches[selected ? (matches.indexOf(selected) + 1) % matches.length : 0]);
+}
+
+/** @param {Trace} trace @param {AbortSignal} signal */
+function render(trace, signal) {
+  const { nodes, spans, root, startedAt } = trace;
+  const errors = nodes.filter(({ event }) => isError(event));
+  const orphans = spans.filter((span) => span.event.parent_id && !span.parent).length;
+  const session = nodes.find(({ event }) => event.session_id)?.event.session_id;
+  const map = overview(trace, () => zoomOf(trace), zoomTo);
+  const axis = h("div", "ruler muted");
+  const reset = button("Reset zoom", () => setParams({ zoom: "" }), { class: "small" });
+  const zoomIn = button(
+    "Zoom to span",
+    () => {
+      const node = selectedAmong(nodes);
+      if (node) zoomTo({ from: node.start, to: node.end });
+    },
+    { class: "small" },
+  );
+  const picture = h(
+    "section",
+    "card grow",
+    h(
+      "header",
+      "row",
+      finder(nodes),
+      errors.length > 0 && button("Next error", () => openNext(errors), { class: "small" }),
+      zoomIn,
+      reset,
+      h("span", "grow"),
+      session && linkButton("Watch session", link("session", { id: session, at: Math.ceil(startedAt) })),
+    ),
+    axis,
+  );
+
+  const rows = waterfall(trace, signal);
+  /** @type {VirtualList<TraceNode[]> | undefined} */
+  let lanes;
+  watch(["mode", "zoom", "critical"], signal, () => {
+    if (param("critical") && root && !root.critical) markCriticalPath(root);
+    const isFlame = param("mode") === "flame";
+    if (isFlame) lanes ??= flameGraph(trace);
+    const list = isFlame && lanes ? lanes : rows;
+    if (axis.nextSibling !== list) {
+      axis.nextSibling?.remove();
+      axis.after(list);
+    }
+    picture.classList.toggle("flame", isFlame);
+    axis.replaceChildren(h("span", "name", "Name"), ruler(zoomOf(trace)), h("span", "took number", "Duration"));
+    reset.hidden = !param("zoom");
+    map.redraw();
+    list.redraw();
+  });
+  watch(["event"], signal, () => zoomIn.toggleAttribute("hidden", !selectedAmong(spans)));
+
+  return [
+    toolbar(
+      titleOf((root ?? nodes[0]).event),
+      h("span", "mono muted clip grow", param("id")),
+      tabs("mode", { "": "Waterfall", flame: "Flame graph" }, signal),
+      toggleButton("critical", "Critical path", signal),
+    ),
+    card(
+      stats({
+        Duration: duration(trace.length),
+        Spans: count(spans.length),
+        "Other events": count(nodes.length - spans.length),
+        Services: new Set(spans.map(({ event }) => event.service_name)).size,
+        Errors: h("span", errors.length > 0 ? "bad" : "", count(errors.length)),
+        Started: dateTime(startedAt),
+        ...(orphans > 0 && { "Parent missing": h("span", "warn", plural(orphans, "span")) }),
+        "Own time": h(
+          "div",
+          "row shares",
+          ownTimeShares(spans)
+            .slice(0, 4)
+            .map(({ service, share }) => h("span", "clip", swatch(service), muted(` ${percent(share)}`))),
+        ),
+      }),
+      h("div", "pad", map),
+    ),
+    h("div", "split", picture, detailsPanel(signal)),
+  ];
+}
+
+/** @param {TraceNode[]} nodes */
+function finder(nodes) {
+  const input = h("input", { class: "find", "aria-label": "Find in trace", placeholder: "Find in trace" });
+  const result = h("span", { class: "muted", role: "status" });
+  input.addEventListener("keydown", ({ key }) => {
+    if (key !== "Enter") return;
+    const wanted = input.value.toLowerCase();
+    const matches = nodes.filter(({ event }) =>
+      `${titleOf(event)} ${event.service_name ?? ""}`.toLowerCase().includes(wanted),
+    );
+    result.textContent = `${count(matches.length)} found`;
+    openNext(matches);
+  });
+  return [input, result];
+}
+
+/** @param {Trace} trace @param {AbortSignal} signal */
+function waterfall(trace, signal) {
+  /** @type {VirtualList<TraceNode>} */
+  const list = new VirtualList({
+    label: "Waterfall",
+    render: (node) => waterfallRow(node, zoomOf(trace), param("critical") !== ""),
+    open: (node, click) =>
+      click?.target instanceof Element && click.target.matches(".fold") ? fold(node, !node.collapsed) : open(node),
+  });
+  function refresh() {
+    list.show(expanded(trace.nodes));
+    list.redraw();
+  }
+  /** @param {TraceNode} node @param {boolean} collapsed */
+  function fold(node, collapsed) {
+    node.collapsed = collapsed;
+    refresh();
+  }
+  list.addEventListener("keydown", ({ key }) => {
+    if (list.selected && (key === "ArrowLeft" || key === "ArrowRight")) fold(list.selected, key === "ArrowLeft");
+  });
+  watch(["event"], signal, () => {
+    const node = selectedAmong(trace.nodes);
+    for (let ancestor = node?.parent; ancestor; ancestor = ancestor.parent) ancestor.collapsed = false;
+    refresh();
+    if (node) list.select(node);
+  });
+  return list;
+}
+
+/** @param {Trace} trace */
+function flameGraph(trace) {
+  /** @type {VirtualList<TraceNode[]>} */
+  const list = new VirtualList({
+    label: "Flame graph",
+    render: (lane) => flameLane(lane, zoomOf(trace), list.clientWidth, param("critical") !== ""),
+    open: (lane, click) => open(click ? spanAt(lane, zoomOf(trace), click.offsetX / list.clientWidth) : lane[0]),
+  });
+  list.show(lanesOf(trace.spans));
+  return list;
+}
