@@ -1,0 +1,104 @@
+/** @file Seeded property tests of the console's parsers and algorithms. */
+import assert from "node:assert/strict";
+import { readdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+import { parse, term, toggle } from "../../console/lib/search.js";
+import { buildTrace, lanesOf, markCriticalPath, ownTimeShares } from "../../console/lib/trace.js";
+import { readRecording } from "../../console/replay/recording.js";
+import { rank } from "../../console/views/compare/rank.js";
+import { seeded } from "./support/data.mjs";
+import { ROOT } from "./support/server.mjs";
+
+test("any field and value survive the search syntax", () => {
+  const random = seeded(1);
+  const alphabet = [..."an_.:\"'\\ *-<>=\n\r\t😀"];
+  const text = () => Array.from({ length: random(8) }, () => alphabet[random(alphabet.length)]).join("");
+  for (let round = 0; round < 5000; round++) {
+    const [field, value, negated] = [`a${text()}`, text(), random(2) === 0];
+    const query = `word ${term(field, value, negated)} x:>1`;
+    const parsed = parse(query)[1];
+    assert.deepEqual([parsed.field, parsed.value, parsed.negated, parsed.operator], [field, value, negated, ""], query);
+    assert.equal(toggle(query, field, value, negated), "word x:>1");
+    assert.equal(
+      parse(value)
+        .map((one) => one.text)
+        .join("")
+        .replace(/\s/g, ""),
+      value.replace(/\s/g, ""),
+    );
+  }
+});
+
+/** @param {number} id @param {number} parent @param {number} start @param {number} duration_ms */
+const span = (id, parent, start, duration_ms) => ({
+  event_type: "trace",
+  span_id: `${id}`,
+  parent_id: `${parent}`,
+  timestamp: start * 1000,
+  duration_ms,
+});
+
+test("a trace keeps every span despite cycles and repeated ids, and its critical path covers the root", () => {
+  const random = seeded(2);
+  for (let round = 0; round < 500; round++) {
+    const events = Array.from({ length: 1 + random(30) }, () => span(random(20), random(22), random(50), random(60)));
+    const { nodes, spans, root } = buildTrace(events);
+    assert(root && nodes.length === events.length && new Set(nodes).size === events.length);
+    markCriticalPath(root);
+    assert.equal(
+      spans.flatMap((one) => one.critical ?? []).reduce((sum, { from, to }) => sum + to - from, 0),
+      root.end - root.start,
+    );
+    for (const lane of lanesOf(spans)) assert(lane.slice(1).every((one, index) => lane[index].end <= one.start));
+  }
+});
+
+test("the critical path skips work that runs in parallel with longer work", () => {
+  const { spans } = buildTrace([span(1, 0, 0, 100), span(2, 1, 10, 80), span(3, 1, 20, 30)]);
+  markCriticalPath(spans[0]);
+  assert.deepEqual(
+    spans.map(({ critical }) => critical?.map(({ from, to }) => `${from}-${to}`).join()),
+    ["90-100,0-10", "10-90", undefined],
+  );
+});
+
+test("own time counts overlapping children once", () => {
+  const { spans } = buildTrace([
+    { ...span(1, 0, 0, 70), service_name: "root" },
+    span(2, 1, 10, 50),
+    span(3, 1, 20, 30),
+  ]);
+  assert.deepEqual(ownTimeShares(spans)[1], { service: "root", share: 0.2 });
+});
+
+test("ranking finds a shifted number and ignores unique ids", () => {
+  const random = seeded(3);
+  const events = (/** @type {number} */ shift) =>
+    Array.from({ length: 500 }, () => ({
+      span_id: `${random(1e9)}`,
+      os_name: `${random(3)}`,
+      attributes: `{"items":${shift + random(1e6)}}`,
+    }));
+  const [first, second] = rank(events(1e6), events(0));
+  assert(first.field === "attributes.items" && first.score > 0.8 && second.score < 0.05);
+});
+
+test("a recording of unreadable events reports them", () => {
+  const rows = [undefined, "{", "null", "1", '{"timestamp":1,"data":"packed"}'].map((json) => ({ json }));
+  assert.match(readRecording(rows).problem, /no full snapshot.*5 events cannot be read/);
+});
+
+test("modules have a header and at most 500 lines, and none parses HTML", () => {
+  for (const name of readdirSync(join(ROOT, "console"), { recursive: true, encoding: "utf8" }).filter((file) =>
+    file.endsWith(".js"),
+  )) {
+    const source = readFileSync(join(ROOT, "console", name), "utf8");
+    assert(/^\/\*\*[\s*]+@file/.test(source) && source.split("\n").length <= 500, name);
+    assert.doesNotMatch(
+      source,
+      /(inner|outer|Adjacent|set)HTML|DOMParser|createContextualFragment|document\.write/,
+      name,
+    );
+  }
+});

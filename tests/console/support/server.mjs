@@ -1,0 +1,144 @@
+/** @file Starts `watershed serve` on free ports. WATERSHED_BIN names the binary; CONSOLE_DIR serves the console from disk. */
+import assert from "node:assert/strict";
+import { execFile, spawn } from "node:child_process";
+import { once } from "node:events";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { createServer } from "node:net";
+import { tmpdir } from "node:os";
+import { join, resolve } from "node:path";
+import { createInterface } from "node:readline";
+import { setTimeout as pause } from "node:timers/promises";
+import { fileURLToPath } from "node:url";
+import { promisify } from "node:util";
+
+/** @typedef {Awaited<ReturnType<typeof startServer>>} Server */
+
+export const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
+export const TARGET = resolve(process.env.CARGO_TARGET_DIR ?? join(ROOT, "target"));
+export const DEADLINE_MS = Number(process.env.CONSOLE_DEADLINE_MS ?? 90_000);
+const BINARY = resolve(process.env.WATERSHED_BIN ?? join(TARGET, "debug/watershed"));
+
+const scratch = mkdtempSync(join(tmpdir(), "watershed-console-"));
+/** @type {import("node:child_process").ChildProcess[]} */
+const children = [];
+process.on("exit", () => {
+  for (const child of children) child.kill("SIGKILL");
+  rmSync(scratch, { recursive: true, force: true, maxRetries: 5 });
+});
+for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exit(1));
+
+export const temporaryFolder = () => mkdtempSync(join(scratch, "data-"));
+
+/** Repeats assertions until they hold. @param {() => unknown} check */
+export async function eventually(check) {
+  const deadline = Date.now() + DEADLINE_MS;
+  for (;;) {
+    try {
+      return await check();
+    } catch (error) {
+      if (Date.now() > deadline) throw error;
+      await pause(100);
+    }
+  }
+}
+
+/** The addresses come from the output of the process itself. @param {Record<string, string | number>} settings @param {Record<string, string>} env */
+export async function startServer(settings = {}, env = {}) {
+  const all = {
+    data_dir: temporaryFolder(),
+    grpc_addr: "127.0.0.1:0",
+    http_addr: "127.0.0.1:0",
+    flush_interval: "1h",
+    query_deadline: "90s",
+    ...(process.env.CONSOLE_DIR && { console_dir: process.env.CONSOLE_DIR }),
+    ...settings,
+  };
+  const flags = Object.entries(all).flatMap(([key, value]) => ["--set", `${key}=${value}`]);
+  const child = spawn(BINARY, ["serve", ...flags], { env, stdio: ["ignore", "ignore", "pipe"] });
+  children.push(child);
+  const exited = once(child, "exit");
+  let output = "";
+  for await (const line of createInterface(child.stderr)) {
+    output += `${line}\n`;
+    if (line.includes("OTLP/HTTP")) break;
+  }
+  child.stderr.resume();
+  const http = /(http:\S+)\/console\//.exec(output)?.[1];
+  const grpc = /OTLP_ENDPOINT=(\S+)/.exec(output)?.[1];
+  assert(http && grpc, `the server did not start:\n${output}`);
+  const key = `${settings.admin_key ?? ""}`;
+
+  /** @param {string} path @param {unknown} [body] @param {Record<string, string>} [headers] */
+  const request = (path, body, headers) =>
+    fetch(http + path, {
+      method: body ? "POST" : "GET",
+      body: JSON.stringify(body),
+      headers: {
+        "content-type": "application/json",
+        connection: "close",
+        ...(key && { authorization: `Bearer ${key}` }),
+        ...headers,
+      },
+    });
+
+  /** @param {string} path @param {unknown} [body] @param {Record<string, string>} [headers] */
+  async function json(path, body, headers) {
+    const response = await request(path, body, headers);
+    const result = await response.json();
+    assert(response.ok && !result.rejected, `${path}: ${JSON.stringify(result)}`);
+    return result;
+  }
+
+  return {
+    http,
+    request,
+    json,
+    pid: child.pid,
+    /** @param {string} sql @returns {Promise<Record<string, any>[]>} */
+    sql: (sql) => json("/v1/sql", { sql }),
+    /** @param {object[]} events */
+    async send(events) {
+      for (let first = 0; first < events.length; first += 2000)
+        await json("/v1/native", events.slice(first, first + 2000));
+    },
+    /** @param {...string} words */
+    cli: async (...words) =>
+      (await promisify(execFile)(BINARY, [...words, "--endpoint", grpc], { env: { WATERSHED_KEY: key } })).stdout,
+    async kill() {
+      child.kill("SIGKILL");
+      await exited;
+    },
+  };
+}
+
+/** Listens on a free port and returns `host:port`. @param {import("node:net").Server} server */
+export async function listen(server) {
+  await once(server.listen(0, "127.0.0.1").unref(), "listening");
+  return `127.0.0.1:${/** @type {import("node:net").AddressInfo} */ (server.address()).port}`;
+}
+
+/** Starts three nodes and waits until each has a replica of every shard. @param {Record<string, string | number>} settings */
+export async function startCluster(settings = {}) {
+  const folder = temporaryFolder();
+  const shared = { cluster_secret_file: join(folder, "secret"), lake_dir: join(folder, "lake"), ...settings };
+  writeFileSync(shared.cluster_secret_file, crypto.randomUUID(), { mode: 0o600 });
+  const reservations = [createServer(), createServer(), createServer()];
+  const addresses = await Promise.all(reservations.map(listen));
+  await Promise.all(reservations.map((reservation) => once(reservation.close(), "close")));
+  const nodes = await Promise.all(
+    addresses.map((address, index) =>
+      startServer({
+        ...shared,
+        cluster_addr: address,
+        advertise_addr: address,
+        join: addresses.join(),
+        zone: `zone-${"abc"[index]}`,
+      }),
+    ),
+  );
+  await eventually(async () => {
+    const { replicas, next_step } = await nodes[0].json("/v1/cluster");
+    assert(!next_step && replicas.every((/** @type {{ voters: number[] }} */ replica) => replica.voters.length === 3));
+  });
+  return nodes;
+}
