@@ -10,12 +10,16 @@ export async function cutter(endpoint, cuts, bytes) {
     const upstream = connect(Number(port), hostname);
     let passed = 0;
     const limit = left > 0 ? bytes() : Infinity;
-    const end = () => (client.destroy(), upstream.destroy(), open.delete(client));
+    const end = () => {
+      client.destroy();
+      upstream.destroy();
+      open.delete(client);
+    };
     open.add(client);
     upstream.on("data", (data) => {
       passed += data.length;
       if (passed <= limit) return void client.write(data);
-      // In the middle of what is said.
+      // In the middle of a message.
       client.write(data.subarray(0, Math.floor(data.length / 2)), () => client.resetAndDestroy());
       upstream.destroy();
       left--;
@@ -27,6 +31,9 @@ export async function cutter(endpoint, cuts, bytes) {
   return {
     port: server.address().port,
     cut: () => cuts - left,
-    close: () => (server.close(), open.forEach((socket) => socket.destroy())),
+    close() {
+      server.close();
+      for (const socket of open) socket.destroy();
+    },
   };
 }

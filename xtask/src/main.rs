@@ -1,6 +1,7 @@
 //! The house rules as a program: `cargo xtask verify`, `fix`, `lint`, `tidy`, `prepare`, `deploy`, `test`.
 
 mod deploy;
+mod javascript;
 mod prepare;
 mod tidy;
 
@@ -77,6 +78,7 @@ fn verify() -> anyhow::Result<()> {
 fn lint() -> anyhow::Result<()> {
     cargo(&["fmt", "--all", "--check"])?;
     tidy()?;
+    javascript::lint(&root())?;
     cargo(&[
         "clippy",
         "--workspace",
@@ -164,6 +166,7 @@ fn test() -> anyhow::Result<()> {
 }
 
 fn fix() -> anyhow::Result<()> {
+    javascript::fix(&root())?;
     cargo(&[
         "clippy",
         "--workspace",

@@ -89,7 +89,7 @@ fn catalog(folder: &Path) -> anyhow::Result<()> {
     Ok(fs::write(folder.join(MARK), RUSTBERG)?)
 }
 
-fn node(pins: &Path, folder: &Path) -> anyhow::Result<()> {
+pub(crate) fn node(pins: &Path, folder: &Path) -> anyhow::Result<()> {
     install(pins, folder, || {
         fs::copy(pins, folder.join("package.json"))?;
         run(Command::new("npm")
@@ -150,7 +150,7 @@ fn install(
     Ok(fs::write(mark, wanted)?)
 }
 
-fn run(command: &mut Command) -> anyhow::Result<()> {
+pub(crate) fn run(command: &mut Command) -> anyhow::Result<()> {
     crate::report(&format!("+ {command:?}"));
     let status = command.status().with_context(|| format!("{command:?}"))?;
     anyhow::ensure!(status.success(), "{command:?} failed");

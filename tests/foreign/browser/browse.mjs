@@ -29,10 +29,16 @@ const site = await serve({
 
 /** Runs in the page: notes what is sent, where it outlives the page. No tool outside sees the beacons of a page that goes. */
 function noteSent(endpoint) {
-  const note = (url, body) => String(url).startsWith(endpoint + "/v1/") && (sessionStorage["sent " + new URL(url).pathname + " " + body] = "");
+  const note = (url, body) => String(url).startsWith(endpoint + "/v1/") && sessionStorage.setItem("sent " + new URL(url).pathname + " " + body, "");
   const { fetch } = window, { sendBeacon } = navigator;
-  window.fetch = (url, options) => (note(url, options?.body), fetch(url, options));
-  navigator.sendBeacon = (url, body) => (note(url, body), sendBeacon.call(navigator, url, body));
+  window.fetch = (url, options) => {
+    note(url, options?.body);
+    return fetch(url, options);
+  };
+  navigator.sendBeacon = (url, body) => {
+    note(url, body);
+    return sendBeacon.call(navigator, url, body);
+  };
 }
 
 /** How many records went to each path; what was sent again is one entry of the notes. */
