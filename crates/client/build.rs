@@ -11,7 +11,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "analytics",
     ]
     .map(|name| format!("watershed/v1/{name}.proto"));
-    let descriptors = protox::compile(files, ["../../proto"])?;
+    let descriptors = protox::compile(files, ["proto"])?;
     tonic_prost_build::configure()
         .extern_path(".watershed.v1", "::watershed_schema::proto")
         .extern_path(
@@ -19,6 +19,6 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             "::watershed_schema::wire_messages::opentelemetry::proto::common::v1",
         )
         .compile_fds(descriptors)?;
-    println!("cargo:rerun-if-changed=../../proto");
+    println!("cargo:rerun-if-changed=proto");
     Ok(())
 }

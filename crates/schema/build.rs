@@ -39,7 +39,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "analytics",
     ]
     .map(|name| format!("watershed/v1/{name}.proto"));
-    let descriptors = protox::compile(files, ["../../proto"])?;
+    let descriptors = protox::compile(files, ["proto"])?;
     std::fs::write(
         std::path::Path::new(&std::env::var_os("OUT_DIR").ok_or("OUT_DIR is not set")?)
             .join("descriptors.bin"),
@@ -65,6 +65,6 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         );
     }
     config.compile_fds(descriptors)?;
-    println!("cargo:rerun-if-changed=../../proto");
+    println!("cargo:rerun-if-changed=proto");
     Ok(())
 }

@@ -9,7 +9,7 @@ pub mod curl;
 pub mod debezium;
 pub mod mariadb;
 pub mod otlp;
-mod ports;
+pub mod ports;
 pub mod postgres;
 pub mod pump;
 pub mod pyiceberg;

@@ -12,7 +12,7 @@ const RESERVED: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
 static MINE: Mutex<Vec<TcpListener>> = Mutex::new(Vec::new());
 
 /// A port that no other test gets while this process lives.
-pub(crate) fn free_port() -> u16 {
+pub fn free_port() -> u16 {
     let begin = u16::try_from(std::process::id() % 20_000).expect("below") + PORTS.start;
     let mine = (begin..PORTS.end)
         .chain(PORTS.start..begin)

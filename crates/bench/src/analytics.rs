@@ -1,6 +1,6 @@
 //! A funnel and a count by day over many events in the lake.
 //!
-//! Events come in order of time, ten days of them, as they would have: that is how many files the lake has.
+//! Ten days of events arrive in time order, which gives the lake a realistic number of files.
 
 use std::time::{Duration, Instant};
 
@@ -18,15 +18,15 @@ pub(super) struct Flags {
     /// Events to store first.
     #[arg(long, default_value_t = 10_000_000)]
     events: u64,
-    /// Different actors in them.
+    /// Distinct actors.
     #[arg(long, default_value_t = 1_000_000)]
     actors: u64,
-    /// Repetitions of each question.
+    /// Repetitions of each query.
     #[arg(long, default_value_t = 5)]
     repeat: usize,
 }
 
-/// What a node needs that is asked such questions: memory for the events of a funnel, files that are worth opening, and room for
+/// Node settings for these queries: memory for a funnel's events, large files, and a cache for
 /// their footers (100 KB each).
 pub(super) const SETTINGS: [&str; 5] = [
     "query_memory=2GiB",
@@ -120,7 +120,7 @@ async fn fill(client: &Client, flags: &Flags) -> anyhow::Result<()> {
     let mut accepted = 0;
     for batch in batches {
         let batch = batch?;
-        // A full byte budget is no failure: the node says when to come again.
+        // Retries while the node's memory budget is full.
         loop {
             match client.publish(batch.clone()).await {
                 Ok(published) => break accepted += published.accepted,
@@ -138,7 +138,7 @@ async fn fill(client: &Client, flags: &Flags) -> anyhow::Result<()> {
     }
 }
 
-/// Fixed numbers that look like chance.
+/// Deterministic pseudo-random numbers.
 fn mixed(number: u64) -> u64 {
     let mut mixed = number.wrapping_add(0x9e37_79b9_7f4a_7c15);
     mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

@@ -1,4 +1,4 @@
-//! Several nodes on this machine: what replication costs, what a death costs, what a new node moves.
+//! Benchmarks of a local cluster: replication, failover and growth.
 
 mod failover;
 mod freeze;
@@ -14,7 +14,7 @@ use nodes::Nodes;
 
 #[derive(Args, Clone)]
 pub(super) struct Flags {
-    /// Nodes that begin.
+    /// Initial number of nodes.
     #[arg(long, default_value_t = 3)]
     nodes: usize,
     /// Shards of the cluster.
@@ -26,11 +26,11 @@ pub(super) struct Flags {
 
 #[derive(Subcommand, Clone)]
 enum What {
-    /// CPU time of nodes that nobody asks anything.
+    /// CPU time of an idle cluster.
     Idle(idle::Flags),
     /// Spans to all nodes and all shards.
     Ingest(load::Flags),
-    /// `kill -9` of one node after the other under load: how long until all shards take writes again.
+    /// Time until all shards accept writes again after `kill -9` of a node under load.
     Failover(failover::Flags),
     /// A node is frozen under load: memory of the others.
     Freeze(freeze::Flags),

@@ -1,4 +1,4 @@
-//! Many small files of the lake into few: how fast, and in how much memory.
+//! Speed and memory of compaction.
 
 use std::time::Instant;
 
@@ -14,7 +14,7 @@ pub(super) struct Flags {
     /// Spans to archive first.
     #[arg(long, default_value_t = 500_000)]
     events: usize,
-    /// Spans of a file, about.
+    /// Approximate spans per file.
     #[arg(long, default_value_t = 8_192)]
     rows: usize,
 }

@@ -1,4 +1,4 @@
-//! OTLP/gRPC as fast as it is acknowledged; what counts is the node's CPU time for each record.
+//! Server CPU time per record for OTLP/gRPC at full speed.
 
 use std::time::Instant;
 
@@ -15,22 +15,22 @@ use watershed_sample::{self as sample, Random};
 
 #[derive(Args, Clone)]
 pub(super) struct Flags {
-    /// How long, at most 900.
+    /// Duration in seconds, at most 900.
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..=900))]
     seconds: u64,
     /// Records in a request.
     #[arg(long, default_value_t = 512)]
     batch: usize,
-    /// Requests at a time.
+    /// Concurrent requests.
     #[arg(long, default_value_t = 4)]
     connections: usize,
-    /// What to send.
+    /// Signal to send.
     #[arg(long, value_enum, default_value_t = Signal::Traces)]
     signal: Signal,
-    /// How requests are compressed.
+    /// Request compression.
     #[arg(long, value_enum, default_value_t = Compression::None)]
     compression: Compression,
-    /// Wait until everything is in the lake, and weigh it there.
+    /// Wait until everything is archived, and report its size.
     #[arg(long)]
     until_archived: bool,
 }

@@ -1,4 +1,4 @@
-//! What the records of a run weigh once they are in the lake.
+//! The size of a run's records in the lake.
 
 use std::path::Path;
 use std::time::{Duration, Instant};

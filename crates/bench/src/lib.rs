@@ -1,6 +1,7 @@
-//! `watershed bench`: a node under load; the result is JSON. It starts a node of its own unless told otherwise.
+//! `watershed bench`: puts a node under load and reports JSON. By default it starts its own node.
 
 mod analytics;
+mod client;
 mod cluster;
 mod compaction;
 mod ingest;
@@ -43,7 +44,7 @@ pub struct Flags {
     /// Write the result to a file, too.
     #[arg(long, global = true, value_name = "FILE")]
     json: Option<PathBuf>,
-    /// A node that runs already; its process id is needed for its CPU time.
+    /// Use a running node; needs --pid to read its CPU time.
     #[arg(long, global = true, value_name = "URL", requires = "pid")]
     endpoint: Option<String>,
     /// Process id of that node.
@@ -60,19 +61,21 @@ enum What {
     Ingest(ingest::Flags),
     /// A JSON source as fast as it is acknowledged.
     Source(source::Flags),
-    /// Acknowledged to delivered.
+    /// The Rust client's background sender.
+    Client(client::Flags),
+    /// Latency from acknowledgement to subscriber.
     Tail(tail::Flags),
-    /// Streams that sleep, that do not match, and that all get one event.
+    /// Idle streams, streams that do not match, and fan-out.
     Streams(streams::Flags),
-    /// A tenant beside another one that sends more than it may.
+    /// Latency of a tenant while another exceeds its limits.
     Noisy(noisy::Flags),
     /// Trace lookups and an aggregate.
     Query(query::Flags),
     /// Counts, a funnel and cohorts over events in the lake.
     Analytics(analytics::Flags),
-    /// Many small files of the lake into few.
+    /// Speed and memory of compaction.
     Compaction(compaction::Flags),
-    /// Several nodes: replication, deaths, growth.
+    /// Replication, failover and growth.
     Cluster(cluster::Flags),
 }
 
@@ -176,6 +179,7 @@ async fn of_one(flags: &Flags) -> anyhow::Result<serde_json::Value> {
     match &flags.what {
         What::Ingest(flags) => ingest::run(&subject, flags).await,
         What::Source(flags) => source::run(&subject, flags).await,
+        What::Client(flags) => client::run(&subject, flags).await,
         What::Tail(flags) => tail::run(&subject, flags).await,
         What::Streams(flags) => streams::run(&subject, flags).await,
         What::Noisy(flags) => noisy::run(&subject, flags).await,
@@ -186,7 +190,7 @@ async fn of_one(flags: &Flags) -> anyhow::Result<serde_json::Value> {
     }
 }
 
-/// Of the node that is started: what is said on the command line wins.
+/// Settings of the started node; `--set` overrides them.
 fn settings(flags: &Flags) -> Vec<String> {
     let own = match &flags.what {
         What::Compaction(compaction) => compaction.settings(),

@@ -1,4 +1,4 @@
-//! Requests as fast as they are acknowledged: what all of them report, in the same form.
+//! Sends requests at full speed and reports the results in one format.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,12 +12,12 @@ use watershed_schema::proto::StatusResponse;
 use super::{Subject, percentile};
 use crate::procfs;
 
-/// How long a connection waits after a refusal.
+/// Delay after a refusal.
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// One connection.
 pub(super) trait Connection: Send + 'static {
-    /// Makes a request, then sends it: when that was, and how many records were taken, or why none.
+    /// Builds and sends a request; returns its start time and the accepted records or the error.
     fn send(&mut self) -> impl Future<Output = (Instant, Result<u64, String>)> + Send;
 }
 
@@ -100,7 +100,7 @@ impl Load {
     }
 }
 
-/// How many events ever were.
+/// Counts all events that were ever committed.
 fn stored(status: &StatusResponse) -> u64 {
     status.shards.iter().map(|shard| shard.tail_seq).sum()
 }

@@ -1,4 +1,4 @@
-//! What a tenant feels of another one that sends far more than it may.
+//! Latency of a tenant while another one far exceeds its limits.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,7 +17,7 @@ use crate::otlp::{Method, Sender};
 
 #[derive(Args, Clone)]
 pub(super) struct Flags {
-    /// How long the quiet tenant is alone, and how long it is not.
+    /// Seconds of each phase: alone, and beside the noisy tenant.
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..=300))]
     seconds: u64,
     /// Requests a second of the quiet tenant.
@@ -31,11 +31,11 @@ pub(super) struct Flags {
     batch: usize,
 }
 
-/// What a tenant may send: `limits_events_per_second`. A burst of two seconds is long over when the measurement begins.
+/// The rate limit of each tenant. Its burst is spent before the measurement begins.
 pub(super) const SETTINGS: [&str; 2] = ["limits_events_per_second=5000", "limits_burst=2s"];
 /// Long enough to have spent the burst.
 const WARM_UP: Duration = Duration::from_secs(3);
-/// A client that does not listen to `RetryInfo`: it comes again at once.
+/// The noisy client ignores `RetryInfo` and retries at once.
 const PAUSE: Duration = Duration::from_millis(1);
 
 #[derive(Default)]

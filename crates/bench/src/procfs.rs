@@ -1,4 +1,4 @@
-//! What Linux says of a process and of the machine.
+//! Process and machine statistics from `/proc`.
 
 use std::fs;
 
@@ -20,7 +20,7 @@ pub(crate) fn peak_bytes(pid: u32) -> Option<u64> {
     status_bytes(pid, "VmHWM:")
 }
 
-/// From now on the peak is counted anew.
+/// Resets the peak.
 pub(crate) fn forget_peak(pid: u32) -> std::io::Result<()> {
     fs::write(format!("/proc/{pid}/clear_refs"), "5")
 }

@@ -1,4 +1,4 @@
-//! A JSON source as fast as it is acknowledged; what counts is the node's CPU time for each event.
+//! Server CPU time per event for a JSON source at full speed.
 
 use std::time::Instant;
 
@@ -18,16 +18,16 @@ use super::load::{Connection, Load};
 pub(super) struct Flags {
     /// Name of the source; `watershed sources` lists them.
     name: String,
-    /// How long, at most 900.
+    /// Duration in seconds, at most 900.
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=900))]
     seconds: u64,
     /// Records in a request.
     #[arg(long, default_value_t = 100)]
     batch: usize,
-    /// Requests at a time.
+    /// Concurrent requests.
     #[arg(long, default_value_t = 4)]
     connections: usize,
-    /// Send what the records become, as native events over gRPC.
+    /// Convert the records first, and send them as native events over gRPC.
     #[arg(long)]
     events: bool,
 }
@@ -167,7 +167,7 @@ fn record(source: &Source) -> anyhow::Result<Value> {
     Ok(first)
 }
 
-/// What one connection sends.
+/// The requests of one connection.
 struct Records {
     path: &'static str,
     record: Value,
@@ -198,7 +198,7 @@ impl Records {
     }
 }
 
-/// Members that records are told apart by, in all sources.
+/// Members that identify a record, in all sources.
 const IDENTITIES: [&str; 8] = [
     "id",
     "messageId",

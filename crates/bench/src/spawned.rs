@@ -30,7 +30,7 @@ impl Drop for Process {
     }
 }
 
-/// A node over a folder that goes with it.
+/// A node with a temporary data folder.
 pub struct Spawned {
     process: Process,
     folder: tempfile::TempDir,
@@ -100,7 +100,7 @@ pub(crate) fn launch(
     Ok(process)
 }
 
-/// Where a node says that it serves; else what it said last.
+/// Returns the gRPC address from a node's output; the error is its last line.
 fn endpoint(lines: &mut impl Iterator<Item = String>) -> Result<String, String> {
     let mut last = String::new();
     for line in lines {

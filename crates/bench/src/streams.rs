@@ -1,4 +1,4 @@
-//! Streams: what idle ones weigh, what those cost that an event does not match, and how fast one event reaches many.
+//! Memory of idle streams, CPU time of streams that do not match, and fan-out latency.
 
 use std::time::{Duration, Instant};
 
@@ -21,7 +21,7 @@ use crate::procfs;
 
 /// Streams of one connection.
 const TOGETHER: usize = 100;
-/// Longer than the allocator keeps memory that nobody uses (jemalloc: 10 s).
+/// Longer than the allocator keeps unused memory (jemalloc: 10 s).
 const SETTLED: Duration = Duration::from_secs(12);
 
 #[derive(Args, Clone)]
@@ -35,7 +35,7 @@ pub(super) struct Flags {
     /// Streams that one event reaches.
     #[arg(long, default_value_t = 1_000)]
     fan_out: usize,
-    /// Requests of 500 spans to tell what streams cost that do not match.
+    /// Requests of 500 spans that measure the cost of streams that do not match.
     #[arg(long, default_value_t = 200)]
     requests: usize,
     /// Events that reach all of the fan-out, one after the other.
@@ -81,7 +81,7 @@ pub(super) async fn run(subject: &Subject, flags: &Flags) -> anyhow::Result<Valu
     }))
 }
 
-/// How streams of one connection come: h2 keeps the room that all of them took at once.
+/// The way a connection opens its streams; h2 keeps the memory of its peak.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Opened {
     OneByOne,
@@ -93,7 +93,7 @@ struct Idle {
     cores: f64,
 }
 
-/// What streams weigh that sleep, and what they cost.
+/// Measures memory and CPU time of idle streams.
 async fn idle(subject: &Subject, count: usize, opened: Opened) -> anyhow::Result<Idle> {
     sleep(SETTLED).await;
     let before = procfs::resident_bytes(subject.pid).unwrap_or_default();
@@ -211,7 +211,7 @@ async fn spans(sender: &Sender, random: &mut Random, count: usize) -> anyhow::Re
     answer.map(drop).map_err(anyhow::Error::from)
 }
 
-/// How long it takes until every stream has a span that is sent, milliseconds.
+/// Measures the milliseconds until every stream has received a span.
 async fn fan_out(
     subject: &Subject,
     sender: &mut Sender,

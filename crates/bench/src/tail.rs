@@ -18,7 +18,7 @@ use watershed_sample::{self as sample, Random};
 
 #[derive(Args, Clone)]
 pub(super) struct Flags {
-    /// How long, at most 900.
+    /// Duration in seconds, at most 900.
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..=900))]
     seconds: u64,
     /// Events a second.
@@ -123,7 +123,7 @@ fn follow_sessions(client: &Client, count: u64) -> Arc<AtomicU64> {
     events
 }
 
-/// What was delivered before the acknowledgement was here counts as 0.
+/// A delivery before the acknowledgement counts as 0.
 async fn latencies(mut seen: Times, acknowledged: &HashMap<String, Instant>) -> Vec<f64> {
     let mut latencies = Vec::new();
     while latencies.len() < acknowledged.len() {

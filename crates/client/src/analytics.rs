@@ -1,4 +1,4 @@
-//! Questions of analytics, put together step by step; the answer comes with `.await`.
+//! Builders for analytics queries; `.await` runs them.
 //!
 //! ```no_run
 //! # async fn run(client: watershed_client::Client) -> Result<(), watershed_client::Error> {
@@ -25,11 +25,11 @@ use watershed_schema::proto::analytics_request::Question;
 use watershed_schema::proto::analytics_response::Said;
 
 use crate::Error;
-use crate::client::{Client, Service};
 use crate::services::analytics_service_client::AnalyticsServiceClient;
+use crate::{Client, Service};
 use watch::Watch;
 
-/// An answer on its way.
+/// A pending result.
 pub type Answer<T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send>>;
 
 type Analytics = AnalyticsServiceClient<Service>;
@@ -43,7 +43,7 @@ pub struct Track {
     watch: Option<Watch>,
 }
 
-/// How far actors get: [`Client::funnel`].
+/// Conversion through a sequence of events: [`Client::funnel`].
 #[must_use = "a question is asked when it is awaited"]
 #[derive(Clone, Debug)]
 pub struct Funnel {
@@ -52,7 +52,7 @@ pub struct Funnel {
     watch: Option<Watch>,
 }
 
-/// Who comes back: [`Client::cohort`].
+/// Retention by cohort: [`Client::cohort`].
 #[must_use = "a question is asked when it is awaited"]
 #[derive(Clone, Debug)]
 pub struct Cohort {
@@ -61,7 +61,7 @@ pub struct Cohort {
     watch: Option<Watch>,
 }
 
-/// Events of one kind for each of another: [`Client::ratio`].
+/// The ratio of two event counts: [`Client::ratio`].
 #[must_use = "a question is asked when it is awaited"]
 #[derive(Clone, Debug)]
 pub struct Ratio {
@@ -91,7 +91,7 @@ impl Client {
         }
     }
 
-    /// How many actors take some steps in order; `within` is a duration such as `1h`.
+    /// Counts the actors that take steps in order; `within` is a duration such as `1h`.
     pub fn funnel(&self, within: &str) -> Funnel {
         let request = proto::FunnelRequest {
             within: within.to_owned(),
@@ -104,7 +104,7 @@ impl Client {
         }
     }
 
-    /// How many of those who began with `anchor` come back for `activity`; eight weeks unless told otherwise.
+    /// Counts the actors that return for `activity` after `anchor`, by default over eight weeks.
     pub fn cohort(&self, anchor: &str, activity: &str) -> Cohort {
         let request = proto::CohortRequest {
             anchor: Some(step(anchor, &[])),
@@ -119,7 +119,7 @@ impl Client {
         }
     }
 
-    /// Events named `a` for each named `b`.
+    /// Divides the count of events named `a` by that of `b`.
     pub fn ratio(&self, a: &str, b: &str) -> Ratio {
         let request = proto::RatioRequest {
             a: Some(step(a, &[])),
@@ -134,17 +134,17 @@ impl Client {
     }
 }
 
-/// What every question can be narrowed by.
+/// Defines the methods that all queries have.
 macro_rules! narrowed {
     ($question:ident, $request:ident, $response:ident, $call:ident) => {
         impl $question {
-            /// A condition in SQL that all events fulfil, as behind `WHERE`; several must all hold.
+            /// Adds a SQL condition; all conditions must hold.
             pub fn filter(mut self, condition: &str) -> Self {
                 self.request.filters.push(condition.to_owned());
                 self
             }
 
-            /// This long ago until now, for example `7d`.
+            /// Limits the query to a duration before now, such as `7d`.
             pub fn since(mut self, duration: &str) -> Self {
                 self.request.since = duration.to_owned();
                 self
@@ -156,7 +156,7 @@ macro_rules! narrowed {
                 self
             }
 
-            /// Calls `watch` with how far it is, every half a second until the answer is there.
+            /// Calls `watch` with the progress twice a second.
             pub fn on_progress(
                 mut self,
                 watch: impl Fn(&proto::Progress) + Send + Sync + 'static,
@@ -165,7 +165,7 @@ macro_rules! narrowed {
                 self
             }
 
-            /// Asks what is written down already.
+            /// Replaces the whole request.
             pub fn with_request(mut self, request: proto::$request) -> Self {
                 self.request = request;
                 self
@@ -205,7 +205,7 @@ impl Track {
         self
     }
 
-    /// How many.
+    /// Counts the events.
     pub fn count(self) -> Self {
         self.aggregate("count", "")
     }
@@ -230,12 +230,12 @@ impl Track {
         self.aggregate("max", field)
     }
 
-    /// How many different values a field has.
+    /// Counts the distinct values of a field.
     pub fn count_distinct(self, field: &str) -> Self {
         self.aggregate("count_distinct", field)
     }
 
-    /// The number below which the part `q` (0 to 1) of a field's numbers lies.
+    /// The quantile `q` (0 to 1) of a field's numbers.
     pub fn percentile(mut self, field: &str, q: f64) -> Self {
         self.request.q = q;
         self.aggregate("percentile", field)
@@ -278,7 +278,7 @@ impl Funnel {
         self
     }
 
-    /// Whose way it is: `session`, `trace` or a field.
+    /// Sets the identity to follow: `session`, `trace` or a field.
     pub fn actor(mut self, actor: &str) -> Self {
         actor.clone_into(&mut self.request.actor);
         self
@@ -298,17 +298,17 @@ impl Cohort {
         self
     }
 
-    /// By day, so many of them.
+    /// Uses this many daily periods.
     pub fn days(self, periods: u32) -> Self {
         self.periods("day", periods)
     }
 
-    /// By week, so many of them.
+    /// Uses this many weekly periods.
     pub fn weeks(self, periods: u32) -> Self {
         self.periods("week", periods)
     }
 
-    /// By month, so many of them.
+    /// Uses this many monthly periods.
     pub fn months(self, periods: u32) -> Self {
         self.periods("month", periods)
     }
@@ -319,7 +319,7 @@ impl Cohort {
         self
     }
 
-    /// Who is an actor: `session`, `trace` or a field.
+    /// Sets the identity to follow: `session`, `trace` or a field.
     pub fn actor(mut self, actor: &str) -> Self {
         actor.clone_into(&mut self.request.actor);
         self

@@ -1,23 +1,28 @@
-//! How long to wait before the next connection.
+//! The delay before the next attempt to reach a node.
 
 use std::time::Duration;
 
-const MIN: Duration = Duration::from_millis(50);
-const MAX: Duration = Duration::from_secs(5);
+use backon::{BackoffBuilder as _, ExponentialBackoff, ExponentialBuilder};
 
-/// Twice as long after each failure; a new one once something came.
+const MIN: Duration = Duration::from_millis(25);
+/// Jitter can double it.
+const MAX: Duration = Duration::from_millis(2_500);
+
+/// Exponential backoff with jitter; replace it after a success.
 #[derive(Debug)]
-pub(crate) struct Backoff(Duration);
+pub(crate) struct Backoff(ExponentialBackoff);
 
 impl Default for Backoff {
     fn default() -> Self {
-        Self(MIN)
+        let delays = ExponentialBuilder::new()
+            .with_min_delay(MIN)
+            .with_max_delay(MAX);
+        Self(delays.with_jitter().without_max_times().build())
     }
 }
 
 impl Backoff {
     pub(crate) async fn wait(&mut self) {
-        tokio::time::sleep(self.0).await;
-        self.0 = (self.0 * 2).min(MAX);
+        tokio::time::sleep(self.0.next().unwrap_or(MAX)).await;
     }
 }

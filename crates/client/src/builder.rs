@@ -5,13 +5,13 @@
 
 use std::fmt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
-use tonic::metadata::{Ascii, MetadataValue};
-use tonic::service::Interceptor;
 use tonic::transport::{Certificate, ClientTlsConfig, Endpoint, Identity};
 
-use crate::{Client, Error};
+use crate::sender::{ErrorHandler, Options, Sender};
+use crate::{Client, Credentials, Error};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -25,6 +25,7 @@ pub struct ClientBuilder {
     ca_file: Option<PathBuf>,
     identity: Option<IdentityFiles>,
     connect_timeout: Duration,
+    sender: Options,
 }
 
 #[derive(Clone)]
@@ -42,6 +43,7 @@ impl ClientBuilder {
             ca_file: None,
             identity: None,
             connect_timeout: CONNECT_TIMEOUT,
+            sender: Options::default(),
         }
     }
 
@@ -78,6 +80,32 @@ impl ClientBuilder {
         self
     }
 
+    /// Limits the bytes of events that wait in the background sender. The default is 32 MiB.
+    pub fn queue_bytes(mut self, bytes: usize) -> Self {
+        self.sender.queue_bytes = bytes;
+        self
+    }
+
+    /// Limits each wait of `send`, `enqueue` and `flush`. The default is 60 seconds.
+    pub fn send_timeout(mut self, timeout: Duration) -> Self {
+        self.sender.send_timeout = timeout;
+        self
+    }
+
+    /// Limits how long dropping the last clone of the client blocks to deliver queued events.
+    /// The default is 5 seconds.
+    pub fn shutdown_timeout(mut self, timeout: Duration) -> Self {
+        self.sender.shutdown_timeout = timeout;
+        self
+    }
+
+    /// Calls `handler` for queued events that were not stored; it must not block. The default
+    /// prints the error to standard error.
+    pub fn on_error(mut self, handler: impl Fn(&Error) + Send + Sync + 'static) -> Self {
+        self.sender.on_error = ErrorHandler(Arc::new(handler));
+        self
+    }
+
     /// Connects now.
     ///
     /// # Errors
@@ -85,9 +113,17 @@ impl ClientBuilder {
     /// handshake fails.
     pub async fn connect(self) -> Result<Client, Error> {
         let credentials = self.credentials()?;
-        let endpoint = self.endpoint()?;
-        let channel = endpoint.connect().await.map_err(Error::Unreachable)?;
-        Ok(Client::new(channel, credentials))
+        let sender = self.sender()?;
+        let channel = sender
+            .endpoint
+            .connect()
+            .await
+            .map_err(Error::Unreachable)?;
+        Ok(Client {
+            channel,
+            credentials,
+            sender,
+        })
     }
 
     /// Returns a client that connects on its first call. Needs a Tokio runtime.
@@ -96,10 +132,19 @@ impl ClientBuilder {
     /// [`Error::Endpoint`] or [`Error::Tenant`] for an invalid setting.
     pub fn connect_lazy(self) -> Result<Client, Error> {
         let credentials = self.credentials()?;
-        Ok(Client::new(self.endpoint()?.connect_lazy(), credentials))
+        let sender = self.sender()?;
+        Ok(Client {
+            channel: sender.endpoint.connect_lazy(),
+            credentials,
+            sender,
+        })
     }
 
-    fn credentials(&self) -> Result<Credentials, Error> {
+    pub(crate) fn sender(&self) -> Result<Arc<Sender>, Error> {
+        Ok(Arc::new(Sender::new(self.endpoint()?, self.sender.clone())))
+    }
+
+    pub(crate) fn credentials(&self) -> Result<Credentials, Error> {
         let mut credentials = Credentials::default();
         if let Some(tenant) = &self.tenant {
             credentials.set_tenant(tenant)?;
@@ -185,46 +230,4 @@ fn read_pem(name: &'static str, path: &Path, label: &str) -> Result<String, Erro
 
 fn setting(name: &'static str, reason: impl fmt::Display) -> Error {
     Error::Endpoint(format!("{name}: {reason}"))
-}
-
-/// Adds the key and the tenant to every call.
-#[derive(Clone, Debug, Default)]
-pub struct Credentials {
-    authorization: Option<MetadataValue<Ascii>>,
-    tenant: Option<MetadataValue<Ascii>>,
-}
-
-impl Credentials {
-    pub(crate) fn set_tenant(&mut self, tenant: &str) -> Result<(), Error> {
-        let invalid = |_invalid| Error::Tenant(tenant.to_owned());
-        self.tenant = Some(tenant.parse().map_err(invalid)?);
-        Ok(())
-    }
-
-    fn set_key(&mut self, key: &str) -> Result<(), Error> {
-        let is_token = !key.is_empty() && key.bytes().all(|byte| byte.is_ascii_graphic());
-        let value = format!("Bearer {key}").parse().ok().filter(|_| is_token);
-        let mut value: MetadataValue<Ascii> =
-            value.ok_or_else(|| setting("API key", "must be one word of printable ASCII"))?;
-        // Keeps the key out of `Debug` output.
-        value.set_sensitive(true);
-        self.authorization = Some(value);
-        Ok(())
-    }
-}
-
-impl Interceptor for Credentials {
-    fn call(
-        &mut self,
-        mut request: tonic::Request<()>,
-    ) -> Result<tonic::Request<()>, tonic::Status> {
-        let metadata = request.metadata_mut();
-        if let Some(authorization) = &self.authorization {
-            metadata.insert("authorization", authorization.clone());
-        }
-        if let Some(tenant) = &self.tenant {
-            metadata.insert("x-scope-orgid", tenant.clone());
-        }
-        Ok(request)
-    }
 }

@@ -1,11 +1,14 @@
 //! The client: one connection to a node, and the calls on it.
 
+use std::sync::Arc;
+
 use futures::Stream;
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Channel;
 use watershed_schema::{EventBatch, limits, proto};
 
 use crate::lake::LakeReader;
+use crate::sender::Sender;
 use crate::services::analytics_service_client::AnalyticsServiceClient;
 use crate::services::cluster_service_client::ClusterServiceClient;
 use crate::services::ingest_service_client::IngestServiceClient;
@@ -14,7 +17,7 @@ use crate::services::query_service_client::QueryServiceClient;
 use crate::services::subscribe_service_client::SubscribeServiceClient;
 use crate::{
     ClientBuilder, ClusterAdmin, Credentials, Error, Filter, KeyAdmin, LiveQuery, LiveStream,
-    OnLag, QueryStream, Start, Subscriber, Subscription, Subscriptions,
+    OnLag, Service, Start, Subscriber, Subscription, Subscriptions,
 };
 
 /// Largest message either way, bytes: a full batch fits.
@@ -23,12 +26,14 @@ pub const MESSAGE_BYTES_MAX: usize = limits::BATCH_BYTES_MAX;
 /// A connection to a node; cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Client {
-    channel: Channel,
-    credentials: Credentials,
+    pub(crate) channel: Channel,
+    pub(crate) credentials: Credentials,
+    pub(crate) sender: Arc<Sender>,
 }
 
 /// The result of publishing a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[must_use = "some events may have been refused; call `check`"]
 pub struct Published {
     /// Events that are durable now.
     pub accepted: u64,
@@ -36,6 +41,24 @@ pub struct Published {
     pub rejected: u64,
     /// First reasons, each naming the record and the field.
     pub reasons: Vec<String>,
+}
+
+impl Published {
+    /// Returns the number of stored events.
+    ///
+    /// # Errors
+    /// At least one event was refused; the message has the first reasons.
+    pub fn check(self) -> Result<u64, Error> {
+        if self.rejected == 0 {
+            return Ok(self.accepted);
+        }
+        let message = format!(
+            "{} events were refused: {}",
+            self.rejected,
+            self.reasons.join("; ")
+        );
+        Err(tonic::Status::invalid_argument(message).into())
+    }
 }
 
 impl From<proto::PublishResponse> for Published {
@@ -71,17 +94,7 @@ fn outcome(ack: proto::PublishAck) -> Result<Published, Error> {
     }
 }
 
-/// A connection that adds the key and the tenant to every call; see [`Client::transport`].
-pub type Service = InterceptedService<Channel, Credentials>;
-
 impl Client {
-    pub(crate) fn new(channel: Channel, credentials: Credentials) -> Self {
-        Self {
-            channel,
-            credentials,
-        }
-    }
-
     /// Starts building a client. `https://` uses TLS; an address without a scheme means `http://`.
     ///
     /// ```no_run
@@ -128,11 +141,12 @@ impl Client {
         KeyAdmin::new(self.transport())
     }
 
-    /// Publishes events; they are durable when this returns. The tenant is the client's, not the batch's.
+    /// Publishes a batch in one request, without retries; it is durable when this returns. The
+    /// tenant is the client's, not the batch's. [`Self::event`] and [`Self::send`] are simpler.
     ///
     /// ```no_run
     /// # async fn run(client: watershed_client::Client) -> Result<(), Box<dyn std::error::Error>> {
-    /// use watershed_schema::{BatchBuilder, Column, TenantId};
+    /// use watershed_client::schema::{BatchBuilder, Column, TenantId};
     /// let mut batch = BatchBuilder::new(TenantId::new("shop")?, 1024);
     /// batch.row(None, |row| {
     ///     row.str(Column::Id, "order-1");
@@ -200,7 +214,7 @@ impl Client {
     ///
     /// ```no_run
     /// # async fn run(client: watershed_client::Client) -> Result<(), watershed_client::Error> {
-    /// use futures::TryStreamExt as _;
+    /// use watershed_client::futures::TryStreamExt as _;
     /// use watershed_client::{Filter, Item, Start};
     /// let filter = Filter { topics: vec!["trace.*".into()], ..Filter::default() };
     /// let mut events = client.subscribe(filter, Start::Now);
@@ -225,7 +239,7 @@ impl Client {
     ///
     /// ```no_run
     /// # async fn run(client: watershed_client::Client) -> Result<(), watershed_client::Error> {
-    /// use futures::TryStreamExt as _;
+    /// use watershed_client::futures::TryStreamExt as _;
     /// use watershed_client::{Change, Filter, Start};
     /// let (subscriber, mut changes) = client.subscriptions();
     /// let errors = Filter { where_sql: "outcome = 'error'".into(), ..Filter::default() };
@@ -244,34 +258,12 @@ impl Client {
         crate::subscriptions::open(self.subscribe_service())
     }
 
-    /// Runs SQL and collects the result.
-    ///
-    /// # Errors
-    /// [`Error::Status`] when the server refuses the statement, [`Error::Result`] for a damaged answer.
-    pub async fn query(&self, sql: &str) -> Result<Vec<arrow::record_batch::RecordBatch>, Error> {
-        futures::TryStreamExt::try_collect(self.query_stream(sql).await?).await
-    }
-
-    /// Runs SQL and yields the result in pieces as they come.
-    ///
-    /// # Errors
-    /// [`Error::Status`] when the server refuses the statement.
-    pub async fn query_stream(&self, sql: &str) -> Result<QueryStream, Error> {
-        let request = proto::SqlRequest {
-            sql: sql.to_owned(),
-            deadline_ms: 0,
-        };
-        Ok(QueryStream::new(
-            self.query_service().sql(request).await?.into_inner(),
-        ))
-    }
-
     /// Follows aggregates of events: rows for each window when it closes. The first item has none, it says that the server
     /// runs the query.
     ///
     /// ```no_run
     /// # async fn run(client: watershed_client::Client) -> Result<(), watershed_client::Error> {
-    /// use futures::TryStreamExt as _;
+    /// use watershed_client::futures::TryStreamExt as _;
     /// let query = watershed_client::LiveQuery::new("SELECT service_name, count(*) FROM events GROUP BY 1");
     /// let mut rows = client.live(query).await?;
     /// while let Some(now) = rows.try_next().await? {

@@ -5,7 +5,7 @@ use watershed_schema::proto::{
 };
 
 use crate::Error;
-use crate::client::Service;
+use crate::credentials::Service;
 use crate::services::cluster_service_client::ClusterServiceClient;
 
 /// Of [`crate::Client::cluster`]; any node answers for the cluster.

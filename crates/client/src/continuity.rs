@@ -1,10 +1,10 @@
-//! Whether a subscription's messages follow each other without hole or repeat.
+//! Checks that a subscription's messages continue each other, also across reconnects.
 
 use std::collections::BTreeMap;
 
 use crate::Error;
 
-/// The next seq that each shard owes us.
+/// The next expected sequence number of each shard.
 #[derive(Debug, Default)]
 pub(crate) struct Continuity {
     next: BTreeMap<u32, u64>,

@@ -1,4 +1,4 @@
-//! Rows that the lake refused for good.
+//! Dead letters: rows that the lake refused permanently.
 
 use watershed_schema::proto;
 
@@ -8,7 +8,7 @@ use crate::{Client, Error};
 const ANSWER_BYTES_MAX: usize = 64 << 20;
 
 impl Client {
-    /// Rows that the lake refused for good, as runs with the reason.
+    /// Lists the dead letters with their reasons.
     ///
     /// # Errors
     /// [`Error::Status`].
@@ -21,10 +21,10 @@ impl Client {
             .letters)
     }
 
-    /// A letter with its first rows, at most `limit` of them (0: 100).
+    /// Returns a dead letter with at most `limit` rows (0: 100).
     ///
     /// # Errors
-    /// [`Error::Status`], with `NOT_FOUND` where there is no such letter.
+    /// [`Error::Status`], with `NOT_FOUND` for an unknown name.
     pub async fn dead_letter(
         &self,
         name: &str,
@@ -40,10 +40,10 @@ impl Client {
         Ok(service.get_dead_letter(request).await?.into_inner())
     }
 
-    /// Writes dead letters into the lake after all, each exactly once; no names: all of them.
+    /// Writes dead letters to the lake, each exactly once. No names means all.
     ///
     /// # Errors
-    /// [`Error::Status`]; what is refused again says so in its answer.
+    /// [`Error::Status`]; a dead letter that is refused again has the reason in its result.
     pub async fn replay_dead_letters(
         &self,
         names: Vec<String>,
@@ -57,10 +57,10 @@ impl Client {
             .replayed)
     }
 
-    /// Gives dead letters up for good: their rows are nowhere any longer. `*` is all of them.
+    /// Deletes dead letters permanently. `*` means all.
     ///
     /// # Errors
-    /// [`Error::Status`], also without a name; a letter that stays says so in its answer.
+    /// [`Error::Status`], also without a name; a dead letter that stays has the reason in its result.
     pub async fn purge_dead_letters(
         &self,
         names: Vec<String>,

@@ -1,4 +1,13 @@
-//! What can go wrong between here and the server.
+//! The error type of all calls. Programs may match it exhaustively, so it gets no new variants.
+
+use std::time::Duration;
+
+use tonic::Code;
+use tonic::metadata::MetadataValue;
+use tonic_types::StatusExt as _;
+
+/// Marks a status that the client created.
+const LOCAL: &str = "watershed-client";
 
 /// Why a call or a stream ended.
 #[derive(Debug, thiserror::Error)]
@@ -9,13 +18,13 @@ pub enum Error {
     /// The tenant's name cannot be sent.
     #[error("tenant {0:?} is not a valid name")]
     Tenant(String),
-    /// Nobody answers there.
-    #[error("not reachable: {0}")]
+    /// The connection or the TLS handshake failed.
+    #[error("not reachable: {}", root_cause(.0))]
     Unreachable(#[source] tonic::transport::Error),
-    /// The server, or the way to it, said no.
-    #[error("server answered {:?}: {}", .0.code(), .0.message())]
+    /// The server refused the call, the connection broke, or an event was not stored.
+    #[error("{}", describe(.0))]
     Status(Box<tonic::Status>),
-    /// The answer is no Arrow stream.
+    /// The response is damaged, or does not fit the requested type.
     #[error("result is not readable: {0}")]
     Result(#[from] arrow::error::ArrowError),
     /// The server skipped events without saying so, or sent some twice.
@@ -37,7 +46,6 @@ impl Error {
     /// Whether the same call may succeed later; a repeated publish is recognised by the events' ids.
     #[must_use]
     pub fn is_retryable(&self) -> bool {
-        use tonic::Code;
         match self {
             Self::Unreachable(_) => true,
             Self::Status(status) => {
@@ -50,7 +58,29 @@ impl Error {
         }
     }
 
-    /// Whether no server answered at all.
+    /// The delay that the server requests before a retry.
+    #[must_use]
+    pub fn retry_after(&self) -> Option<Duration> {
+        let Self::Status(status) = self else {
+            return None;
+        };
+        status.get_details_retry_info()?.retry_delay
+    }
+
+    /// Whether [`crate::Following`] reports events that it cannot deliver.
+    #[must_use]
+    pub fn is_gap(&self) -> bool {
+        matches!(self, Self::Status(status) if status.code() == Code::OutOfRange && is_local(status))
+    }
+
+    pub(crate) fn local(mut status: tonic::Status) -> Self {
+        status
+            .metadata_mut()
+            .insert(LOCAL, MetadataValue::from_static(""));
+        status.into()
+    }
+
+    /// Whether no server responded.
     #[must_use]
     pub fn is_unreachable(&self) -> bool {
         match self {
@@ -59,6 +89,27 @@ impl Error {
             _ => false,
         }
     }
+}
+
+fn describe(status: &tonic::Status) -> String {
+    let message = status.message();
+    if is_local(status) {
+        message.to_owned()
+    } else if is_cut(status) {
+        format!("connection failed: {}", root_cause(status))
+    } else if message.contains("mapped from HTTP status code 404") {
+        "this is an HTTP port; use the node's gRPC port, 4317 by default".to_owned()
+    } else {
+        format!("server answered {:?}: {message}", status.code())
+    }
+}
+
+fn root_cause(error: &dyn std::error::Error) -> String {
+    error.source().map_or_else(|| error.to_string(), root_cause)
+}
+
+fn is_local(status: &tonic::Status) -> bool {
+    status.metadata().contains_key(LOCAL)
 }
 
 /// The transport broke; a status that the server sent has no source.

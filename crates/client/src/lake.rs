@@ -1,12 +1,12 @@
-//! What is in the lake: snapshots, files, partitions.
+//! The contents of the lake: snapshots, files and partitions.
 
 use watershed_schema::proto;
 
 use crate::Error;
-use crate::client::Service;
+use crate::credentials::Service;
 use crate::services::lake_service_client::LakeServiceClient;
 
-/// Reads what the lake says of itself.
+/// Reads the lake's metadata.
 #[derive(Clone, Debug)]
 pub struct LakeReader {
     service: LakeServiceClient<Service>,
@@ -21,7 +21,7 @@ impl LakeReader {
         }
     }
 
-    /// The same for a tenant's own table, as `events_acme`; empty: the one that all others share.
+    /// Selects a tenant's own table, such as `events_acme`; empty selects the shared table.
     #[must_use]
     pub fn table(self, name: &str) -> Self {
         Self {
@@ -67,7 +67,7 @@ impl LakeReader {
         Ok(self.service.clone().list_files(request).await?.into_inner())
     }
 
-    /// What each partition of a snapshot (0: the newest) holds, and which tables there are.
+    /// Returns the totals of each partition of a snapshot (0: the newest), and the table names.
     ///
     /// # Errors
     /// [`Error::Status`].

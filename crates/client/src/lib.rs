@@ -1,44 +1,54 @@
-//! The Rust client of Watershed: publish, subscribe, query.
-//!
-//! Must not know any server crate.
-//!
-//! ```no_run
-//! # async fn run() -> Result<(), watershed_client::Error> {
-//! let client = watershed_client::Client::connect("http://127.0.0.1:4317").await?.with_tenant("shop")?;
-//! let batches = client.query("SELECT count(*) FROM events").await?;
-//! # drop(batches);
-//! # Ok(())
-//! # }
-//! ```
+//! The Rust client of Watershed.
+#![doc = include_str!("../README.md")]
 
 pub mod analytics;
 mod backoff;
+pub mod blocking;
 mod builder;
 mod client;
 mod cluster;
 mod continuity;
+mod credentials;
+mod cursor;
 mod dead_letters;
+mod decode;
 mod error;
+mod event;
+mod follow;
+mod item;
 mod keys;
 mod lake;
 mod live;
 mod position;
 mod query;
+mod refused;
+mod row;
+mod sender;
 mod start;
 mod subscription;
 mod subscriptions;
+mod telemetry;
 
-pub use builder::{ClientBuilder, Credentials};
-pub use client::{Client, MESSAGE_BYTES_MAX, Published, Service};
+pub use builder::ClientBuilder;
+pub use client::{Client, MESSAGE_BYTES_MAX, Published};
 pub use cluster::ClusterAdmin;
+pub use credentials::{Credentials, Service};
+pub use cursor::Cursor;
 pub use error::Error;
+pub use event::EventBuilder;
+pub use follow::{Follow, Followed, Following};
+pub use item::{Item, Lost};
 pub use keys::KeyAdmin;
 pub use lake::LakeReader;
 pub use live::{LiveQuery, LiveRows, LiveStream};
 pub use query::QueryStream;
+pub use refused::Refused;
+pub use serde_json::json;
 pub use start::{NoStart, Start};
-pub use subscription::{Item, Lost, Subscription};
+pub use subscription::Subscription;
 pub use subscriptions::{Change, Subscriber, Subscriptions};
+pub use telemetry::context::traceparent;
+pub use telemetry::{MetricsRecorder, TracingLayer};
 pub use watershed_schema::proto::{ApiKey, CreateKeyRequest, CreatedKey};
 pub use watershed_schema::proto::{
     CohortEntry, CohortRequest, CohortResponse, Coverage, EventStep, FunnelGroup, FunnelRequest,
@@ -50,8 +60,10 @@ pub use watershed_schema::proto::{
     GapReason, LakeFile, LakePartition, LakeRange, LakeSnapshot, ListFilesResponse, NodeStatus,
     OnLag, Purged, Replayed, ReplicaStatus, ShardStatus, StatusResponse, UpkeepStep,
 };
+pub use watershed_schema::{self as schema, Column};
+pub use {arrow, bytes, futures, metrics, serde_json, tonic, tracing, tracing_subscriber};
 
-/// Stubs of the services of `proto/`; the servers are there for tests and for whoever wants to stand in for us.
+/// Generated gRPC clients and servers.
 #[allow(
     missing_docs,
     unreachable_pub,

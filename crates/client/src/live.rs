@@ -1,4 +1,4 @@
-//! A live query: rows as windows close, each once, whatever becomes of the connection.
+//! Live queries: each window's rows are delivered once, also across reconnects.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -12,7 +12,7 @@ use watershed_schema::proto;
 use watershed_schema::proto::live_request::Start as Wire;
 
 use crate::backoff::Backoff;
-use crate::client::Service;
+use crate::credentials::Service;
 use crate::services::query_service_client::QueryServiceClient;
 use crate::{Error, Filter, Start};
 
@@ -23,9 +23,9 @@ pub struct LiveQuery {
     pub sql: String,
     /// Length of a window.
     pub every: Duration,
-    /// How long a window waits for events that come late.
+    /// Time that a window waits for late events.
     pub lateness: Duration,
-    /// Which events are read at all, besides what the SQL says.
+    /// A filter in addition to the statement's own.
     pub filter: Filter,
     /// Where it begins; a token is one of the same query's [`LiveRows`].
     pub start: Start,
@@ -64,7 +64,7 @@ impl LiveQuery {
     }
 }
 
-/// What has come of a live query.
+/// New results of a live query.
 #[derive(Clone, Debug, PartialEq)]
 pub struct LiveRows {
     /// A batch for each window that closed: `window_start`, `window_end`, then what is selected.
@@ -73,7 +73,7 @@ pub struct LiveRows {
     pub late: u64,
     /// Positions so far that are not delivered: no tier has them any longer, or they are in dead letters.
     pub lost: u64,
-    /// Resumes behind it, on whichever node: [`Start::Token`].
+    /// Resumes after these rows, on any node: [`Start::Token`].
     pub resume_token: bytes::Bytes,
 }
 
@@ -121,7 +121,7 @@ impl LiveStream {
 
 struct Follower {
     service: QueryServiceClient<Service>,
-    /// Begins behind what was told.
+    /// Starts after the rows that were delivered.
     query: LiveQuery,
     /// Each has an Arrow stream of its own.
     connection: Option<(tonic::Streaming<proto::LiveResponse>, StreamDecoder)>,

@@ -1,18 +1,18 @@
-//! What a subscription wants, and how far it has come.
+//! The filter and the position of a subscription.
 
 use bytes::Bytes;
 use watershed_schema::proto;
 use watershed_schema::proto::subscribe_response::Message;
 
 use crate::continuity::Continuity;
-use crate::subscription::{Item, Lost};
+use crate::item::{Item, Lost};
 use crate::{Error, Event, Filter, OnLag, Start};
 
-/// A subscription that goes on where it was, on whatever connection.
+/// The state needed to resume a subscription on a new connection.
 #[derive(Debug)]
 pub(crate) struct Position {
     filter: Filter,
-    start: Start,
+    pub(crate) start: Start,
     on_lag: OnLag,
     continuity: Continuity,
 }
@@ -27,7 +27,7 @@ impl Position {
         }
     }
 
-    /// What to ask for to go on.
+    /// Returns the request that resumes it.
     pub(crate) fn request(&self) -> proto::SubscribeRequest {
         proto::SubscribeRequest {
             filter: Some(self.filter.clone()),

@@ -1,4 +1,4 @@
-//! A SQL result as it arrives: pieces of an Arrow IPC stream, cut anywhere.
+//! SQL queries. A result arrives as an Arrow IPC stream that is split at arbitrary bytes.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -7,10 +7,78 @@ use std::task::{Context, Poll, ready};
 use arrow::buffer::Buffer;
 use arrow::ipc::reader::StreamDecoder;
 use arrow::record_batch::RecordBatch;
-use futures::Stream;
+use futures::{Stream, TryStreamExt as _};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
 use watershed_schema::proto;
 
-use crate::Error;
+use crate::{Client, Error, decode};
+
+impl Client {
+    /// Runs SQL and deserializes each row: into a struct by column name, into a tuple by position,
+    /// or into a plain value if there is one column. JSON columns read as text or as structs, and
+    /// times as RFC 3339 text. `params` is a tuple or list of the values for `$1`, `$2`, ….
+    ///
+    /// # Errors
+    /// [`Error::Status`] when the server refuses the statement; [`Error::Result`] names the row and
+    /// column that do not fit `T`.
+    pub async fn query_as<T: DeserializeOwned>(
+        &self,
+        sql: &str,
+        params: impl Serialize,
+    ) -> Result<Vec<T>, Error> {
+        let mut batches = self.query_stream_with(sql, params).await?;
+        let mut rows = Vec::new();
+        while let Some(batch) = batches.try_next().await? {
+            decode::rows(&batch, &mut rows)?;
+        }
+        Ok(rows)
+    }
+
+    /// Runs SQL and collects the result as Arrow batches.
+    ///
+    /// # Errors
+    /// [`Error::Status`] when the server refuses the statement, [`Error::Result`] for a damaged
+    /// response.
+    pub async fn query(&self, sql: &str) -> Result<Vec<RecordBatch>, Error> {
+        self.query_stream(sql).await?.try_collect().await
+    }
+
+    /// Runs SQL and yields Arrow batches as they arrive.
+    ///
+    /// # Errors
+    /// [`Error::Status`] when the server refuses the statement.
+    pub async fn query_stream(&self, sql: &str) -> Result<QueryStream, Error> {
+        self.query_stream_with(sql, ()).await
+    }
+
+    /// Like [`Self::query_stream`], with parameters as in [`Self::query_as`].
+    ///
+    /// # Errors
+    /// [`Error::Status`] when the statement or a parameter is invalid.
+    pub async fn query_stream_with(
+        &self,
+        sql: &str,
+        params: impl Serialize,
+    ) -> Result<QueryStream, Error> {
+        let invalid =
+            |error| Error::local(tonic::Status::invalid_argument(format!("params: {error}")));
+        let params_json = match serde_json::to_value(params).map_err(invalid)? {
+            Value::Null => Vec::new(),
+            Value::Array(values) => values.iter().map(Value::to_string).collect(),
+            single => vec![single.to_string()],
+        };
+        let request = proto::SqlRequest {
+            sql: sql.to_owned(),
+            params_json,
+            ..Default::default()
+        };
+        Ok(QueryStream::new(
+            self.query_service().sql(request).await?.into_inner(),
+        ))
+    }
+}
 
 /// Record batches of one statement.
 #[derive(Debug)]
@@ -31,7 +99,13 @@ impl QueryStream {
         }
     }
 
-    fn take(&mut self, piece: proto::SqlResponse) -> Result<(), Error> {
+    /// Returns the result's columns, once the first batch or the end has arrived.
+    #[must_use]
+    pub fn schema(&self) -> Option<arrow::datatypes::SchemaRef> {
+        self.decoder.schema()
+    }
+
+    fn receive(&mut self, piece: proto::SqlResponse) -> Result<(), Error> {
         let mut buffer = Buffer::from(piece.arrow_ipc);
         while !buffer.is_empty() {
             self.ready.extend(self.decoder.decode(&mut buffer)?);
@@ -57,7 +131,7 @@ impl Stream for QueryStream {
                 return Poll::Ready(None);
             }
             let taken = match ready!(Pin::new(&mut self.pieces).poll_next(context)) {
-                Some(Ok(piece)) => self.take(piece),
+                Some(Ok(piece)) => self.receive(piece),
                 Some(Err(status)) => Err(status.into()),
                 None => {
                     let finished = self.decoder.finish().map_err(Error::from);

@@ -1,11 +1,12 @@
 //! Where a subscription begins.
 
 use std::str::FromStr;
-use std::time::UNIX_EPOCH;
+use std::time::{Duration, UNIX_EPOCH};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
+use watershed_schema::limits::TIME_MICROS_MAX;
 use watershed_schema::proto::subscribe_request::Start as Wire;
 
 /// Where a subscription begins.
@@ -21,10 +22,10 @@ pub enum Start {
     Token(Bytes),
 }
 
-/// A text that is no start.
+/// Text that is not a valid start.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("`{0}` is neither now, earliest, a time like 2026-11-24T12:00:00Z nor a resume token")]
-pub struct NoStart(String);
+pub struct NoStart(pub(crate) String);
 
 /// `now`, `earliest`, a time (RFC 3339), or a resume token in base64url.
 impl FromStr for Start {
@@ -46,6 +47,22 @@ impl FromStr for Start {
             .decode(text)
             .map_err(|_no_token| NoStart(text.to_owned()))?;
         Ok(Self::Token(token.into()))
+    }
+}
+
+/// The text that [`FromStr`] reads. Times are limited to the years 1970 to 9999.
+impl std::fmt::Display for Start {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Now => formatter.write_str("now"),
+            Self::Earliest => formatter.write_str("earliest"),
+            Self::TimestampUs(micros) => {
+                let micros = (*micros).clamp(0, TIME_MICROS_MAX).cast_unsigned();
+                let at = UNIX_EPOCH + Duration::from_micros(micros);
+                write!(formatter, "{}", humantime::format_rfc3339_micros(at))
+            }
+            Self::Token(token) => formatter.write_str(&URL_SAFE_NO_PAD.encode(token)),
+        }
     }
 }
 

@@ -1,43 +1,26 @@
 //! A live stream that survives the loss of its connection.
 
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
-use bytes::Bytes;
 use futures::stream::{BoxStream, Stream};
 use watershed_schema::proto;
 
 use crate::backoff::Backoff;
-use crate::client::Service;
+use crate::credentials::Service;
 use crate::position::Position;
 use crate::services::subscribe_service_client::SubscribeServiceClient;
-use crate::{Error, Event, Filter, GapReason, OnLag, Start};
-
-/// What a subscription yields: matching events of one shard, or news that some are lost.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Item {
-    /// The shard.
-    pub shard: u32,
-    /// With their seqs, in order; shared parts are merged in.
-    pub events: Vec<(u64, Event)>,
-    /// What is not delivered.
-    pub lost: Option<Lost>,
-    /// Resumes behind this item.
-    pub resume_token: Bytes,
-}
-
-/// Seqs of a shard that are not delivered.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Lost {
-    /// Which.
-    pub seqs: std::ops::Range<u64>,
-    /// Why.
-    pub reason: GapReason,
-}
+use crate::{Error, Filter, Item, OnLag, Start};
 
 /// Events as they are committed; ends only with an error.
 pub struct Subscription {
-    items: BoxStream<'static, Result<Item, Error>>,
+    pub(crate) items: BoxStream<'static, Result<Update, Error>>,
+}
+
+pub(crate) enum Update {
+    /// The server has accepted the subscription at this position.
+    Subscribed(Start),
+    Item(Item),
 }
 
 impl std::fmt::Debug for Subscription {
@@ -50,7 +33,13 @@ impl Stream for Subscription {
     type Item = Result<Item, Error>;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        self.items.as_mut().poll_next(context)
+        loop {
+            match ready!(self.items.as_mut().poll_next(context)).transpose()? {
+                Some(Update::Subscribed(_)) => {}
+                Some(Update::Item(item)) => return Poll::Ready(Some(Ok(item))),
+                None => return Poll::Ready(None),
+            }
+        }
     }
 }
 
@@ -83,7 +72,7 @@ struct Follower {
 }
 
 impl Follower {
-    async fn step(mut self) -> Option<(Result<Item, Error>, Self)> {
+    async fn step(mut self) -> Option<(Result<Update, Error>, Self)> {
         if self.failed {
             return None;
         }
@@ -93,15 +82,16 @@ impl Follower {
     }
 
     /// The next item, through as many connections as it takes.
-    async fn next(&mut self) -> Result<Item, Error> {
+    async fn next(&mut self) -> Result<Update, Error> {
         loop {
             match self.receive().await {
                 Ok(Some(response)) => {
                     let item = self.position.take(response)?;
                     self.backoff = Backoff::default();
-                    if let Some(item) = item {
-                        return Ok(item);
-                    }
+                    return Ok(item.map_or_else(
+                        || Update::Subscribed(self.position.start.clone()),
+                        Update::Item,
+                    ));
                 }
                 Ok(None) => self.lost().await,
                 Err(error) if error.is_retryable() => self.lost().await,

@@ -1,4 +1,4 @@
-//! Several subscriptions over one stream, which come and go, and survive the loss of the connection.
+//! Several subscriptions over one stream; they can be opened and closed, and survive reconnects.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::Pin;
@@ -12,25 +12,25 @@ use watershed_schema::proto::follow_response::Said;
 use watershed_schema::proto::{FollowRequest, FollowResponse, FollowSubscribe};
 
 use crate::backoff::Backoff;
-use crate::client::Service;
+use crate::credentials::Service;
+use crate::item::Item;
 use crate::position::Position;
 use crate::services::subscribe_service_client::SubscribeServiceClient;
-use crate::subscription::Item;
 use crate::{Error, Filter, OnLag, Start};
 
 /// Commands that wait for [`Subscriptions`] to be polled.
 const COMMANDS_MAX: usize = 64;
 
-/// News of a subscription.
+/// An update of one subscription.
 #[derive(Debug)]
 pub enum Change {
-    /// The server follows it.
+    /// The subscription is open.
     Subscribed,
-    /// Events, or news that some are lost.
+    /// Events, or a gap.
     Events(Item),
-    /// The server follows it no longer, as was asked.
+    /// The subscription was closed as requested.
     Unsubscribed,
-    /// The server does not follow it, and why; the others go on.
+    /// The subscription was refused; the others continue.
     Refused(Error),
 }
 
@@ -40,7 +40,7 @@ pub struct Subscriber {
     commands: mpsc::Sender<Command>,
 }
 
-/// What comes of the subscriptions, with their names; ends only with an error.
+/// Updates of the subscriptions, with their names; ends only with an error.
 pub struct Subscriptions {
     changes: BoxStream<'static, Result<(String, Change), Error>>,
 }
@@ -65,7 +65,7 @@ enum Command {
 }
 
 impl Subscriber {
-    /// Follows events under a name; what became of it comes as a [`Change`]. A name that is there already is refused.
+    /// Opens a subscription under a unique name; the outcome arrives as a [`Change`].
     pub async fn subscribe(&self, id: &str, filter: Filter, start: Start) {
         self.subscribe_with(id, filter, start, OnLag::CatchUp).await;
     }
@@ -79,12 +79,12 @@ impl Subscriber {
         .await;
     }
 
-    /// Follows these no longer.
+    /// Closes a subscription.
     pub async fn unsubscribe(&self, id: &str) {
         self.tell(Command::Unsubscribe(id.to_owned())).await;
     }
 
-    /// Without anybody who reads what comes there is nothing to do.
+    /// Does nothing once the receiver is dropped.
     async fn tell(&self, command: Command) {
         drop(self.commands.send(command).await);
     }
@@ -112,9 +112,9 @@ pub(crate) fn open(service: SubscribeServiceClient<Service>) -> (Subscriber, Sub
 struct Follower {
     service: SubscribeServiceClient<Service>,
     commands: Option<mpsc::Receiver<Command>>,
-    /// What is followed, wherever the connection is.
+    /// The open subscriptions.
     open: BTreeMap<String, Position>,
-    /// What the server was told to close and has not answered yet.
+    /// Subscriptions whose closing the server has not confirmed yet.
     closing: BTreeSet<String>,
     connection: Option<Connection>,
     backoff: Backoff,
@@ -176,7 +176,7 @@ impl Follower {
         }
     }
 
-    /// A connection on which everything that is open goes on.
+    /// Connects and resumes all open subscriptions.
     async fn connect(&mut self) -> Result<Connection, Error> {
         let (requests, told) = mpsc::channel(self.open.len() + COMMANDS_MAX);
         for (id, position) in &self.open {
@@ -195,7 +195,7 @@ impl Follower {
         })
     }
 
-    /// What is known at once.
+    /// Returns an outcome that is known without the server.
     async fn obey(&mut self, command: Command) -> Option<(String, Change)> {
         match command {
             Command::Subscribe(id, _) if self.open.contains_key(&id) => {
@@ -224,7 +224,7 @@ impl Follower {
         }
     }
 
-    /// On a connection that is lost it is said again on the next.
+    /// If the connection is lost, the command is repeated on the next.
     async fn send(&mut self, request: FollowRequest) {
         if let Some(connection) = &self.connection {
             drop(connection.requests.send(request).await);
@@ -255,7 +255,7 @@ impl Follower {
                     Some((id, Change::Refused(error)))
                 }
                 Said::Told(told) => {
-                    // What was on its way when it was closed.
+                    // The message was in flight when the subscription was closed.
                     let Some(position) = self.open.get_mut(&id) else {
                         return Ok(None);
                     };

@@ -1,4 +1,4 @@
-//! Deaths under load: how long until every shard takes writes again.
+//! Kills nodes under load and measures the time until every shard accepts writes again.
 
 use std::time::{Duration, Instant};
 
@@ -20,10 +20,10 @@ const PROBE_DEADLINE: Duration = Duration::from_secs(30);
 
 #[derive(Args, Clone)]
 pub(super) struct Flags {
-    /// Deaths.
+    /// Number of kills.
     #[arg(long, default_value_t = 20)]
     kills: usize,
-    /// Records a second meanwhile.
+    /// Background load, records per second.
     #[arg(long, default_value_t = 5_000)]
     rate: u64,
 }

@@ -1,4 +1,4 @@
-//! A node stands still under load: the others must not hoard what it does not take.
+//! Freezes a node under load; the memory of the others must stay flat.
 
 use std::time::Duration;
 
@@ -14,13 +14,13 @@ const AFTERWARDS: u64 = 20;
 
 #[derive(Args, Clone)]
 pub(super) struct Flags {
-    /// How long it is frozen.
+    /// Seconds for which the node is frozen.
     #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..=600))]
     seconds: u64,
-    /// Seconds of load before: caches fill up, whether a node is frozen or not.
+    /// Seconds of load before the freeze, to fill the caches.
     #[arg(long, default_value_t = 120, value_parser = clap::value_parser!(u64).range(1..=600))]
     warm_up: u64,
-    /// Records a second meanwhile.
+    /// Background load, records per second.
     #[arg(long, default_value_t = 10_000)]
     rate: u64,
 }

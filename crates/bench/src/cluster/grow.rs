@@ -1,4 +1,4 @@
-//! One more node: it should take its share of the replicas and no more, while everybody writes on.
+//! Adds a node under load; it should take its share of the replicas and no more.
 
 use std::time::{Duration, Instant};
 
@@ -10,7 +10,7 @@ use super::nodes::Nodes;
 
 #[derive(Args, Clone)]
 pub(super) struct Flags {
-    /// Records a second meanwhile.
+    /// Background load, records per second.
     #[arg(long, default_value_t = 5_000)]
     rate: u64,
 }

@@ -1,4 +1,4 @@
-//! Nodes that nobody asks anything.
+//! CPU time of an idle cluster.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use crate::procfs;
 
 #[derive(Args, Clone)]
 pub(super) struct Flags {
-    /// How long.
+    /// Duration in seconds.
     #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=900))]
     seconds: u64,
 }

@@ -20,19 +20,19 @@ const AFTER_A_REFUSAL: Duration = Duration::from_millis(20);
 
 #[derive(Args, Clone)]
 pub(super) struct Flags {
-    /// How long, at most 900.
+    /// Duration in seconds, at most 900.
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..=900))]
     pub(super) seconds: u64,
     /// Records in a request.
     #[arg(long, default_value_t = 512)]
     pub(super) batch: usize,
-    /// Requests at a time.
+    /// Concurrent requests.
     #[arg(long, default_value_t = 6)]
     pub(super) connections: usize,
     /// Tenants, each with a shard of its own; 0 = one whose records go to all shards, a part of each request to each.
     #[arg(long, default_value_t = 0)]
     pub(super) tenants: usize,
-    /// Records a second in all; 0 = as many as are acknowledged.
+    /// Total records per second; 0 is unlimited.
     #[arg(long, default_value_t = 0)]
     pub(super) rate: u64,
 }
@@ -44,14 +44,14 @@ struct Totals {
     stop: AtomicBool,
 }
 
-/// Senders until they are stopped.
+/// Running senders.
 pub(super) struct Load {
     totals: Arc<Totals>,
     senders: JoinSet<Vec<f64>>,
     began: Instant,
 }
 
-/// What came of it.
+/// The result of a load.
 pub(super) struct Sent {
     pub(super) records: u64,
     pub(super) refused: u64,

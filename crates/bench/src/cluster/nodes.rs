@@ -91,7 +91,7 @@ impl Nodes {
         spawned::launch(&self.data_dir(place), &self.set, &environment)
     }
 
-    /// One more node; its place.
+    /// Adds a node and returns its index.
     pub(super) fn add(&mut self) -> anyhow::Result<usize> {
         self.addresses.extend(free_addresses(1)?);
         let place = self.running.len();

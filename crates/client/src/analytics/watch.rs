@@ -1,4 +1,4 @@
-//! Who wants to know how far an answer is.
+//! The progress callback of an analytics query.
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ impl std::fmt::Debug for Watch {
 }
 
 impl Watch {
-    /// The answer, once it is there.
+    /// Reports progress until the result arrives.
     pub(super) async fn answer(
         &self,
         mut service: Analytics,
