@@ -109,3 +109,29 @@ async fn what_reflection_names_it_describes() {
         );
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn reflection_describes_otlp_as_published() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let server = Server::start(&dir.path().join("data"), &[]);
+    let mut compare =
+        std::process::Command::new(watershed_tests::target().join("foreign/python/bin/python"));
+    compare.arg(concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/foreign/otlp_descriptors.py"
+    ));
+    let messages =
+        ["common", "resource", "trace", "metrics", "logs"].map(|name| format!("{name}/v1/{name}"));
+    let services =
+        ["trace", "metrics", "logs"].map(|name| format!("collector/{name}/v1/{name}_service"));
+    for name in messages.iter().chain(&services) {
+        let request = MessageRequest::FileByFilename(format!("opentelemetry/proto/{name}.proto"));
+        let MessageResponse::FileDescriptorResponse(files) = reflect(&server, request).await else {
+            panic!("{name} is missing");
+        };
+        let path = dir.path().join(name.replace('/', "-"));
+        std::fs::write(&path, &files.file_descriptor_proto[0]).expect("writes");
+        compare.arg(path);
+    }
+    assert!(compare.status().expect("Python runs").success());
+}

@@ -1,24 +1,12 @@
-//! Compiles the OTLP descriptors for server reflection, and embeds the web console.
+//! Embeds the web console.
 
 use std::path::Path;
 
 const CONSOLE: &str = "../../console";
 
-fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let file = |signal| format!("opentelemetry/proto/collector/{signal}/v1/{signal}_service.proto");
-    let descriptors =
-        protox::compile(["trace", "metrics", "logs"].map(file), ["../../proto/otlp"])?;
-    let folder = std::env::var_os("OUT_DIR").ok_or("OUT_DIR is not set")?;
-    std::fs::write(
-        Path::new(&folder).join("otlp.bin"),
-        prost::Message::encode_to_vec(&descriptors),
-    )?;
-    println!("cargo:rerun-if-changed=../../proto/otlp");
+pub(crate) fn generate(folder: &Path) -> std::io::Result<()> {
     let entries = console_entries("")?;
-    std::fs::write(
-        Path::new(&folder).join("console.rs"),
-        format!("&[{entries}]"),
-    )?;
+    std::fs::write(folder.join("console.rs"), format!("&[{entries}]"))?;
     println!("cargo:rerun-if-changed={CONSOLE}");
     Ok(())
 }
