@@ -1,5 +1,6 @@
 //! The settings: defaults, then a TOML file, then `WATERSHED_*`, then flags. The one place that reads the environment.
 
+mod explain;
 mod lake;
 mod layers;
 mod limits;
@@ -158,7 +159,7 @@ pub enum ConfigError {
         error: toml::de::Error,
     },
     /// A setting is unknown or has a wrong value.
-    #[error("{}", .0.message())]
+    #[error("{}", explain::setting_error(.0))]
     Setting(#[from] toml::de::Error),
     /// A setting is out of its range.
     #[error("{key}: {reason}")]
@@ -197,7 +198,7 @@ impl Config {
             layers::lay(&mut settings, read(path)?);
         }
         for (key, text) in environment.into_iter().chain(flags) {
-            layers::set(&mut settings, key, &text);
+            layers::set(&mut settings, key.replace(['.', '-'], "_"), &text);
         }
         settings.try_into::<Self>()?.checked()
     }
@@ -229,6 +230,10 @@ impl Config {
         self.tenants()?;
         self.lake.catalog()?;
         self.lake.buckets()?;
+        self.lake.partitioning()?;
+        if let Err(error) = redact::Redactions::new(&self.redaction) {
+            return range("redaction", &error.to_string());
+        }
         self.lake.own_tables()?;
         self.lake.maintenance()?;
         Ok(self)

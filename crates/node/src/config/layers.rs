@@ -2,9 +2,18 @@
 
 use toml::{Table, Value};
 
+/// Maps an alias to the released name of its setting.
+fn canonical(key: String) -> String {
+    match key.as_str() {
+        "maintenance_deadline" => "upkeep_deadline".to_owned(),
+        _ => key,
+    }
+}
+
 /// Lays `over` on `under`; tables are joined, everything else is replaced.
 pub(super) fn lay(under: &mut Table, over: Table) {
     for (key, value) in over {
+        let key = canonical(key);
         match (under.get_mut(&key), value) {
             (Some(Value::Table(under)), Value::Table(over)) => lay(under, over),
             (_, value) => drop(under.insert(key, value)),
@@ -14,6 +23,7 @@ pub(super) fn lay(under: &mut Table, over: Table) {
 
 /// Sets one value. `lake_s3_region` is `region` of `[lake.s3]`, as there is a table `lake` with a table `s3`.
 pub(super) fn set(settings: &mut Table, key: String, text: &str) {
+    let key = canonical(key);
     let table = settings.iter().find_map(|(name, value)| {
         Some((
             name,
@@ -45,6 +55,7 @@ fn typed(present: Option<&Value>, text: &str) -> Value {
             .map_or_else(|_not| Value::String(text.to_owned()), Value::Boolean),
         Some(Value::Array(_)) => Value::Array(
             text.split(',')
+                .map(str::trim)
                 .filter(|one| !one.is_empty())
                 .map(|one| Value::String(one.to_owned()))
                 .collect(),

@@ -35,9 +35,9 @@ impl Serialize for Span {
 impl<'de> Deserialize<'de> for Span {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = String::deserialize(deserializer)?;
-        humantime::parse_duration(&text)
-            .map(Self)
-            .map_err(|error| D::Error::custom(format!("`{text}` is no duration like 5m: {error}")))
+        humantime::parse_duration(&text).map(Self).map_err(|error| {
+            D::Error::custom(format!("`{text}` is not a duration such as 5m: {error}"))
+        })
     }
 }
 
@@ -56,13 +56,10 @@ impl<'de> Deserialize<'de> for Bytes {
         let text = String::deserialize(deserializer)?;
         size(&text)
             .map(Self)
-            .ok_or_else(|| D::Error::custom(format!("`{text}` is no size like 16MiB")))
+            .ok_or_else(|| D::Error::custom(format!("`{text}` is not a size such as 16MiB")))
     }
 }
 
 fn size(text: &str) -> Option<usize> {
-    let (number, factor) = UNITS
-        .into_iter()
-        .find_map(|(unit, factor)| Some((text.strip_suffix(unit)?, factor)))?;
-    number.trim().parse::<usize>().ok()?.checked_mul(factor)
+    usize::try_from(text.parse::<bytesize::ByteSize>().ok()?.as_u64()).ok()
 }
