@@ -1,8 +1,11 @@
-//! The house rules as a program: `cargo xtask verify`, `fix`, `lint`, `tidy`, `prepare`, `deploy`, `test`.
+//! Development tasks: lints, tests and packages.
 
 mod deploy;
+mod dist;
 mod javascript;
+mod package;
 mod prepare;
+mod process;
 mod tidy;
 
 use std::path::{Path, PathBuf};
@@ -10,12 +13,14 @@ use std::process::{Command, ExitCode};
 
 const HELP: &str = "cargo xtask <task>
 
-  verify   everything below, and the documentation; never writes
+  verify   lint, API documentation and test
   lint     format, clippy, tidy
-  tidy     the house rules of DESIGN §10 and STYLE
+  tidy     project rules: layers, terms, links
   prepare  installs the foreign clients that tests need, if absent
   deploy   renders and checks the manifests of deploy/k8s
   test     prepares, checks the manifests, then runs all tests
+  package  packages the client crate and builds its example outside the workspace
+  dist     builds the archive, .deb, container image, checksums and SBOM
   fix      formats and applies clippy's suggestions
 ";
 
@@ -28,6 +33,8 @@ fn main() -> ExitCode {
         "prepare" => prepare::prepare(&root()),
         "deploy" => deploy(),
         "test" => test(),
+        "dist" => dist::run(&root(), std::env::args().skip(2)),
+        "package" => package::check(&root()),
         "fix" => fix(),
         _ => Err(anyhow::anyhow!("{HELP}")),
     };
@@ -129,6 +136,7 @@ fn test() -> anyhow::Result<()> {
         "--workspace",
         "--bins",
         "--tests",
+        "--examples",
         "--features",
         FAILPOINTS,
     ])?;
@@ -140,6 +148,7 @@ fn test() -> anyhow::Result<()> {
         "--features",
         FAILPOINTS,
     ])?;
+    package::check(&root())?;
     let nextest = Command::new(env!("CARGO"))
         .args(["nextest", "--version"])
         .output()

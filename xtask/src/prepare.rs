@@ -100,7 +100,9 @@ pub(crate) fn node(pins: &Path, folder: &Path) -> anyhow::Result<()> {
 
 /// Programs of Debian that are absent: where tests look for them, and the packages that have them. The browser of playwright
 /// would have to be downloaded.
-const PROGRAMS: [(&str, &[&str]); 6] = [
+const PROGRAMS: &[(&str, &[&str])] = &[
+    ("/usr/bin/umoci", &["umoci"]),
+    ("/usr/bin/ip", &["iproute2"]),
     ("/usr/bin/chromium", &["chromium", "fonts-dejavu-core"]),
     ("/usr/lib/postgresql/15/bin/postgres", &["postgresql-15"]),
     (

@@ -1,0 +1,115 @@
+//! `cargo xtask dist`: the files of a release, made without a network or a Docker daemon.
+
+mod deb;
+mod files;
+mod image;
+mod sbom;
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use crate::process::output;
+use files::{Release, VERSION, copy, write};
+
+const COMPLETIONS: [(&str, &str); 3] = [
+    ("bash", "share/bash-completion/completions/watershed"),
+    ("zsh", "share/zsh/vendor-completions/_watershed"),
+    ("fish", "share/fish/vendor_completions.d/watershed.fish"),
+];
+
+pub(crate) fn run(root: &Path, mut arguments: impl Iterator<Item = String>) -> anyhow::Result<()> {
+    let target = crate::prepare::target(root);
+    let (mut binary, mut out, mut level) = (None, target.join("packages"), 9);
+    while let Some(flag) = arguments.next() {
+        match (flag.as_str(), arguments.next()) {
+            ("--binary", Some(path)) => binary = Some(PathBuf::from(path)),
+            ("--out", Some(path)) => out = std::path::absolute(path)?,
+            ("--compression", Some(number)) => level = number.parse()?,
+            _ => anyhow::bail!(
+                "usage: cargo xtask dist [--binary FILE] [--out DIR] [--compression 1-9]"
+            ),
+        }
+    }
+    if binary.is_none() {
+        crate::cargo(&["build", "--profile", "dist", "--frozen"])?;
+    }
+    fs::create_dir_all(&out)?;
+    let work = tempfile::tempdir_in(&out)?;
+    let name = format!("watershed-{VERSION}-{}-linux", std::env::consts::ARCH);
+    let commit_time = output(
+        Command::new("git")
+            .args(["log", "-1", "--format=%ct"])
+            .current_dir(root),
+    );
+    let release = Release {
+        root: root.to_owned(),
+        work: work.path().to_owned(),
+        prefix: work.path().join(&name),
+        time: commit_time.map_or_else(|_| "0".to_owned(), |time| time.trim().to_owned()),
+        level,
+    };
+    stage(
+        &release,
+        &binary.unwrap_or_else(|| target.join("dist/watershed")),
+    )?;
+
+    let names = [
+        format!("{name}.tar.gz"),
+        format!("watershed_{VERSION}_{}.deb", files::architecture()?),
+        format!("{name}.oci.tar"),
+        format!("{name}.cdx.json"),
+    ];
+    let [archive, package, image, sbom] = names.each_ref().map(|name| out.join(name));
+    output(
+        release
+            .tar(&release.work, 0)
+            .arg(format!("-Igzip -n{level}"))
+            .arg("-cf")
+            .arg(archive)
+            .arg(&name),
+    )?;
+    deb::build(&release, &package)?;
+    image::build(&release, &image)?;
+    write(&sbom, &sbom::describe(root)?)?;
+    let checksums = output(Command::new("sha256sum").args(&names).current_dir(&out))?;
+    crate::report(&format!("{}:\n{checksums}", out.display()));
+    write(&out.join("SHA256SUMS"), &checksums)
+}
+
+/// Lays out the files as they are installed below `/usr` or `/usr/local`.
+fn stage(release: &Release, binary: &Path) -> anyhow::Result<()> {
+    let Release { root, prefix, .. } = release;
+    fs::create_dir_all(prefix.join("bin"))?;
+    output(
+        Command::new("strip")
+            .arg(binary)
+            .arg("-o")
+            .arg(release.binary()),
+    )?;
+    for (shell, path) in COMPLETIONS {
+        write(
+            &prefix.join(path),
+            &output(Command::new(release.binary()).args(["completions", shell]))?,
+        )?;
+    }
+    let pages = prefix.join("share/man/man1");
+    output(Command::new(release.binary()).arg("man").arg(&pages))?;
+    output(Command::new("gzip").arg("-9nr").arg(&pages))?;
+    for (from, to) in [
+        (
+            "deploy/package/watershed.service",
+            "lib/systemd/system/watershed.service",
+        ),
+        (
+            "deploy/package/watershed.toml",
+            "share/doc/watershed/watershed.toml",
+        ),
+        ("README.md", "share/doc/watershed/README.md"),
+        ("docs", "share/doc/watershed/docs"),
+        ("LICENSE", "share/doc/watershed/copyright"),
+    ] {
+        copy(&root.join(from), &prefix.join(to))?;
+    }
+    Ok(())
+}

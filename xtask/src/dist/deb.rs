@@ -1,0 +1,71 @@
+//! The Debian package. It has no maintainer scripts: systemd creates the user and the data folder,
+//! and the operator decides when each node of a cluster restarts.
+
+use std::path::Path;
+use std::process::Command;
+
+use anyhow::Context as _;
+
+use super::files::{self, Release, VERSION, copy, write};
+use crate::process::output;
+
+const SETTINGS: &str = "etc/watershed/watershed.toml";
+
+pub(super) fn build(release: &Release, file: &Path) -> anyhow::Result<()> {
+    let tree = release.work.join("deb");
+    copy(&release.prefix, &tree.join("usr"))?;
+    copy(
+        &release.root.join("deploy/package/watershed.toml"),
+        &tree.join(SETTINGS),
+    )?;
+    let control = format!(
+        "Package: watershed
+Version: {VERSION}
+Architecture: {}
+Maintainer: Watershed maintainers
+Installed-Size: {}
+Depends: libc6 (>= 2.{}), libgcc-s1
+Recommends: ca-certificates
+Section: database
+Priority: optional
+Description: store for traces, metrics, logs and product events
+ Events are rows of one table that can be queried with SQL, followed live,
+ and read as Apache Iceberg.
+",
+        files::architecture()?,
+        output(
+            Command::new("du")
+                .args(["-sk", "--apparent-size"])
+                .arg(&tree)
+        )?
+        .split('\t')
+        .next()
+        .unwrap_or("0"),
+        glibc_minor(&release.binary())?,
+    );
+    write(&tree.join("DEBIAN/control"), &control)?;
+    write(&tree.join("DEBIAN/conffiles"), &format!("/{SETTINGS}\n"))?;
+    output(Command::new("chmod").args(["-R", files::MODE]).arg(&tree))?;
+    let mut dpkg = Command::new("dpkg-deb");
+    dpkg.args([
+        "--root-owner-group",
+        "-Zgzip",
+        &format!("-z{}", release.level),
+        "--build",
+    ]);
+    output(
+        dpkg.arg(&tree)
+            .arg(file)
+            .env("SOURCE_DATE_EPOCH", &release.time),
+    )
+    .map(drop)
+}
+
+/// The newest version of the C library whose symbols the binary uses.
+fn glibc_minor(binary: &Path) -> anyhow::Result<u32> {
+    let headers = output(Command::new("objdump").arg("-p").arg(binary))?;
+    let versions = headers
+        .split_whitespace()
+        .filter_map(|name| name.strip_prefix("GLIBC_2.")?.parse().ok());
+    versions.max().context("the binary is not linked to glibc")
+}
