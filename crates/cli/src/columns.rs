@@ -1,22 +1,28 @@
-//! An event as a JSON object of its set columns.
+//! An event as one line of JSON.
 
+use anyhow::Context as _;
 use prost::Message as _;
-use serde_json::{Map, Value as Json};
 use watershed_client::Event;
 use watershed_schema::{Row, event_json};
 
-/// Columns that are set, by name; payload columns as the JSON that they hold.
-pub(crate) fn of(event: &Event) -> Map<String, Json> {
+use crate::text;
+
+/// Returns the columns that are set, by name. Payloads are copied, not parsed, so their depth and
+/// their numbers do not matter.
+pub(crate) fn json_line(event: &Event) -> anyhow::Result<String> {
     let bytes = event.encode_to_vec();
-    let mut text = String::from("{");
-    let written = event_json::members(
+    let mut members = String::new();
+    event_json::members(
         &Row {
             shared: None,
             own: &bytes,
         },
-        &mut text,
-    );
-    text.push('}');
-    let read = written.ok().and_then(|()| serde_json::from_str(&text).ok());
-    read.unwrap_or_else(|| Map::from_iter([("_damaged".to_owned(), Json::Bool(true))]))
+        &mut members,
+    )
+    .with_context(|| format!("event {} is damaged", event.id()))?;
+    // In valid JSON these are white space between values.
+    Ok(format!(
+        "{{{}}}\n",
+        text::plain(&members.replace(['\n', '\r', '\t'], " "))
+    ))
 }

@@ -2,13 +2,19 @@
 
 mod columns;
 mod commands;
+mod hint;
 mod out;
+mod progress;
+mod render;
 mod signals;
+mod statements;
 mod target;
+mod text;
+mod time;
 
 use std::process::ExitCode;
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory as _, Parser, Subcommand};
 use tokio::signal::unix::{SignalKind, signal};
 use watershed_bench as bench;
 
@@ -17,6 +23,7 @@ use commands::{
     cdc, cluster, demo, doctor, keys, lake, query, send, serve, settings, sources, status, tail,
     trace,
 };
+use commands::{manual, sql};
 use out::Failure;
 use target::Target;
 
@@ -45,6 +52,9 @@ const EXAMPLES: &str = "Examples:
 struct Cli {
     #[command(subcommand)]
     command: Command,
+    /// Time zone for printed times and for times without an offset: local, Europe/Berlin, +02:00 [default: UTC].
+    #[arg(long, global = true, value_name = "ZONE", allow_hyphen_values = true)]
+    tz: Option<time::Zone>,
 }
 
 #[derive(Subcommand)]
@@ -52,25 +62,28 @@ enum Command {
     /// Run a node.
     #[command(after_help = serve::EXAMPLES)]
     Serve(settings::Flags),
-    /// Start a node, play a recorded shop session through its doors, and show it as one timeline.
+    /// Start a node, send it a recorded shop session, and print the timeline.
     #[command(after_help = demo::EXAMPLES)]
     Demo(demo::Flags),
     /// Print the effective settings as TOML.
     #[command(after_help = settings::EXAMPLES)]
     Config(settings::Flags),
-    /// Run SQL over hot and lake.
+    /// Run SQL.
     #[command(after_help = query::EXAMPLES)]
     Query(query::Flags),
-    /// Count events of a name, or take another aggregate of them.
+    /// Open an interactive SQL prompt.
+    #[command(after_help = sql::EXAMPLES)]
+    Sql(query::Flags),
+    /// Count or aggregate events of one name.
     #[command(after_help = track::EXAMPLES)]
     Track(track::Flags),
-    /// How many actors take some steps in order.
+    /// Show the conversion through a sequence of events.
     #[command(after_help = funnel::EXAMPLES)]
     Funnel(funnel::Flags),
-    /// Who comes back.
+    /// Show retention by cohort.
     #[command(after_help = cohort::EXAMPLES)]
     Cohort(cohort::Flags),
-    /// Events of one kind for each of another.
+    /// Divide the count of one event by that of another.
     #[command(after_help = ratio::EXAMPLES)]
     Ratio(ratio::Flags),
     /// Follow events as they are committed.
@@ -82,19 +95,19 @@ enum Command {
     /// Send sample telemetry.
     #[command(after_help = send::EXAMPLES)]
     Send(send::Flags),
-    /// List what can be sent, where to, and what it looks like.
+    /// List the sources with their endpoints and example payloads.
     #[command(after_help = sources::EXAMPLES)]
     Sources(sources::Flags),
     /// Stream the changes of a database to a node.
     #[command(after_help = cdc::EXAMPLES)]
     Cdc(cdc::Flags),
-    /// Show where each shard stands.
+    /// Show the state of each shard.
     #[command(after_help = status::EXAMPLES)]
     Status(status::Flags),
-    /// Look after the nodes of the cluster.
+    /// Inspect and manage the nodes of the cluster.
     #[command(after_help = cluster::EXAMPLES)]
     Cluster(cluster::Flags),
-    /// Look after the lake.
+    /// Inspect and maintain the lake.
     #[command(after_help = lake::EXAMPLES)]
     Lake(lake::Flags),
     /// Manage API keys.
@@ -106,17 +119,35 @@ enum Command {
     /// Measure a node; the result is JSON.
     #[command(after_help = bench::EXAMPLES)]
     Bench(bench::Flags),
+    /// Print a shell completion script.
+    #[command(after_help = manual::COMPLETIONS_EXAMPLES)]
+    Completions { shell: clap_complete::Shell },
+    /// Write the man pages into a folder.
+    #[command(after_help = manual::MAN_EXAMPLES)]
+    Man { folder: std::path::PathBuf },
 }
 
 fn main() -> ExitCode {
-    match run(Cli::parse().command) {
+    let cli = Cli::parse();
+    if let Some(zone) = cli.tz {
+        zone.select();
+    }
+    match run(cli.command) {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => failure.report(),
     }
 }
 
 fn run(command: Command) -> Result<(), Failure> {
+    let runs_until_stopped = matches!(
+        command,
+        Command::Serve(_) | Command::Sql(_) | Command::Tail(_) | Command::Cdc(_)
+    );
+    let _progress = (!runs_until_stopped).then(progress::Progress::start);
     match command {
+        Command::Sql(flags) => sql::run(&runtime()?, flags),
+        Command::Completions { shell } => manual::completions(Cli::command(), shell),
+        Command::Man { folder } => manual::man(Cli::command(), &folder),
         Command::Serve(flags) => serve::run(&flags),
         Command::Config(flags) => settings::print(&flags),
         Command::Doctor(flags) => doctor::run(&flags),

@@ -1,18 +1,20 @@
-//! Data goes to stdout, everything else to stderr; what ends the program has an exit code.
+//! Data goes to stdout, everything else to stderr; each failure has an exit code.
 
-use std::io::{self, Write};
+use std::io::{self, IsTerminal as _, Write};
 use std::process::ExitCode;
 
 use watershed_client::Error;
 
+use crate::{progress, text};
+
 /// Why the program ends without success.
 #[derive(Debug)]
 pub(crate) enum Failure {
-    /// The server, or the node, said no: 1.
+    /// The request was refused or failed: 1.
     Refused(anyhow::Error),
     /// Wrong usage: 2.
     Usage(anyhow::Error),
-    /// Nobody answers: 3.
+    /// The node cannot be reached: 3.
     Unreachable(anyhow::Error),
 }
 
@@ -23,7 +25,14 @@ impl Failure {
             Self::Usage(error) => (error, 2),
             Self::Unreachable(error) => (error, 3),
         };
-        say(&format!("watershed: {error:#}"));
+        let has_colour = io::stderr().is_terminal()
+            && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
+        let prefix = if has_colour {
+            "\x1b[1;31mwatershed:\x1b[0m "
+        } else {
+            "watershed: "
+        };
+        print_message(prefix, &format!("{error:#}"));
         ExitCode::from(code)
     }
 
@@ -40,7 +49,9 @@ impl From<Error> for Failure {
     fn from(error: Error) -> Self {
         match &error {
             Error::Endpoint(_) | Error::Tenant(_) => Self::Usage(error.into()),
-            Error::Unreachable(_) => Self::Unreachable(error.into()),
+            Error::Unreachable(_) => Self::Unreachable(anyhow::anyhow!(
+                "{error}; check that a node is running and that --endpoint is its gRPC address"
+            )),
             _ => Self::Refused(error.into()),
         }
     }
@@ -60,18 +71,31 @@ impl From<io::Error> for Failure {
     }
 }
 
-/// A line for people.
+/// Prints a message for people.
 pub(crate) fn say(line: &str) {
-    drop(writeln!(io::stderr().lock(), "{line}"));
+    print_message("", line);
 }
 
-/// Data. A reader that went away ends the program quietly.
-pub(crate) fn data(text: &str) -> io::Result<()> {
-    match io::stdout()
-        .lock()
-        .write_all(text.as_bytes())
-        .and_then(|()| io::stdout().lock().flush())
-    {
+fn print_message(prefix: &str, line: &str) {
+    progress::erase_for(false, || {
+        drop(writeln!(
+            io::stderr().lock(),
+            "{prefix}{}",
+            text::plain_lines(line)
+        ))
+    });
+}
+
+/// Prints data: exactly to files and pipes, with control characters escaped to a terminal. A closed
+/// pipe ends the program quietly.
+pub(crate) fn data(data: &str) -> io::Result<()> {
+    let mut stdout = io::stdout().lock();
+    let escaped = stdout.is_terminal().then(|| text::plain_lines(data));
+    let written = progress::erase_for(escaped.is_some() && !data.ends_with('\n'), || {
+        stdout.write_all(escaped.as_deref().unwrap_or(data).as_bytes())?;
+        stdout.flush()
+    });
+    match written {
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => std::process::exit(0),
         other => other,
     }

@@ -22,6 +22,7 @@ mod tenant;
 pub use config::{Config, ConfigError, LakeConfig, S3Config};
 pub use serve::{Started, serve};
 pub use telemetry::init as init_telemetry;
+pub use watershed_query::function_names as sql_function_names;
 
 #[doc(hidden)]
 pub mod bench {

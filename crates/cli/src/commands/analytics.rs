@@ -1,4 +1,4 @@
-//! `watershed track`, `funnel`, `cohort`, `ratio`: questions of analytics, answered by a chart or as JSON.
+//! `watershed track`, `funnel`, `cohort`, `ratio`: analytics as charts or JSON.
 
 pub(crate) mod chart;
 pub(crate) mod cohort;
@@ -8,46 +8,62 @@ pub(crate) mod ratio;
 pub(crate) mod track;
 
 use clap::Args;
-use watershed_client::Coverage;
+use watershed_client::{Client, Coverage};
 
-use crate::Target;
 use crate::out::{self, Failure};
+use crate::time::{self, Time};
+use crate::{Target, hint};
 
-/// What every question has.
+/// Flags of all analytics commands.
 #[derive(Args)]
 pub(crate) struct Common {
     #[command(flatten)]
     pub(crate) target: Target,
-    /// This long ago until now: an integer and s, m, h, d, w, M (30 days) or y.
-    #[arg(long, value_name = "DURATION", conflicts_with_all = ["from", "to"])]
-    since: Option<String>,
-    /// From this time on, inclusive (RFC 3339).
+    /// From this time until now: 7d, 2026-03-01.
+    #[arg(long, value_name = "TIME", conflicts_with_all = ["from", "to"])]
+    since: Option<Time>,
+    /// From this time on, inclusive.
     #[arg(long, value_name = "TIME")]
-    from: Option<String>,
-    /// Until this time, inclusive (RFC 3339).
+    from: Option<Time>,
+    /// Until this time, inclusive.
     #[arg(long, value_name = "TIME")]
-    to: Option<String>,
-    /// A condition in SQL, as behind WHERE; may be repeated, all must hold.
+    to: Option<Time>,
+    /// SQL condition; if repeated, all must hold.
     #[arg(long = "where", value_name = "SQL")]
     filters: Vec<String>,
-    /// The answer as JSON, as over HTTP.
+    /// Print the JSON of the HTTP API.
     #[arg(long)]
     json: bool,
 }
 
-/// Moves what every question has into a request.
+/// Copies the common flags into a request.
 macro_rules! narrow {
     ($request:expr, $common:expr) => {{
-        $request.since = $common.since.clone().unwrap_or_default();
-        $request.from = $common.from.clone().unwrap_or_default();
-        $request.to = $common.to.clone().unwrap_or_default();
+        [$request.since, $request.from, $request.to] = $common.range().map_err(Failure::Usage)?;
         $request.filters = $common.filters.clone();
     }};
 }
 pub(crate) use narrow;
 
 impl Common {
-    /// Prints the answer, then where it comes from.
+    /// Returns `since`, `from` and `to` of the request.
+    fn range(&self) -> anyhow::Result<[String; 3]> {
+        let text = |time: Option<Time>| time.map_or(Ok(String::new()), Time::to_rfc3339);
+        Ok(match self.since {
+            Some(Time::Ago(since)) => [duration_text(since), String::new(), String::new()],
+            since => [String::new(), text(since.or(self.from))?, text(self.to)?],
+        })
+    }
+
+    /// Explains why no events with these names were found.
+    async fn explain_empty(&self, client: &Client, names: &[&str]) {
+        if !self.json && !names.is_empty() {
+            out::say("no matching events");
+            hint::explain_empty(client, names).await;
+        }
+    }
+
+    /// Prints the result and its coverage.
     pub(crate) fn print<T: serde::Serialize>(
         &self,
         answer: &T,
@@ -67,9 +83,18 @@ impl Common {
                 ..
             } = coverage;
             out::say(&format!(
-                "{hot_events} events from hot, {lake_events} from the lake; complete to {complete_to}"
+                "{hot_events} events from hot, {lake_events} from the lake; complete to {}",
+                time::localize(complete_to)
             ));
         }
         Ok(())
+    }
+}
+
+/// Uses seconds where possible, which every release reads.
+fn duration_text(duration: std::time::Duration) -> String {
+    match duration.subsec_micros() {
+        0 => format!("{}s", duration.as_secs()),
+        _ => format!("{}us", duration.as_micros()),
     }
 }

@@ -1,7 +1,7 @@
-//! `watershed lake`: what is in the lake, what it refused, and once more.
+//! `watershed lake`: contents, dead letters, maintenance and deletion.
 
 mod contents;
-mod letters;
+mod dead_letters;
 
 use clap::{Args, Subcommand};
 use watershed_client::UpkeepStep;
@@ -31,22 +31,22 @@ pub(crate) struct Flags {
 enum What {
     #[command(flatten)]
     Contents(contents::Contents),
-    /// Rows that the lake refused for good: kept, in no query until they are replayed.
+    /// Manage rows that the lake refused. Queries do not see them until they are replayed.
     #[command(subcommand)]
-    DeadLetters(letters::Letters),
-    /// Keeps the lake in shape now: compaction, then old snapshots, then orphans. It happens by itself, too.
+    DeadLetters(dead_letters::Action),
+    /// Run compaction, snapshot expiry and orphan cleanup now. They also run automatically.
     Maintain {
         #[command(flatten)]
         target: Target,
-        /// Only tell which orphans there are.
+        /// Only list orphan files.
         #[arg(long)]
         dry_run: bool,
     },
-    /// Takes a tenant's rows out of the lake, or those of one actor. Their files go with the snapshots that name them.
+    /// Delete the rows of a tenant or of one actor. Their files are removed when the snapshots expire.
     Delete {
         #[command(flatten)]
         target: Target,
-        /// `actor_id` or `anonymous_id`; none = all rows of the tenant.
+        /// `actor_id` or `anonymous_id`. Default: all rows of the tenant.
         #[arg(long, value_name = "ID")]
         actor: Option<String>,
     },
@@ -55,10 +55,10 @@ enum What {
 pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
     match flags.what {
         What::Contents(what) => contents::run(what).await,
-        What::DeadLetters(letters) => letters::run(letters).await,
+        What::DeadLetters(letters) => dead_letters::run(letters).await,
         What::Delete { target, actor } => delete(&target, actor.as_deref()).await,
         What::Maintain { target, dry_run } => {
-            tell(&target.connect().await?.maintain(dry_run).await?)
+            print_steps(&target.connect().await?.maintain(dry_run).await?)
         }
     }
 }
@@ -66,17 +66,17 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
 async fn delete(target: &Target, actor: Option<&str>) -> Result<(), Failure> {
     if target.tenant.is_none() {
         return Err(Failure::usage(
-            "--tenant must be given: nobody's rows are deleted by default",
+            "--tenant must be given: there is no default for deletion",
         ));
     }
     if actor == Some("") {
         return Err(Failure::usage("--actor must not be empty"));
     }
-    tell(&target.connect().await?.delete_rows(actor).await?)
+    print_steps(&target.connect().await?.delete_rows(actor).await?)
 }
 
-/// One line for each round, and the names that it told.
-fn tell(steps: &[UpkeepStep]) -> Result<(), Failure> {
+/// Prints one line for each step, followed by its file names.
+fn print_steps(steps: &[UpkeepStep]) -> Result<(), Failure> {
     for step in steps {
         let UpkeepStep {
             job,

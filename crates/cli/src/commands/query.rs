@@ -1,158 +1,131 @@
-//! `watershed query`: SQL, printed as it comes.
+//! `watershed query`: runs SQL from an argument, a file or standard input.
 
-use std::io::IsTerminal as _;
-use std::time::{Duration, Instant};
+use std::io::{IsTerminal as _, Read};
+use std::path::PathBuf;
 
+use anyhow::Context as _;
 use arrow::array::RecordBatch;
-use clap::{Args, ValueEnum};
+use clap::Args;
 use futures::TryStreamExt as _;
+use serde_json::Value;
+use watershed_client::Client;
 
-use crate::Target;
 use crate::out::{self, Failure};
+use crate::render::{Layout, Printer};
+use crate::time::Time;
+use crate::{Target, hint, progress, statements};
 
 pub(crate) const EXAMPLES: &str = "Examples:
   watershed query \"SELECT event_type, count(*) FROM events GROUP BY 1\"
-  watershed query --format ndjson \"SELECT * FROM events WHERE trace_id = '…'\"
-  watershed query --since 1h \"SELECT count(*) FROM events WHERE timestamp > \\$since\"";
+  watershed query --since 1h --format vertical \"SELECT * FROM events LIMIT 1\"
+  watershed query --param 100 --format csv 'SELECT id FROM events WHERE duration_ms > $1'
+  echo 'DESCRIBE events' | watershed query";
+
+const SCRIPT_BYTES_MAX: u64 = 16 << 20;
 
 #[derive(Args)]
 pub(crate) struct Flags {
     #[command(flatten)]
-    target: Target,
-    /// How rows are printed.
-    #[arg(long, value_enum, default_value_t = Format::Table)]
-    format: Format,
-    /// `$since` in the SQL becomes the time this long ago.
-    #[arg(long, value_name = "DURATION")]
-    since: Option<humantime::Duration>,
-    /// One statement that reads the table `events`.
-    sql: String,
+    pub(super) target: Target,
+    /// Statements, separated by semicolons. Default: standard input.
+    sql: Option<String>,
+    /// Read the statements from a file.
+    #[arg(long, short, value_name = "FILE", conflicts_with = "sql")]
+    file: Option<PathBuf>,
+    /// Read only events from this time on (1h, 2026-03-01). If the SQL has `$since`, the time goes there instead.
+    #[arg(long, value_name = "TIME")]
+    since: Option<Time>,
+    /// Value for $1, then $2, and so on: JSON, or else text.
+    #[arg(long = "param", value_name = "VALUE", allow_negative_numbers = true)]
+    params: Vec<String>,
+    #[command(flatten)]
+    pub(super) layout: Layout,
 }
-
-#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(super) enum Format {
-    Table,
-    Json,
-    Ndjson,
-    Csv,
-}
-
-/// Rows of one printed table: a long result is several tables, never one in memory.
-const TABLE_ROWS: usize = 10_000;
-const PROGRESS_AFTER: Duration = Duration::from_secs(1);
 
 pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
-    let sql = with_since(&flags.sql, flags.since)?;
-    let mut rows = flags.target.connect().await?.query_stream(&sql).await?;
-    let (began, mut told, mut printed) = (Instant::now(), Instant::now(), 0);
-    let mut print = Printer::new(flags.format);
-    while let Some(batch) = rows.try_next().await? {
-        printed += batch.num_rows();
-        print.batch(batch)?;
-        if std::io::stderr().is_terminal()
-            && began.elapsed() > PROGRESS_AFTER
-            && told.elapsed() > PROGRESS_AFTER
+    let script = flags.script().map_err(Failure::Usage)?;
+    let (mut statements, last) = statements::split(&script);
+    statements.extend(last);
+    if statements.is_empty() {
+        return Err(Failure::usage(
+            "no SQL: give a statement, --file or standard input, or run `watershed sql`",
+        ));
+    }
+    let statements = statements
+        .into_iter()
+        .map(|sql| flags.prepare(sql))
+        .collect::<Result<Vec<_>, _>>()?;
+    let client = flags.target.connect().await?;
+    for sql in statements {
+        flags.execute(&client, &sql).await?;
+    }
+    Ok(())
+}
+
+impl Flags {
+    pub(super) fn has_input(&self) -> bool {
+        self.sql.is_some() || self.file.is_some() || !std::io::stdin().is_terminal()
+    }
+
+    fn script(&self) -> anyhow::Result<String> {
+        match (&self.sql, &self.file) {
+            (Some(sql), _) if sql != "-" => Ok(sql.clone()),
+            (_, Some(path)) if path.as_os_str() != "-" => std::fs::File::open(path)
+                .map_err(anyhow::Error::from)
+                .and_then(read)
+                .with_context(|| format!("--file {}", path.display())),
+            _ if self.has_input() => read(std::io::stdin()).context("standard input"),
+            _ => Ok(String::new()),
+        }
+    }
+
+    /// Applies `--since`.
+    pub(super) fn prepare(&self, sql: &str) -> Result<String, Failure> {
+        match self.since {
+            Some(since) => since
+                .to_rfc3339()
+                .and_then(|time| statements::since(sql, &time))
+                .map_err(Failure::Usage),
+            None if sql.contains("$since") => Err(Failure::usage(
+                "the SQL has $since; give its value with --since",
+            )),
+            None => Ok(sql.to_owned()),
+        }
+    }
+
+    /// Prints the result of one statement and returns the number of rows.
+    pub(super) async fn execute(&self, client: &Client, sql: &str) -> Result<usize, Failure> {
+        let value = |text: &String| {
+            serde_json::from_str(text).unwrap_or_else(|_| Value::from(text.as_str()))
+        };
+        let params: Vec<Value> = self.params.iter().map(value).collect();
+        let mut batches = client.query_stream_with(sql, params).await?;
+        let mut printer = Printer::new(self.layout.clone());
+        while !printer.is_closed()
+            && let Some(batch) = batches.try_next().await?
         {
-            told = Instant::now();
-            out::say(&format!("{printed} rows so far"));
+            printer.batch(&batch)?;
+            progress::set(format!("{} rows", printer.rows));
         }
-    }
-    print.end()
-}
-
-fn with_since(sql: &str, since: Option<humantime::Duration>) -> Result<String, Failure> {
-    match since {
-        None if sql.contains("$since") => Err(Failure::usage(
-            "the SQL says $since: --since DURATION is wanted",
-        )),
-        None => Ok(sql.to_owned()),
-        Some(since) => {
-            let at = std::time::SystemTime::now()
-                .checked_sub(*since)
-                .ok_or_else(|| Failure::usage("--since is before all time"))?;
-            Ok(sql.replace(
-                "$since",
-                &format!("TIMESTAMP '{}'", humantime::format_rfc3339_micros(at)),
-            ))
+        let explains = printer.rows == 0 && self.layout.is_for_people();
+        if let Some(schema) = batches.schema().filter(|_| explains) {
+            printer.batch(&RecordBatch::new_empty(schema))?;
         }
+        printer.end()?;
+        if explains {
+            out::say("no rows");
+            hint::explain_empty(client, &[]).await;
+        }
+        Ok(printer.rows)
     }
 }
 
-/// Prints rows as they come.
-pub(super) struct Printer {
-    format: Format,
-    table: Vec<RecordBatch>,
-    first: bool,
-}
-
-impl Printer {
-    pub(super) fn new(format: Format) -> Self {
-        Self {
-            format,
-            table: Vec::new(),
-            first: true,
-        }
-    }
-
-    pub(super) fn batch(&mut self, batch: RecordBatch) -> Result<(), Failure> {
-        match self.format {
-            Format::Table => {
-                self.table.push(batch);
-                if self.table.iter().map(RecordBatch::num_rows).sum::<usize>() >= TABLE_ROWS {
-                    self.print_table()
-                } else {
-                    Ok(())
-                }
-            }
-            Format::Csv => self.csv(&batch),
-            Format::Json | Format::Ndjson => self.json(&batch),
-        }
-    }
-
-    fn print_table(&mut self) -> Result<(), Failure> {
-        let table =
-            arrow::util::pretty::pretty_format_batches(&self.table).map_err(anyhow::Error::from)?;
-        self.table.clear();
-        Ok(out::data(&format!("{table}\n"))?)
-    }
-
-    fn csv(&mut self, batch: &RecordBatch) -> Result<(), Failure> {
-        let mut text = Vec::new();
-        let header = std::mem::take(&mut self.first);
-        let mut writer = arrow::csv::WriterBuilder::new()
-            .with_header(header)
-            .build(&mut text);
-        writer.write(batch).map_err(anyhow::Error::from)?;
-        drop(writer);
-        Ok(out::data(&String::from_utf8_lossy(&text))?)
-    }
-
-    fn json(&mut self, batch: &RecordBatch) -> Result<(), Failure> {
-        let mut writer = arrow::json::LineDelimitedWriter::new(Vec::new());
-        writer
-            .write(batch)
-            .and_then(|()| writer.finish())
-            .map_err(anyhow::Error::from)?;
-        let lines = String::from_utf8_lossy(&writer.into_inner()).into_owned();
-        if self.format == Format::Ndjson {
-            return Ok(out::data(&lines)?);
-        }
-        for line in lines.lines() {
-            let before = if std::mem::take(&mut self.first) {
-                "["
-            } else {
-                ",\n "
-            };
-            out::data(&format!("{before}{line}"))?;
-        }
-        Ok(())
-    }
-
-    pub(super) fn end(&mut self) -> Result<(), Failure> {
-        match self.format {
-            Format::Table if !self.table.is_empty() => self.print_table(),
-            Format::Json => Ok(out::data(if self.first { "[]\n" } else { "]\n" })?),
-            Format::Table | Format::Ndjson | Format::Csv => Ok(()),
-        }
-    }
+fn read(source: impl Read) -> anyhow::Result<String> {
+    let mut bytes = Vec::new();
+    let length = source.take(SCRIPT_BYTES_MAX + 1).read_to_end(&mut bytes)?;
+    anyhow::ensure!(
+        length as u64 <= SCRIPT_BYTES_MAX,
+        "longer than the limit of {SCRIPT_BYTES_MAX} bytes"
+    );
+    String::from_utf8(bytes).context("save the SQL as UTF-8")
 }

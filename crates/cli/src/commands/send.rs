@@ -1,12 +1,12 @@
-//! `watershed send`: sample telemetry through the public door.
+//! `watershed send`: sample telemetry over OTLP/gRPC.
 
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceResponse;
 
-use crate::Target;
 use crate::out::{self, Failure};
+use crate::{Target, hint, progress};
 use watershed_bench::otlp::{Method, Sender};
 use watershed_sample::{self as sample, Random};
 
@@ -18,13 +18,13 @@ pub(crate) const EXAMPLES: &str = "Examples:
 pub(crate) struct Flags {
     #[command(flatten)]
     target: Target,
-    /// What to send.
+    /// Kind of record.
     #[arg(long, value_enum, default_value_t = Kind::Trace)]
     kind: Kind,
-    /// How many records.
+    /// Number of records.
     #[arg(long, default_value_t = 12)]
     count: usize,
-    /// Records a second; 0 = as fast as it goes.
+    /// Records per second; 0 is unlimited.
     #[arg(long, default_value_t = 0)]
     rate: usize,
 }
@@ -49,24 +49,28 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
     };
     while sent < flags.count {
         let now = batch.min(flags.count - sent);
-        let said = one(&sender, flags.kind, &mut random, now, &mut trace).await;
-        let said = said.map_err(|status| {
+        let response = one(&sender, flags.kind, &mut random, now, &mut trace).await;
+        let response = response.map_err(|status| {
             Failure::refused(&format!("{:?}: {}", status.code(), status.message()))
         })?;
-        if let Some(partial) = said.partial_success {
+        if let Some(partial) = response.partial_success {
             out::say(&format!(
                 "{} refused: {}",
                 partial.rejected_spans, partial.error_message
             ));
         }
         sent += now;
+        progress::set(format!("{sent} of {} records", flags.count));
         if flags.rate > 0 && sent < flags.count {
             tokio::time::sleep(Duration::from_secs_f64(now as f64 / flags.rate as f64)).await;
         }
     }
     out::say(&format!("{sent} records are durable"));
     if let Some(trace) = trace {
-        out::say(&format!("look at one:  watershed trace {trace}"));
+        out::say(&format!(
+            "look at one:  {}",
+            hint::command(&["trace", &trace])
+        ));
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! The flags of a node: each is a setting, typed as it stands in the file.
+//! Flags that set a node's settings.
 
 use std::path::PathBuf;
 
@@ -16,22 +16,22 @@ pub(crate) struct Flags {
     /// TOML file with settings.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// Folder of everything that must survive [default: ./watershed-data].
+    /// Data folder [default: ./watershed-data].
     #[arg(long, value_name = "DIR")]
     data_dir: Option<String>,
-    /// gRPC: OTLP and subscriptions [default: 127.0.0.1:4317].
+    /// gRPC listen address [default: 127.0.0.1:4317].
     #[arg(long, value_name = "ADDR")]
     grpc_addr: Option<String>,
-    /// HTTP: OTLP, health, metrics [default: 127.0.0.1:4318].
+    /// HTTP listen address [default: 127.0.0.1:4318].
     #[arg(long, value_name = "ADDR")]
     http_addr: Option<String>,
-    /// Shards; fixed when the folder is made [default: 4].
+    /// Number of shards; fixed when the data folder is created [default: 4].
     #[arg(long, value_name = "N")]
     shards: Option<String>,
-    /// How long archived events stay hot [default: 5m].
+    /// Time that archived events stay in the hot tier [default: 5m].
     #[arg(long, value_name = "DURATION")]
     hot_retention: Option<String>,
-    /// Longest time between a commit and its snapshot [default: 1m].
+    /// Maximum time until an event is archived [default: 1m].
     #[arg(long, value_name = "DURATION")]
     flush_interval: Option<String>,
     /// Any other setting.

@@ -1,4 +1,4 @@
-//! `watershed sources`: what can be sent and where to.
+//! `watershed sources`: the input formats and their endpoints.
 
 use std::fmt::Write as _;
 

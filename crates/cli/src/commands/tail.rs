@@ -2,24 +2,22 @@
 
 mod live;
 
-use std::fmt::Write as _;
-use std::ops::Range;
+use std::str::FromStr;
+use std::time::Duration;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use chrono::SecondsFormat;
 use clap::{Args, ValueEnum};
-use futures::TryStreamExt as _;
-use watershed_client::{Event, Filter, GapReason, Item, LiveQuery, OnLag, Start};
+use watershed_client::{Cursor, Event, Filter, LiveQuery, OnLag, Start};
 
-use crate::Target;
 use crate::out::{self, Failure};
+use crate::time::{self, Time};
+use crate::{Target, columns, hint, text};
 
 pub(crate) const EXAMPLES: &str = "Examples:
   watershed tail --topic 'trace.**'
   watershed tail --type log --service checkout --from earliest
-  watershed tail --where \"duration_ms > 100 AND http_status_code >= 500\"
-  watershed tail --from 2026-11-24T12:00:00Z --format ndjson
-  watershed tail --from TOKEN     (the token that was printed at the end)
+  watershed tail --where \"duration_ms > 100 AND http_status >= 500\"
+  watershed tail --from 5min --format ndjson
   watershed tail --sql \"SELECT service_name, count(*), avg(duration_ms) FROM events GROUP BY 1\" --every 10s --lateness 2s";
 
 #[derive(Args)]
@@ -41,7 +39,7 @@ pub(crate) struct Flags {
     /// Session id.
     #[arg(long = "session", value_name = "ID")]
     sessions: Vec<String>,
-    /// A condition as behind SQL's WHERE.
+    /// SQL condition.
     #[arg(
         long = "where",
         value_name = "SQL",
@@ -49,25 +47,31 @@ pub(crate) struct Flags {
         hide_default_value = true
     )]
     condition: String,
-    /// Pass over what is more than 10 000 events of a shard behind, and say so, instead of reading all of it.
+    /// Skip ahead, and report the gap, when more than 10 000 events behind on a shard.
     #[arg(long)]
     drop_on_lag: bool,
-    /// now, earliest (also what only the lake has), a time (RFC 3339), or a token.
-    #[arg(long, default_value = "now", value_name = "START")]
+    /// now, earliest (includes the lake), a time (5min, 2026-03-01T14:30), or a resume token.
+    #[arg(
+        long,
+        default_value = "now",
+        visible_alias = "since",
+        allow_hyphen_values = true,
+        value_name = "START"
+    )]
     from: String,
     /// Aggregates instead of events: `SELECT … FROM events [WHERE …] [GROUP BY …]` for each window of the events' own time.
     #[arg(long, value_name = "SQL", conflicts_with_all = ["condition", "drop_on_lag"])]
     sql: Option<String>,
     /// Length of a window, 100 ms to 24 h.
-    #[arg(long, value_name = "DURATION", default_value = "1s", requires = "sql")]
-    every: humantime::Duration,
-    /// How long a window waits for events that come late.
-    #[arg(long, value_name = "DURATION", default_value = "5s", requires = "sql")]
-    lateness: humantime::Duration,
-    /// How events are printed.
+    #[arg(long, value_name = "DURATION", default_value = "1s", requires = "sql", value_parser = time::duration)]
+    every: Duration,
+    /// Time that a window waits for late events.
+    #[arg(long, value_name = "DURATION", default_value = "5s", requires = "sql", value_parser = time::duration)]
+    lateness: Duration,
+    /// Output format.
     #[arg(long, value_enum, default_value_t = Format::Pretty)]
     format: Format,
-    /// End after so many events, or with --sql rows.
+    /// Stop after this many events, or rows with --sql.
     #[arg(long, value_name = "N")]
     count: Option<u64>,
 }
@@ -79,10 +83,7 @@ enum Format {
 }
 
 pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
-    let start: Start = flags
-        .from
-        .parse()
-        .map_err(|error| Failure::usage(&format!("--from: {error}")))?;
+    let cursor: Cursor = start(&flags.from)?;
     let client = flags.target.connect().await?;
     let filter = Filter {
         topics: flags.topics,
@@ -93,13 +94,13 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
         where_sql: flags.condition,
     };
     if let Some(sql) = flags.sql {
-        let (every, lateness) = (*flags.every, *flags.lateness);
+        let (every, lateness) = (flags.every, flags.lateness);
         let query = LiveQuery {
             sql,
             every,
             lateness,
             filter,
-            start,
+            start: start(&flags.from)?,
         };
         return live::run(
             &client,
@@ -114,97 +115,77 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
     } else {
         OnLag::CatchUp
     };
-    let mut stream = client.subscribe_with(filter, start, on_lag);
-    let (mut token, mut left) = (bytes::Bytes::new(), flags.count.unwrap_or(u64::MAX));
+    let mut events = client
+        .follow_filter(filter)
+        .start(cursor)
+        .on_lag(on_lag)
+        .events();
+    let mut interrupted = std::pin::pin!(tokio::signal::ctrl_c());
+    let mut left = flags.count.unwrap_or(u64::MAX);
     while left > 0 {
         let next = tokio::select! {
-            next = stream.try_next() => next?,
-            _ = tokio::signal::ctrl_c() => None,
+            next = events.next() => next,
+            _ = &mut interrupted => None,
         };
-        let Some(item) = next else { break };
-        token = item.resume_token.clone();
-        print(&item, flags.format, &mut left)?;
+        match next {
+            Some(Ok(followed)) => {
+                left -= 1;
+                out::data(&match flags.format {
+                    Format::Pretty => pretty(&followed.event) + "\n",
+                    Format::Ndjson => columns::json_line(&followed.event)?,
+                })?;
+            }
+            Some(Err(error)) if error.is_gap() => out::say(&error.to_string()),
+            Some(Err(error)) => return Err(error.into()),
+            None => break,
+        }
     }
-    if !token.is_empty() {
-        out::say(&format!(
-            "go on with:  watershed tail --from {}",
-            URL_SAFE_NO_PAD.encode(&token)
-        ));
-    }
+    out::say(&format!("go on with:  {}", hint::resume(&events.token())));
     Ok(())
 }
 
-fn print(item: &Item, format: Format, left: &mut u64) -> Result<(), Failure> {
-    if let Some(lost) = &item.lost {
-        let (Range { start, end }, why) = (&lost.seqs, why(lost.reason));
-        out::say(&format!(
-            "shard {}: events from {start} on and before {end} are not delivered: {why}",
-            item.shard
-        ));
-    }
-    let mut text = String::new();
-    for (seq, event) in item
-        .events
-        .iter()
-        .take(usize::try_from(*left).unwrap_or(usize::MAX))
-    {
-        *left -= 1;
-        match format {
-            Format::Pretty => text.push_str(&pretty(event)),
-            Format::Ndjson => write!(text, "{}", json(item.shard, *seq, event))
-                .expect("invariant: a String takes every write"),
-        }
-        text.push('\n');
-    }
-    Ok(out::data(&text)?)
+/// Reads `--from`, which is a [`Start`] or a [`Cursor`].
+fn start<T: FromStr + From<Start>>(text: &str) -> Result<T, Failure> {
+    /// Shorter text is a typing error, even if it is valid base64.
+    const TOKEN_CHARS_MIN: usize = 20;
+    let parsed = match text.parse::<Time>() {
+        _ if matches!(text, "now" | "earliest") => text.parse().ok(),
+        Ok(time) => Some(
+            Start::TimestampUs(time.resolve().map_err(Failure::Usage)?.timestamp_micros()).into(),
+        ),
+        Err(_) => text.parse().ok().filter(|_| text.len() >= TOKEN_CHARS_MIN),
+    };
+    parsed.ok_or_else(|| {
+        Failure::usage(&format!(
+            "--from {text}: expected now, earliest, a resume token, {}",
+            time::TIMES
+        ))
+    })
 }
 
-fn why(reason: GapReason) -> &'static str {
-    match reason {
-        GapReason::PassedOver => "the stream was too far behind",
-        GapReason::Lost => "they are in neither tier any longer",
-        GapReason::DeadLetter => "the lake refused them: see watershed lake dead-letters",
-        GapReason::Unspecified => "the node does not say why",
-    }
-}
-
-/// One line for people: time, type, service, name, what came of it, ids.
+/// One line for people: time, type, service, name, outcome, trace.
 fn pretty(event: &Event) -> String {
-    let at = std::time::UNIX_EPOCH
-        + std::time::Duration::from_micros(
-            event.timestamp.unwrap_or_default().max(0).cast_unsigned(),
-        );
-    let text = |value: &Option<String>| value.clone().unwrap_or_default();
     let mut line = format!(
         "{} {:<6} {:<12} {}",
-        humantime::format_rfc3339_millis(at),
-        text(&event.event_type),
-        text(&event.service_name),
-        text(&event.event_name)
+        time::format_micros(event.timestamp(), SecondsFormat::Millis),
+        event.event_type(),
+        event.service_name(),
+        event.event_name()
     );
-    if let Some(took) = event.duration_ms {
-        write!(line, " {took:.2}ms").expect("invariant: a String takes every write");
-    }
+    line.extend(
+        event
+            .duration_ms
+            .map(|duration| format!(" {duration:.2}ms")),
+    );
     for (name, value) in [
         ("", &event.log_level),
         ("", &event.log_message),
         ("", &event.outcome),
         ("trace=", &event.trace_id),
     ] {
-        if let Some(value) = value {
-            write!(line, " {name}{}", value.replace(['\n', '\r'], " "))
-                .expect("invariant: a String takes every write");
-        }
+        line.extend(value.as_ref().map(|value| format!(" {name}{value}")));
     }
-    line
-}
-
-/// The columns that are set, with their names.
-fn json(shard: u32, seq: u64, event: &Event) -> serde_json::Value {
-    let mut columns = crate::columns::of(event);
-    columns.insert("_shard".to_owned(), shard.into());
-    columns.insert("_seq".to_owned(), seq.into());
-    serde_json::Value::Object(columns)
+    text::plain(&line.replace(['\n', '\r'], " "))
 }
 
 #[cfg(test)]

@@ -6,12 +6,12 @@ use std::fmt::Write as _;
 use clap::Args;
 use watershed_client::Event;
 
-use crate::Target;
 use crate::out::{self, Failure};
+use crate::{Target, columns, text};
 
 pub(crate) const EXAMPLES: &str = "Examples:
   watershed trace 4bf92f3577b34da6a3ce929d0e0e4736
-  watershed trace --json 4bf92f3577b34da6a3ce929d0e0e4736 | jq -s length";
+  watershed trace --json 4bf92f3577b34da6a3ce929d0e0e4736";
 
 #[derive(Args)]
 pub(crate) struct Flags {
@@ -36,14 +36,14 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
         .await?;
     if events.is_empty() {
         return Err(Failure::refused(&format!(
-            "trace {} has no events",
+            "this tenant has no events of trace {}",
             flags.trace_id
         )));
     }
     if flags.json {
-        let line =
-            |event: &Event| format!("{}\n", serde_json::Value::Object(crate::columns::of(event)));
-        return Ok(out::data(&events.iter().map(line).collect::<String>())?);
+        return events
+            .iter()
+            .try_for_each(|event| Ok(out::data(&columns::json_line(event)?)?));
     }
     Ok(out::data(&waterfall(&events))?)
 }
@@ -57,7 +57,12 @@ fn waterfall(events: &[Event]) -> String {
         .unwrap_or_default();
     let end = events
         .iter()
-        .map(|event| event.timestamp.unwrap_or_default() + micros(event))
+        .map(|event| {
+            event
+                .timestamp
+                .unwrap_or_default()
+                .saturating_add(micros(event))
+        })
         .max()
         .unwrap_or_default();
     let is_span = |event: &Event| event.event_type.as_deref() == Some("trace");
@@ -82,11 +87,11 @@ fn waterfall(events: &[Event]) -> String {
         events,
         children,
         begin,
-        whole: (end - begin).max(1),
+        whole: end.saturating_sub(begin).max(1),
         done: BTreeSet::new(),
         text: String::new(),
     };
-    painter.below(None, 0);
+    painter.tree();
     painter.rest();
     painter.text
 }
@@ -109,16 +114,23 @@ struct Painter<'a> {
 }
 
 impl<'a> Painter<'a> {
-    fn below(&mut self, parent: Option<&'a str>, depth: usize) {
-        for index in self.children.get(&parent).cloned().unwrap_or_default() {
-            if self.done.insert(index) {
-                let event = &self.events[index];
-                self.line(event, depth);
-                if let (Some("trace"), Some(id)) =
-                    (event.event_type.as_deref(), event.span_id.as_deref())
-                {
-                    self.below(Some(id), depth + 1);
-                }
+    /// Walks without recursion: a trace can be a chain of any length.
+    fn tree(&mut self) {
+        let mut path = vec![self.children.remove(&None).unwrap_or_default().into_iter()];
+        while let Some(siblings) = path.last_mut() {
+            let Some(index) = siblings.next() else {
+                path.pop();
+                continue;
+            };
+            let event: &'a Event = &self.events[index];
+            self.done.insert(index);
+            self.line(event, path.len() - 1);
+            if event.event_type() == "trace" {
+                path.extend(
+                    self.children
+                        .remove(&event.span_id.as_deref())
+                        .map(Vec::into_iter),
+                );
             }
         }
     }
@@ -133,26 +145,26 @@ impl<'a> Painter<'a> {
     }
 
     fn line(&mut self, event: &Event, depth: usize) {
-        let word = |value: &Option<String>| value.clone().unwrap_or_default();
+        let text = |value: &Option<String>| value.clone().unwrap_or_default();
         let what = if event.event_type.as_deref() == Some("trace") {
-            word(&event.event_name)
+            text(&event.event_name)
         } else {
             format!(
                 "· {}",
                 event
                     .log_message
                     .clone()
-                    .unwrap_or_else(|| word(&event.event_name))
+                    .unwrap_or_else(|| text(&event.event_name))
             )
         };
         let name = format!(
             "{:indent$}{} {what}",
             "",
-            word(&event.service_name),
+            text(&event.service_name),
             indent = (depth * 2).min(20)
         )
         .replace(['\n', '\r'], " ");
-        let name: String = name.chars().take(NAME_CHARS).collect();
+        let name = text::fit(&text::plain(&name), NAME_CHARS);
         let mark = if event.outcome.as_deref() == Some("error") {
             " ERROR"
         } else {
@@ -161,17 +173,14 @@ impl<'a> Painter<'a> {
         let took = event
             .duration_ms
             .map_or_else(String::new, |ms| format!("{ms:.2}ms"));
-        writeln!(
-            self.text,
-            "{name:<NAME_CHARS$} |{}| {took:>10}{mark}",
-            self.bar(event)
-        )
-        .expect("invariant: a String takes every write");
+        writeln!(self.text, "{name} |{}| {took:>10}{mark}", self.bar(event))
+            .expect("invariant: a String takes every write");
     }
 
     fn bar(&self, event: &Event) -> String {
         let place = |us: i64| {
-            usize::try_from(us.max(0) * BAR_CHARS as i64 / self.whole).unwrap_or_default()
+            usize::try_from(i128::from(us) * BAR_CHARS as i128 / i128::from(self.whole))
+                .unwrap_or_default()
         };
         let from = place(event.timestamp.unwrap_or_default() - self.begin).min(BAR_CHARS - 1);
         let length = place(micros(event)).clamp(1, BAR_CHARS - from);

@@ -2,17 +2,12 @@
 
 use std::fmt::Write as _;
 
+pub(crate) use crate::text::plain;
+
 const BAR_WIDTH: usize = 40;
 const EIGHTHS: [char; 8] = ['▏', '▎', '▍', '▌', '▋', '▊', '▉', '█'];
 const LEVELS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 const SHADES: [char; 5] = [' ', '░', '▒', '▓', '█'];
-
-/// A text of somebody else without what a terminal would obey.
-pub(crate) fn plain(text: &str) -> String {
-    text.chars()
-        .map(|one| if one.is_control() { '\u{fffd}' } else { one })
-        .collect()
-}
 
 /// A bar of `share` (0 to 1) of the width.
 pub(crate) fn bar(share: f64) -> String {
@@ -132,7 +127,7 @@ mod tests {
         );
         assert_eq!(sparkline(&[Some(0.0)], 0.0), "▁");
         assert_eq!([0.0, 0.01, 0.5, 1.0].map(shade), [' ', '░', '▒', '█']);
-        assert_eq!(plain("a\u{1b}[31m"), "a\u{fffd}[31m");
+        assert_eq!(plain("a\u{1b}[31m"), r"a\u001b[31m");
         assert_eq!(
             (duration(20.0), duration(90_000.0), duration(3_600_000.0)),
             ("20 ms".into(), "90.0 s".into(), "60.0 min".into())

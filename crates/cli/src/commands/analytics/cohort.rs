@@ -1,4 +1,4 @@
-//! `watershed cohort`: who comes back, as a heat map.
+//! `watershed cohort`: retention by cohort, as a heat map.
 
 use std::fmt::Write as _;
 
@@ -19,7 +19,7 @@ pub(crate) struct Flags {
     common: Common,
     /// An actor's first event of this name makes the cohort.
     anchor: String,
-    /// Whoever sends this one came back.
+    /// Event that counts as returning.
     activity: String,
     /// Periods that are looked at, the cohort's own included.
     #[arg(long, default_value_t = 8)]
@@ -30,7 +30,7 @@ pub(crate) struct Flags {
     /// Measured from each actor's own anchor: 1, 7 or 30 days.
     #[arg(long)]
     rolling: bool,
-    /// Who is an actor: session, trace, a column or a path; else actor_id, else anonymous_id.
+    /// Identity to follow: session, trace, a column or a path; else actor_id, else anonymous_id.
     #[arg(long, value_name = "FIELD")]
     actor: Option<String>,
 }
@@ -43,8 +43,8 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
         })
     };
     let mut request = CohortRequest {
-        anchor: step(flags.anchor),
-        activity: step(flags.activity),
+        anchor: step(flags.anchor.clone()),
+        activity: step(flags.activity.clone()),
         periods: flags.periods,
         granularity: flags.granularity,
         rolling: flags.rolling,
@@ -58,10 +58,25 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
         .with_request(request)
         .on_progress(progress::say)
         .await?;
-    flags.common.print(&answer, answer.coverage.as_ref(), drawn)
+    flags
+        .common
+        .print(&answer, answer.coverage.as_ref(), drawn)?;
+    let has_activity = answer
+        .cohorts
+        .iter()
+        .flat_map(|cohort| &cohort.entries)
+        .any(|entry| entry.share > 0.0);
+    let name = if answer.cohorts.is_empty() {
+        &flags.anchor
+    } else {
+        &flags.activity
+    };
+    let empty = (!has_activity).then_some(name.as_str());
+    flags.common.explain_empty(&client, empty.as_slice()).await;
+    Ok(())
 }
 
-/// Darker is more; a star stands at what is not over yet.
+/// Darker is more; a star marks an unfinished period.
 fn drawn(answer: &CohortResponse) -> String {
     let mut text = String::new();
     let periods = answer

@@ -1,4 +1,4 @@
-//! `watershed funnel`: how many actors take some steps in order.
+//! `watershed funnel`: conversion through a sequence of events.
 
 use std::fmt::Write as _;
 
@@ -20,16 +20,16 @@ pub(crate) struct Flags {
     /// Names of the events, in order.
     #[arg(required = true)]
     steps: Vec<String>,
-    /// How long the way may take.
-    #[arg(long, value_name = "DURATION")]
-    within: String,
+    /// Conversion window.
+    #[arg(long, value_name = "DURATION", value_parser = crate::time::duration)]
+    within: std::time::Duration,
     /// first: measured from the first step; step: from each step to the next.
     #[arg(long, default_value = "first")]
     window: String,
     /// ordered, strict_order or strict_increase.
     #[arg(long, default_value = "ordered")]
     mode: String,
-    /// Whose way it is: session, trace, a column or a path; else actor_id, else anonymous_id.
+    /// Identity to follow: session, trace, a column or a path; else actor_id, else anonymous_id.
     #[arg(long, value_name = "FIELD")]
     actor: Option<String>,
     /// One funnel for each value that the event of the first step has.
@@ -40,7 +40,8 @@ pub(crate) struct Flags {
 pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
     let steps = flags
         .steps
-        .into_iter()
+        .iter()
+        .cloned()
         .map(|event| EventStep {
             event,
             filters: Vec::new(),
@@ -48,7 +49,7 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
         .collect();
     let mut request = FunnelRequest {
         steps,
-        within: flags.within,
+        within: super::duration_text(flags.within),
         window: flags.window,
         mode: flags.mode,
         actor: flags.actor.unwrap_or_default(),
@@ -67,7 +68,19 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
         .common
         .print(&answer, answer.coverage.as_ref(), |answer| {
             drawn(answer, is_split)
-        })
+        })?;
+    let is_reached = |step: usize| {
+        answer
+            .groups
+            .iter()
+            .filter_map(|group| group.steps.get(step))
+            .any(|step| step.actors > 0)
+    };
+    let empty = (0..flags.steps.len())
+        .find(|step| !is_reached(*step))
+        .map(|step| flags.steps[step].as_str());
+    flags.common.explain_empty(&client, empty.as_slice()).await;
+    Ok(())
 }
 
 fn drawn(answer: &FunnelResponse, is_split: bool) -> String {

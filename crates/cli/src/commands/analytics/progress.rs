@@ -1,22 +1,12 @@
-//! How far an answer is, for who waits at a terminal.
-
-use std::io::IsTerminal as _;
+//! Progress of an analytics query, for the status line.
 
 use watershed_client::Progress;
 
-use crate::out;
-
-/// An answer that comes sooner needs no words.
-const AFTER_MS: u64 = 1_000;
-
-/// Says it on a terminal.
 pub(crate) fn say(progress: &Progress) {
-    if std::io::stderr().is_terminal() && progress.elapsed_ms >= AFTER_MS {
-        out::say(&told(progress));
-    }
+    crate::progress::set(describe(progress));
 }
 
-fn told(progress: &Progress) -> String {
+fn describe(progress: &Progress) -> String {
     let Progress {
         hot_events,
         hot_events_planned,
@@ -34,10 +24,7 @@ fn told(progress: &Progress) -> String {
         .checked_div(planned)
         .unwrap_or_default()
         .min(100);
-    let seconds = progress.elapsed_ms / 1_000;
-    format!(
-        "{percent} %: {read} of {planned} events, {lake_files} of {lake_files_planned} files, after {seconds} s"
-    )
+    format!("{percent} %: {read} of {planned} events, {lake_files} of {lake_files_planned} files")
 }
 
 #[cfg(test)]
@@ -45,15 +32,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_read_is_told_of_what_is_to_be_read() {
+    fn progress_is_the_share_of_planned_events() {
         let nothing = Progress {
             elapsed_ms: 2_400,
             ..Progress::default()
         };
-        assert_eq!(
-            told(&nothing),
-            "0 %: 0 of 0 events, 0 of 0 files, after 2 s"
-        );
+        assert_eq!(describe(&nothing), "0 %: 0 of 0 events, 0 of 0 files");
         let half = Progress {
             hot_events: 10,
             hot_events_planned: 10,
@@ -63,9 +47,6 @@ mod tests {
             lake_events_planned: 50,
             elapsed_ms: 61_000,
         };
-        assert_eq!(
-            told(&half),
-            "50 %: 30 of 60 events, 1 of 3 files, after 61 s"
-        );
+        assert_eq!(describe(&half), "50 %: 30 of 60 events, 1 of 3 files");
     }
 }

@@ -48,5 +48,13 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
                 (b.clone(), Some(answer.b as f64)),
             ];
             format!("{}{a} / {b} = {}\n", chart::bars(&counts), answer.value)
-        })
+        })?;
+    let counts = [(flags.a.as_str(), answer.a), (flags.b.as_str(), answer.b)];
+    let empty: Vec<_> = counts
+        .iter()
+        .filter(|(_, count)| *count == 0)
+        .map(|(name, _)| *name)
+        .collect();
+    flags.common.explain_empty(&client, empty.as_slice()).await;
+    Ok(())
 }

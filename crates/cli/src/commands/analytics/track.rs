@@ -7,11 +7,12 @@ use watershed_client::{TrackPoint, TrackRequest, TrackResponse};
 
 use super::{Common, chart, narrow, progress};
 use crate::out::Failure;
+use crate::time;
 
 pub(crate) const EXAMPLES: &str = "Examples:
   watershed track Signup --since 7d
   watershed track Signup --since 30d --every day --by properties.plan
-  watershed track Purchase --aggregate sum --field properties.price --where \"outcome = 'success'\"
+  watershed track Purchase --aggregate sum --field properties.price --where \"geo_country = 'DE'\"
   watershed track page_load --aggregate percentile --field duration_ms --q 0.95 --every hour --since 1d --json";
 
 #[derive(Args)]
@@ -23,7 +24,7 @@ pub(crate) struct Flags {
     /// count, sum, avg, min, max, count_distinct or percentile.
     #[arg(long, default_value = "count")]
     aggregate: String,
-    /// What is summed up: a column, or a path such as properties.price.
+    /// Field to aggregate: a column, or a path such as properties.price.
     #[arg(long)]
     field: Option<String>,
     /// For percentile: between 0 and 1.
@@ -32,14 +33,16 @@ pub(crate) struct Flags {
     /// One line for each value of this field.
     #[arg(long, value_name = "FIELD")]
     by: Option<String>,
-    /// A value for each minute, hour, day, week or month.
+    /// A value for each minute, hour, day, week or month (UTC).
     #[arg(long, value_name = "BUCKET")]
     every: Option<String>,
 }
 
 pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
+    let event = flags.event.unwrap_or_default();
+    let is_count = flags.aggregate.starts_with("count");
     let mut request = TrackRequest {
-        event: flags.event.unwrap_or_default(),
+        event: event.clone(),
         aggregate: flags.aggregate,
         field: flags.field.unwrap_or_default(),
         q: flags.q,
@@ -59,7 +62,14 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
         .common
         .print(&answer, answer.coverage.as_ref(), |answer| {
             drawn(answer, is_split)
-        })
+        })?;
+    let is_empty = answer
+        .points
+        .iter()
+        .all(|point| point.value.is_none_or(|value| is_count && value == 0.0));
+    let empty = is_empty.then_some(event.as_str());
+    flags.common.explain_empty(&client, empty.as_slice()).await;
+    Ok(())
 }
 
 fn drawn(answer: &TrackResponse, is_split: bool) -> String {
@@ -111,8 +121,8 @@ fn over_time(answer: &TrackResponse, name: impl Fn(&TrackPoint) -> String) -> St
             || std::ptr::eq(last, &answer.points[answer.points.len() - 1])
         {
             let (from, to) = (
-                first.bucket.clone().unwrap_or_default(),
-                last.bucket.clone().unwrap_or_default(),
+                time::localize(first.bucket()),
+                time::localize(last.bucket()),
             );
             writeln!(text, "{:width$} {from} to {to}", "")
                 .expect("invariant: a String takes every write");

@@ -1,8 +1,8 @@
-//! `watershed lake snapshots|files|stats`: what is in the lake.
+//! `watershed lake snapshots|files|stats`: the contents of the lake.
 
 use std::fmt::Write as _;
 
-use chrono::{DateTime, SecondsFormat};
+use chrono::SecondsFormat;
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 use watershed_client::{
@@ -13,11 +13,13 @@ use watershed_client::{
 use crate::Target;
 use crate::out::{self, Failure};
 
+const EMPTY: &str = "the table is empty; events are archived within flush_interval";
+
 #[derive(Args)]
 pub(super) struct Shown {
     #[command(flatten)]
     target: Target,
-    /// A tenant's own table, as `events_acme`; without it the one that all others share.
+    /// A tenant's own table, such as `events_acme`. Default: the shared table.
     #[arg(long, default_value = "", hide_default_value = true)]
     table: String,
     /// Print JSON.
@@ -33,16 +35,16 @@ impl Shown {
 
 #[derive(Subcommand)]
 pub(super) enum Contents {
-    /// The table after each commit that is not expired, newest first.
+    /// List the snapshots, newest first.
     Snapshots {
         #[command(flatten)]
         shown: Shown,
     },
-    /// Data files with their partition, rows, bytes and shards.
+    /// List data files with their partition, rows, bytes and shards.
     Files {
         #[command(flatten)]
         shown: Shown,
-        /// Of this snapshot instead of the newest.
+        /// Snapshot id. Default: the newest.
         #[arg(
             long,
             default_value_t = 0,
@@ -50,18 +52,18 @@ pub(super) enum Contents {
             allow_negative_numbers = true
         )]
         snapshot: i64,
-        /// Only partitions that begin like this, as `hour=2026-11-26`.
+        /// Partition prefix, such as `hour=2026-11-26`.
         #[arg(long, default_value = "", hide_default_value = true)]
         partition: String,
-        /// Most files that are shown.
+        /// Maximum number of files.
         #[arg(long, default_value_t = 1_000)]
         limit: u32,
     },
-    /// Files, rows and bytes of each partition and in all; bytes a row.
+    /// Show files, rows and bytes by partition.
     Stats {
         #[command(flatten)]
         shown: Shown,
-        /// Of this snapshot instead of the newest.
+        /// Snapshot id. Default: the newest.
         #[arg(
             long,
             default_value_t = 0,
@@ -76,6 +78,9 @@ pub(super) async fn run(what: Contents) -> Result<(), Failure> {
     let text = match what {
         Contents::Snapshots { shown } => {
             let snapshots = shown.lake().await?.snapshots().await?;
+            if snapshots.is_empty() {
+                out::say(EMPTY);
+            }
             if shown.json {
                 json_lines(&snapshots_json(&snapshots))
             } else {
@@ -93,6 +98,12 @@ pub(super) async fn run(what: Contents) -> Result<(), Failure> {
                 .await?
                 .files(snapshot, &partition, limit)
                 .await?;
+            if files.files_total == 0 {
+                out::say(&format!(
+                    "no files; list the partitions with:  {}",
+                    crate::hint::command(&["lake", "stats"])
+                ));
+            }
             if shown.json {
                 json_lines(&files_json(&files))
             } else {
@@ -103,6 +114,9 @@ pub(super) async fn run(what: Contents) -> Result<(), Failure> {
             let DescribeLakeResponse {
                 partitions, tables, ..
             } = shown.lake().await?.partitions(snapshot).await?;
+            if partitions.is_empty() {
+                out::say(EMPTY);
+            }
             if shown.json {
                 json_lines(&stats_json(&partitions, &tables))
             } else {
@@ -124,11 +138,7 @@ fn line(text: &mut String, line: std::fmt::Arguments<'_>) {
 }
 
 fn time(at_ms: i64) -> String {
-    let time = DateTime::from_timestamp_millis(at_ms);
-    time.map_or_else(
-        || at_ms.to_string(),
-        |time| time.to_rfc3339_opts(SecondsFormat::Millis, true),
-    )
+    crate::time::format_micros(at_ms.saturating_mul(1_000), SecondsFormat::Millis)
 }
 
 fn number(count: Option<u64>) -> String {
@@ -258,7 +268,7 @@ fn files_json(found: &ListFilesResponse) -> Value {
     json!({ "snapshot": found.snapshot_id, "files": files, "files_total": found.files_total })
 }
 
-/// Of all partitions together.
+/// Sums all partitions.
 fn total(partitions: &[LakePartition]) -> LakePartition {
     let sum = |of: fn(&LakePartition) -> u64| partitions.iter().map(of).sum();
     LakePartition {

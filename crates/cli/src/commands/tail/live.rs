@@ -1,12 +1,11 @@
 //! `watershed tail --sql`: a live query's rows as its windows close.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use futures::TryStreamExt as _;
-use watershed_client::{Client, LiveQuery, LiveRows};
+use watershed_client::{Client, LiveQuery, LiveRows, Start};
 
-use crate::commands::query::{Format, Printer};
+use crate::hint;
 use crate::out::{self, Failure};
+use crate::render::{Format, Layout, Printer};
 
 /// Prints rows until there were `left` of them.
 pub(super) async fn run(
@@ -16,12 +15,17 @@ pub(super) async fn run(
     mut left: u64,
 ) -> Result<(), Failure> {
     let mut rows = client.live(query).await?;
-    let mut print = Printer::new(if as_json {
+    let format = if as_json {
         Format::Ndjson
     } else {
         Format::Table
+    };
+    let mut print = Printer::new(Layout {
+        format,
+        no_pager: true,
+        ..Layout::default()
     });
-    let (mut said, mut token) = ((0, 0), bytes::Bytes::new());
+    let (mut reported, mut token) = ((0, 0), bytes::Bytes::new());
     while left > 0 {
         let next = tokio::select! {
             next = rows.try_next() => next?,
@@ -45,11 +49,11 @@ pub(super) async fn run(
                     .min(usize::try_from(left).unwrap_or(usize::MAX)),
             );
             left -= shown.num_rows() as u64;
-            print.batch(shown)?;
+            print.batch(&shown)?;
         }
         print.end()?;
-        if said != (late, lost) {
-            said = (late, lost);
+        if reported != (late, lost) {
+            reported = (late, lost);
             out::say(&format!(
                 "so far {late} events came after their window was closed, {lost} are not delivered"
             ));
@@ -57,8 +61,8 @@ pub(super) async fn run(
     }
     if !token.is_empty() {
         out::say(&format!(
-            "go on with the same query:  --from {}",
-            URL_SAFE_NO_PAD.encode(&token)
+            "go on with:  {}",
+            hint::resume(&Start::Token(token).to_string())
         ));
     }
     Ok(())

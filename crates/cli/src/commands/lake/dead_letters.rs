@@ -2,38 +2,39 @@
 
 use std::fmt::Write as _;
 
-use chrono::{DateTime, SecondsFormat};
+use chrono::SecondsFormat;
 use clap::{Args, Subcommand};
 use watershed_client::{DeadLetter, DeadLetterRow};
 
 use crate::Target;
 use crate::out::{self, Failure};
+use crate::text::plain;
 
 #[derive(Subcommand)]
-pub(super) enum Letters {
-    /// One line each, with the reason.
+pub(super) enum Action {
+    /// List dead letters with their reasons.
     List {
         #[command(flatten)]
         target: Target,
     },
-    /// A letter and its rows; what is wrong with a row that cannot be read.
+    /// Show a dead letter and its rows.
     Show {
         #[command(flatten)]
         target: Target,
-        /// From the list.
+        /// A name from `list`.
         name: String,
-        /// Most rows that are shown.
+        /// Maximum number of rows.
         #[arg(long, default_value_t = 100)]
         limit: u32,
     },
-    /// Write them into the lake after all; each is written once, however often this runs.
+    /// Write dead letters to the lake. Repeating this adds no duplicates.
     Replay {
         #[command(flatten)]
         target: Target,
-        /// Names from the list; none = all.
+        /// Names from `list`. Default: all.
         names: Vec<String>,
     },
-    /// Give them up: their rows are nowhere any longer.
+    /// Delete dead letters permanently.
     Purge {
         #[command(flatten)]
         target: Target,
@@ -45,28 +46,31 @@ pub(super) enum Letters {
 #[derive(Args)]
 #[group(required = true, multiple = false)]
 pub(super) struct Which {
-    /// Names from the list.
+    /// Names from `list`.
     names: Vec<String>,
-    /// All that there are.
+    /// All dead letters.
     #[arg(long)]
     all: bool,
 }
 
-pub(super) async fn run(letters: Letters) -> Result<(), Failure> {
+pub(super) async fn run(letters: Action) -> Result<(), Failure> {
     match letters {
-        Letters::List { target } => list(&target).await,
-        Letters::Show {
+        Action::List { target } => list(&target).await,
+        Action::Show {
             target,
             name,
             limit,
         } => show(&target, &name, limit).await,
-        Letters::Replay { target, names } => replay(&target, names).await,
-        Letters::Purge { target, which } => purge(&target, which).await,
+        Action::Replay { target, names } => replay(&target, names).await,
+        Action::Purge { target, which } => purge(&target, which).await,
     }
 }
 
 async fn list(target: &Target) -> Result<(), Failure> {
     let letters = target.connect().await?.dead_letters().await?;
+    if letters.is_empty() {
+        out::say("no dead letters");
+    }
     let text = letters.iter().fold(String::new(), |mut text, letter| {
         let DeadLetter {
             name,
@@ -75,6 +79,7 @@ async fn list(target: &Target) -> Result<(), Failure> {
             reason,
             ..
         } = letter;
+        let reason = plain(reason);
         let (since, tenants) = (since(letter), tenants(letter));
         write(
             &mut text,
@@ -104,7 +109,7 @@ async fn show(target: &Target, name: &str, limit: u32) -> Result<(), Failure> {
     let mut text = String::new();
     for (key, value) in [
         ("name", name.clone()),
-        ("reason", reason.clone()),
+        ("reason", plain(reason)),
         ("attempts", attempts.to_string()),
         ("since", since(&letter)),
         (
@@ -124,7 +129,7 @@ async fn show(target: &Target, name: &str, limit: u32) -> Result<(), Failure> {
         damage,
     } in &found.rows
     {
-        let shown = if damage.is_empty() { event } else { damage };
+        let shown = plain(if damage.is_empty() { event } else { damage });
         write(&mut text, format_args!("{seq}\t{tenant}\t{shown}\n"));
     }
     Ok(out::data(&text)?)
@@ -132,7 +137,7 @@ async fn show(target: &Target, name: &str, limit: u32) -> Result<(), Failure> {
 
 async fn replay(target: &Target, names: Vec<String>) -> Result<(), Failure> {
     let replayed = target.connect().await?.replay_dead_letters(names).await?;
-    fates(
+    outcomes(
         replayed
             .into_iter()
             .map(|one| (one.name, "in the lake".to_owned(), one.refused))
@@ -143,7 +148,7 @@ async fn replay(target: &Target, names: Vec<String>) -> Result<(), Failure> {
 async fn purge(target: &Target, Which { names, all }: Which) -> Result<(), Failure> {
     let names = if all { vec!["*".to_owned()] } else { names };
     let purged = target.connect().await?.purge_dead_letters(names).await?;
-    fates(
+    outcomes(
         purged
             .into_iter()
             .map(|one| (one.name, format!("{} rows are gone", one.rows), one.refused))
@@ -151,22 +156,22 @@ async fn purge(target: &Target, Which { names, all }: Which) -> Result<(), Failu
     )
 }
 
-/// Name, what happened, or why it did not.
-fn fates(fates: Vec<(String, String, String)>) -> Result<(), Failure> {
-    for (name, done, refused) in &fates {
+/// Prints each name with its result or its error.
+fn outcomes(outcomes: Vec<(String, String, String)>) -> Result<(), Failure> {
+    for (name, done, refused) in &outcomes {
         out::data(&format!(
             "{name}\t{}\n",
             if refused.is_empty() { done } else { refused }
         ))?;
     }
-    let refused = fates
+    let refused = outcomes
         .iter()
         .filter(|(_, _, refused)| !refused.is_empty())
         .count();
     if refused > 0 {
         Err(Failure::refused(&format!(
             "{refused} of {} were refused",
-            fates.len()
+            outcomes.len()
         )))
     } else {
         Ok(())
@@ -174,14 +179,10 @@ fn fates(fates: Vec<(String, String, String)>) -> Result<(), Failure> {
 }
 
 fn since(letter: &DeadLetter) -> String {
-    let at = DateTime::from_timestamp_micros(letter.since_us);
-    at.map_or_else(
-        || letter.since_us.to_string(),
-        |at| at.to_rfc3339_opts(SecondsFormat::Secs, true),
-    )
+    crate::time::format_micros(letter.since_us, SecondsFormat::Secs)
 }
 
-/// The log knows no more than so many.
+/// The log keeps a limited number of tenant names.
 fn tenants(letter: &DeadLetter) -> String {
     letter.tenants.join(",")
 }
