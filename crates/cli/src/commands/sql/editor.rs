@@ -17,8 +17,8 @@ impl Sql {
     pub(super) fn new() -> Self {
         let columns = Column::ALL.iter().map(|column| column.name());
         let functions = watershed_node::sql_function_names()
-            .into_iter()
-            .map(|name| name + "(");
+            .iter()
+            .map(|name| format!("{name}("));
         let mut names: Vec<String> = columns
             .chain(KEYWORDS.split(' '))
             .map(str::to_owned)
