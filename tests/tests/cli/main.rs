@@ -1,9 +1,11 @@
 //! The command line against a running node, and the packages that install it.
 
+mod documented;
 mod messages;
 mod output;
 mod packages;
 mod printed_commands;
+mod reference;
 mod samples;
 mod shell;
 mod terminal;

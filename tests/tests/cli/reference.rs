@@ -12,13 +12,19 @@ const METRICS: &str = "crates/node/src/metric_descriptions.rs";
 
 fn sources(path: &Path) -> String {
     match std::fs::read_dir(path) {
-        Ok(entries) => entries.flatten().map(|entry| sources(&entry.path())).collect(),
+        Ok(entries) => entries
+            .flatten()
+            .map(|entry| sources(&entry.path()))
+            .collect(),
         Err(_) => std::fs::read_to_string(path).unwrap_or_default(),
     }
 }
 
 fn read(paths: &[&str]) -> String {
-    paths.iter().map(|path| sources(&Path::new(ROOT).join(path))).collect()
+    paths
+        .iter()
+        .map(|path| sources(&Path::new(ROOT).join(path)))
+        .collect()
 }
 
 /// Returns name, definition and doc comment of each `name: definition` line in the block after `opening`.
@@ -31,7 +37,11 @@ fn documented<'a>(source: &'a str, opening: &str) -> Vec<(&'a str, &'a str, Stri
         } else if let Some((name, definition)) = line.split_once(": ") {
             let name = name.rsplit(' ').next().unwrap_or(name);
             assert!(!doc.is_empty(), "{name} has no doc comment");
-            items.push((name, definition.trim_end_matches([',', ';']), std::mem::take(&mut doc)));
+            items.push((
+                name,
+                definition.trim_end_matches([',', ';']),
+                std::mem::take(&mut doc),
+            ));
         }
     }
     items
@@ -41,9 +51,16 @@ fn assert_current(page: &str, generated: &str) {
     let text = read(&[page]);
     let (introduction, current) = text.split_once(MARK).expect("the page has the mark");
     if std::env::var_os("UPDATE_DOCS").is_some() {
-        std::fs::write(Path::new(ROOT).join(page), [introduction, MARK, generated].concat()).expect("writes");
+        std::fs::write(
+            Path::new(ROOT).join(page),
+            [introduction, MARK, generated].concat(),
+        )
+        .expect("writes");
     } else {
-        assert_eq!(current, generated, "{page} is outdated; run this test with UPDATE_DOCS=1");
+        assert_eq!(
+            current, generated,
+            "{page} is outdated; run this test with UPDATE_DOCS=1"
+        );
     }
 }
 
@@ -51,7 +68,10 @@ fn settings_table(source: &str, type_name: &str, prefix: &str, defaults: &Table)
     let opening = |name: &str| format!("struct {} {{", name.rsplit("::").next().unwrap_or(name));
     let fields = documented(source, &opening(type_name));
     for key in defaults.keys() {
-        assert!(fields.iter().any(|(name, ..)| name == key), "{prefix}{key} is not documented");
+        assert!(
+            fields.iter().any(|(name, ..)| name == key),
+            "{prefix}{key} is not documented"
+        );
     }
     let (mut rows, mut sections) = (String::new(), String::new());
     for (name, kind, doc) in fields {
@@ -61,7 +81,9 @@ fn settings_table(source: &str, type_name: &str, prefix: &str, defaults: &Table)
                 sections += &format!("\n## `[{prefix}{name}]`\n{table}");
             }
             default => {
-                let default = default.map(|value| format!("`{value}`")).unwrap_or_default();
+                let default = default
+                    .map(|value| format!("`{value}`"))
+                    .unwrap_or_default();
                 rows += &format!("| `{name}` | {default} |{doc} |\n");
             }
         }
@@ -71,21 +93,50 @@ fn settings_table(source: &str, type_name: &str, prefix: &str, defaults: &Table)
 
 #[test]
 fn settings_page_is_current() {
-    let output = Command::new(watershed_tests::target().join("debug/watershed")).arg("config").env_clear().output();
-    let defaults: Table = String::from_utf8(output.unwrap().stdout).unwrap().parse().unwrap();
-    let source = read(&["crates/node/src/config.rs", "crates/node/src/config", "crates/sources/src"]);
-    assert_current("docs/settings.md", &settings_table(&source, "Config", "", &defaults));
+    let output = Command::new(watershed_tests::target().join("debug/watershed"))
+        .arg("config")
+        .env_clear()
+        .output();
+    let defaults: Table = String::from_utf8(output.unwrap().stdout)
+        .unwrap()
+        .parse()
+        .unwrap();
+    let source = read(&[
+        "crates/node/src/config.rs",
+        "crates/node/src/config",
+        "crates/sources/src",
+    ]);
+    assert_current(
+        "docs/settings.md",
+        &settings_table(&source, "Config", "", &defaults),
+    );
 }
 
 #[test]
 fn metrics_page_is_current_and_complete() {
     let source = read(&[METRICS]);
     let metrics = documented(&source, "describe! {");
-    let code = read(&["crates/node/src", "crates/streams/src", "crates/query/src", "crates/actors/src"]);
-    let literals = code.match_indices("\"watershed_").filter_map(|(at, _)| code[at + 1..].split('"').next());
-    let used: BTreeSet<&str> = literals.filter(|name| name.bytes().all(|byte| byte == b'_' || byte.is_ascii_lowercase())).collect();
+    let code = read(&[
+        "crates/node/src",
+        "crates/streams/src",
+        "crates/query/src",
+        "crates/actors/src",
+    ]);
+    let literals = code
+        .match_indices("\"watershed_")
+        .filter_map(|(at, _)| code[at + 1..].split('"').next());
+    let used: BTreeSet<&str> = literals
+        .filter(|name| {
+            name.bytes()
+                .all(|byte| byte == b'_' || byte.is_ascii_lowercase())
+        })
+        .collect();
     let described: BTreeSet<&str> = metrics.iter().map(|(name, ..)| *name).collect();
-    assert_eq!(&used ^ &described, BTreeSet::new(), "differences between the code and {METRICS}");
+    assert_eq!(
+        &used ^ &described,
+        BTreeSet::new(),
+        "differences between the code and {METRICS}"
+    );
     let rows: String = metrics
         .iter()
         .map(|(name, definition, doc)| {
@@ -93,5 +144,8 @@ fn metrics_page_is_current_and_complete() {
             format!("| `{name}` | {kind} | {labels} |{doc} |\n")
         })
         .collect();
-    assert_current("docs/metrics.md", &format!("\n| metric | type | labels | meaning |\n|---|---|---|---|\n{rows}"));
+    assert_current(
+        "docs/metrics.md",
+        &format!("\n| metric | type | labels | meaning |\n|---|---|---|---|\n{rows}"),
+    );
 }

@@ -1,0 +1,156 @@
+//! Runs the commands of the README, the docs and `--help`, and the released client's examples.
+//! Needs root, to create namespaces.
+
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use watershed_tests::target;
+
+const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
+/// An indented paragraph that starts with one of these is a script.
+const PROGRAMS: &[&str] = &[
+    "watershed ",
+    "curl ",
+    "echo ",
+    "printf ",
+    "export ",
+    "(umask ",
+    "openssl ",
+    "python3 -c",
+];
+
+/// Commands that need more than one new node, with the tests that run them. Here only their
+/// arguments are checked.
+const NEEDS_SETUP: &[(&str, &str)] = &[
+    ("watershed bench", "none: benchmarks are not tests"),
+    ("watershed cdc", "pump"),
+    ("cluster drain", "membership"),
+    ("cluster remove", "membership"),
+    ("cluster add", "membership"),
+    ("cluster transfer", "membership"),
+    ("0-32769-65537", "dead_letters"),
+    ("--table events_", "own_tables"),
+    ("events_at(", "lake_contents"),
+];
+
+/// Returns the standard output, or the end of the messages of a script that failed.
+fn run(script: &str) -> anyhow::Result<String> {
+    let checked = |line: &str| match NEEDS_SETUP.iter().any(|(text, _)| line.contains(text)) {
+        true => format!("{} --help\n", line.split(" #").next().unwrap_or(line)),
+        false => format!("{line}\n"),
+    };
+    let script: String = script.replace("\\\n", "").lines().map(checked).collect();
+    let (dir, target, path) = (
+        tempfile::tempdir()?,
+        target(),
+        std::env::var_os("PATH").unwrap_or_default(),
+    );
+    let output = Command::new("unshare")
+        .args([
+            "--net",
+            "--pid",
+            "--mount-proc",
+            "--kill-child",
+            "bash",
+            "-c",
+        ])
+        .arg(format!(
+            "source '{ROOT}/tests/foreign/documented.sh' >&2\n{script}\nexit"
+        ))
+        .env_clear()
+        .env(
+            "PATH",
+            format!(
+                "{0}/debug:{0}/foreign/python/bin:{1}",
+                target.display(),
+                path.display()
+            ),
+        )
+        .current_dir(&dir)
+        .stdin(Stdio::null())
+        .output()?;
+    let messages = String::from_utf8_lossy(&output.stderr);
+    anyhow::ensure!(
+        output.status.success(),
+        "{}",
+        messages.rsplit("+ watershed").next().unwrap_or_default()
+    );
+    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+}
+
+fn script_of(page: &Path) -> String {
+    let text = std::fs::read_to_string(page).unwrap_or_default();
+    let is_script = |block: &&str| {
+        PROGRAMS
+            .iter()
+            .any(|program| block.starts_with(&format!("    {program}")))
+    };
+    let lines = text.split("\n\n").filter(is_script).flat_map(str::lines);
+    lines
+        .map(|line| format!("{}\n", line.strip_prefix("    ").unwrap_or(line)))
+        .collect()
+}
+
+fn assert_all_run(scripts: impl Iterator<Item = String>) {
+    let results: Vec<_> = scripts
+        .filter(|script| !script.is_empty())
+        .map(|script| run(&script))
+        .collect();
+    let failures: Vec<String> = results
+        .iter()
+        .filter_map(|result| Some(result.as_ref().err()?.to_string()))
+        .collect();
+    assert!(
+        results.len() > 5 && failures.is_empty(),
+        "{}",
+        failures.join("\n")
+    );
+}
+
+#[test]
+fn readme_stores_and_finds_a_span() {
+    let output = run(&script_of(&Path::new(ROOT).join("README.md"))).unwrap();
+    assert!(output.contains("| hello "), "{output}");
+}
+
+#[test]
+fn commands_in_the_docs_run() {
+    let pages = std::fs::read_dir(Path::new(ROOT).join("docs")).unwrap();
+    assert_all_run(pages.map(|page| script_of(&page.unwrap().path())));
+}
+
+#[test]
+fn examples_in_the_help_run() {
+    let section = |arguments: &[&str], title: &str| -> Vec<String> {
+        let output = Command::new(target().join("debug/watershed"))
+            .args(arguments)
+            .output()
+            .unwrap();
+        let help = String::from_utf8(output.stdout).unwrap();
+        let lines = help.lines().skip_while(|line| *line != title).skip(1);
+        lines
+            .take_while(|line| line.starts_with("  "))
+            .map(|line| line.trim().to_owned())
+            .collect()
+    };
+    let commands = section(&["--help"], "Commands:");
+    let names = commands.iter().filter_map(|line| line.split(' ').next());
+    assert_all_run(
+        names
+            .chain(["--help"])
+            .map(|name| section(&[name, "--help"], "Examples:").join("\n")),
+    );
+}
+
+#[test]
+fn examples_of_the_released_client_run() {
+    let script = format!(
+        "cd {:?}; ./publish; ./query; ./trace $(watershed send 2>&1 | grep -oE '[0-9a-f]{{32}}')
+        head -1 <(./subscribe)",
+        target().join("debug/examples")
+    );
+    let output = run(&script).unwrap();
+    for expected in ["accepted: 1", "| trace ", ") ms", "/1 "] {
+        assert!(output.contains(expected), "{expected}: {output}");
+    }
+}
