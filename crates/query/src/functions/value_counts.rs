@@ -119,8 +119,11 @@ impl Accumulator for Counter {
             }
         } else {
             let texts = cast(values, &DataType::Utf8)?;
-            for text in texts.as_string::<i32>().iter().flatten() {
-                self.add(text, 1);
+            // Neighbouring events often share a value, and comparing is cheaper than hashing.
+            let mut texts = texts.as_string::<i32>().iter().flatten().peekable();
+            while let Some(text) = texts.next() {
+                let repeats = std::iter::from_fn(|| texts.next_if_eq(&text)).count();
+                self.add(text, 1 + repeats as u64);
             }
         }
         Ok(())
