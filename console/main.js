@@ -21,6 +21,8 @@ async function route() {
   const key = JSON.stringify([name, param("id"), param("tab"), param("tenant")]);
   if (key === shown.key) return shown.update();
   shown.lifetime.abort();
+  // At once, so that no part of the old view reacts to the new URL.
+  page.replaceChildren();
   shown = { key, lifetime: new AbortController(), update() {} };
   const { signal } = shown.lifetime;
   page.ariaBusy = "true";
@@ -40,7 +42,6 @@ async function open(name, signal) {
   const [view] = await Promise.all([import(`./views/${name}/view.js`), loadStyle(`views/${name}/style.css`)]);
   signal.throwIfAborted();
   document.title = [tabs.get(name)?.textContent, param("tenant"), "Watershed"].filter(Boolean).join(" · ");
-  page.replaceChildren();
   shown.update = view.default(page, signal);
   shown.update();
 }

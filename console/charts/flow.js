@@ -94,9 +94,10 @@ export function flow(label, nodes, edges) {
       "a",
       {
         href,
-        "aria-label": `${name}: ${detail}`,
+
         transform: `translate(${centres[id].x - half} ${centres[id].y - NODE.height / 2})`,
       },
+      svg("title", {}, `${name} ${detail}`),
       svg("rect", { ...NODE, rx: 8, fill: "var(--page)", stroke: failing ? RED : "var(--line)" }),
       svg("rect", { x: 11, y: 10, width: 8, height: 8, rx: 3, fill: color }),
       svg(

@@ -5,6 +5,8 @@ import { ApiError, incomplete, request } from "./api.js";
 
 /** The server sends a keep-alive every 20 seconds. */
 const SILENCE_MS_MAX = 45_000;
+/** After a key is revoked, the next connection prompts for another. */
+const RECONNECT_CODES = ["unavailable", "unauthenticated"];
 const RETRY_MS_MAX = 5000;
 
 /** Yields the complete, non-empty lines of each chunk. @param {Response} response */
@@ -37,7 +39,7 @@ export async function lookup(kind, id, columns, signal) {
   });
   /** @type {Row[]} */
   const rows = [];
-  for await (const chunk of lines(response)) for (const line of chunk) rows.push(JSON.parse(line));
+  for await (const chunk of lines(response)) for (const row of JSON.parse(`[${chunk}]`)) rows.push(row);
   return rows;
 }
 
@@ -64,7 +66,8 @@ export async function follow(query, { signal, onMessage, onConnection }) {
         watchdog = setTimeout(close, SILENCE_MS_MAX);
         for (const line of chunk.filter((text) => text.startsWith("data:"))) {
           const message = JSON.parse(line.slice(5));
-          if (message.type === "error") throw new ApiError(message.message, message.code === "unavailable" ? 503 : 400);
+          if (message.type === "error")
+            throw new ApiError(message.message, RECONNECT_CODES.includes(message.code) ? 503 : 400);
           failures = 0;
           token = message.token;
           onMessage(message);

@@ -15,10 +15,15 @@ export function parseDuration(text) {
   return Number(match[1]) * UNITS[match[2]];
 }
 
-/** Keeps microseconds. @param {string | number} value RFC 3339 from SQL, or microseconds from a stream */
+/** Consecutive events mostly share their second, and `Date.parse` is slow. */
+let lastParsed = { second: "", time: 0 };
+
+/** Keeps microseconds. @param {string | number} value RFC 3339 in UTC from SQL, or microseconds from a stream */
 export function parseTime(value) {
   if (typeof value === "number") return value / 1000;
-  return Date.parse(value) + Number(/\.\d{3}(\d{3})/.exec(value)?.[1] ?? 0) / 1000;
+  const second = value.slice(0, 19);
+  if (second !== lastParsed.second) lastParsed = { second, time: Date.parse(`${second}Z`) };
+  return lastParsed.time + (value[19] === "." ? Math.round(Number.parseFloat(value.slice(19)) * 1e6) / 1000 : 0);
 }
 
 /** @param {number} time */

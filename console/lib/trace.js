@@ -25,7 +25,8 @@ export function buildTrace(events) {
     event,
     isSpan: event.event_type === "trace",
     start: parseTime(event.timestamp),
-    end: 0,
+    // An integer here would make the engine convert every node when the real value is set.
+    end: Number.NaN,
     depth: -1,
     collapsed: false,
     parent: undefined,

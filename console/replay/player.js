@@ -113,7 +113,7 @@ export class Player extends HTMLElement {
     const snapshot = due.findLastIndex((event) => event.type === EventType.snapshot);
     for (const [index, event] of due.entries()) {
       try {
-        if (index >= snapshot || event.type === EventType.meta || isPointer(event)) this.#apply(event, this.#page);
+        if (index >= snapshot || event.type === EventType.meta) this.#apply(event, this.#page);
       } catch {
         this.#failed.add(event);
       }
@@ -127,8 +127,10 @@ export class Player extends HTMLElement {
   #apply(event, page) {
     const { type, data, timestamp } = event;
     const source = type === EventType.increment ? data.source : undefined;
-    if (type === EventType.snapshot) page.rebuild(data);
-    else if (type === EventType.meta || source === Source.viewport) {
+    if (type === EventType.snapshot) {
+      this.#hoveredId = 0;
+      page.rebuild(data);
+    } else if (type === EventType.meta || source === Source.viewport) {
       if (data.href) this.#address.textContent = data.href;
       if (data.width > 0 && data.height > 0) this.#viewport = { width: data.width, height: data.height };
       this.#fit();

@@ -4,6 +4,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { parse, term, toggle } from "../../console/lib/search.js";
+import { parseTime } from "../../console/lib/time.js";
 import { buildTrace, lanesOf, markCriticalPath, ownTimeShares } from "../../console/lib/trace.js";
 import { readRecording } from "../../console/replay/recording.js";
 import { rank } from "../../console/views/compare/rank.js";
@@ -27,6 +28,18 @@ test("any field and value survive the search syntax", () => {
         .replace(/\s/g, ""),
       value.replace(/\s/g, ""),
     );
+  }
+});
+
+test("times from SQL and from streams agree to the microsecond", () => {
+  const random = seeded(4);
+  for (let round = 0; round < 2000; round++) {
+    const [ms, micros] = [1.8e12 + random(3) * 1000 + random(2) * random(1000), random(2) * random(1000)];
+    const text = new Date(ms)
+      .toISOString()
+      .replace("Z", `${`${micros}`.padStart(3, "0")}Z`)
+      .replace(/(\.000)?000Z/, "Z");
+    assert.equal(parseTime(text), parseTime(ms * 1000 + micros), text);
   }
 });
 

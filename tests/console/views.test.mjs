@@ -144,6 +144,7 @@ test("four clicks lead from a lost funnel step to the person, the replay, the sp
   const person = await text(".people td");
   await click(page.locator(".people a", { hasText: "errors" }));
   assert.equal(await text("h1"), person);
+  assert.deepEqual([...new URL(page.url()).searchParams.keys()], ["id", "last"]);
   assert.equal(await page.frameLocator("iframe").locator("h1").textContent(), "Ridge 2 Tent");
   await press(page, "Open trace");
   assert.match(await text(".details"), /POST \/checkout\s+payment provider timed out/);

@@ -54,7 +54,9 @@ export default function explore(page, signal) {
       );
       // A live tail keeps the server counting for at most a tenth of the time.
       nextCountAt = Date.now() + Math.max(RECOUNT_MS_MIN, 10 * (Date.now() - startedAt));
+      const focused = document.activeElement?.getAttribute("title");
       facetList.replaceChildren(...found.facets.filter(({ total }) => total > 0).map(facet));
+      [...facetList.querySelectorAll("button")].find(({ title }) => title === focused)?.focus({ preventScroll: true });
       const series = Object.entries({ error: RED, success: BLUE, other: GREY }).map(([name, color]) => ({
         name,
         color,
