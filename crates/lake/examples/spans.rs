@@ -91,7 +91,7 @@ fn memory(name: &str) -> u64 {
         * 1024
 }
 
-/// What the files are: bytes, bytes without compression, bytes a row of each column that has any to speak of.
+/// File sizes: bytes, bytes without compression, bytes a row of each column that has any to speak of.
 async fn weight(lake: &Lake) -> Value {
     let pinned = lake.pin().await.expect("pins");
     let (mut rows, mut bytes, mut plain, mut columns) = (0, 0, 0, Map::new());

@@ -1,7 +1,9 @@
-//! Staged files become snapshots, exactly once: in the tables of single tenants first, in the shared one last.
+//! Commits staged files exactly once: to per-tenant tables first, then to the shared table.
 //!
-//! Outcomes may be unknown: every attempt looks for the commit id first. Files are deleted that were joined into others, after
-//! the commit: the watermark keeps everybody from committing them, too.
+//! The shared table is committed even without a file, because its watermark alone trims the hot
+//! tier. An outcome may be unknown, so every attempt looks for its commit id first, and
+//! iceberg-rust's own retries are off. Files that were joined into others are deleted after the
+//! commit; the watermark prevents them from being committed again.
 
 pub(crate) mod dead_letters;
 pub(crate) mod fence;
@@ -38,7 +40,7 @@ pub struct StagedRange {
     pub files: Staged,
 }
 
-/// What to commit; the same `commit_id` is applied once.
+/// A request to commit. Each `commit_id` is applied once.
 #[derive(Clone, Debug)]
 pub struct CommitRequest {
     /// Ranges; those of one shard in order, and for the same tables ([`steps`]).
@@ -60,8 +62,9 @@ pub struct Committed {
 
 /// Parts ranges into what may be committed together, in order: within one commit a shard's ranges are for the same tables.
 ///
-/// A reader takes what is below a table's watermark out of the lake. Were a range for the shared table followed by one for an
-/// own table in one commit, the own one would say of the first, too, that it is in the lake, before it is.
+/// Readers expect everything below a table's watermark in the lake. If one commit had a range for
+/// the shared table followed by one for a per-tenant table, that table's watermark would cover the
+/// first range too early.
 #[must_use]
 pub fn steps(ranges: Vec<StagedRange>) -> Vec<Vec<StagedRange>> {
     let (mut steps, mut last) = (Vec::new(), BTreeMap::<ShardId, (usize, Vec<String>)>::new());

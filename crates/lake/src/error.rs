@@ -1,4 +1,4 @@
-//! What can go wrong.
+//! Errors of the lake.
 
 use iceberg::ErrorKind;
 use watershed_schema::{Epoch, Seq, ShardId, TenantId};
@@ -41,7 +41,8 @@ pub enum LakeError {
         /// First sequence number that is not yet in the lake.
         watermark: Seq,
     },
-    /// A letter whose run is not below its shard's watermark yet: replayed now, its rows would be read twice.
+    /// A dead letter's run is not below the watermark yet; replayed now, its rows would be read
+    /// twice.
     #[error("shard {shard}: rows below {to} are not archived yet, watermark is {watermark}")]
     NotArchived {
         /// The shard.
@@ -51,12 +52,12 @@ pub enum LakeError {
         /// First sequence number that is not yet in the lake.
         watermark: Seq,
     },
-    /// A letter that cannot be read.
+    /// A dead letter cannot be read.
     #[error("dead letter {name}: {reason}")]
     Letter {
         /// Its name.
         name: String,
-        /// What is wrong.
+        /// The defect.
         reason: String,
     },
     /// Ranges of a shard that are for different tables, in one commit.
@@ -74,7 +75,7 @@ pub enum LakeError {
     /// There is no table of that name.
     #[error("no table {asked}: there are {known}")]
     UnknownTable {
-        /// What was asked for.
+        /// The requested name.
         asked: String,
         /// Those there are.
         known: String,
@@ -91,15 +92,15 @@ pub enum LakeError {
     /// The table is partitioned otherwise, and its catalog takes no updates of ours.
     #[error("partitioned by {from}: this catalog offers no way to change that to {to}")]
     NotPartitionable {
-        /// How it is.
+        /// The current partitioning.
         from: &'static str,
-        /// How it should be.
+        /// The configured partitioning.
         to: &'static str,
     },
     /// No snapshot of that time or number, or none any more.
     #[error("no snapshot {asked}: {oldest}")]
     NoSnapshot {
-        /// What was asked for.
+        /// The requested time or id.
         asked: String,
         /// The oldest there is.
         oldest: String,
@@ -121,7 +122,7 @@ impl LakeError {
         matches!(self, Self::Iceberg(error) if error.kind() == ErrorKind::TableNotFound)
     }
 
-    /// Whether a question may be answered when it is asked again at once.
+    /// Whether an immediate retry of a read may succeed.
     pub(crate) fn is_passing(&self) -> bool {
         matches!(self, Self::Iceberg(error) if error.kind() == ErrorKind::Unexpected)
     }

@@ -63,7 +63,7 @@ impl Lake {
         failed.map_or(Ok(None), Err)
     }
 
-    /// Removes snapshots that nobody needs any longer, once; `None` when all are needed.
+    /// Expires snapshots that are no longer needed; `None` if there are none.
     ///
     /// # Errors
     /// As [`EventTable::expire`].
@@ -107,7 +107,7 @@ impl Lake {
     ) -> Result<Orphans, LakeError> {
         let (tables, mut all, mut failed) = (self.tables().await?, Orphans::default(), None);
         for table in &tables {
-            match table.remove_orphans(rule, (logged, &tables), epoch).await {
+            match table.remove_orphans(rule, logged, &tables, epoch).await {
                 Ok(found) => all.add(found),
                 Err(error) => failed = failed.or(Some(error)),
             }
@@ -158,7 +158,7 @@ impl Lake {
     }
 }
 
-/// Whether rows of it may have to go: of a tenant's table, nobody else's.
+/// Whether the filter can match rows of the table.
 fn may_hold(table: &EventTable, delete_filter: &DeleteFilter) -> bool {
     match delete_filter {
         DeleteFilter::Tenant { ns, .. } => table

@@ -1,4 +1,4 @@
-//! One snapshot, held still: its watermark and its files.
+//! A pinned snapshot: its watermark and its files.
 
 pub(crate) mod bloom;
 mod by_seq;
@@ -98,7 +98,7 @@ impl EventTable {
 }
 
 impl Pinned {
-    /// Where a file is, for those who read it by themselves.
+    /// Resolves a file's location for direct reading.
     ///
     /// # Errors
     /// When the location is of an unknown kind, or the settings of its bucket cannot be used.

@@ -1,9 +1,13 @@
-//! Where the lake's files live: Iceberg's storage over `object_store`, in folders of this machine or in S3 buckets.
+//! Iceberg's storage interface over `object_store`: local folders and S3 buckets.
 //!
-//! On this machine a written file is durable when it is closed: the file and the folders above it are fsynced, which
-//! `object_store` does not do by itself. Files appear whole (written aside, then renamed; in a bucket by one request or
-//! a multipart upload); parts of big ones are of equal size, which R2 demands. No conditional write is needed: a name
-//! holds its writer's term or a UUID, and what is current is said by the catalog alone.
+//! A local file is durable once it is closed: it and its parent folders are fsynced, which
+//! `object_store` does not do. Files appear atomically, and the parts of a multipart upload have
+//! equal size, as R2 requires. Conditional writes are not needed: every name contains its writer's
+//! term or a UUID, and the compare-and-swap is the catalog's.
+//!
+//! A catalog builds a storage for each table that it loads. All of them share connections, by
+//! bucket and credentials. `object_store` retries storage requests, `EventTable::load` retries
+//! catalog reads, and only the commit loop retries commits.
 
 pub(crate) mod backoff;
 mod credentials_file;
@@ -48,8 +52,8 @@ pub fn local() -> FileIO {
     Files::default().io()
 }
 
-/// Files of this machine and of buckets (`s3://bucket/key`). Clones share their connections, what was read of files that never
-/// change, and turns: who writes files has many rows in memory.
+/// Access to local files and buckets (`s3://bucket/key`). Clones share connections, caches and the
+/// lock that limits the memory of writers.
 #[derive(Clone, Debug, Default)]
 pub struct Files {
     places: Places,
@@ -80,15 +84,15 @@ impl Files {
         }
     }
 
-    /// The same files, of which bloom filters are kept in a folder of this machine, too, so that they outlive the process;
-    /// no more than so many bytes, with 0 nothing. A folder that cannot be used is told in the log, and nothing is kept.
+    /// Also caches Bloom filters in a local folder, so that they survive a restart; 0 bytes
+    /// disables this. An unusable folder is logged and ignored.
     #[must_use]
     pub fn with_filter_cache(mut self, folder: &Path, bytes_max: usize) -> Self {
         let opened = (bytes_max > 0)
             .then(|| FilterCache::open(folder, bytes_max as u64))
             .transpose();
         let opened = opened.inspect_err(|error| {
-            tracing::warn!(folder = %folder.display(), %error, "filters cannot be kept: lookups read them from the lake");
+            tracing::warn!(folder = %folder.display(), %error, "cannot cache Bloom filters on disk: lookups read them from the lake");
         });
         self.cache.disk = opened.ok().flatten().map(Arc::new);
         self
@@ -135,7 +139,7 @@ impl Files {
         FileIOBuilder::new(self.factory()).build()
     }
 
-    /// For a catalog that makes a [`FileIO`] for each table, maybe with credentials that it lends.
+    /// For a catalog that builds a [`FileIO`] per table, possibly with vended credentials.
     #[must_use]
     pub fn factory(&self) -> Arc<dyn StorageFactory> {
         Arc::new(Factory {
@@ -144,7 +148,7 @@ impl Files {
         })
     }
 
-    /// Where a file of a table is, for those who read it by themselves; `io` is the table's.
+    /// Resolves a location for direct reading; `io` is the table's.
     ///
     /// # Errors
     /// When the location is of an unknown kind, or the settings of its bucket cannot be used.

@@ -29,7 +29,7 @@ pub type Watermark = BTreeMap<ShardId, Seq>;
 pub(crate) const WATERMARK: &str = "watershed.watermark";
 pub(crate) const EPOCH: &str = "watershed.epoch";
 pub(crate) const COMMIT_ID: &str = "watershed.commit_id";
-/// Whose table it is; the shared one does not say.
+/// The tenant of a per-tenant table.
 const TENANT: &str = "watershed.tenant";
 /// When an own table was made, milliseconds since 1970: before, nothing can have been in it.
 const MADE: &str = "watershed.made_ms";
@@ -39,7 +39,7 @@ const MADE: &str = "watershed.made_ms";
 pub struct EventTable {
     pub(crate) catalog: Arc<dyn Catalog>,
     pub(crate) ident: TableIdent,
-    /// Whose it is; none for the shared one.
+    /// Its tenant; `None` for the shared table.
     pub(crate) tenant: Option<TenantId>,
     pub(crate) files: Files,
     pub(crate) updates: Option<Arc<dyn Updates>>,
@@ -132,9 +132,7 @@ impl EventTable {
         }
         let (name, ours) = (
             self.name(),
-            self.tenant
-                .as_ref()
-                .map_or("nobody's alone", TenantId::as_str),
+            self.tenant.as_ref().map_or("unset", TenantId::as_str),
         );
         Err(LakeError::Foreign(format!(
             "{name}: its property {TENANT} is {theirs:?}, it should be {ours}"

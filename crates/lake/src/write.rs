@@ -1,6 +1,7 @@
-//! Rows to Parquet files: split by table, time and event type, sorted, not yet part of a table.
+//! Writes rows to Parquet files, split by table, time and event type. They are not committed yet.
 //!
-//! Columns are built a thousand rows at a time: what is in memory is the run itself, one slice of it as columns, and the file.
+//! Rows are sorted by their keys alone and then converted to columns in slices that fit the CPU
+//! cache. Memory holds the run, one slice and the encoded columns.
 
 pub(crate) mod data_file;
 pub(crate) mod encoding;
@@ -50,7 +51,8 @@ pub struct StagedFile(pub String);
 pub struct Staged {
     /// For the table that all share.
     pub shared: Vec<StagedFile>,
-    /// For tables of single tenants. Whose rows went to a table of their own is named here, also when there were none.
+    /// Files for per-tenant tables. Every tenant that had such a table at the time is listed, even
+    /// without rows, so that a later change of the setting does not affect this range.
     pub own: BTreeMap<String, Vec<StagedFile>>,
 }
 
@@ -62,8 +64,8 @@ impl Staged {
 }
 
 impl Lake {
-    /// Writes rows as Parquet, one file for each table and partition: time and event type. Nobody sees them before the
-    /// commit.
+    /// Writes one Parquet file per table and partition. The files are invisible until they are
+    /// committed.
     ///
     /// # Errors
     /// When a row is damaged or storage fails; files already written stay, as orphans.
@@ -121,7 +123,7 @@ impl EventTable {
         let mut staged = Vec::new();
         let by = Partitioning::of_spec(table.metadata().default_partition_spec());
         let by =
-            by.ok_or_else(|| LakeError::Foreign("its partitioning is none of ours".to_owned()))?;
+            by.ok_or_else(|| LakeError::Foreign("its partitioning is not supported".to_owned()))?;
         for (partition, part) in rows.partitions(by)? {
             for file in write_part(&table, &self.files, partition, rows, &part, name).await? {
                 let kind = table.metadata().default_partition_type();

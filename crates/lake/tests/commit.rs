@@ -80,9 +80,9 @@ async fn filters_prune_by_hour_and_paths_stay_inside() {
         "{}",
         all[0].path
     );
-    let told = pinned.contents("hour=1970-01-01").await.expect("works");
+    let listed = pinned.contents("hour=1970-01-01").await.expect("works");
     assert_eq!(
-        told[0].partition,
+        listed[0].partition,
         "hour=1970-01-01-02/event_type=%2E%2E%2Flog"
     );
 }

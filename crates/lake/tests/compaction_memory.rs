@@ -1,4 +1,4 @@
-//! A merge holds no more than it may, however many files it has and however long their pages are: told by the merge, and
+//! A merge holds no more than it may, however many files it has and however long their pages are: reported by the merge, and
 //! seen from outside as memory of this process. So this is the only test of its file.
 
 #[path = "compaction/port.rs"]
@@ -26,7 +26,7 @@ const LIMIT: usize = 8 * MIB;
 /// A page is that long: all texts of a file.
 const PAGE: usize = TEXT_BYTES * ROWS + MIB / 8;
 const THREADS: usize = 2;
-/// What is not decoded rows: footers and manifests of all files (18 MiB), bytes of files, the file that is made.
+/// Memory other than decoded rows: footers and manifests of all files (18 MiB), bytes of files, the file that is made.
 const REST: usize = 48 * MIB;
 
 /// A file of rows whose traces lie among those of all others, with long texts that are all different.

@@ -74,7 +74,7 @@ fn files(dir: &Path) -> Vec<PathBuf> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_letter_is_kept_whole_and_a_damaged_one_is_told() {
+async fn dead_letter_is_kept_whole_and_damage_is_reported() {
     let dir = tempfile::tempdir().expect("works");
     let lake = lake(dir.path()).await;
     let letter = lake.put_letter(&rows(5, 9), WHY).await.expect("works");
@@ -110,10 +110,10 @@ async fn a_letter_is_kept_whole_and_a_damaged_one_is_told() {
     let mut bytes = std::fs::read(&path).expect("works");
     *bytes.last_mut().expect("bytes") ^= 1;
     std::fs::write(&path, bytes).expect("works");
-    let told = lake.letter(&letter).await.expect_err("damaged").to_string();
+    let message = lake.letter(&letter).await.expect_err("damaged").to_string();
     assert!(
-        told.contains("2-5-9") && told.contains("checksum"),
-        "{told}"
+        message.contains("2-5-9") && message.contains("checksum"),
+        "{message}"
     );
     lake.remove_letter(&letter).await.expect("works");
     lake.remove_letter(&letter).await.expect("is gone already");
@@ -181,9 +181,9 @@ async fn rows_that_must_go_leave_the_others_at_their_places() {
                 == Some(id)
         }
     };
-    let nobody = lake.strike(&letter, is("nobody")).await.expect("works");
+    let unknown = lake.strike(&letter, is("unknown")).await.expect("works");
     assert_eq!(
-        nobody,
+        unknown,
         Struck {
             rows: 0,
             left: Some(letter.clone())

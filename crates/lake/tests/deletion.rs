@@ -140,7 +140,7 @@ async fn check(delete_filter: &DeleteFilter, goes: impl Fn(&Row) -> bool) {
         before,
         "who pinned an older snapshot reads it"
     );
-    // What is in the lake is still known to be: archiving goes on where it was.
+    // The watermark is unchanged: archiving goes on where it was.
     world.commit(OURS, (121, 131), EPOCH).await;
     assert_eq!(
         world.lake.watermark().await.expect("reads")[&OURS],
@@ -150,7 +150,7 @@ async fn check(delete_filter: &DeleteFilter, goes: impl Fn(&Row) -> bool) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_tenant_goes_and_nobody_else() {
+async fn deleting_a_tenant_keeps_the_others() {
     check(&tenant("other"), |row| row.0 == "other").await;
 }
 

@@ -18,7 +18,7 @@ use watershed_schema::{Column, Epoch, ShardId};
 use servers::pyiceberg;
 use support::{request, rows, rows_in};
 
-/// A property that somebody has changed.
+/// A property that a user has changed.
 const CHANGED: &str = "read.parquet.vectorization.enabled";
 
 /// Makes the table with these fields.
@@ -110,11 +110,11 @@ async fn an_older_table_gets_the_columns_it_lacks() {
         .load_table(&TableIdent::from_strs(["watershed", "events"]).expect("a name"))
         .await
         .expect("loads");
-    let said = |key: &str| table.metadata().properties().get(key).map(String::as_str);
+    let property = |key: &str| table.metadata().properties().get(key).map(String::as_str);
     assert_eq!(
         (
-            said("write.metadata.delete-after-commit.enabled"),
-            said(CHANGED)
+            property("write.metadata.delete-after-commit.enabled"),
+            property(CHANGED)
         ),
         (Some("true"), Some("true"))
     );

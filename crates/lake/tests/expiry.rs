@@ -1,4 +1,4 @@
-//! Expiry of snapshots against the real SQLite catalog: what nobody needs goes, what anybody needs stays.
+//! Expiry of snapshots against the real SQLite catalog: only unneeded files are removed.
 
 #[path = "compaction/port.rs"]
 mod port;
@@ -116,7 +116,7 @@ async fn a_file_that_lives_on_in_another_manifest_stays() {
     let world = World::new().await;
     world.commit(OURS, (1, 3), EPOCH).await;
     world.commit(OURS, (3, 41), EPOCH).await;
-    // Two partitions have one file each: these stay, in a manifest that was written anew.
+    // Two partitions have one file each: these stay, in a manifest that was rewritten.
     let done = world
         .lake
         .compact(&CompactionLimits::default(), EPOCH)

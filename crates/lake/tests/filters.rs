@@ -1,4 +1,4 @@
-//! What a file carries for those who look for one value: page index, bloom filters, and how much they weigh.
+//! Lookup structures of a file: page index, bloom filters, and how much they weigh.
 
 #[path = "support/lake.rs"]
 mod support;
@@ -11,7 +11,7 @@ use watershed_schema::{BatchBuilder, Column, Epoch, Seq, ShardId, TenantId};
 const ROWS: u64 = 4_000;
 /// Rows of a trace.
 const SPANS: u64 = 8;
-/// What a filter of one value weighs: a block, and what stands before it.
+/// The size of a filter with one value: a block and its header.
 const LEAST: i32 = 64;
 
 fn rows() -> Rows {
@@ -143,7 +143,7 @@ async fn a_file_is_left_out_when_it_holds_none_of_the_values() {
         0,
         "by its bounds"
     );
-    // Within the bounds: only the filter can say no. One of them may be told wrongly.
+    // Within the bounds: only the filter can say no. One of them may be a false positive.
     let mut wrong = 0;
     for number in 0..20 {
         wrong += left(Column::TraceId, &[trace(number + 9) + "x"]).await;

@@ -1,4 +1,4 @@
-//! A table changes from hours to days and months and back: old files stay, new ones are cut anew, what was staged before the
+//! A table changes from hours to days and months and back: old files stay, new ones use the new spec, what was staged before the
 //! change is committed after it, and PyIceberg sees every row once.
 
 #[path = "support/servers.rs"]
@@ -70,7 +70,7 @@ async fn partitions(lake: &Lake) -> Vec<String> {
     files.into_iter().map(|file| file.partition).collect()
 }
 
-/// How many files may hold what is wanted.
+/// The number of files that may match.
 async fn left_by(lake: &Lake, filter: &FileFilter) -> usize {
     lake.pin()
         .await
@@ -81,7 +81,7 @@ async fn left_by(lake: &Lake, filter: &FileFilter) -> usize {
         .len()
 }
 
-/// What PyIceberg sees.
+/// The table according to PyIceberg.
 fn seen(dir: &Path) -> Value {
     let (uri, warehouse) = (
         format!("sqlite:///{}/catalog.db", dir.display()),
@@ -234,7 +234,7 @@ async fn compaction_joins_files_of_one_spec_alone() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_new_table_is_cut_as_told_and_a_change_needs_a_way_into_the_catalog() {
+async fn a_new_table_is_cut_as_configured_and_a_change_needs_a_way_into_the_catalog() {
     let dir = tempfile::tempdir().expect("a folder");
     let lake = Lake::open_by(support::catalog(dir.path()).await, Partitioning::Day)
         .await

@@ -286,10 +286,10 @@ async fn until(mut is_true: impl FnMut() -> bool) {
 async fn an_expired_token_is_renewed() {
     let world = World::start().await;
     let issuer = issuer::start().await;
-    let door = issuer.door();
+    let rejects = issuer.rejects();
     world
         .rest
-        .plan(move |asked| door(asked).then_some(Fault::Refused(401)));
+        .plan(move |asked| rejects(asked).then_some(Fault::Refused(401)));
     let login = rest::Login::Client {
         id: "me".to_owned(),
         secret: watershed_lake::Secret::new("secret"),
@@ -355,7 +355,7 @@ mod issuer {
         }
 
         /// Whether a request is turned away: only the newest token opens, and only so often.
-        pub(super) fn door(&self) -> impl Fn(&Asked) -> bool + Send + 'static {
+        pub(super) fn rejects(&self) -> impl Fn(&Asked) -> bool + Send + 'static {
             let (issued, asked_with) = (Arc::clone(&self.issued), AtomicUsize::new(0));
             let newest = AtomicUsize::new(0);
             move |asked| {

@@ -1,4 +1,4 @@
-//! Who writes files has many rows in memory: one at a time, whether a run is staged or files are merged.
+//! Writers hold many rows in memory: one at a time, whether a run is staged or files are merged.
 
 #[path = "compaction/port.rs"]
 mod port;
@@ -19,7 +19,7 @@ static MERGES: AtomicUsize = AtomicUsize::new(0);
 
 /// Fail points are of the whole process, so this is the only test of its file.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn files_are_merged_while_nobody_else_has_the_turn() {
+async fn files_are_merged_only_in_their_turn() {
     assert!(
         fail::has_failpoints(),
         "build with --features watershed-cli/failpoints"
@@ -35,7 +35,7 @@ async fn files_are_merged_while_nobody_else_has_the_turn() {
         MERGES.fetch_add(1, Ordering::SeqCst);
         assert!(
             !IS_TAKEN.load(Ordering::SeqCst),
-            "somebody else has the turn"
+            "another writer has the turn"
         );
     };
     fail::cfg_callback("lake::merge", merge).expect("a fail point");

@@ -1,8 +1,12 @@
-//! Runs of rows that the lake refused for good: kept beside the shared table with the reason, until they are replayed.
+//! Dead letters: rows that the lake rejects because of their content, stored with the reason.
 //!
-//! They lie where the lake lies, so they are as safe as its rows and every node can read them. A letter is one that its
-//! shard's log names; a file that no log names is what a crash left behind, or a node that led no longer: an orphan. Other
-//! removers of orphans (Spark's) pass over folders whose names begin with `_`.
+//! After `archive_attempts` their run is staged without them, so that later rows can be archived.
+//! Storage and catalog failures never create dead letters; they are retried indefinitely.
+//!
+//! The files are in the shared table's location, as durable as the lake and readable by every node.
+//! A dead letter exists once the shard's log names it, in the entry that stages its run, so it is
+//! on all replicas or none. A file that no log names is an orphan. Spark's orphan removal skips
+//! folders whose names begin with `_`.
 
 mod file;
 mod runs;
@@ -18,27 +22,27 @@ use crate::{Lake, LakeError, Rows};
 /// Under the location of the shared table.
 pub(crate) const FOLDER: &str = "_dead_letters";
 pub(crate) const ENDING: &str = ".dead";
-/// What is kept of a reason: it stands in the log, and in every snapshot of the shard.
+/// The reason is stored in the log and in every snapshot of the shard, so it is truncated.
 const REASON_BYTES_MAX: usize = 1_024;
 const TENANTS_MAX: usize = 16;
 
 /// Why rows were given up.
 #[derive(Clone, Copy, Debug)]
 pub struct GivenUp<'a> {
-    /// What the lake said last.
+    /// The last error.
     pub reason: &'a str,
-    /// How often.
+    /// The number of failed attempts.
     pub attempts: u32,
     /// Microseconds since the epoch.
     pub since_us: i64,
 }
 
-/// What became of a letter from which rows went.
+/// The result of deleting rows from a dead letter.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Struck {
-    /// How many went.
+    /// Rows deleted.
     pub rows: u64,
-    /// The letter without them, in a file of its own; `None` when none is left.
+    /// The remaining dead letter, in a new file; `None` if no row is left.
     pub left: Option<DeadLetter>,
 }
 
@@ -74,23 +78,24 @@ impl Lake {
         Ok(letter)
     }
 
-    /// The rows of a letter.
+    /// Reads the rows of a dead letter.
     ///
     /// # Errors
-    /// [`LakeError::Letter`] for one that is damaged; when the catalog or the storage fails.
+    /// When the dead letter is damaged, or the catalog or the storage fails.
     pub async fn letter(&self, letter: &DeadLetter) -> Result<Rows, LakeError> {
         let (io, path) = self.letter_file(letter).await?;
         let bytes = io.new_input(&path)?.read().await?;
         file::decode(bytes).map_err(|reason| LakeError::Letter {
             name: letter.name.clone(),
-            reason,
+            reason: reason.to_string(),
         })
     }
 
-    /// Writes a letter again without rows that go. The file of before stays: who names the new one in the log removes it.
+    /// Rewrites a dead letter without the matching rows. The caller removes the old file once the
+    /// log names the new one.
     ///
     /// # Errors
-    /// As [`Lake::letter`] and [`Lake::put_letter`].
+    /// When the dead letter is damaged, or the catalog or the storage fails.
     pub async fn strike(
         &self,
         letter: &DeadLetter,
@@ -120,7 +125,7 @@ impl Lake {
         })
     }
 
-    /// Removes a letter's file; one that is gone is fine. Who calls it has told the log before.
+    /// Removes the file of a dead letter, if it exists. The log must no longer name it.
     ///
     /// # Errors
     /// When the catalog or the storage fails.
@@ -139,7 +144,7 @@ impl Lake {
     }
 }
 
-/// Where a letter of the table at this location lies.
+/// The path of a dead letter of the table at this location.
 pub(crate) fn path(location: &str, letter: &DeadLetter) -> String {
     format!(
         "{}/{FOLDER}/{}",

@@ -55,7 +55,7 @@ impl Lake {
 impl EventTable {
     async fn hold(&self, epoch: Epoch) -> Result<(), LakeError> {
         let table = match self.load().await {
-            // Somebody dropped it: nobody can commit to it, and other tables need not wait for it.
+            // A dropped table accepts no commits and must not block the others.
             Err(error) if self.tenant.is_some() && error.is_no_table() => return Ok(()),
             table => table?,
         };

@@ -1,7 +1,7 @@
-//! A commit's part for the tables of single tenants.
+//! The part of a commit that goes to per-tenant tables. A table without new files is skipped.
 //!
-//! An own table says in its watermark how far it is ahead of the shared one: rows of its tenant from the shared watermark up to
-//! its own are in it. What is below either watermark is in the lake already, so a retry adds nothing twice.
+//! Such a table contains its tenant's rows from the shared watermark up to its own. Ranges below
+//! either watermark are skipped, so a retry after a crash between the tables adds nothing twice.
 
 use std::collections::BTreeSet;
 
@@ -37,7 +37,7 @@ impl Lake {
     }
 }
 
-/// Whose tables get a file.
+/// The tenants whose tables get a file.
 fn tenants(request: &CommitRequest) -> BTreeSet<&str> {
     let all = request
         .ranges
@@ -62,7 +62,7 @@ impl EventTable {
             return Ok(());
         }
         fence(&table, request.epoch)?;
-        let (next, files) = part(tenant, (watermark_of(&table)?, floor), request)?;
+        let (next, files) = part(tenant, watermark_of(&table)?, floor, request)?;
         if !files.is_empty() {
             let marks = marks(request, &next)?;
             self.append(table, files.into_iter(), marks).await?;
@@ -74,7 +74,8 @@ impl EventTable {
 /// The files of one tenant that its table does not have, and the watermark that they bring it to.
 fn part<'a>(
     tenant: &str,
-    (mut next, floor): (Watermark, &Watermark),
+    mut next: Watermark,
+    floor: &Watermark,
     request: &'a CommitRequest,
 ) -> Result<(Watermark, Vec<&'a StagedFile>), LakeError> {
     let mut files = Vec::new();

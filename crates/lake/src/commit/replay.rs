@@ -1,7 +1,8 @@
-//! Rows that were refused before, into the table after all: with the places they had, below the watermark.
+//! Replays dead letters: their rows keep their sequence numbers, below the watermark.
 //!
-//! They go to the tables that their tenants have now, as all rows do that are written: a letter need not know where its rows
-//! were to go, for readers look into both, and a table that was listed then may not be wanted any longer.
+//! Rows go to the table that their tenant has now; readers look in both. The commit id is derived
+//! from the run, so a replay adds its rows once. A new committer completes an interrupted replay
+//! before the snapshot that records it expires.
 
 use iceberg::table::Table;
 use uuid::Uuid;
@@ -18,7 +19,7 @@ impl Lake {
     /// # Errors
     /// [`LakeError::NotArchived`] for rows that the hot tier still shows, else as [`Lake::write`] and [`Lake::commit`].
     pub async fn replay(&self, rows: &Rows, epoch: Epoch) -> Result<Committed, LakeError> {
-        let commit_id = name_of((u32::from(rows.shard.0), rows.from_seq, rows.to_seq));
+        let commit_id = name_of(u32::from(rows.shard.0), rows.from_seq, rows.to_seq);
         let shared = self.shared.load().await?;
         if let Some(done) = applied(&shared, commit_id) {
             return Ok(done);
@@ -50,12 +51,12 @@ impl Lake {
     /// # Errors
     /// When the catalog or the storage fails.
     pub async fn has_replayed(&self, letter: &DeadLetter) -> Result<bool, LakeError> {
-        let run = (
+        let commit_id = name_of(
             letter.shard,
             Seq(letter.from_seq_inclusive),
             Seq(letter.to_seq_exclusive),
         );
-        Ok(applied(&self.shared.load().await?, name_of(run)).is_some())
+        Ok(applied(&self.shared.load().await?, commit_id).is_some())
     }
 
     /// Without what an attempt before has brought into own tables, whether or not they are written to by now.
@@ -82,7 +83,7 @@ impl Lake {
     }
 }
 
-fn name_of((shard, from, to): (u32, Seq, Seq)) -> Uuid {
+fn name_of(shard: u32, from: Seq, to: Seq) -> Uuid {
     // Bytes 6 and 8 belong to the UUID's version and variant.
     let mut name = [0; 16];
     name[..6].copy_from_slice(&from.0.to_be_bytes()[2..]);

@@ -22,7 +22,7 @@ pub(crate) fn under_one_spec<'a>(
         .collect::<Result<Vec<_>, LakeError>>()?;
     let own = Partitioning::of_spec(table.metadata().default_partition_spec());
     let own =
-        own.ok_or_else(|| LakeError::Foreign("its partitioning is none of ours".to_owned()))?;
+        own.ok_or_else(|| LakeError::Foreign("its partitioning is not supported".to_owned()))?;
     let coarsest = staged.iter().map(|file| file.by).fold(own, Ord::max);
     let table = if coarsest == own {
         table
@@ -48,7 +48,7 @@ pub(crate) fn under_one_spec<'a>(
     Ok((table, files))
 }
 
-/// A data file as JSON: its partition's first field, which names how time is cut, and what stands around the number.
+/// A data file's JSON, split around the value of its time partition.
 ///
 /// Iceberg reads a partition by the order of its fields, which `serde_json`'s objects do not keep: so it is taken apart as
 /// text. Quotes inside of texts are escaped, so the key is found where it is one.

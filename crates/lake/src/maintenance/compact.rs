@@ -1,8 +1,7 @@
-//! Many small files of a partition become few, and no row changes: the snapshot that holds them replaces the one that was
-//! read, or nothing happens.
+//! Compaction: merges the small files of a partition without changing any row.
 //!
-//! Replaced files stay on the disk, for those who pinned an older snapshot. Must not know shards or sequence numbers:
-//! watermark, epoch and commit id are carried over as they are.
+//! The new snapshot carries over the watermark, epoch and commit id, and is committed only on top
+//! of the one that was read. Replaced files remain for readers of older snapshots.
 
 mod column;
 mod encode;
@@ -39,7 +38,7 @@ use pick::Group;
 use replace::Replacement;
 use rewrite::{Rewrite, Rewritten};
 
-/// How much one round of compaction may do.
+/// The limits of one compaction round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CompactionLimits {
     /// Length of the files it aims at, in bytes; files of half of that are left alone.
@@ -74,7 +73,7 @@ impl Default for CompactionLimits {
     }
 }
 
-/// What a round did.
+/// The result of a round.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Compacted {
     /// Files that were replaced.
@@ -182,7 +181,7 @@ async fn rewrite(
         .await
 }
 
-/// What the manifests say of the replaced files must be true of the new ones: rows are never lost by a merge.
+/// Checks the new files' row count against the manifests, so that a merge never loses rows.
 fn same_rows(group: &Group, files: &[DataFile]) -> Result<u64, LakeError> {
     let (before, after) = (
         group.rows(),

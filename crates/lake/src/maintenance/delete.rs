@@ -1,7 +1,8 @@
-//! Rows that must go: copy-on-write. Files that hold nothing else are dropped, others are written anew without them.
+//! Copy-on-write deletion and retention: files are dropped, or rewritten without the matching rows.
 //!
-//! A file is judged by its statistics first, then by the few columns that the question is about; only what holds both rows
-//! that go and rows that stay is decoded. What was replaced goes from the disk with the snapshots that name it.
+//! Statistics decide first, then the few columns of the filter; only files that match in part are
+//! decoded fully. A rewritten file keeps its partition spec. Replaced files are deleted when their
+//! snapshots expire.
 
 mod delete_filter;
 mod rewrite;
@@ -23,7 +24,7 @@ pub use delete_filter::DeleteFilter;
 
 use delete_filter::Verdict;
 
-/// What a round did.
+/// The result of a round.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Deleted {
     /// Rows that are gone.

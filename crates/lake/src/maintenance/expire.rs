@@ -19,13 +19,13 @@ use crate::{EventTable, LakeError, Updates, storage::backoff};
 /// Which snapshots stay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SnapshotRetention {
-    /// A snapshot that was the newest within this time stays: who pinned it then may still read it.
+    /// A snapshot that was current within this time is kept, because a reader may have pinned it.
     pub age: Duration,
     /// As many of the newest stay, whatever their age; at least one.
     pub count: usize,
 }
 
-/// What a round has removed.
+/// The result of a round.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Expired {
     /// Snapshots.
@@ -37,8 +37,8 @@ pub struct Expired {
 }
 
 impl EventTable {
-    /// Removes snapshots that nobody needs any longer, once; `None` when all are needed. Branches and tags of others keep
-    /// what they need.
+    /// Expires snapshots that are no longer needed; `None` if there are none. Other branches and
+    /// tags keep their snapshots.
     ///
     /// # Errors
     /// [`LakeError::Overtaken`] when another commit needs what was to go and [`LakeError::Fenced`]: nothing is changed.
@@ -118,8 +118,9 @@ impl EventTable {
 
     /// The way into the catalog.
     pub(crate) fn updates(&self) -> Result<&dyn Updates, LakeError> {
-        let without =
-            || LakeError::NotCompactable("the catalog takes no updates of ours".to_owned());
+        let without = || {
+            LakeError::NotCompactable("the catalog does not support this kind of commit".to_owned())
+        };
         self.updates.as_deref().ok_or_else(without)
     }
 }

@@ -1,8 +1,8 @@
-//! Files under the table that nobody names: of attempts that failed, of rounds that were ended.
+//! Removes unreferenced files that failed or cancelled attempts left in a table's location.
 //!
-//! What is asked comes in an order that leaves no gap: first what the logs name, then which the table names, then which
-//! there are. A file that was named by the first question is in one of the answers, whenever it is committed; one that was
-//! named later is younger than the rule allows to remove.
+//! The order of reading leaves no gap: the logs' staged files, then the table's files, then the
+//! listing. A file staged before the first read is in one of the first two; a later one is too
+//! young to be removed. A listing that lacks a file of the table is not trusted.
 
 mod listing;
 
@@ -23,10 +23,10 @@ use crate::{EventTable, LakeError, StagedFile, commit::dead_letters, maintenance
 
 use listing::Listing;
 
-/// Names that are told of those that were found.
+/// The maximum number of file names reported.
 const TOLD_MAX: usize = 100;
 
-/// What counts as an orphan.
+/// The definition of an orphan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OrphanRule {
     /// Younger files stay: they may be on their way into a snapshot.
@@ -37,7 +37,7 @@ pub struct OrphanRule {
     pub dry_run: bool,
 }
 
-/// What the shards' logs name, all of it when it was asked for or later.
+/// The files that the shards' logs referenced when the search began, or later.
 #[derive(Clone, Debug, Default)]
 pub struct Logged {
     /// Files that wait for a snapshot.
@@ -46,7 +46,7 @@ pub struct Logged {
     pub letters: Vec<DeadLetter>,
 }
 
-/// What was found, and removed unless it was a dry run.
+/// The orphans found, and removed unless it was a dry run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Orphans {
     /// Files.
@@ -79,7 +79,8 @@ impl EventTable {
     pub(crate) async fn remove_orphans(
         &self,
         rule: &OrphanRule,
-        (logged, tables): (&Logged, &[Self]),
+        logged: &Logged,
+        tables: &[Self],
         epoch: Epoch,
     ) -> Result<Orphans, LakeError> {
         let table = self.load().await?;
@@ -194,7 +195,7 @@ impl<'a> Names<'a> {
 
     fn add(&mut self, path: &str, seen: Seen) -> Result<(), LakeError> {
         let place = self.owner.files.find(self.table.file_io(), path)?;
-        // What lies elsewhere is not listed.
+        // Files outside the location are not listed.
         if place.bucket == self.root.bucket && place.key.prefix_matches(&self.root.key) {
             self.known.entry(hash(place.key.as_ref())).or_insert(seen);
         }
@@ -242,7 +243,7 @@ impl<'a> Names<'a> {
         failed
     }
 
-    /// What another table names, if it lies in this one's folder.
+    /// The files of other tables that are inside this table's location.
     async fn of_other(&mut self, other: &Table) -> Result<(), LakeError> {
         let place = self
             .owner

@@ -1,7 +1,7 @@
 //! Bloom filters of a data file, one for each row group and column of ids, and what is looked for in them.
 //!
-//! A value sets and asks bits of one block of 32 bytes alone (split-block filters, as Parquet has them): who knows which block
-//! that is needs no more of a filter.
+//! In Parquet's split-block filters a value touches one block of 32 bytes, so a probe needs only
+//! that block.
 
 use std::ops::Range;
 
@@ -45,7 +45,7 @@ pub(crate) struct Value {
 }
 
 impl Wanted {
-    /// What filters can say something about.
+    /// The conditions that Bloom filters can check.
     pub(crate) fn of(ids: &[(Column, Vec<String>)]) -> Vec<Self> {
         let of = |(column, values): &(Column, Vec<String>)| {
             let place = FILTERED.iter().position(|filtered| filtered == column)?;
@@ -95,7 +95,7 @@ impl Value {
 }
 
 impl OfFile {
-    /// From the end of a file that begins at `from`; none when they do not lie there as the footer says.
+    /// Parses the filters from a file's tail, which starts at `from`; `None` if they are not in it.
     pub(crate) fn in_tail(tail: &Bytes, from: u64, footer: &ParquetMetaData) -> Option<Self> {
         let slice = |range: &Range<u64>| {
             let at = |of: u64| {
@@ -145,7 +145,7 @@ impl OfFile {
     }
 }
 
-/// Where all filters of a file lie.
+/// The byte ranges of all filters of a file.
 pub(crate) fn ranges(footer: &ParquetMetaData) -> Vec<Range<u64>> {
     let of_group = |columns| {
         FILTERED
@@ -159,7 +159,7 @@ pub(crate) fn ranges(footer: &ParquetMetaData) -> Vec<Range<u64>> {
         .collect()
 }
 
-/// Where a column's filter lies in a row group; writers of old do not say how long it is.
+/// The byte range of a column's filter. Old writers do not record its length.
 pub(crate) fn range_in(columns: &[ColumnChunkMetaData], column: Column) -> Option<Range<u64>> {
     let chunk = columns
         .iter()
@@ -185,13 +185,13 @@ mod tests {
             for n in 0..bytes {
                 let value = Value::of(&format!("trace {n}"));
                 let from = usize::try_from(value.block(count)).unwrap() * BLOCK_BYTES;
-                let said = value.may_be_in_block(&blocks[from..from + BLOCK_BYTES]);
+                let found = value.may_be_in_block(&blocks[from..from + BLOCK_BYTES]);
                 assert_eq!(
-                    said,
+                    found,
                     filter.check(value.text.as_str()),
                     "{n} of {bytes} bytes"
                 );
-                assert!(said || n >= bytes / 4, "{n} was put in");
+                assert!(found || n >= bytes / 4, "{n} was put in");
             }
         }
     }

@@ -1,4 +1,4 @@
-//! Files of one shard by sequence number: for who reads its past in order.
+//! The files of one shard by sequence number, for reading its history in order.
 
 use watershed_schema::{Column, Seq, ShardId, TenantId};
 
@@ -34,8 +34,8 @@ pub struct FileOfShard {
 }
 
 impl Pinned {
-    /// Files that may hold these rows, by their lowest number: who reads them in this order may stop at the first that begins
-    /// behind what it wants. Bounds in the manifests decide; no file is opened.
+    /// Files that may contain these rows, sorted by their lowest sequence number. No data file is
+    /// opened.
     ///
     /// # Errors
     /// When manifests cannot be read.

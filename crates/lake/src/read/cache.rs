@@ -1,8 +1,8 @@
-//! What was read of files that never change, by path: metadata as bytes, footers of Parquet files, and their bloom filters.
+//! In-memory caches of immutable files, by path: metadata, manifests, footers and Bloom filters.
 //!
-//! Names hold an epoch or a UUID, so what a path says once it says for ever. Each kind has a share of the bytes of its own:
-//! a footer is a hundred kilobytes for our columns, and a scan of many files must not push the filters out. Filters may be
-//! kept on a disk instead ([`crate::read::filter_cache`]): what is here of them is then what the disk did not take.
+//! Paths contain an epoch or a UUID, so entries never become stale. Each kind has its own share, so
+//! that a large scan's footers (100 kB each) do not evict the filters. Filters are here only if the
+//! disk cache ([`crate::read::filter_cache`]) did not take them.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ use crate::read::bloom::{BLOCK_BYTES, OfColumn, OfFile};
 use crate::read::filter_cache::{FilterCache, Key};
 use crate::read::manifests::Entry;
 
-/// Bytes when nothing else is said.
+/// The default size.
 pub const CACHE_BYTES_DEFAULT: usize = 64 << 20;
 
 /// Of all bytes: a quarter for metadata, a quarter for footers, 3/16 for decoded manifests, the rest for filters.
@@ -84,7 +84,7 @@ impl Cache {
         }
     }
 
-    /// Keeps the filters of a file that was written just now, of which this is the end: nobody need read them again.
+    /// Caches the filters in the tail of a file that was just written.
     pub(crate) async fn keep_written(
         &self,
         key: Key,
@@ -130,7 +130,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn no_more_is_kept_than_was_said() {
+    async fn cache_stays_within_its_limit() {
         let cache = Cache::new(40_000);
         for n in 0..100 {
             cache

@@ -1,4 +1,4 @@
-//! The files of a snapshot, one by one and summed up by partition, as its manifests tell of them.
+//! The files of a snapshot according to its manifests, individually and by partition.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use crate::LakeError;
 use crate::read::manifests::Entry;
 use crate::read::{FileFilter, Pinned};
 
-/// A file of a snapshot. Ranges are of its rows, both ends inclusive; `None` where the file does not say.
+/// A file of a snapshot. Ranges are inclusive bounds, `None` if unknown.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FileInfo {
     /// Its location.
@@ -32,7 +32,7 @@ pub struct FileInfo {
     pub tenants: Option<(String, String)>,
 }
 
-/// What a partition holds.
+/// The totals of a partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PartitionInfo {
     /// `hour=2026-11-26-13/event_type=trace`.

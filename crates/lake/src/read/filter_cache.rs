@@ -1,8 +1,12 @@
-//! Bloom filters of data files in a folder of this machine, so that a process that has just started need not ask every file
-//! of the lake again.
+//! A local disk cache of Bloom filters that survives restarts. Writers fill it as they create
+//! files.
 //!
-//! It only ever saves reading: what is missing, damaged or of another file is read from the data file as before, and a folder
-//! that cannot be written keeps nothing. Nothing is synced: what a crash leaves half is found by its checksums.
+//! It only saves reads: a missing, damaged or foreign entry is read from the lake again, and an
+//! unwritable folder caches nothing. Nothing is synced; checksums detect partial writes. The least
+//! recently used entry is evicted first, and deleting a data file deletes its entry.
+//!
+//! A probe reads one page of 4 KiB. Existing disk caches (foyer, cacache) read whole values or
+//! evict by age.
 
 mod entry;
 mod pages;
@@ -23,15 +27,15 @@ use crate::read::bloom::{OfFile, Wanted};
 use entry::Entry;
 use uses::Uses;
 
-/// Bytes when nothing else is said: some 400 million spans.
+/// The default size, enough for about 400 million spans.
 pub const FILTER_CACHE_BYTES_DEFAULT: usize = 1 << 30;
 
-/// How long nothing is written after a write failed: on a full disk every lookup would try for every file.
+/// The pause after a failed write; on a full disk every lookup would otherwise retry every file.
 const REST: Duration = Duration::from_secs(60);
 /// Ends the name of a file that is being written.
 const UNFINISHED: &str = "new";
 
-/// A data file. Its length, too: a table that was made anew may use a name again.
+/// Identifies a data file. It includes the size, because a recreated table may reuse a name.
 #[derive(Clone, Debug)]
 pub(crate) struct Key {
     pub(crate) path: String,
@@ -47,7 +51,7 @@ pub(crate) struct FilterCache {
 }
 
 impl FilterCache {
-    /// What is in the folder, at most so many bytes of it.
+    /// The cache folder, limited in bytes.
     ///
     /// # Errors
     /// When the folder cannot be made or listed.
@@ -95,7 +99,7 @@ impl FilterCache {
             .flatten()
     }
 
-    /// Keeps what a file's filters are, and says whether it did.
+    /// Stores a file's filters and returns whether that succeeded.
     pub(crate) async fn keep(self: &Arc<Self>, key: Key, filters: Arc<OfFile>) -> bool {
         let cache = Arc::clone(self);
         spawn_blocking(move || cache.write(&key, &filters))
@@ -131,7 +135,7 @@ impl FilterCache {
         }
     }
 
-    /// What is damaged goes; what cannot be read now may be read later.
+    /// Removes a damaged entry, but keeps one that is only unreadable at the moment.
     fn doubt(&self, name: u64, key: &Key, error: &io::Error) {
         match error.kind() {
             io::ErrorKind::NotFound => lock(&self.uses).remove(name),
@@ -183,7 +187,7 @@ impl FilterCache {
     fn fail(&self, name: u64, error: &io::Error) {
         self.remove(name);
         if lock(&self.failed).replace(Instant::now()).is_none() {
-            tracing::warn!(folder = %self.folder.display(), %error, "filters cannot be kept: lookups read them from the lake");
+            tracing::warn!(folder = %self.folder.display(), %error, "cannot cache Bloom filters on disk: lookups read them from the lake");
         }
     }
 

@@ -1,5 +1,5 @@
-//! Whether a file may hold ids that are looked for, by its bloom filters: what is kept of them on this machine's disk or in
-//! memory says so, else the file is asked once.
+//! Prunes files by their Bloom filters. Each file's filters are read once, then cached on disk or
+//! in memory.
 
 use std::sync::Arc;
 
@@ -39,7 +39,7 @@ impl Pinned {
         Ok(true)
     }
 
-    /// Asks the file for the filters of all columns, for whoever looks for something else next.
+    /// Reads and caches the filters of all columns, for later lookups.
     async fn load(
         &self,
         file: &FileToRead,

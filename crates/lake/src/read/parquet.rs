@@ -1,4 +1,4 @@
-//! What a Parquet file says of itself: its footer with page index. Read once, then kept.
+//! Reads and caches Parquet footers with their page index.
 
 use std::ops::Range;
 use std::sync::Arc;

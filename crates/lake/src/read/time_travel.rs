@@ -1,4 +1,4 @@
-//! Snapshots of before: which one was the table at a time, and what each says of itself.
+//! Time travel: finds and describes earlier snapshots.
 
 use iceberg::spec::Snapshot;
 
@@ -9,7 +9,7 @@ use crate::{EventTable, LakeError};
 /// A moment of a table's history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Moment {
-    /// What was the table at this time.
+    /// The snapshot that was current at this time.
     Time {
         /// Milliseconds since 1970, as snapshots have it.
         at_ms: i64,
@@ -18,7 +18,7 @@ pub enum Moment {
     Snapshot(i64),
 }
 
-/// What a snapshot says of itself; a count that its writer did not tell is `None`.
+/// A snapshot's summary. Counts that its writer omitted are `None`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SnapshotInfo {
     /// Its number.

@@ -1,8 +1,12 @@
-//! What one tenant's rows are read from: a snapshot of the shared table, and one of its own table if it has one.
+//! A consistent view of one tenant: snapshots of the shared table and of its own table, if any.
 //!
-//! A commit goes to the own table first, so the shared one is pinned first: what is below its watermark then is in it or in the
-//! own one, pinned later. The own one may be ahead: its rows from the shared watermark on are in it as long as that did not move
-//! in between, which is looked at again.
+//! Commits go to the own table first, so the shared one is pinned first: every row below its
+//! watermark is then in one of the two snapshots. The opposite order would miss a commit between
+//! the pins. The view's watermark is the greater of the two, per shard.
+//!
+//! If the own table is ahead, it has the rows between the watermarks only if the shared table did
+//! not advance meanwhile. The shared table is therefore loaded again, and pinning restarts if it
+//! did.
 
 use watershed_schema::{Seq, TenantId};
 

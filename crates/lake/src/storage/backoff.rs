@@ -1,10 +1,10 @@
-//! How long to wait before trying again.
+//! Retry delays.
 
 use std::time::Duration;
 
 use backon::ExponentialBuilder;
 
-/// Of a commit: 0.1 s, doubled, with jitter, for half a minute in all. Who asked comes again later.
+/// For commits: from 0.1 s, doubling, with jitter, about half a minute in total.
 pub(crate) fn commit() -> ExponentialBuilder {
     ExponentialBuilder::default()
         .with_jitter()
@@ -12,7 +12,7 @@ pub(crate) fn commit() -> ExponentialBuilder {
         .with_max_times(8)
 }
 
-/// Of a read: short, for somebody waits for the answer.
+/// For reads: short, because a client is waiting.
 pub(crate) fn read() -> ExponentialBuilder {
     ExponentialBuilder::default()
         .with_jitter()

@@ -17,10 +17,10 @@ pub use catalog::RestCatalog;
 use crate::storage::Files;
 use crate::{Secret, Updates};
 
-/// Who we are to the catalog.
+/// Authentication with the catalog.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Login {
-    /// Nobody asks.
+    /// No authentication.
     #[default]
     None,
     /// A bearer token.
@@ -45,15 +45,15 @@ pub struct Settings {
     pub uri: String,
     /// The warehouse, by the name or address that the catalog knows.
     pub warehouse: Option<String>,
-    /// What stands between `/v1` and `/namespaces`; usually the catalog itself says it.
+    /// The percent-encoded path between `/v1` and `/namespaces`; usually provided by the catalog.
     pub prefix: Option<String>,
-    /// Who we are.
+    /// Authentication.
     pub login: Login,
-    /// Whether the catalog is asked to lend credentials of the storage.
+    /// Whether to request vended storage credentials.
     pub vended: bool,
     /// Longest time for one request.
     pub request_timeout: Duration,
-    /// Longest time until a connection stands.
+    /// Timeout for establishing a connection.
     pub connect_timeout: Duration,
 }
 

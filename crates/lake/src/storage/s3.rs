@@ -1,4 +1,4 @@
-//! How buckets are reached: address, keys, patience.
+//! S3 connection settings: endpoint, credentials, timeouts.
 
 use std::collections::HashMap;
 use std::path::PathBuf;
@@ -14,10 +14,10 @@ use super::multipart::AbortOnDrop;
 use super::retry_after::Connector;
 use crate::Secret;
 
-/// Where keys come from. What is said here wins over what a catalog lends.
+/// The source of credentials. Configured ones take precedence over vended ones.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Keys {
-    /// Keys that the catalog lends, else `AWS_*` of the environment, else a web identity, else the instance's own.
+    /// Vended credentials, else `AWS_*` variables, else a web identity, else the instance's.
     #[default]
     Found,
     /// These.
@@ -53,11 +53,11 @@ impl Keys {
 /// Settings of S3 and what speaks like it. Requests that may be repeated (all but those of unknown outcome that must not be) are.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct S3 {
-    /// Address of the service; none means AWS, or what the catalog or `AWS_ENDPOINT_URL` says.
+    /// URL of the service; defaults to the catalog's, then `AWS_ENDPOINT_URL`, then AWS.
     pub endpoint: Option<String>,
-    /// Region; none means what the catalog or the environment says, else `us-east-1`.
+    /// Region; defaults to the catalog's, then the environment's, then `us-east-1`.
     pub region: Option<String>,
-    /// Whether the bucket stands in the path and not in the host name.
+    /// Whether the bucket name is in the path instead of the host name.
     pub path_style: bool,
     /// Keys.
     pub keys: Keys,
@@ -65,9 +65,9 @@ pub struct S3 {
     pub requests_max: usize,
     /// Longest time for one request with its body.
     pub request_timeout: Duration,
-    /// Longest time until a connection stands.
+    /// Timeout for establishing a connection.
     pub connect_timeout: Duration,
-    /// How often one request is repeated.
+    /// Maximum retries of one request.
     pub retries_max: usize,
     /// Longest time for a request with all its repetitions; below five minutes, as its signature grows old.
     pub retry_timeout: Duration,
@@ -90,21 +90,21 @@ impl Default for S3 {
 }
 
 impl S3 {
-    /// With what a catalog says about a table's storage, where nothing was set.
+    /// Fills unset values from a table's storage properties.
     pub(super) fn vended(&self, properties: &HashMap<String, String>) -> Self {
-        let said = |key: &str| properties.get(key).cloned();
+        let property = |key: &str| properties.get(key).cloned();
         let mut s3 = self.clone();
-        s3.endpoint = s3.endpoint.or_else(|| said("s3.endpoint"));
+        s3.endpoint = s3.endpoint.or_else(|| property("s3.endpoint"));
         s3.region = s3
             .region
-            .or_else(|| said("s3.region"))
-            .or_else(|| said("client.region"));
+            .or_else(|| property("s3.region"))
+            .or_else(|| property("client.region"));
         if let (Keys::Found, Some(id), Some(secret)) = (
             &s3.keys,
-            said("s3.access-key-id"),
-            said("s3.secret-access-key"),
+            property("s3.access-key-id"),
+            property("s3.secret-access-key"),
         ) {
-            let session = Secret::new(said("s3.session-token").unwrap_or_default());
+            let session = Secret::new(property("s3.session-token").unwrap_or_default());
             s3.keys = Keys::Static {
                 id,
                 secret: Secret::new(secret),
@@ -183,7 +183,7 @@ impl S3 {
         }
     }
 
-    /// HTTP without TLS only where the address says so.
+    /// Allows plain HTTP only if the endpoint asks for it.
     fn client(&self) -> ClientOptions {
         let plain = self
             .endpoint
@@ -209,7 +209,7 @@ fn hosted(endpoint: &str, bucket: &str) -> String {
 mod tests {
     use super::*;
 
-    fn said() -> HashMap<String, String> {
+    fn properties() -> HashMap<String, String> {
         let pairs = [
             ("s3.endpoint", "https://lent"),
             ("client.region", "eu"),
@@ -224,7 +224,7 @@ mod tests {
 
     #[test]
     fn what_a_catalog_lends_is_used_where_nothing_was_set() {
-        let lent = S3::default().vended(&said());
+        let lent = S3::default().vended(&properties());
         let session = Secret::new("lent-session");
         let keys = Keys::Static {
             id: "lent-id".to_owned(),
@@ -240,13 +240,13 @@ mod tests {
             keys: Keys::of("id", "secret"),
             ..S3::default()
         };
-        let kept = set.vended(&said());
+        let kept = set.vended(&properties());
         assert_eq!((kept.endpoint, kept.keys), (set.endpoint, set.keys));
     }
 
     #[test]
     fn no_key_is_printed() {
-        let printed = format!("{:?}", S3::default().vended(&said()));
+        let printed = format!("{:?}", S3::default().vended(&properties()));
         assert!(
             !printed.contains("lent-secret") && !printed.contains("lent-session"),
             "{printed}"
@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn the_bucket_stands_in_the_host_when_told() {
+    fn virtual_hosted_style_puts_the_bucket_in_the_host() {
         assert_eq!(
             hosted("https://s3.example.org", "lake"),
             "https://lake.s3.example.org"

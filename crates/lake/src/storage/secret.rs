@@ -5,7 +5,8 @@ use std::fmt;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// What is printed in place of a secret. Read back it is an error, so that printed settings are never taken for real ones.
+/// The placeholder for a secret. Parsing it fails, so that printed settings are not mistaken for
+/// real ones.
 const HIDDEN: &str = "<hidden>";
 
 /// A key or token. Printed and serialised it is hidden; empty means that there is none.
@@ -19,7 +20,7 @@ impl Secret {
         Self(text.into())
     }
 
-    /// The text itself, for the one who must send it.
+    /// The secret in plain text.
     #[must_use]
     pub fn reveal(&self) -> &str {
         &self.0

@@ -1,7 +1,8 @@
-//! An older table gets the columns and properties that newer ones have; a table that does not fit is refused.
+//! Adds missing columns and properties to an older table, and rejects an incompatible one. Columns
+//! of a newer release stay empty.
 //!
-//! Iceberg's schema update numbers new columns itself, in order. Ours have fixed numbers, so it is checked first that
-//! the numbers will be the same: that holds as long as the registry grows at its end.
+//! Iceberg assigns the ids of new columns in order, while ours are fixed. They are checked to match
+//! first, which holds as long as the registry only grows at its end.
 
 use backon::Retryable;
 use iceberg::spec::Type;
@@ -16,7 +17,7 @@ use crate::{EventTable, LakeError, schema, storage::backoff};
 const RETRIES: &str = "commit.retry.num-retries";
 
 impl EventTable {
-    /// Adds what is missing. Several nodes may do so at once: who comes second finds nothing missing.
+    /// Adds what is missing. Several nodes may do so concurrently.
     pub(crate) async fn evolve(&self) -> Result<(), LakeError> {
         (|| self.add_missing())
             .retry(backoff::commit())

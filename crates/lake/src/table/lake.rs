@@ -24,9 +24,9 @@ const SHARED: &str = "events";
 #[derive(Clone, Debug)]
 pub struct Lake {
     pub(crate) shared: EventTable,
-    /// Whose rows go to a table of their own from now on.
+    /// The tenants whose new rows go to their own table.
     pub(crate) listed: BTreeSet<TenantId>,
-    /// How tables are partitioned that are not there yet.
+    /// The partitioning of new tables.
     pub(super) by: Partitioning,
     pub(super) preparation: Arc<tokio::sync::Mutex<Preparation>>,
     pub(crate) fenced: Arc<Mutex<Fenced>>,
@@ -133,8 +133,8 @@ impl Lake {
         }
     }
 
-    /// Waits until nobody else holds many rows in memory to write files of them: asked for before the rows of a run are read.
-    /// Merges ask for it by themselves.
+    /// Waits for the turn to hold many rows in memory. Call it before reading a run; merges take
+    /// their own turns.
     pub async fn turn(&self) -> Turn {
         self.shared.files.turns().next().await
     }
@@ -151,14 +151,15 @@ impl Lake {
             } else {
                 tracing::warn!(
                     table = own.name(),
-                    "a tenant's table is gone from the catalog: its rows cannot be read"
+                    "a tenant's table is missing from the catalog: its rows cannot be read"
                 );
             }
         }
         Ok(tables)
     }
 
-    /// Up to where all shards are in the lake. Only the shared table says so: it is the last of each commit.
+    /// The position up to which each shard is archived: that of the shared table, which is
+    /// committed last.
     ///
     /// # Errors
     /// When the catalog or the storage fails.

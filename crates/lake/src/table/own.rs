@@ -1,7 +1,9 @@
-//! Tables of single tenants: their names, and which there are.
+//! Names and registration of per-tenant tables.
 //!
-//! The shared table's properties name them, so a snapshot and the word which tables stand beside it come in one answer of the
-//! catalog. A table is made before it is named, and named before a file is written for it.
+//! They are registered in the shared table's properties, so one catalog response has a snapshot and
+//! the tables that belong to it. A table is created, then registered, then written, and stays
+//! registered when its tenant is no longer configured. A registered table that was dropped is an
+//! error for its tenant only, and is created again if the tenant is configured.
 
 use iceberg::TableIdent;
 use iceberg::table::Table;

@@ -1,6 +1,6 @@
-//! How time is cut into partitions: by hour, day or month of `timestamp`; event type comes second.
+//! Partitioning by hour, day or month of `timestamp`, then by event type.
 //!
-//! Values are Iceberg's: hours, days and months since 1970. Who knows the hour knows the day, so files of a finer
+//! Values count from 1970, as in Iceberg. An hour determines its day, so files of a finer
 //! partitioning can be listed under a coarser one.
 
 use std::str::FromStr;
@@ -16,7 +16,7 @@ const HOURS_OF_DAY: i32 = 24;
 const MONTHS_OF_YEAR: i32 = 12;
 const FIRST_YEAR: i32 = 1970;
 
-/// How long a partition is. A longer one is greater.
+/// The time span of a partition, ordered by length.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Partitioning {
     /// An hour.
@@ -32,7 +32,7 @@ impl Partitioning {
     /// All there are.
     pub const ALL: [Self; 3] = [Self::Hour, Self::Day, Self::Month];
 
-    /// As it stands in settings and folder names.
+    /// The name in settings and folder names.
     #[must_use]
     pub const fn word(self) -> &'static str {
         match self {
@@ -89,7 +89,7 @@ impl Partitioning {
         self.of_finer(Self::Hour, hour)
     }
 
-    /// The partition that one of a finer partitioning lies in.
+    /// The partition that contains one of a finer partitioning.
     pub(crate) fn of_finer(self, finer: Self, value: i32) -> Option<i32> {
         match (finer, self) {
             (Self::Hour, Self::Day) => Some(value.div_euclid(HOURS_OF_DAY)),

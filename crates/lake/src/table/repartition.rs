@@ -39,7 +39,7 @@ impl EventTable {
         tracing::info!(
             from,
             to = by.word(),
-            "the table's partitioning changes; files of before stay as they are"
+            "the table's partitioning changes; existing files keep theirs"
         );
         Ok(updates
             .update(&self.ident, requirements(&table), changes(&table, by)?)

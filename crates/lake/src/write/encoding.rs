@@ -1,5 +1,8 @@
-//! How columns are encoded in Parquet, by what they hold. Measured on spans, logs and metrics (bench/results): the default,
-//! a dictionary for everything and zstd 3, costs twice the bytes, because ids are all different and fall back to plain text.
+//! The Parquet encoding and Bloom filter of each column, chosen by measurement (bench/results).
+//!
+//! Parquet's default, dictionaries with zstd 3, takes twice the space because ids are all
+//! different. Bloom filters take 1.2 to 2.4 bytes per row for `id`, and 1.8 to 3.7 per distinct
+//! trace or session. Bounds prune little for such random ids.
 
 use parquet::basic::{Compression, Encoding, ZstdLevel};
 use parquet::file::properties::{BloomFilterPosition, WriterProperties};
@@ -57,7 +60,7 @@ const DISTINCT: [Column; 4] = [
 ];
 /// Texts that are different in every row and alike.
 const ALIKE: [Column; 3] = [Column::Attributes, Column::LogMessage, Column::Data];
-/// Whole numbers that differ in every row and lie near each other.
+/// Integers with small differences between rows.
 const NEAR: [Column; 8] = [
     Column::Timestamp,
     Column::TimestampNs,
@@ -82,15 +85,14 @@ const ENCODINGS: [(&[Column], Encoding, i32); 5] = [
 
 /// Columns that are looked up by value and have a bloom filter.
 pub(crate) const FILTERED: [Column; 3] = [Column::TraceId, Column::SessionId, Column::Id];
-/// How often a filter says yes to what is not there. A trace or session is looked for in every file of the lake, so its
-/// filters are the sharp ones; an id is different in every row, so its filter costs most.
+/// False positive rates. Traces and sessions are looked up in every file, so their filters are more
+/// precise; `id` is unique, so its filter is the largest.
 const FALSE_YES: [f64; 3] = [0.001, 0.001, 0.01];
 /// Rows of a row group, Parquet's default.
 pub(crate) const GROUP_ROWS_MAX: u64 = 1 << 20;
 
-/// For a file of at most so many rows, in pages of about so many bytes, with something in the columns that are filled.
-/// Filters begin as long as all different values would make them and are folded to what the values need when they are
-/// written; they lie together before the footer.
+/// Writer settings for a file. Bloom filters are sized for `rows_max` distinct values, folded to
+/// the actual number, and stored together before the footer.
 pub(crate) fn settings(
     encodings: Encodings,
     rows_max: u64,
@@ -120,8 +122,8 @@ pub(crate) fn settings(
                 .set_column_compression(path, zstd(level));
         }
     }
-    // Most columns are empty: tables for compressing nothing would cost 1.3 ms a file, and who encodes differences takes a
-    // megabyte before there is one.
+    // Most columns are empty. Their compressors would cost 1.3 ms per file, and each delta encoder
+    // allocates a megabyte.
     for column in Column::ALL.iter().filter(|column| !is_filled(**column)) {
         let path = ColumnPath::from(column.name());
         settings = settings

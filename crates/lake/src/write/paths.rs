@@ -1,4 +1,5 @@
-//! Where a data file lies. Values are escaped, so that none can leave the table's folder.
+//! Paths of data files. Partition values are escaped, so that no path leaves the table's folder.
+//! Readers take paths from manifests, so older folder layouts remain readable.
 
 use std::fmt::Write;
 use std::sync::Arc;
@@ -13,8 +14,8 @@ use watershed_schema::{Epoch, Seq, ShardId};
 
 use crate::table::partitioning::Partitioning;
 
-/// What names a file: the range it was cut from and who cut it. Two writers never have the same name for different rows: a
-/// late one would write over the other's file.
+/// The parts of a file name. They differ between writers, so that a deposed leader never overwrites
+/// another's file.
 #[derive(Clone, Copy, Debug)]
 pub struct FileName {
     /// The shard.

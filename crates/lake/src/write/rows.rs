@@ -28,7 +28,7 @@ pub struct Rows {
 /// Hours, days or months since the epoch, and event type.
 pub(crate) type Partition = (i32, String);
 
-/// Where a row stands.
+/// The position of a row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Place {
     block: usize,
@@ -54,11 +54,11 @@ impl Part {
     }
 }
 
-/// What rows of one `ns` are sorted by: `trace_id` (absent first), `timestamp`, then as they came. In front is how the trace
-/// begins, as a number: most comparisons end there.
+/// The sort key within one `ns`: `trace_id` (nulls first), `timestamp`, arrival. A numeric prefix
+/// of the trace id comes first and decides most comparisons.
 type Key<'a> = (u128, Option<&'a str>, i64, Place);
 
-/// How a text begins; texts are in the order of these numbers where they differ.
+/// A string's prefix as a number that preserves order.
 fn beginning(text: &str) -> u128 {
     let mut bytes = [0; size_of::<u128>()];
     bytes

@@ -1,5 +1,6 @@
-//! Who holds many rows in memory, one after the other: a run that is staged, columns that are merged. So a process needs memory
-//! for the greatest of these, not for their sum.
+//! A lock for memory-intensive writing. Staging a run and merging columns take turns, so a node
+//! needs memory only for the larger. A merge does its I/O outside its turn, so that a hanging store
+//! does not block staging.
 
 use std::sync::Arc;
 
@@ -9,7 +10,7 @@ use tokio::sync::{Mutex, OwnedMutexGuard};
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Turns(Arc<Mutex<()>>);
 
-/// Until it is dropped, nobody else has one.
+/// An exclusive turn, released on drop.
 #[derive(Debug)]
 pub struct Turn(#[expect(dead_code, reason = "held, not looked at")] OwnedMutexGuard<()>);
 

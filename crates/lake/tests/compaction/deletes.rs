@@ -1,4 +1,4 @@
-//! What another engine does to a table: a file of position deletes, which holds for data files that are older than it.
+//! A change by another engine: a file of position deletes, which holds for data files that are older than it.
 
 use iceberg::spec::{
     DataContentType, DataFileBuilder, DataFileFormat, MAIN_BRANCH, ManifestListWriter,

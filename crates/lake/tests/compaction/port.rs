@@ -1,4 +1,4 @@
-//! The way into the SQLite catalog, which goes wrong as it is told.
+//! The way into the SQLite catalog, which injects planned faults.
 
 #![allow(dead_code, reason = "not every test file needs all of it")]
 
@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use watershed_catalog::SqliteCatalog;
 use watershed_lake::{CommitRequest, Lake, Updates};
 
-/// What goes wrong with one attempt.
+/// The fault of one attempt.
 #[derive(Clone, Debug)]
 pub(crate) enum Fault {
     /// Nothing is applied.

@@ -181,7 +181,7 @@ impl World {
             .clone()
     }
 
-    /// What the newest snapshot says of the archive.
+    /// The archive marks of the newest snapshot.
     pub(crate) async fn marks(&self) -> BTreeMap<String, String> {
         let all = self.summary().await.additional_properties;
         MARKS
@@ -249,7 +249,7 @@ impl World {
         numbers
     }
 
-    /// A file of the table's folder that nobody named.
+    /// A file of the table's folder that is not referenced.
     pub(crate) fn put(&self, name: &str) {
         let path = self
             .dir

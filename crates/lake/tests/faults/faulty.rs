@@ -1,4 +1,4 @@
-//! A catalog that goes wrong as it is told; every call reaches the real one.
+//! A catalog that injects planned faults; every call reaches the real one.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use iceberg::{
 use parking_lot::Mutex;
 use watershed_lake::{CommitRequest, Lake};
 
-/// What goes wrong with one attempt.
+/// The fault of one attempt.
 #[derive(Clone, Debug)]
 pub(crate) enum Fault {
     /// Nothing is applied.

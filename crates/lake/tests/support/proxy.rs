@@ -1,4 +1,4 @@
-//! An HTTP proxy that goes wrong as it is told: one request a connection, what is forwarded always reaches the server.
+//! An HTTP proxy that injects planned faults: one request a connection, what is forwarded always reaches the server.
 
 #![allow(dead_code, reason = "not every test file needs all of it")]
 
@@ -14,7 +14,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 
-/// What goes wrong with one request.
+/// The fault of one request.
 #[derive(Clone, Debug)]
 pub(crate) enum Fault {
     /// It never reaches the server; this is answered.
@@ -53,7 +53,7 @@ impl Fault {
     }
 }
 
-/// What is known of a request when its fault is drawn.
+/// A request, for choosing its fault.
 #[derive(Clone, Debug)]
 pub(crate) struct Asked {
     pub(crate) method: String,
@@ -124,7 +124,7 @@ impl Proxy {
         *self.state.plan.lock() = Box::new(plan);
     }
 
-    /// How often each fault was injected.
+    /// The number of injections of each fault.
     pub(crate) fn injected(&self) -> BTreeMap<String, usize> {
         self.state.injected.lock().clone()
     }

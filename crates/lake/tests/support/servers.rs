@@ -1,4 +1,4 @@
-//! Real servers that nobody here wrote, on free ports: an S3 server (moto), a REST catalog (rustberg), and PyIceberg.
+//! Third-party servers, on free ports: an S3 server (moto), a REST catalog (rustberg), and PyIceberg.
 
 #![allow(dead_code, reason = "not every test file needs all of it")]
 
@@ -16,7 +16,7 @@ pub(crate) const BUCKET: &str = "lake";
 /// These are started on a machine that is busy with other tests.
 const START_MAX: Duration = Duration::from_secs(120);
 
-/// What `cargo xtask prepare` installed.
+/// A program that `cargo xtask prepare` installed.
 fn foreign(name: &str) -> PathBuf {
     let path = Path::new(env!("CARGO_TARGET_TMPDIR"))
         .parent()
@@ -224,7 +224,7 @@ fn script(name: &str) -> PathBuf {
         .expect("a script of the workspace")
 }
 
-/// What PyIceberg sees in the lake of a catalog with these properties.
+/// PyIceberg's view of the lake of a catalog with these properties.
 pub(crate) fn pyiceberg(mut properties: Value, moto: Option<&Moto>) -> Value {
     let script = script("count_lake.py");
     if let Some(moto) = moto {

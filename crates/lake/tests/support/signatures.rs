@@ -11,7 +11,7 @@ const FORM: &str = "application/x-www-form-urlencoded";
 const MAY_ALL_OF_S3: &str = "%7B%22Version%22:%222012-10-17%22,%22Statement%22:%5B%7B%22Effect%22:%22Allow%22,%22Action%22:\
                              %22s3:*%22,%22Resource%22:%22*%22%7D%5D%7D";
 
-/// Keys of a user of the server, which from now on answers nobody else.
+/// Keys of a user of the server, which from now on rejects all others.
 pub(crate) struct User {
     address: SocketAddr,
     id: String,
@@ -67,7 +67,7 @@ fn inside(xml: &str, tag: &str) -> String {
 
 /// The whole answer, which must be 200.
 fn post(address: SocketAddr, path: &str, kind: &str, body: &str) -> String {
-    // Says which service is meant; nobody checks it yet.
+    // Selects the service; it is not verified yet.
     let scope =
         "Credential=test/20260101/us-east-1/iam/aws4_request, SignedHeaders=host, Signature=x";
     let mut stream = TcpStream::connect(address).expect("connects");

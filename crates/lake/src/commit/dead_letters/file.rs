@@ -1,4 +1,5 @@
-//! A letter's file: a checksum, then the letter and its batches. It tells all that the log knows, should that be lost.
+//! The file of a dead letter: a checksum, its description and its batches. It is usable without the
+//! log.
 
 use std::sync::Arc;
 
@@ -28,23 +29,38 @@ pub(super) fn encode(letter: &DeadLetter, rows: &Rows) -> Bytes {
     bytes.into()
 }
 
-/// The rows, or what is wrong with the file.
-pub(super) fn decode(bytes: Bytes) -> Result<Rows, String> {
+/// The reason why a file cannot be decoded.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum DecodeError {
+    #[error("its file is cut off")]
+    Truncated,
+    #[error("its file is damaged: the checksum is wrong")]
+    Checksum,
+    #[error("its file lacks the field {0}")]
+    Missing(&'static str),
+    #[error(transparent)]
+    Protobuf(#[from] prost::DecodeError),
+    #[error("its shard number is invalid: {0}")]
+    Shard(#[from] std::num::TryFromIntError),
+    #[error(transparent)]
+    Batch(Box<dyn std::error::Error + Send + Sync>),
+}
+
+pub(super) fn decode(bytes: Bytes) -> Result<Rows, DecodeError> {
     let (crc, rest) = bytes
         .split_first_chunk::<CRC_BYTES>()
-        .ok_or("its file is cut off")?;
+        .ok_or(DecodeError::Truncated)?;
     if crc32fast::hash(rest) != u32::from_le_bytes(*crc) {
-        return Err("its file is damaged: the checksum is wrong".to_owned());
+        return Err(DecodeError::Checksum);
     }
-    let file =
-        DeadLetterFile::decode(bytes.slice(CRC_BYTES..)).map_err(|error| error.to_string())?;
-    let letter = file.about.ok_or("its file does not say what it is")?;
+    let file = DeadLetterFile::decode(bytes.slice(CRC_BYTES..))?;
+    let letter = file.about.ok_or(DecodeError::Missing("about"))?;
     let blocks = file
         .blocks
         .into_iter()
         .map(open)
-        .collect::<Result<_, String>>()?;
-    let shard = ShardId(u16::try_from(letter.shard).map_err(|error| error.to_string())?);
+        .collect::<Result<_, DecodeError>>()?;
+    let shard = ShardId(u16::try_from(letter.shard)?);
     Ok(Rows {
         shard,
         from_seq: Seq(letter.from_seq_inclusive),
@@ -53,10 +69,10 @@ pub(super) fn decode(bytes: Bytes) -> Result<Rows, String> {
     })
 }
 
-fn open(block: DeadLetterBlock) -> Result<(Seq, Arc<EventBatch>), String> {
-    let sealed = block.batch.ok_or("a block without rows")?;
+fn open(block: DeadLetterBlock) -> Result<(Seq, Arc<EventBatch>), DecodeError> {
+    let sealed = block.batch.ok_or(DecodeError::Missing("batch"))?;
     Ok((
         Seq(block.first_seq),
-        Arc::new(EventBatch::open(&sealed).map_err(|error| error.to_string())?),
+        Arc::new(EventBatch::open(&sealed).map_err(|error| DecodeError::Batch(error.into()))?),
     ))
 }

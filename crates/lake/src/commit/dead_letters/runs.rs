@@ -1,4 +1,4 @@
-//! Which events are in a letter, for who tells a stream what it does not get.
+//! The events in a dead letter, so that a stream can report them as a gap.
 
 use watershed_schema::{Seq, TenantId};
 
@@ -28,7 +28,7 @@ impl Rows {
         runs
     }
 
-    /// Whose rows there are, by name.
+    /// The tenants of the rows, sorted by name.
     #[must_use]
     pub fn tenants(&self) -> std::collections::BTreeSet<&str> {
         self.blocks

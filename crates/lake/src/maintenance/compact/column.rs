@@ -17,7 +17,7 @@ use super::source::{Batch, Chunks, Source, as_views};
 use crate::LakeError;
 use crate::write::SLICE_ROWS;
 
-/// What the rows of all inputs become: the table's columns of today, by Iceberg's numbers.
+/// The output columns: the table's current schema, by field id.
 pub(crate) struct Target {
     fields: Vec<(i32, FieldRef)>,
 }

@@ -35,7 +35,7 @@ pub(crate) struct Encoded {
     pub(crate) decoded_bytes_peak: usize,
 }
 
-/// One column, and who writes it.
+/// A column and its writer.
 type Job<'a> = (&'a (i32, FieldRef), ArrowColumnWriter);
 
 impl Window<'_> {
@@ -110,7 +110,7 @@ impl Window<'_> {
         })
     }
 
-    /// What is in every row of all inputs, as one row: nothing, or one value. None: rows differ, or nobody knows.
+    /// The value, possibly null, that statistics prove for every row of all inputs.
     fn only_value(&self, column: &(i32, FieldRef)) -> Result<Option<ArrayRef>, LakeError> {
         let (id, field) = column;
         if !self.inputs.iter().any(|(source, _)| source.holds(*id)) {

@@ -13,12 +13,12 @@ use crate::LakeError;
 use crate::storage::Files;
 use crate::write::paths::Folders;
 
-/// What a round has written. Names hold the round's UUID: no file of another can be among them.
+/// The files that a round has written. Their names contain its UUID.
 #[derive(Clone, Debug)]
 pub(crate) struct Written {
     folders: Folders,
     io: FileIO,
-    /// What was done, in a word: names of data files begin with it.
+    /// The prefix of data file names.
     kind: &'static str,
     files: Files,
     round: Uuid,
@@ -41,7 +41,7 @@ impl Written {
         }
     }
 
-    /// How files are reached.
+    /// The storage.
     pub(crate) fn files(&self) -> &Files {
         &self.files
     }
@@ -75,7 +75,7 @@ impl Written {
     pub(crate) async fn remove_after(&self, error: LakeError) -> LakeError {
         for path in self.paths() {
             if let Err(error) = self.io.delete(&path).await {
-                tracing::warn!(path, %error, "a file of a merge that did not happen stays, as an orphan");
+                tracing::warn!(path, %error, "cannot delete a file of a failed merge, leaving it to orphan removal");
             }
         }
         error

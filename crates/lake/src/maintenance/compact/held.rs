@@ -1,4 +1,4 @@
-//! How much memory batches keep: of texts the whole pages that they are views of, however many share them.
+//! The memory that batches retain. String views retain whole pages, and a shared page counts once.
 
 use std::collections::HashSet;
 

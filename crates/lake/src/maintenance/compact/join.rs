@@ -1,7 +1,7 @@
-//! Small files that wait for one commit become one for each partition: shards with few rows each would make a snapshot of
-//! many files otherwise.
+//! Merges the small files of one commit into one per partition. Each shard stages its own files, so
+//! sixteen quiet shards would otherwise add sixteen files a minute.
 //!
-//! A merge as compaction's, ahead of the commit. It holds nothing up: what cannot be joined is committed as it is.
+//! Files that cannot be merged are committed as they are.
 
 use std::collections::BTreeSet;
 
@@ -25,11 +25,11 @@ const LIMITS: CompactionLimits = CompactionLimits {
     threads: 1,
 };
 
-/// What is to be committed.
+/// The files to commit.
 #[derive(Debug)]
 pub(crate) struct Joined {
     pub(crate) files: Vec<DataFile>,
-    /// Where the rows of some of them were before; nobody needs these once the others are in a snapshot.
+    /// The inputs of merged files, which can be deleted after the commit.
     pub(crate) replaced: BTreeSet<String>,
 }
 

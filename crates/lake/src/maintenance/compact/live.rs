@@ -51,7 +51,7 @@ pub(crate) async fn manifests(table: &Table) -> Result<Vec<ManifestFile>, LakeEr
         return Ok(Vec::new());
     };
     let list = table.manifest_list_reader(snapshot).load().await?;
-    // Those that list deleted files alone tell of an older snapshot.
+    // Manifests with only deleted entries describe an older snapshot.
     let is_live =
         |manifest: &ManifestFile| manifest.has_added_files() || manifest.has_existing_files();
     Ok(list.consume_entries().into_iter().filter(is_live).collect())
@@ -82,7 +82,7 @@ pub(crate) async fn small_files(
     Ok(small)
 }
 
-/// A file of deletes holds for data files that are older than it: what is written anew would lose it.
+/// Rejects delete files: they apply only to older data files, so a rewrite would bring rows back.
 pub(crate) fn check(manifest: &ManifestFile) -> Result<(), LakeError> {
     match manifest.content {
         ManifestContentType::Data => Ok(()),

@@ -12,7 +12,7 @@ use iceberg::table::Table;
 use super::files::Written;
 use crate::LakeError;
 
-/// Entries of a manifest: what it says of our columns is some kilobytes for each.
+/// Entries per manifest; each has several kilobytes of column metrics.
 const ENTRIES_MAX: usize = 256;
 
 /// Writes manifests of data files, those of one spec in each.

@@ -4,10 +4,10 @@ use std::sync::{Condvar, Mutex, PoisonError};
 
 use super::source::Source;
 
-/// What a column is given, of all there is: enough for a batch of each input.
+/// A column's share of the memory: enough for one batch of each input.
 const LEAST_SHARE: usize = 8;
 
-/// How one column is decoded.
+/// The decoding strategy for one column.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Plan {
     /// Most bytes of decoded values at a time; one page more while it is copied.
@@ -49,7 +49,7 @@ impl Plan {
     }
 }
 
-/// What is left for those that come next.
+/// The memory that is still available.
 #[derive(Debug)]
 pub(crate) struct Memory {
     left: Mutex<usize>,
@@ -132,16 +132,16 @@ mod tests {
     #[test]
     fn who_wants_more_than_is_left_waits() {
         let memory = Memory::new(10);
-        let (first, (told, hears)) = (memory.take(7), mpsc::channel());
+        let (first, (sender, receiver)) = (memory.take(7), mpsc::channel());
         thread::scope(|scope| {
             scope.spawn(|| {
                 let taken = memory.take(4);
-                told.send(taken.bytes).expect("hears");
+                sender.send(taken.bytes).expect("receiver");
             });
             drop(memory.take(3));
-            assert!(hears.try_recv().is_err(), "seven are taken");
+            assert!(receiver.try_recv().is_err(), "seven are taken");
             drop(first);
-            assert_eq!(hears.recv(), Ok(4));
+            assert_eq!(receiver.recv(), Ok(4));
         });
         drop(memory.take(10));
     }

@@ -1,4 +1,4 @@
-//! In which order the rows of sorted files follow each other, told by their keys alone. Two bytes a row.
+//! The merged order of sorted files, computed from their keys alone. It takes two bytes per row.
 
 use std::collections::VecDeque;
 
@@ -139,7 +139,7 @@ impl Part<'_> {
     }
 }
 
-/// How the table sorts.
+/// The table's sort order.
 struct Keys {
     converter: RowConverter,
     columns: Vec<(i32, FieldRef)>,
@@ -232,7 +232,7 @@ impl Merge<'_> {
     fn queue(&mut self, input: usize) {
         let inputs = &self.inputs;
         let key = (inputs[input].key(), input);
-        // Rows of one trace lie beside each other: mostly the next row is the next of all.
+        // Rows of a trace are adjacent, so the next row usually comes from the same input.
         if self
             .queue
             .front()
@@ -256,11 +256,11 @@ mod tests {
         let order = Order(vec![0, 1, 1 | LEFT_OUT, 1, LEFT_OUT, 0]);
         assert_eq!(order.rows(), 4);
         let parts = order.cut(2, 3);
-        let told: Vec<_> = parts
+        let summary: Vec<_> = parts
             .iter()
             .map(|part| (part.rows, part.before.clone(), part.order.len()))
             .collect();
-        assert_eq!(told, [(3, vec![0, 0], 4), (1, vec![1, 3], 2)]);
+        assert_eq!(summary, [(3, vec![0, 0], 4), (1, vec![1, 3], 2)]);
         assert_eq!(
             parts[1].at(0),
             Some(Next {

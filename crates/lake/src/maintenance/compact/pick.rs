@@ -65,7 +65,7 @@ pub(super) fn groups(small: Vec<LiveFile>, limits: &CompactionLimits) -> Vec<Gro
     groups
 }
 
-/// What a group may be.
+/// The limits of a group.
 struct Most {
     files: usize,
     bytes: u64,
@@ -129,13 +129,13 @@ mod tests {
                 .collect(),
             limits,
         );
-        let told = |group: Group| {
+        let summary = |group: Group| {
             (
                 group.files[0].folder.clone(),
                 group.files.iter().map(|file| file.bytes).collect(),
             )
         };
-        groups.into_iter().map(told).collect()
+        groups.into_iter().map(summary).collect()
     }
 
     #[test]

@@ -16,7 +16,7 @@ use super::updates::Updates;
 use crate::table::fence;
 use crate::{EventTable, LakeError, storage::backoff};
 
-/// What has become of it.
+/// The outcome so far.
 enum State {
     Applied,
     Overtaken,

@@ -1,7 +1,8 @@
 //! Columns of one file, a batch at a time, as the table has them.
 //!
-//! A batch of texts is a view of the pages that it was decoded from, and an open reader keeps the page that it is in. Who may
-//! not hold so much lets the reader rest and copies what it got.
+//! String batches are views of their pages, and an open reader retains its current page. When
+//! memory is short, the reader is closed and the batch copied, so many inputs cost time instead of
+//! memory.
 
 use std::sync::Arc;
 

@@ -1,8 +1,7 @@
-//! The transaction that iceberg-rust lacks: a snapshot that takes files away and puts others in their place.
+//! A snapshot that replaces files, for which iceberg-rust has no transaction.
 //!
-//! Its manifests are those of the snapshot that was read. Where a manifest lists a replaced file, its entries are written
-//! anew: the replaced ones as deleted, the others as existing, with their sequence numbers. Nothing here is seen by
-//! anybody before [`super::publish`].
+//! Manifests that list a replaced file are rewritten: that entry as deleted, the others as
+//! existing, with their sequence numbers. Nothing is visible before [`super::publish`].
 
 use std::collections::BTreeSet;
 
@@ -79,7 +78,7 @@ impl Next {
         })
     }
 
-    /// What the catalog is asked: the updates, and what must be the case.
+    /// The requirements and updates for the catalog.
     pub(crate) fn commit(&self) -> (Vec<TableRequirement>, Vec<TableUpdate>) {
         let retention = SnapshotRetention::branch(None, None, None);
         let updates = vec![
@@ -111,7 +110,7 @@ impl<'a> Replacement<'a> {
         }
     }
 
-    /// Writes manifests and their list; `operation` says what readers are to think of it.
+    /// Writes the manifests and the manifest list.
     pub(crate) async fn snapshot(mut self, operation: Operation) -> Result<Next, LakeError> {
         let id = new_snapshot_id(self.table);
         let mut changes = Changes::new(self.table);
@@ -124,13 +123,13 @@ impl<'a> Replacement<'a> {
         Next::write(self.table, id, manifests, operation, &changes, self.written).await
     }
 
-    /// The new snapshot's manifests; removes from `replaced` what they tell of.
+    /// The new snapshot's manifests. Removes the files that they list from `replaced`.
     async fn manifests(
         &mut self,
         id: i64,
         changes: &mut Changes<'a>,
     ) -> Result<Vec<ManifestFile>, LakeError> {
-        let (mut kept, mut anew) = (Vec::new(), Manifests::new(self.table, self.written, id));
+        let (mut kept, mut rewritten) = (Vec::new(), Manifests::new(self.table, self.written, id));
         for manifest in live::manifests(self.table).await? {
             let entries = manifest.load_manifest(self.table.file_io()).await?;
             let alive = entries.entries().iter().filter(|entry| entry.is_alive());
@@ -145,17 +144,17 @@ impl<'a> Replacement<'a> {
             for entry in alive {
                 if self.replaced.remove(entry.file_path()) {
                     changes.removed(entry.data_file(), spec);
-                    anew.deleted(entry, spec).await?;
+                    rewritten.deleted(entry, spec).await?;
                 } else {
-                    anew.existing(entry, spec).await?;
+                    rewritten.existing(entry, spec).await?;
                 }
             }
         }
         for (spec, file) in std::mem::take(&mut self.added) {
             changes.added(&file, &spec);
-            anew.added(file, &spec).await?;
+            rewritten.added(file, &spec).await?;
         }
-        let mut manifests = anew.finish().await?;
+        let mut manifests = rewritten.finish().await?;
         manifests.append(&mut kept);
         Ok(manifests)
     }

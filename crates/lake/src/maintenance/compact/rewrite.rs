@@ -1,5 +1,8 @@
-//! Files into one, column by column: in memory are the compressed bytes of a few columns, and batches of those that are
-//! worked on.
+//! Merges files column by column. A deletion is a merge whose order leaves rows out.
+//!
+//! Memory holds the compressed bytes of a few columns (`compaction_memory`, or twice the largest
+//! column) and as much again of decoded batches. Columns that are empty or constant according to
+//! the statistics are not decoded.
 
 use std::collections::HashMap;
 use std::io::{self, Write};
@@ -189,7 +192,7 @@ impl<'a> Rewrite<'a> {
                 out.note(*id, &encoded);
                 encoded.chunk.append_to_row_group(&mut group)?;
             }
-            // Nobody waits for a store.
+            // Other writers must not wait for the upload.
             drop(turn);
             out.send().await?;
         }
@@ -309,7 +312,7 @@ impl Out {
         Ok(())
     }
 
-    /// What was written last: filters, indexes and footer.
+    /// Closes the file. The tail that it returns has the Bloom filters, indexes and footer.
     async fn close(mut self) -> Result<((Bytes, u64), HashMap<i32, u64>, usize), LakeError> {
         let tail = (Bytes::from(self.buffer.take().concat()), self.bytes);
         self.file.write(tail.0.clone()).await?;

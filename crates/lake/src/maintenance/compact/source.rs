@@ -1,4 +1,4 @@
-//! One file that is written anew: which of its columns hold anything, and where their bytes are.
+//! An input file of a rewrite: its non-empty columns and their byte ranges.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -28,11 +28,11 @@ use crate::statistics::footer::{is_all_null, only_value};
 
 /// Read from a file's end at first: what our footers take, for a row group or two.
 const TAIL_BYTES: usize = 64 * 1024;
-/// Chunks that lie so near to each other are read by one request.
+/// Chunks with at most this gap are read in one request.
 const GAP_BYTES_MAX: u64 = 64 * 1024;
 /// Requests to a file that are on their way at once.
 const READS: usize = 4;
-/// What a value takes beside its text or number: view, validity.
+/// The overhead per value: view and validity.
 const VALUE_BYTES: i64 = 17;
 
 pub(crate) struct Source {
@@ -100,8 +100,7 @@ impl Source {
             .sum()
     }
 
-    /// The bytes of the value that every row has, where statistics prove that there is one. They do not tell of fractions that
-    /// are not a number.
+    /// The value that every row has, if the statistics prove one.
     pub(crate) fn only_value(&self, id: i32) -> Option<&[u8]> {
         let leaf = self.leaves.get(&id)?;
         let mut values = self
@@ -199,7 +198,7 @@ impl Source {
 /// Rows of some columns.
 pub(crate) type Batches = ParquetRecordBatchReader;
 
-/// How much is decoded at a time, and from which row on.
+/// The first row and the size of decoded batches.
 #[derive(Clone, Copy)]
 pub(crate) struct Batch {
     pub(crate) from_row: usize,

@@ -1,4 +1,4 @@
-//! What a snapshot says of itself: the usual counts, and the marks of the archive as they were.
+//! A snapshot's summary: the standard counts, and the unchanged watermark, epoch and commit id.
 
 use std::collections::HashMap;
 

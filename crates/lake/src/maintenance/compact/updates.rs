@@ -1,4 +1,4 @@
-//! The way into a catalog that iceberg-rust keeps to itself.
+//! Catalog commits that iceberg-rust's transactions cannot express.
 
 use std::fmt::{self, Debug};
 use std::sync::Arc;
@@ -25,7 +25,7 @@ pub trait Updates: Debug + Send + Sync {
     ) -> Result<()>;
 }
 
-/// A way into a catalog that is a function: for who wires a catalog to the lake and knows neither's words.
+/// Wraps a function as [`Updates`].
 #[must_use]
 pub fn updates_by<F, A>(apply: F) -> Arc<dyn Updates>
 where

@@ -1,4 +1,4 @@
-//! Which rows go, and what a file's statistics say of it. Pure.
+//! The rows to delete, evaluated on statistics and on rows. No I/O.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +21,7 @@ pub enum DeleteFilter {
     },
     /// Rows that are older than their tenant keeps them. A file counts as old when its newest row is.
     Older {
-        /// End of what goes, exclusive, in microseconds since the epoch; none: it stays for ever.
+        /// Rows before this time, in microseconds since the epoch, are deleted; `None` keeps all.
         than_us: Option<i64>,
         /// The same for single tenants.
         of_tenants: BTreeMap<String, Option<i64>>,
@@ -37,7 +37,7 @@ pub(super) enum Verdict {
     Some,
 }
 
-/// Columns that say who a row is of.
+/// The columns that identify an actor.
 const ACTORS: [Column; 2] = [Column::ActorId, Column::AnonymousId];
 
 impl DeleteFilter {
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tenant_goes_whole_where_nobody_else_is() {
+    fn single_tenant_file_is_dropped_whole() {
         let verdict = |ns| {
             DeleteFilter::Tenant {
                 ns: "b".to_owned(),
@@ -281,7 +281,7 @@ mod tests {
         assert_eq!(
             verdict("a", "b", 49),
             Verdict::All,
-            "nobody of a name of its own is between"
+            "no tenant with its own retention is in the range"
         );
         assert_eq!(verdict("a", "z", 49), Verdict::Some);
         assert_eq!(verdict("a", "z", 51), Verdict::None);

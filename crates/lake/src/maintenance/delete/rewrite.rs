@@ -16,7 +16,7 @@ use crate::maintenance::compact::order::Order;
 use crate::maintenance::compact::rewrite::{Rewrite, Rewritten};
 use crate::{CompactionLimits, LakeError};
 
-/// Which rows go: only the columns that say so are read.
+/// Marks the rows to delete, reading only the filter's columns.
 pub(super) async fn gone(
     table: &Table,
     path: &str,

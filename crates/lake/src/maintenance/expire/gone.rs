@@ -19,7 +19,7 @@ pub(super) struct Gone {
 }
 
 impl Gone {
-    /// What these snapshots name and the others of the table do not, read while all are there.
+    /// Collects the files of these snapshots before they expire.
     pub(super) async fn of(table: &Table, ids: &[i64]) -> Result<Self, LakeError> {
         let snapshots = ids
             .iter()
@@ -67,7 +67,7 @@ impl Gone {
         for snapshot in now.metadata().snapshots() {
             self.metadata.remove(snapshot.manifest_list());
         }
-        // Data first: what names a file goes after it, so that a half-done deletion can still be told from the metadata.
+        // Data first, so that the metadata still lists the remains of an interrupted deletion.
         let (data, left) = delete(now.file_io(), self.data).await;
         let (metadata, more_left) = delete(now.file_io(), self.metadata).await;
         Ok((data + metadata, left + more_left))
@@ -91,7 +91,7 @@ pub(crate) async fn delete(io: &FileIO, paths: impl IntoIterator<Item = String>)
     let one = |path: String| async move {
         let done = io.delete(&path).await;
         done.inspect_err(
-            |error| tracing::warn!(path, %error, "a file that nobody needs stays, as an orphan"),
+            |error| tracing::warn!(path, %error, "cannot delete an unreferenced file, leaving it to orphan removal"),
         )
         .is_ok()
     };

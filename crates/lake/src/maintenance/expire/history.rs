@@ -25,7 +25,7 @@ pub(super) fn refs(
         .unwrap_or_default())
 }
 
-/// Snapshots that nobody needs, in order of their numbers.
+/// The ids of the snapshots that are no longer needed, sorted.
 pub(super) fn unneeded(
     metadata: &TableMetadata,
     refs: &BTreeMap<String, SnapshotReference>,
@@ -67,7 +67,7 @@ pub(super) fn unneeded(
         .collect()
 }
 
-/// What the table's owner wants to be kept of the main branch counts, too.
+/// The main branch's own retention settings apply too.
 fn joined(ours: &SnapshotRetention, main: Option<&SnapshotReference>) -> SnapshotRetention {
     let Some(OfRef::Branch {
         min_snapshots_to_keep,
@@ -187,7 +187,7 @@ mod tests {
         assert_eq!(
             removed(&table, 10, 1, 62),
             [1, 2, 3],
-            "the newest stays for ever"
+            "the newest is always kept"
         );
         assert_eq!(removed(&table, 10, 3, 62), [1]);
         assert_eq!(removed(&table, 1_000, 1, 62), [0i64; 0]);

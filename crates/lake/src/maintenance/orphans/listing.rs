@@ -1,4 +1,4 @@
-//! What there is under a table's location.
+//! Lists the files in a table's location.
 
 use chrono::{TimeDelta, Utc};
 use futures::TryStreamExt as _;

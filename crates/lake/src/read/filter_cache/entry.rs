@@ -1,4 +1,5 @@
-//! A data file's filters as a file of this machine: a page that says whose they are and how long, then all blocks behind each other.
+//! The cache file of one data file: a header page with its key and the filters' lengths, then all
+//! blocks.
 
 use std::fs::File;
 use std::io::{self, BufWriter, Write};

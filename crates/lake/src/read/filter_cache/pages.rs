@@ -10,7 +10,7 @@ use crc32fast::Hasher;
 
 use crate::read::bloom::BLOCK_BYTES;
 
-/// What a disk reads and a page cache holds at least.
+/// The unit of disk reads and of the page cache.
 pub(super) const PAGE_BYTES: usize = 4_096;
 const CHECKSUM_BYTES: usize = size_of::<u32>();
 /// Blocks of a page; what is left beside the checksum is nothing.

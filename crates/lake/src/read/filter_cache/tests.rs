@@ -1,4 +1,4 @@
-//! What the folder may be like, and that no row is ever hidden.
+//! No state of the cache folder hides a row.
 
 use parquet::bloom_filter::Sbbf;
 use watershed_schema::Column;
@@ -60,7 +60,7 @@ fn bytes_in(folder: &Path) -> u64 {
 }
 
 #[tokio::test]
-async fn what_is_kept_says_what_the_filters_said_also_to_the_next_process() {
+async fn cached_filters_survive_a_restart() {
     let dir = tempfile::tempdir().unwrap();
     let asked = wanted(Column::TraceId, &[trace(1)]);
     let cache = opened(dir.path(), 1 << 20);
@@ -90,7 +90,7 @@ async fn what_is_kept_says_what_the_filters_said_also_to_the_next_process() {
             )
             .await,
         None,
-        "a table made anew"
+        "a recreated table"
     );
     cache.forget(&key("a").path).await;
     assert!(names(dir.path()).is_empty());
@@ -113,9 +113,9 @@ async fn no_flipped_bit_hides_a_row() {
         damaged[at] ^= 0xff;
         fs::write(&file, &damaged).unwrap();
         for asked in &asked {
-            let said = Entry::open(&file, &key("a")).and_then(|entry| entry.may_hold(asked));
-            assert!(!matches!(said, Ok(false)), "byte {at} hides a row");
-            noticed += usize::from(said.is_err());
+            let found = Entry::open(&file, &key("a")).and_then(|entry| entry.may_hold(asked));
+            assert!(!matches!(found, Ok(false)), "byte {at} hides a row");
+            noticed += usize::from(found.is_err());
         }
     }
     assert!(noticed > asked.len(), "{noticed}");
@@ -140,8 +140,8 @@ async fn half_files_and_those_of_others_are_not_believed() {
         &swapped,
     ] {
         fs::write(&a, content).unwrap();
-        let said = cache.may_hold(key("a"), &asked).await;
-        assert_eq!(said, None, "{} bytes", content.len());
+        let found = cache.may_hold(key("a"), &asked).await;
+        assert_eq!(found, None, "{} bytes", content.len());
         assert!(!a.exists(), "it is gone, to be written again");
     }
     let b = cache.at(name(&key("b").path));
@@ -165,7 +165,7 @@ async fn half_files_and_those_of_others_are_not_believed() {
 }
 
 #[tokio::test]
-async fn no_more_is_kept_than_was_said_and_what_was_used_stays() {
+async fn cache_stays_within_its_limit_and_what_was_used_stays() {
     let dir = tempfile::tempdir().unwrap();
     let one = entry::bytes(&filters());
     let cache = opened(dir.path(), 10 * one + 1);
@@ -184,7 +184,8 @@ async fn no_more_is_kept_than_was_said_and_what_was_used_stays() {
         (10, 10 * one)
     );
     assert_eq!(cache.may_hold(key("20"), &asked).await, None);
-    // What was used last is known to the next process by the files' times, told every ten minutes.
+    // The next process learns the order of use from file times, which are updated every ten
+    // minutes.
     let old = SystemTime::now() - 2 * REST * 60;
     names(dir.path())
         .iter()

@@ -1,11 +1,11 @@
-//! Which files there are, how long, and which of them was used when: the one whose last use is the oldest goes first.
+//! The sizes of the cached files, in least recently used order.
 
 use std::time::{Duration, SystemTime};
 
 use hashlink::LruCache;
 
-/// How old a use must be that the disk hears of the next. It counts after a restart only, and a lookup uses every file.
-const TOLD_AFTER: Duration = Duration::from_secs(600);
+/// The minimum interval between updates of a file's time, which matters only after a restart.
+const TOUCH_AFTER: Duration = Duration::from_secs(600);
 
 #[derive(Debug)]
 pub(super) struct Uses {
@@ -17,7 +17,7 @@ pub(super) struct Uses {
 #[derive(Clone, Copy, Debug)]
 struct Use {
     bytes: u64,
-    told: SystemTime,
+    touched: SystemTime,
 }
 
 impl Uses {
@@ -34,9 +34,9 @@ impl Uses {
     }
 
     /// Adds a file; those that must go for it come back.
-    pub(super) fn add(&mut self, name: u64, bytes: u64, told: SystemTime) -> Vec<u64> {
+    pub(super) fn add(&mut self, name: u64, bytes: u64, touched: SystemTime) -> Vec<u64> {
         self.remove(name);
-        self.files.insert(name, Use { bytes, told });
+        self.files.insert(name, Use { bytes, touched });
         self.bytes += bytes;
         let mut gone = Vec::new();
         while self.bytes > self.bytes_max
@@ -48,16 +48,16 @@ impl Uses {
         gone
     }
 
-    /// Notes a use, and says whether the disk is to hear of it.
+    /// Records a use and returns whether the file's time should be updated.
     pub(super) fn note(&mut self, name: u64, now: SystemTime) -> bool {
         let Some(used) = self.files.get_mut(&name) else {
             return false;
         };
         let is_old = now
-            .duration_since(used.told)
-            .is_ok_and(|age| age >= TOLD_AFTER);
+            .duration_since(used.touched)
+            .is_ok_and(|age| age >= TOUCH_AFTER);
         if is_old {
-            used.told = now;
+            used.touched = now;
         }
         is_old
     }
@@ -81,11 +81,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_oldest_use_goes_first_and_a_use_is_told_now_and_then() {
+    fn the_oldest_use_goes_first_and_a_use_is_recorded_now_and_then() {
         let (mut uses, start) = (Uses::new(30), SystemTime::UNIX_EPOCH);
         assert!((1..=3).all(|name| uses.add(name, 10, start).is_empty()));
-        assert!(!uses.note(1, start + TOLD_AFTER / 2) && uses.note(1, start + TOLD_AFTER));
-        assert!(!uses.note(1, start + TOLD_AFTER), "told a moment ago");
+        assert!(!uses.note(1, start + TOUCH_AFTER / 2) && uses.note(1, start + TOUCH_AFTER));
+        assert!(!uses.note(1, start + TOUCH_AFTER), "touched a moment ago");
         assert_eq!(uses.add(4, 15, start), [2, 3]);
         assert_eq!((uses.has(1), uses.bytes()), (true, 25));
         uses.remove(1);
