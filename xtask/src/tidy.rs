@@ -58,14 +58,26 @@ const ROOMS: &[Room] = &[
         &["ractor"],
     ),
     room("client", &["schema"], &["tonic"]),
-    room("pump", &[], &["postgres-protocol"]),
+    room(
+        "pump",
+        &[],
+        &["postgres-protocol", "rustls", "tokio-rustls"],
+    ),
     room(
         "node",
         &[
             "schema", "sample", "sources", "cluster", "hot", "catalog", "lake", "query", "actors",
             "peer", "client", "memory",
         ],
-        &["tonic", "axum", "opentelemetry-proto", "object_store"],
+        &[
+            "tonic",
+            "axum",
+            "rustls",
+            "tokio-rustls",
+            "aws-lc-rs",
+            "opentelemetry-proto",
+            "object_store",
+        ],
     ),
     room(
         "cli",
@@ -77,7 +89,7 @@ const ROOMS: &[Room] = &[
     room(
         "bench",
         &["schema", "sources", "client", "sample"],
-        &["clap", "tonic", "opentelemetry-proto"],
+        &["clap", "rcgen", "tonic", "opentelemetry-proto"],
     ),
 ];
 

@@ -200,6 +200,12 @@ impl Node {
         &self.inner.operator
     }
 
+    /// The API keys of the cluster.
+    #[must_use]
+    pub fn key_log(&self) -> crate::KeyLog {
+        crate::KeyLog(self.inner.control.clone())
+    }
+
     /// Which shard owns what.
     #[must_use]
     pub fn ring(&self) -> Arc<Ring> {

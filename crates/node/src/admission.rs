@@ -20,6 +20,7 @@ pub(crate) fn admit(
             "request has {bytes} bytes, limit {limit}"
         )));
     }
+    crate::auth::check_quota()?;
     intake.rates.check(tenant)?;
     Ok(intake.node.budget().admit(bytes)?)
 }

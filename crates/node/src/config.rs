@@ -1,5 +1,6 @@
 //! The settings: defaults, then a TOML file, then `WATERSHED_*`, then flags. The one place that reads the environment.
 
+mod access;
 mod explain;
 mod lake;
 mod layers;
@@ -14,9 +15,11 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 use toml::Table;
+use watershed_lake::Secret;
 use watershed_schema::TenantId;
 use watershed_sources::redact;
 
+pub(crate) use access::AuthMode;
 pub(crate) use lake::Catalog;
 pub use lake::{LakeConfig, S3Config};
 pub(crate) use limits::LimitsConfig;
@@ -25,7 +28,17 @@ pub(crate) use units::{Bytes, Span};
 
 const ENV_PREFIX: &str = "WATERSHED_";
 /// Read by the command line client, not by the server.
-const ENV_OF_CLIENT: [&str; 4] = ["endpoint", "http_endpoint", "postgres_url", "tenant"];
+const ENV_OF_CLIENT: [&str; 9] = [
+    "ca_file",
+    "client_cert_file",
+    "client_key_file",
+    "key",
+    "key_file",
+    "endpoint",
+    "http_endpoint",
+    "postgres_url",
+    "tenant",
+];
 
 /// Effective settings of a node; the name of a field is its TOML key, flag and `WATERSHED_` variable.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -37,6 +50,22 @@ pub struct Config {
     pub grpc_addr: SocketAddr,
     /// HTTP: OTLP, health, metrics.
     pub http_addr: SocketAddr,
+    /// Whether requests need an API key: `on`, `off`, or `auto` for as soon as a key or an admin key exists.
+    pub auth: AuthMode,
+    /// A key with all rights that is valid at every start: 16 or more random characters.
+    pub admin_key: Secret,
+    /// A file with that key, instead of `admin_key`.
+    pub admin_key_file: PathBuf,
+    /// Serve `/metrics` without a key. If false, it needs the scope `query` for all tenants.
+    pub metrics_public: bool,
+    /// Age at which audit events are deleted; `0s` keeps them. `lake.retention` does not apply to them.
+    pub audit_retention: Span,
+    /// PEM certificate chain that turns on TLS for gRPC and HTTP. A replaced file applies to new connections.
+    pub tls_cert_file: PathBuf,
+    /// PEM private key of `tls_cert_file`.
+    pub tls_key_file: PathBuf,
+    /// PEM certificate authorities. If set, every client must present a certificate signed by one of them.
+    pub tls_client_ca_file: PathBuf,
     /// Where other nodes reach this one; listened at when `join` names some.
     pub cluster_addr: SocketAddr,
     /// `host:port` under which other nodes reach this one.
@@ -105,6 +134,14 @@ impl Default for Config {
             data_dir: PathBuf::from("./watershed-data"),
             grpc_addr: SocketAddr::from(([127, 0, 0, 1], 4317)),
             http_addr: SocketAddr::from(([127, 0, 0, 1], 4318)),
+            auth: AuthMode::Auto,
+            admin_key: Secret::default(),
+            admin_key_file: PathBuf::new(),
+            metrics_public: true,
+            audit_retention: Span::from_secs(0),
+            tls_cert_file: PathBuf::new(),
+            tls_key_file: PathBuf::new(),
+            tls_client_ca_file: PathBuf::new(),
             cluster_addr: SocketAddr::from(([127, 0, 0, 1], 4319)),
             advertise_addr: String::new(),
             join: Vec::new(),
@@ -215,6 +252,7 @@ impl Config {
         }
         self.limits.rates()?;
         self.cluster_security()?;
+        self.check_tls()?;
         if !self.join.is_empty() && self.lake.is_in_the_data_folder()? {
             return range(
                 "lake.catalog",

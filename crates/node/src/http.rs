@@ -3,7 +3,7 @@
 mod analytics;
 mod answer;
 mod api;
-mod body;
+pub(crate) mod body;
 mod console;
 mod health;
 mod otlp;
@@ -27,6 +27,7 @@ use crate::subscribe::Streams;
 /// What the handlers share.
 #[derive(Clone)]
 pub(crate) struct Context {
+    pub(crate) auth: crate::auth::Auth,
     pub(crate) node: Node,
     pub(crate) intake: Intake,
     pub(crate) lake: Option<Arc<Lake>>,
@@ -40,6 +41,12 @@ pub(crate) struct Context {
 
 /// Every route of this face.
 pub(crate) fn router(context: Context) -> Router {
+    let auth = context.auth.clone();
+    auth.guard(crate::listen::Port::Http, routes().with_state(context))
+}
+
+/// Each of these needs an entry in `auth/endpoints.rs`.
+pub(crate) fn routes() -> Router<Context> {
     Router::new()
         .merge(otlp::routes())
         .merge(sources::routes())
@@ -49,5 +56,4 @@ pub(crate) fn router(context: Context) -> Router {
         .merge(sql::routes())
         .merge(stream::routes())
         .merge(health::routes())
-        .with_state(context)
 }

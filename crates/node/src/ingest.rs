@@ -160,6 +160,7 @@ impl Intake {
             .and_then(|appended| appended.as_ref().ok())
             .map_or(0, |done| done.events + done.duplicates);
         self.rates.spent(&owner, events, bytes);
+        crate::auth::charge_quota(events, bytes);
         let (rejects, dropped_attributes) = ingested
             .said
             .map_err(|error| Refusal::Invalid(error.to_string()))?;

@@ -3,6 +3,7 @@
 mod admission;
 mod aggregates;
 mod analytics;
+mod auth;
 mod clock;
 mod cluster;
 mod config;
@@ -18,7 +19,9 @@ mod serve;
 mod subscribe;
 mod telemetry;
 mod tenant;
+mod tls;
 
+pub use auth::check_access;
 pub use config::{Config, ConfigError, LakeConfig, S3Config};
 pub use serve::{Started, serve};
 pub use telemetry::init as init_telemetry;

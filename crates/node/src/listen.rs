@@ -18,6 +18,7 @@ use watershed_memory::MemoryBudget;
 pub(crate) use endpoint::Port;
 
 use crate::Config;
+use crate::tls::Tls;
 use connection::Connection;
 use endpoint::{Endpoint, Shared};
 
@@ -31,6 +32,7 @@ pub(crate) struct Server {
 impl Server {
     /// Binds both ports and accepts connections. Requests wait until their port has a router.
     pub(crate) async fn bind(config: &Config, memory: &MemoryBudget) -> anyhow::Result<Self> {
+        let tls = Tls::load(config)?;
         let (grpc, grpc_listener) = Endpoint::bind(Port::Grpc, config.grpc_addr).await?;
         let (http, http_listener) = Endpoint::bind(Port::Http, config.http_addr).await?;
         let shared = Arc::new(Shared::new(config, memory, grpc, http));
@@ -38,6 +40,7 @@ impl Server {
         for (port, listener) in [(Port::Grpc, grpc_listener), (Port::Http, http_listener)] {
             let acceptor = Arc::new(Acceptor {
                 port,
+                tls: tls.clone(),
                 shared: Arc::clone(&shared),
                 tasks: tasks.clone(),
                 abort: abort.clone(),
@@ -79,6 +82,7 @@ impl Server {
 /// The accept loop of one port.
 struct Acceptor {
     port: Port,
+    tls: Option<Arc<Tls>>,
     shared: Arc<Shared>,
     tasks: TaskTracker,
     abort: CancellationToken,
@@ -97,7 +101,9 @@ impl Acceptor {
 
     /// Chooses the transport of a connection and serves it.
     async fn serve(self: Arc<Self>, stream: TcpStream, connection: Connection) {
-        let transport = std::future::ready(Ok(stream));
-        connection.serve(transport).await;
+        match self.tls.clone() {
+            Some(tls) => Box::pin(connection.serve(Box::pin(tls.accept(stream)))).await,
+            None => connection.serve(std::future::ready(Ok(stream))).await,
+        }
     }
 }

@@ -28,7 +28,7 @@ use crate::hot_tier::ClusterShards;
 use crate::ingest::Intake;
 use crate::listen::{Port, Server};
 use crate::subscribe::{Seats, Streams, Tokens};
-use crate::{grpc, http, telemetry};
+use crate::{auth, grpc, http, telemetry};
 
 /// How long shards may take to be handed over when the node ends.
 const RESIGN_DEADLINE: Duration = Duration::from_secs(3);
@@ -40,6 +40,8 @@ pub struct Started {
     pub grpc_addr: SocketAddr,
     /// HTTP.
     pub http_addr: SocketAddr,
+    /// `https` with TLS, otherwise `http`.
+    pub scheme: &'static str,
     /// Its folder.
     pub data_dir: PathBuf,
 }
@@ -55,6 +57,7 @@ pub async fn serve(
 ) -> anyhow::Result<()> {
     let redactions = Arc::new(Redactions::new(&config.redaction).context("redaction")?);
     let rates = config.limits.rates()?;
+    let access = auth::Settings::load(&config)?;
     let _lock = data_dir::lock(&config.data_dir)?;
     let metrics = telemetry::recorder()?;
     let memory = MemoryBudget::new(config.memory_budget_bytes());
@@ -79,7 +82,9 @@ pub async fn serve(
         seats,
         engine: engine.clone(),
     };
+    let auth = auth::Auth::start(access, &node);
     let http = http::Context {
+        auth: auth.clone(),
         node: node.clone(),
         intake: intake.clone(),
         lake: lake.clone(),
@@ -100,11 +105,13 @@ pub async fn serve(
     };
     let (health, health_service) = tonic_health::server::health_reporter();
     let grpc = grpc::routes(&grpc)?.add_service(health_service);
-    server.route(Port::Grpc, grpc.into_axum_router());
+    let grpc = grpc.add_service(auth.key_service()).into_axum_router();
+    server.route(Port::Grpc, auth.guard(Port::Grpc, grpc));
     server.route(Port::Http, http::router(http));
     started(&Started {
         grpc_addr: server.address(Port::Grpc),
         http_addr: server.address(Port::Http),
+        scheme: if config.has_tls() { "https" } else { "http" },
         data_dir: config.data_dir.clone(),
     });
     let ended = tokio::select! {
@@ -123,6 +130,7 @@ pub async fn serve(
         .set_service_status("", ServingStatus::NotServing)
         .await;
     server.stop(config.drain_timeout.0).await;
+    auth.stop().await;
     if ended.is_ok()
         && tokio::time::timeout(config.drain_timeout.0, node.flush())
             .await
@@ -154,7 +162,7 @@ async fn start(config: &Config, lake: Option<Arc<Lake>>) -> anyhow::Result<Node>
         archive_rows: config.archive_rows,
         archive_bytes: config.archive_bytes.0,
         archive_attempts: config.archive_attempts,
-        maintenance: config.lake.maintenance()?,
+        maintenance: config.maintenance()?,
     };
     let membership = crate::cluster::membership(config, settings.shards).await?;
     Ok(Node::start(settings, membership, lake).await?)

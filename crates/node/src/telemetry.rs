@@ -18,7 +18,7 @@ pub fn init(config: &Config) -> anyhow::Result<()> {
         EnvFilter::try_new(&config.log).map_err(|error| anyhow::anyhow!("log: {error}"))?;
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
-        .with_writer(std::io::stderr);
+        .with_writer(|| crate::auth::Redacting(std::io::stderr()));
     let started = if config.log_format == "json" {
         builder.json().try_init()
     } else {

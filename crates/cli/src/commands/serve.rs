@@ -34,6 +34,7 @@ fn announce(started: &Started) {
     let Started {
         grpc_addr,
         http_addr,
+        scheme,
         data_dir,
     } = started;
     out::say(&format!(
@@ -42,13 +43,13 @@ fn announce(started: &Started) {
     ));
     out::say(&format!("  console     http://{http_addr}/console/"));
     out::say(&format!(
-        "  OTLP/gRPC   OTEL_EXPORTER_OTLP_ENDPOINT=http://{grpc_addr}"
+        "  OTLP/gRPC   OTEL_EXPORTER_OTLP_ENDPOINT={scheme}://{grpc_addr}"
     ));
     out::say(&format!(
-        "  OTLP/HTTP   OTEL_EXPORTER_OTLP_ENDPOINT=http://{http_addr} OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf"
+        "  OTLP/HTTP   OTEL_EXPORTER_OTLP_ENDPOINT={scheme}://{http_addr} OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf"
     ));
     out::say(&format!(
-        "  health      http://{http_addr}/readyz   metrics http://{http_addr}/metrics"
+        "  health      {scheme}://{http_addr}/readyz   metrics {scheme}://{http_addr}/metrics"
     ));
 }
 

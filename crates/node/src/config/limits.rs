@@ -16,6 +16,14 @@ pub struct LimitsConfig {
     pub events_per_second: u64,
     /// Bytes a second, uncompressed.
     pub bytes_per_second: Bytes,
+    /// Events per second of one API key on this node, unless the key has its own limit.
+    pub key_events_per_second: u64,
+    /// Uncompressed bytes per second of one API key on this node, unless the key has its own limit.
+    pub key_bytes_per_second: Bytes,
+    /// As `key_events_per_second`, for public keys.
+    pub public_key_events_per_second: u64,
+    /// As `key_bytes_per_second`, for public keys.
+    pub public_key_bytes_per_second: Bytes,
     /// So many seconds' worth may come at once after a rest.
     pub burst: Span,
     /// Largest ingest request, before and after decompression. A larger one is refused with 413.
@@ -43,6 +51,10 @@ impl Default for LimitsConfig {
         Self {
             events_per_second,
             bytes_per_second,
+            key_events_per_second: 0,
+            key_bytes_per_second: Bytes(0),
+            public_key_events_per_second: 2_000,
+            public_key_bytes_per_second: Bytes(4 << 20),
             burst: Span::from_secs(2),
             request_size: Bytes(64 << 20),
             tenants: BTreeMap::new(),

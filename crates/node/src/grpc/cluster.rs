@@ -69,6 +69,8 @@ impl ClusterService for Cluster {
         request: Request<TransferLeaderRequest>,
     ) -> Result<Response<ClusterResponse>, Status> {
         let TransferLeaderRequest { shard, to } = request.into_inner();
+        crate::auth::audit_detail("shard", shard);
+        crate::auth::audit_detail("node", to);
         let known = |shard: &u16| usize::from(*shard) < self.0.shards().len();
         let id = u16::try_from(shard).ok().filter(known);
         let id = id.ok_or_else(|| {
@@ -97,6 +99,7 @@ impl Cluster {
         state: NodeState,
     ) -> Result<Response<ClusterResponse>, Status> {
         let node = NodeId(request.into_inner().node);
+        crate::auth::audit_detail("node", node.0);
         if !self.0.cluster().nodes.contains_key(&node) {
             return Err(Refusal::Invalid(format!("node: {node} is not known")).into());
         }

@@ -10,7 +10,7 @@ use watershed_schema::proto;
 
 use super::{lake_contents as contents, letters};
 use crate::refusal::Refusal;
-use crate::tenant;
+use crate::{auth, tenant};
 
 pub(super) struct Keeper(pub(super) Node, pub(super) Option<Arc<Lake>>);
 
@@ -36,20 +36,23 @@ impl LakeService for Keeper {
         &self,
         request: Request<proto::PurgeDeadLettersRequest>,
     ) -> Result<Response<proto::PurgeDeadLettersResponse>, Status> {
-        Ok(Response::new(
-            letters::purge(&self.0, request.into_inner().names).await?,
-        ))
+        auth::audit_detail("names", request.get_ref().names.clone());
+        let response = letters::purge(&self.0, request.into_inner().names).await?;
+        auth::audit_failure(response.purged.iter().map(|one| &one.refused));
+        Ok(Response::new(response))
     }
 
     async fn replay_dead_letters(
         &self,
         request: Request<proto::ReplayDeadLettersRequest>,
     ) -> Result<Response<proto::ReplayDeadLettersResponse>, Status> {
+        auth::audit_detail("names", request.get_ref().names.clone());
         let replayed = self
             .0
             .replay_dead_letters(request.into_inner().names)
             .await
             .map_err(Refusal::Unavailable)?;
+        auth::audit_failure(replayed.iter().map(|one| &one.refused));
         Ok(Response::new(proto::ReplayDeadLettersResponse { replayed }))
     }
 
@@ -57,11 +60,13 @@ impl LakeService for Keeper {
         &self,
         request: Request<proto::MaintainRequest>,
     ) -> Result<Response<proto::MaintainResponse>, Status> {
+        auth::audit_detail("dry_run", request.get_ref().dry_run);
         let steps = self
             .0
             .maintain(request.into_inner().dry_run)
             .await
             .map_err(Refusal::Unavailable)?;
+        auth::audit_failure(steps.iter().map(|step| &step.failed));
         Ok(Response::new(proto::MaintainResponse { steps }))
     }
 
@@ -71,11 +76,17 @@ impl LakeService for Keeper {
     ) -> Result<Response<proto::DeleteRowsResponse>, Status> {
         let tenant = tenant::of(&request.metadata().clone().into_headers())?;
         let actor = Some(request.into_inner().actor).filter(|actor| !actor.is_empty());
+        auth::audit_detail("actor", actor.clone());
         let steps = self
             .0
             .delete(&tenant, actor)
             .await
             .map_err(Refusal::Unavailable)?;
+        auth::audit_detail(
+            "rows",
+            steps.iter().map(|step| step.rows_removed).sum::<u64>(),
+        );
+        auth::audit_failure(steps.iter().map(|step| &step.failed));
         Ok(Response::new(proto::DeleteRowsResponse { steps }))
     }
 

@@ -38,7 +38,7 @@ pub(super) async fn admitted(
 }
 
 /// Reads a body and undoes its `Content-Encoding`; neither form has more than `bytes_max`.
-pub(super) async fn plain(parts: &Parts, body: Body, bytes_max: usize) -> Result<Bytes, Refusal> {
+pub(crate) async fn plain(parts: &Parts, body: Body, bytes_max: usize) -> Result<Bytes, Refusal> {
     decompressed(&parts.headers, read(body, bytes_max).await?, bytes_max)
 }
 

@@ -48,7 +48,11 @@ async fn ready(State(context): State<Context>) -> (StatusCode, String) {
         0 => String::new(),
         letters => format!("{letters} dead letters: watershed lake dead-letters list\n"),
     };
-    (StatusCode::OK, format!("ok\n{failing}{letters}"))
+    let access = context
+        .auth
+        .warning()
+        .map_or_else(String::new, |line| line + "\n");
+    (StatusCode::OK, format!("ok\n{failing}{letters}{access}"))
 }
 
 async fn metrics(State(context): State<Context>) -> String {

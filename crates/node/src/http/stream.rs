@@ -26,7 +26,7 @@ const COMMAND_BYTES_MAX: usize = 512 << 10;
 pub(super) fn routes() -> Router<Context> {
     let any_origin = CorsLayer::new().allow_origin(Any).allow_headers(Any);
     Router::new()
-        .route("/v1/stream", get(stream))
+        .route("/v1/stream", get(stream).connect(stream))
         .layer(any_origin)
 }
 
@@ -48,9 +48,10 @@ async fn stream(
         }
         (Ok((tenant, _)), Ok(upgrade)) => {
             let streams = context.streams;
+            let access = crate::auth::access_ended();
             upgrade
                 .max_message_size(COMMAND_BYTES_MAX)
-                .on_upgrade(move |socket| socket::run(socket, streams, tenant))
+                .on_upgrade(move |socket| socket::run(socket, streams, tenant, access))
         }
         (Ok(_), Err(rejection)) if headers.contains_key(UPGRADE) => rejection.into_response(),
         (Ok((tenant, query)), Err(_no_upgrade)) => {
@@ -66,5 +67,12 @@ fn owner(headers: &HeaderMap, named: Option<&str>) -> Result<TenantId, Refusal> 
     };
     let bad = |error: &dyn std::fmt::Display| Refusal::Invalid(format!("tenant: {error}"));
     let value = HeaderValue::from_str(name).map_err(|error| bad(&error))?;
+    // A proxy that sets the header must not be bypassed through the URL.
+    if headers
+        .get(tenant::NAME)
+        .is_some_and(|header| *header != value)
+    {
+        return Err(bad(&"differs from the header x-scope-orgid"));
+    }
     tenant::of(&HeaderMap::from_iter([(tenant::NAME, value)])).map_err(|error| bad(&error))
 }

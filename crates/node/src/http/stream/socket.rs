@@ -27,7 +27,12 @@ impl From<axum::Error> for Closed {
     }
 }
 
-pub(super) async fn run(socket: WebSocket, streams: Streams, tenant: TenantId) {
+pub(super) async fn run(
+    socket: WebSocket,
+    streams: Streams,
+    tenant: TenantId,
+    access_ended: impl Future<Output = crate::auth::Denial>,
+) {
     let session = Session::new(streams.seats.limits().window_bytes);
     let mut connection = Connection {
         socket,
@@ -35,8 +40,11 @@ pub(super) async fn run(socket: WebSocket, streams: Streams, tenant: TenantId) {
         tenant,
         session,
     };
-    // It ends when the client likes: there is nobody to tell.
-    drop(connection.serve().await);
+    let denial = tokio::select! {
+        denial = access_ended => denial,
+        _closed = connection.serve() => return,
+    };
+    denial.close(&mut connection.socket).await;
 }
 
 impl Connection {

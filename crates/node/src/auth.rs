@@ -1,0 +1,124 @@
+//! Access control: one middleware in front of both routers.
+//!
+//! It looks a request up in the table of [`endpoints`], authenticates its key, checks scope,
+//! origin and tenant, and writes the tenant into `x-scope-orgid`. Handlers read only that header
+//! and never see a key. A route without a table entry is not served in any mode.
+//!
+//! The few things that handlers need from the caller (its quota, details for the audit event, the
+//! end of a WebSocket) go through a task-local value; see [`caller`].
+
+mod audit;
+mod body;
+mod caller;
+mod credential;
+mod denial;
+mod endpoints;
+mod keyring;
+mod middleware;
+mod rights;
+mod service;
+mod settings;
+mod token;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use axum::Router;
+use tokio_util::task::AbortOnDropHandle;
+use watershed_actors::Node;
+use watershed_client::services::key_service_server::KeyServiceServer;
+
+pub(crate) use caller::{access_ended, audit_detail, audit_failure, charge_quota, check_quota};
+pub(crate) use denial::Denial;
+pub(crate) use rights::AUDIT_TENANT;
+pub(crate) use settings::Settings;
+pub use settings::check_access;
+pub(crate) use token::Redacting;
+
+use crate::listen::Port;
+use audit::Audit;
+use keyring::Keyring;
+use middleware::Guard;
+
+/// The access control of a node. Cheap to clone; its tasks end with the last clone.
+#[derive(Clone)]
+pub(crate) struct Auth {
+    keyring: Arc<Keyring>,
+    audit: Arc<Audit>,
+    _tasks: Arc<AbortOnDropHandle<()>>,
+}
+
+impl Auth {
+    /// The node must have read the control log.
+    pub(crate) fn start(settings: Settings, node: &Node) -> Self {
+        let marker = settings.marker.clone();
+        let keyring = Arc::new(Keyring::new(settings, node.key_log()));
+        let audit = Arc::new(Audit::new(node.clone()));
+        let tasks = tokio::spawn({
+            let (keyring, audit, node) = (Arc::clone(&keyring), Arc::clone(&audit), node.clone());
+            async move {
+                tokio::join!(
+                    keyring.confirm_on_demand(),
+                    keyring.report_usage(&node),
+                    audit.run(),
+                    mark_first_key(&keyring, marker),
+                );
+            }
+        });
+        let auth = Self {
+            keyring,
+            audit,
+            _tasks: Arc::new(AbortOnDropHandle::new(tasks)),
+        };
+        if let Some(warning) = auth.warning() {
+            tracing::warn!("{warning}");
+        }
+        auth
+    }
+
+    /// Puts every route of a port behind the middleware.
+    pub(crate) fn guard(&self, port: Port, router: Router) -> Router {
+        let guard = Arc::new(Guard {
+            port,
+            keyring: Arc::clone(&self.keyring),
+            audit: Arc::clone(&self.audit),
+        });
+        router.route_layer(axum::middleware::from_fn_with_state(
+            guard,
+            middleware::handle,
+        ))
+    }
+
+    pub(crate) fn key_service(&self) -> KeyServiceServer<service::KeyApi> {
+        KeyServiceServer::new(service::KeyApi(Arc::clone(&self.keyring)))
+    }
+
+    /// A message for the operator while the node is open to the network or closed to all clients.
+    pub(crate) fn warning(&self) -> Option<String> {
+        self.keyring.settings.warning(self.keyring.has_keys())
+    }
+
+    /// Stores the audit events that are still in memory.
+    pub(crate) async fn stop(&self) {
+        self.audit.close_window();
+        self.audit.stored().await;
+    }
+}
+
+/// Leaves a file for `doctor`, which cannot read the control log. No access decision uses it.
+async fn mark_first_key(keyring: &Keyring, marker: PathBuf) {
+    let required = metrics::gauge!("watershed_auth_required");
+    required.set(u8::from(!keyring.is_open()));
+    let mut view = keyring.log.watch();
+    if view.wait_for(|view| !view.keys.is_empty()).await.is_err() {
+        return;
+    }
+    required.set(u8::from(!keyring.is_open()));
+    if let Err(error) = tokio::fs::write(&marker, "").await {
+        tracing::warn!(%error, file = %marker.display(), "cannot record that API keys exist");
+    }
+}
+
+fn now_ms() -> i64 {
+    crate::clock::now_us() / 1000
+}

@@ -1,0 +1,300 @@
+//! `KeyService`. A caller sees and manages only keys whose tenants are all its own.
+
+use std::sync::Arc;
+
+use tonic::{Request, Response, Status};
+use watershed_client::services::key_service_server::KeyService;
+use watershed_cluster::{KEYS_MAX, Key, Keys};
+use watershed_schema::TenantId;
+use watershed_schema::proto::key_change::Change;
+use watershed_schema::proto::{
+    AddKey, ApiKey, CreateKeyRequest, CreatedKey, KeyChange, ListKeysRequest, ListKeysResponse,
+    RevokeKeyRequest, RotateKeyRequest, StoredKey,
+};
+
+use super::caller::{CALLER, audit_detail};
+use super::endpoints::Access;
+use super::keyring::Keyring;
+use super::rights::{self, ADMIN, ALL, AUDIT_TENANT, INGEST, QUERY};
+use super::{now_ms, token};
+use crate::refusal::Refusal;
+
+const NAME_BYTES_MAX: usize = 128;
+/// Of the scopes, the tenants or the origins of one key, with one byte between entries.
+const LIST_BYTES_MAX: usize = 4_096;
+const DURATION_MS_MAX: i64 = 100 * 366 * 24 * 3_600_000;
+
+pub(crate) struct KeyApi(pub(super) Arc<Keyring>);
+
+#[tonic::async_trait]
+impl KeyService for KeyApi {
+    async fn create_key(
+        &self,
+        request: Request<CreateKeyRequest>,
+    ) -> Result<Response<CreatedKey>, Status> {
+        let record = validate(request.into_inner(), now_ms())?;
+        if !may_manage(&record) {
+            return Err(Status::permission_denied(
+                "tenants: an API key can create keys only for its own tenants",
+            ));
+        }
+        self.add(record, AddKey::default()).await.map(Response::new)
+    }
+
+    async fn list_keys(
+        &self,
+        _: Request<ListKeysRequest>,
+    ) -> Result<Response<ListKeysResponse>, Status> {
+        let all = self.read().await?;
+        let visible = all.iter().filter(|key| may_manage(&key.record));
+        let mut keys: Vec<_> = visible.map(|key| self.0.describe(key)).collect();
+        keys.sort_by_key(|key| key.created_at_ms);
+        Ok(Response::new(ListKeysResponse { keys }))
+    }
+
+    async fn revoke_key(
+        &self,
+        request: Request<RevokeKeyRequest>,
+    ) -> Result<Response<ApiKey>, Status> {
+        let key = self.find(&request.get_ref().id).await?;
+        audit_key(&key.record);
+        let keys = self.change(Change::Revoke(key.record.id.clone())).await?;
+        Ok(Response::new(
+            self.0.describe(keys.get(&key.record.id).unwrap_or(&key)),
+        ))
+    }
+
+    async fn rotate_key(
+        &self,
+        request: Request<RotateKeyRequest>,
+    ) -> Result<Response<CreatedKey>, Status> {
+        let overlap_ms = duration("overlap_ms", request.get_ref().overlap_ms)?;
+        let old = self.find(&request.get_ref().id).await?.record.clone();
+        audit_detail("replaces", old.id.as_str());
+        check_rotatable(&old)?;
+        let now = now_ms();
+        let add = AddKey {
+            key: None,
+            replaces: old.id.clone(),
+            overlap_until_ms: now + overlap_ms,
+        };
+        let record = ApiKey {
+            created_at_ms: now,
+            expires_at_ms: match old.expires_at_ms {
+                0 => 0,
+                at_ms => now + (at_ms - old.created_at_ms),
+            },
+            last_used_at_ms: 0,
+            ..old
+        };
+        self.add(record, add).await.map(Response::new)
+    }
+}
+
+impl KeyApi {
+    async fn read(&self) -> Result<Keys, Refusal> {
+        self.0.confirm().await?;
+        Ok(self.0.log.watch().borrow().keys.clone())
+    }
+
+    async fn change(&self, change: Change) -> Result<Keys, Refusal> {
+        let change = KeyChange {
+            at_ms: now_ms(),
+            change: Some(change),
+        };
+        self.0.log.change(change).await.map_err(|error| {
+            Refusal::Unavailable(format!(
+                "control group: {error}; the change may still take effect"
+            ))
+        })
+    }
+
+    /// Also takes a whole key, which is what the finder of a leaked one has.
+    async fn find(&self, id: &str) -> Result<Arc<Key>, Status> {
+        let id = token::id_of(id).unwrap_or(id);
+        if id.len() != token::ID_CHARS {
+            let (has, needs) = (id.len(), token::ID_CHARS);
+            return Err(invalid(format!("id: has {has} characters, a key id has {needs}")).into());
+        }
+        let key = self.read().await?.get(id).cloned();
+        key.filter(|key| may_manage(&key.record))
+            .ok_or_else(|| Status::not_found(format!("id: there is no key {id:?}")))
+    }
+
+    async fn add(&self, mut record: ApiKey, mut add: AddKey) -> Result<CreatedKey, Status> {
+        let new = token::generate(!record.origins.is_empty());
+        record.id = new.id;
+        audit_key(&record);
+        add.key = Some(StoredKey {
+            record: Some(record.clone()),
+            sha256: token::hash(&new.text).as_ref().to_vec().into(),
+        });
+        let (replaces, was_open) = (add.replaces.clone(), self.0.is_open());
+        let keys = self.change(Change::Add(add)).await?;
+        if keys.get(&record.id).is_none() {
+            if let Some(old) = keys.get(&replaces) {
+                check_rotatable(&old.record)?;
+            }
+            return Err(Status::failed_precondition(format!(
+                "the cluster has reached its limit of {KEYS_MAX} valid keys; revoke one"
+            )));
+        }
+        Ok(CreatedKey {
+            key: Some(record),
+            secret: new.text,
+            warnings: self.warnings(&keys, was_open),
+        })
+    }
+
+    fn warnings(&self, keys: &Keys, was_open: bool) -> Vec<String> {
+        if self.0.settings.is_off() {
+            return vec!["this node has auth = \"off\" and ignores keys".to_owned()];
+        }
+        if !was_open {
+            return Vec::new();
+        }
+        let mut warnings =
+            vec!["this is the first key: requests without a key are now refused".to_owned()];
+        let is_admin =
+            |key: &Arc<Key>| rights::check_access(&key.record, Access::ClusterAdmin).is_ok();
+        if !keys.iter().any(is_admin) {
+            warnings.push("there is no admin key for all tenants; to get one, restart a node with admin_key_file or WATERSHED_ADMIN_KEY".to_owned());
+        }
+        warnings
+    }
+}
+
+fn may_manage(record: &ApiKey) -> bool {
+    let covers = |own: &Arc<Key>| {
+        record
+            .tenants
+            .iter()
+            .all(|tenant| rights::has_tenant(&own.record, tenant))
+    };
+    CALLER
+        .try_with(|caller| caller.key.as_ref().is_none_or(covers))
+        .unwrap_or(false)
+}
+
+fn check_rotatable(key: &ApiKey) -> Result<(), Status> {
+    let state = match key.replaced_by.as_str() {
+        _ if key.revoked_at_ms != 0 => "revoked; create a new key".to_owned(),
+        "" => return Ok(()),
+        successor => format!("already replaced by {successor}; rotate that key"),
+    };
+    Err(Status::failed_precondition(format!(
+        "key {} was {state}",
+        key.id
+    )))
+}
+
+fn audit_key(record: &ApiKey) {
+    audit_detail("key_id", record.id.as_str());
+    audit_detail("name", record.name.as_str());
+    audit_detail("scopes", record.scopes.clone());
+    audit_detail("tenants", record.tenants.clone());
+}
+
+fn invalid(reason: impl AsRef<str>) -> Refusal {
+    Refusal::Invalid(token::redact(reason.as_ref()).into_owned())
+}
+
+fn duration(field: &str, ms: u64) -> Result<i64, Refusal> {
+    let valid = i64::try_from(ms).ok().filter(|ms| *ms <= DURATION_MS_MAX);
+    valid.ok_or_else(|| invalid(format!("{field}: {ms} is more than 100 years")))
+}
+
+/// Normalizes every entry, and removes duplicates.
+fn list(
+    field: &str,
+    entries: &[String],
+    expected: &str,
+    normalize: impl Fn(&str) -> Option<String>,
+) -> Result<Vec<String>, Refusal> {
+    let bytes: usize = entries.iter().map(|entry| entry.len() + 1).sum();
+    if bytes > LIST_BYTES_MAX {
+        return Err(invalid(format!(
+            "{field}: has {bytes} bytes, limit {LIST_BYTES_MAX}"
+        )));
+    }
+    let mut normalized = Vec::new();
+    for entry in entries {
+        let entry = normalize(entry)
+            .ok_or_else(|| invalid(format!("{field}: {entry:?} is not {expected}")))?;
+        if !normalized.contains(&entry) {
+            normalized.push(entry);
+        }
+    }
+    Ok(normalized)
+}
+
+fn check_name(name: &str) -> Result<(), Refusal> {
+    let is_printable = |char: char| char.is_ascii_graphic() || char.escape_debug().len() == 1;
+    if name.len() > NAME_BYTES_MAX {
+        Err(invalid(format!(
+            "name: has {} bytes, limit {NAME_BYTES_MAX}",
+            name.len()
+        )))
+    } else if !name.chars().all(is_printable) || token::redact(name) != name {
+        Err(invalid(format!(
+            "name: {name:?} contains an unprintable character or a key"
+        )))
+    } else {
+        Ok(())
+    }
+}
+
+fn validate(request: CreateKeyRequest, now_ms: i64) -> Result<ApiKey, Refusal> {
+    check_name(&request.name)?;
+    let scopes = list(
+        "scopes",
+        &request.scopes,
+        "ingest, query or admin",
+        |scope| {
+            [INGEST, QUERY, ADMIN]
+                .contains(&scope)
+                .then(|| scope.to_owned())
+        },
+    )?;
+    let tenants = list(
+        "tenants",
+        &request.tenants,
+        "a tenant name or *",
+        |tenant| (tenant == ALL || TenantId::new(tenant).is_ok()).then(|| tenant.to_owned()),
+    )?;
+    let origins = list(
+        "origins",
+        &request.origins,
+        "an origin such as https://shop.example",
+        rights::normalize_origin,
+    )?;
+    let has = |list: &[String], entry: &str| list.iter().any(|own| own == entry);
+    if scopes.is_empty() || tenants.is_empty() {
+        return Err(invalid("scopes, tenants: each needs at least one entry"));
+    }
+    if tenants.len() > 1 && has(&tenants, ALL) {
+        return Err(invalid("tenants: * cannot be combined with names"));
+    }
+    if has(&tenants, AUDIT_TENANT) && !has(&scopes, ADMIN) {
+        return Err(invalid("tenants: _audit needs the scope admin"));
+    }
+    if !origins.is_empty() && (scopes != [INGEST] || tenants.len() > 1 || tenants == [ALL]) {
+        return Err(invalid(
+            "origins: a public key has one tenant and only the scope ingest",
+        ));
+    }
+    Ok(ApiKey {
+        name: request.name,
+        scopes,
+        tenants,
+        origins,
+        events_per_second: request.events_per_second,
+        bytes_per_second: request.bytes_per_second,
+        created_at_ms: now_ms,
+        expires_at_ms: match duration("expires_in_ms", request.expires_in_ms)? {
+            0 => 0,
+            lifetime_ms => now_ms + lifetime_ms,
+        },
+        ..ApiKey::default()
+    })
+}
