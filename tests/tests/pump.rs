@@ -186,7 +186,14 @@ fn what_cannot_work_is_told_and_ends_it() {
             2,
             "must begin with postgres://",
         ),
-        (without.as_str(), "s", node, &CREATE[..], 2, "no TLS"),
+        (
+            without.as_str(),
+            "s",
+            node,
+            &CREATE[..],
+            1,
+            "TLS: the server does not offer it",
+        ),
         (
             postgres.url.as_str(),
             "S-1",
@@ -198,10 +205,10 @@ fn what_cannot_work_is_told_and_ends_it() {
         (
             postgres.url.as_str(),
             "s",
-            "https://n",
+            "ftp://n",
             &CREATE[..],
             2,
-            "no TLS",
+            "must be http://",
         ),
         (
             postgres.url.as_str(),

@@ -6,6 +6,7 @@ use percent_encoding::percent_decode_str;
 use url::Url;
 
 use crate::PumpError;
+use crate::ssl::Ssl;
 
 const PORT: u16 = 5432;
 
@@ -15,6 +16,7 @@ pub(crate) struct Address {
     pub(crate) user: String,
     pub(crate) password: Option<String>,
     pub(crate) database: String,
+    pub(crate) ssl: Ssl,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,6 +52,7 @@ impl Address {
             .filter(|database| !database.is_empty());
         Ok(Self {
             place: place(&url)?,
+            ssl: Ssl::parse(&url)?,
             password: url.password().map(decoded).transpose()?,
             database: database.unwrap_or_else(|| user.clone()),
             user,
@@ -71,12 +74,7 @@ fn place(url: &Url) -> Result<Place, PumpError> {
                     .parse()
                     .map_err(|error| wrong(format!("port: {error}")))?
             }
-            "sslmode" if matches!(&*value, "disable" | "allow" | "prefer") => {}
-            "sslmode" => {
-                return Err(wrong(format!(
-                    "sslmode={value}: the pump has no TLS: use a socket or a tunnel"
-                )));
-            }
+            "sslmode" | "sslrootcert" | "sslcert" | "sslkey" => {}
             "application_name" | "connect_timeout" => {}
             _ => return Err(wrong(format!("parameter `{name}` is not known"))),
         }
@@ -148,8 +146,8 @@ mod tests {
         for (url, reason) in [
             ("mysql://db", "must begin with postgres://"),
             ("db", "relative URL"),
-            ("postgres://db?sslmode=require", "no TLS"),
-            ("postgres://db?sslmode=verify-full", "no TLS"),
+            ("postgres://db?sslmode=required", "is not one of"),
+            ("postgres://db?sslmode=verify-ca", "needs sslrootcert"),
             ("postgres://db?ssl=1", "`ssl` is not known"),
             ("postgres://db?port=x", "port"),
             ("postgres://%ff@db", "UTF-8"),

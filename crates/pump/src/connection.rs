@@ -9,6 +9,7 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::{TcpStream, UnixStream};
 
 use crate::address::{Address, Place};
+use crate::ssl::Transport;
 use crate::{PumpError, ServerError};
 
 /// `CopyBothResponse`, which the protocol crate does not know.
@@ -38,8 +39,27 @@ pub(crate) type TextRow = Vec<Option<String>>;
 impl Connection {
     /// Connected, authenticated, ready for a query.
     pub(crate) async fn open(address: &Address) -> Result<Self, PumpError> {
+        let first = match Self::open_with(address, address.ssl.first).await {
+            Ok(connection) => return Ok(connection),
+            Err(error) => error,
+        };
+        let is_refusal = !first.is_retryable() && !matches!(first, PumpError::Setting { .. });
+        let Some(fallback) = address.ssl.fallback.filter(|_| is_refusal) else {
+            return Err(first);
+        };
+        // A wrong password, for example, is more useful than "this transport is not allowed".
+        Self::open_with(address, fallback).await.map_err(|second| {
+            if second.is_retryable() || matches!(first, PumpError::Tls(_)) {
+                second
+            } else {
+                first
+            }
+        })
+    }
+
+    async fn open_with(address: &Address, transport: Transport) -> Result<Self, PumpError> {
         let mut connection = Self {
-            stream: dial(&address.place).await?,
+            stream: Box::pin(dial(address, transport)).await?,
             inbox: BytesMut::new(),
         };
         let parameters = [
@@ -89,7 +109,7 @@ impl Connection {
         }
     }
 
-    /// SCRAM-SHA-256 without channel binding: there is no TLS to bind to.
+    /// SCRAM-SHA-256 without channel binding.
     async fn scram(&mut self, password: &str) -> Result<(), PumpError> {
         let mut scram =
             sasl::ScramSha256::new(password.as_bytes(), sasl::ChannelBinding::unsupported());
@@ -227,13 +247,17 @@ impl Connection {
     }
 }
 
-async fn dial(place: &Place) -> Result<Box<dyn Stream>, PumpError> {
-    match place {
+/// As in libpq, a Unix socket is never encrypted.
+async fn dial(address: &Address, transport: Transport) -> Result<Box<dyn Stream>, PumpError> {
+    match &address.place {
         Place::Socket(path) => Ok(Box::new(UnixStream::connect(path).await?)),
         Place::Tcp(host, port) => {
             let stream = TcpStream::connect((host.as_str(), *port)).await?;
             stream.set_nodelay(true)?;
-            Ok(Box::new(stream))
+            Ok(match transport {
+                Transport::Plain => Box::new(stream),
+                Transport::Tls => Box::new(address.ssl.upgrade(stream, host).await?),
+            })
         }
     }
 }

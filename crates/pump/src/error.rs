@@ -18,6 +18,9 @@ pub enum PumpError {
     /// PostgreSQL is not reached, or the connection was lost.
     #[error("PostgreSQL: {0}")]
     Connection(#[from] std::io::Error),
+    /// PostgreSQL does not offer TLS, or its certificate is not accepted.
+    #[error("PostgreSQL: TLS: {0}")]
+    Tls(String),
     /// PostgreSQL said no.
     #[error("PostgreSQL: {0}")]
     Server(ServerError),

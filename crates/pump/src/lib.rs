@@ -29,6 +29,8 @@ mod replication;
 mod session;
 mod settings;
 mod slot;
+mod ssl;
+mod tls;
 mod waits;
 
 use std::future::Future;
@@ -38,6 +40,7 @@ use futures::FutureExt as _;
 pub use error::{PumpError, ServerError};
 pub use lsn::Lsn;
 pub use settings::Settings;
+pub use tls::TlsFiles;
 
 use session::Session;
 

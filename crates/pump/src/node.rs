@@ -6,18 +6,20 @@ use bytes::Bytes;
 use http::header::{CONTENT_TYPE, RETRY_AFTER};
 use http::{HeaderMap, HeaderName, HeaderValue, Request, StatusCode, Uri};
 use http_body_util::{BodyExt as _, Full, Limited};
+use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
 use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioExecutor;
 use serde::Deserialize;
 
-use crate::{PumpError, Settings};
+use crate::tls::Verify;
+use crate::{PumpError, Settings, TlsFiles};
 
 /// An answer is counts and a few reasons.
 const ANSWER_BYTES_MAX: usize = 64 * 1024;
 
 pub(crate) struct Node {
-    client: Client<HttpConnector, Full<Bytes>>,
+    client: Client<HttpsConnector<HttpConnector>, Full<Bytes>>,
     uri: Uri,
     headers: HeaderMap,
     answer_timeout: Duration,
@@ -54,9 +56,19 @@ impl Answer {
 
 impl Node {
     pub(crate) fn new(settings: &Settings) -> Result<Self, PumpError> {
+        let uri = endpoint(&settings.to)?;
+        if uri.scheme_str() == Some("http") && settings.tls != TlsFiles::default() {
+            let reason = "is not encrypted, but certificate files were given; use https://";
+            return Err(PumpError::setting("to", reason));
+        }
+        let connector = HttpsConnectorBuilder::new()
+            .with_tls_config(settings.tls.config(Verify::ChainAndName)?)
+            .https_or_http()
+            .enable_http1()
+            .build();
         Ok(Self {
-            client: Client::builder(TokioExecutor::new()).build_http(),
-            uri: endpoint(&settings.to)?,
+            client: Client::builder(TokioExecutor::new()).build(connector),
+            uri,
             headers: headers(&settings.headers)?,
             answer_timeout: settings.answer_timeout,
         })
@@ -93,13 +105,16 @@ fn endpoint(to: &str) -> Result<Uri, PumpError> {
     let wrong = |reason: String| PumpError::setting("to", reason);
     let uri: Uri = format!("{}/v1/cdc", to.trim_end_matches('/'))
         .parse()
-        .map_err(|error| wrong(format!("must be http://host:port: {error}")))?;
+        .map_err(|error| {
+            wrong(format!(
+                "must be http://host:port or https://host:port: {error}"
+            ))
+        })?;
     match (uri.scheme_str(), uri.authority()) {
-        (Some("http"), Some(_)) => Ok(uri),
-        (Some("https"), _) => Err(wrong(
-            "the pump has no TLS: use http:// or a tunnel".to_owned(),
-        )),
-        _ => Err(wrong(format!("must be http://host:port, is {to}"))),
+        (Some("http" | "https"), Some(_)) => Ok(uri),
+        _ => Err(wrong(format!(
+            "must be http://host:port or https://host:port, is {to}"
+        ))),
     }
 }
 
@@ -241,7 +256,7 @@ mod tests {
             "http://127.0.0.1:4318/v1/cdc"
         );
         for (to, reason) in [
-            ("https://n", "no TLS"),
+            ("ftp://n", "must be http://"),
             ("n:4318", "must be http://"),
             ("", "must be http://"),
         ] {

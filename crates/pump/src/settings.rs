@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use crate::PumpError;
+use crate::{PumpError, TlsFiles};
 
 /// From where to where, and how much at a time.
 #[derive(Clone)]
 pub struct Settings {
     /// `postgres://user:password@host:port/database`, as libpq reads it; `?host=/folder` is a socket. The role needs
-    /// `REPLICATION`. There is no TLS: `sslmode=require` is refused.
+    /// `REPLICATION`. `sslmode`, `sslrootcert`, `sslcert` and `sslkey` configure TLS.
     pub url: String,
     /// Name of the slot: lower-case letters, digits, `_`, at most 63.
     pub slot: String,
@@ -16,8 +16,10 @@ pub struct Settings {
     pub create_slot: bool,
     /// Tables as `schema.table`, `*` for all of a schema or all schemas; none is all tables.
     pub tables: Vec<String>,
-    /// The node: `http://host:port`.
+    /// The node: `http://host:port` or `https://host:port`.
     pub to: String,
+    /// Certificates for an `https://` node.
+    pub tls: TlsFiles,
     /// Headers of every request: the tenant, a credential.
     pub headers: Vec<(String, String)>,
     /// Bytes of a request; a record that is larger goes alone.
@@ -50,6 +52,7 @@ impl Settings {
             create_slot: false,
             tables: Vec::new(),
             to: to.into(),
+            tls: TlsFiles::default(),
             headers: Vec::new(),
             request_bytes_max: 1024 * 1024,
             request_changes_max: 10_000,

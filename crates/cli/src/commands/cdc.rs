@@ -1,10 +1,11 @@
 //! `watershed cdc`: changes of a database that this program fetches itself.
 
 use clap::{Args, Subcommand};
-use watershed_pump::{PumpError, Settings};
+use watershed_pump::{PumpError, Settings, TlsFiles};
 
 use crate::out::{self, Failure};
 use crate::signals;
+use crate::target::Access;
 
 pub(crate) const EXAMPLES: &str = "Examples:
   watershed cdc postgres --url postgres://repl:secret@127.0.0.1/shop --slot watershed --create-slot
@@ -29,6 +30,7 @@ enum Database {
 #[derive(Args)]
 struct Postgres {
     /// The database: postgres://user:password@host:port/database; `?host=/folder` is a socket.
+    /// `sslmode`, `sslrootcert`, `sslcert` and `sslkey` work as in libpq.
     #[arg(
         long,
         env = "WATERSHED_POSTGRES_URL",
@@ -59,10 +61,12 @@ struct Postgres {
     /// Go on when the node says that a change is not acceptable, instead of ending.
     #[arg(long)]
     skip_rejected: bool,
+    #[command(flatten)]
+    access: Access,
 }
 
 impl Postgres {
-    fn settings(self) -> Settings {
+    fn settings(self) -> Result<Settings, Failure> {
         let mut settings = Settings::new(self.url, self.slot, self.to);
         settings.create_slot = self.create_slot;
         settings.tables = self.tables;
@@ -71,14 +75,24 @@ impl Postgres {
                 .map(|tenant| ("x-scope-orgid".to_owned(), tenant)),
         );
         settings.skip_rejected = self.skip_rejected;
-        settings
+        if let Some(key) = self.access.key()? {
+            settings
+                .headers
+                .push(("authorization".to_owned(), format!("Bearer {key}")));
+        }
+        settings.tls = TlsFiles {
+            ca: self.access.ca_file,
+            cert: self.access.client_cert_file,
+            key: self.access.client_key_file,
+        };
+        Ok(settings)
     }
 }
 
 pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
     watershed_node::init_telemetry(&watershed_node::Config::default()).map_err(Failure::Usage)?;
     let Database::Postgres(postgres) = flags.database;
-    let report = watershed_pump::run(postgres.settings(), signals::asked_to_end()?).await?;
+    let report = watershed_pump::run(postgres.settings()?, signals::asked_to_end()?).await?;
     out::say(&format!(
         "{} changes in {} requests, {} passed over; the slot is confirmed up to {}",
         report.changes, report.requests, report.rejected, report.confirmed
