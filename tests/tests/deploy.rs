@@ -9,6 +9,7 @@ use watershed_tests::target;
 
 /// Overlays that need nothing outside.
 const PLAYABLE: [&str; 2] = ["single", "three-nodes"];
+const ADMIN_KEY: &str = "replace-me-this-admin-key-is-public";
 
 fn rendered(overlay: &str) -> String {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -70,6 +71,7 @@ fn the_node_takes_the_settings_of_its_manifests() {
             String::from_utf8_lossy(&output.stderr)
         );
         for line in [
+            "auth = \"on\"",
             "data_dir = \"/var/lib/watershed\"",
             "grpc_addr = \"0.0.0.0:4317\"",
             "http_addr = \"0.0.0.0:4318\"",
@@ -120,7 +122,7 @@ struct Client(PathBuf);
 impl Client {
     fn run(&self, words: &str) -> String {
         format!(
-            "{} {words} --endpoint http://watershed.watershed.svc:4317",
+            "WATERSHED_KEY={ADMIN_KEY} {} {words} --endpoint http://watershed.watershed.svc:4317",
             self.0.display()
         )
     }

@@ -15,6 +15,13 @@ configMapGenerator:
     options:
       labels:
         app.kubernetes.io/name: watershed
+secretGenerator:
+  # A public placeholder: see ../README.md, "Before production". A new key restarts the pods.
+  - name: watershed-admin
+    literals: [key=replace-me-this-admin-key-is-public]
+    options:
+      labels:
+        app.kubernetes.io/name: watershed
 images:
   - name: watershed
     newTag: 0.1.0

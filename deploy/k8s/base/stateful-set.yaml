@@ -101,7 +101,14 @@ spec:
             - name: config
               mountPath: /etc/watershed
               readOnly: true
+            - name: admin-key
+              mountPath: /etc/watershed-admin
+              readOnly: true
       volumes:
+        - name: admin-key
+          secret:
+            secretName: watershed-admin
+            defaultMode: 0440
         - name: config
           configMap:
             name: watershed

@@ -110,7 +110,8 @@ fn mount_faults(
         .file
         .get("lake")
         .and_then(|lake| lake.get("token_file")?.as_str());
-    for path in config.get("cluster_secret_file").into_iter().chain(lake) {
+    let secrets = ["cluster_secret_file", "admin_key_file"].map(|name| config.get(name));
+    for path in secrets.into_iter().flatten().chain(lake) {
         if !is_secret(manifests, pod, container, path) {
             faults.push(format!("{path} is no file of a Secret"));
         }
