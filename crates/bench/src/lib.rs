@@ -1,5 +1,6 @@
 //! `watershed bench`: puts a node under load and reports JSON. By default it starts its own node.
 
+mod access;
 mod analytics;
 mod client;
 mod cluster;
@@ -59,6 +60,8 @@ pub struct Flags {
 enum What {
     /// OTLP/gRPC as fast as it is acknowledged.
     Ingest(ingest::Flags),
+    /// Server CPU with API keys and with TLS, relative to an open node.
+    Access(access::Flags),
     /// A JSON source as fast as it is acknowledged.
     Source(source::Flags),
     /// The Rust client's background sender.
@@ -149,6 +152,8 @@ impl Subject {
 pub async fn run(flags: Flags) -> anyhow::Result<String> {
     let (mut result, quorum) = if let What::Cluster(cluster) = &flags.what {
         (cluster::run(cluster, &flags.set).await?, "two of three")
+    } else if let What::Access(access) = &flags.what {
+        (access::run(access, &flags.set).await?, "one")
     } else {
         (of_one(&flags).await?, "one")
     };
@@ -186,6 +191,7 @@ async fn of_one(flags: &Flags) -> anyhow::Result<serde_json::Value> {
         What::Query(flags) => query::run(&subject, flags).await,
         What::Analytics(flags) => analytics::run(&subject, flags).await,
         What::Compaction(flags) => compaction::run(&subject, flags).await,
+        What::Access(flags) => access::run(flags, &[]).await,
         What::Cluster(flags) => cluster::run(flags, &[]).await,
     }
 }
