@@ -24,7 +24,7 @@ if PROTOCOL == "grpc":
     from opentelemetry.exporter.otlp.proto.grpc.trace_exporter import OTLPSpanExporter
 
     def exporter(kind, _path):
-        return kind(endpoint=ENDPOINT, insecure=True)
+        return kind(endpoint=ENDPOINT, insecure=ENDPOINT.startswith("http://"))
 else:
     from opentelemetry.exporter.otlp.proto.http import Compression
     from opentelemetry.exporter.otlp.proto.http._log_exporter import OTLPLogExporter

@@ -3,7 +3,7 @@
 import { createRequire } from "node:module";
 const require = createRequire(process.cwd() + "/");
 const { Analytics } = require("@segment/analytics-node");
-const analytics = new Analytics({ writeKey: "test-key", host: process.argv[2], path: "/v1/batch", flushAt: 3 });
+const analytics = new Analytics({ writeKey: process.env.SEGMENT_WRITE_KEY ?? "test-key", host: process.argv[2], path: "/v1/batch", flushAt: 3 });
 const sent = [];
 const failed = [];
 analytics.on("http_request", ({ body }) => {

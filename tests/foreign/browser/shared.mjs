@@ -13,10 +13,10 @@ const FLAGS = ["--no-sandbox", "--disable-gpu", "--disable-quic", "--no-first-ru
 export const packaged = (path) => readFileSync(join(process.cwd(), "node_modules", path));
 
 /** Runs `work` with a browser of an empty profile; a desktop in the way of nobody. */
-export async function withBrowser(work) {
+export async function withBrowser(work, flags = []) {
   const profile = mkdtempSync(join(tmpdir(), "watershed-browser-"));
   const executablePath = process.env.CHROMIUM ?? "/usr/bin/chromium";
-  const context = await chromium.launchPersistentContext(profile, { executablePath, headless: true, args: FLAGS });
+  const context = await chromium.launchPersistentContext(profile, { executablePath, headless: true, args: [...FLAGS, ...flags] });
   try {
     return await work(context);
   } finally {
