@@ -1,4 +1,4 @@
-//! Where PostgreSQL is, from a URL: <https://www.postgresql.org/docs/current/libpq-connect.html#LIBPQ-CONNSTRING>.
+//! Parses a PostgreSQL connection URL: <https://www.postgresql.org/docs/current/libpq-connect.html#LIBPQ-CONNSTRING>.
 
 use std::path::PathBuf;
 

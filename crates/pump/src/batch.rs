@@ -1,4 +1,4 @@
-//! Changes on their way into a request, and which position its answer confirms.
+//! Batches changes into requests, and tracks the LSN that each response confirms.
 
 use std::ops::Range;
 
@@ -12,13 +12,13 @@ use crate::{Lsn, PumpError, Settings};
 pub(crate) struct Batch {
     pub(crate) body: Vec<u8>,
     pub(crate) changes: usize,
-    /// Places of its first and last change.
+    /// LSNs of its first and last change.
     pub(crate) places: Range<Lsn>,
-    /// End of the last transaction that is whole once this batch is answered.
+    /// End of the last transaction that is complete once this batch is acknowledged.
     pub(crate) confirms: Option<Lsn>,
 }
 
-/// What the plugin wrote.
+/// A record of wal2json.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Record {
     Begin,
@@ -29,7 +29,7 @@ pub(crate) enum Record {
     Other,
 }
 
-/// Puts changes together.
+/// Collects changes into batches.
 #[derive(Debug)]
 pub(crate) struct Batcher {
     /// Members that every change gets.
@@ -38,7 +38,7 @@ pub(crate) struct Batcher {
     changes_max: usize,
     open: Batch,
     in_transaction: bool,
-    /// The last change's place, and how many there were at it.
+    /// The LSN of the last change, and the number of changes at that LSN.
     run: (Lsn, u64),
 }
 
@@ -64,7 +64,7 @@ impl Batcher {
         }
     }
 
-    /// Reads what the plugin wrote at a place.
+    /// Parses the record at an LSN.
     pub(crate) fn read(&mut self, at: Lsn, text: &[u8]) -> Result<Record, PumpError> {
         let head: Head<'_> = serde_json::from_slice(text).map_err(|error| PumpError::NotJson {
             at,
@@ -78,7 +78,7 @@ impl Batcher {
         })
     }
 
-    /// The change with its origin; where several are at one place, with their number.
+    /// The change with its origin; where several are at one LSN, with their number.
     fn line(&mut self, at: Lsn, text: &[u8]) -> Result<Vec<u8>, PumpError> {
         self.run = if self.run.0 == at {
             (at, self.run.1 + 1)
@@ -108,7 +108,7 @@ impl Batcher {
         self.run = (Lsn::default(), 0);
     }
 
-    /// The transaction is whole: the answer to this batch confirms it.
+    /// The transaction is complete: the response to this batch confirms it.
     pub(crate) fn commit(&mut self, end: Lsn) {
         self.in_transaction = false;
         self.open.confirms = Some(end);

@@ -15,7 +15,7 @@ use crate::{PumpError, ServerError};
 /// `CopyBothResponse`, which the protocol crate does not know.
 const COPY_BOTH_TAG: u8 = b'W';
 
-/// How values are written: the same on every server, since rows without a key are told apart by their text.
+/// Fixes the format of values, because rows without a key are identified by their text.
 const OPTIONS: &str =
     "-c datestyle=ISO -c intervalstyle=postgres -c extra_float_digits=3 -c timezone=UTC";
 
@@ -102,7 +102,7 @@ impl Connection {
                 Message::AuthenticationSasl(_) => self.scram(password()?).await?,
                 _ => {
                     return Err(PumpError::Authentication(
-                        "an authentication that is not known here",
+                        "an unsupported authentication method",
                     ));
                 }
             }
@@ -236,7 +236,7 @@ impl Connection {
         .await
     }
 
-    /// Says good-bye.
+    /// Sends `Terminate`.
     pub(crate) async fn terminate(mut self) -> Result<(), PumpError> {
         self.send(|out| {
             out.put_u8(b'X');
@@ -271,7 +271,7 @@ fn check_encoding(encoding: &str) -> Result<(), PumpError> {
 }
 
 fn unexpected(after: &str) -> PumpError {
-    PumpError::Protocol(format!("an answer that does not belong to: {after}"))
+    PumpError::Protocol(format!("unexpected response to {after}"))
 }
 
 fn text(bytes: &[u8]) -> String {
@@ -280,16 +280,16 @@ fn text(bytes: &[u8]) -> String {
 
 /// Message, detail and hint in one line.
 fn server_error(mut fields: ErrorFields<'_>) -> Result<ServerError, PumpError> {
-    let (mut code, mut said) = (String::new(), Vec::new());
+    let (mut code, mut parts) = (String::new(), Vec::new());
     while let Some(field) = fields.next()? {
         match field.type_() {
             b'C' => code = text(field.value_bytes()),
-            b'M' | b'D' | b'H' => said.push(text(field.value_bytes())),
+            b'M' | b'D' | b'H' => parts.push(text(field.value_bytes())),
             _ => {}
         }
     }
     Ok(ServerError {
         code,
-        message: said.join("; "),
+        message: parts.join("; "),
     })
 }

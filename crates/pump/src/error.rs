@@ -1,4 +1,4 @@
-//! What can go wrong, and whether waiting helps.
+//! Errors of the pump, and which of them are retryable.
 
 use std::time::Duration;
 
@@ -7,12 +7,12 @@ use crate::Lsn;
 /// Why the pump stopped.
 #[derive(Debug, thiserror::Error)]
 pub enum PumpError {
-    /// A setting cannot be.
+    /// A setting is invalid.
     #[error("setting {name}: {reason}")]
     Setting {
-        /// Which.
+        /// The setting.
         name: &'static str,
-        /// What is wrong with it.
+        /// The problem with it.
         reason: String,
     },
     /// PostgreSQL is not reached, or the connection was lost.
@@ -21,13 +21,13 @@ pub enum PumpError {
     /// PostgreSQL does not offer TLS, or its certificate is not accepted.
     #[error("PostgreSQL: TLS: {0}")]
     Tls(String),
-    /// PostgreSQL said no.
+    /// PostgreSQL returned an error.
     #[error("PostgreSQL: {0}")]
     Server(ServerError),
-    /// PostgreSQL said something that does not belong there.
+    /// PostgreSQL sent an unexpected message.
     #[error("PostgreSQL: {0}")]
     Protocol(String),
-    /// PostgreSQL wants to be shown a password, or in a way that is not known here.
+    /// PostgreSQL requires a password, or an unsupported authentication method.
     #[error("PostgreSQL wants {0}")]
     Authentication(&'static str),
     /// JSON is UTF-8.
@@ -41,7 +41,7 @@ pub enum PumpError {
     SlotForeign {
         /// Its name.
         slot: String,
-        /// What it is of.
+        /// Its plugin and database.
         of: String,
         /// Where it should be.
         database: String,
@@ -65,7 +65,7 @@ pub enum PumpError {
     /// wal2json wrote what is no JSON object.
     #[error("change at {at} is no JSON: {reason}")]
     NotJson {
-        /// Its place.
+        /// Its LSN.
         at: Lsn,
         /// Where it goes wrong.
         reason: String,
@@ -73,7 +73,7 @@ pub enum PumpError {
     /// A change is larger than a request may be.
     #[error("change at {at} has {bytes} bytes, limit {max}")]
     TooLarge {
-        /// Its place.
+        /// Its LSN.
         at: Lsn,
         /// Its bytes.
         bytes: usize,
@@ -83,9 +83,9 @@ pub enum PumpError {
     /// The node is not reached, does not answer in time, or says to come again.
     #[error("node: {reason}")]
     NodeAway {
-        /// What happened.
+        /// The cause.
         reason: String,
-        /// How long to wait, if it said so.
+        /// The node's `Retry-After`.
         retry_after: Option<Duration>,
     },
     /// The node will not take the request, however often it is sent.
@@ -93,19 +93,19 @@ pub enum PumpError {
     NodeRefuses {
         /// Its status.
         status: u16,
-        /// What it said.
+        /// The node's message.
         reason: String,
     },
     /// The node took the request without some changes.
     #[error("node: {count} changes from {from} to {to} are not acceptable: {reasons}")]
     Rejected {
-        /// How many.
+        /// The number of rejected changes.
         count: u64,
         /// First change of the request.
         from: Lsn,
         /// Last change of the request.
         to: Lsn,
-        /// What it said.
+        /// The node's message.
         reasons: String,
     },
 }
@@ -136,7 +136,7 @@ impl PumpError {
     }
 }
 
-/// An error as PostgreSQL tells it: <https://www.postgresql.org/docs/current/errcodes-appendix.html>.
+/// An error response of PostgreSQL: <https://www.postgresql.org/docs/current/errcodes-appendix.html>.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message} ({code})")]
 pub struct ServerError {

@@ -2,7 +2,8 @@
 //!
 //! Delivery is at least once: the slot is advanced to the end of a transaction only after the node has answered for all of
 //! it. A transaction that was sent in part is sent again from its beginning after a restart; the node recognises its
-//! changes by their places in PostgreSQL's log. Must not know any other room: it speaks PostgreSQL's streaming replication
+//! changes by their LSNs. A change that the node rejects stops the pump unless [`Settings::skip_rejected`] is set.
+//! Depends on no other Watershed crate: it speaks PostgreSQL's streaming replication
 //! protocol on one side, HTTP on the other.
 //!
 //! The stream is PostgreSQL's own (`START_REPLICATION`), not repeated `pg_logical_slot_peek_changes`: that function decodes
@@ -44,7 +45,7 @@ pub use tls::TlsFiles;
 
 use session::Session;
 
-/// What a run of the pump did.
+/// Totals of a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Report {
     /// Changes that a node took, those it knew already included.
@@ -53,7 +54,7 @@ pub struct Report {
     pub rejected: u64,
     /// Requests that were answered.
     pub requests: u64,
-    /// Up to where the slot was told to advance.
+    /// The last LSN that was confirmed to the slot.
     pub confirmed: Lsn,
 }
 
@@ -81,7 +82,7 @@ pub async fn run(
             waits = session.waits();
         }
         let wait = waits.next_wait();
-        tracing::warn!(%error, ?wait, "the pump stops for a while");
+        tracing::warn!(%error, ?wait, "replication failed; will retry");
         tokio::select! {
             () = tokio::time::sleep(wait) => {}
             () = shutdown.clone() => return Ok(session.report()),

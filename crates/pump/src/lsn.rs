@@ -1,4 +1,4 @@
-//! A place in PostgreSQL's log.
+//! A position in PostgreSQL's write-ahead log.
 
 use std::fmt;
 

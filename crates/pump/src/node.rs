@@ -1,4 +1,4 @@
-//! The node's door for changes: `POST /v1/cdc`.
+//! The HTTP client for a node's `POST /v1/cdc`.
 
 use std::time::Duration;
 
@@ -25,7 +25,7 @@ pub(crate) struct Node {
     answer_timeout: Duration,
 }
 
-/// How the node answers a request that it took.
+/// The response to an accepted request.
 #[derive(Debug, Default, PartialEq, Eq, Deserialize)]
 pub(crate) struct Answer {
     #[serde(default)]
@@ -44,13 +44,13 @@ struct Reject {
 impl Answer {
     /// The first reasons in one line.
     pub(crate) fn reasons(&self) -> String {
-        let told = self.rejects.iter().map(|reject| {
+        let reasons = self.rejects.iter().map(|reject| {
             format!(
                 "change {}: {}: {}",
                 reject.record, reject.field, reject.reason
             )
         });
-        told.collect::<Vec<_>>().join("; ")
+        reasons.collect::<Vec<_>>().join("; ")
     }
 }
 
@@ -78,7 +78,10 @@ impl Node {
     pub(crate) async fn post(&self, body: Bytes) -> Result<Answer, PumpError> {
         let answered = tokio::time::timeout(self.answer_timeout, self.exchange(body)).await;
         answered.unwrap_or_else(|_elapsed| {
-            Err(away(format!("no answer within {:?}", self.answer_timeout)))
+            Err(away(format!(
+                "no response within {:?}",
+                self.answer_timeout
+            )))
         })
     }
 
@@ -160,7 +163,8 @@ fn answer(status: StatusCode, headers: &HeaderMap, body: &[u8]) -> Result<Answer
     }
     let is_ours = serde_json::from_slice::<Accepted>(body).is_ok();
     if status == StatusCode::OK && is_ours {
-        return serde_json::from_slice(body).map_err(|error| away(format!("its answer: {error}")));
+        return serde_json::from_slice(body)
+            .map_err(|error| away(format!("invalid response: {error}")));
     }
     let reason = String::from_utf8_lossy(body)
         .chars()
@@ -169,7 +173,7 @@ fn answer(status: StatusCode, headers: &HeaderMap, body: &[u8]) -> Result<Answer
     if status.is_success() {
         return Err(PumpError::NodeRefuses {
             status: status.as_u16(),
-            reason: format!("this is no node's answer: {reason}"),
+            reason: format!("the response is not from a Watershed node: {reason}"),
         });
     }
     if status.is_server_error()

@@ -11,10 +11,10 @@ use crate::{Lsn, PumpError};
 /// Seconds from 1970 to 2000, PostgreSQL's epoch.
 const EPOCH_SECONDS: u64 = 946_684_800;
 
-/// What the server sends.
+/// A message from the server.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Frame {
-    /// What the plugin wrote, and its place: that of the change; for a commit, the end of the transaction.
+    /// A record and its LSN: that of the change; for a commit, the end of the transaction.
     Data { at: Lsn, text: Bytes },
     /// Everything up to `end` was decoded, and what belongs to the stream sent before.
     KeepAlive { end: Lsn, wants_reply: bool },
@@ -33,7 +33,7 @@ impl Replication {
         Ok(Self(connection))
     }
 
-    /// The next frame. Nothing is lost when it is dropped half-way.
+    /// The next frame. Cancel safe.
     pub(crate) async fn next(&mut self) -> Result<Frame, PumpError> {
         loop {
             match self.0.next().await? {
@@ -48,7 +48,7 @@ impl Replication {
         }
     }
 
-    /// Tells the server that it may forget what is below `confirmed`.
+    /// Allows the server to discard its log below `confirmed`.
     pub(crate) async fn confirm(&mut self, confirmed: Lsn) -> Result<(), PumpError> {
         self.0
             .send_copy_data(&status(confirmed, SystemTime::now()))

@@ -1,4 +1,4 @@
-//! One connection's life: read, put together, deliver, confirm.
+//! One replication session: read, batch, deliver, confirm.
 
 use std::future::Future;
 use std::pin::pin;
@@ -15,10 +15,10 @@ use crate::replication::{Frame, Replication};
 use crate::waits::Waits;
 use crate::{Lsn, PumpError, Report, Settings, slot};
 
-/// How long a request that is on its way may take after the pump was told to stop.
+/// The time that a request in flight gets at shutdown.
 const STOP_GRACE: Duration = Duration::from_secs(5);
 
-/// What outlives a connection.
+/// State that outlives a connection.
 pub(crate) struct Session {
     settings: Settings,
     address: Address,
@@ -26,7 +26,7 @@ pub(crate) struct Session {
     report: Report,
 }
 
-/// A connection at work.
+/// State of an open connection.
 struct Streaming {
     stream: Replication,
     batcher: Batcher,
@@ -76,7 +76,7 @@ impl Session {
             stream.confirm(self.report.confirmed).await?;
             stream.finish().await
         };
-        // What is confirmed is safe; if the good-bye is not heard, the slot gives the same again.
+        // If the last confirmation is lost, the slot only repeats changes.
         match timeout(STOP_GRACE, good_bye).await {
             Ok(Ok(())) => tracing::info!(confirmed = %self.report.confirmed, "stopped"),
             Ok(Err(error)) => tracing::warn!(%error, "stopped without a good-bye"),
@@ -157,7 +157,7 @@ impl Session {
         Ok(Flow::Goes)
     }
 
-    /// A change that can never be delivered ends the pump, unless it is told to pass over such changes.
+    /// A change that can never be delivered ends the pump, unless `skip_rejected` is set.
     fn read(
         &mut self,
         streaming: &mut Streaming,
@@ -166,7 +166,7 @@ impl Session {
     ) -> Result<Record, PumpError> {
         match streaming.batcher.read(at, text) {
             Err(error) if self.settings.skip_rejected => {
-                tracing::error!(%error, "passed over");
+                tracing::error!(%error, "skipped a change");
                 self.report.rejected += 1;
                 Ok(Record::Other)
             }
@@ -188,7 +188,7 @@ impl Session {
             .max(batch.confirms.unwrap_or_default());
     }
 
-    /// Sends the open batch until it is answered, while PostgreSQL hears that we are alive.
+    /// Sends the open batch until it is acknowledged, and keeps the replication connection alive.
     async fn deliver(
         &mut self,
         streaming: &mut Streaming,
@@ -228,7 +228,7 @@ impl Session {
             if !self.settings.skip_rejected {
                 return Err(error);
             }
-            tracing::error!(%error, "passed over");
+            tracing::error!(%error, "skipped a change");
         }
         self.report.rejected += answer.rejected;
         self.report.changes += (batch.changes as u64).saturating_sub(answer.rejected);
@@ -238,7 +238,7 @@ impl Session {
     }
 }
 
-/// Sends a request until the node has taken it or says that it never will.
+/// Sends a request until the node accepts it or refuses it permanently.
 async fn post_until_answered(
     node: &Node,
     body: Bytes,
@@ -249,12 +249,12 @@ async fn post_until_answered(
             Err(error) if error.is_retryable() => error,
             answered => return answered,
         };
-        let told = if let PumpError::NodeAway { retry_after, .. } = &error {
+        let retry_after = if let PumpError::NodeAway { retry_after, .. } = &error {
             *retry_after
         } else {
             None
         };
-        let wait = waits.next_wait().max(told.unwrap_or_default());
+        let wait = waits.next_wait().max(retry_after.unwrap_or_default());
         tracing::warn!(%error, ?wait, "not taken, sent again later");
         sleep(wait).await;
     }

@@ -1,10 +1,10 @@
-//! What the pump is told.
+//! Settings of the pump.
 
 use std::time::Duration;
 
 use crate::{PumpError, TlsFiles};
 
-/// From where to where, and how much at a time.
+/// Source, destination and batch limits.
 #[derive(Clone)]
 pub struct Settings {
     /// `postgres://user:password@host:port/database`, as libpq reads it; `?host=/folder` is a socket. The role needs
@@ -26,17 +26,17 @@ pub struct Settings {
     pub request_bytes_max: usize,
     /// Changes in a request.
     pub request_changes_max: usize,
-    /// How long a change waits for others before it is sent.
+    /// The time that a change waits for others before it is sent.
     pub linger: Duration,
-    /// How long the node may take to answer.
+    /// Timeout of a request to the node.
     pub answer_timeout: Duration,
-    /// How often PostgreSQL hears from the pump; well below its `wal_sender_timeout`.
+    /// Interval of status updates to PostgreSQL; well below its `wal_sender_timeout`.
     pub status_interval: Duration,
     /// The first wait after a failure.
     pub wait_min: Duration,
     /// The longest wait between attempts, jitter aside.
     pub wait_max: Duration,
-    /// Go on when the node says that a change is not acceptable. Otherwise the pump ends: no change is passed over unseen.
+    /// Log and skip changes that the node rejects. Otherwise they stop the pump.
     pub skip_rejected: bool,
 }
 
@@ -44,7 +44,7 @@ impl Settings {
     /// The node's own limit of a request, bytes; a larger record cannot be delivered.
     pub const RECORD_BYTES_MAX: usize = 16 * 1024 * 1024;
 
-    /// Everything else as it is good for most.
+    /// Uses defaults for all other settings.
     pub fn new(url: impl Into<String>, slot: impl Into<String>, to: impl Into<String>) -> Self {
         Self {
             url: url.into(),

@@ -1,9 +1,9 @@
-//! The replication slot: that it is there, is ours to use, and where the stream begins.
+//! Finds or creates the replication slot, and starts its stream.
 
 use crate::connection::{Connection, TextRow};
 use crate::{PumpError, Settings};
 
-/// Which server and database the changes are of. LSNs of two servers may be equal, these are not.
+/// The server and database that the changes come from. LSNs of two servers may be equal, these are not.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Origin {
     /// The cluster's identifier, made when it was initialised.
@@ -18,10 +18,10 @@ pub(crate) async fn origin(connection: &mut Connection) -> Result<Origin, PumpEr
             .and_then(|row| row.get(place).cloned().flatten())
     };
     let (cluster, database) = (value(0), value(3));
-    let told = cluster
+    let origin = cluster
         .zip(database)
         .map(|(cluster, database)| Origin { cluster, database });
-    told.ok_or_else(|| PumpError::Protocol("IDENTIFY_SYSTEM names no database".to_owned()))
+    origin.ok_or_else(|| PumpError::Protocol("IDENTIFY_SYSTEM names no database".to_owned()))
 }
 
 /// Finds the slot or, if it may, creates it.

@@ -1,4 +1,4 @@
-//! Waits between attempts: exponential, with jitter, for ever.
+//! Waits between attempts: exponential, with jitter, without a limit on attempts.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-# Anybody may send and ask; a node itself asks nobody but the name server.
+# Any pod may connect to the client ports. Egress is limited to DNS.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

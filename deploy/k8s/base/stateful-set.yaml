@@ -61,7 +61,7 @@ spec:
               containerPort: 4317
             - name: http
               containerPort: 4318
-          # Reading a large log again takes time: 5 minutes before anybody calls it dead.
+          # Allows 5 minutes to replay a large log.
           startupProbe:
             httpGet: { path: /livez, port: http }
             periodSeconds: 1

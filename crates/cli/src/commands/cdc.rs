@@ -12,7 +12,7 @@ pub(crate) const EXAMPLES: &str = "Examples:
   WATERSHED_POSTGRES_URL=postgres:///shop?host=/run/postgresql watershed cdc postgres --slot watershed --table 'public.*'
 
 The server needs `wal_level = logical` and the plugin wal2json; the role needs REPLICATION. A slot keeps the server's log
-until its changes are durable here: drop a slot that nobody reads with SELECT pg_drop_replication_slot('watershed').";
+until its changes are durable here: drop an unused slot with SELECT pg_drop_replication_slot('watershed').";
 
 #[derive(Args)]
 pub(crate) struct Flags {
@@ -55,10 +55,10 @@ struct Postgres {
         value_name = "URL"
     )]
     to: String,
-    /// Tenant to speak for.
+    /// Tenant to send to. Not needed with a key for a single tenant.
     #[arg(long, env = "WATERSHED_TENANT", value_name = "NAME")]
     tenant: Option<String>,
-    /// Go on when the node says that a change is not acceptable, instead of ending.
+    /// Skip changes that the node rejects, instead of exiting.
     #[arg(long)]
     skip_rejected: bool,
     #[command(flatten)]

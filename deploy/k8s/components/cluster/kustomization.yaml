@@ -5,7 +5,7 @@ resources:
   - network-policy.yaml
 secretGenerator:
   - name: watershed-cluster
-    # A placeholder that everybody can read: see ../../README.md, "Before production".
+    # A public placeholder: see ../../README.md, "Before production".
     literals: [secret=replace-me-this-is-public]
     options:
       # No digest in the name: a new secret must reach all nodes at once, a rolling restart would split them.

@@ -3,7 +3,7 @@ kind: StatefulSet
 metadata:
   name: watershed
 spec:
-  # All at once: a node is ready when its shards have a quorum, so the first would wait for the second for ever.
+  # All at once: a node is ready when its shards have a quorum, so the first would wait for the second indefinitely.
   # Restarts are still one by one, highest number first.
   podManagementPolicy: Parallel
   # Leaders settle before the next node goes.
@@ -13,7 +13,7 @@ spec:
       containers:
         - name: watershed
           env:
-            # In this order: $(…) only sees what stands above it.
+            # In this order: $(…) only sees variables defined above it.
             - name: POD_NAME
               valueFrom:
                 fieldRef: { fieldPath: metadata.name }
@@ -35,7 +35,7 @@ spec:
               value: "16"
             - name: WATERSHED_CLUSTER_SECRET_FILE
               value: /etc/watershed-cluster/secret
-            # Kubernetes 1.35 puts it on the pod; before, it is empty and zones are not told apart.
+            # Kubernetes 1.35 puts it on the pod; before, it is empty and zones are ignored.
             - name: WATERSHED_ZONE
               valueFrom:
                 fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" }

@@ -1,4 +1,4 @@
-# Three nodes; the lake lies in Cloudflare R2 and its Data Catalog.
+# Three nodes; the lake is in Cloudflare R2 and its Data Catalog.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: watershed
