@@ -3,10 +3,7 @@
 mod beats;
 mod identity;
 mod join;
-mod parts;
 mod peers;
-mod rests;
-mod waiting;
 
 use std::sync::Arc;
 
@@ -18,7 +15,7 @@ use watershed_schema::proto::{FoundCluster, JoinNode};
 
 use crate::Config;
 use identity::Identity;
-use peers::{Answers, FabricPeers};
+use peers::FabricPeers;
 
 /// Replicas of a shard, as soon as there are so many nodes.
 const REPLICAS: u32 = 3;
@@ -56,7 +53,7 @@ pub(crate) async fn membership(config: &Config, shards: u16) -> anyhow::Result<M
         });
     }
     let settings = peer_config(config, me, identity.cluster_id)?;
-    let fabric = Fabric::start(settings, Arc::new(Answers::new(gateway.clone())))
+    let fabric = Fabric::start(settings, peers::service(gateway.clone()))
         .await
         .context("cluster_addr")?;
     let peers = Arc::new(FabricPeers::new(fabric, me));

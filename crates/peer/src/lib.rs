@@ -9,6 +9,7 @@
 //!
 //! The actor library logs payloads at `debug`: keep `ractor_cluster` at `info`.
 
+mod chunks;
 mod config;
 mod directory;
 mod election;
@@ -29,6 +30,7 @@ mod socket;
 mod tls;
 mod wire;
 
+pub use chunks::Chunked;
 pub use config::{Config, Security};
 pub use error::{CallError, CertificateError, DialError, Refusal, RefusalCode, StartError};
 pub use fabric::Fabric;

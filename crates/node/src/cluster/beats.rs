@@ -16,10 +16,8 @@ use tokio::time::{sleep, timeout};
 use watershed_actors::Gateway;
 use watershed_cluster::{Call, RaftCall, TransportError};
 use watershed_peer::limits::URGENT_BYTES_MAX;
-use watershed_peer::{Fabric, Request};
+use watershed_peer::{CallError, Fabric, Request};
 use watershed_schema::{GroupId, NodeId};
-
-use super::peers::of_call;
 
 /// Kind of a call with heartbeats.
 pub(super) const BEATS: u8 = 102;
@@ -141,6 +139,17 @@ impl Beats {
                 .map_err(Clone::clone)
                 .and_then(|answers| answer_of(&answers[at]));
             drop(one.reply.send(mine));
+        }
+    }
+}
+
+pub(super) fn of_call(error: CallError) -> TransportError {
+    match error {
+        CallError::Unreachable { .. } => TransportError::Unreachable(error.to_string()),
+        CallError::TooLarge { bytes, limit, .. } => TransportError::TooLarge { bytes, limit },
+        CallError::Refused(reason) => TransportError::Refused(reason),
+        CallError::Busy { .. } | CallError::Unknown { .. } | CallError::AnswerTooLarge { .. } => {
+            TransportError::Unknown(error.to_string())
         }
     }
 }

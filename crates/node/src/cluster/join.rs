@@ -15,7 +15,6 @@ use watershed_peer::{Fabric, Refused, Request, Service};
 use watershed_schema::proto::{JoinNode, PeerAnswer};
 use watershed_schema::{GroupId, NodeId};
 
-use super::rests::{self, Piece};
 use crate::Config;
 
 /// Numbers from here on are of nodes that have none yet.
@@ -118,11 +117,7 @@ async fn try_ask(fabric: &Fabric, address: &str, who: &JoinNode) -> anyhow::Resu
         GroupId::CONTROL.0,
         who.encode_to_vec().into(),
     );
-    let answered = rests::opened(fabric.call(member, request, JOIN_DEADLINE).await?)
-        .map_err(anyhow::Error::msg)?;
-    let Piece::Whole(answer) = answered else {
-        anyhow::bail!("an answer in pieces")
-    };
+    let answer = fabric.call_chunked(member, request, JOIN_DEADLINE).await?;
     let answer = PeerAnswer::decode(answer)?;
     anyhow::ensure!(
         answer.refusal.is_none() && answer.node > 0,

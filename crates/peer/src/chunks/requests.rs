@@ -1,12 +1,11 @@
-//! Calls that are larger than a session takes at a time: sent in parts, put together again.
-//!
-//! One part is on its way at a time, so heartbeats pass between them.
+//! Splits large requests into chunks and reassembles them.
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use parking_lot::Mutex;
 use watershed_schema::NodeId;
 
-use super::waiting::Waiting;
+use super::error::ChunkError;
+use super::pending::Pending;
 
 /// Kind of a part; the inner call's stands in its head.
 pub(super) const PART: u8 = 100;
@@ -30,20 +29,17 @@ pub(super) fn cut(id: u64, kind: u8, body: &Bytes) -> impl Iterator<Item = Bytes
 
 /// Calls that are not whole yet.
 #[derive(Default)]
-pub(super) struct Parts(Mutex<Waiting<BytesMut>>);
+pub(super) struct Requests(Mutex<Pending<BytesMut>>);
 
-impl Parts {
+impl Requests {
     /// Takes a part; the call's kind and body when it was the last.
     pub(super) fn take(
         &self,
         from: NodeId,
         mut part: Bytes,
-    ) -> Result<Option<(u8, Bytes)>, String> {
+    ) -> Result<Option<(u8, Bytes)>, ChunkError> {
         if part.len() < HEAD_BYTES {
-            return Err(format!(
-                "a part of {} bytes, at least {HEAD_BYTES}",
-                part.len()
-            ));
+            return Err(ChunkError::Header { bytes: part.len() });
         }
         let (id, total, at, kind) = (
             part.get_u64(),
@@ -55,11 +51,12 @@ impl Parts {
         if at == 0 {
             waiting.insert((from, id), total, BytesMut::new())?;
         }
-        let body = waiting
-            .get_mut((from, id))
-            .ok_or("a part of a call that is not known")?;
+        let body = waiting.get_mut((from, id)).ok_or(ChunkError::UnknownCall)?;
         if body.len() != at || at + part.len() > total {
-            return Err(format!("a part at {at}, expected at {}", body.len()));
+            return Err(ChunkError::OutOfOrder {
+                at,
+                expected: body.len(),
+            });
         }
         body.extend_from_slice(&part);
         if body.len() < total {
@@ -77,7 +74,7 @@ mod tests {
 
     #[test]
     fn parts_become_the_call_again() {
-        let parts = Parts::default();
+        let parts = Requests::default();
         let body: Bytes = (0..=250_u8).cycle().take(PART_BYTES * 2 + 7).collect();
         let cut: Vec<Bytes> = cut(7, 2, &body).collect();
         assert_eq!(cut.len(), 3);
@@ -97,6 +94,7 @@ mod tests {
             parts
                 .take(NodeId(2), cut[2].clone())
                 .unwrap_err()
+                .to_string()
                 .contains("expected at"),
             "one is missing"
         );

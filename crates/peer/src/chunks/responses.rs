@@ -1,4 +1,4 @@
-//! Answers that are larger than a session takes at a time: the first piece at once, the others when they are asked for.
+//! Large responses: the first chunk is sent at once, the caller fetches the others.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -6,10 +6,11 @@ use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use parking_lot::Mutex;
 use watershed_schema::NodeId;
 
-use super::parts::PART_BYTES;
-use super::waiting::Waiting;
+use super::error::ChunkError;
+use super::pending::Pending;
+use super::requests::PART_BYTES;
 
-/// Kind of a question for the next piece.
+/// Kind of a request for the next piece.
 pub(super) const MORE: u8 = 101;
 
 /// An answer as it came: whole, or its first piece.
@@ -28,7 +29,7 @@ pub(super) struct First {
 }
 
 /// Reads the head of an answer.
-pub(super) fn opened(mut answer: Bytes) -> Result<Piece, String> {
+pub(super) fn opened(mut answer: Bytes) -> Result<Piece, ChunkError> {
     match answer.try_get_u8() {
         Ok(0) => Ok(Piece::Whole(answer)),
         Ok(1) if answer.len() > 12 => {
@@ -39,11 +40,13 @@ pub(super) fn opened(mut answer: Bytes) -> Result<Piece, String> {
                 piece: answer,
             }))
         }
-        _ => Err("an answer without a head".to_owned()),
+        _ => Err(ChunkError::Header {
+            bytes: answer.len(),
+        }),
     }
 }
 
-/// The body of a question for the piece at `at`.
+/// The body of a request for the piece at `at`.
 pub(super) fn more(id: u64, at: usize) -> Bytes {
     let mut body = BytesMut::with_capacity(12);
     body.put_u64(id);
@@ -53,14 +56,14 @@ pub(super) fn more(id: u64, at: usize) -> Bytes {
 
 /// Answers that are not fetched yet.
 #[derive(Default)]
-pub(super) struct Rests {
-    waiting: Mutex<Waiting<Bytes>>,
+pub(super) struct Responses {
+    waiting: Mutex<Pending<Bytes>>,
     next: AtomicU64,
 }
 
-impl Rests {
-    /// What is sent of an answer at once; the rest is kept for a while.
-    pub(super) fn first(&self, to: NodeId, answer: Bytes) -> Result<Bytes, String> {
+impl Responses {
+    /// Returns the first piece of a response; the rest is kept for a while.
+    pub(super) fn first(&self, to: NodeId, answer: Bytes) -> Result<Bytes, ChunkError> {
         if answer.len() <= PART_BYTES {
             return Ok([&[0], answer.as_ref()].concat().into());
         }
@@ -75,20 +78,18 @@ impl Rests {
     }
 
     /// The piece that is asked for; the last one ends it.
-    pub(super) fn next(&self, to: NodeId, mut body: Bytes) -> Result<Bytes, String> {
+    pub(super) fn next(&self, to: NodeId, mut body: Bytes) -> Result<Bytes, ChunkError> {
         if body.len() != 12 {
-            return Err(format!(
-                "a question for more of {} bytes, must be 12",
-                body.len()
-            ));
+            return Err(ChunkError::Header { bytes: body.len() });
         }
         let (id, at) = (body.get_u64(), body.get_u32() as usize);
         let mut waiting = self.waiting.lock();
-        let answer = waiting
-            .get_mut((to, id))
-            .ok_or("an answer that is not known any more")?;
+        let answer = waiting.get_mut((to, id)).ok_or(ChunkError::UnknownCall)?;
         if at >= answer.len() {
-            return Err(format!("a piece at {at} of {}", answer.len()));
+            return Err(ChunkError::OutOfRange {
+                at,
+                total: answer.len(),
+            });
         }
         let end = answer.len().min(at + PART_BYTES);
         let (piece, is_last) = (answer.slice(at..end), end == answer.len());
@@ -105,7 +106,7 @@ mod tests {
 
     #[test]
     fn pieces_become_the_answer_again() {
-        let (rests, me) = (Rests::default(), NodeId(1));
+        let (rests, me) = (Responses::default(), NodeId(1));
         let answer: Bytes = (0..=250_u8).cycle().take(PART_BYTES * 2 + 7).collect();
         let Ok(Piece::First(First { id, total, piece })) =
             opened(rests.first(me, answer.clone()).unwrap())
@@ -115,7 +116,7 @@ mod tests {
         assert_eq!(total, answer.len());
         assert!(
             rests.next(NodeId(2), more(id, PART_BYTES)).is_err(),
-            "it is somebody else's"
+            "it is another node's"
         );
         let second = rests.next(me, more(id, PART_BYTES)).unwrap();
         let third = rests.next(me, more(id, PART_BYTES * 2)).unwrap();
@@ -130,7 +131,11 @@ mod tests {
     fn a_small_answer_comes_whole() {
         let answer = Bytes::from_static(b"small");
         assert_eq!(
-            opened(Rests::default().first(NodeId(1), answer.clone()).unwrap()),
+            opened(
+                Responses::default()
+                    .first(NodeId(1), answer.clone())
+                    .unwrap()
+            ),
             Ok(Piece::Whole(answer))
         );
         assert!(opened(Bytes::new()).is_err() && opened(Bytes::from_static(&[1, 2])).is_err());

@@ -1,9 +1,11 @@
-//! What waits for its other half, by the node that it is for: bounded in bytes and in time.
+//! Incomplete calls by node, bounded in bytes and in time.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use watershed_schema::NodeId;
+
+use super::error::ChunkError;
 
 /// Bytes that wait in all.
 const BYTES_MAX: usize = 64 * 1024 * 1024;
@@ -18,12 +20,12 @@ struct Entry<T> {
     what: T,
 }
 
-pub(super) struct Waiting<T> {
+pub(super) struct Pending<T> {
     entries: BTreeMap<Key, Entry<T>>,
     bytes: usize,
 }
 
-impl<T> Default for Waiting<T> {
+impl<T> Default for Pending<T> {
     fn default() -> Self {
         Self {
             entries: BTreeMap::new(),
@@ -32,16 +34,16 @@ impl<T> Default for Waiting<T> {
     }
 }
 
-impl<T> Waiting<T> {
+impl<T> Pending<T> {
     /// Keeps something that takes so many bytes, in the place of what had its key.
-    pub(super) fn insert(&mut self, key: Key, bytes: usize, what: T) -> Result<(), String> {
+    pub(super) fn insert(&mut self, key: Key, bytes: usize, what: T) -> Result<(), ChunkError> {
         self.forget_old();
         self.remove(key);
         if self.bytes + bytes > BYTES_MAX {
-            return Err(format!(
-                "{bytes} bytes more than {} would wait, limit {BYTES_MAX}",
-                self.bytes
-            ));
+            return Err(ChunkError::Full {
+                bytes: self.bytes + bytes,
+                limit: BYTES_MAX,
+            });
         }
         self.bytes += bytes;
         self.entries.insert(
@@ -82,7 +84,7 @@ mod tests {
 
     #[test]
     fn bytes_are_those_that_wait() {
-        let mut waiting = Waiting::default();
+        let mut waiting = Pending::default();
         let key = (NodeId(1), 7);
         waiting.insert(key, BYTES_MAX, "once").unwrap();
         waiting.insert(key, BYTES_MAX, "again").unwrap();
@@ -90,6 +92,7 @@ mod tests {
             waiting
                 .insert((NodeId(2), 7), 1, "more")
                 .unwrap_err()
+                .to_string()
                 .contains("limit 67108864")
         );
         assert_eq!(waiting.remove(key), Some("again"));
