@@ -6,7 +6,6 @@ mod log;
 mod machine;
 mod members;
 mod network;
-mod pipeline;
 mod pulse;
 mod receive;
 mod status;

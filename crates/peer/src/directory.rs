@@ -3,19 +3,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use parking_lot::RwLock;
 use tokio::sync::Mutex;
 use watershed_schema::NodeId;
 
-use crate::election::{Candidate, Key};
-use crate::handshake::Handshaken;
+use crate::election::Candidate;
+use crate::handshake::{Arbiter, Claim};
 use crate::hello::Hello;
 use crate::home::Home;
 use crate::peer::Peer;
 use crate::{Refusal, RefusalCode};
 
-#[derive(Default)]
 pub(crate) struct Directory {
+    home: Arc<Home>,
     peers: RwLock<BTreeMap<NodeId, Peer>>,
     /// Held while a peer is added or removed, which takes an await.
     changes: Mutex<Removed>,
@@ -29,6 +30,14 @@ struct Removed {
 }
 
 impl Directory {
+    pub(crate) fn new(home: Arc<Home>) -> Self {
+        Self {
+            home,
+            peers: RwLock::default(),
+            changes: Mutex::default(),
+        }
+    }
+
     pub(crate) fn get(&self, node: NodeId) -> Option<Peer> {
         self.peers.read().get(&node).cloned()
     }
@@ -38,10 +47,10 @@ impl Directory {
     }
 
     /// The peer by its number, also if it was removed before.
-    pub(crate) async fn admit(&self, home: &Arc<Home>, node: NodeId) -> Result<Peer, Refusal> {
+    pub(crate) async fn admit(&self, node: NodeId) -> Result<Peer, Refusal> {
         let mut changes = self.changes.lock().await;
         changes.nodes.remove(&node);
-        self.get_or_start(home, node, &changes).await
+        self.get_or_start(node, &changes).await
     }
 
     pub(crate) async fn remove(&self, node: NodeId) {
@@ -63,40 +72,11 @@ impl Directory {
         }
     }
 
-    /// Asks the peer's actor whether this connection may be the one.
-    pub(crate) async fn claim(
-        &self,
-        home: &Arc<Home>,
-        theirs: &Hello,
-        candidate: Candidate,
-    ) -> Result<Claim, Refusal> {
-        let peer = {
-            let changes = self.changes.lock().await;
-            self.get_or_start(home, theirs.node(), &changes).await?
-        };
-        // Made before it is granted: whoever is dropped at the wrong moment gives it back.
-        let claim = Claim {
-            peer,
-            key: candidate.key,
-            is_open: true,
-        };
-        claim
-            .peer
-            .claim(candidate, theirs.advertised.clone())
-            .await?;
-        Ok(claim)
-    }
-
-    async fn get_or_start(
-        &self,
-        home: &Arc<Home>,
-        node: NodeId,
-        changes: &Removed,
-    ) -> Result<Peer, Refusal> {
+    async fn get_or_start(&self, node: NodeId, changes: &Removed) -> Result<Peer, Refusal> {
         if changes.stopping {
             return Err(Refusal::new(
                 RefusalCode::Other,
-                format!("node {} is stopping", home.me),
+                format!("node {} is stopping", self.home.me),
             ));
         }
         if changes.nodes.contains(&node) {
@@ -108,12 +88,14 @@ impl Directory {
         if let Some(peer) = self.get(node) {
             return Ok(peer);
         }
-        let peer = Peer::start(Arc::clone(home), node).await.map_err(|error| {
-            Refusal::new(
-                RefusalCode::Other,
-                format!("node {} is stopping: {error}", home.me),
-            )
-        })?;
+        let peer = Peer::start(Arc::clone(&self.home), node)
+            .await
+            .map_err(|error| {
+                Refusal::new(
+                    RefusalCode::Other,
+                    format!("node {} is stopping: {error}", self.home.me),
+                )
+            })?;
         self.peers.write().insert(node, peer.clone());
         Ok(peer)
     }
@@ -132,25 +114,13 @@ impl Directory {
     }
 }
 
-/// A place that a connection in the handshake has got. Given back when it is dropped.
-pub(crate) struct Claim {
-    peer: Peer,
-    key: Key,
-    is_open: bool,
-}
-
-impl Claim {
-    /// The handshake is done.
-    pub(crate) fn adopt(mut self, connection: Handshaken) {
-        self.is_open = false;
-        self.peer.adopt(connection);
-    }
-}
-
-impl Drop for Claim {
-    fn drop(&mut self) {
-        if self.is_open {
-            self.peer.abandon(self.key);
-        }
+#[async_trait]
+impl Arbiter for Directory {
+    async fn claim(&self, theirs: &Hello, candidate: Candidate) -> Result<Box<dyn Claim>, Refusal> {
+        let peer = {
+            let changes = self.changes.lock().await;
+            self.get_or_start(theirs.node(), &changes).await?
+        };
+        peer.claim(theirs, candidate).await
     }
 }

@@ -21,8 +21,8 @@ use crate::gateway::{Gateway, Tokens};
 use crate::handshake::{Dialled, dial};
 use crate::hello::BootId;
 use crate::home::{Home, read_identity};
+use crate::library::{Arrivals, Events};
 use crate::limits::{CALL_DEADLINE_MAX, FRAME_BYTES_MAX, HANDSHAKE_DEADLINE};
-use crate::link::{Arrivals, Events};
 use crate::peer::PeerState;
 use crate::proof::{Secret, token};
 use crate::{
@@ -38,6 +38,7 @@ static IS_STARTED: AtomicBool = AtomicBool::new(false);
 /// This node among the others. One per process.
 pub struct Fabric {
     home: Arc<Home>,
+    directory: Arc<Directory>,
     address: SocketAddr,
     listening: JoinHandle<()>,
     failed: watch::Receiver<Option<String>>,
@@ -63,9 +64,15 @@ impl Fabric {
         let started = start_actors(config, service, address).await;
         let (home, failed) = started.inspect_err(|_| IS_STARTED.store(false, Ordering::SeqCst))?;
         tracing::info!(node = %home.me, boot = %home.boot, %address, "listening for nodes");
-        let listening = tokio::spawn(listener::run(Arc::clone(&home), listener));
+        let directory = Arc::new(Directory::new(Arc::clone(&home)));
+        let listening = tokio::spawn(listener::run(
+            Arc::clone(&home),
+            Arc::clone(&directory),
+            listener,
+        ));
         Ok(Self {
             home,
+            directory,
             address,
             listening,
             failed,
@@ -99,9 +106,8 @@ impl Fabric {
         if node == self.home.me {
             return Err(DialError::Address(format!("node {node} is this node")));
         }
-        self.home
-            .directory
-            .admit(&self.home, node)
+        self.directory
+            .admit(node)
             .await
             .map_err(DialError::Refused)?
             .set_address(address.to_owned());
@@ -110,12 +116,12 @@ impl Fabric {
 
     /// Ends the connection to a node and refuses it from now on, until [`Self::set_peer`] names it again.
     pub async fn remove_peer(&self, node: NodeId) {
-        self.home.directory.remove(node).await;
+        self.directory.remove(node).await;
     }
 
     /// Ends what there is with a node: it is dialled no more, and may come back.
     pub async fn forget_peer(&self, node: NodeId) {
-        self.home.directory.forget(node).await;
+        self.directory.forget(node).await;
     }
 
     /// Connects to whoever answers at an address, and says who it is when the session is up. From then on the node is
@@ -125,7 +131,7 @@ impl Fabric {
     /// Nobody answers, or one side refuses the other. It is not tried again.
     pub async fn dial_seed(&self, address: &str) -> Result<NodeId, DialError> {
         let (Dialled::Adopted(node) | Dialled::Superseded(node)) =
-            dial(&self.home, address, None).await?;
+            dial(&self.home, &*self.directory, address, None).await?;
         if self.connected(node, HANDSHAKE_DEADLINE).await {
             Ok(node)
         } else {
@@ -135,7 +141,7 @@ impl Fabric {
 
     /// Waits until there is a session with a node; whether there is one.
     pub async fn connected(&self, node: NodeId, deadline: Duration) -> bool {
-        match self.home.directory.get(node) {
+        match self.directory.get(node) {
             Some(peer) => timeout(deadline, peer.connected()).await.unwrap_or(false),
             None => false,
         }
@@ -152,7 +158,7 @@ impl Fabric {
         deadline: Duration,
     ) -> Result<Bytes, CallError> {
         request.check()?;
-        let session = self.home.directory.get(to).and_then(|peer| peer.session());
+        let session = self.directory.get(to).and_then(|peer| peer.session());
         session
             .ok_or(CallError::Unreachable { to })?
             .call(request, Instant::now() + deadline.min(CALL_DEADLINE_MAX))
@@ -162,8 +168,7 @@ impl Fabric {
     /// All nodes that are known, connected or not, by number.
     #[must_use]
     pub fn peers(&self) -> Vec<PeerState> {
-        self.home
-            .directory
+        self.directory
             .all()
             .iter()
             .map(crate::peer::Peer::state)
@@ -178,7 +183,7 @@ impl Fabric {
         {
             tracing::error!(%error, "the listener failed");
         }
-        self.home.directory.stop().await;
+        self.directory.stop().await;
         // Its children, the gateway and the library's server, end with it.
         for actor in self
             .home
@@ -229,7 +234,6 @@ async fn start_actors(
         arrivals,
         sessions,
         root: root.get_cell(),
-        directory: Directory::default(),
     };
     Ok((Arc::new(home), failures))
 }

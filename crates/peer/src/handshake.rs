@@ -14,6 +14,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use watershed_schema::NodeId;
@@ -41,6 +42,17 @@ pub(crate) struct Handshaken {
     pub(crate) token_in: u64,
 }
 
+/// Decides whether an authenticated connection becomes the one that two nodes use.
+#[async_trait]
+pub(crate) trait Arbiter: Sync {
+    async fn claim(&self, theirs: &Hello, candidate: Candidate) -> Result<Box<dyn Claim>, Refusal>;
+}
+
+/// A reservation for a connection in the handshake. Dropping it cancels the reservation.
+pub(crate) trait Claim: Send {
+    fn adopt(self: Box<Self>, connection: Handshaken);
+}
+
 /// How a dial ended, if not with an error.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Dialled {
@@ -52,6 +64,7 @@ pub(crate) enum Dialled {
 /// Dials `address`, where `expected` should answer if it is known who.
 pub(crate) async fn dial(
     home: &Arc<Home>,
+    arbiter: &dyn Arbiter,
     address: &str,
     expected: Option<NodeId>,
 ) -> Result<Dialled, DialError> {
@@ -61,7 +74,7 @@ pub(crate) async fn dial(
         let identity = home.identity().await?;
         let mut wire = Wire::dialled(tcp, identity.as_ref(), address).await?;
         let mut answered = None;
-        match as_dialler(home, &mut wire, expected, &mut answered).await {
+        match as_dialler(home, arbiter, &mut wire, expected, &mut answered).await {
             Ok((claim, shaken)) => {
                 let peer = shaken.peer;
                 claim.adopt(shaken.with(wire));
@@ -76,12 +89,16 @@ pub(crate) async fn dial(
 }
 
 /// Takes a connection that somebody made to us.
-pub(crate) async fn accept(home: &Arc<Home>, tcp: TcpStream) -> Result<Dialled, DialError> {
+pub(crate) async fn accept(
+    home: &Arc<Home>,
+    arbiter: &dyn Arbiter,
+    tcp: TcpStream,
+) -> Result<Dialled, DialError> {
     let accepting = async {
         let identity = home.identity().await?;
         let mut wire = Wire::accepted(tcp, identity.as_ref()).await?;
         let mut dialler = None;
-        match as_acceptor(home, &mut wire, &mut dialler).await {
+        match as_acceptor(home, arbiter, &mut wire, &mut dialler).await {
             Ok((claim, shaken)) => {
                 let peer = shaken.peer;
                 claim.adopt(shaken.with(wire));
@@ -95,7 +112,7 @@ pub(crate) async fn accept(home: &Arc<Home>, tcp: TcpStream) -> Result<Dialled, 
         .unwrap_or(Err(DialError::Timeout(HANDSHAKE_DEADLINE)))
 }
 
-type Done = (crate::directory::Claim, Shaken);
+type Done = (Box<dyn Claim>, Shaken);
 
 /// [`Handshaken`] before its connection is taken out of the handshake.
 struct Shaken {
@@ -134,6 +151,7 @@ impl Shaken {
 
 async fn as_dialler(
     home: &Arc<Home>,
+    arbiter: &dyn Arbiter,
     wire: &mut Wire,
     expected: Option<NodeId>,
     answered: &mut Option<NodeId>,
@@ -163,9 +181,8 @@ async fn as_dialler(
         boot: theirs.boot(),
         dialled: true,
     };
-    let claim = home
-        .directory
-        .claim(home, &theirs, candidate)
+    let claim = arbiter
+        .claim(&theirs, candidate)
         .await
         .map_err(DialError::Refused)?;
     send(
@@ -181,6 +198,7 @@ async fn as_dialler(
 
 async fn as_acceptor(
     home: &Arc<Home>,
+    arbiter: &dyn Arbiter,
     wire: &mut Wire,
     dialler: &mut Option<NodeId>,
 ) -> Result<Done, DialError> {
@@ -215,9 +233,8 @@ async fn as_acceptor(
         boot: theirs.boot(),
         dialled: false,
     };
-    let claim = home
-        .directory
-        .claim(home, &theirs, candidate)
+    let claim = arbiter
+        .claim(&theirs, candidate)
         .await
         .map_err(DialError::Refused)?;
     send(wire.stream(), &Greeting::Accepted).await?;

@@ -7,10 +7,9 @@ use ractor::{ActorCell, ActorRef};
 use ractor_cluster::NodeServerMessage;
 use watershed_schema::NodeId;
 
-use crate::directory::Directory;
 use crate::gateway::Tokens;
 use crate::hello::{BootId, Hello};
-use crate::link::Arrivals;
+use crate::library::Arrivals;
 use crate::proof::{Secret, nonce, token};
 use crate::tls::Identity;
 use crate::{CertificateError, DialError, Security};
@@ -31,7 +30,6 @@ pub(crate) struct Home {
     pub(crate) sessions: ActorRef<NodeServerMessage>,
     /// Parent of the peer actors.
     pub(crate) root: ActorCell,
-    pub(crate) directory: Directory,
 }
 
 impl Home {

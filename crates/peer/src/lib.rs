@@ -19,6 +19,7 @@ mod gateway;
 mod handshake;
 mod hello;
 mod home;
+mod library;
 pub mod limits;
 mod link;
 mod listener;

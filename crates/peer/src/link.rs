@@ -1,77 +1,26 @@
 //! One connection in the hands of the actor library: from hand-over to its end, with heartbeats between.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use parking_lot::Mutex;
-use ractor::ActorRef;
-use ractor_cluster::node::NodeServerSessionInformation;
-use ractor_cluster::{NodeEventSubscription, NodeServerMessage, NodeSessionMessage};
+use ractor_cluster::NodeServerMessage;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{MissedTickBehavior, interval, timeout};
+use watershed_schema::NodeId;
 
+use crate::election::{Candidate, Key};
 use crate::gateway;
 use crate::handshake::Handshaken;
 use crate::home::Home;
+use crate::library::Phase;
 use crate::limits::{HANDSHAKE_DEADLINE, HEARTBEAT_INTERVAL, HEARTBEAT_MISSES_MAX};
-use crate::peer::Peer;
 use crate::session::Session;
 use crate::socket::Valve;
 
-/// What the actor library says of a connection that was handed to it.
-#[derive(Clone)]
-enum Phase {
-    HandedOver,
-    Opened(ActorRef<NodeSessionMessage>),
-    /// Groups are exchanged; the number is the library's own for the session.
-    Ready(ActorRef<NodeSessionMessage>, u64),
-    Closed,
-}
-
-/// Connections that the library has, by their labels.
-#[derive(Default)]
-pub(crate) struct Arrivals(Mutex<BTreeMap<String, watch::Sender<Phase>>>);
-
-impl Arrivals {
-    fn expect(&self, label: &str) -> watch::Receiver<Phase> {
-        let (sender, receiver) = watch::channel(Phase::HandedOver);
-        self.0.lock().insert(label.to_owned(), sender);
-        receiver
-    }
-
-    fn forget(&self, label: &str) {
-        self.0.lock().remove(label);
-    }
-
-    fn tell(&self, label: &str, phase: Phase) {
-        if let Some(sender) = self.0.lock().get(label) {
-            sender.send_replace(phase);
-        }
-    }
-}
-
-/// Hears the library's events.
-pub(crate) struct Events(pub(crate) Arc<Arrivals>);
-
-impl NodeEventSubscription for Events {
-    fn node_session_opened(&self, session: NodeServerSessionInformation) {
-        self.0
-            .tell(&session.peer_addr, Phase::Opened(session.actor));
-    }
-
-    fn node_session_disconnected(&self, session: NodeServerSessionInformation) {
-        self.0.tell(&session.peer_addr, Phase::Closed);
-    }
-
-    fn node_session_authenticated(&self, _: NodeServerSessionInformation) {}
-
-    fn node_session_ready(&self, session: NodeServerSessionInformation) {
-        self.0.tell(
-            &session.peer_addr,
-            Phase::Ready(session.actor, session.node_id),
-        );
-    }
+/// Receives the state changes of a link.
+pub(crate) trait Observer: Send + Sync + 'static {
+    fn session_up(&self, key: Key, session: Arc<Session>);
+    fn session_down(&self, key: Key, why: String);
 }
 
 /// The task that keeps a connection.
@@ -85,7 +34,7 @@ impl Link {
     /// sessions of the same pair, so it never sees two.
     pub(crate) fn start(
         home: Arc<Home>,
-        peer: Peer,
+        peer: impl Observer,
         connection: Handshaken,
         before: Vec<JoinHandle<()>>,
     ) -> Self {
@@ -98,7 +47,7 @@ impl Link {
             }
             let key = connection.candidate.key;
             let why = keep(&home, &peer, connection, stopped).await;
-            peer.fell(key, why);
+            peer.session_down(key, why);
         });
         Self { stop, task }
     }
@@ -113,7 +62,7 @@ impl Link {
 /// Keeps a connection until it breaks, its heart stops, or it is told to end. Says why.
 async fn keep(
     home: &Home,
-    peer: &Peer,
+    peer: &impl Observer,
     connection: Handshaken,
     mut stopped: watch::Receiver<bool>,
 ) -> String {
@@ -140,7 +89,7 @@ async fn keep(
     let why = match handed {
         Err(error) => format!("the actor library is gone: {error}"),
         Ok(()) => tokio::select! {
-            why = live(peer, &mut phases, (candidate, token_out)) => why,
+            why = live(peer, &mut phases, node, candidate, token_out) => why,
             _ = stopped.wait_for(|stopped| *stopped) => "told to end".to_owned(),
         },
     };
@@ -151,11 +100,12 @@ async fn keep(
 }
 
 async fn live(
-    peer: &Peer,
+    peer: &impl Observer,
     phases: &mut watch::Receiver<Phase>,
-    whose: (crate::election::Candidate, u64),
+    node: NodeId,
+    candidate: Candidate,
+    token: u64,
 ) -> String {
-    let (candidate, token) = whose;
     let ready = phases.wait_for(|phase| matches!(phase, Phase::Ready(..) | Phase::Closed));
     let phase = match timeout(HANDSHAKE_DEADLINE, ready).await {
         Ok(Ok(phase)) => phase.clone(),
@@ -169,8 +119,8 @@ async fn live(
     let Some(gateway) = gateway::behind(number) else {
         return "the peer has no gateway".to_owned();
     };
-    let session = Arc::new(Session::new(peer.node(), candidate.boot, token, gateway));
-    peer.rose(candidate.key, Arc::clone(&session));
+    let session = Arc::new(Session::new(node, candidate.boot, token, gateway));
+    peer.session_up(candidate.key, Arc::clone(&session));
     let why = tokio::select! {
         () = beat(&session) => format!("{HEARTBEAT_MISSES_MAX} heartbeats without an answer"),
         _ = phases.wait_for(|phase| matches!(phase, Phase::Closed)) => "the connection broke".to_owned(),

@@ -6,6 +6,7 @@ use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
+use crate::directory::Directory;
 use crate::handshake::accept;
 use crate::home::Home;
 use crate::limits::HANDSHAKES_MAX;
@@ -14,7 +15,7 @@ use crate::limits::HANDSHAKES_MAX;
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// Runs until it is aborted; handshakes under way end with it.
-pub(crate) async fn run(home: Arc<Home>, listener: TcpListener) {
+pub(crate) async fn run(home: Arc<Home>, directory: Arc<Directory>, listener: TcpListener) {
     let mut handshakes = JoinSet::new();
     loop {
         match listener.accept().await {
@@ -24,9 +25,9 @@ pub(crate) async fn run(home: Arc<Home>, listener: TcpListener) {
                     tracing::warn!(%remote, limit = HANDSHAKES_MAX, "too many connections are in the handshake, closed one");
                     continue;
                 }
-                let home = Arc::clone(&home);
+                let (home, directory) = (Arc::clone(&home), Arc::clone(&directory));
                 handshakes.spawn(async move {
-                    match accept(&home, tcp).await {
+                    match accept(&home, &*directory, tcp).await {
                         Ok(outcome) => tracing::debug!(%remote, ?outcome, "handshake done"),
                         Err(error) => tracing::warn!(%remote, "no connection: {error}"),
                     }

@@ -3,15 +3,17 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use async_trait::async_trait;
 use ractor::rpc::CallResult;
 use ractor::{Actor as _, ActorRef, RpcReplyPort};
 use tokio::sync::watch;
 use watershed_schema::NodeId;
 
 use crate::election::{Candidate, Key};
-use crate::handshake::{Dialled, Handshaken};
-use crate::hello::BootId;
+use crate::handshake::{Arbiter, Claim, Dialled, Handshaken};
+use crate::hello::{BootId, Hello};
 use crate::home::Home;
+use crate::link::Observer;
 use crate::session::Session;
 use crate::{DialError, Refusal, RefusalCode};
 
@@ -105,10 +107,6 @@ impl Peer {
         })
     }
 
-    pub(crate) fn node(&self) -> NodeId {
-        self.node
-    }
-
     pub(crate) fn session(&self) -> Option<Arc<Session>> {
         self.view.borrow().session.clone()
     }
@@ -142,47 +140,6 @@ impl Peer {
         self.tell(Message::SetAddress(address));
     }
 
-    pub(crate) async fn claim(
-        &self,
-        candidate: Candidate,
-        advertised: String,
-    ) -> Result<(), Refusal> {
-        match self
-            .actor
-            .call(
-                |reply| Message::Claim {
-                    candidate,
-                    advertised,
-                    reply,
-                },
-                None,
-            )
-            .await
-        {
-            Ok(CallResult::Success(decision)) => decision,
-            Ok(CallResult::Timeout | CallResult::SenderError) | Err(_) => Err(Refusal::new(
-                RefusalCode::Removed,
-                format!("node {} was removed", self.node),
-            )),
-        }
-    }
-
-    pub(crate) fn adopt(&self, connection: Handshaken) {
-        self.tell(Message::Adopt(Box::new(connection)));
-    }
-
-    pub(crate) fn abandon(&self, key: Key) {
-        self.tell(Message::Abandon(key));
-    }
-
-    pub(crate) fn rose(&self, key: Key, session: Arc<Session>) {
-        self.tell(Message::Rose(key, session));
-    }
-
-    pub(crate) fn fell(&self, key: Key, why: String) {
-        self.tell(Message::Fell(key, why));
-    }
-
     /// Ends the actor and its connection.
     pub(crate) async fn stop(&self) {
         if let Err(error) = self.actor.stop_and_wait(None, Some(STOP_DEADLINE)).await {
@@ -193,6 +150,62 @@ impl Peer {
     fn tell(&self, message: Message) {
         if self.actor.cast(message).is_err() {
             tracing::debug!(node = %self.node, "the peer's actor has ended");
+        }
+    }
+}
+
+impl Observer for Peer {
+    fn session_up(&self, key: Key, session: Arc<Session>) {
+        self.tell(Message::Rose(key, session));
+    }
+
+    fn session_down(&self, key: Key, why: String) {
+        self.tell(Message::Fell(key, why));
+    }
+}
+
+#[async_trait]
+impl Arbiter for Peer {
+    async fn claim(&self, theirs: &Hello, candidate: Candidate) -> Result<Box<dyn Claim>, Refusal> {
+        // Created before the request, so that a cancelled request cancels the reservation.
+        let reservation = Box::new(Reservation {
+            peer: self.clone(),
+            key: Some(candidate.key),
+        });
+        let advertised = theirs.advertised.clone();
+        let message = |reply| Message::Claim {
+            candidate,
+            advertised,
+            reply,
+        };
+        let Ok(CallResult::Success(decision)) = self.actor.call(message, None).await else {
+            return Err(Refusal::new(
+                RefusalCode::Removed,
+                format!("node {} was removed", self.node),
+            ));
+        };
+        decision?;
+        Ok(reservation)
+    }
+}
+
+struct Reservation {
+    peer: Peer,
+    /// `None` once the connection is adopted.
+    key: Option<Key>,
+}
+
+impl Claim for Reservation {
+    fn adopt(mut self: Box<Self>, connection: Handshaken) {
+        self.key = None;
+        self.peer.tell(Message::Adopt(Box::new(connection)));
+    }
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        if let Some(key) = self.key {
+            self.peer.tell(Message::Abandon(key));
         }
     }
 }

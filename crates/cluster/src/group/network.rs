@@ -1,5 +1,7 @@
 //! openraft's network over a [`Transport`]: bodies, deadlines, and a pipelined stream of appends.
 
+mod pipeline;
+
 use std::future::Future;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,7 +19,6 @@ use openraft::{AnyError, EmptyNode, OptionalSend, RaftNetworkFactory, RaftNetwor
 use prost::Message;
 use watershed_schema::{GroupId, NodeId};
 
-use super::pipeline;
 use super::types::{Types, Vote};
 use super::wire::{
     self, Append, Appended, AskVote, Install, Outcome, Place, Transfer, Transferred, Voted,

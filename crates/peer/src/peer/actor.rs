@@ -130,7 +130,7 @@ impl State {
         };
         let (home, me) = (Arc::clone(&self.home), self.me.clone());
         self.dialling = Some(tokio::spawn(async move {
-            let result = dial(&home, &address, Some(me.node)).await;
+            let result = dial(&home, &me, &address, Some(me.node)).await;
             me.tell(Message::Dialled(result));
         }));
     }

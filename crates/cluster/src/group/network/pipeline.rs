@@ -8,8 +8,8 @@ use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendRe
 use openraft::{AnyError, OptionalSend};
 use tokio::sync::Semaphore;
 
-use super::network::{Peer, Streamed, append_body};
-use super::types::{Position, Types};
+use super::{Peer, Streamed, append_body};
+use crate::group::types::{Position, Types};
 
 /// Appends on their way to one follower. More only adds latency.
 const CALLS_MAX: usize = 16;
