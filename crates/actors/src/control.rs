@@ -13,8 +13,8 @@ use watershed_schema::proto::control_command::Command;
 use watershed_schema::proto::{ControlCommand, JoinNode, NodeState, SpreadTenant};
 use watershed_schema::{EntryKind, Epoch, GroupId, Lsn, NodeId, ShardId, TenantId};
 
-use crate::route::Route;
-use crate::shard::{Opening, propose};
+use crate::route::{Route, propose};
+use crate::shard::Opening;
 use crate::store::Disk;
 use crate::{Ask, StartError};
 
@@ -48,7 +48,7 @@ impl ControlHandle {
             GroupId::CONTROL,
             opening.local.clone(),
             Arc::clone(&opening.peers),
-            None,
+            view.clone(),
         );
         Ok(Self {
             route,
@@ -83,11 +83,7 @@ impl ControlHandle {
     /// The cluster with everything that was decided before now.
     pub(crate) async fn fresh(&self) -> Result<Arc<ControlView>, GroupError> {
         let end = Instant::now() + FRESH_DEADLINE;
-        let wanted = if self.is_leader() {
-            self.group.read_index().await.map(|()| None)?
-        } else {
-            Some(self.leaders_index().await?)
-        };
+        let wanted = Some(self.leaders_index().await?);
         while self.group.status().applied < wanted {
             if Instant::now() > end {
                 return Err(GroupError::NoLeader(FRESH_DEADLINE));
@@ -100,6 +96,13 @@ impl ControlHandle {
     async fn leaders_index(&self) -> Result<Lsn, GroupError> {
         let nobody = || GroupError::NotLeader { leader: None };
         let attempt = |leader, left| async move {
+            if leader == self.route.me {
+                tokio::select! {
+                    confirmed = self.group.read_index() => confirmed?,
+                    () = self.group.out_of_contact() => return Err(nobody()),
+                }
+                return Ok(Lsn(0));
+            }
             let asked = self
                 .route
                 .ask(leader, Ask::ReadIndex, Bytes::new(), left)
@@ -128,7 +131,7 @@ impl ControlHandle {
         let control = self.clone();
         tokio::spawn(async move {
             while let Err(error) = control.propose(Command::Join(who.clone())).await {
-                tracing::info!(%error, "the cluster does not know yet where this node is");
+                tracing::debug!(%error, "the cluster does not know yet where this node is");
                 tokio::time::sleep(TELL_AGAIN).await;
             }
         });
@@ -144,7 +147,7 @@ impl ControlHandle {
                 tenant: tenant.as_str().to_owned(),
             });
             while let Err(error) = self.propose(command.clone()).await {
-                tracing::info!(%tenant, %error, "waiting for the control group");
+                tracing::debug!(%tenant, %error, "waiting for the control group");
                 tokio::time::sleep(TELL_AGAIN).await;
             }
         }
@@ -178,7 +181,7 @@ impl ControlHandle {
 
     /// Whether a node answers now.
     pub(crate) fn is_reachable(&self, node: NodeId) -> bool {
-        node == self.route.me || self.route.peers.is_connected(node)
+        self.route.is_reachable(node)
     }
 
     /// Says where the other nodes are.
@@ -216,7 +219,7 @@ impl ControlHandle {
 
     /// This node, and who appoints, as far as is known here.
     pub(crate) fn me_and_leader(&self) -> (NodeId, Option<NodeId>) {
-        (self.route.me, self.route.leader())
+        (self.route.me, self.route.live_leader())
     }
 
     /// Fences older committers: the term of the control group.

@@ -11,6 +11,7 @@ use watershed_schema::NodeId;
 use watershed_schema::proto::control_command::Command;
 use watershed_schema::proto::{AssignShard, NodeState};
 
+use crate::OperatorError;
 use crate::control::ControlHandle;
 use crate::operator::Operator;
 use crate::status::seen;
@@ -26,6 +27,8 @@ pub(crate) struct Controller {
     operator: Operator,
     /// When a node was last connected.
     heard: BTreeMap<NodeId, Instant>,
+    /// The step that failed last; its retries are not logged.
+    failed: Option<Step>,
 }
 
 impl Controller {
@@ -34,6 +37,7 @@ impl Controller {
             control,
             operator,
             heard: BTreeMap::new(),
+            failed: None,
         }
     }
 
@@ -65,23 +69,43 @@ impl Controller {
             return self.heard.clear();
         }
         let alive = self.alive();
-        if let Err(error) = self.learners(&alive).await {
-            tracing::debug!(%error, "a node is not yet told of the cluster");
+        if !self.is_in_charge() {
+            return;
         }
-        let silent = alive
-            .iter()
-            .copied()
-            .filter(|node| !self.control.is_reachable(*node))
-            .collect();
+        if let Err(error) = self.learners(&alive).await {
+            tracing::debug!(%error, "a node does not follow the control group yet");
+        }
         for _ in 0..STEPS_MAX {
-            let seen = seen(&self.operator.replicas().await);
-            let Some(step) = next_step(&self.control.view(), &alive, &silent, &seen) else {
+            let replicas = self.operator.replicas().await;
+            if !self.is_in_charge() {
+                return;
+            }
+            // A session proves nothing here: it outlives a frozen node by seconds.
+            let reported = replicas
+                .iter()
+                .map(|replica| NodeId(replica.node))
+                .collect();
+            let view = self.control.view();
+            let Some(step) = next_step(&view, &alive, &(&alive - &reported), &seen(&replicas))
+            else {
                 return;
             };
-            if let Err(error) = self.carry_out(step).await {
-                return tracing::info!(%error, "the controller tries again");
+            let explained = view.explain(&step);
+            if let Err(error) = self.carry_out(step.clone()).await {
+                if self.failed.as_ref() != Some(&step) {
+                    tracing::info!(%error, "will retry: {explained}");
+                }
+                self.failed = Some(step);
+                return;
             }
+            self.failed = None;
+            tracing::info!("done: {explained}");
         }
+    }
+
+    fn is_in_charge(&self) -> bool {
+        let route = self.control.route();
+        route.live_leader() == Some(route.me) && !route.local.is_stopping()
     }
 
     /// Every node follows the control group, so that it knows the cluster.
@@ -102,8 +126,7 @@ impl Controller {
         Ok(())
     }
 
-    async fn carry_out(&self, step: Step) -> Result<(), String> {
-        tracing::info!(?step, "the controller moves on");
+    async fn carry_out(&self, step: Step) -> Result<(), OperatorError> {
         match step {
             Step::Assign { shard, nodes } => {
                 let nodes = nodes.iter().map(|node| node.0).collect();
@@ -115,7 +138,7 @@ impl Controller {
                     .propose(command)
                     .await
                     .map(drop)
-                    .map_err(|error| error.to_string())
+                    .map_err(Into::into)
             }
             Step::Voters { group, voters } => self.operator.voters(group, voters).await,
             Step::Transfer { group, to } => self.operator.transfer(group, to).await,

@@ -1,6 +1,7 @@
-//! Errors at the start of a node.
+//! Errors of the start, of requests from other nodes, and of administrative operations.
 
-use watershed_schema::ShardId;
+use watershed_cluster::GroupError;
+use watershed_schema::{GroupId, NodeId, ShardId};
 
 /// Why a node does not start.
 #[derive(Debug, thiserror::Error)]
@@ -22,4 +23,43 @@ pub enum StartError {
     /// An actor.
     #[error("actor: {0}")]
     Actor(#[from] ractor::SpawnErr),
+}
+
+/// The reason why another node's call gets no response.
+#[derive(Debug, thiserror::Error)]
+pub enum GatewayError {
+    /// This node has no replica of the group.
+    #[error("group {0} is not here")]
+    NoReplica(GroupId),
+    /// The call is of a later release.
+    #[error("call {0} is not known")]
+    UnknownCall(u8),
+    /// The replica rejected the call.
+    #[error(transparent)]
+    Group(#[from] GroupError),
+    /// The task that served the call failed.
+    #[error(transparent)]
+    Task(#[from] tokio::task::JoinError),
+}
+
+/// The reason why a change of the cluster was not made, or has an unknown outcome.
+#[derive(Debug, thiserror::Error)]
+pub enum OperatorError {
+    /// The change makes no sense in the current state; a retry does not help.
+    #[error("{0}")]
+    Invalid(String),
+    /// A majority is unreachable.
+    #[error("{0}")]
+    NoQuorum(String),
+    /// The group did not make the change.
+    #[error(transparent)]
+    Group(#[from] GroupError),
+    /// The leader, another node, did not make the change.
+    #[error("node {leader}: {reason}")]
+    Remote {
+        /// The leader.
+        leader: NodeId,
+        /// Its response.
+        reason: String,
+    },
 }

@@ -11,7 +11,7 @@ use watershed_schema::NodeId;
 use crate::archive::ArchiverHandle;
 use crate::control::ControlHandle;
 use crate::local::Local;
-use crate::{Aggregates, Backlog, Budget};
+use crate::{Aggregates, Backlog, Budget, Health};
 
 /// Serves the requests of other nodes. Cheap to clone.
 #[derive(Clone)]
@@ -36,6 +36,12 @@ impl Gateway {
             local: Local::new(me, budget, backlog),
             services: Arc::default(),
         }
+    }
+
+    /// The state of the cluster, as soon as the control group is open.
+    #[must_use]
+    pub fn health(&self) -> Option<Health> {
+        self.control().as_ref().map(Health::of)
     }
 
     /// Starts to accept join requests.

@@ -52,7 +52,7 @@ impl Keeper {
             return Ok(());
         };
         for shard in self.surplus(&view) {
-            tracing::info!(%shard, "this node holds no replica any more");
+            tracing::info!(%shard, "deleting a replica that has moved to another node");
             self.opening.drop_shard(shard).await?;
         }
         Ok(())

@@ -23,6 +23,7 @@ struct Inner {
 
 #[derive(Default)]
 struct Open {
+    is_stopping: bool,
     groups: BTreeMap<GroupId, Group>,
     replicas: BTreeMap<ShardId, Replica>,
 }
@@ -47,6 +48,14 @@ impl Local {
 
     pub(crate) fn backlog(&self) -> &Backlog {
         &self.0.backlog
+    }
+
+    pub(crate) fn begin_stop(&self) {
+        self.0.open.write().is_stopping = true;
+    }
+
+    pub(crate) fn is_stopping(&self) -> bool {
+        self.0.open.read().is_stopping
     }
 
     pub(crate) fn open_group(&self, id: GroupId, group: Group) {

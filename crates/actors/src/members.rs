@@ -20,11 +20,11 @@ pub(crate) async fn change(group: &Group, voters: BTreeSet<NodeId>) -> Result<()
     let end = Instant::now() + CATCH_UP;
     loop {
         match group.change_voters(voters.clone()).await {
-            Err(GroupError::Lagging { .. } | GroupError::MembershipBusy)
-                if Instant::now() < end =>
-            {
-                sleep(LOOK_AGAIN).await
-            }
+            Err(
+                GroupError::Lagging { .. }
+                | GroupError::Unresponsive { .. }
+                | GroupError::MembershipBusy,
+            ) if Instant::now() < end => sleep(LOOK_AGAIN).await,
             Err(error) => return Err(error),
             Ok(()) => break,
         }

@@ -326,7 +326,7 @@ async fn join(
     known.ok_or_else(|| StartError::Control("the replica stopped".to_owned()))?;
     control.tell_peers().await;
     while let Err(error) = control.fresh().await {
-        tracing::info!(%error, "waiting for the control group");
+        tracing::debug!(%error, "waiting for the control group");
         tokio::time::sleep(READY_AGAIN).await;
     }
     Ok(control)

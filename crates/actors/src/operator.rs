@@ -1,4 +1,4 @@
-//! What can be done to the groups of the cluster from any node, by the controller and by people.
+//! Administrative operations on the cluster, from any node: for the controller and for operators.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,11 +14,13 @@ use watershed_schema::proto::{
 use watershed_schema::{GroupId, NodeId};
 
 use crate::control::ControlHandle;
+use crate::health::{Health, group_names};
 use crate::route::Route;
 use crate::shard::ShardHandle;
 use crate::status::seen;
-use crate::{Ask, members, status};
+use crate::{Ask, OperatorError, members, status};
 
+const NO_LEADER: GroupError = GroupError::NotLeader { leader: None };
 const CHANGE_DEADLINE: Duration = Duration::from_secs(30);
 /// A node may be drained while the cluster elects a leader.
 const STATE_DEADLINE: Duration = Duration::from_secs(5);
@@ -70,7 +72,7 @@ impl Operator {
     /// Every node that ever was.
     #[must_use]
     pub fn nodes(&self) -> Vec<NodeStatus> {
-        let controller = self.control.route().leader();
+        let controller = self.control.route().live_leader();
         let view = self.control.view();
         let voters = self
             .control
@@ -88,7 +90,7 @@ impl Operator {
             node: id.0,
             address: node.address.clone(),
             zone: node.zone.clone(),
-            state: word(node.state).to_owned(),
+            state: state_name(node.state).to_owned(),
             reachable: self.control.is_reachable(*id),
             controller: controller == Some(*id),
             shards: u32::try_from(holds(id)).unwrap_or(u32::MAX),
@@ -97,88 +99,147 @@ impl Operator {
         view.nodes.iter().map(status).collect()
     }
 
-    /// What the controller does next, in words; `None`: everything stands where it should.
+    /// The state of the cluster as this node sees it.
     #[must_use]
-    pub fn next_step(&self, replicas: &[ReplicaStatus]) -> Option<String> {
-        let view = self.control.view();
-        let reachable = view
-            .nodes
-            .keys()
-            .copied()
-            .filter(|node| self.control.is_reachable(*node))
-            .collect();
-        next_step(&view, &reachable, &BTreeSet::new(), &seen(replicas))
-            .map(|step| format!("{step:?}"))
+    pub fn health(&self) -> Health {
+        Health::of(&self.control)
     }
 
-    /// Hands over what this node leads, so that nobody has to wait for an election when it ends.
-    pub async fn resign(&self) {
-        for route in self
-            .shards
-            .iter()
-            .map(ShardHandle::route)
-            .chain([self.control.route()])
-        {
-            let Some(group) = route.group().filter(|_| route.is_leader()) else {
-                continue;
-            };
-            let heir = group
-                .status()
-                .voters
-                .into_iter()
-                .find(|voter| *voter != route.me && self.control.is_reachable(*voter));
-            if let Some(heir) = heir
-                && let Err(error) = group.transfer_leader(heir).await
-            {
-                tracing::info!(group = %route.id, %heir, %error, "not handed over: the others will elect a leader");
-            }
+    /// Returns when the control log records that this node was removed.
+    pub async fn removed(&self) {
+        let me = self.control.route().me;
+        let removed = self.control.wait_for(|view| {
+            view.nodes
+                .get(&me)
+                .is_some_and(|node| node.state == NodeState::Removed)
+        });
+        if removed.await.is_none() {
+            std::future::pending::<()>().await;
         }
     }
 
-    /// Has a node give its replicas away, take some again, or be forgotten.
+    /// The controller's next step, or what it waits for; `None` if there is nothing to move.
+    #[must_use]
+    pub fn next_step(&self, replicas: &[ReplicaStatus]) -> Option<String> {
+        let (health, seen) = (self.health(), seen(replicas));
+        let (view, silent) = (&health.view, &health.unreachable);
+        let missing = view.node_names(silent.iter().copied());
+        if !health.has_quorum() {
+            return Some(format!("restore the quorum: start {missing}"));
+        }
+        let groups = health.groups.iter().map(|group| group.id);
+        let leaderless: Vec<_> = groups.filter(|id| !seen.contains_key(id)).collect();
+        if !leaderless.is_empty() {
+            return Some(format!("elect a leader of {}", group_names(&leaderless)));
+        }
+        let all = view.nodes.keys().copied().collect();
+        if let Some(step) = next_step(view, &all, silent, &seen) {
+            return Some(view.explain(&step));
+        }
+        let later = next_step(view, &(&all - silent), &BTreeSet::new(), &seen)?;
+        Some(format!(
+            "wait for {missing}; after five minutes or `watershed cluster remove`, {}",
+            view.explain(&later)
+        ))
+    }
+
+    /// Hands over all groups that this node leads, so that its exit causes no election.
+    pub async fn resign(&self) {
+        self.control.route().local.begin_stop();
+        let hand_over = async |route: &Route| {
+            if let Some(group) = route.group()
+                && let Some(to) = group.successor()
+                && let Err(error) = group.transfer_leader(to).await
+            {
+                tracing::debug!(group = %route.id, %to, %error, "leadership was not transferred");
+            }
+        };
+        let mut transfers = vec![hand_over(self.control.route())];
+        for shard in &self.shards {
+            transfers.push(hand_over(shard.route()));
+        }
+        join_all(transfers).await;
+    }
+
+    /// Drains a node, cancels its drain, or removes it.
     ///
     /// # Errors
-    /// Why it was not done, or that the outcome is unknown.
-    pub async fn set_state(&self, node: NodeId, state: NodeState) -> Result<(), String> {
+    /// [`OperatorError`].
+    pub async fn set_state(&self, node: NodeId, state: NodeState) -> Result<(), OperatorError> {
+        self.check_state(node, state)?;
         let command = Command::SetNodeState(SetNodeState {
             node: node.0,
             state: state.into(),
         });
-        let nobody = || GroupError::NotLeader { leader: None };
         let attempt = |_leader, _left| self.control.propose(command.clone());
-        // Twice the same is once: an unknown outcome may be tried again too.
+        // The command is idempotent, so an unknown outcome is retried too.
         let again = |error: &GroupError| !matches!(error, GroupError::Stopped(_));
-        match self
+        let applied = self
             .control
             .route()
-            .until_led(STATE_DEADLINE, nobody, attempt, again)
-            .await
-        {
-            Ok(Some(_)) => Ok(()),
-            Ok(None) => Err(format!("node: {node} is not known, or was removed")),
-            Err(error) => Err(error.to_string()),
+            .until_led(STATE_DEADLINE, || NO_LEADER, attempt, again)
+            .await;
+        match applied {
+            Ok(None) if state != NodeState::Removed => {
+                Err(OperatorError::Invalid(format!("node: {node} was removed")))
+            }
+            Ok(_) => Ok(()),
+            Err(_) if !self.health().has_quorum() => {
+                Err(OperatorError::NoQuorum(self.health().outages().join("; ")))
+            }
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    fn check_state(&self, node: NodeId, state: NodeState) -> Result<(), OperatorError> {
+        let health = self.health();
+        let invalid = |reason: &str| Err(OperatorError::Invalid(format!("node: {node} {reason}")));
+        match health.view.nodes.get(&node) {
+            None => return invalid("is not known"),
+            Some(known) if known.state == NodeState::Removed => return invalid("was removed"),
+            Some(_) => {}
+        }
+        let groups: Vec<_> = health
+            .groups
+            .iter()
+            .filter(|group| group.voters.contains(&node))
+            .collect();
+        let has_replicas = !groups.is_empty() || health.view.shards_of(node).next().is_some();
+        match state {
+            NodeState::Active => Ok(()),
+            _ if health
+                .view
+                .members()
+                .iter()
+                .all(|member| member.node == node) =>
+            {
+                invalid(
+                    "is the only active node, so no other can take its replicas; add a node first",
+                )
+            }
+            NodeState::Removed if has_replicas && self.control.is_reachable(node) => {
+                invalid("answers and holds replicas: drain it first")
+            }
+            // A removed node can never return, and these groups may need its vote.
+            NodeState::Removed if groups.iter().any(|group| !group.has_quorum()) => {
+                Err(OperatorError::NoQuorum(health.outages().join("; ")))
+            }
+            NodeState::Draining | NodeState::Removed => Ok(()),
         }
     }
 
     /// Hands a group over to one of its voters.
     ///
     /// # Errors
-    /// Why it was not done, or that the outcome is unknown.
-    pub async fn transfer(&self, group: GroupId, to: NodeId) -> Result<(), String> {
-        let route = self
-            .route(group)
-            .ok_or_else(|| format!("shard: {group} is not known"))?;
-        match route.leader() {
-            Some(leader) if leader == to => Ok(()),
-            Some(leader) if leader == route.me => {
-                let group = route.group().ok_or("the replica went")?;
-                group
-                    .transfer_leader(to)
-                    .await
-                    .map_err(|error| error.to_string())
+    /// [`OperatorError`].
+    pub async fn transfer(&self, group: GroupId, to: NodeId) -> Result<(), OperatorError> {
+        let route = self.route(group).ok_or(NO_LEADER)?;
+        match route.leader().ok_or(NO_LEADER)? {
+            leader if leader == route.me => {
+                Ok(route.group().ok_or(NO_LEADER)?.transfer_leader(to).await?)
             }
-            Some(leader) => {
-                told(
+            leader => {
+                forward(
                     route,
                     leader,
                     Ask::Transfer,
@@ -186,46 +247,54 @@ impl Operator {
                 )
                 .await
             }
-            None => Err(GroupError::NotLeader { leader: None }.to_string()),
         }
     }
 
-    /// Makes exactly these nodes vote.
+    /// Makes exactly these nodes the voters of a group.
     pub(crate) async fn voters(
         &self,
         group: GroupId,
         voters: BTreeSet<NodeId>,
-    ) -> Result<(), String> {
-        let route = self
-            .route(group)
-            .ok_or_else(|| format!("group {group} is not known"))?;
-        match route.leader() {
-            Some(leader) if leader == route.me => {
-                let group = route.group().ok_or("the replica went")?;
-                members::change(&group, voters)
-                    .await
-                    .map_err(|error| error.to_string())
+    ) -> Result<(), OperatorError> {
+        let route = self.route(group).ok_or(NO_LEADER)?;
+        match route.leader().ok_or(NO_LEADER)? {
+            leader if leader == route.me => {
+                Ok(members::change(&route.group().ok_or(NO_LEADER)?, voters).await?)
             }
-            Some(leader) => {
-                let body = PeerVoters {
-                    voters: voters.iter().map(|node| node.0).collect(),
-                }
-                .encode_to_vec();
-                told(route, leader, Ask::Voters, body).await
+            leader => {
+                let voters = voters.iter().map(|node| node.0).collect();
+                forward(
+                    route,
+                    leader,
+                    Ask::Voters,
+                    PeerVoters { voters }.encode_to_vec(),
+                )
+                .await
             }
-            None => Err(GroupError::NotLeader { leader: None }.to_string()),
         }
     }
 }
 
-async fn told(route: &Route, leader: NodeId, ask: Ask, body: Vec<u8>) -> Result<(), String> {
-    let answer = route.ask(leader, ask, body.into(), CHANGE_DEADLINE).await;
-    answer
-        .map(drop)
-        .map_err(|error| format!("node {leader}: {error}"))
+/// Sends a change to the presumed leader, and to the leader that this node names in turn.
+async fn forward(
+    route: &Route,
+    mut leader: NodeId,
+    ask: Ask,
+    body: Vec<u8>,
+) -> Result<(), OperatorError> {
+    let body = Bytes::from(body);
+    let mut response = route.ask(leader, ask, body.clone(), CHANGE_DEADLINE).await;
+    if response.as_ref().is_err_and(|error| error.is_elsewhere()) {
+        leader = route.leader().ok_or(NO_LEADER)?;
+        response = route.ask(leader, ask, body, CHANGE_DEADLINE).await;
+    }
+    response.map(drop).map_err(|error| OperatorError::Remote {
+        leader,
+        reason: error.to_string(),
+    })
 }
 
-fn word(state: NodeState) -> &'static str {
+fn state_name(state: NodeState) -> &'static str {
     match state {
         NodeState::Active => "active",
         NodeState::Draining => "draining",

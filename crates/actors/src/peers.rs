@@ -45,6 +45,10 @@ pub enum Ask {
     Letters = 48,
     /// Aggregate committed events; [`watershed_schema::proto::PeerPartial`]. Numbers below it, from 45 on, were others'.
     Partial = 47,
+    /// Like `Scan`, from any replica and without a quorum.
+    StaleScan = 60,
+    /// Like `Heads`, from any replica and without a quorum.
+    StaleHeads = 61,
 }
 
 impl Ask {
@@ -61,7 +65,13 @@ impl Ask {
         shards
             .into_iter()
             .chain([Maintenance, Stage, Partial, Letters])
+            .chain([Self::StaleScan, Self::StaleHeads])
             .find(|ask| *ask as u8 == number)
+    }
+
+    /// Whether waiting for the response is pointless once another node leads.
+    pub(crate) fn needs_leader(self) -> bool {
+        !matches!(self, Self::Transfer | Self::Maintenance)
     }
 
     /// Whether its answer may be large.
@@ -70,7 +80,14 @@ impl Ask {
         use Ask::{Heads, Letters, Maintenance, Partial, Replicas, Scan, Staged};
         matches!(
             self,
-            Scan | Heads | Staged | Replicas | Maintenance | Letters | Partial
+            Scan | Heads
+                | Staged
+                | Replicas
+                | Maintenance
+                | Letters
+                | Partial
+                | Self::StaleScan
+                | Self::StaleHeads
         )
     }
 }

@@ -1,4 +1,8 @@
-//! To the leader of a group, wherever it is: here, or by a call.
+//! Routes a request to the leader of a group, on this node or another.
+//!
+//! The leader is the one that the local replica is in contact with. Without one it is a guess that
+//! every response corrects. A request that waits for a node is abandoned as soon as another node
+//! leads, or the session ends, so a frozen leader holds no request beyond the election.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -9,16 +13,21 @@ use parking_lot::Mutex;
 use prost::Message as _;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
-use watershed_cluster::{ControlView, Group, TransportError};
+use watershed_cluster::{ControlView, Group, GroupError, TransportError};
 use watershed_schema::proto::peer_refusal::Reason;
-use watershed_schema::proto::{PeerAnswer, PeerRefusal};
-use watershed_schema::{GroupId, NodeId};
+use watershed_schema::proto::{PeerAnswer, PeerPropose, PeerRefusal};
+use watershed_schema::{EntryKind, GroupId, NodeId};
 
 use crate::local::Local;
 use crate::{Ask, Peers, Question};
 
 /// How long to wait for news of a leader before it is looked for again.
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
+/// Interval at which a waiting request checks whether another node leads.
+const LEADER_CHECK: Duration = Duration::from_millis(100);
+/// A request is not retried beyond this time while no majority is reachable.
+const WITHOUT_QUORUM_MAX: Duration = Duration::from_millis(2_500);
+const PROPOSE_DEADLINE: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(10);
 
 /// A group as seen from this node. Cheap to clone.
@@ -28,8 +37,7 @@ pub(crate) struct Route {
     pub(crate) id: GroupId,
     pub(crate) local: Local,
     pub(crate) peers: Arc<dyn Peers>,
-    /// Who has a replica; of the control group everybody.
-    view: Option<watch::Receiver<Arc<ControlView>>>,
+    view: watch::Receiver<Arc<ControlView>>,
     /// Who is to be asked next where no replica here knows.
     guess: Arc<Mutex<Option<NodeId>>>,
 }
@@ -72,7 +80,7 @@ impl Route {
         id: GroupId,
         local: Local,
         peers: Arc<dyn Peers>,
-        view: Option<watch::Receiver<Arc<ControlView>>>,
+        view: watch::Receiver<Arc<ControlView>>,
     ) -> Self {
         Self {
             me: local.me(),
@@ -89,20 +97,46 @@ impl Route {
         self.local.group(self.id)
     }
 
-    /// Who leads, as far as is known here; where nothing is known, somebody who may know. A replica without a vote may have
-    /// been taken out: what others say counts more.
+    /// The leader or, if none is known, a node that may know it.
     pub(crate) fn leader(&self) -> Option<NodeId> {
-        let group = self.group();
-        let (here, votes) = (
-            group.as_ref().and_then(Group::leader),
-            group.is_some_and(|group| group.votes()),
-        );
-        let known = if votes {
-            here.or_else(|| self.told())
-        } else {
-            self.told().or(here)
-        };
-        known.or_else(|| self.holder_after(None))
+        self.live_leader()
+            .or_else(|| *self.guess.lock())
+            .or_else(|| self.holder_after(None))
+    }
+
+    /// The leader that the local replica is in contact with.
+    pub(crate) fn live_leader(&self) -> Option<NodeId> {
+        self.group()?.live_leader()
+    }
+
+    pub(crate) fn is_reachable(&self, node: NodeId) -> bool {
+        node == self.me || self.peers.is_connected(node)
+    }
+
+    /// The local replica of a group, unless it is a shard's learner, whose knowledge may be outdated.
+    pub(crate) fn member_of(&self, id: GroupId) -> Option<Group> {
+        self.local
+            .group(id)
+            .filter(|group| id == GroupId::CONTROL || group.votes())
+    }
+
+    /// The voters of a group; without a local replica, the nodes that it is assigned to.
+    pub(crate) fn voters_of(&self, id: GroupId) -> Vec<NodeId> {
+        match (self.member_of(id), id.shard()) {
+            (Some(group), _) => group.status().voters.into_iter().collect(),
+            (None, Some(shard)) => self.view.borrow().replicas_of(shard).to_vec(),
+            (None, None) => Vec::new(),
+        }
+    }
+
+    fn reaches_quorum(&self) -> bool {
+        let voters = self.voters_of(self.id);
+        voters
+            .iter()
+            .filter(|voter| self.is_reachable(**voter))
+            .count()
+            * 2
+            > voters.len()
     }
 
     pub(crate) fn is_leader(&self) -> bool {
@@ -110,19 +144,13 @@ impl Route {
             .is_some_and(|group| group.leader() == Some(self.me))
     }
 
-    fn told(&self) -> Option<NodeId> {
-        *self.guess.lock()
-    }
-
     /// The next of the other nodes with a replica, those with a connection first.
     fn holder_after(&self, node: Option<NodeId>) -> Option<NodeId> {
-        let view = self.view.as_ref()?.borrow().clone();
-        let others: Vec<NodeId> = view
-            .replicas_of(self.id.shard()?)
-            .iter()
-            .copied()
-            .filter(|holder| *holder != self.me)
-            .collect();
+        let mut others = match self.id.shard() {
+            Some(shard) => self.view.borrow().replicas_of(shard).to_vec(),
+            None => self.voters_of(self.id),
+        };
+        others.retain(|holder| *holder != self.me);
         let at = node
             .and_then(|node| others.iter().position(|other| *other == node))
             .map_or(0, |at| at + 1);
@@ -162,7 +190,17 @@ impl Route {
         sleep(PAUSE).await;
     }
 
-    /// Asks a node that may lead.
+    /// Returns when a node other than `leader` leads.
+    async fn deposed(&self, leader: NodeId) {
+        loop {
+            sleep(LEADER_CHECK).await;
+            if self.live_leader().is_some_and(|now| now != leader) {
+                return;
+            }
+        }
+    }
+
+    /// Sends a request to the presumed leader.
     pub(crate) async fn ask(
         &self,
         to: NodeId,
@@ -170,7 +208,13 @@ impl Route {
         body: Bytes,
         deadline: Duration,
     ) -> Result<PeerAnswer, Unanswered> {
-        let answer = self.asked(to, ask, body, deadline).await;
+        let answer = tokio::select! {
+            biased;
+            answer = self.asked(to, ask, body, deadline) => answer,
+            () = self.deposed(to), if ask.needs_leader() => {
+                Err(Unanswered::Unknown(format!("node {to} lost the leadership")))
+            }
+        };
         self.learn(to, &answer);
         answer
     }
@@ -219,12 +263,16 @@ impl Route {
         deadline: Duration,
         nobody: impl Fn() -> E,
         mut attempt: impl FnMut(NodeId, Duration) -> F,
-        may_try_again: impl Fn(&E) -> bool,
+        mut may_try_again: impl FnMut(&E) -> bool,
     ) -> Result<T, E>
     where
         F: Future<Output = Result<T, E>>,
     {
-        let end = Instant::now() + deadline;
+        let began = Instant::now();
+        let end = began + deadline;
+        let has_time = || {
+            Instant::now() < end && (began.elapsed() < WITHOUT_QUORUM_MAX || self.reaches_quorum())
+        };
         loop {
             let leader = self.leader();
             let left = end.saturating_duration_since(Instant::now());
@@ -233,11 +281,46 @@ impl Route {
                 None => Err(nobody()),
             };
             match done {
-                Err(error) if may_try_again(&error) && Instant::now() < end => {
-                    self.news(leader).await
-                }
+                Err(error) if may_try_again(&error) && has_time() => self.news(leader).await,
                 done => return done,
             }
         }
+    }
+}
+
+/// Puts a command into a group's log, on its leader; what applying it answered.
+pub(crate) async fn propose(
+    route: &Route,
+    kind: EntryKind,
+    payload: Bytes,
+) -> Result<Bytes, GroupError> {
+    let leader = route
+        .leader()
+        .ok_or(GroupError::NotLeader { leader: None })?;
+    if leader == route.me {
+        let group = route
+            .group()
+            .ok_or(GroupError::NotLeader { leader: None })?;
+        return tokio::select! {
+            applied = group.propose(kind, payload) => Ok(applied?.answer),
+            () = group.out_of_contact() => Err(GroupError::Unknown),
+        };
+    }
+    let asked = PeerPropose {
+        kind: u32::from(kind as u8),
+        payload,
+    };
+    match route
+        .ask(
+            leader,
+            Ask::Propose,
+            Bytes::from(asked.encode_to_vec()),
+            PROPOSE_DEADLINE,
+        )
+        .await
+    {
+        Ok(answer) => Ok(answer.applied),
+        Err(error) if error.is_elsewhere() => Err(GroupError::NotLeader { leader: None }),
+        Err(_unknown) => Err(GroupError::Unknown),
     }
 }

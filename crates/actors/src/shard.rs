@@ -9,6 +9,7 @@ mod machine;
 mod mirror;
 mod recent;
 mod replica;
+mod stale;
 mod trim;
 mod types;
 pub(crate) mod wire;
@@ -27,8 +28,8 @@ use watershed_schema::{GroupId, NodeId, ShardId};
 
 pub use error::{AppendError, ReadError};
 pub use handle::ShardHandle;
-pub(crate) use handle::propose;
 pub use replica::Replica;
+pub use stale::StaleReplica;
 pub use types::{Appended, Page};
 pub(crate) use types::{ShardSettings, StagedFiles};
 

@@ -35,7 +35,7 @@ impl Shards {
                     GroupId::of_shard(ShardId(shard)),
                     local,
                     peers,
-                    Some(control.watch()),
+                    control.watch(),
                 ),
             )
         };
@@ -63,7 +63,7 @@ impl Shards {
     pub(crate) async fn ready(&self) {
         for shard in &self.handles {
             while let Err(error) = shard.read_index().await {
-                tracing::info!(shard = %shard.id(), %error, "waiting for the shard");
+                tracing::debug!(shard = %shard.id(), %error, "waiting for the shard");
                 tokio::time::sleep(READY_AGAIN).await;
             }
         }

@@ -17,7 +17,7 @@ pub(crate) fn replicas(local: &Local) -> Vec<ReplicaStatus> {
     };
     let control = local
         .group(GroupId::CONTROL)
-        .map(|group| of(local.me(), &group.status(), &Positions::default()));
+        .map(|group| of(local.me(), &group.live_status(), &Positions::default()));
     control
         .into_iter()
         .chain(local.replicas().iter().map(of_shard))

@@ -76,6 +76,13 @@ impl Disk {
 
     fn write(self: &Arc<Self>, write: Write, done: Done) {
         let disk = Arc::clone(self);
+        if hangs() {
+            std::thread::spawn(move || {
+                std::thread::sleep(RETRY);
+                disk.write(write, done);
+            });
+            return;
+        }
         let again = write.clone();
         let finish =
             Box::new(move |result: Result<(), HotError>| disk.finished(again, done, result));
@@ -161,4 +168,11 @@ impl ReplicaStore for GroupStore {
     fn meta(&self, key: &str) -> io::Result<Option<Bytes>> {
         self.0.store.meta(key).map_err(io::Error::other)
     }
+}
+
+/// A test can make the disk hang for as long as a file exists.
+fn hangs() -> bool {
+    fail::fail_point!("store::hang_while_exists", |file| file
+        .is_some_and(|file| std::path::Path::new(&file).exists()));
+    false
 }

@@ -1,7 +1,8 @@
-//! What asks the program to end.
+//! SIGTERM and Ctrl-C.
 
 use std::future::Future;
 use std::io;
+use std::time::Duration;
 
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -15,4 +16,37 @@ pub(crate) fn asked_to_end() -> io::Result<impl Future<Output = ()>> {
             _ = interrupt.recv() => {}
         }
     })
+}
+
+/// Like [`asked_to_end`], and exits the process `limit` after the signal, or at a second one.
+///
+/// The signals are handled on a thread of their own, which a hanging disk cannot block.
+pub(crate) fn asked_to_end_within(limit: Duration) -> io::Result<impl Future<Output = ()>> {
+    const EXIT_INTERRUPTED: i32 = 130;
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()?;
+    let (mut terminate, mut interrupt) = {
+        let _context = runtime.enter();
+        (
+            signal(SignalKind::terminate())?,
+            signal(SignalKind::interrupt())?,
+        )
+    };
+    let mut next = async move || {
+        tokio::select! {
+            _ = terminate.recv() => {}
+            _ = interrupt.recv() => {}
+        }
+    };
+    let (tx, rx) = tokio::sync::oneshot::channel::<()>();
+    std::thread::Builder::new()
+        .name("signals".to_owned())
+        .spawn(move || {
+            runtime.block_on(next());
+            drop(tx);
+            let second = runtime.block_on(async { tokio::time::timeout(limit, next()).await });
+            std::process::exit(if second.is_ok() { EXIT_INTERRUPTED } else { 0 });
+        })?;
+    Ok(async { drop(rx.await) })
 }

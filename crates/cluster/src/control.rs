@@ -6,7 +6,9 @@
 mod keys;
 mod plan;
 mod state;
+mod text;
 
 pub use keys::{KEYS_MAX, Key, Keys};
 pub use plan::{Seen, Step, next_step};
 pub use state::{Control, ControlView, Node};
+pub use text::group_name;

@@ -2,10 +2,12 @@
 
 mod fresh;
 mod inbound;
+mod liveness;
 mod log;
 mod machine;
 mod members;
 mod network;
+pub mod offline;
 mod pulse;
 mod receive;
 mod status;
@@ -48,7 +50,7 @@ const PURGE_DEADLINE: Duration = Duration::from_secs(10);
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum GroupError {
     /// Another node leads, or nobody; nothing was written.
-    #[error("not the leader, leader is {leader:?}")]
+    #[error("{}", .leader.map_or_else(|| "the group has no leader".to_owned(), |node| format!("the leader is node {node}")))]
     NotLeader {
         /// Who leads, as far as is known.
         leader: Option<NodeId>,
@@ -66,7 +68,7 @@ pub enum GroupError {
     #[error("bad message: {0}")]
     BadMessage(String),
     /// The node is not what it would have to be: a learner to get a vote, a voter to lead.
-    #[error("node {node} is not a fitting member of the group")]
+    #[error("node {node} does not have the required role in the group")]
     NotMember {
         /// The node.
         node: NodeId,
@@ -85,6 +87,18 @@ pub enum GroupError {
     /// Voters change one node at a time, and there is always one.
     #[error("voters change one node at a time, and one stays")]
     OneAtATime,
+    /// The node does not answer the leader, so it cannot take over.
+    #[error("node {node} does not answer the leader")]
+    Unresponsive {
+        /// The node.
+        node: NodeId,
+    },
+    /// A leader must hand over before it gives up its vote.
+    #[error("a leader cannot remove itself; transfer the leadership first")]
+    LeaderStays,
+    /// The replica accepts no more entries until its disk completes a write.
+    #[error("the disk does not complete writes")]
+    DiskStalled,
 }
 
 /// What a replica needs to exist.
@@ -132,16 +146,11 @@ impl Group {
         let opened = machine::Machine::open(Arc::clone(&store), state, point.clone());
         let machine = opened.map_err(|error| stopped(&error))?;
         let peers = network::Peers::new(transport, group);
-        let raft = Raft::new(
-            node.0,
-            Arc::new(config(group)),
-            peers,
-            log::Log::new(store),
-            machine,
-        )
-        .await;
+        let log = log::Log::new(store);
+        let writes = Arc::clone(&log.writes);
+        let raft = Raft::new(node.0, Arc::new(config(group)), peers, log, machine).await;
         let raft = raft.map_err(|error| stopped(&error))?;
-        let heart = pulse.join(raft.clone());
+        let heart = pulse.join(raft.clone(), writes);
         Ok(Self {
             raft,
             inbound: inbound::Inbound::default(),

@@ -8,7 +8,10 @@ mod placement;
 mod ring;
 mod transport;
 
-pub use control::{Control, ControlView, KEYS_MAX, Key, Keys, Node, Seen, Step, next_step};
+pub use control::{
+    Control, ControlView, KEYS_MAX, Key, Keys, Node, Seen, Step, group_name, next_step,
+};
+pub use group::offline;
 pub use group::{
     Applied, Base, Done, Group, GroupError, LeaderWatch, Leadership, Pulse, Replica, ReplicaStore,
     Role, StateMachine, Status,

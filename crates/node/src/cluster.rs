@@ -1,21 +1,29 @@
 //! This node among others: who it is, and the way to them.
 
 mod beats;
+mod gauges;
 mod identity;
 mod join;
+pub(crate) mod monitor;
 mod peers;
+mod presence;
+mod seeds;
 
+use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::Context as _;
-use watershed_actors::{Backlog, Budget, Gateway, Membership};
+use watershed_actors::recovery::StoredControl;
+use watershed_actors::{Backlog, Budget, Gateway, Membership, Peers};
 use watershed_peer::{Config as PeerConfig, Fabric, Security};
 use watershed_schema::NodeId;
-use watershed_schema::proto::{FoundCluster, JoinNode};
+use watershed_schema::proto::{FoundCluster, JoinNode, NodeState};
 
 use crate::Config;
-use identity::Identity;
+pub(crate) use gauges::Gauges;
+use identity::{FolderState, Identity};
 use peers::FabricPeers;
+pub(crate) use presence::Presence;
 
 /// Replicas of a shard, as soon as there are so many nodes.
 const REPLICAS: u32 = 3;
@@ -25,10 +33,14 @@ const FOUNDER: u64 = 1;
 const PLACEHOLDER: &str = "replace-me";
 
 /// Finds or makes the node's place in its cluster; a node that joins nobody founds one of its own.
-pub(crate) async fn membership(config: &Config, shards: u16) -> anyhow::Result<Membership> {
+pub(crate) async fn membership(
+    config: &Config,
+    shards: u16,
+    presence: &Presence,
+) -> anyhow::Result<Membership> {
     let identity = match Identity::read(&config.data_dir)? {
         Some(identity) if identity.has_joined() => identity,
-        begun => first_start(config, begun).await.context("join")?,
+        begun => first_start(config, begun, presence).await.context("join")?,
     };
     let founding = (identity.node == FOUNDER).then(|| FoundCluster {
         cluster_id: identity.cluster_id.clone(),
@@ -43,24 +55,8 @@ pub(crate) async fn membership(config: &Config, shards: u16) -> anyhow::Result<M
         Budget::new(config.budget.0),
         Backlog::new(config.archive_backlog.0 as u64),
     );
-    if config.join.is_empty() {
-        return Ok(Membership {
-            me,
-            gateway,
-            peers: Arc::new(watershed_actors::Alone),
-            founding,
-            who,
-        });
-    }
-    let settings = peer_config(config, me, identity.cluster_id)?;
-    let fabric = Fabric::start(settings, peers::service(gateway.clone()))
-        .await
-        .context("cluster_addr")?;
-    let peers = Arc::new(FabricPeers::new(fabric, me));
-    peers
-        .seek(config.join.clone())
-        .await
-        .with_context(|| format!("data_dir {}", config.data_dir.display()))?;
+    presence.set_gateway(gateway.clone());
+    let peers = connect(config, identity, &gateway, presence).await?;
     Ok(Membership {
         me,
         gateway,
@@ -70,12 +66,90 @@ pub(crate) async fn membership(config: &Config, shards: u16) -> anyhow::Result<M
     })
 }
 
+/// Listens for the other nodes and dials them, if there are any.
+async fn connect(
+    config: &Config,
+    identity: Identity,
+    gateway: &Gateway,
+    presence: &Presence,
+) -> anyhow::Result<Arc<dyn Peers>> {
+    let (me, folder) = (NodeId(identity.node), config.data_dir.display());
+    // A log that cannot be read is reported when the control group opens it.
+    let stored = StoredControl::read(&config.data_dir.join("shards")).unwrap_or_default();
+    if config.join.is_empty() && stored.end.voters.iter().all(|voter| *voter == me) {
+        presence.enter("opening the shards");
+        return Ok(Arc::new(watershed_actors::Alone));
+    }
+    anyhow::ensure!(
+        !config.advertise_addr.is_empty() && !config.lake.is_in_the_data_folder()?,
+        "data_dir {folder} belongs to node {me} of a cluster; start it with the cluster's settings \
+         (join, advertise_addr, secret or certificates, lake), or see `watershed cluster recover --help`"
+    );
+    presence.enter("waiting for the other nodes and for the replicas to catch up");
+    let settings = peer_config(config, me, identity.cluster_id)?;
+    let fabric = Arc::new(
+        Fabric::start(settings, peers::service(gateway.clone()))
+            .await
+            .context("cluster_addr")?,
+    );
+    for node in &identity.fenced {
+        fabric.remove_peer(NodeId(*node)).await;
+    }
+    presence.set_fabric(Arc::clone(&fabric));
+    let peers = FabricPeers::new(Arc::clone(&fabric), me, gateway.clone(), identity.fenced);
+    let members = stored
+        .view
+        .nodes
+        .iter()
+        .filter(|(id, node)| **id != me && node.state != NodeState::Removed);
+    let addresses = members
+        .map(|(_, node)| &node.address)
+        .chain(&config.join)
+        .filter(|address| **address != config.advertise_addr);
+    seeds::dial(
+        &fabric,
+        addresses.cloned().collect(),
+        presence,
+        &peers.knows_members,
+    )
+    .await
+    .with_context(|| format!("data_dir {folder}"))?;
+    Ok(Arc::new(peers))
+}
+
+/// Refuses the folder of a removed node, and one whose recovery was interrupted.
+pub(crate) fn check_folder(folder: &Path) -> anyhow::Result<()> {
+    let Some(identity) = Identity::read(folder)? else {
+        return Ok(());
+    };
+    match identity.state {
+        FolderState::Member => Ok(()),
+        FolderState::Removed => anyhow::bail!(identity.removal(folder)),
+        FolderState::Recovering => anyhow::bail!(
+            "data_dir {}: `watershed cluster recover` was interrupted; run it again",
+            folder.display()
+        ),
+    }
+}
+
+/// Records in the folder that its node was removed; returns the explanation.
+pub(crate) fn mark_removed(folder: &Path) -> anyhow::Result<String> {
+    let mut identity = Identity::read(folder)?.context("node.json is missing")?;
+    identity.state = FolderState::Removed;
+    identity.write(folder)?;
+    Ok(identity.removal(folder))
+}
+
 /// The folder has its name before anybody is asked: who dies while it joins is not taken for another node the next time.
-async fn first_start(config: &Config, begun: Option<Identity>) -> anyhow::Result<Identity> {
+async fn first_start(
+    config: &Config,
+    begun: Option<Identity>,
+    presence: &Presence,
+) -> anyhow::Result<Identity> {
     let mut identity = begun.unwrap_or_else(Identity::draw);
     identity.write(&config.data_dir)?;
     (identity.node, identity.cluster_id) =
-        match join::join(config, &who(config, &identity.join_id)).await? {
+        match join::join(config, &who(config, &identity.join_id), presence).await? {
             Some((node, cluster_id)) => (node.0, cluster_id),
             None => (FOUNDER, crate::serve::cluster_id::draw(&config.data_dir)),
         };
@@ -92,6 +166,7 @@ fn who(config: &Config, join_id: &str) -> JoinNode {
 }
 
 fn peer_config(config: &Config, me: NodeId, cluster_id: String) -> anyhow::Result<PeerConfig> {
+    let previous = &config.cluster_previous_secret_file;
     Ok(PeerConfig {
         me,
         cluster: config.cluster_name.clone(),
@@ -99,6 +174,9 @@ fn peer_config(config: &Config, me: NodeId, cluster_id: String) -> anyhow::Resul
         listen: config.cluster_addr,
         advertise: Some(config.advertise_addr.clone()),
         security: security(config)?,
+        previous: (!previous.as_os_str().is_empty())
+            .then(|| secret("cluster_previous_secret_file", previous))
+            .transpose()?,
     })
 }
 
@@ -112,11 +190,14 @@ fn security(config: &Config) -> anyhow::Result<Security> {
     if !cert.as_os_str().is_empty() {
         return Ok(Security::Mtls { cert, key, ca });
     }
-    let path = &config.cluster_secret_file;
-    let secret = std::fs::read_to_string(path)
-        .with_context(|| format!("cluster_secret_file {}", path.display()))?;
+    secret("cluster_secret_file", &config.cluster_secret_file)
+}
+
+fn secret(setting: &str, path: &Path) -> anyhow::Result<Security> {
+    let secret =
+        std::fs::read_to_string(path).with_context(|| format!("{setting} {}", path.display()))?;
     if secret.starts_with(PLACEHOLDER) {
-        tracing::warn!(file = %path.display(), "everybody can read the secret of the example: make one of your own");
+        tracing::warn!(file = %path.display(), "the example's secret is public; generate your own");
     }
     Ok(Security::Secret(secret.trim().to_owned()))
 }

@@ -76,6 +76,8 @@ pub struct Config {
     pub cluster_name: String,
     /// File with the secret that all nodes know, 16 bytes or more. Nothing is encrypted: for a trusted network.
     pub cluster_secret_file: PathBuf,
+    /// File with the former secret, which stays valid while the nodes change to a new secret or to TLS one by one.
+    pub cluster_previous_secret_file: PathBuf,
     /// This node's certificate chain, PEM, for the host of `advertise_addr`: nodes speak TLS 1.3 with each other.
     pub cluster_tls_cert_file: PathBuf,
     /// Its private key, PEM.
@@ -147,6 +149,7 @@ impl Default for Config {
             join: Vec::new(),
             cluster_name: "watershed".to_owned(),
             cluster_secret_file: PathBuf::new(),
+            cluster_previous_secret_file: PathBuf::new(),
             cluster_tls_cert_file: PathBuf::new(),
             cluster_tls_key_file: PathBuf::new(),
             cluster_tls_ca_file: PathBuf::new(),
@@ -166,7 +169,7 @@ impl Default for Config {
             query_rows: 1_000_000,
             drain_timeout: Span::from_secs(20),
             console_dir: PathBuf::new(),
-            log: "info,openraft=error".to_owned(),
+            log: "info".to_owned(),
             log_format: "text".to_owned(),
             redaction: redact::Settings::default(),
             limits: LimitsConfig::default(),
@@ -285,6 +288,12 @@ impl Config {
             })
         };
         self.high_volume_tenants.iter().map(tenant).collect()
+    }
+
+    /// The setting `drain_timeout`.
+    #[must_use]
+    pub fn shutdown_limit(&self) -> std::time::Duration {
+        self.drain_timeout.0
     }
 
     /// The settings as a TOML file.

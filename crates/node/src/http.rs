@@ -20,6 +20,8 @@ use watershed_actors::Node;
 use watershed_lake::Lake;
 use watershed_query::Engine;
 
+pub(crate) use answer::refusal_json;
+
 use crate::drain::Drain;
 use crate::ingest::Intake;
 use crate::subscribe::Streams;
@@ -36,6 +38,7 @@ pub(crate) struct Context {
     pub(crate) drain: Drain,
     pub(crate) streams: Streams,
     pub(crate) metrics: PrometheusHandle,
+    pub(crate) gauges: std::sync::Arc<crate::cluster::Gauges>,
     pub(crate) engine: Engine,
 }
 

@@ -4,12 +4,13 @@ pub(crate) mod cluster_id;
 mod data_dir;
 mod lake;
 pub(crate) mod lake_start;
+mod lifecycle;
+mod waiting;
 
 use std::future::Future;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::Context as _;
 use tonic_health::ServingStatus;
@@ -23,15 +24,13 @@ pub(crate) use cluster_id::write_durably;
 
 use crate::Config;
 use crate::aggregates::Slices;
+use crate::cluster::{self, Gauges, Presence};
 use crate::drain::Drain;
 use crate::hot_tier::ClusterShards;
 use crate::ingest::Intake;
 use crate::listen::{Port, Server};
 use crate::subscribe::{Seats, Streams, Tokens};
 use crate::{auth, grpc, http, telemetry};
-
-/// How long shards may take to be handed over when the node ends.
-const RESIGN_DEADLINE: Duration = Duration::from_secs(3);
 
 /// Where a node that started can be reached.
 #[derive(Clone, Debug)]
@@ -44,6 +43,18 @@ pub struct Started {
     pub scheme: &'static str,
     /// Its folder.
     pub data_dir: PathBuf,
+}
+
+impl Started {
+    /// Writes the addresses to the log.
+    pub fn log(&self) {
+        let Self {
+            grpc_addr,
+            http_addr,
+            ..
+        } = self;
+        tracing::info!(%grpc_addr, %http_addr, data_dir = %self.data_dir.display(), "watershed is ready");
+    }
 }
 
 /// Runs a node until `shutdown`, then drains it: unready, streams end, what is in flight is finished and archived.
@@ -59,11 +70,24 @@ pub async fn serve(
     let rates = config.limits.rates()?;
     let access = auth::Settings::load(&config)?;
     let _lock = data_dir::lock(&config.data_dir)?;
+    cluster::check_folder(&config.data_dir)?;
     let metrics = telemetry::recorder()?;
     let memory = MemoryBudget::new(config.memory_budget_bytes());
     let server = Server::bind(&config, &memory).await?;
-    let lake = lake::open(&config).await.context("lake")?;
-    let node = start(&config, lake.clone()).await?;
+    let presence = Presence::default();
+    let gauges = Arc::new(Gauges::new(&config, presence.clone()));
+    let mut shutdown = std::pin::pin!(shutdown);
+    let opening = async {
+        presence.enter("opening the lake");
+        let lake = lake::open(&config).await.context("lake")?;
+        anyhow::Ok((start(&config, lake.clone(), &presence).await?, lake))
+    };
+    let (node, lake) = tokio::select! {
+        opened = Box::pin(opening) => opened?,
+        never = waiting::answer(&server, &presence, Arc::clone(&gauges), metrics.clone()) => match never {},
+        () = presence.removed() => anyhow::bail!(cluster::mark_removed(&config.data_dir)?),
+        () = &mut shutdown => return Ok(()),
+    };
     let engine = engine(&config, &node, lake.clone()).with_memory(memory.clone());
     node.aggregate_with(Arc::new(Slices::new(engine.clone())));
     let drain = Drain::new();
@@ -93,6 +117,7 @@ pub async fn serve(
         drain: drain.clone(),
         streams: streams.clone(),
         metrics,
+        gauges,
         engine: engine.clone(),
     };
     let grpc = grpc::Context {
@@ -116,29 +141,23 @@ pub async fn serve(
     });
     let ended = tokio::select! {
         () = shutdown => Ok(()),
+        removed = lifecycle::removed(&node, &presence, &config.data_dir) => removed,
+        never = lifecycle::watch(&node, &health) => match never {},
         reason = node.failed() => Err(anyhow::anyhow!("an actor failed: {reason}")),
     };
     tracing::info!("draining");
     drain.begin();
-    if tokio::time::timeout(RESIGN_DEADLINE, node.operator().resign())
-        .await
-        .is_err()
-    {
-        tracing::info!("not everything was handed over in time");
-    }
     health
         .set_service_status("", ServingStatus::NotServing)
         .await;
-    server.stop(config.drain_timeout.0).await;
-    auth.stop().await;
-    if ended.is_ok()
-        && tokio::time::timeout(config.drain_timeout.0, node.flush())
-            .await
-            .is_err()
-    {
-        tracing::warn!("not everything was archived in time; the rest stays in the log");
-    }
-    node.stop().await;
+    lifecycle::shut_down(
+        &node,
+        server,
+        auth.stop(),
+        config.drain_timeout.0,
+        ended.is_ok(),
+    )
+    .await;
     ended
 }
 
@@ -151,7 +170,11 @@ fn engine(config: &Config, node: &Node, lake: Option<Arc<Lake>>) -> Engine {
     Engine::new(Arc::new(ClusterShards(node.clone())), lake, limits)
 }
 
-async fn start(config: &Config, lake: Option<Arc<Lake>>) -> anyhow::Result<Node> {
+async fn start(
+    config: &Config,
+    lake: Option<Arc<Lake>>,
+    presence: &Presence,
+) -> anyhow::Result<Node> {
     let settings = Settings {
         data_dir: config.data_dir.join("shards"),
         shards: data_dir::shards(&config.data_dir, config.shards)?,
@@ -164,6 +187,6 @@ async fn start(config: &Config, lake: Option<Arc<Lake>>) -> anyhow::Result<Node>
         archive_attempts: config.archive_attempts,
         maintenance: config.maintenance()?,
     };
-    let membership = crate::cluster::membership(config, settings.shards).await?;
+    let membership = cluster::membership(config, settings.shards, presence).await?;
     Ok(Node::start(settings, membership, lake).await?)
 }

@@ -14,8 +14,8 @@ const SECONDS: [f64; 12] = [
 /// # Errors
 /// When the filter in `log` cannot be read.
 pub fn init(config: &Config) -> anyhow::Result<()> {
-    let filter =
-        EnvFilter::try_new(&config.log).map_err(|error| anyhow::anyhow!("log: {error}"))?;
+    let filter = EnvFilter::try_new(crate::cluster::monitor::log_filter(&config.log))
+        .map_err(|error| anyhow::anyhow!("log: {error}"))?;
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(|| crate::auth::Redacting(std::io::stderr()));

@@ -54,6 +54,8 @@ pub struct Config {
     pub advertise: Option<String>,
     /// How nodes know each other.
     pub security: Security,
+    /// Credentials that are still accepted, and tried second, while the nodes change to `security`.
+    pub previous: Option<Security>,
 }
 
 impl Config {
@@ -81,16 +83,23 @@ impl Config {
                 format!("must be given when listening at {}", self.listen),
             );
         }
-        match &self.security {
-            Security::Secret(secret) if secret.len() < SECRET_BYTES_MIN => invalid(
-                "secret",
-                format!(
-                    "{} bytes, must be at least {SECRET_BYTES_MIN}",
-                    secret.len()
-                ),
-            ),
-            Security::Secret(_) | Security::Mtls { .. } => Ok(()),
+        for (field, security) in [
+            ("secret", Some(&self.security)),
+            ("previous secret", self.previous.as_ref()),
+        ] {
+            if let Some(Security::Secret(secret)) = security
+                && secret.len() < SECRET_BYTES_MIN
+            {
+                return invalid(
+                    field,
+                    format!(
+                        "{} bytes, must be at least {SECRET_BYTES_MIN}",
+                        secret.len()
+                    ),
+                );
+            }
         }
+        Ok(())
     }
 }
 
@@ -131,6 +140,7 @@ mod tests {
             cluster_id: String::new(),
             listen: SocketAddr::from(([127, 0, 0, 1], 0)),
             advertise: None,
+            previous: None,
             security: Security::Secret("0123456789abcdef".to_owned()),
         }
     }

@@ -80,10 +80,7 @@ impl Directory {
             ));
         }
         if changes.nodes.contains(&node) {
-            return Err(Refusal::new(
-                RefusalCode::Removed,
-                format!("node {node} was removed from the cluster"),
-            ));
+            return Err(Refusal::removed(node));
         }
         if let Some(peer) = self.get(node) {
             return Ok(peer);

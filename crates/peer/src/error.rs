@@ -111,6 +111,13 @@ pub struct Refusal {
 }
 
 impl Refusal {
+    pub(crate) fn removed(node: NodeId) -> Self {
+        Self::new(
+            RefusalCode::Removed,
+            format!("node {node} was removed from the cluster"),
+        )
+    }
+
     pub(crate) fn new(code: RefusalCode, reason: impl Into<String>) -> Self {
         Self {
             code,
@@ -149,6 +156,36 @@ pub enum DialError {
     /// The fabric is stopping.
     #[error("this node is stopping")]
     Stopping,
+}
+
+impl DialError {
+    /// The code of the refusal, whichever side refused.
+    #[must_use]
+    pub fn refusal_code(&self) -> Option<RefusalCode> {
+        match self {
+            Self::Refused(refusal) | Self::RefusedByPeer(refusal) => Some(refusal.code),
+            _ => None,
+        }
+    }
+
+    /// Whether other credentials may succeed. A node without TLS may just reset a TLS connection.
+    pub(crate) fn may_be_credentials(&self) -> bool {
+        matches!(self, Self::Tls(_) | Self::Network(_))
+            || matches!(
+                self.refusal_code(),
+                Some(RefusalCode::Secret | RefusalCode::Malformed)
+            )
+    }
+
+    /// Whether this also happens in a healthy cluster, while nodes start and stop.
+    #[must_use]
+    pub fn is_routine(&self) -> bool {
+        matches!(self, Self::Network(_) | Self::Stopping)
+            || matches!(
+                self.refusal_code(),
+                Some(RefusalCode::Myself | RefusalCode::Other)
+            )
+    }
 }
 
 impl From<io::Error> for DialError {

@@ -16,15 +16,16 @@ use tokio_rustls::TlsAcceptor;
 use watershed_schema::NodeId;
 
 use crate::config::check_address;
+use crate::credentials::{Credential, Credentials, read_identity};
 use crate::directory::Directory;
 use crate::gateway::{Gateway, Tokens};
 use crate::handshake::{Dialled, dial};
 use crate::hello::BootId;
-use crate::home::{Home, read_identity};
-use crate::library::{Arrivals, Events};
+use crate::home::Home;
+use crate::library::{Arrivals, Events, Server};
 use crate::limits::{CALL_DEADLINE_MAX, FRAME_BYTES_MAX, HANDSHAKE_DEADLINE};
 use crate::peer::PeerState;
-use crate::proof::{Secret, token};
+use crate::proof::token;
 use crate::{
     CallError, CertificateError, Config, DialError, Request, Service, StartError, listener, socket,
     tls,
@@ -63,7 +64,9 @@ impl Fabric {
         }
         let started = start_actors(config, service, address).await;
         let (home, failed) = started.inspect_err(|_| IS_STARTED.store(false, Ordering::SeqCst))?;
-        tracing::info!(node = %home.me, boot = %home.boot, %address, "listening for nodes");
+        if !home.involves_guest(home.me) {
+            tracing::info!(node = %home.me, %address, "listening for nodes");
+        }
         let directory = Arc::new(Directory::new(Arc::clone(&home)));
         let listening = tokio::spawn(listener::run(
             Arc::clone(&home),
@@ -95,6 +98,19 @@ impl Fabric {
     #[must_use]
     pub fn failed(&self) -> watch::Receiver<Option<String>> {
         self.failed.clone()
+    }
+
+    /// Returns when an authenticated member has refused this node as removed from the cluster.
+    pub async fn removed(&self) {
+        drop(self.home.removed.subscribe().wait_for(|is| *is).await);
+    }
+
+    /// Whether there is a session with a node.
+    #[must_use]
+    pub fn is_connected(&self, node: NodeId) -> bool {
+        self.directory
+            .get(node)
+            .is_some_and(|peer| peer.session().is_some())
     }
 
     /// Connects to a node and stays connected. The host name is resolved again at each dial.
@@ -209,10 +225,10 @@ async fn start_actors(
 ) -> Result<Started, StartError> {
     let (failed, failures) = watch::channel(None);
     let (root, _) = Root::spawn(None, Root, failed).await?;
-    let (boot, secret) = (BootId(token()), Secret::of(&config.security));
+    let (boot, credentials) = (BootId(token()), Credentials::new(&config));
     let (tokens, arrivals) = (Arc::new(Tokens::default()), Arc::new(Arrivals::default()));
     let advertised = config.advertised(address);
-    let sessions = start_library(&config, boot, &secret, root.get_cell()).await?;
+    let sessions = start_library(&config, boot, &credentials, root.get_cell()).await?;
     let subscription = Box::new(Events(Arc::clone(&arrivals)));
     sessions
         .cast(NodeServerMessage::SubscribeToEvents {
@@ -227,8 +243,8 @@ async fn start_actors(
         cluster: config.cluster,
         cluster_id: config.cluster_id,
         advertised,
-        security: config.security,
-        secret,
+        credentials,
+        removed: watch::Sender::new(false),
         attempts: AtomicU64::new(0),
         tokens,
         arrivals,
@@ -241,27 +257,30 @@ async fn start_actors(
 async fn start_library(
     config: &Config,
     boot: BootId,
-    secret: &Secret,
+    credentials: &Credentials,
     root: ActorCell,
 ) -> Result<ActorRef<NodeServerMessage>, StartError> {
     // A name for each life: a restarted node under its old name is refused while its old session looks alive. The host
     // is the same, for the library takes two nodes with equal host and port for one.
     let name = format!("n{}-{boot}", config.me);
-    let door = IncomingEncryptionMode::Tls(TlsAcceptor::from(
-        tls::closed_door().map_err(CertificateError::Tls)?,
-    ));
-    let cookie = secret.cookie(&config.cluster);
-    let server = NodeServer::new(
-        0,
-        cookie,
-        name.clone(),
-        name,
-        Some(door),
-        Some(NodeConnectionMode::Isolated),
-    )
-    .with_listen_addr(IpAddr::V4(Ipv4Addr::LOCALHOST))
-    .with_max_inbound_frame_size(FRAME_BYTES_MAX);
-    Ok(NodeServer::spawn_linked(None, server, (), root).await?.0)
+    let reject_all = TlsAcceptor::from(tls::reject_all().map_err(CertificateError::Tls)?);
+    let server = |credential: &Credential| {
+        NodeServer::new(
+            0,
+            credential.secret.cookie(&config.cluster),
+            name.clone(),
+            name.clone(),
+            Some(IncomingEncryptionMode::Tls(reject_all.clone())),
+            Some(NodeConnectionMode::Isolated),
+        )
+        .with_listen_addr(IpAddr::V4(Ipv4Addr::LOCALHOST))
+        .with_max_inbound_frame_size(FRAME_BYTES_MAX)
+    };
+    let server = Server {
+        current: server(&credentials.current),
+        previous: credentials.previous.as_ref().map(server),
+    };
+    Ok(Server::spawn_linked(None, server, (), root).await?.0)
 }
 
 /// Parent of all actors; hears of failures.

@@ -20,6 +20,7 @@ use tokio::time::timeout;
 use watershed_schema::NodeId;
 
 use crate::config::check_address;
+use crate::credentials::{Credential, Credentials};
 use crate::election::{Candidate, Key};
 use crate::hello::{Greeting, Hello, receive, send};
 use crate::home::Home;
@@ -29,6 +30,8 @@ use crate::socket::{Wire, connect};
 use crate::tls::is_of;
 use crate::{DialError, Refusal, RefusalCode};
 
+/// The first byte of a TLS connection.
+const TLS_HANDSHAKE: u8 = 0x16;
 const REFUSAL_DEADLINE: Duration = Duration::from_millis(500);
 
 /// A connection whose two ends know each other.
@@ -40,6 +43,7 @@ pub(crate) struct Handshaken {
     pub(crate) token_out: u64,
     /// What the peer puts on its calls.
     pub(crate) token_in: u64,
+    pub(crate) uses_previous: bool,
 }
 
 /// Decides whether an authenticated connection becomes the one that two nodes use.
@@ -70,22 +74,56 @@ pub(crate) async fn dial(
 ) -> Result<Dialled, DialError> {
     check_address(address).map_err(DialError::Address)?;
     let dialling = async {
-        let tcp = connect(address).await?;
-        let identity = home.identity().await?;
-        let mut wire = Wire::dialled(tcp, identity.as_ref(), address).await?;
-        let mut answered = None;
-        match as_dialler(home, arbiter, &mut wire, expected, &mut answered).await {
-            Ok((claim, shaken)) => {
-                let peer = shaken.peer;
-                claim.adopt(shaken.with(wire));
-                Ok(Dialled::Adopted(peer))
+        let Credentials { current, previous } = &home.credentials;
+        let first = dial_with(home, arbiter, current, address, expected).await;
+        match (&first, previous) {
+            (Err(error), Some(previous)) if error.may_be_credentials() => {
+                dial_with(home, arbiter, previous, address, expected).await
             }
-            Err(error) => explain(&mut wire, error, answered).await,
+            _ => first,
         }
     };
-    timeout(HANDSHAKE_DEADLINE, dialling)
+    timeout(HANDSHAKE_DEADLINE, Box::pin(dialling))
         .await
         .unwrap_or(Err(DialError::Timeout(HANDSHAKE_DEADLINE)))
+}
+
+async fn dial_with(
+    home: &Arc<Home>,
+    arbiter: &dyn Arbiter,
+    credential: &Credential,
+    address: &str,
+    expected: Option<NodeId>,
+) -> Result<Dialled, DialError> {
+    let tcp = connect(address).await?;
+    let identity = credential.identity(&home.advertised).await?;
+    let mut wire = Wire::dialled(tcp, identity.as_ref(), address).await?;
+    let mut authenticated = None;
+    match as_dialler(
+        home,
+        arbiter,
+        credential,
+        &mut wire,
+        expected,
+        &mut authenticated,
+    )
+    .await
+    {
+        Ok((claim, shaken)) => {
+            let peer = shaken.peer;
+            claim.adopt(shaken.with(wire));
+            Ok(Dialled::Adopted(peer))
+        }
+        Err(error) => {
+            // The text counts too: earlier releases use the same code while they stop.
+            if authenticated.is_some()
+                && error == DialError::RefusedByPeer(Refusal::removed(home.me))
+            {
+                home.removed.send_replace(true);
+            }
+            explain(&mut wire, error, authenticated).await
+        }
+    }
 }
 
 /// Takes a connection that somebody made to us.
@@ -95,7 +133,10 @@ pub(crate) async fn accept(
     tcp: TcpStream,
 ) -> Result<Dialled, DialError> {
     let accepting = async {
-        let identity = home.identity().await?;
+        let mut first = [0];
+        tcp.peek(&mut first).await?;
+        let credential = home.credentials.for_transport(first == [TLS_HANDSHAKE]);
+        let identity = credential.identity(&home.advertised).await?;
         let mut wire = Wire::accepted(tcp, identity.as_ref()).await?;
         let mut dialler = None;
         match as_acceptor(home, arbiter, &mut wire, &mut dialler).await {
@@ -120,15 +161,17 @@ struct Shaken {
     peer: NodeId,
     token_out: u64,
     token_in: u64,
+    uses_previous: bool,
 }
 
 impl Shaken {
-    fn new(candidate: Candidate, mine: &Hello, theirs: &Hello) -> Self {
+    fn new(candidate: Candidate, credential: &Credential, mine: &Hello, theirs: &Hello) -> Self {
         Self {
             candidate,
             peer: theirs.node(),
             token_out: theirs.token,
             token_in: mine.token,
+            uses_previous: credential.is_previous,
         }
     }
 
@@ -138,6 +181,7 @@ impl Shaken {
             peer,
             token_out,
             token_in,
+            uses_previous,
         } = self;
         Handshaken {
             wire,
@@ -145,6 +189,7 @@ impl Shaken {
             peer,
             token_out,
             token_in,
+            uses_previous,
         }
     }
 }
@@ -152,11 +197,12 @@ impl Shaken {
 async fn as_dialler(
     home: &Arc<Home>,
     arbiter: &dyn Arbiter,
+    credential: &Credential,
     wire: &mut Wire,
     expected: Option<NodeId>,
     answered: &mut Option<NodeId>,
 ) -> Result<Done, DialError> {
-    let mine = home.hello();
+    let mine = home.hello(credential);
     let Greeting::Hello(_, my_bytes) = Greeting::hello(&mine) else {
         unreachable!("invariant: a hello is a hello")
     };
@@ -165,7 +211,7 @@ async fn as_dialler(
     home.has_seen(theirs.attempt);
     let proof = proof_of(receive(wire.stream()).await?)?;
     is_welcome(wire, &theirs, &mine, expected)?;
-    if !home
+    if !credential
         .secret
         .is_proven(&proof, Role::Acceptor, &my_bytes, &their_bytes)
     {
@@ -187,11 +233,15 @@ async fn as_dialler(
         .map_err(DialError::Refused)?;
     send(
         wire.stream(),
-        &Greeting::Proof(home.secret.prove(Role::Dialler, &my_bytes, &their_bytes)),
+        &Greeting::Proof(
+            credential
+                .secret
+                .prove(Role::Dialler, &my_bytes, &their_bytes),
+        ),
     )
     .await?;
     match receive(wire.stream()).await? {
-        Greeting::Accepted => Ok((claim, Shaken::new(candidate, &mine, &theirs))),
+        Greeting::Accepted => Ok((claim, Shaken::new(candidate, credential, &mine, &theirs))),
         _ => Err(out_of_order("Accepted")),
     }
 }
@@ -204,7 +254,10 @@ async fn as_acceptor(
 ) -> Result<Done, DialError> {
     let (theirs, their_bytes) = hello_of(receive(wire.stream()).await?)?;
     home.has_seen(theirs.attempt);
-    let mine = home.hello();
+    let credential = home
+        .credentials
+        .for_hello(wire.certificates().is_some(), &theirs);
+    let mine = home.hello(credential);
     is_welcome(wire, &theirs, &mine, None)?;
     // Before it has proven that: it may have another connection already, and says so in place of the proof.
     *dialler = Some(theirs.node());
@@ -214,11 +267,15 @@ async fn as_acceptor(
     send(wire.stream(), &Greeting::hello(&mine)).await?;
     send(
         wire.stream(),
-        &Greeting::Proof(home.secret.prove(Role::Acceptor, &their_bytes, &my_bytes)),
+        &Greeting::Proof(
+            credential
+                .secret
+                .prove(Role::Acceptor, &their_bytes, &my_bytes),
+        ),
     )
     .await?;
     let proof = proof_of(receive(wire.stream()).await?)?;
-    if !home
+    if !credential
         .secret
         .is_proven(&proof, Role::Dialler, &their_bytes, &my_bytes)
     {
@@ -238,7 +295,7 @@ async fn as_acceptor(
         .await
         .map_err(DialError::Refused)?;
     send(wire.stream(), &Greeting::Accepted).await?;
-    Ok((claim, Shaken::new(candidate, &mine, &theirs)))
+    Ok((claim, Shaken::new(candidate, credential, &mine, &theirs)))
 }
 
 /// Version and form were checked when the Hello was read; here who it is.

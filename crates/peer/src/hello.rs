@@ -53,6 +53,9 @@ pub(crate) struct Hello {
     /// The cluster's random name; empty as long as the node belongs to none.
     #[prost(string, tag = "8")]
     pub(crate) cluster_id: String,
+    /// Identifies the sender's secret to a node that accepts two. Earlier releases send none.
+    #[prost(bytes = "vec", tag = "60")]
+    pub(crate) secret_hint: Vec<u8>,
 }
 
 impl Hello {

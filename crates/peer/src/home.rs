@@ -5,14 +5,15 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use ractor::{ActorCell, ActorRef};
 use ractor_cluster::NodeServerMessage;
+use tokio::sync::watch;
 use watershed_schema::NodeId;
 
+use crate::credentials::{Credential, Credentials};
 use crate::gateway::Tokens;
 use crate::hello::{BootId, Hello};
 use crate::library::Arrivals;
-use crate::proof::{Secret, nonce, token};
-use crate::tls::Identity;
-use crate::{CertificateError, DialError, Security};
+use crate::limits::GUEST_NODE_MIN;
+use crate::proof::{Role, nonce, token};
 
 pub(crate) struct Home {
     pub(crate) me: NodeId,
@@ -20,8 +21,9 @@ pub(crate) struct Home {
     pub(crate) cluster: String,
     pub(crate) cluster_id: String,
     pub(crate) advertised: String,
-    pub(crate) security: Security,
-    pub(crate) secret: Secret,
+    pub(crate) credentials: Credentials,
+    /// Set when an authenticated member reports that this node was removed.
+    pub(crate) removed: watch::Sender<bool>,
     /// Largest number of an attempt that this node has seen or used.
     pub(crate) attempts: AtomicU64,
     pub(crate) tokens: Arc<Tokens>,
@@ -34,7 +36,8 @@ pub(crate) struct Home {
 
 impl Home {
     /// A Hello for a new connection.
-    pub(crate) fn hello(&self) -> Hello {
+    pub(crate) fn hello(&self, credential: &Credential) -> Hello {
+        let nonce = nonce();
         Hello {
             cluster: self.cluster.clone(),
             cluster_id: self.cluster_id.clone(),
@@ -42,7 +45,8 @@ impl Home {
             boot: self.boot.0,
             advertised: self.advertised.clone(),
             attempt: self.attempts.fetch_add(1, Ordering::Relaxed) + 1,
-            nonce: nonce(),
+            secret_hint: credential.secret.prove(Role::Hint, &nonce, &[]),
+            nonce,
             token: token(),
         }
     }
@@ -51,24 +55,8 @@ impl Home {
         self.attempts.fetch_max(attempt, Ordering::Relaxed);
     }
 
-    /// The certificates as they are now. `None` with a shared secret.
-    pub(crate) async fn identity(&self) -> Result<Option<Identity>, DialError> {
-        let (me, security) = (self.advertised.clone(), self.security.clone());
-        let read = tokio::task::spawn_blocking(move || read_identity(&me, &security)).await;
-        match read {
-            Ok(identity) => identity.map_err(|error| DialError::Tls(error.to_string())),
-            Err(error) => Err(DialError::Tls(error.to_string())),
-        }
-    }
-}
-
-/// Reads what [`Security::Mtls`] names.
-pub(crate) fn read_identity(
-    advertised: &str,
-    security: &Security,
-) -> Result<Option<Identity>, CertificateError> {
-    match security {
-        Security::Secret(_) => Ok(None),
-        Security::Mtls { cert, key, ca } => Identity::read(advertised, cert, key, ca).map(Some),
+    /// Whether this node or `peer` has not joined yet.
+    pub(crate) fn involves_guest(&self, peer: NodeId) -> bool {
+        self.me.0.max(peer.0) >= GUEST_NODE_MIN
     }
 }

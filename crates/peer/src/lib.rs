@@ -11,6 +11,7 @@
 
 mod chunks;
 mod config;
+mod credentials;
 mod directory;
 mod election;
 mod error;
@@ -38,3 +39,4 @@ pub use fabric::Fabric;
 pub use hello::{BootId, PROTOCOL_VERSION};
 pub use peer::{PeerState, SessionState};
 pub use service::{Refused, Request, Service};
+pub use tls::certificate_expiry;

@@ -1,12 +1,15 @@
-//! The interface to the actor library, `ractor_cluster`: the events of its sessions.
+//! The interface to the actor library, `ractor_cluster`: its server and the events of its sessions.
+//!
+//! The library gets a connection only after our handshake. Its own listener cannot be switched off,
+//! so it listens on loopback with a TLS server that has no certificate.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use ractor::ActorRef;
+use ractor::{Actor, ActorProcessingErr, ActorRef, SupervisionEvent};
 use ractor_cluster::node::NodeServerSessionInformation;
-use ractor_cluster::{NodeEventSubscription, NodeSessionMessage};
+use ractor_cluster::{NodeEventSubscription, NodeServer, NodeServerMessage, NodeSessionMessage};
 use tokio::sync::watch;
 
 /// What the actor library says of a connection that was handed to it.
@@ -61,5 +64,61 @@ impl NodeEventSubscription for Events {
             &session.peer_addr,
             Phase::Ready(session.actor, session.node_id),
         );
+    }
+}
+
+/// Prefix of the label of a connection that uses the previous credentials.
+pub(crate) const PREVIOUS: &str = "previous-";
+
+/// The library's server with a cookie for each credential.
+///
+/// A `NodeServer` has one cookie, and two running servers would give their sessions equal numbers.
+/// So both share one actor and its state.
+pub(crate) struct Server {
+    pub(crate) current: NodeServer,
+    pub(crate) previous: Option<NodeServer>,
+}
+
+impl Actor for Server {
+    type Msg = NodeServerMessage;
+    type State = <NodeServer as Actor>::State;
+    type Arguments = ();
+
+    async fn pre_start(
+        &self,
+        myself: ActorRef<Self::Msg>,
+        (): (),
+    ) -> Result<Self::State, ActorProcessingErr> {
+        self.current.pre_start(myself, ()).await
+    }
+
+    async fn handle(
+        &self,
+        myself: ActorRef<Self::Msg>,
+        message: Self::Msg,
+        state: &mut Self::State,
+    ) -> Result<(), ActorProcessingErr> {
+        let label = match &message {
+            NodeServerMessage::ConnectionOpenedExternal { stream, .. } => stream.peer_label(),
+            _ => None,
+        };
+        let is_previous = label.is_some_and(|label| label.starts_with(PREVIOUS));
+        let server = self
+            .previous
+            .as_ref()
+            .filter(|_| is_previous)
+            .unwrap_or(&self.current);
+        server.handle(myself, message, state).await
+    }
+
+    async fn handle_supervisor_evt(
+        &self,
+        myself: ActorRef<Self::Msg>,
+        event: SupervisionEvent,
+        state: &mut Self::State,
+    ) -> Result<(), ActorProcessingErr> {
+        self.current
+            .handle_supervisor_evt(myself, event, state)
+            .await
     }
 }

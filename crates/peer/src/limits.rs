@@ -72,3 +72,7 @@ const _: () = assert!(
     REASON_BYTES_MAX < URGENT_BYTES_MAX,
     "a refusal must fit where an answer does"
 );
+
+/// Node numbers from here on are temporary: a node uses one while it asks to join. Such a guest is
+/// never dialled again.
+pub const GUEST_NODE_MIN: u64 = 1 << 32;

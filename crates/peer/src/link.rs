@@ -12,7 +12,7 @@ use crate::election::{Candidate, Key};
 use crate::gateway;
 use crate::handshake::Handshaken;
 use crate::home::Home;
-use crate::library::Phase;
+use crate::library::{PREVIOUS, Phase};
 use crate::limits::{HANDSHAKE_DEADLINE, HEARTBEAT_INTERVAL, HEARTBEAT_MISSES_MAX};
 use crate::session::Session;
 use crate::socket::Valve;
@@ -72,9 +72,11 @@ async fn keep(
         peer: node,
         token_out,
         token_in,
+        uses_previous,
     } = connection;
+    let prefix = if uses_previous { PREVIOUS } else { "" };
     let label = format!(
-        "n{node}-{}#{}.{}",
+        "{prefix}n{node}-{}#{}.{}",
         candidate.boot, candidate.key.attempt, candidate.key.dialler
     );
     let mut phases = home.arrivals.expect(&label);
@@ -89,8 +91,8 @@ async fn keep(
     let why = match handed {
         Err(error) => format!("the actor library is gone: {error}"),
         Ok(()) => tokio::select! {
-            why = live(peer, &mut phases, node, candidate, token_out) => why,
-            _ = stopped.wait_for(|stopped| *stopped) => "told to end".to_owned(),
+            why = live(peer, &mut phases, node, candidate, token_out, uses_previous) => why,
+            _ = stopped.wait_for(|stopped| *stopped) => "closed by this node".to_owned(),
         },
     };
     home.tokens.take(token_in);
@@ -105,6 +107,7 @@ async fn live(
     node: NodeId,
     candidate: Candidate,
     token: u64,
+    uses_previous: bool,
 ) -> String {
     let ready = phases.wait_for(|phase| matches!(phase, Phase::Ready(..) | Phase::Closed));
     let phase = match timeout(HANDSHAKE_DEADLINE, ready).await {
@@ -119,11 +122,17 @@ async fn live(
     let Some(gateway) = gateway::behind(number) else {
         return "the peer has no gateway".to_owned();
     };
-    let session = Arc::new(Session::new(node, candidate.boot, token, gateway));
+    let session = Arc::new(Session::new(
+        node,
+        candidate.boot,
+        token,
+        gateway,
+        uses_previous,
+    ));
     peer.session_up(candidate.key, Arc::clone(&session));
     let why = tokio::select! {
         () = beat(&session) => format!("{HEARTBEAT_MISSES_MAX} heartbeats without an answer"),
-        _ = phases.wait_for(|phase| matches!(phase, Phase::Closed)) => "the connection broke".to_owned(),
+        _ = phases.wait_for(|phase| matches!(phase, Phase::Closed)) => "the connection was closed".to_owned(),
     };
     session.close();
     why

@@ -1,8 +1,10 @@
 //! Takes connections. Each handshake has a task and a deadline of its own, so a silent client delays nobody.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
@@ -17,6 +19,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// Runs until it is aborted; handshakes under way end with it.
 pub(crate) async fn run(home: Arc<Home>, directory: Arc<Directory>, listener: TcpListener) {
     let mut handshakes = JoinSet::new();
+    let logged = Arc::new(Logged::default());
     loop {
         match listener.accept().await {
             Ok((tcp, remote)) => {
@@ -26,10 +29,14 @@ pub(crate) async fn run(home: Arc<Home>, directory: Arc<Directory>, listener: Tc
                     continue;
                 }
                 let (home, directory) = (Arc::clone(&home), Arc::clone(&directory));
+                let logged = Arc::clone(&logged);
                 handshakes.spawn(async move {
                     match accept(&home, &*directory, tcp).await {
                         Ok(outcome) => tracing::debug!(%remote, ?outcome, "handshake done"),
-                        Err(error) => tracing::warn!(%remote, "no connection: {error}"),
+                        Err(error) if !error.is_routine() && logged.is_new(error.to_string()) => {
+                            tracing::warn!(%remote, "no connection: {error}");
+                        }
+                        Err(error) => tracing::debug!(%remote, "no connection: {error}"),
                     }
                 });
             }
@@ -38,5 +45,24 @@ pub(crate) async fn run(home: Arc<Home>, directory: Arc<Directory>, listener: Tc
                 tokio::time::sleep(ACCEPT_PAUSE).await;
             }
         }
+    }
+}
+
+/// Recently logged refusals: a refused node keeps dialling.
+#[derive(Default)]
+struct Logged(Mutex<BTreeMap<String, Instant>>);
+
+impl Logged {
+    const REPEAT_AFTER: Duration = Duration::from_secs(600);
+    const MESSAGES_MAX: usize = 128;
+
+    fn is_new(&self, message: String) -> bool {
+        let mut logged = self.0.lock();
+        logged.retain(|_, at| at.elapsed() < Self::REPEAT_AFTER);
+        let is_new = logged.len() < Self::MESSAGES_MAX && !logged.contains_key(&message);
+        if is_new {
+            logged.insert(message, Instant::now());
+        }
+        is_new
     }
 }

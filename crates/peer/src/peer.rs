@@ -46,6 +46,8 @@ pub struct SessionState {
     pub rtt: Option<Duration>,
     /// Heartbeats without an answer since then.
     pub misses: u32,
+    /// Whether the session was authenticated with [`crate::Config::previous`].
+    pub uses_previous: bool,
 }
 
 enum Message {
@@ -127,6 +129,7 @@ impl Peer {
             connected_since: session.since,
             rtt: session.rtt(),
             misses: session.misses(),
+            uses_previous: session.uses_previous,
         });
         PeerState {
             node: self.node,
@@ -180,8 +183,8 @@ impl Arbiter for Peer {
         };
         let Ok(CallResult::Success(decision)) = self.actor.call(message, None).await else {
             return Err(Refusal::new(
-                RefusalCode::Removed,
-                format!("node {} was removed", self.node),
+                RefusalCode::Other,
+                format!("the connection to node {} is closing", self.node),
             ));
         };
         decision?;

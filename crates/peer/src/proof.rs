@@ -15,6 +15,8 @@ const NONCE_BYTES: usize = 32;
 pub(crate) enum Role {
     Dialler,
     Acceptor,
+    /// The dialler shows in its Hello which secret it uses.
+    Hint,
 }
 
 /// The shared secret, if there is one.
@@ -77,6 +79,7 @@ fn message(role: Role, dialler: &[u8], acceptor: &[u8]) -> Vec<u8> {
     let role = match role {
         Role::Dialler => b"watershed dialler ",
         Role::Acceptor => b"watershed acceptor",
+        Role::Hint => b"watershed key hint",
     };
     // The length keeps one Hello's end from being the other's beginning.
     let length = u64::try_from(dialler.len())

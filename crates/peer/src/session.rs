@@ -21,6 +21,7 @@ pub(crate) struct Session {
     to: NodeId,
     pub(crate) boot: BootId,
     pub(crate) since: SystemTime,
+    pub(crate) uses_previous: bool,
     /// What the peer knows our calls by.
     token: u64,
     gateway: ActorRef<Frame>,
@@ -32,11 +33,18 @@ pub(crate) struct Session {
 }
 
 impl Session {
-    pub(crate) fn new(to: NodeId, boot: BootId, token: u64, gateway: ActorRef<Frame>) -> Self {
+    pub(crate) fn new(
+        to: NodeId,
+        boot: BootId,
+        token: u64,
+        gateway: ActorRef<Frame>,
+        uses_previous: bool,
+    ) -> Self {
         Self {
             to,
             boot,
             since: SystemTime::now(),
+            uses_previous,
             token,
             gateway,
             bytes: Arc::new(Semaphore::new(IN_FLIGHT_BYTES_MAX)),

@@ -86,6 +86,43 @@ pub(crate) fn is_of(chain: &[CertificateDer<'_>], address: &str) -> Result<(), R
     })
 }
 
+/// The earliest end of validity among the certificates of a PEM file, in seconds since 1970.
+///
+/// # Errors
+/// When the file cannot be read or parsed.
+pub fn certificate_expiry(file: &Path) -> Result<i64, CertificateError> {
+    certificates(file)?
+        .iter()
+        .try_fold(i64::MAX, |earliest, der| {
+            let expiry = not_after(der).map_err(|error| CertificateError::File {
+                file: file.to_owned(),
+                fault: error.to_string(),
+            })?;
+            Ok(earliest.min(expiry))
+        })
+}
+
+/// Reads `tbsCertificate.validity.notAfter` of an X.509 v3 certificate (RFC 5280, 4.1).
+fn not_after(certificate: &[u8]) -> yasna::ASN1Result<i64> {
+    let field = |der: &[u8], index: usize| {
+        let fields = yasna::parse_der(der, |reader| {
+            reader.collect_sequence_of(|field| field.read_der())
+        })?;
+        fields
+            .into_iter()
+            .nth(index)
+            .ok_or(yasna::ASN1Error::new(yasna::ASN1ErrorKind::Eof))
+    };
+    let time = field(&field(&field(certificate, 0)?, 4)?, 1)?;
+    yasna::parse_der(&time, |reader| {
+        if reader.lookahead_tag()? == yasna::tags::TAG_UTCTIME {
+            Ok(reader.read_utctime()?.datetime().unix_timestamp())
+        } else {
+            Ok(reader.read_generalized_time()?.datetime().unix_timestamp())
+        }
+    })
+}
+
 fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, CertificateError> {
     let fault = |fault: String| CertificateError::File {
         file: PathBuf::from(file),
@@ -199,7 +236,7 @@ impl ServerCertVerifier for AnyNode {
 
 /// A server that has no certificate and so takes nobody: for the listener of the actor library, which cannot be
 /// left out and would accept connections past our handshake.
-pub(crate) fn closed_door() -> Result<Arc<ServerConfig>, Error> {
+pub(crate) fn reject_all() -> Result<Arc<ServerConfig>, Error> {
     let config = ServerConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
         .with_protocol_versions(&[&version::TLS13])?
         .with_no_client_auth()
@@ -224,6 +261,18 @@ mod tests {
         let key = rcgen::KeyPair::generate().expect("a key");
         let params = rcgen::CertificateParams::new(vec![name.to_owned()]).expect("a name");
         vec![params.self_signed(&key).expect("signed").der().clone()]
+    }
+
+    #[test]
+    fn expiry_is_read_in_both_time_formats() {
+        let key = rcgen::KeyPair::generate().expect("a key");
+        for (year, seconds) in [(2030, 1_893_456_000), (2050, 2_524_608_000)] {
+            let mut params = rcgen::CertificateParams::default();
+            params.not_after = rcgen::date_time_ymd(year, 1, 1);
+            let der = params.self_signed(&key).expect("signed").der().to_vec();
+            assert_eq!(not_after(&der), Ok(seconds));
+            assert!((0..der.len()).all(|end| not_after(&der[..end]).is_err()));
+        }
     }
 
     #[test]

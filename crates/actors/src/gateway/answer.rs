@@ -1,6 +1,5 @@
 //! What other nodes may ask of this one.
 
-use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,7 +20,7 @@ use super::refusal::{
 };
 use crate::archive::ArchiverHandle;
 use crate::shard::{Replica, wire};
-use crate::{Ask, members, status};
+use crate::{Ask, GatewayError, members, status};
 
 /// Longest that a question for news waits.
 const TAIL_WAIT_MAX: Duration = Duration::from_secs(10);
@@ -31,41 +30,36 @@ impl Gateway {
     ///
     /// # Errors
     /// Why it cannot be answered at all.
-    pub async fn answer(&self, kind: u8, group: GroupId, body: Bytes) -> Result<Bytes, String> {
+    pub async fn answer(
+        &self,
+        kind: u8,
+        group: GroupId,
+        body: Bytes,
+    ) -> Result<Bytes, GatewayError> {
+        // The work runs in a task of its own, so that a caller's deadline does not cut it in half.
         if let Some(call) = RaftCall::from_number(kind) {
             let here = self
                 .local
                 .group(group)
-                .ok_or_else(|| format!("group {group} is not here"))?;
-            return on(async move {
-                here.receive(call, body)
-                    .await
-                    .map_err(|error| error.to_string())
-            })
-            .await;
+                .ok_or(GatewayError::NoReplica(group))?;
+            return Ok(tokio::spawn(async move { here.receive(call, body).await }).await??);
         }
-        let ask = Ask::from_number(kind).ok_or_else(|| format!("call {kind} is not known"))?;
+        let ask = Ask::from_number(kind).ok_or(GatewayError::UnknownCall(kind))?;
         let gateway = self.clone();
-        on(async move {
-            Ok(Bytes::from(
-                gateway.asked(ask, group, body).await.encode_to_vec(),
-            ))
-        })
-        .await
+        let work = async move { gateway.asked(ask, group, body).await.encode_to_vec() };
+        Ok(tokio::spawn(work).await?.into())
     }
 
     /// Answers a heartbeat; the caller may stop waiting at any time.
     ///
     /// # Errors
     /// Why it cannot be answered.
-    pub async fn beat(&self, group: GroupId, body: Bytes) -> Result<Bytes, String> {
+    pub async fn beat(&self, group: GroupId, body: Bytes) -> Result<Bytes, GatewayError> {
         let here = self
             .local
             .group(group)
-            .ok_or_else(|| format!("group {group} is not here"))?;
-        here.receive(RaftCall::Heartbeat, body)
-            .await
-            .map_err(|error| error.to_string())
+            .ok_or(GatewayError::NoReplica(group))?;
+        Ok(here.receive(RaftCall::Heartbeat, body).await?)
     }
 
     async fn asked(&self, ask: Ask, group: GroupId, body: Bytes) -> PeerAnswer {
@@ -76,14 +70,16 @@ impl Gateway {
             Ask::Voters => self.voters(group, body).await,
             Ask::Transfer => self.transfer(group, body).await,
             Ask::Join => self.join(body).await,
-            Ask::Scan => self.scan(group, body).await,
-            Ask::Heads => self.heads(group, body).await,
+            Ask::Scan | Ask::StaleScan => self.scan(ask, group, body).await,
+            Ask::Heads | Ask::StaleHeads => self.heads(ask, group, body).await,
             Ask::Partial => self.partial(group, body).await,
             Ask::Tail => self.tail(group, body).await,
             Ask::Staged => self.staged(group).await,
             Ask::Maintenance => self.maintenance(body).await,
             Ask::Stage => self.stage().await,
             Ask::Letters => self.letters(group).await,
+            // The controller gives no work to a node that reports no replicas.
+            Ask::Replicas if self.local.is_stopping() => Ok(PeerAnswer::default()),
             Ask::Replicas => Ok(PeerAnswer {
                 replicas: status::replicas(&self.local),
                 ..PeerAnswer::default()
@@ -106,11 +102,21 @@ impl Gateway {
             .shard()
             .and_then(|shard| self.local.replica(shard))
             .ok_or_else(|| absent(id))?;
-        if replica.is_leader() {
+        if replica.is_live_leader() {
             Ok(replica)
         } else {
             Err(of_group(replica.not_leader()))
         }
+    }
+
+    /// The replica for a read: the leader, or any replica for a stale read.
+    fn readable(&self, ask: Ask, id: GroupId) -> Result<Replica, PeerRefusal> {
+        if !matches!(ask, Ask::StaleScan | Ask::StaleHeads) {
+            return self.leading(id);
+        }
+        id.shard()
+            .and_then(|shard| self.local.replica(shard))
+            .ok_or_else(|| absent(id))
     }
 
     async fn append(&self, group: GroupId, body: Bytes) -> Result<PeerAnswer, PeerRefusal> {
@@ -126,7 +132,7 @@ impl Gateway {
             .unwrap_or_default();
         let batch = EventBatch::open(&sealed).map_err(invalid)?;
         let appended = replica
-            .append(Arc::new(batch), Arc::new(permit))
+            .append_in_contact(Arc::new(batch), Arc::new(permit))
             .await
             .map_err(of_append)?;
         Ok(PeerAnswer {
@@ -211,7 +217,7 @@ impl Gateway {
         let node = node.ok_or_else(|| {
             refusal(
                 Reason::Invalid,
-                "the cluster does not take this node in: it was removed",
+                "this node was removed from the cluster; start it with an empty data folder",
             )
         })?;
         Ok(PeerAnswer {
@@ -221,19 +227,32 @@ impl Gateway {
         })
     }
 
-    async fn scan(&self, group: GroupId, body: Bytes) -> Result<PeerAnswer, PeerRefusal> {
+    async fn scan(&self, ask: Ask, group: GroupId, body: Bytes) -> Result<PeerAnswer, PeerRefusal> {
         metrics::counter!("watershed_peer_scans_total").increment(1);
         let request = wire::scan_of(PeerScan::decode(body).map_err(invalid)?).map_err(invalid)?;
-        let page = self.leading(group)?.read(request).await.map_err(of_read)?;
+        let page = self
+            .readable(ask, group)?
+            .read(request)
+            .await
+            .map_err(of_read)?;
         Ok(PeerAnswer {
             page: Some(wire::page(&page)),
             ..PeerAnswer::default()
         })
     }
 
-    async fn heads(&self, group: GroupId, body: Bytes) -> Result<PeerAnswer, PeerRefusal> {
+    async fn heads(
+        &self,
+        ask: Ask,
+        group: GroupId,
+        body: Bytes,
+    ) -> Result<PeerAnswer, PeerRefusal> {
         let request = wire::scan_of(PeerScan::decode(body).map_err(invalid)?).map_err(invalid)?;
-        let heads = self.leading(group)?.heads(request).await.map_err(of_read)?;
+        let heads = self
+            .readable(ask, group)?
+            .heads(request)
+            .await
+            .map_err(of_read)?;
         Ok(PeerAnswer {
             page: Some(wire::heads(heads)),
             ..PeerAnswer::default()
@@ -326,13 +345,4 @@ fn positions(now: &watershed_schema::Positions) -> PeerAnswer {
         positions: Some(wire::positions(now)),
         ..PeerAnswer::default()
     }
-}
-
-/// In a task of its own: a caller that went away does not cut it in half.
-async fn on<T: Send + 'static>(
-    work: impl Future<Output = Result<T, String>> + Send + 'static,
-) -> Result<T, String> {
-    tokio::spawn(work)
-        .await
-        .map_err(|error| error.to_string())?
 }

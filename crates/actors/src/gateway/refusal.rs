@@ -46,10 +46,14 @@ pub(super) fn of_group(error: GroupError) -> PeerRefusal {
     let reason = match &error {
         GroupError::NotLeader { .. } => Reason::NotLeader,
         GroupError::Stopped(_) | GroupError::Unknown | GroupError::NoLeader(_) => Reason::Unknown,
-        GroupError::BadMessage(_) | GroupError::NotMember { .. } | GroupError::OneAtATime => {
-            Reason::Invalid
-        }
-        GroupError::Lagging { .. } | GroupError::MembershipBusy => Reason::Busy,
+        GroupError::BadMessage(_)
+        | GroupError::NotMember { .. }
+        | GroupError::LeaderStays
+        | GroupError::OneAtATime => Reason::Invalid,
+        GroupError::Lagging { .. }
+        | GroupError::Unresponsive { .. }
+        | GroupError::DiskStalled
+        | GroupError::MembershipBusy => Reason::Busy,
     };
     PeerRefusal {
         leader,

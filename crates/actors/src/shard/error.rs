@@ -17,7 +17,7 @@ pub enum AppendError {
         retry_after: Duration,
     },
     /// Another node leads, or nobody does yet; nothing was written.
-    #[error("shard {shard} has no leader here")]
+    #[error("shard {shard} has no reachable leader; see `watershed cluster status`")]
     NotLeader {
         /// The shard.
         shard: ShardId,

@@ -12,7 +12,7 @@ use watershed_hot::ScanRequest;
 use watershed_schema::proto::peer_refusal::Reason;
 use watershed_schema::proto::{
     BatchHeader, DeadLetter, PeerAnswer, PeerAppend, PeerPage, PeerPartial, PeerPositions,
-    PeerPropose, PeerStates, PeerTail,
+    PeerStates, PeerTail,
 };
 use watershed_schema::{EntryKind, EventBatch, NodeId, Positions, Seq, ShardId, proto};
 
@@ -22,10 +22,9 @@ use super::mirror::Mirror;
 use super::replica::{APPEND_DEADLINE, READ_DEADLINE, Replica};
 use super::types::{Appended, Page, StagedFiles};
 use super::wire;
-use crate::route::{Route, Unanswered};
+use crate::route::{Route, Unanswered, propose};
 use crate::{Ask, Permit};
 
-const PROPOSE_DEADLINE: Duration = Duration::from_secs(10);
 /// How long a question for news waits where nothing happens.
 const TAIL_WAIT: Duration = Duration::from_secs(2);
 
@@ -71,12 +70,13 @@ impl ShardHandle {
 
     /// The replica to read: one that still catches up for the first time knows too little.
     pub(crate) fn here(&self) -> Option<Replica> {
-        self.replica().filter(Replica::is_voter)
+        self.replica()
+            .filter(|replica| replica.is_voter() && !replica.is_left_behind())
     }
 
     /// The replica that leads, if this node does.
     pub(crate) fn leading(&self) -> Option<Replica> {
-        self.replica().filter(Replica::is_leader)
+        self.replica().filter(Replica::is_live_leader)
     }
 
     /// Where it stands, as far as is known here.
@@ -126,11 +126,24 @@ impl ShardHandle {
             )
         };
         let is_alone = self.replica().is_some_and(|replica| replica.is_alone());
-        self.route
-            .until_led(APPEND_DEADLINE, nobody, attempt, |error| {
-                !is_alone && again(error)
-            })
-            .await
+        let mut may_be_written = false;
+        let retry = |error: &AppendError| {
+            may_be_written |= matches!(error, AppendError::Unknown { .. });
+            !is_alone && again(error)
+        };
+        let appended = self
+            .route
+            .until_led(APPEND_DEADLINE, nobody, attempt, retry)
+            .await;
+        appended.map_err(|error| match error {
+            AppendError::Unknown { .. } => error,
+            // The other errors promise that nothing was written.
+            _ if may_be_written => AppendError::Unknown {
+                shard,
+                reason: error.to_string(),
+            },
+            _ => error,
+        })
     }
 
     async fn append_at(
@@ -145,7 +158,7 @@ impl ShardHandle {
                 shard: self.id,
                 leader: None,
             })?;
-            return replica.append(batch, permit).await;
+            return replica.append_in_contact(batch, permit).await;
         }
         let body = Bytes::from(
             PeerAppend {
@@ -233,8 +246,7 @@ impl ShardHandle {
     pub async fn read(&self, request: ScanRequest) -> Result<Page, ReadError> {
         match self.here() {
             Some(replica) => replica.read(request).await,
-            None => wire::page_of(self.scan_elsewhere(Ask::Scan, &request).await?)
-                .map_err(ReadError::NoLeader),
+            None => wire::page_of(self.scan_elsewhere(Ask::Scan, &request).await?),
         }
     }
 
@@ -359,7 +371,7 @@ impl ShardHandle {
     where
         F: Future<Output = Result<T, ReadError>>,
     {
-        let nobody = || ReadError::NoLeader("nobody leads".to_owned());
+        let nobody = || ReadError::NoLeader(format!("shard {} has not elected one", self.id));
         let is_alone = self.replica().is_some_and(|replica| replica.is_alone());
         let again = |error: &ReadError| matches!(error, ReadError::NoLeader(_)) && !is_alone;
         self.route
@@ -369,7 +381,7 @@ impl ShardHandle {
 
     fn at_home(&self) -> Result<Replica, ReadError> {
         self.replica()
-            .ok_or_else(|| ReadError::NoLeader("the replica went".to_owned()))
+            .ok_or_else(|| ReadError::NoLeader("the replica was closed".to_owned()))
     }
 
     async fn question(
@@ -428,45 +440,11 @@ impl ShardHandle {
     }
 }
 
-fn of_read(error: Unanswered) -> ReadError {
+pub(super) fn of_read(error: Unanswered) -> ReadError {
     match error {
         Unanswered::Refused(refusal) if refusal.reason() == Reason::Trimmed => ReadError::Trimmed {
             first: Seq(refusal.first_seq),
         },
         other => ReadError::NoLeader(other.to_string()),
-    }
-}
-
-/// Puts a command into a group's log, on its leader; what applying it answered.
-pub(crate) async fn propose(
-    route: &Route,
-    kind: EntryKind,
-    payload: Bytes,
-) -> Result<Bytes, GroupError> {
-    let leader = route
-        .leader()
-        .ok_or(GroupError::NotLeader { leader: None })?;
-    if leader == route.me {
-        let group = route
-            .group()
-            .ok_or(GroupError::NotLeader { leader: None })?;
-        return Ok(group.propose(kind, payload).await?.answer);
-    }
-    let asked = PeerPropose {
-        kind: u32::from(kind as u8),
-        payload,
-    };
-    match route
-        .ask(
-            leader,
-            Ask::Propose,
-            Bytes::from(asked.encode_to_vec()),
-            PROPOSE_DEADLINE,
-        )
-        .await
-    {
-        Ok(answer) => Ok(answer.applied),
-        Err(error) if error.is_elsewhere() => Err(GroupError::NotLeader { leader: None }),
-        Err(_unknown) => Err(GroupError::Unknown),
     }
 }

@@ -22,6 +22,7 @@ pub(crate) const APPEND_DEADLINE: Duration = Duration::from_secs(10);
 /// How long a read may wait for a leader and for a replica to catch up.
 pub(crate) const READ_DEADLINE: Duration = Duration::from_secs(5);
 const DISK_FULL_RETRY: Duration = Duration::from_secs(1);
+const NO_CONTACT: &str = "the leader has lost contact with the other replicas";
 const LOOK_AGAIN: Duration = Duration::from_millis(2);
 
 /// Cheap to clone.
@@ -76,7 +77,7 @@ impl Replica {
     /// What it knows of its group.
     #[must_use]
     pub fn status(&self) -> Status {
-        self.group.status()
+        self.group.live_status()
     }
 
     /// Where it stands, whenever that changes.
@@ -107,25 +108,55 @@ impl Replica {
         (status.leader == Some(self.me)).then_some(status.term)
     }
 
-    /// Whether this node leads the shard, as far as it knows.
-    pub(crate) fn is_leader(&self) -> bool {
-        self.group.leader() == Some(self.me)
+    /// Whether this node leads the shard and a quorum has confirmed that recently.
+    pub(crate) fn is_live_leader(&self) -> bool {
+        self.group.live_leader() == Some(self.me)
+    }
+
+    /// Whether its disk hangs or is full, so that it no longer follows the leader.
+    pub(crate) fn is_left_behind(&self) -> bool {
+        self.group.is_stalled() && self.group.live_leader().is_none()
+    }
+
+    /// Runs `work` unless the replica loses contact with its group first.
+    pub(crate) async fn while_in_contact<T>(&self, work: impl Future<Output = T>) -> Option<T> {
+        tokio::select! {
+            biased;
+            done = work => Some(done),
+            () = self.group.out_of_contact() => None,
+        }
+    }
+
+    /// Like [`Self::append`], but does not wait for a quorum that has stopped answering.
+    pub(crate) async fn append_in_contact(
+        &self,
+        batch: Arc<EventBatch>,
+        permit: Arc<Permit>,
+    ) -> Result<Appended, AppendError> {
+        self.while_in_contact(self.append(batch, permit))
+            .await
+            .unwrap_or_else(|| {
+                Err(AppendError::Unknown {
+                    shard: self.id,
+                    reason: NO_CONTACT.to_owned(),
+                })
+            })
     }
 
     /// Whether it has caught up once: only then is it made a voter.
     pub(crate) fn is_voter(&self) -> bool {
-        self.group.status().voters.contains(&self.me)
+        self.group.votes()
     }
 
     /// Whether there is no other.
     pub(crate) fn is_alone(&self) -> bool {
-        self.group.status().voters.len() <= 1
+        self.group.status().voters.iter().eq([&self.me])
     }
 
     /// Why this node does not do what a leader does.
     pub(crate) fn not_leader(&self) -> GroupError {
         GroupError::NotLeader {
-            leader: self.group.leader().filter(|leader| *leader != self.me),
+            leader: self.group.live_leader().filter(|leader| *leader != self.me),
         }
     }
 
@@ -180,9 +211,9 @@ impl Replica {
     /// # Errors
     /// [`ReadError::NoLeader`] when leadership cannot be confirmed.
     pub(crate) async fn read_index(&self) -> Result<Positions, ReadError> {
-        self.group
-            .read_index()
+        self.while_in_contact(self.group.read_index())
             .await
+            .ok_or_else(|| ReadError::NoLeader(NO_CONTACT.to_owned()))?
             .map_err(|error| ReadError::NoLeader(error.to_string()))?;
         Ok(self.positions())
     }

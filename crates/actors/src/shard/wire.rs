@@ -5,6 +5,7 @@ use std::sync::Arc;
 use watershed_hot::ScanRequest;
 use watershed_schema::{EventBatch, Positions, Seq, TenantId, proto};
 
+use super::error::ReadError;
 use super::types::Page;
 
 pub(crate) fn positions(now: &Positions) -> proto::PeerPositions {
@@ -61,14 +62,14 @@ pub(crate) fn scan(request: &ScanRequest) -> proto::PeerScan {
 }
 
 /// What is wrong with it is the tenant's name.
-pub(crate) fn scan_of(asked: proto::PeerScan) -> Result<ScanRequest, String> {
+pub(crate) fn scan_of(asked: proto::PeerScan) -> Result<ScanRequest, ReadError> {
     let tenant = (!asked.tenant.is_empty())
         .then(|| TenantId::new(&asked.tenant))
         .transpose();
     Ok(ScanRequest {
         from_seq: Seq(asked.from_seq),
         to_seq_exclusive: Seq(asked.to_seq_exclusive),
-        tenant: tenant.map_err(|error| error.to_string())?,
+        tenant: tenant.map_err(|error| ReadError::Refused(error.to_string()))?,
         min_ts_us: asked.min_ts_us,
         max_ts_us: asked.max_ts_us,
         types: asked.types,
@@ -90,10 +91,10 @@ pub(crate) fn page(page: &Page) -> proto::PeerPage {
     }
 }
 
-pub(crate) fn page_of(told: proto::PeerPage) -> Result<Page, String> {
+pub(crate) fn page_of(told: proto::PeerPage) -> Result<Page, ReadError> {
     let open = |block: proto::PeerBlock| {
         let batch = EventBatch::open(&block.batch.unwrap_or_default())
-            .map_err(|error| error.to_string())?;
+            .map_err(|error| ReadError::NoLeader(error.to_string()))?;
         Ok((Seq(block.first_seq), Arc::new(batch)))
     };
     Ok(Page {
@@ -101,7 +102,7 @@ pub(crate) fn page_of(told: proto::PeerPage) -> Result<Page, String> {
             .blocks
             .into_iter()
             .map(open)
-            .collect::<Result<_, String>>()?,
+            .collect::<Result<_, ReadError>>()?,
         next: Seq(told.next_seq),
     })
 }

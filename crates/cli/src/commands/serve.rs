@@ -19,15 +19,19 @@ pub(crate) fn run(flags: &Flags) -> Result<(), Failure> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()?;
-    runtime.block_on(async {
-        Box::pin(watershed_node::serve(
-            config,
-            signals::asked_to_end()?,
-            announce,
-        ))
-        .await
-    })?;
-    Ok(())
+    let shutdown = signals::asked_to_end_within(config.shutdown_limit())?;
+    let is_json = config.log_format == "json";
+    let ready = |started: &Started| {
+        if is_json {
+            started.log()
+        } else {
+            announce(started)
+        }
+    };
+    let served = runtime.block_on(Box::pin(watershed_node::serve(config, shutdown, ready)));
+    // Dropping the runtime would wait indefinitely for a blocked thread.
+    runtime.shutdown_timeout(std::time::Duration::from_millis(500));
+    Ok(served?)
 }
 
 fn announce(started: &Started) {

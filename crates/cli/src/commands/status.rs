@@ -1,4 +1,4 @@
-//! `watershed status`: where each shard stands.
+//! `watershed status`: the replicas of one node and the problems that it sees.
 
 use std::fmt::Write as _;
 
@@ -31,6 +31,7 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
 
 fn table(status: &StatusResponse) -> String {
     let mut text = format!("watershed {}\n", status.version);
+    text.push_str(&super::cluster::problems(&status.outages, &status.warnings));
     text.push_str(&backlog(status));
     writeln!(
         text,
@@ -72,7 +73,7 @@ fn table(status: &StatusResponse) -> String {
     text
 }
 
-/// What waits for the lake, and why, when there is anything to say.
+/// A line about the archive backlog, if it is full or archiving fails.
 fn backlog(status: &StatusResponse) -> String {
     let mib = |bytes: u64| bytes as f64 / 1_048_576.0;
     let StatusResponse {
@@ -111,6 +112,7 @@ fn json(status: &StatusResponse) -> String {
         "version": status.version, "node": status.node, "control_leader_node": status.control_leader_node,
         "archive_backlog_bytes": status.archive_backlog_bytes, "archive_backlog_max_bytes": status.archive_backlog_max_bytes,
         "archive_failing": status.archive_failing, "archive_failing_ms": status.archive_failing_ms, "shards": shards,
+        "outages": status.outages, "warnings": status.warnings,
     });
     format!("{status}\n")
 }

@@ -14,11 +14,12 @@ use serde::de::DeserializeOwned;
 use watershed_schema::Lsn;
 
 use super::fresh::{Fresh, bytes_of};
+use super::liveness::Writes;
 use super::storage::{Done, ReplicaStore};
 use super::types::{LogEntry, Position, Types, Vote, json, position, to_entry, to_record};
 use crate::transport::SHARED_BODY_BYTES_MAX;
 
-const VOTE: &str = "raft.vote";
+pub(super) const VOTE: &str = "raft.vote";
 pub(crate) const PURGED: &str = "raft.purged";
 /// Bytes of entries that go into one append: a body has a head, too.
 const APPEND_BYTES: usize = SHARED_BODY_BYTES_MAX - 1024;
@@ -30,6 +31,7 @@ const PIECE_BYTES: usize = 4 * 1024 * 1024;
 pub(crate) struct Log {
     store: Arc<dyn ReplicaStore>,
     fresh: Fresh,
+    pub(super) writes: Arc<Writes>,
 }
 
 impl Log {
@@ -37,6 +39,7 @@ impl Log {
         Self {
             store,
             fresh: Fresh::default(),
+            writes: Arc::default(),
         }
     }
 
@@ -165,7 +168,10 @@ impl RaftLogStorage<Types> for Log {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
-        put(&*self.store, VOTE, json(vote)).await
+        self.writes.begin();
+        let saved = put(&*self.store, VOTE, json(vote)).await;
+        self.writes.end();
+        saved
     }
 
     async fn append<I>(&mut self, entries: I, callback: IOFlushed<Types>) -> io::Result<()>
@@ -179,7 +185,10 @@ impl RaftLogStorage<Types> for Log {
             entries.last().map_or(0, |last| last.log_id.index + 1),
             self.fresh.clone(),
         );
+        let writes = Arc::clone(&self.writes);
+        writes.begin();
         let done = move |result: io::Result<()>| {
+            writes.end();
             if result.is_ok() {
                 fresh.durable(end);
             }

@@ -190,6 +190,18 @@ impl Machine {
     }
 }
 
+/// Restores `state` from the stored snapshot, if any; returns its position and membership.
+pub(super) fn restore_stored(
+    store: &dyn ReplicaStore,
+    state: &mut dyn StateMachine,
+) -> io::Result<(Option<Position>, Membership)> {
+    let Some(kept) = kept(store)? else {
+        return Ok((None, Membership::default()));
+    };
+    state.restore(&kept.state)?;
+    Ok((kept.last, kept.membership))
+}
+
 fn kept(store: &dyn ReplicaStore) -> io::Result<Option<Kept>> {
     store
         .meta(SNAPSHOT)?

@@ -1,12 +1,21 @@
-//! Who is in the group. Changes are rare and small: one node at a time, learner first, never while it lags.
+//! Changes of a group's members and of its leader.
+//!
+//! Members change one node at a time. A node is a learner first, and gets a vote only while it
+//! answers and is at most 64 entries behind.
+//!
+//! A leader never writes a membership in which it has no vote. If it restarted before that entry
+//! was committed, the only replica with the newest log would not be a voter, which can leave a
+//! group without a leader (openraft issue 2091).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use openraft::async_runtime::WatchReceiver as _;
 use openraft::error::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::{ChangeMembers, EmptyNode};
-use watershed_schema::NodeId;
+use watershed_schema::{NodeId, Term};
 
+use super::liveness::{self, RESPONSE_AGE_MAX};
 use super::types::Types;
 use super::{ELECTION_MAX_MS, Group, GroupError, Role, stopped};
 
@@ -28,6 +37,7 @@ impl Group {
         if status.voters.contains(&node) || status.learners.contains(&node) {
             return self.must_lead();
         }
+        self.must_keep_vote().await?;
         self.raft
             .add_learner(node.0, EmptyNode {}, false)
             .await
@@ -55,6 +65,9 @@ impl Group {
             [node] if !voters.is_empty() => node,
             _ => return Err(GroupError::OneAtATime),
         };
+        if status.leader == Some(node) {
+            return Err(GroupError::LeaderStays);
+        }
         if status.voters.contains(&node) {
             return self
                 .change(ChangeMembers::RemoveVoters([node.0].into()), true)
@@ -65,6 +78,7 @@ impl Group {
         }
         match status.lag.get(&node) {
             Some(entries) if *entries <= LAG_ENTRIES_MAX => {
+                self.must_answer(node).await?;
                 self.change(ChangeMembers::AddVoterIds([node.0].into()), true)
                     .await
             }
@@ -75,7 +89,7 @@ impl Group {
         }
     }
 
-    /// Takes a node out of the group, whatever it is. A leader that removes itself leads until that is committed.
+    /// Removes a voter or a learner other than the leader.
     ///
     /// # Errors
     /// As [`Group::change_voters`]; [`GroupError::OneAtATime`] for the last voter.
@@ -84,6 +98,9 @@ impl Group {
         self.must_lead()?;
         if status.voters == BTreeSet::from([node]) {
             return Err(GroupError::OneAtATime);
+        }
+        if status.leader == Some(node) {
+            return Err(GroupError::LeaderStays);
         }
         let changes = match node {
             voter if status.voters.contains(&voter) => ChangeMembers::RemoveVoters([node.0].into()),
@@ -100,11 +117,47 @@ impl Group {
         changes: ChangeMembers<u64, EmptyNode>,
         retain: bool,
     ) -> Result<(), GroupError> {
+        self.must_keep_vote().await?;
         self.raft
             .change_membership(changes, retain)
             .await
             .map(drop)
             .map_err(refused)
+    }
+
+    /// A node can be elected while its removal is half done, and any change would complete that
+    /// removal. Such a leader hands over instead.
+    async fn must_keep_vote(&self) -> Result<(), GroupError> {
+        let is_leaving = {
+            let metrics = self.raft.metrics();
+            let metrics = metrics.borrow_watched();
+            let configs = metrics.membership_config.membership().get_joint_config();
+            configs
+                .last()
+                .is_some_and(|voters| !voters.contains(&metrics.id))
+        };
+        if !is_leaving {
+            return Ok(());
+        }
+        self.must_lead()?;
+        if let Some(to) = self.successor() {
+            self.transfer_leader(to).await?;
+        }
+        Err(GroupError::LeaderStays)
+    }
+
+    /// A small lag proves nothing: a frozen node does not lag in a group with few writes.
+    async fn must_answer(&self, node: NodeId) -> Result<(), GroupError> {
+        let answers =
+            |metrics: &openraft::RaftMetrics<Types>| liveness::responsive(metrics).contains(&node);
+        let waited = self
+            .raft
+            .wait(Some(RESPONSE_AGE_MAX))
+            .metrics(answers, "an acknowledgement")
+            .await;
+        waited
+            .map(drop)
+            .map_err(|_late| GroupError::Unresponsive { node })
     }
 
     fn must_lead(&self) -> Result<(), GroupError> {
@@ -138,11 +191,13 @@ impl Group {
                 });
             }
         }
-        let named = tokio::time::timeout(TRANSFER_DEADLINE, self.name_successor(to)).await;
+        self.must_answer(to).await?;
+        let named =
+            tokio::time::timeout(TRANSFER_DEADLINE, self.name_successor(to, status.term)).await;
         named.unwrap_or(Err(GroupError::NoLeader(TRANSFER_DEADLINE)))
     }
 
-    async fn name_successor(&self, to: NodeId) -> Result<(), GroupError> {
+    async fn name_successor(&self, to: NodeId, term: Term) -> Result<(), GroupError> {
         loop {
             self.raft
                 .trigger()
@@ -159,6 +214,11 @@ impl Group {
                 .is_ok()
             {
                 return Ok(());
+            }
+            // Another node was elected, or this one again: a further attempt would depose it.
+            let now = self.watch_leader().current();
+            if now.term > term && now.leader.is_some_and(|leader| leader != to) {
+                return Err(GroupError::NoLeader(TRANSFER_DEADLINE));
             }
         }
     }

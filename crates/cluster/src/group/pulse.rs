@@ -10,8 +10,9 @@ use std::time::Duration;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::{Raft, ServerState};
 use parking_lot::Mutex;
-use tokio::time::{MissedTickBehavior, interval, timeout};
+use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
+use super::liveness::{self, STALL, Writes};
 use super::machine::Machine;
 use super::types::Types;
 
@@ -30,6 +31,9 @@ pub(super) struct Heart {
     raft: Raft<Types, Machine>,
     /// Whether a leader was followed since the last beat.
     followed: AtomicBool,
+    /// The last contact with the group, or the start of the replica.
+    contact: Mutex<Instant>,
+    pub(super) writes: Arc<Writes>,
     _clock: Pulse,
 }
 
@@ -42,11 +46,13 @@ impl Pulse {
         Self(beating)
     }
 
-    pub(super) fn join(self, raft: Raft<Types, Machine>) -> Arc<Heart> {
+    pub(super) fn join(self, raft: Raft<Types, Machine>, writes: Arc<Writes>) -> Arc<Heart> {
         let beating = Arc::clone(&self.0);
         let heart = Arc::new(Heart {
             raft,
             followed: AtomicBool::new(false),
+            contact: Mutex::new(Instant::now()),
+            writes,
             _clock: self,
         });
         beating.0.lock().push(Arc::downgrade(&heart));
@@ -66,6 +72,30 @@ impl Heart {
     /// A leader was heard, and this replica follows it.
     pub(super) fn follow(&self) {
         self.followed.store(true, Ordering::Relaxed);
+        *self.contact.lock() = Instant::now();
+    }
+
+    /// Time since the last contact with the group.
+    pub(super) fn silence(&self) -> Duration {
+        let acked = liveness::quorum_age(&self.raft.metrics().borrow_watched());
+        let now = Instant::now();
+        let mut contact = self.contact.lock();
+        if let Some(acked) = acked.and_then(|age| now.checked_sub(age)) {
+            *contact = acked.max(*contact);
+        }
+        now - *contact
+    }
+
+    /// Hands leadership over if this node's disk is stalled and a follower's is not. The followers
+    /// alone could commit, but the entries would pile up in this node's memory.
+    async fn resign_if_stalled(&self) {
+        if self.silence() >= STALL || self.writes.stalled_for() < STALL {
+            return;
+        }
+        let successor = liveness::successor(&self.raft.metrics().borrow_watched());
+        if let Some(to) = successor {
+            drop(self.raft.trigger().transfer_leader(to.0).await);
+        }
     }
 
     /// Only a leader beats, and only who hears none has to see that an election is due: each look at a timer wakes the
@@ -74,6 +104,9 @@ impl Heart {
         let leads = self.raft.server_metrics().borrow_watched().state == ServerState::Leader;
         let follows = self.followed.swap(false, Ordering::Relaxed);
         self.raft.runtime_config().tick(!leads && !follows);
+        if leads {
+            self.resign_if_stalled().await;
+        }
         if leads && self.raft.trigger().heartbeat().await.is_err() {
             tracing::debug!("a group that stopped does not beat");
         }
@@ -90,7 +123,7 @@ async fn run(beating: Weak<Beating>) {
         };
         let beats = futures::future::join_all(hearts.iter().map(|heart| heart.beat()));
         if timeout(PATIENCE, beats).await.is_err() {
-            tracing::warn!("a group does not take its heartbeat");
+            tracing::debug!("a group was too busy for its heartbeat");
         }
     }
 }

@@ -34,6 +34,10 @@ impl Group {
 
     async fn receive_append(&self, body: &Bytes) -> Result<Bytes, GroupError> {
         let mut append: Append = wire::decode(body)?;
+        // The leader repeats what is not acknowledged, and every copy would wait in memory.
+        if !append.items.is_empty() && self.is_stalled() {
+            return Err(GroupError::DiskStalled);
+        }
         let vote = wire::vote(append.vote.as_ref())?;
         let (prev_log_id, leader_commit) = (
             wire::position_of(append.prev),

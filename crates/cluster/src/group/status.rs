@@ -1,6 +1,7 @@
 //! What a replica knows about its group.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver as _;
@@ -9,6 +10,7 @@ use openraft::type_config::alias::{LogIdOf, WatchReceiverOf};
 use watershed_schema::{Lsn, NodeId, Term};
 
 use super::Group;
+use super::liveness::{self, CONTACT_AGE_MAX, STALL};
 use super::types::Types;
 
 /// What a replica is at the moment.
@@ -22,6 +24,8 @@ pub enum Role {
     Candidate,
     /// It follows and does not vote.
     Learner,
+    /// It led and has lost contact with its quorum. Only in [`Group::live_status`].
+    Isolated,
     /// It has stopped.
     Stopped,
 }
@@ -35,6 +39,7 @@ impl Role {
             Self::Follower => "follower",
             Self::Candidate => "candidate",
             Self::Learner => "learner",
+            Self::Isolated => "isolated",
             Self::Stopped => "stopped",
         }
     }
@@ -144,6 +149,67 @@ impl Group {
     #[must_use]
     pub fn leader(&self) -> Option<NodeId> {
         self.watch_leader().current().leader
+    }
+
+    /// Time since this replica last heard from a leader or, as the leader, from a quorum.
+    #[must_use]
+    pub fn silence(&self) -> Duration {
+        self.heart.silence()
+    }
+
+    /// The leader, if this replica is in contact with its group.
+    #[must_use]
+    pub fn live_leader(&self) -> Option<NodeId> {
+        self.leader().filter(|_| self.silence() < CONTACT_AGE_MAX)
+    }
+
+    /// Like [`Self::status`], but names no leader while this replica is out of contact.
+    #[must_use]
+    pub fn live_status(&self) -> Status {
+        let mut status = self.status();
+        if self.silence() >= CONTACT_AGE_MAX {
+            status.leader = None;
+            if status.role == Role::Leader {
+                status.role = Role::Isolated;
+            }
+        }
+        status
+    }
+
+    /// Returns when this replica is out of contact with its group.
+    pub async fn out_of_contact(&self) {
+        loop {
+            let left = CONTACT_AGE_MAX.saturating_sub(self.silence());
+            if left.is_zero() {
+                return;
+            }
+            tokio::time::sleep(left).await;
+        }
+    }
+
+    /// Time for which writes have been waiting without one completing.
+    #[must_use]
+    pub fn stalled_for(&self) -> Duration {
+        self.heart.writes.stalled_for()
+    }
+
+    /// Whether the disk is full or hangs.
+    #[must_use]
+    pub fn is_stalled(&self) -> bool {
+        self.stalled_for() >= STALL
+    }
+
+    /// On the leader: the voter that is best placed to take over.
+    #[must_use]
+    pub fn successor(&self) -> Option<NodeId> {
+        liveness::successor(&self.raft.metrics().borrow_watched())
+    }
+
+    /// The error that stopped this replica, if any.
+    #[must_use]
+    pub fn failure(&self) -> Option<String> {
+        let state = self.raft.metrics().borrow_watched().running_state.clone();
+        state.err().map(|error| error.to_string())
     }
 
     /// Whether this replica has a vote, as far as it knows. One without may have been taken out, and then hears of no later

@@ -4,6 +4,7 @@ mod chaos;
 mod cluster;
 mod disk;
 mod elections;
+mod liveness;
 mod membership;
 mod memory;
 mod net;

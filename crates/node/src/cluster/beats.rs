@@ -178,8 +178,8 @@ fn answer_of(beat: &Beat) -> Answered {
 }
 
 /// Answers heartbeats, each by its group.
-pub(super) async fn answer(gateway: &Gateway, body: Bytes) -> Result<Bytes, String> {
-    let message = Message::decode(body).map_err(|error| error.to_string())?;
+pub(super) async fn answer(gateway: &Gateway, body: Bytes) -> Result<Bytes, prost::DecodeError> {
+    let message = Message::decode(body)?;
     let beats = join_all(
         message
             .beats
@@ -192,6 +192,7 @@ pub(super) async fn answer(gateway: &Gateway, body: Bytes) -> Result<Bytes, Stri
 
 async fn answered(gateway: &Gateway, Beat { group, body, .. }: Beat) -> Beat {
     let answer = timeout(ANSWER_DEADLINE, gateway.beat(GroupId(group), body)).await;
+    let answer = answer.map(|answer| answer.map_err(|error| error.to_string()));
     match answer.unwrap_or_else(|_late| Err(format!("no answer within {ANSWER_DEADLINE:?}"))) {
         Ok(body) => Beat {
             group,

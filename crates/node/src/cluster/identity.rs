@@ -1,4 +1,4 @@
-//! Which node of which cluster a data folder belongs to, written once.
+//! The node and the cluster that a data folder belongs to.
 
 use std::path::Path;
 
@@ -17,6 +17,22 @@ pub(super) struct Identity {
     pub(super) node: u64,
     /// The cluster's random name; empty while it joins.
     pub(super) cluster_id: String,
+    /// Whether the folder may be started.
+    #[serde(default)]
+    pub(super) state: FolderState,
+    /// Nodes that `cluster recover` left out. They are refused before any log is open, because
+    /// they still consider themselves voters.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) fenced: Vec<u64>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum FolderState {
+    #[default]
+    Member,
+    Removed,
+    Recovering,
 }
 
 impl Identity {
@@ -26,7 +42,19 @@ impl Identity {
             join_id: uuid::Uuid::new_v4().simple().to_string(),
             node: 0,
             cluster_id: String::new(),
+            state: FolderState::Member,
+            fenced: Vec::new(),
         }
+    }
+
+    /// The explanation for a removed node.
+    pub(super) fn removal(&self, folder: &Path) -> String {
+        format!(
+            "node {} was removed from the cluster, and its data folder {} cannot be used again; \
+             to rejoin as a new node, start with an empty folder",
+            self.node,
+            folder.display()
+        )
     }
 
     pub(super) fn has_joined(&self) -> bool {

@@ -1,6 +1,7 @@
-//! A new node asks the others for its number.
+//! A new node obtains its number from a member, or founds the cluster.
 //!
-//! It has none to speak under yet: it takes one that no member can have, and asks whoever answers.
+//! Until then it is a guest with a random number that no member can have. The first node of `join`
+//! founds a cluster only if all others of the list are guests too: a silent one may be a member.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,33 +12,33 @@ use futures::future::join_all;
 use prost::Message as _;
 use tokio::time::{sleep, timeout};
 use watershed_actors::Ask;
+use watershed_peer::limits::GUEST_NODE_MIN;
 use watershed_peer::{Fabric, Refused, Request, Service};
 use watershed_schema::proto::{JoinNode, PeerAnswer};
 use watershed_schema::{GroupId, NodeId};
 
+use super::presence::Presence;
 use crate::Config;
 
-/// Numbers from here on are of nodes that have none yet.
-pub(super) const NAMELESS: u64 = 1 << 32;
-/// Who was nameless a moment ago may be a member by now, and never answer under its old number.
+/// A guest may become a member meanwhile and never answer under its old number.
 const SEED_DEADLINE: Duration = Duration::from_secs(2);
 const JOIN_DEADLINE: Duration = Duration::from_secs(5);
 const LOOK_AGAIN: Duration = Duration::from_millis(300);
 
-struct Nameless;
+struct Guest;
 
 #[async_trait]
-impl Service for Nameless {
+impl Service for Guest {
     async fn call(&self, _: NodeId, _: u8, _: u32, _: Bytes) -> Result<Bytes, Refused> {
         Err(Refused("this node has not joined yet".to_owned()))
     }
 }
 
-/// What another node of the list said.
-enum Said {
+/// The reply of another node in `join`.
+enum Reply {
     Joined(NodeId, String),
     /// It looks for a cluster itself.
-    Nameless,
+    Guest,
     Nothing,
 }
 
@@ -45,30 +46,27 @@ enum Said {
 pub(super) async fn join(
     config: &Config,
     who: &JoinNode,
+    presence: &Presence,
 ) -> anyhow::Result<Option<(NodeId, String)>> {
     if config.join.is_empty() {
         return Ok(None);
     }
     let may_found = config.join.first() == Some(&config.advertise_addr);
     let random = uuid::Uuid::new_v4().as_u64_pair().0 >> 16;
-    let settings = super::peer_config(config, NodeId(NAMELESS + random), String::new())?;
-    let fabric = Fabric::start(settings, Arc::new(Nameless)).await?;
-    let mut quiet = 0_u32;
+    let settings = super::peer_config(config, NodeId(GUEST_NODE_MIN + random), String::new())?;
+    let fabric = Fabric::start(settings, Arc::new(Guest)).await?;
+    presence.enter("waiting for a member in `join`, or for all nodes in `join` to found a cluster");
     let joined = loop {
         let others = config
             .join
             .iter()
             .filter(|address| **address != config.advertise_addr);
-        let said = join_all(others.map(|address| ask(&fabric, address, who))).await;
-        match decided(said, may_found) {
+        let replies = join_all(others.map(|address| ask(&fabric, address, who, presence))).await;
+        match decided(replies, may_found) {
             Decision::Join(node, cluster_id) => break Some((node, cluster_id)),
             Decision::Found => break None,
             Decision::AskAgain => {}
         }
-        if quiet.is_multiple_of(20) {
-            tracing::info!(of = ?config.join, "nobody has taken this node in yet");
-        }
-        quiet += 1;
         sleep(LOOK_AGAIN).await;
     };
     fabric.stop().await;
@@ -82,13 +80,11 @@ enum Decision {
     AskAgain,
 }
 
-/// What follows from the words of all the others. A cluster is founded only when all of them look for one, too: who is
-/// silent may know one already, and a second one would not know what the first acknowledged.
-fn decided(said: Vec<Said>, may_found: bool) -> Decision {
-    let all_look = said.iter().all(|said| matches!(said, Said::Nameless));
-    let joined = said.into_iter().find_map(|said| match said {
-        Said::Joined(node, cluster_id) => Some(Decision::Join(node, cluster_id)),
-        Said::Nameless | Said::Nothing => None,
+fn decided(replies: Vec<Reply>, may_found: bool) -> Decision {
+    let all_look = replies.iter().all(|reply| matches!(reply, Reply::Guest));
+    let joined = replies.into_iter().find_map(|reply| match reply {
+        Reply::Joined(node, cluster_id) => Some(Decision::Join(node, cluster_id)),
+        Reply::Guest | Reply::Nothing => None,
     });
     joined.unwrap_or(if may_found && all_look {
         Decision::Found
@@ -97,20 +93,16 @@ fn decided(said: Vec<Said>, may_found: bool) -> Decision {
     })
 }
 
-async fn ask(fabric: &Fabric, address: &str, who: &JoinNode) -> Said {
-    match try_ask(fabric, address, who).await {
-        Ok(said) => said,
-        Err(error) => {
-            tracing::debug!(%address, %error, "does not take this node in");
-            Said::Nothing
-        }
-    }
+async fn ask(fabric: &Fabric, address: &str, who: &JoinNode, presence: &Presence) -> Reply {
+    let reply = try_ask(fabric, address, who).await;
+    presence.dialled(address, reply.as_ref().err().map(ToString::to_string));
+    reply.unwrap_or(Reply::Nothing)
 }
 
-async fn try_ask(fabric: &Fabric, address: &str, who: &JoinNode) -> anyhow::Result<Said> {
+async fn try_ask(fabric: &Fabric, address: &str, who: &JoinNode) -> anyhow::Result<Reply> {
     let member = timeout(SEED_DEADLINE, fabric.dial_seed(address)).await??;
-    if member.0 >= NAMELESS {
-        return Ok(Said::Nameless);
+    if member.0 >= GUEST_NODE_MIN {
+        return Ok(Reply::Guest);
     }
     let request = Request::new(
         Ask::Join as u8,
@@ -124,21 +116,21 @@ async fn try_ask(fabric: &Fabric, address: &str, who: &JoinNode) -> anyhow::Resu
         "{}",
         answer.refusal.unwrap_or_default().text
     );
-    Ok(Said::Joined(NodeId(answer.node), answer.cluster_id))
+    Ok(Reply::Joined(NodeId(answer.node), answer.cluster_id))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn joined() -> Said {
-        Said::Joined(NodeId(4), "c".to_owned())
+    fn joined() -> Reply {
+        Reply::Joined(NodeId(4), "c".to_owned())
     }
 
     #[test]
     fn a_cluster_is_founded_only_when_all_others_look_for_one() {
         assert_eq!(
-            decided(vec![Said::Nameless, Said::Nameless], true),
+            decided(vec![Reply::Guest, Reply::Guest], true),
             Decision::Found
         );
         assert_eq!(
@@ -147,19 +139,16 @@ mod tests {
             "there are no others"
         );
         assert_eq!(
-            decided(vec![Said::Nameless, Said::Nothing], true),
+            decided(vec![Reply::Guest, Reply::Nothing], true),
             Decision::AskAgain,
             "the silent one may know a cluster"
         );
         assert_eq!(
-            decided(vec![Said::Nameless, Said::Nameless], false),
+            decided(vec![Reply::Guest, Reply::Guest], false),
             Decision::AskAgain,
             "the first of the list does that"
         );
-        for others in [
-            vec![Said::Nothing, joined()],
-            vec![joined(), Said::Nameless],
-        ] {
+        for others in [vec![Reply::Nothing, joined()], vec![joined(), Reply::Guest]] {
             assert_eq!(
                 decided(others, true),
                 Decision::Join(NodeId(4), "c".to_owned())

@@ -2,53 +2,40 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
 use watershed_actors::{Ask, Gateway, Peers, Question};
 use watershed_cluster::{Call, Transport, TransportError};
-use watershed_peer::limits::{BODY_BYTES_MAX, URGENT_BYTES_MAX};
-use watershed_peer::{Chunked, DialError, Fabric, RefusalCode, Refused, Request, Service};
+use watershed_peer::limits::{BODY_BYTES_MAX, GUEST_NODE_MIN, URGENT_BYTES_MAX};
+use watershed_peer::{Chunked, Fabric, Refused, Request, Service};
 use watershed_schema::{GroupId, NodeId};
 
 use super::beats::{self, BEATS, Beats, of_call};
-use super::join::NAMELESS;
-
-const SEEK_AGAIN: Duration = Duration::from_secs(1);
 
 /// Sessions with the other nodes.
 pub(super) struct FabricPeers {
     fabric: Arc<Fabric>,
     beats: Arc<Beats>,
     me: NodeId,
+    gateway: Gateway,
+    /// See `Identity::fenced`. A partly applied control log still lists them as members.
+    fenced: Vec<u64>,
+    /// Cancelled when the control log has named the members for the first time.
+    pub(super) knows_members: CancellationToken,
 }
 
 impl FabricPeers {
-    pub(super) fn new(fabric: Fabric, me: NodeId) -> Self {
-        let fabric = Arc::new(fabric);
+    pub(super) fn new(fabric: Arc<Fabric>, me: NodeId, gateway: Gateway, fenced: Vec<u64>) -> Self {
         Self {
             beats: Beats::new(Arc::clone(&fabric)),
             fabric,
             me,
+            gateway,
+            fenced,
+            knows_members: CancellationToken::new(),
         }
-    }
-
-    /// Dials the addresses that the settings name until somebody answers: from then on the control log says who is where.
-    ///
-    /// # Errors
-    /// A node that answers at once is of another cluster.
-    pub(super) async fn seek(&self, addresses: Vec<String>) -> Result<(), DialError> {
-        dial(&self.fabric, &addresses).await?;
-        let fabric = Arc::clone(&self.fabric);
-        tokio::spawn(async move {
-            while !fabric.peers().iter().any(|peer| peer.session.is_some()) {
-                sleep(SEEK_AGAIN).await;
-                drop(dial(&fabric, &addresses).await);
-            }
-        });
-        Ok(())
     }
 
     /// Nodes that asked for a number and went. One that is only just coming looks the same: it must be able to ask again.
@@ -57,28 +44,11 @@ impl FabricPeers {
             .fabric
             .peers()
             .iter()
-            .filter(|peer| peer.node.0 >= NAMELESS && peer.session.is_none())
+            .filter(|peer| peer.node.0 >= GUEST_NODE_MIN && peer.session.is_none())
         {
             self.fabric.forget_peer(guest.node).await;
         }
     }
-}
-
-/// Dials one after the other; the only error is a node of another cluster.
-async fn dial(fabric: &Fabric, addresses: &[String]) -> Result<(), DialError> {
-    let mut foreign = Ok(());
-    for address in addresses {
-        match fabric.dial_seed(address).await {
-            Err(error) if is_foreign(&error) => foreign = Err(error),
-            Err(error) => tracing::debug!(%address, %error, "does not answer yet"),
-            Ok(_) => {}
-        }
-    }
-    foreign
-}
-
-fn is_foreign(error: &DialError) -> bool {
-    matches!(error, DialError::Refused(refusal) | DialError::RefusedByPeer(refusal) if refusal.code == RefusalCode::Cluster)
 }
 
 #[async_trait]
@@ -112,6 +82,11 @@ impl Peers for FabricPeers {
             body,
             deadline,
         } = question;
+        // This node may have become the leader since the caller chose a remote call.
+        if to == self.me {
+            let response = self.gateway.answer(ask as u8, group, body).await;
+            return response.map_err(|error| TransportError::Refused(error.to_string()));
+        }
         let mut request = Request::new(ask as u8, group.0, body);
         if ask.is_bulky() {
             request = request.answer_bytes_max(BODY_BYTES_MAX);
@@ -123,9 +98,10 @@ impl Peers for FabricPeers {
     }
 
     async fn set_members(&self, members: BTreeMap<NodeId, Option<String>>) {
+        self.knows_members.cancel();
         self.forget_guests().await;
         for (node, address) in members.into_iter().filter(|(node, _)| *node != self.me) {
-            match address {
+            match address.filter(|_| !self.fenced.contains(&node.0)) {
                 None => self.fabric.remove_peer(node).await,
                 Some(address) => {
                     if let Err(error) = self.fabric.set_peer(node, &address).await {
@@ -137,10 +113,7 @@ impl Peers for FabricPeers {
     }
 
     fn is_connected(&self, node: NodeId) -> bool {
-        self.fabric
-            .peers()
-            .iter()
-            .any(|peer| peer.node == node && peer.session.is_some())
+        self.fabric.is_connected(node)
     }
 }
 
@@ -157,11 +130,13 @@ struct Incoming(Gateway);
 impl Service for Incoming {
     async fn call(&self, _: NodeId, kind: u8, group: u32, body: Bytes) -> Result<Bytes, Refused> {
         if kind == BEATS {
-            return beats::answer(&self.0, body).await.map_err(Refused);
+            return beats::answer(&self.0, body)
+                .await
+                .map_err(|error| Refused(error.to_string()));
         }
         self.0
             .answer(kind, GroupId(group), body)
             .await
-            .map_err(Refused)
+            .map_err(|error| Refused(error.to_string()))
     }
 }

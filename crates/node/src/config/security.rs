@@ -24,7 +24,7 @@ impl Config {
             }
             (true, None, true) => range(
                 "cluster_secret_file",
-                "must not be given with cluster_tls_cert_file: it is one or the other",
+                "must not be given with cluster_tls_cert_file; during a change to TLS, use cluster_previous_secret_file",
             ),
             (false, _, false) if !self.join.is_empty() => range(
                 "cluster_secret_file",

@@ -1,11 +1,11 @@
-//! `ClusterService`: what the cluster is made of, and what people have it do.
+//! `ClusterService`: status and administration of the cluster.
 
 use tonic::{Request, Response, Status};
-use watershed_actors::{Node, Operator};
+use watershed_actors::{Node, Operator, OperatorError};
 use watershed_client::services::cluster_service_server::ClusterService;
 use watershed_schema::proto::{
     ClusterResponse, DescribeClusterRequest, DescribeClusterResponse, NodeRequest, NodeState,
-    NodeStatus, TransferLeaderRequest,
+    TransferLeaderRequest,
 };
 use watershed_schema::{GroupId, NodeId, ShardId};
 
@@ -21,7 +21,10 @@ impl ClusterService for Cluster {
     ) -> Result<Response<DescribeClusterResponse>, Status> {
         let operator = self.0.operator();
         let replicas = operator.replicas().await;
+        let health = operator.health();
         let response = DescribeClusterResponse {
+            outages: health.outages(),
+            warnings: health.warnings(),
             cluster_id: self.0.cluster().cluster_id.clone(),
             nodes: operator.nodes(),
             next_step: operator.next_step(&replicas).unwrap_or_default(),
@@ -48,19 +51,6 @@ impl ClusterService for Cluster {
         &self,
         request: Request<NodeRequest>,
     ) -> Result<Response<ClusterResponse>, Status> {
-        let node = NodeId(request.get_ref().node);
-        let holds = |known: &NodeStatus| known.shards > 0 || known.votes_in_control;
-        if self
-            .operator()
-            .nodes()
-            .iter()
-            .any(|known| known.node == node.0 && known.reachable && holds(known))
-        {
-            return Err(Refusal::Invalid(format!(
-                "node: {node} answers and holds replicas: drain it first"
-            ))
-            .into());
-        }
         self.set_state(request, NodeState::Removed).await
     }
 
@@ -83,7 +73,7 @@ impl ClusterService for Cluster {
             .operator()
             .transfer(GroupId::of_shard(ShardId(id)), NodeId(to))
             .await;
-        done.map_err(Refusal::Unavailable)?;
+        done.map_err(refusal)?;
         Ok(Response::new(ClusterResponse {}))
     }
 }
@@ -100,13 +90,17 @@ impl Cluster {
     ) -> Result<Response<ClusterResponse>, Status> {
         let node = NodeId(request.into_inner().node);
         crate::auth::audit_detail("node", node.0);
-        if !self.0.cluster().nodes.contains_key(&node) {
-            return Err(Refusal::Invalid(format!("node: {node} is not known")).into());
-        }
         self.operator()
             .set_state(node, state)
             .await
-            .map_err(Refusal::Unavailable)?;
+            .map_err(refusal)?;
         Ok(Response::new(ClusterResponse {}))
+    }
+}
+
+fn refusal(error: OperatorError) -> Refusal {
+    match error {
+        OperatorError::Invalid(reason) => Refusal::Invalid(reason),
+        error => Refusal::Unavailable(error.to_string()),
     }
 }

@@ -113,7 +113,10 @@ impl QueryService for Query {
         let failing_for = failing
             .as_ref()
             .map_or(Duration::ZERO, |failing| failing.since.elapsed());
+        let health = self.0.node.operator().health();
         let response = proto::StatusResponse {
+            outages: health.outages(),
+            warnings: health.warnings(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             shards,
             node: me.0,

@@ -63,7 +63,7 @@ const POLICY: HeaderName = HeaderName::from_static("ratelimit-policy");
 const LIMIT: HeaderName = HeaderName::from_static("ratelimit");
 
 /// A refusal as the JSON of a `google.rpc.Status`.
-pub(super) fn refusal_json(refused: &Refusal) -> Response {
+pub(crate) fn refusal_json(refused: &Refusal) -> Response {
     let status =
         serde_json::json!({ "code": refused.code() as i32, "message": refused.to_string() });
     refusal(refused, JSON, status.to_string())

@@ -15,8 +15,12 @@ pub(super) fn routes() -> Router<Context> {
         .route("/metrics", get(metrics))
 }
 
-/// Ready: takes new requests. Dead letters and an archiver that fails are worth a word, they keep nobody out.
+/// 200 if the node can serve requests. The lines after `ok` are conditions that need attention.
 async fn ready(State(context): State<Context>) -> (StatusCode, String) {
+    readiness(&context)
+}
+
+fn readiness(context: &Context) -> (StatusCode, String) {
     if context.drain.has_begun() {
         return (StatusCode::SERVICE_UNAVAILABLE, "draining\n".to_owned());
     }
@@ -30,6 +34,16 @@ async fn ready(State(context): State<Context>) -> (StatusCode, String) {
             StatusCode::SERVICE_UNAVAILABLE,
             "a disk is full\n".to_owned(),
         );
+    }
+    let health = context.node.operator().health();
+    let cluster: String = health
+        .outages()
+        .into_iter()
+        .chain(health.warnings())
+        .map(|line| line + "\n")
+        .collect();
+    if !health.is_ready() {
+        return (StatusCode::SERVICE_UNAVAILABLE, cluster);
     }
     let backlog = context.node.backlog();
     let failing = backlog.failing().map_or_else(String::new, |failing| {
@@ -52,15 +66,19 @@ async fn ready(State(context): State<Context>) -> (StatusCode, String) {
         .auth
         .warning()
         .map_or_else(String::new, |line| line + "\n");
-    (StatusCode::OK, format!("ok\n{failing}{letters}{access}"))
+    (
+        StatusCode::OK,
+        format!("ok\n{cluster}{failing}{letters}{access}"),
+    )
 }
 
 async fn metrics(State(context): State<Context>) -> String {
     gauges(&context);
+    context.gauges.update(readiness(&context).0.is_success());
     context.metrics.render()
 }
 
-/// What is looked up when somebody asks.
+/// Sets the gauges that are computed at each scrape.
 #[expect(
     clippy::cast_precision_loss,
     reason = "gauges are floating point; positions stay far below 2^53"

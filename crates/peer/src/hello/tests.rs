@@ -10,6 +10,7 @@ fn hello(node: u64, boot: u64) -> Hello {
         boot,
         advertised,
         attempt: 1,
+        secret_hint: Vec::new(),
         nonce: vec![7; 32],
         token: 9,
         cluster_id: String::new(),

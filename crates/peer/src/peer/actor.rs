@@ -18,7 +18,7 @@ use crate::home::Home;
 use crate::limits::{BACKOFF_MAX, HANDSHAKE_DEADLINE};
 use crate::link::Link;
 use crate::session::Session;
-use crate::{DialError, Refusal, RefusalCode, Security};
+use crate::{DialError, Refusal, RefusalCode};
 
 /// A session that lasted so long was good: the next dial does not wait.
 const LASTED: Duration = BACKOFF_MAX;
@@ -117,6 +117,13 @@ impl Actor for PeerActor {
 
 impl State {
     fn set_address(&mut self, address: String) {
+        let is_backing_off = self
+            .timer
+            .as_ref()
+            .is_some_and(|timer| !timer.is_finished());
+        if is_backing_off && self.view.borrow().address.as_ref() == Some(&address) {
+            return;
+        }
         self.view.send_modify(|view| view.address = Some(address));
         self.backoff.reset();
         self.dial();
@@ -136,6 +143,9 @@ impl State {
     }
 
     fn dial_after(&mut self, wait: Duration) {
+        if self.home.involves_guest(self.me.node) {
+            return;
+        }
         let me = self.me.clone();
         let timer = tokio::spawn(async move {
             tokio::time::sleep(wait).await;
@@ -164,20 +174,24 @@ impl State {
                     }
                     _ => self.backoff.next(),
                 };
-                self.failed(&error.to_string());
+                self.failed(&error);
                 self.dial_after(wait);
             }
         }
     }
 
     /// Notes what went wrong; says it once, not at each attempt.
-    fn failed(&self, why: &str) {
-        let is_new = self.view.borrow().last_error.as_deref() != Some(why);
+    fn failed(&self, error: &DialError) {
+        let why = error.to_string();
+        let is_new = self.view.borrow().last_error.as_ref() != Some(&why);
         if is_new {
             let address = self.view.borrow().address.clone().unwrap_or_default();
-            tracing::warn!(node = %self.me.node, %address, "no connection: {why}");
-            self.view
-                .send_modify(|view| view.last_error = Some(why.to_owned()));
+            if error.is_routine() {
+                tracing::debug!(node = %self.me.node, %address, "no connection: {why}");
+            } else {
+                tracing::warn!(node = %self.me.node, %address, "no connection: {why}");
+            }
+            self.view.send_modify(|view| view.last_error = Some(why));
         }
     }
 
@@ -209,8 +223,8 @@ impl State {
             .address
             .as_deref()
             .filter(|known| host_of(known) != host_of(advertised));
-        match (&self.home.security, known) {
-            (Security::Mtls { .. }, Some(known)) => {
+        match (self.home.credentials.current.is_tls(), known) {
+            (true, Some(known)) => {
                 let reason = format!(
                     "node {} is known at {known}, its certificate is for {advertised}",
                     self.me.node
@@ -236,6 +250,13 @@ impl State {
                 .and_then(|current| current.link)
                 .map(Link::stop),
         );
+    }
+
+    fn log(&self, event: &str) {
+        if !self.home.involves_guest(self.me.node) {
+            let address = self.view.borrow().address.clone().unwrap_or_default();
+            tracing::info!(node = %self.me.node, %address, "{event}");
+        }
     }
 
     fn holds(&self, key: Key) -> bool {
@@ -283,8 +304,7 @@ impl State {
             return session.close();
         };
         current.up_since = Some(Instant::now());
-        let (boot, dialled) = (session.boot, current.candidate.dialled);
-        tracing::info!(node = %self.me.node, %boot, dialled, "connected");
+        self.log("connected");
         self.view.send_modify(|view| view.session = Some(session));
         if let Some(dialling) = self.dialling.take() {
             dialling.abort();
@@ -305,7 +325,7 @@ impl State {
             view.session = None;
             view.last_error = Some(why.to_owned());
         });
-        tracing::warn!(node = %self.me.node, "disconnected: {why}");
+        self.log(&format!("disconnected: {why}"));
         if lasted {
             self.backoff.reset();
         }

@@ -2,40 +2,43 @@
 
 use std::time::Duration;
 
+use backon::{BackoffBuilder as _, ExponentialBackoff, ExponentialBuilder};
+
 use crate::limits::{BACKOFF_MAX, BACKOFF_MIN, BACKOFF_REFUSED};
-use crate::proof::token;
 
 /// Doubles from [`BACKOFF_MIN`] to [`BACKOFF_MAX`].
-pub(super) struct Backoff(Duration);
+pub(super) struct Backoff(ExponentialBackoff);
 
 impl Default for Backoff {
     fn default() -> Self {
-        Self(BACKOFF_MIN)
+        Self::between(BACKOFF_MIN, BACKOFF_MAX)
     }
 }
 
 impl Backoff {
+    /// Jitter adds up to the delay itself, so the bounds are halved.
+    fn between(min: Duration, max: Duration) -> Self {
+        Self(
+            ExponentialBuilder::new()
+                .with_min_delay(min / 2)
+                .with_max_delay(max / 2)
+                .with_jitter()
+                .without_max_times()
+                .build(),
+        )
+    }
+
     pub(super) fn next(&mut self) -> Duration {
-        let wait = self.0;
-        self.0 = (wait * 2).min(BACKOFF_MAX);
-        jittered(wait)
+        self.0.next().unwrap_or(BACKOFF_MAX)
     }
 
     pub(super) fn refused() -> Duration {
-        jittered(BACKOFF_REFUSED)
+        Self::between(BACKOFF_REFUSED, BACKOFF_REFUSED).next()
     }
 
     pub(super) fn reset(&mut self) {
         *self = Self::default();
     }
-}
-
-/// Between half and all of it, so that nodes that lost each other at once do not dial each other at once.
-fn jittered(wait: Duration) -> Duration {
-    let half = wait / 2;
-    half + Duration::from_micros(
-        token() % u64::try_from(half.as_micros()).unwrap_or(u64::MAX).max(1),
-    )
 }
 
 #[cfg(test)]

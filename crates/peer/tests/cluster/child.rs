@@ -151,6 +151,7 @@ fn config(line: &str) -> Config {
         cluster_id: String::new(),
         listen,
         advertise: None,
+        previous: None,
         security,
     }
 }

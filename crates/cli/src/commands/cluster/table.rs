@@ -51,13 +51,46 @@ pub(super) fn text(cluster: &DescribeClusterResponse) -> String {
     for replica in sorted(cluster) {
         line(&mut text, format_args!("{}", row(replica)));
     }
-    let next = if cluster.next_step.is_empty() {
-        "everything stands where it should"
-    } else {
-        &cluster.next_step
-    };
-    line(&mut text, format_args!("\nnext: {next}"));
+    text.push('\n');
+    text.push_str(&problems(&cluster.outages, &cluster.warnings));
+    line(&mut text, format_args!("next: {}", next(cluster)));
     text
+}
+
+/// One line for each problem.
+pub(crate) fn problems(outages: &[String], warnings: &[String]) -> String {
+    let outages = outages.iter().map(|outage| format!("OUTAGE: {outage}\n"));
+    outages
+        .chain(
+            warnings
+                .iter()
+                .map(|warning| format!("warning: {warning}\n")),
+        )
+        .collect()
+}
+
+/// The controller's next step or, if it has none, the operator's.
+fn next(cluster: &DescribeClusterResponse) -> String {
+    let members = || cluster.nodes.iter().filter(|node| node.state != "removed");
+    if !cluster.next_step.is_empty() {
+        cluster.next_step.clone()
+    } else if !cluster.outages.is_empty() {
+        "resolve the outage above".to_owned()
+    } else if let Some(NodeStatus { node, .. }) = members().find(|node| node.state == "draining") {
+        format!(
+            "node {node} is drained: `watershed cluster remove {node}` removes it, `watershed cluster add {node}` returns it to service"
+        )
+    } else if let Some(NodeStatus { node, .. }) = members().find(|node| !node.reachable)
+        && !cluster.warnings.is_empty()
+    {
+        format!(
+            "start node {node} again, or start a new node and run `watershed cluster remove {node}`"
+        )
+    } else if !cluster.warnings.is_empty() {
+        "add a node".to_owned()
+    } else {
+        "everything stands where it should".to_owned()
+    }
 }
 
 fn line(text: &mut String, line: std::fmt::Arguments<'_>) {
@@ -134,6 +167,7 @@ pub(super) fn json(cluster: &DescribeClusterResponse) -> String {
     let value = serde_json::json!({
         "cluster_id": cluster.cluster_id, "nodes": cluster.nodes.iter().map(node).collect::<Vec<_>>(),
         "replicas": sorted(cluster).into_iter().map(replica).collect::<Vec<_>>(), "next_step": cluster.next_step,
+        "outages": cluster.outages, "warnings": cluster.warnings,
     });
     format!("{value}\n")
 }

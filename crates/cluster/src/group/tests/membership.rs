@@ -2,10 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use watershed_schema::NodeId;
+use watershed_schema::{EntryKind, LogRecord, Lsn, NodeId};
 
 use super::cluster::{Cluster, node};
-use crate::group::{GroupError, Role};
+use crate::group::log::durable;
+use crate::group::types::json;
+use crate::group::{GroupError, ReplicaStore as _, Role};
 
 fn nodes(numbers: &[u64]) -> BTreeSet<NodeId> {
     numbers.iter().map(|number| node(*number)).collect()
@@ -124,29 +126,96 @@ async fn a_second_change_waits_for_the_first() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_leader_may_remove_itself() {
+async fn a_leader_hands_over_before_it_is_removed() {
     let mut cluster = Cluster::start(3).await;
     cluster.write(0..10).await;
     let leader = cluster.leader().await;
+    let rest: BTreeSet<NodeId> = cluster.others(leader).into_iter().collect();
+    let group = cluster.at(leader).group.clone();
+    assert_eq!(group.remove(leader).await, Err(GroupError::LeaderStays));
+    assert_eq!(
+        group.change_voters(rest.clone()).await,
+        Err(GroupError::LeaderStays)
+    );
+    group
+        .transfer_leader(cluster.others(leader)[0])
+        .await
+        .expect("handed over");
+    let next = cluster.leader_among(&rest).await;
     cluster
-        .at(leader)
+        .at(next)
         .group
         .remove(leader)
         .await
         .expect("removed");
-    let rest: BTreeSet<NodeId> = cluster.others(leader).into_iter().collect();
-    let next = cluster.leader_among(&rest).await;
-    // Nobody tells it who leads now, but it knows that it does not.
-    let gone = &cluster.at(leader).group;
-    cluster
-        .until("end of its leadership", || {
-            gone.leader() != Some(leader) && gone.status().leader != Some(leader)
-        })
-        .await;
-    assert!(!gone.votes() && cluster.at(next).group.votes());
+    assert!(group.leader() != Some(leader) && cluster.at(next).group.votes());
     cluster.stop(leader).await;
     cluster.nodes.remove(&leader);
     cluster.propose(next, 10).await.expect("committed");
     assert_eq!(cluster.at(next).group.status().voters, rest);
     cluster.check(&(0..=10).collect::<Vec<_>>(), &[]).await;
+}
+
+/// Appends a membership entry to the log of a stopped replica.
+async fn write_membership(cluster: &Cluster, at: NodeId, configs: &[&[NodeId]]) {
+    let store = &cluster.at(at).store;
+    let (last, term) = store.last().expect("readable").expect("an entry");
+    let configs = configs
+        .iter()
+        .map(|voters| voters.iter().map(|voter| voter.0).collect())
+        .collect();
+    let members = openraft::Membership::<u64, openraft::EmptyNode>::new_with_defaults(configs, []);
+    let record = LogRecord {
+        lsn: Lsn(last.0 + 1),
+        term,
+        kind: EntryKind::Membership,
+        payload: json(&members),
+    };
+    durable(|done| store.append(vec![record], done))
+        .await
+        .expect("written");
+}
+
+/// Two stopped replicas with equal logs; the leader is the first.
+async fn stopped_pair() -> (Cluster, [NodeId; 2]) {
+    let cluster = Cluster::start(2).await;
+    cluster.write(0..10).await;
+    cluster.agreed().await;
+    let leader = cluster.leader().await;
+    let pair = [leader, cluster.others(leader)[0]];
+    for id in pair {
+        cluster.stop(id).await;
+    }
+    (cluster, pair)
+}
+
+/// The logs of openraft issue 2091: only the leader has the entry that removes it.
+#[tokio::test(start_paused = true)]
+async fn a_leader_that_restarts_during_its_removal_is_replaced() {
+    let (mut cluster, [a, b]) = stopped_pair().await;
+    for id in [a, b] {
+        write_membership(&cluster, id, &[&[a, b], &[b]]).await;
+    }
+    write_membership(&cluster, a, &[&[b]]).await;
+    for id in [a, b] {
+        cluster.restart(id).await;
+    }
+    cluster.leader_among(&[b].into()).await;
+    cluster.propose(b, 10).await.expect("committed");
+    assert_eq!(cluster.at(b).journal.lines().len(), 11);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_elected_during_its_removal_does_not_complete_it() {
+    let (mut cluster, [a, b]) = stopped_pair().await;
+    write_membership(&cluster, a, &[&[a, b], &[b]]).await;
+    for id in [a, b] {
+        cluster.restart(id).await;
+    }
+    assert_eq!(cluster.leader().await, a, "it has the longer log");
+    assert_eq!(
+        cluster.at(a).group.add_learner(node(3)).await,
+        Err(GroupError::LeaderStays)
+    );
+    assert_eq!(cluster.leader().await, b);
 }

@@ -1,0 +1,256 @@
+//! The state of the cluster as one node sees it, from its sessions and its own replicas.
+//!
+//! It needs no request to another node, so it is available when nothing else is. Readiness, status,
+//! metrics and the log all use it. The texts contain no times: a text identifies its condition.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use watershed_cluster::{ControlView, Group, group_name};
+use watershed_schema::proto::NodeState;
+use watershed_schema::{GroupId, NodeId, ShardId};
+
+use crate::control::ControlHandle;
+
+/// A missing leader or a stalled disk is an outage after this time; an election takes less.
+const GRACE: Duration = Duration::from_secs(3);
+
+/// The state of one Raft group.
+#[derive(Clone, Debug)]
+pub struct GroupHealth {
+    /// The group.
+    pub id: GroupId,
+    /// Its voters.
+    pub voters: Vec<NodeId>,
+    /// The voters that this node is not connected to.
+    pub unreachable: Vec<NodeId>,
+    /// The local replica, if there is one.
+    pub replica: Option<ReplicaHealth>,
+}
+
+/// The state of a replica on this node.
+#[derive(Clone, Debug, Default)]
+pub struct ReplicaHealth {
+    /// The leader that it is in contact with.
+    pub leader: Option<NodeId>,
+    /// Time since the last contact with its group.
+    pub silence: Duration,
+    /// Time for which its disk has not completed a pending write.
+    pub stalled_for: Duration,
+    /// The error that stopped it.
+    pub failure: Option<String>,
+    /// On the leader: the log entries that each other replica lacks.
+    pub lag: BTreeMap<NodeId, u64>,
+}
+
+impl ReplicaHealth {
+    fn of(group: &Group) -> Self {
+        let status = group.live_status();
+        Self {
+            leader: status.leader,
+            silence: group.silence(),
+            stalled_for: group.stalled_for(),
+            failure: group.failure(),
+            lag: status.lag,
+        }
+    }
+}
+
+impl GroupHealth {
+    fn reachable(&self) -> usize {
+        self.voters.len() - self.unreachable.len()
+    }
+
+    /// Whether a majority of the voters is reachable.
+    #[must_use]
+    pub fn has_quorum(&self) -> bool {
+        self.reachable() * 2 > self.voters.len()
+    }
+
+    /// Whether it has a leader. Without a local replica, a quorum is taken to have elected one.
+    #[must_use]
+    pub fn has_leader(&self) -> bool {
+        self.has_quorum()
+            && self
+                .replica
+                .as_ref()
+                .is_none_or(|replica| replica.leader.is_some())
+    }
+
+    fn outage(&self) -> Option<Outage<'_>> {
+        match &self.replica {
+            Some(ReplicaHealth {
+                failure: Some(error),
+                ..
+            }) => Some(Outage::Failed(error)),
+            _ if !self.has_quorum() && !self.voters.is_empty() => {
+                Some(Outage::NoQuorum(&self.unreachable))
+            }
+            Some(replica) if replica.stalled_for >= GRACE => Some(Outage::Stalled),
+            Some(replica) if replica.silence >= GRACE => Some(Outage::NoLeader),
+            _ => None,
+        }
+    }
+}
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Outage<'a> {
+    NoQuorum(&'a [NodeId]),
+    Failed(&'a str),
+    Stalled,
+    NoLeader,
+}
+
+/// The state of the cluster.
+#[derive(Clone, Debug)]
+pub struct Health {
+    /// The node that sees it.
+    pub me: NodeId,
+    /// Members and placement.
+    pub view: Arc<ControlView>,
+    /// The members that this node is not connected to.
+    pub unreachable: BTreeSet<NodeId>,
+    /// The control group, then the shards.
+    pub groups: Vec<GroupHealth>,
+}
+
+impl Health {
+    pub(crate) fn of(control: &ControlHandle) -> Self {
+        let (route, view) = (control.route(), control.view());
+        let is_unreachable = |node: &NodeId| !route.is_reachable(*node);
+        let group = |id| {
+            let voters = route.voters_of(id);
+            GroupHealth {
+                id,
+                unreachable: voters.iter().copied().filter(is_unreachable).collect(),
+                voters,
+                replica: route.member_of(id).as_ref().map(ReplicaHealth::of),
+            }
+        };
+        let shards = (0..)
+            .map(ShardId)
+            .take(view.shards.len())
+            .map(GroupId::of_shard);
+        let members = view
+            .nodes
+            .iter()
+            .filter(|(_, node)| node.state != NodeState::Removed);
+        Self {
+            me: route.me,
+            unreachable: members.map(|(id, _)| *id).filter(is_unreachable).collect(),
+            groups: [GroupId::CONTROL]
+                .into_iter()
+                .chain(shards)
+                .map(group)
+                .collect(),
+            view,
+        }
+    }
+
+    /// Whether the control group and all shards with a replica on this node work.
+    #[must_use]
+    pub fn is_ready(&self) -> bool {
+        self.groups
+            .iter()
+            .all(|group| group.replica.is_none() || group.outage().is_none())
+    }
+
+    /// Whether every group has a quorum.
+    #[must_use]
+    pub fn has_quorum(&self) -> bool {
+        self.groups.iter().all(GroupHealth::has_quorum)
+    }
+
+    /// The replicas that a shard should have: one on a node that is not part of a cluster.
+    fn replicas_wanted(&self) -> usize {
+        let has_address = self
+            .view
+            .nodes
+            .get(&self.me)
+            .is_some_and(|me| !me.address.is_empty());
+        if has_address && self.view.nodes.len() > 1 {
+            self.view.replicas
+        } else {
+            1
+        }
+    }
+
+    /// The number of replicas of a group that do not exist or are unreachable.
+    #[must_use]
+    pub fn replicas_missing(&self, group: &GroupHealth) -> usize {
+        self.replicas_wanted().saturating_sub(group.reachable())
+    }
+
+    /// The conditions under which requests fail, one sentence each.
+    #[must_use]
+    pub fn outages(&self) -> Vec<String> {
+        let mut affected = BTreeMap::<Outage<'_>, Vec<GroupId>>::new();
+        for group in &self.groups {
+            if let Some(outage) = group.outage() {
+                affected.entry(outage).or_default().push(group.id);
+            }
+        }
+        let me = self.view.node_name(self.me);
+        let describe = |(outage, groups): (Outage<'_>, Vec<GroupId>)| {
+            let groups = group_names(&groups);
+            match outage {
+                Outage::NoQuorum(nodes) => format!(
+                    "no quorum for {groups}: cannot reach {}; start or reconnect the missing nodes, \
+                     or see `watershed cluster recover --help` if their data is lost",
+                    self.view.node_names(nodes.iter().copied())
+                ),
+                Outage::Failed(error) => format!(
+                    "replication of {groups} has stopped on {me}: {error}; restart the node"
+                ),
+                Outage::Stalled => {
+                    format!("the disk of {me} is full or hangs: writes of {groups} do not complete")
+                }
+                Outage::NoLeader => format!("{me} has no contact with a leader of {groups}"),
+            }
+        };
+        affected.into_iter().map(describe).collect()
+    }
+
+    /// The conditions that need attention although requests succeed, one sentence each.
+    #[must_use]
+    pub fn warnings(&self) -> Vec<String> {
+        let unreachable = self
+            .unreachable
+            .iter()
+            .map(|node| format!("{} is unreachable", self.view.node_name(*node)));
+        let degraded: Vec<_> = self
+            .groups
+            .iter()
+            .filter(|group| {
+                group.id.shard().is_some() && group.has_quorum() && self.replicas_missing(group) > 0
+            })
+            .map(|group| group.id)
+            .collect();
+        let degraded = (!degraded.is_empty()).then(|| {
+            format!(
+                "fewer than {} replicas of {} are available: one more failure stops writes",
+                self.replicas_wanted(),
+                group_names(&degraded)
+            )
+        });
+        unreachable.chain(degraded).collect()
+    }
+}
+
+/// `the control group and shards 0, 1, 2`.
+pub(crate) fn group_names(groups: &[GroupId]) -> String {
+    const LISTED_MAX: usize = 16;
+    match groups {
+        [group] => group_name(*group),
+        [GroupId::CONTROL, shards @ ..] => format!("the control group and {}", group_names(shards)),
+        shards if shards.len() > LISTED_MAX => format!("{} shards", shards.len()),
+        shards => {
+            let numbers: Vec<_> = shards
+                .iter()
+                .filter_map(|group| Some(group.shard()?.to_string()))
+                .collect();
+            format!("shards {}", numbers.join(", "))
+        }
+    }
+}

@@ -1,0 +1,79 @@
+//! Frozen nodes, hanging disks and a lost majority.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::cluster::Cluster;
+use super::memory::Journal;
+use crate::{GroupError, offline};
+
+#[tokio::test(start_paused = true)]
+async fn leadership_is_not_handed_to_a_frozen_node() {
+    let cluster = Cluster::start(3).await;
+    cluster.write(0..5).await;
+    let leader = cluster.leader().await;
+    let node = cluster.others(leader)[0];
+    cluster.isolate(node);
+    cluster.at(node).group.out_of_contact().await;
+    let group = &cluster.at(leader).group;
+    let term = group.term();
+    assert_eq!(
+        group.transfer_leader(node).await,
+        Err(GroupError::Unresponsive { node })
+    );
+    cluster.propose(leader, 5).await.expect("committed");
+    assert_eq!(group.term(), term);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_whose_disk_hangs_hands_over() {
+    let cluster = Cluster::start(3).await;
+    let leader = cluster.leader().await;
+    cluster.agreed().await;
+    cluster.at(leader).store.fall_silent();
+    let began = Instant::now();
+    cluster
+        .propose(leader, 0)
+        .await
+        .expect("the followers commit");
+    let next = cluster
+        .leader_among(&cluster.others(leader).into_iter().collect())
+        .await;
+    cluster.propose(next, 1).await.expect("committed");
+    cluster.at(leader).group.out_of_contact().await;
+    assert!(
+        began.elapsed() < Duration::from_secs(3),
+        "{:?}",
+        began.elapsed()
+    );
+    cluster.at(leader).store.speak();
+    cluster.check(&[0, 1], &[]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_survivor_continues_alone_after_recovery() {
+    let mut cluster = Cluster::start(3).await;
+    cluster.write(0..10).await;
+    cluster.agreed().await;
+    let survivor = cluster.leader().await;
+    for lost in cluster.others(survivor) {
+        cluster.stop(lost).await;
+        cluster.nodes.remove(&lost);
+    }
+    cluster
+        .until("loss of contact", || {
+            cluster.at(survivor).group.live_leader().is_none()
+        })
+        .await;
+    cluster.stop(survivor).await;
+    let store = &*cluster.at(survivor).store;
+    let end = offline::replay(store, &mut Journal::default()).expect("readable");
+    assert_eq!(end.voters.len(), 3);
+    offline::force_sole_voter(store, &end, survivor, Vec::new())
+        .await
+        .expect("written");
+    cluster.restart(survivor).await;
+    cluster.write(10..20).await;
+    cluster.check(&(0..20).collect::<Vec<_>>(), &[]).await;
+}

@@ -1,0 +1,86 @@
+//! A node from ready to stopped: the watch over its health, and its shutdown.
+//!
+//! Everything acknowledged is in the replicated log, so each step of the shutdown may be cut short.
+
+use std::convert::Infallible;
+use std::path::Path;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep, timeout_at};
+use tonic_health::ServingStatus;
+use tonic_health::server::HealthReporter;
+use watershed_actors::Node;
+
+use crate::cluster::monitor::Monitor;
+use crate::cluster::{self, Presence};
+use crate::listen::Server;
+
+const WATCH_INTERVAL: Duration = Duration::from_secs(1);
+const QUORUM_CHECK: Duration = Duration::from_millis(250);
+const RESIGN_DEADLINE: Duration = Duration::from_secs(2);
+
+/// Keeps the log and the gRPC health service up to date, until the future is dropped.
+pub(super) async fn watch(node: &Node, reporter: &HealthReporter) -> Infallible {
+    let (mut monitor, mut was_ready) = (Monitor::default(), true);
+    loop {
+        sleep(WATCH_INTERVAL).await;
+        let health = node.operator().health();
+        monitor.observe(&health);
+        if health.is_ready() != was_ready {
+            was_ready = !was_ready;
+            let status = if was_ready {
+                ServingStatus::Serving
+            } else {
+                ServingStatus::NotServing
+            };
+            reporter.set_service_status("", status).await;
+        }
+    }
+}
+
+/// Returns when this node was removed from the cluster, after recording that in its folder.
+pub(super) async fn removed(node: &Node, presence: &Presence, folder: &Path) -> anyhow::Result<()> {
+    tokio::select! {
+        () = node.operator().removed() => {}
+        () = presence.removed() => {}
+    }
+    let explanation = cluster::mark_removed(folder)?;
+    tracing::warn!("{explanation}");
+    Ok(())
+}
+
+/// Hands leadership over, finishes requests and the `audit` log, archives if `flush` is set, and stops the actors, all
+/// within `drain_timeout`.
+pub(super) async fn shut_down(
+    node: &Node,
+    server: Server,
+    audit: impl Future<Output = ()>,
+    drain_timeout: Duration,
+    flush: bool,
+) {
+    let began = Instant::now();
+    let after = |share: f64| began + drain_timeout.mul_f64(share);
+    let resign_end = after(0.25).min(began + RESIGN_DEADLINE);
+    with_quorum(node, resign_end, node.operator().resign()).await;
+    server.stop(after(0.7) - Instant::now()).await;
+    with_quorum(node, after(0.8), audit).await;
+    if flush && with_quorum(node, after(0.85), node.flush()).await.is_none() {
+        tracing::info!("events that are not archived yet stay in the log");
+    }
+    with_quorum(node, after(0.9), node.stop()).await;
+    tracing::info!("stopped");
+}
+
+/// Runs `work` until `end`, or until a quorum is lost: it could not complete then.
+async fn with_quorum<T>(node: &Node, end: Instant, work: impl Future<Output = T>) -> Option<T> {
+    let lost = async {
+        sleep(QUORUM_CHECK).await;
+        while node.operator().health().has_quorum() {
+            sleep(QUORUM_CHECK).await;
+        }
+    };
+    tokio::select! {
+        done = timeout_at(end, work) => done.ok(),
+        () = lost => None,
+    }
+}

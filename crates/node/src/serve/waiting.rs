@@ -1,0 +1,84 @@
+//! The responses of both ports while the node starts.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Router;
+use axum::routing::get;
+use http::StatusCode;
+use metrics_exporter_prometheus::PrometheusHandle;
+use tokio::time::sleep;
+use tonic_health::ServingStatus;
+
+use crate::cluster::{Gauges, Presence};
+use crate::listen::{Port, Server};
+use crate::refusal::Refusal;
+
+/// Requests are held for this time before they are refused: most starts are over by then.
+const HOLD: Duration = Duration::from_millis(500);
+const LOG_INTERVAL: Duration = Duration::from_secs(1);
+/// A start that takes so many intervals is logged as a warning, and again after as many.
+const INTERVALS_PER_WARNING: u32 = 60;
+
+/// Answers requests and logs what the node waits for, until the future is dropped.
+pub(super) async fn answer(
+    server: &Server,
+    presence: &Presence,
+    gauges: Arc<Gauges>,
+    metrics: PrometheusHandle,
+) -> Infallible {
+    sleep(HOLD).await;
+    server.route(Port::Http, http(presence.clone(), gauges, metrics));
+    server.route(Port::Grpc, grpc(presence.clone()).await);
+    let (grpc_addr, http_addr) = (server.address(Port::Grpc), server.address(Port::Http));
+    let mut logged = String::new();
+    loop {
+        for _ in 0..INTERVALS_PER_WARNING {
+            sleep(LOG_INTERVAL).await;
+            let reason = presence.waiting_for();
+            if reason != logged {
+                tracing::info!(%grpc_addr, %http_addr, "{reason}");
+                logged = reason;
+            }
+        }
+        tracing::warn!("still {logged}");
+    }
+}
+
+fn http(presence: Presence, gauges: Arc<Gauges>, metrics: PrometheusHandle) -> Router {
+    let ready = get({
+        let presence = presence.clone();
+        || async move {
+            (
+                StatusCode::SERVICE_UNAVAILABLE,
+                presence.waiting_for() + "\n",
+            )
+        }
+    });
+    let metrics = get(|| async move {
+        gauges.update(false);
+        metrics.render()
+    });
+    Router::new()
+        .route("/livez", get(|| async { "ok\n" }))
+        .route("/readyz", ready.clone())
+        .route("/healthz", ready)
+        .route("/metrics", metrics)
+        .fallback(|| async move {
+            crate::http::refusal_json(&Refusal::Unavailable(presence.waiting_for()))
+        })
+}
+
+async fn grpc(presence: Presence) -> Router {
+    let (health, service) = tonic_health::server::health_reporter();
+    health
+        .set_service_status("", ServingStatus::NotServing)
+        .await;
+    tonic::service::Routes::new(service)
+        .into_axum_router()
+        .fallback(|| async move {
+            tonic::Status::from(Refusal::Unavailable(presence.waiting_for()))
+                .into_http::<axum::body::Body>()
+        })
+}
