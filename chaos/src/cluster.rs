@@ -21,6 +21,8 @@ pub use process::Exit;
 pub struct Settings {
     /// Number of nodes.
     pub nodes: usize,
+    /// Further nodes, which are not in `join` and are not started.
+    pub spares: usize,
     /// The program.
     pub server: PathBuf,
     /// Number of shards.
@@ -42,6 +44,8 @@ pub struct Cluster {
     pub nodes: Vec<Arc<Node>>,
     /// The lake's folder.
     pub lake: PathBuf,
+    /// The file with the shared secret.
+    pub secret: PathBuf,
     network: Arc<Network>,
 }
 
@@ -69,7 +73,7 @@ impl Cluster {
         let (secret, lake) = (dir.join("secret"), dir.join("lake"));
         std::fs::write(&secret, "a secret of a test")?;
         std::fs::create_dir_all(&lake)?;
-        let names: Vec<String> = (0..settings.nodes)
+        let names: Vec<String> = (0..settings.nodes + settings.spares)
             .map(|place| format!("{}-node-{place}", settings.run))
             .collect();
         let addresses = names
@@ -83,13 +87,14 @@ impl Cluster {
         let mut cluster = Self {
             nodes: Vec::new(),
             lake: lake.clone(),
+            secret: secret.clone(),
             network: Arc::clone(network),
         };
         for (place, (name, address)) in names.into_iter().zip(addresses).enumerate() {
             let environment = [
                 ("CLUSTER_ADDR", seeds[place].clone()),
                 ("ADVERTISE_ADDR", seeds[place].clone()),
-                ("JOIN", seeds.join(",")),
+                ("JOIN", seeds[..settings.nodes].join(",")),
                 ("CLUSTER_SECRET_FILE", secret.display().to_string()),
                 ("LAKE_DIR", lake.display().to_string()),
                 ("GRPC_ADDR", format!("{address}:4317")),
@@ -111,7 +116,9 @@ impl Cluster {
             let node = Node::create(place, settings, environment, dir)?;
             cluster.nodes.push(Arc::new(node));
         }
-        cluster.nodes.iter().try_for_each(|node| node.start())?;
+        cluster.nodes[..settings.nodes]
+            .iter()
+            .try_for_each(|node| node.start())?;
         Ok(cluster)
     }
 
@@ -120,7 +127,7 @@ impl Cluster {
     /// # Errors
     /// When a node cannot be started.
     pub fn heal(&self) -> anyhow::Result<()> {
-        for node in &self.nodes {
+        for node in self.members() {
             let others = self
                 .nodes
                 .iter()
@@ -133,10 +140,18 @@ impl Cluster {
         Ok(())
     }
 
-    /// Addresses of gRPC, by place.
+    /// The nodes that were started and have not been retired.
+    pub fn members(&self) -> impl Iterator<Item = &Node> {
+        self.nodes
+            .iter()
+            .map(Arc::as_ref)
+            .filter(|node| node.is_member())
+    }
+
+    /// The gRPC addresses of the members.
     #[must_use]
     pub fn endpoints(&self) -> Vec<String> {
-        self.nodes.iter().map(|node| node.endpoint()).collect()
+        self.members().map(Node::endpoint).collect()
     }
 
     /// What a node says of itself; `None` when it does not answer.

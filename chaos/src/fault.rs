@@ -61,14 +61,14 @@ impl Kind {
 }
 
 impl FromStr for Kind {
-    type Err = String;
+    type Err = anyhow::Error;
 
-    fn from_str(name: &str) -> Result<Self, String> {
+    fn from_str(name: &str) -> anyhow::Result<Self> {
         let known = Self::ALL.map(Self::name).join(", ");
         Self::ALL
             .into_iter()
             .find(|kind| kind.name() == name)
-            .ok_or_else(|| format!("no fault {name:?}, there are {known}"))
+            .ok_or_else(|| anyhow::anyhow!("no fault {name:?}, there are {known}"))
     }
 }
 

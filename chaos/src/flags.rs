@@ -6,6 +6,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use clap::{Parser, Subcommand};
 use watershed_chaos::cluster::{FailPoints, Settings};
+use watershed_chaos::day::{Day, FOUNDERS};
 use watershed_chaos::fault::Kind;
 use watershed_chaos::prove::Tools;
 use watershed_chaos::run::Scenario;
@@ -34,6 +35,9 @@ pub(crate) struct Flags {
         default_value = "kill,stop,partition,oneway,restart"
     )]
     faults: Vec<Kind>,
+    /// Added to the limits of silence (3 s for a frozen or cut-off node, else 4 s), for slow machines.
+    #[arg(long, global = true, default_value = "0s", value_parser = humantime::parse_duration)]
+    silence_slack: Duration,
     /// Number of nodes.
     #[arg(long, default_value_t = 3)]
     nodes: usize,
@@ -67,6 +71,12 @@ pub(crate) struct Flags {
 
 #[derive(Subcommand)]
 pub(crate) enum Command {
+    /// Run an operator's routine under load: restarts, growth, removal, a lost disk, a power cut, a missing lake, TLS.
+    Day {
+        /// Wait seconds instead of minutes between the operations.
+        #[arg(long)]
+        short: bool,
+    },
     /// Break each guarantee on purpose, and see that the checker finds it.
     Prove {
         /// Only those whose fail point has this in its name.
@@ -130,11 +140,23 @@ impl Flags {
         };
         let drawn_from = self.faults.contains(&Kind::Committer).then_some(seed);
         let Tools { server, python } = self.tools()?;
+        let day = match self.command {
+            Some(Command::Day { short }) => Some(Day {
+                pause: Duration::from_secs(if short { 0 } else { 10 }),
+                lake_away: Duration::from_secs(if short { 5 } else { 180 }),
+            }),
+            _ => None,
+        };
+        anyhow::ensure!(
+            day.is_none() || nodes == FOUNDERS,
+            "--nodes {nodes}: `day` starts with {FOUNDERS}"
+        );
         Ok(Scenario {
-            name: "drawn".to_owned(),
+            name: day.map_or("drawn", |_| "day").to_owned(),
             seed,
             cluster: Settings {
                 nodes,
+                spares: day.map_or(0, |_| FOUNDERS),
                 server,
                 shards: SHARDS,
                 high_volume: vec!["globex".to_owned()],
@@ -154,7 +176,10 @@ impl Flags {
                 again_once_in: 10,
                 give_up_once_in: 4,
             },
-            plan: plan(seed, &bounds),
+            plan: day.map_or_else(|| plan(seed, &bounds), |_| Vec::new()),
+            day,
+            // Fail points stop nodes at times that the driver does not know.
+            silence_slack: drawn_from.is_none().then_some(self.silence_slack),
             duration,
             python,
         })

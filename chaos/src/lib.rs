@@ -4,6 +4,7 @@
 
 pub mod checker;
 pub mod cluster;
+pub mod day;
 pub mod fault;
 pub mod history;
 pub mod iceberg;
@@ -14,5 +15,6 @@ pub mod report;
 pub mod run;
 pub mod schedule;
 pub mod settle;
+pub mod silence;
 pub mod sql;
 pub mod workload;

@@ -4,12 +4,15 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use anyhow::Context as _;
 use tokio::time::{Instant, sleep, sleep_until};
 use watershed_kubelet::shell::say;
 
 use crate::cluster::Cluster;
 use crate::fault::{Fault, Kind, Target};
+use crate::history::Clock;
 use crate::settle;
+use crate::silence::{Episode, FAILOVER_MAX, OPERATION_MAX};
 
 /// Longest a node may take to end after SIGTERM; the product's drain timeouts are shorter.
 const DRAIN_MAX: Duration = Duration::from_secs(60);
@@ -20,12 +23,17 @@ const READY_MAX: Duration = Duration::from_secs(30);
 ///
 /// # Errors
 /// When one cannot be done at all.
-pub async fn run(cluster: &Arc<Cluster>, plan: &[Fault]) -> anyhow::Result<()> {
+pub async fn run(
+    cluster: &Arc<Cluster>,
+    plan: &[Fault],
+    clock: Clock,
+) -> anyhow::Result<Vec<Episode>> {
     let began = Instant::now();
     let one = |fault: Fault| async move {
         sleep_until(began + Duration::from_millis(fault.at_ms)).await;
         let places = resolve(cluster, fault.target).await;
         say(&format!("{fault}: {places:?}"));
+        let began_us = clock.us();
         begin(cluster, &fault, &places).await?;
         if !matches!(fault.kind, Kind::Restart | Kind::Committer) {
             // How long it lasts is what was drawn: there is nothing to wait for.
@@ -33,11 +41,22 @@ pub async fn run(cluster: &Arc<Cluster>, plan: &[Fault]) -> anyhow::Result<()> {
         }
         end(cluster, &fault, &places)?;
         say(&format!("over: {} {}", fault.kind.name(), fault.target));
-        anyhow::Ok(())
+        for place in places {
+            recovered(cluster, place).await;
+        }
+        // The node that lost its disk remains a silent voter.
+        let ended_us = if fault.kind == Kind::Wipe {
+            u64::MAX
+        } else {
+            clock.us()
+        };
+        anyhow::Ok(Episode {
+            name: fault.kind.name(),
+            during_us: began_us..ended_us,
+            limit: limit(&fault, cluster.nodes.len()),
+        })
     };
-    futures::future::try_join_all(plan.iter().map(|fault| one(*fault)))
-        .await
-        .map(drop)
+    futures::future::try_join_all(plan.iter().map(|fault| one(*fault))).await
 }
 
 /// Whom it hits now. Who cannot be found is node 0: a fault is never left out.
@@ -150,17 +169,35 @@ async fn rolling_restart(cluster: &Cluster, places: &[usize]) -> anyhow::Result<
             began.elapsed().as_secs_f64()
         ));
         cluster.nodes[*place].start()?;
-        let answers = async || {
-            cluster
-                .status(*place)
-                .await
-                .map(drop)
-                .ok_or_else(|| "no answer".to_owned())
-        };
-        if let Err(late) = settle::until(&format!("node {place} answers"), READY_MAX, answers).await
-        {
-            say(&late);
-        }
+        recovered(cluster, *place).await;
     }
     Ok(())
+}
+
+/// Waits until a node is in contact with the leaders of all its shards.
+async fn recovered(cluster: &Cluster, place: usize) {
+    let works = async || {
+        let status = cluster.status(place).await.context("no answer")?;
+        anyhow::ensure!(
+            status.outages.is_empty() && status.shards.iter().all(|shard| shard.leader_node > 0),
+            "no leader"
+        );
+        Ok(())
+    };
+    if let Err(late) = settle::until(&format!("node {place} works"), READY_MAX, works).await {
+        say(&late.to_string());
+    }
+}
+
+/// The longest acceptable silence during a fault; `None` if it leaves no quorum.
+fn limit(fault: &Fault, nodes: usize) -> Option<Duration> {
+    match (fault.kind, fault.target) {
+        _ if nodes < 3 => None,
+        (Kind::Restart, _) => Some(OPERATION_MAX),
+        (_, Target::All) => None,
+        (Kind::Stop | Kind::Partition | Kind::Oneway, _) => Some(FAILOVER_MAX),
+        // A leader without disk space refuses writes.
+        (Kind::Full, _) => Some(OPERATION_MAX + Duration::from_millis(fault.lasts_ms)),
+        _ => Some(OPERATION_MAX),
+    }
 }

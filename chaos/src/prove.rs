@@ -179,6 +179,7 @@ fn scenario(proof: &Proof, is_broken: bool, run: String, tools: &Tools) -> Scena
         seed: 1,
         cluster: Settings {
             nodes: 3,
+            spares: 0,
             server: tools.server.clone(),
             shards: 2,
             high_volume: vec!["globex".to_owned()],
@@ -204,6 +205,8 @@ fn scenario(proof: &Proof, is_broken: bool, run: String, tools: &Tools) -> Scena
         },
         plan: (proof.plan)(),
         duration: DURATION,
+        day: None,
+        silence_slack: None,
         python: tools.python.clone(),
     }
 }

@@ -9,6 +9,7 @@ use crate::checker::{Finding, Trouble};
 use crate::cluster::Exit;
 use crate::fault::Fault;
 use crate::history::{Batch, Fate};
+use crate::silence::Silence;
 
 /// Findings that are listed; the others are counted.
 const LISTED_MAX: usize = 200;
@@ -77,6 +78,8 @@ pub struct Report {
     pub is_content: bool,
     /// What happened to the load.
     pub counts: Counts,
+    /// The longest silence of a tenant, by kind of fault or operation.
+    pub silences: BTreeMap<&'static str, Silence>,
     /// How many findings there are of each sort, by reader.
     pub troubles: BTreeMap<String, u64>,
     /// The first findings.
@@ -131,11 +134,7 @@ impl Report {
         } = self;
         let mut text = format!(
             "{name}, seed {seed}: {}\n",
-            if self.is_content {
-                "content"
-            } else {
-                "NOT CONTENT"
-            }
+            if self.is_content { "passed" } else { "FAILED" }
         );
         let Counts {
             sent,
@@ -160,6 +159,12 @@ impl Report {
             "{} faults; longest time without an acknowledgement, ms: {longest_silence_ms:?}",
             self.plan.len()
         ));
+        for (name, silence) in &self.silences {
+            line(format!(
+                "{name}: longest silence {} ms (limit {}), {} ms without a quorum",
+                silence.longest_ms, silence.limit_ms, silence.longest_excused_ms
+            ));
+        }
         line(format!("checked: {}", self.readers.join("; ")));
         self.exits.iter().for_each(|exit| {
             line(format!(

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use anyhow::Context as _;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 use watershed_kubelet::network::Network;
@@ -12,8 +13,10 @@ use watershed_kubelet::shell::say;
 
 use crate::checker::{self, Read};
 use crate::cluster::{Cluster, Settings};
+use crate::day::Day;
 use crate::fault::Fault;
 use crate::report::{Counts, Report, listed, troubles};
+use crate::silence::{self, Episode};
 use crate::workload::{Load, Shared, Workload};
 use crate::{iceberg, nemesis, settle};
 
@@ -30,6 +33,10 @@ pub struct Scenario {
     pub load: Load,
     /// What is broken, and when.
     pub plan: Vec<Fault>,
+    /// The operations that are run instead of `plan`.
+    pub day: Option<Day>,
+    /// Added to every limit of silence; `None`: silences are only reported.
+    pub silence_slack: Option<Duration>,
     /// How long the load runs before everything is healed.
     pub duration: Duration,
     /// A Python with PyIceberg; absent means that nobody foreign reads the lake.
@@ -63,6 +70,7 @@ pub async fn run(
         scenario,
         cluster,
         problems: Vec::new(),
+        episodes: Vec::new(),
         described: Vec::new(),
     };
     let report = run.play().await;
@@ -90,25 +98,36 @@ struct Run<'a> {
     scenario: &'a Scenario,
     cluster: Arc<Cluster>,
     problems: Vec<String>,
+    episodes: Vec<Episode>,
     described: Vec<String>,
 }
 
 impl Run<'_> {
     async fn play(&mut self) -> anyhow::Result<Report> {
-        let begun = settle::whole(&self.cluster, self.cluster.nodes.len().min(REPLICAS)).await;
-        anyhow::ensure!(
-            begun.is_ok(),
-            "before any fault: {}",
-            begun.err().unwrap_or_default()
-        );
+        settle::whole(&self.cluster, self.scenario.cluster.nodes.min(REPLICAS))
+            .await
+            .context("before any fault")?;
         say("the load begins");
-        let shared = Arc::new(Shared::new(self.cluster.endpoints(), self.scenario.seed));
+        let endpoints = self
+            .cluster
+            .nodes
+            .iter()
+            .map(|node| node.endpoint())
+            .collect();
+        let shared = Arc::new(Shared::new(endpoints, self.scenario.seed));
         let mut workload = Workload::start(&self.scenario.load, &shared);
-        let load = async {
-            sleep(self.scenario.duration).await;
-            Ok(())
-        };
-        tokio::try_join!(nemesis::run(&self.cluster, &self.scenario.plan), load)?;
+        workload.start_probes(&self.scenario.load);
+        if let Some(day) = self.scenario.day {
+            let done = Box::pin(day.run(&self.cluster, shared.clock, &mut self.episodes)).await;
+            self.note(done).await;
+        } else {
+            let load = async {
+                sleep(self.scenario.duration).await;
+                Ok(())
+            };
+            let faults = nemesis::run(&self.cluster, &self.scenario.plan, shared.clock);
+            (self.episodes, ()) = tokio::try_join!(faults, load)?;
+        }
         self.heal(&shared, &mut workload).await?;
         let mut reads = self.read().await;
         let (during, subscribers) = workload.stop().await;
@@ -145,10 +164,11 @@ impl Run<'_> {
     }
 
     /// A problem is noted with how the nodes see their shards at the time.
-    async fn note<T: Default>(&mut self, result: Result<T, String>) -> T {
+    async fn note<T: Default>(&mut self, result: anyhow::Result<T>) -> T {
         match result {
             Ok(done) => done,
             Err(problem) => {
+                let problem = format!("{problem:#}");
                 say(&format!("problem: {problem}"));
                 self.problems.push(problem);
                 let described = self.cluster.described().await;
@@ -180,8 +200,7 @@ impl Run<'_> {
                 .await,
         );
         if let Some(python) = &self.scenario.python {
-            let read = iceberg::read(python, &self.cluster.lake, tenants)
-                .map_err(|error| format!("{error:#}"));
+            let read = iceberg::read(python, &self.cluster.lake, tenants);
             reads.extend(self.note(read).await);
         }
         reads
@@ -195,10 +214,16 @@ impl Run<'_> {
         } = counts;
         let (attempts_failed, sent_again) = (shared.refused(), shared.resent());
         let readers: BTreeSet<&String> = reads.iter().map(|read| &read.reader).collect();
+        let slack = self.scenario.silence_slack;
+        let silences = silence::measure(&batches, &self.episodes, slack.unwrap_or_default());
+        let mut problems = self.problems.clone();
+        if slack.is_some() {
+            problems.extend(silence::violations(&silences));
+        }
         Report {
             name: self.scenario.name.clone(),
             seed: self.scenario.seed,
-            is_content: findings.is_empty() && self.problems.is_empty(),
+            is_content: findings.is_empty() && problems.is_empty(),
             counts: Counts {
                 queries,
                 resumed,
@@ -208,7 +233,8 @@ impl Run<'_> {
             },
             troubles: troubles(&findings),
             findings: listed(findings),
-            problems: self.problems.clone(),
+            problems,
+            silences,
             described: self.described.clone(),
             exits: self
                 .cluster

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use anyhow::anyhow;
 use tokio::time::{Instant, sleep};
 use watershed_kubelet::shell::say;
 
@@ -25,8 +26,8 @@ const LOOK_AGAIN: Duration = Duration::from_millis(500);
 pub(crate) async fn until(
     what: &str,
     most: Duration,
-    mut done: impl AsyncFnMut() -> Result<(), String>,
-) -> Result<(), String> {
+    mut done: impl AsyncFnMut() -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
     let (begin, end) = (Instant::now(), Instant::now() + most);
     loop {
         match done().await {
@@ -38,7 +39,7 @@ pub(crate) async fn until(
                 return Ok(());
             }
             Err(why) if Instant::now() > end => {
-                return Err(format!("{what} not within {} s: {why}", most.as_secs()));
+                return Err(anyhow!("{what} not within {} s: {why}", most.as_secs()));
             }
             Err(_not_yet) => sleep(LOOK_AGAIN).await,
         }
@@ -49,18 +50,21 @@ pub(crate) async fn until(
 ///
 /// # Errors
 /// Which does not.
-pub async fn whole(cluster: &Cluster, voters_min: usize) -> Result<(), String> {
+pub async fn whole(cluster: &Cluster, voters_min: usize) -> anyhow::Result<()> {
     until("the cluster is whole", WHOLE_MAX, async || {
         for (place, status) in cluster.statuses().await.iter().enumerate() {
+            if !cluster.nodes[place].is_member() {
+                continue;
+            }
             let status = status
                 .as_ref()
-                .ok_or_else(|| format!("node {place} does not answer"))?;
+                .ok_or_else(|| anyhow!("node {place} does not answer"))?;
             let led = |shard: &&watershed_client::ShardStatus| {
                 shard.leader_node > 0 && shard.voters.len() >= voters_min
             };
             if let Some(shard) = status.shards.iter().find(|shard| !led(shard)) {
                 let (number, leader, voters) = (shard.shard, shard.leader_node, &shard.voters);
-                return Err(format!(
+                return Err(anyhow!(
                     "node {place}: shard {number} is led by {leader}, voters {voters:?}"
                 ));
             }
@@ -74,7 +78,7 @@ pub async fn whole(cluster: &Cluster, voters_min: usize) -> Result<(), String> {
 ///
 /// # Errors
 /// Who does not.
-pub async fn writable(shared: &Shared, workload: &mut Workload) -> Result<(), String> {
+pub async fn writable(shared: &Shared, workload: &mut Workload) -> anyhow::Result<()> {
     let since_us = shared.clock.us();
     until("writes are acknowledged again", WRITES_MAX, async || {
         let tenants = workload
@@ -88,7 +92,7 @@ pub async fn writable(shared: &Shared, workload: &mut Workload) -> Result<(), St
         if waits.is_empty() || workload.senders() == 0 {
             Ok(())
         } else {
-            Err(format!("nothing of {waits}"))
+            Err(anyhow!("nothing of {waits}"))
         }
     })
     .await
@@ -98,7 +102,7 @@ pub async fn writable(shared: &Shared, workload: &mut Workload) -> Result<(), St
 ///
 /// # Errors
 /// Who has seen how many.
-pub async fn quiet(cluster: &Arc<Cluster>, workload: &Workload) -> Result<(), String> {
+pub async fn quiet(cluster: &Arc<Cluster>, workload: &Workload) -> anyhow::Result<()> {
     let mut before = Vec::new();
     until("readers agree", QUIET_MAX, async || {
         let mut now = Vec::new();
@@ -106,7 +110,7 @@ pub async fn quiet(cluster: &Arc<Cluster>, workload: &Workload) -> Result<(), St
             let mut counts = vec![followed.count()];
             for endpoint in cluster.endpoints() {
                 let count = sql::count(&endpoint, followed.tenant(), "").await;
-                counts.push(count.map_err(|error| format!("{endpoint}: {error:#}"))?);
+                counts.push(count.map_err(|error| anyhow!("{endpoint}: {error:#}"))?);
             }
             now.push((followed.tenant().to_owned(), counts));
         }
@@ -118,7 +122,7 @@ pub async fn quiet(cluster: &Arc<Cluster>, workload: &Workload) -> Result<(), St
         if agree && is_still {
             Ok(())
         } else {
-            Err(format!("subscription and nodes have seen {now:?}"))
+            Err(anyhow!("subscription and nodes have seen {now:?}"))
         }
     })
     .await
@@ -128,14 +132,14 @@ pub async fn quiet(cluster: &Arc<Cluster>, workload: &Workload) -> Result<(), St
 ///
 /// # Errors
 /// How many are.
-pub async fn archived(cluster: &Arc<Cluster>, tenants: &[String]) -> Result<(), String> {
+pub async fn archived(cluster: &Arc<Cluster>, tenants: &[String]) -> anyhow::Result<()> {
     until("all is in the lake", ARCHIVED_MAX, async || {
         for endpoint in cluster.endpoints() {
             for tenant in tenants {
                 let hot = sql::count(&endpoint, tenant, "WHERE _tier = 'hot'").await;
-                let hot = hot.map_err(|error| format!("{endpoint}: {error:#}"))?;
+                let hot = hot.map_err(|error| anyhow!("{endpoint}: {error:#}"))?;
                 if hot > 0 {
-                    return Err(format!("{hot} rows of {tenant} are hot at {endpoint}"));
+                    return Err(anyhow!("{hot} rows of {tenant} are hot at {endpoint}"));
                 }
             }
         }
@@ -152,14 +156,14 @@ pub async fn read_all(
     cluster: &Arc<Cluster>,
     tenants: &[String],
     from: &str,
-) -> Result<Vec<Read>, String> {
+) -> anyhow::Result<Vec<Read>> {
     let mut reads = Vec::new();
     for (place, endpoint) in cluster.endpoints().iter().enumerate() {
         for tenant in tenants {
             let reader = format!("node {place}, {from}");
             let rows = sql::read(endpoint, tenant)
                 .await
-                .map_err(|error| format!("{reader}: {error:#}"))?;
+                .map_err(|error| anyhow!("{reader}: {error:#}"))?;
             reads.push(Read {
                 reader,
                 tenant: tenant.clone(),

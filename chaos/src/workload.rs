@@ -1,6 +1,7 @@
 //! The load: senders of all tenants, a subscriber for each, and a reader that looks while things break.
 
 mod otlp;
+mod probe;
 mod reader;
 mod sender;
 mod subscriber;
@@ -124,6 +125,22 @@ impl Workload {
             subscribers,
             following,
             reader,
+        }
+    }
+
+    /// Starts a probe for each tenant on each node.
+    pub fn start_probes(&mut self, load: &Load) {
+        let mut sender = load.senders * load.tenants.len() as u64;
+        for tenant in &load.tenants {
+            for endpoint in &self.shared.endpoints {
+                self.senders.spawn(probe::run(
+                    sender,
+                    tenant.clone(),
+                    endpoint.clone(),
+                    Arc::clone(&self.shared),
+                ));
+                sender += 1;
+            }
         }
     }
 

@@ -93,6 +93,18 @@ fn nothing_is_lost_or_twice_while_nodes_have_different_lists_of_own_tables() {
     );
 }
 
+#[test]
+fn an_operators_day_loses_nothing_and_silences_no_tenant() {
+    let Some(report) = run(&["--rate", "100", "day", "--short"]) else {
+        return;
+    };
+    assert_eq!(
+        report["silences"].as_object().expect("a map").len(),
+        8,
+        "{report}"
+    );
+}
+
 /// A run whose checker must be content; `None` where there can be none.
 fn run(flags: &[&str]) -> Option<serde_json::Value> {
     if let Some(reason) = hindrance() {
@@ -102,7 +114,8 @@ fn run(flags: &[&str]) -> Option<serde_json::Value> {
     let dir = tempfile::tempdir().expect("a folder");
     let result = dir.path().join("result.json");
     let mut chaos = chaos(&result);
-    chaos.args(flags);
+    // Debug builds share the machine with other tests.
+    chaos.args(["--silence-slack", "4s"]).args(flags);
     let status = chaos.status().expect("it runs");
     let said = std::fs::read_to_string(&result).unwrap_or_default();
     assert!(status.success(), "{status}: {said}");

@@ -111,6 +111,32 @@ impl Node {
         self.process.terminate(patience).await
     }
 
+    /// Changes a setting from the next start on; `name` is its variable without the prefix.
+    pub fn set(&self, name: &str, value: &str) {
+        self.process
+            .set(format!("WATERSHED_{name}"), value.to_owned());
+    }
+
+    /// Whether it was started and has not been retired.
+    #[must_use]
+    pub fn is_member(&self) -> bool {
+        self.process.is_member()
+    }
+
+    /// Stops restarting it; returns the number of its current run, for [`Self::exited`].
+    #[must_use]
+    pub fn retire(&self) -> u32 {
+        self.process.retire()
+    }
+
+    /// Whether it exits successfully within `patience`; it is killed otherwise.
+    ///
+    /// # Errors
+    /// When it cannot be killed.
+    pub async fn exited(&self, life: u32, patience: Duration) -> anyhow::Result<bool> {
+        self.process.exited(life, patience).await
+    }
+
     /// Sends a signal, if it runs.
     pub fn signal(&self, name: &str) {
         self.process.signal(name);

@@ -39,6 +39,10 @@ struct State {
     /// It was told to end, and may take its time.
     is_told: bool,
     is_healed: bool,
+    /// It was started and has not been retired.
+    is_member: bool,
+    /// Variables that override those of the launch.
+    overrides: Vec<(String, String)>,
     life: u32,
     /// Of this life.
     fail_points: String,
@@ -76,7 +80,7 @@ impl Process {
 
     pub(super) fn start(&self) -> anyhow::Result<()> {
         let mut state = self.state();
-        state.is_wanted = true;
+        (state.is_wanted, state.is_member) = (true, true);
         if state.child.is_none() {
             self.spawn(&mut state)
         } else {
@@ -105,7 +109,7 @@ impl Process {
             .arg("--data-dir")
             .arg(data_dir);
         command
-            .envs(environment.iter().cloned())
+            .envs(environment.iter().chain(&state.overrides).cloned())
             .env("NO_COLOR", "1");
         if !points.is_empty() {
             command.env("FAILPOINTS", &points);
@@ -185,6 +189,24 @@ impl Process {
             state.life
         };
         self.signal("TERM");
+        self.exited(life, patience).await
+    }
+
+    pub(super) fn set(&self, name: String, value: String) {
+        self.state().overrides.push((name, value));
+    }
+
+    pub(super) fn is_member(&self) -> bool {
+        self.state().is_member
+    }
+
+    pub(super) fn retire(&self) -> u32 {
+        let mut state = self.state();
+        (state.is_wanted, state.is_member) = (false, false);
+        state.life
+    }
+
+    pub(super) async fn exited(&self, life: u32, patience: Duration) -> anyhow::Result<bool> {
         let end = Instant::now() + patience;
         while Instant::now() < end {
             if let Some(was_well) = self.ended(life)? {
