@@ -11,6 +11,7 @@ use anyhow::Context as _;
 pub(crate) fn prepare(root: &Path) -> anyhow::Result<()> {
     let folder = target(root).join("foreign");
     debian()?;
+    promtool(&folder.join("prometheus"))?;
     python(root)?;
     environment(
         &root.join("tests/foreign/requirements-debezium.txt"),
@@ -56,6 +57,17 @@ fn environment(pins: &Path, folder: &Path) -> anyhow::Result<()> {
             .arg("-r")
             .arg(pins))
     })
+}
+
+/// Unpacks Debian's Prometheus for its `promtool`; installing the package would start a service.
+fn promtool(folder: &Path) -> anyhow::Result<()> {
+    if fs::exists(folder.join("usr/bin/promtool"))? {
+        return Ok(());
+    }
+    fs::create_dir_all(folder)?;
+    let script =
+        "apt-get update -qq && apt-get download -qq prometheus && dpkg-deb -x *.deb . && rm *.deb";
+    run(Command::new("sh").args(["-c", script]).current_dir(folder))
 }
 
 /// The REST catalog of the tests.
@@ -112,6 +124,7 @@ const PROGRAMS: &[(&str, &[&str])] = &[
     // Those without `core` would start a service.
     ("/usr/sbin/mariadbd", &["mariadb-server-core"]),
     ("/usr/bin/mariadb", &["mariadb-client-core"]),
+    ("/usr/bin/zstd", &["zstd"]),
     ("/usr/bin/java", &["openjdk-17-jre-headless"]),
 ];
 

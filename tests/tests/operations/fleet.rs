@@ -1,0 +1,259 @@
+//! Nodes that can be observed before they are ready, with their logs in files.
+
+#![expect(clippy::print_stderr, reason = "a failed test shows the logs")]
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::path::PathBuf;
+use std::process::{Child, Command, ExitStatus};
+
+use tokio::net::TcpSocket;
+use tokio::sync::{Mutex, MutexGuard};
+use watershed_client::Client;
+use watershed_tests::{curl, target, until};
+
+/// The tests assert time limits, so they do not compete with each other for the CPU.
+static ONE_AT_A_TIME: Mutex<()> = Mutex::const_new(());
+
+/// The program under test; `TEST_BINARY` names another, such as an earlier release.
+pub(crate) fn binary() -> PathBuf {
+    std::env::var_os("TEST_BINARY").map_or_else(|| target().join("debug/watershed"), PathBuf::from)
+}
+
+#[track_caller]
+pub(crate) fn assert_contains(text: &str, expected: &str) {
+    assert!(text.contains(expected), "no {expected:?} in:\n{text}");
+}
+
+/// A node, running or not. Its process is killed when it is dropped.
+pub(crate) struct Node {
+    pub(crate) binary: PathBuf,
+    pub(crate) fail_points: String,
+    settings: BTreeMap<&'static str, String>,
+    log: PathBuf,
+    child: Option<Child>,
+    /// Bound but not listening: they keep the kernel from giving the node's ports away.
+    _ports: [TcpSocket; 3],
+}
+
+impl Node {
+    fn new(data_dir: PathBuf) -> Self {
+        let mut settings = BTreeMap::from([
+            ("data_dir", data_dir.display().to_string()),
+            ("flush_interval", "2s".to_owned()),
+        ]);
+        let ports = ["grpc_addr", "http_addr", "cluster_addr"].map(|name| {
+            let socket = TcpSocket::new_v4().expect("a socket");
+            socket.bind(([127, 0, 0, 1], 0).into()).expect("a port");
+            socket.set_reuseaddr(true).expect("an option");
+            settings.insert(name, socket.local_addr().expect("bound").to_string());
+            socket
+        });
+        Self {
+            binary: binary(),
+            fail_points: String::new(),
+            settings,
+            log: data_dir.with_extension("log"),
+            child: None,
+            _ports: ports,
+        }
+    }
+
+    pub(crate) fn setting(&self, name: &str) -> String {
+        self.settings[name].clone()
+    }
+
+    pub(crate) fn set(&mut self, name: &'static str, value: &str) {
+        self.settings.insert(name, value.to_owned());
+    }
+
+    pub(crate) fn grpc(&self) -> String {
+        format!("http://{}", self.setting("grpc_addr"))
+    }
+
+    pub(crate) fn url(&self, path: &str) -> String {
+        format!("http://{}{path}", self.setting("http_addr"))
+    }
+
+    pub(crate) fn get(&self, path: &str) -> curl::Answer {
+        curl::get(&self.url(path))
+    }
+
+    pub(crate) async fn client(&self) -> Client {
+        Client::connect(&self.grpc()).await.expect("connects")
+    }
+
+    pub(crate) async fn number(&self) -> String {
+        self.client()
+            .await
+            .status()
+            .await
+            .expect("a status")
+            .node
+            .to_string()
+    }
+
+    fn command(&self) -> Command {
+        let mut command = Command::new(&self.binary);
+        for (name, value) in &self.settings {
+            command.env(format!("WATERSHED_{}", name.to_uppercase()), value);
+        }
+        command
+            .env("WATERSHED_ENDPOINT", self.grpc())
+            .env("NO_COLOR", "1");
+        command
+    }
+
+    /// Runs a command with this node's settings, checks its exit code, and returns all its output.
+    #[track_caller]
+    pub(crate) fn cli(&self, arguments: &[&str], code: i32) -> String {
+        let output = self.command().args(arguments).output().expect("it runs");
+        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        assert_eq!(output.status.code(), Some(code), "{arguments:?}: {text}");
+        text
+    }
+
+    pub(crate) fn start(&mut self) {
+        assert!(self.child.is_none(), "it is running");
+        let log = File::create(&self.log).expect("a log");
+        self.child = Some(
+            self.command()
+                .arg("serve")
+                .env("FAILPOINTS", &self.fail_points)
+                .stderr(log)
+                .spawn()
+                .expect("it runs"),
+        );
+    }
+
+    /// The log since the last start.
+    pub(crate) fn log(&self) -> String {
+        fs::read_to_string(&self.log).unwrap_or_default()
+    }
+
+    pub(crate) async fn logged(&self, text: &str) {
+        until(text, async || self.log().contains(text)).await;
+    }
+
+    /// Waits until this process reports that it serves on its ports.
+    pub(crate) async fn ready(&self) {
+        self.logged("watershed is ready").await;
+    }
+
+    /// Waits until all groups have a leader and three reachable voters, and nothing is to move.
+    pub(crate) async fn settled(&self) {
+        let cluster = self.client().await.cluster();
+        until("a settled cluster", async || {
+            let now = cluster.describe().await.expect("a description");
+            let leaders = now
+                .replicas
+                .iter()
+                .filter(|replica| replica.role == "leader" && replica.voters.len() == 3);
+            now.next_step.is_empty() && now.warnings.is_empty() && leaders.count() == 5
+        })
+        .await;
+    }
+
+    pub(crate) fn signal(&self, name: &str) {
+        watershed_kubelet::shell::signal(self.child.as_ref().expect("it is running").id(), name)
+            .expect("sent");
+    }
+
+    pub(crate) async fn exited(&mut self) -> ExitStatus {
+        let child = self.child.as_mut().expect("it was started");
+        until("the exit", async || {
+            child.try_wait().expect("a child").is_some()
+        })
+        .await;
+        self.child
+            .take()
+            .expect("it was started")
+            .wait()
+            .expect("a status")
+    }
+
+    pub(crate) async fn stop(&mut self) {
+        self.signal("TERM");
+        assert!(self.exited().await.success());
+    }
+
+    pub(crate) fn kill(&mut self) {
+        if let Some(mut child) = self.child.take() {
+            drop(child.kill());
+            drop(child.wait());
+        }
+    }
+}
+
+impl Drop for Node {
+    fn drop(&mut self) {
+        self.kill();
+        if std::thread::panicking() {
+            eprintln!("--- {}\n{}", self.log.display(), self.log());
+        }
+    }
+}
+
+pub(crate) struct Fleet {
+    pub(crate) nodes: Vec<Node>,
+    dir: tempfile::TempDir,
+    _turn: MutexGuard<'static, ()>,
+}
+
+impl Fleet {
+    /// Nodes that are not started yet; a single one has no cluster settings.
+    pub(crate) async fn new(count: usize) -> Self {
+        let turn = ONE_AT_A_TIME.lock().await;
+        let dir = tempfile::tempdir().expect("a folder");
+        let nodes = (0..count)
+            .map(|index| Node::new(dir.path().join(format!("node-{index}"))))
+            .collect();
+        let mut fleet = Self {
+            nodes,
+            dir,
+            _turn: turn,
+        };
+        if count > 1 {
+            let join: Vec<_> = fleet
+                .nodes
+                .iter()
+                .map(|node| node.setting("cluster_addr"))
+                .collect();
+            fs::write(fleet.path("secret"), "the first secret of a test").expect("written");
+            fleet.set("join", &join.join(","));
+            fleet.set("cluster_secret_file", &fleet.path("secret"));
+            fleet.set("lake_dir", &fleet.path("lake"));
+            fleet.set("high_volume_tenants", "default");
+            for (node, address) in fleet.nodes.iter_mut().zip(join) {
+                node.set("advertise_addr", &address);
+            }
+        }
+        fleet
+    }
+
+    pub(crate) async fn running(count: usize) -> Self {
+        let mut fleet = Self::new(count).await;
+        fleet.start().await;
+        fleet
+    }
+
+    pub(crate) fn path(&self, name: &str) -> String {
+        self.dir.path().join(name).display().to_string()
+    }
+
+    pub(crate) fn set(&mut self, name: &'static str, value: &str) {
+        for node in &mut self.nodes {
+            node.set(name, value);
+        }
+    }
+
+    pub(crate) async fn start(&mut self) {
+        self.nodes.iter_mut().for_each(Node::start);
+        for node in &self.nodes {
+            node.ready().await;
+        }
+        if self.nodes.len() > 1 {
+            self.nodes[0].settled().await;
+        }
+    }
+}

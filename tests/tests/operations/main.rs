@@ -1,0 +1,9 @@
+//! Operating a cluster: sick nodes, start and stop, removal, loss of quorum, upgrades, alerts.
+
+mod alerts;
+mod availability;
+mod fleet;
+mod lifecycle;
+mod load;
+mod removal;
+mod rolling;
