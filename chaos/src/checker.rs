@@ -13,7 +13,7 @@ pub use findings::{Finding, Trouble};
 
 use crate::history::{Batch, Fate};
 
-/// An event as somebody read it.
+/// An event as a reader saw it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Row {
     /// Its id.
@@ -33,10 +33,10 @@ pub enum Moment {
     Final,
 }
 
-/// Everything of one tenant, as somebody read it.
+/// All events of one tenant, as one reader saw them.
 #[derive(Clone, Debug)]
 pub struct Read {
-    /// Who read, for people.
+    /// The reader's name.
     pub reader: String,
     /// Whose events.
     pub tenant: String,
@@ -46,7 +46,7 @@ pub struct Read {
     pub rows: Vec<Row>,
 }
 
-/// What senders know of an event.
+/// The sender's record of an event.
 #[derive(Clone, Debug)]
 struct Sent<'a> {
     tenant: &'a str,

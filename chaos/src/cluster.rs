@@ -16,7 +16,7 @@ pub use fail_points::FailPoints;
 pub use node::Node;
 pub use process::Exit;
 
-/// What a cluster is made of.
+/// The settings of a cluster.
 #[derive(Clone, Debug)]
 pub struct Settings {
     /// Number of nodes.
@@ -31,7 +31,7 @@ pub struct Settings {
     pub high_volume: Vec<String>,
     /// Tenants with tables of their own. Each node leaves another of them out, as while an operator rolls a new list out.
     pub own_tables: Vec<String>,
-    /// What nodes break of themselves.
+    /// The fail points of the nodes.
     pub fail_points: FailPoints,
     /// Name of this run, part of the names of its namespaces.
     pub run: String,
@@ -52,7 +52,7 @@ pub struct Cluster {
 const CLUSTER_PORT: u16 = 4319;
 const STATUS_DEADLINE: Duration = Duration::from_secs(2);
 
-/// What a node lists: all but the tenant of its place.
+/// A node's list: all tenants but the one at its index.
 fn listed(own_tables: &[String], place: usize) -> String {
     let others = own_tables
         .iter()
@@ -122,7 +122,7 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Undoes whatever was done, and starts everybody; fail points that were drawn are for the time before.
+    /// Undoes all faults and starts all members, without random fail points.
     ///
     /// # Errors
     /// When a node cannot be started.
@@ -154,7 +154,7 @@ impl Cluster {
         self.members().map(Node::endpoint).collect()
     }
 
-    /// What a node says of itself; `None` when it does not answer.
+    /// A node's status; `None` if it does not answer.
     pub async fn status(&self, place: usize) -> Option<StatusResponse> {
         let ask = async {
             Client::connect(&self.nodes[place].endpoint())
@@ -167,12 +167,12 @@ impl Cluster {
         tokio::time::timeout(STATUS_DEADLINE, ask).await.ok()?
     }
 
-    /// What everybody who answers says.
+    /// The status of every node.
     pub async fn statuses(&self) -> Vec<Option<StatusResponse>> {
         futures::future::join_all((0..self.nodes.len()).map(|place| self.status(place))).await
     }
 
-    /// How each node sees each shard, for people.
+    /// One line for each node and shard.
     pub async fn described(&self) -> Vec<String> {
         let statuses = self.statuses().await;
         let lines = statuses

@@ -1,4 +1,4 @@
-//! What can be done to a cluster, and to whom.
+//! The kinds of faults and their targets.
 
 use std::fmt;
 use std::str::FromStr;
@@ -72,15 +72,15 @@ impl FromStr for Kind {
     }
 }
 
-/// Whom a fault hits; leaders are looked up when it comes.
+/// The target of a fault; leaders are looked up when it begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Target {
-    /// Who leads the shard.
+    /// The leader of the shard.
     Leader(u32),
-    /// Somebody who does not.
+    /// A follower of the shard.
     Follower(u32),
-    /// Who leads the control group, and so commits to the lake.
+    /// The leader of the control group, which commits to the lake.
     Committer,
     /// A node, whatever it is.
     Place(usize),
@@ -105,9 +105,9 @@ impl fmt::Display for Target {
 pub struct Fault {
     /// When it begins, milliseconds after the load.
     pub at_ms: u64,
-    /// How long it lasts; for a death, until the node is started again.
+    /// Its duration; for a kill, the time until the restart.
     pub lasts_ms: u64,
-    /// What is done.
+    /// The action.
     pub kind: Kind,
     /// To whom.
     pub target: Target,

@@ -25,10 +25,10 @@ pub(crate) struct Flags {
     /// Names the run: the same seed plans the same faults.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// How long the load runs.
+    /// Duration of the load.
     #[arg(long, default_value = "60s", value_parser = humantime::parse_duration)]
     duration: Duration,
-    /// What may happen: kill, stop, partition, oneway, wipe, full, power, restart, committer.
+    /// Kinds of faults: kill, stop, partition, oneway, wipe, full, power, restart, committer.
     #[arg(
         long,
         value_delimiter = ',',

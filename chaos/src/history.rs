@@ -1,4 +1,4 @@
-//! What the senders did and what they were told, as it happens. A request without an answer is unknown, not absent.
+//! The record of requests and responses. The outcome of a request without a response is unknown.
 
 use std::ops::Range;
 use std::time::Instant;
@@ -24,7 +24,7 @@ impl Clock {
     }
 }
 
-/// What became of a batch, as far as its sender knows.
+/// The outcome of a batch, as its sender knows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Fate {
@@ -43,7 +43,7 @@ pub struct Batch {
     pub ids: Range<u64>,
     /// When it was sent first, microseconds.
     pub sent_us: u64,
-    /// What became of it.
+    /// Its outcome.
     pub fate: Fate,
 }
 

@@ -1,4 +1,4 @@
-//! Everything in the lake as PyIceberg sees it, which nobody here wrote.
+//! Reads the whole lake with PyIceberg, an independent reader.
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -1,6 +1,8 @@
 //! A driver in the manner of Jepsen: real nodes in network namespaces, a nemesis, and a set checker.
 //!
 //! It must not know how Watershed works inside: it talks to it as its users do, and breaks what is around it.
+//!
+//! Invariants: the faults are a pure function of the seed; the checker is pure and trusts no reader.
 
 pub mod checker;
 pub mod cluster;

@@ -41,8 +41,8 @@ fn play(flags: &Flags) -> anyhow::Result<bool> {
         let mut terminate = signal(SignalKind::terminate())?;
         tokio::select! {
             done = carry_out(flags) => done,
-            _ = tokio::signal::ctrl_c() => anyhow::bail!("told to end"),
-            _ = terminate.recv() => anyhow::bail!("told to end"),
+            _ = tokio::signal::ctrl_c() => anyhow::bail!("interrupted"),
+            _ = terminate.recv() => anyhow::bail!("interrupted"),
         }
     });
     runtime.shutdown_timeout(Duration::from_secs(1));

@@ -36,7 +36,7 @@ pub async fn run(
         let began_us = clock.us();
         begin(cluster, &fault, &places).await?;
         if !matches!(fault.kind, Kind::Restart | Kind::Committer) {
-            // How long it lasts is what was drawn: there is nothing to wait for.
+            // The length is part of the plan; there is no condition to wait for.
             sleep(Duration::from_millis(fault.lasts_ms)).await;
         }
         end(cluster, &fault, &places)?;
@@ -59,7 +59,7 @@ pub async fn run(
     futures::future::try_join_all(plan.iter().map(|fault| one(*fault))).await
 }
 
-/// Whom it hits now. Who cannot be found is node 0: a fault is never left out.
+/// The nodes that a fault hits now. Node 0 if the target is not found, so that no fault is skipped.
 async fn resolve(cluster: &Cluster, target: Target) -> Vec<usize> {
     match target {
         Target::All => (0..cluster.nodes.len()).collect(),

@@ -25,7 +25,7 @@ struct Proof {
     plan: fn() -> Vec<Fault>,
     /// Tenants with tables of their own.
     own_tables: &'static [&'static str],
-    /// What the checker must find.
+    /// The expected finding.
     shows: Trouble,
 }
 
@@ -72,7 +72,7 @@ const PROOFS: [Proof; 5] = [
     },
 ];
 
-/// Each node is cut off once while clients still reach it: whatever it leads, somebody writes to it.
+/// Each node is cut off once while clients still reach it, so every shard that it leads gets writes.
 fn one_after_the_other() -> Vec<Fault> {
     let cut = |place: usize| Fault {
         target: Target::Place(place),

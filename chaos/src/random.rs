@@ -1,4 +1,4 @@
-//! Numbers from a seed: the same everywhere and for ever, so that a seed names a run.
+//! Seeded numbers that do not change between builds or library versions, so that a seed names a run.
 
 /// `SplitMix64` (Steele, Lea, Flood 2014).
 #[derive(Clone, Debug)]
@@ -44,7 +44,7 @@ mod tests {
 
     /// A seed in a report must mean the same run with every later build.
     #[test]
-    fn a_seed_means_the_same_for_ever() {
+    fn a_seed_means_the_same_in_every_build() {
         let mut random = Random::new(7, 1);
         let drawn: Vec<u64> = (0..4).map(|_| random.between(0, 1000)).collect();
         assert_eq!(drawn, VECTOR);

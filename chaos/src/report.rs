@@ -1,4 +1,4 @@
-//! What a run came to, as JSON and for people.
+//! The result of a run, as JSON and as text.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -28,7 +28,7 @@ pub struct Counts {
     pub attempts_failed: u64,
     /// Batches that were sent again though acknowledged.
     pub sent_again: u64,
-    /// How often subscriptions went on from their token.
+    /// The number of times that subscriptions resumed from a token.
     pub resumed: u64,
     /// Queries that were answered during the load.
     pub queries: u64,
@@ -37,7 +37,7 @@ pub struct Counts {
 }
 
 impl Counts {
-    /// What the senders know.
+    /// Counts the senders' records.
     #[must_use]
     pub fn of(batches: &[Batch]) -> Self {
         let mut counts = Self::default();
@@ -76,27 +76,27 @@ pub struct Report {
     pub seed: u64,
     /// Whether the checker is content.
     pub is_content: bool,
-    /// What happened to the load.
+    /// Counts of the load.
     pub counts: Counts,
     /// The longest silence of a tenant, by kind of fault or operation.
     pub silences: BTreeMap<&'static str, Silence>,
-    /// How many findings there are of each sort, by reader.
+    /// The number of findings by kind and reader.
     pub troubles: BTreeMap<String, u64>,
     /// The first findings.
     pub findings: Vec<Finding>,
-    /// What did not come about, or what somebody said that should not be said.
+    /// Timeouts, exceeded limits and unexpected errors.
     pub problems: Vec<String>,
-    /// How the nodes saw their shards when there was a problem.
+    /// The nodes' status at the time of a problem.
     pub described: Vec<String>,
-    /// Processes that ended though nobody told them to.
+    /// Processes that exited unexpectedly.
     pub exits: Vec<Exit>,
-    /// What was done.
+    /// The faults.
     pub plan: Vec<Fault>,
     /// Readers whose reads were checked.
     pub readers: Vec<String>,
 }
 
-/// How often each sort of trouble was found, by who found it.
+/// Counts the findings by kind and reader.
 #[must_use]
 pub fn troubles(findings: &[Finding]) -> BTreeMap<String, u64> {
     let mut troubles = BTreeMap::new();

@@ -20,7 +20,7 @@ use crate::silence::{self, Episode};
 use crate::workload::{Load, Shared, Workload};
 use crate::{iceberg, nemesis, settle};
 
-/// What is run.
+/// The definition of a run.
 #[derive(Clone, Debug)]
 pub struct Scenario {
     /// Its name.
@@ -31,15 +31,15 @@ pub struct Scenario {
     pub cluster: Settings,
     /// The load.
     pub load: Load,
-    /// What is broken, and when.
+    /// The faults and their times.
     pub plan: Vec<Fault>,
     /// The operations that are run instead of `plan`.
     pub day: Option<Day>,
     /// Added to every limit of silence; `None`: silences are only reported.
     pub silence_slack: Option<Duration>,
-    /// How long the load runs before everything is healed.
+    /// Duration of the load before all faults are undone.
     pub duration: Duration,
-    /// A Python with PyIceberg; absent means that nobody foreign reads the lake.
+    /// A Python with PyIceberg; without it only our own SQL reads the lake.
     pub python: Option<PathBuf>,
 }
 
@@ -179,7 +179,7 @@ impl Run<'_> {
         }
     }
 
-    /// By everybody, from both tiers and then, if everything got there, from the lake alone.
+    /// Reads through every node from both tiers and, once everything is archived, from the lake alone.
     async fn read(&mut self) -> Vec<Read> {
         let tenants = &self.scenario.load.tenants;
         let mut reads = self

@@ -7,7 +7,7 @@ use crate::random::Random;
 const CALM_MS: u64 = 3_000;
 const STREAM: u64 = 1;
 
-/// What a plan is drawn for.
+/// The limits of a random plan.
 #[derive(Clone, Debug)]
 pub struct Bounds {
     /// Length of the run, milliseconds.

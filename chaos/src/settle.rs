@@ -77,7 +77,7 @@ pub async fn whole(cluster: &Cluster, voters_min: usize) -> anyhow::Result<()> {
 /// Each tenant gets an acknowledgement from now on; those that are spread write to every shard.
 ///
 /// # Errors
-/// Who does not.
+/// Names the tenants without an acknowledgement.
 pub async fn writable(shared: &Shared, workload: &mut Workload) -> anyhow::Result<()> {
     let since_us = shared.clock.us();
     until("writes are acknowledged again", WRITES_MAX, async || {
@@ -101,7 +101,7 @@ pub async fn writable(shared: &Shared, workload: &mut Workload) -> anyhow::Resul
 /// Every node and the subscription have seen as many events, and that stays so.
 ///
 /// # Errors
-/// Who has seen how many.
+/// Lists the count of each reader.
 pub async fn quiet(cluster: &Arc<Cluster>, workload: &Workload) -> anyhow::Result<()> {
     let mut before = Vec::new();
     until("readers agree", QUIET_MAX, async || {
@@ -131,7 +131,7 @@ pub async fn quiet(cluster: &Arc<Cluster>, workload: &Workload) -> anyhow::Resul
 /// No row is only hot.
 ///
 /// # Errors
-/// How many are.
+/// Gives the number of hot rows.
 pub async fn archived(cluster: &Arc<Cluster>, tenants: &[String]) -> anyhow::Result<()> {
     until("all is in the lake", ARCHIVED_MAX, async || {
         for endpoint in cluster.endpoints() {
@@ -148,10 +148,10 @@ pub async fn archived(cluster: &Arc<Cluster>, tenants: &[String]) -> anyhow::Res
     .await
 }
 
-/// What each node says is there, tier by tier.
+/// Reads all events through each node.
 ///
 /// # Errors
-/// Who cannot say.
+/// Names the node whose query failed.
 pub async fn read_all(
     cluster: &Arc<Cluster>,
     tenants: &[String],

@@ -23,7 +23,7 @@ pub async fn read(endpoint: &str, tenant: &str) -> anyhow::Result<Vec<Row>> {
     Ok(batches.iter().flat_map(rows).collect())
 }
 
-/// How many rows meet `condition`, for example `WHERE _tier = 'hot'`.
+/// Counts the rows that meet `condition`, for example `WHERE _tier = 'hot'`.
 ///
 /// # Errors
 /// When the node does not answer in time, or says no.
@@ -53,7 +53,7 @@ async fn ask(endpoint: &str, tenant: &str, statement: &str) -> anyhow::Result<Ve
     timeout(DEADLINE, asked).await.context("no answer")?
 }
 
-/// A row without an id, or a place, is nobody's: it shows as a phantom.
+/// A row without an id or a position is reported as a phantom.
 fn rows(batch: &RecordBatch) -> Vec<Row> {
     let ids = batch.column(0).as_string::<i32>();
     let shards = batch.column(1).as_primitive::<Int32Type>();

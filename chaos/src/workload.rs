@@ -18,7 +18,7 @@ pub(crate) use otlp::id_of;
 use sender::Sender;
 pub use subscriber::Followed;
 
-/// What is sent.
+/// The settings of the load.
 #[derive(Clone, Debug)]
 pub struct Load {
     /// Whose events.
@@ -38,12 +38,12 @@ pub struct Load {
 /// Events of a batch.
 const BATCH: u64 = 20;
 
-/// What the parts of a load share.
+/// State that senders and readers share.
 #[derive(Debug)]
 pub struct Shared {
     /// Addresses of the nodes.
     pub endpoints: Vec<String>,
-    /// What happened.
+    /// All requests and their outcomes.
     pub history: History,
     /// The time.
     pub clock: Clock,
@@ -98,7 +98,7 @@ pub struct Workload {
 const STOP_DEADLINE: Duration = Duration::from_secs(20);
 
 impl Workload {
-    /// Starts everybody.
+    /// Starts senders, subscribers and the reader.
     #[must_use]
     pub fn start(load: &Load, shared: &Arc<Shared>) -> Self {
         let (mut senders, mut following, mut subscribers) =
@@ -144,7 +144,7 @@ impl Workload {
         }
     }
 
-    /// How many senders have not come to their end.
+    /// The number of running senders.
     #[must_use]
     pub fn senders(&mut self) -> u64 {
         while self.senders.try_join_next().is_some() {}
@@ -159,7 +159,7 @@ impl Workload {
         self.senders.abort_all();
     }
 
-    /// What the subscribers have seen so far.
+    /// The subscriptions and the events that they have received.
     #[must_use]
     pub fn subscribers(&self) -> &[Arc<Followed>] {
         &self.subscribers

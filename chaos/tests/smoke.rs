@@ -66,7 +66,7 @@ fn nothing_acknowledged_is_lost_whatever_happens_to_a_node() {
 /// between the tables of a commit among them.
 #[test]
 fn nothing_is_lost_or_twice_while_nodes_have_different_lists_of_own_tables() {
-    let Some(said) = run(&[
+    let Some(report) = run(&[
         "--seed",
         SEED_OF_OWN,
         "--duration",
@@ -84,12 +84,12 @@ fn nothing_is_lost_or_twice_while_nodes_have_different_lists_of_own_tables() {
             .is_some_and(|point| point.contains("lake::between_tables"))
     };
     assert!(
-        said["exits"]
+        report["exits"]
             .as_array()
             .expect("a list")
             .iter()
             .any(is_between),
-        "a node died between two tables: {said}"
+        "a node died between two tables: {report}"
     );
 }
 
@@ -117,17 +117,17 @@ fn run(flags: &[&str]) -> Option<serde_json::Value> {
     // Debug builds share the machine with other tests.
     chaos.args(["--silence-slack", "4s"]).args(flags);
     let status = chaos.status().expect("it runs");
-    let said = std::fs::read_to_string(&result).unwrap_or_default();
-    assert!(status.success(), "{status}: {said}");
-    let said: serde_json::Value = serde_json::from_str(&said).expect("JSON");
-    let count = |name: &str| said["counts"][name].as_u64().expect("a count");
-    assert!(count("acknowledged") > 500, "there was a load: {said}");
+    let report = std::fs::read_to_string(&result).unwrap_or_default();
+    assert!(status.success(), "{status}: {report}");
+    let report: serde_json::Value = serde_json::from_str(&report).expect("JSON");
+    let count = |name: &str| report["counts"][name].as_u64().expect("a count");
+    assert!(count("acknowledged") > 500, "there was a load: {report}");
     assert!(
         count("resumed") > 5,
-        "subscriptions went from node to node: {said}"
+        "subscriptions went from node to node: {report}"
     );
     assert_eq!(
-        said["readers"]
+        report["readers"]
             .as_array()
             .expect("readers")
             .iter()
@@ -135,5 +135,5 @@ fn run(flags: &[&str]) -> Option<serde_json::Value> {
             .count(),
         1
     );
-    Some(said)
+    Some(report)
 }

@@ -10,7 +10,7 @@ use crate::ports::free_port;
 use crate::server::Server;
 use crate::until;
 
-/// Shards of a cluster that is told nothing else.
+/// The default number of shards.
 const SHARDS: usize = 4;
 
 /// Nodes by place; `None` where one is down. All of them share a lake.
@@ -22,8 +22,8 @@ pub struct Cluster {
     addresses: Vec<String>,
     founders: String,
     environment: Vec<(&'static str, &'static str)>,
-    /// What single nodes are told beside it, by place.
-    told: BTreeMap<usize, (&'static str, String)>,
+    /// One further variable for single nodes, by index.
+    overrides: BTreeMap<usize, (&'static str, String)>,
 }
 
 impl Cluster {
@@ -83,17 +83,17 @@ impl Cluster {
         environment: &[(&'static str, &'static str)],
     ) -> Self {
         std::fs::write(dir.join("secret"), "a secret of a test").expect("a secret");
-        let told = values
+        let overrides = values
             .iter()
             .map(|value| (name, (*value).to_owned()))
             .enumerate()
             .collect();
-        Self::start_at(dir, free_addresses(values.len()), environment, told)
+        Self::start_at(dir, free_addresses(values.len()), environment, overrides)
     }
 
-    /// What a node has of [`Cluster::start_each_with`] from its next start on.
+    /// Changes a node's variable of [`Cluster::start_each_with`] from its next start on.
     pub fn tell(&mut self, place: usize, name: &'static str, value: &str) {
-        self.told.insert(place, (name, value.to_owned()));
+        self.overrides.insert(place, (name, value.to_owned()));
     }
 
     /// Nodes with certificates of `authority`, each at a host of its own.
@@ -115,7 +115,7 @@ impl Cluster {
         dir: &Path,
         addresses: Vec<String>,
         environment: &[(&'static str, &'static str)],
-        told: BTreeMap<usize, (&'static str, String)>,
+        overrides: BTreeMap<usize, (&'static str, String)>,
     ) -> Self {
         let (dir, founders, environment) =
             (dir.to_owned(), addresses.join(","), environment.to_vec());
@@ -125,7 +125,7 @@ impl Cluster {
             addresses,
             founders,
             environment,
-            told,
+            overrides,
         };
         let all: Vec<usize> = (0..cluster.addresses.len()).collect();
         cluster.nodes = cluster.start_all(&all);
@@ -161,7 +161,7 @@ impl Cluster {
         );
         settings.extend(&self.environment);
         settings.extend(
-            self.told
+            self.overrides
                 .get(&place)
                 .map(|(name, value)| (*name, value.as_str())),
         );

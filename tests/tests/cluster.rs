@@ -97,7 +97,7 @@ async fn any_node_takes_any_request_and_leaders_are_shared() {
     .await;
 }
 
-/// Sends batches to whichever node of `nodes` answers until told to stop; the numbers of those that were acknowledged.
+/// Sends batches to any of `nodes` until it is stopped; returns the numbers of the acknowledged ones.
 async fn flood(
     nodes: Vec<String>,
     sender: u64,
@@ -233,7 +233,7 @@ async fn nodes_die_one_after_the_other_and_nothing_acknowledged_is_lost() {
     }
 }
 
-/// What comes to a node that has just lost its leadership goes where it belongs at once.
+/// A request to a node that has just lost its leadership is forwarded at once.
 #[tokio::test(flavor = "multi_thread")]
 async fn leadership_goes_to_and_fro_and_every_append_is_answered() {
     let dir = tempfile::tempdir().expect("a folder");

@@ -51,10 +51,10 @@ fn watershed(words: &[&str], cluster: &Cluster, place: usize) -> (bool, String) 
         .args(["--endpoint", &cluster.node(place).grpc])
         .output()
         .expect("the binary runs");
-    let said = [output.stdout, output.stderr].concat();
+    let printed = [output.stdout, output.stderr].concat();
     (
         output.status.success(),
-        String::from_utf8_lossy(&said).into_owned(),
+        String::from_utf8_lossy(&printed).into_owned(),
     )
 }
 
@@ -106,25 +106,28 @@ async fn a_fourth_node_takes_its_share_and_one_that_drains_gives_its_own_away() 
         );
     }
 
-    let (drained, said) = watershed(&["cluster", "drain", "1"], &cluster, fourth);
-    assert!(drained && holds(&cluster, fourth, 1).await == 0, "{said}");
+    let (drained, printed) = watershed(&["cluster", "drain", "1"], &cluster, fourth);
+    assert!(
+        drained && holds(&cluster, fourth, 1).await == 0,
+        "{printed}"
+    );
     cluster.settled(fourth).await;
     send(&cluster, 0, 2).await;
     everything_is_there(&cluster, 3).await;
     cluster.end(0);
-    let (removed, said) = watershed(&["cluster", "remove", "1"], &cluster, 1);
-    assert!(removed, "{said}");
+    let (removed, printed) = watershed(&["cluster", "remove", "1"], &cluster, 1);
+    assert!(removed, "{printed}");
     send(&cluster, 1, 3).await;
     everything_is_there(&cluster, 4).await;
     cluster.settled(1).await;
-    let (_, said) = watershed(&["cluster", "status"], &cluster, 1);
+    let (_, printed) = watershed(&["cluster", "status"], &cluster, 1);
     assert!(
-        said.contains("removed") && said.contains("everything stands where it should"),
-        "{said}"
+        printed.contains("removed") && printed.contains("everything stands where it should"),
+        "{printed}"
     );
 }
 
-/// Its own are given up only after five minutes of silence, unless somebody says that it is gone.
+/// Without `remove`, its replicas would be recreated only after five minutes.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dead_node_that_is_removed_is_replaced_at_once() {
     let dir = tempfile::tempdir().expect("a folder");
@@ -152,8 +155,8 @@ async fn a_dead_node_that_is_removed_is_replaced_at_once() {
             .any(|node| node.node == victim && !node.reachable)
     })
     .await;
-    let (removed, said) = watershed(&["cluster", "remove", &victim.to_string()], &cluster, 0);
-    assert!(removed, "{said}");
+    let (removed, printed) = watershed(&["cluster", "remove", &victim.to_string()], &cluster, 0);
+    assert!(removed, "{printed}");
     cluster.settled(0).await;
     assert_eq!(holds(&cluster, 0, victim).await, 0, "its places are taken");
     send(&cluster, 3, 1).await;
@@ -245,17 +248,17 @@ async fn commands_that_make_no_sense_are_refused_by_name() {
             "9",
         ),
     ] {
-        let (done, said) = watershed(words, &cluster, 1);
-        assert!(!done && said.contains(wanted), "{words:?}: {said}");
+        let (done, printed) = watershed(words, &cluster, 1);
+        assert!(!done && printed.contains(wanted), "{words:?}: {printed}");
     }
-    let (done, said) = watershed(
+    let (done, printed) = watershed(
         &["cluster", "transfer-leader", "--shard", "0", "--to", "2"],
         &cluster,
         2,
     );
-    assert!(done, "{said}");
-    let (done, said) = watershed(&["cluster", "rebalance"], &cluster, 2);
-    assert!(done, "{said}");
+    assert!(done, "{printed}");
+    let (done, printed) = watershed(&["cluster", "rebalance"], &cluster, 2);
+    assert!(done, "{printed}");
 }
 
 #[test]
@@ -291,10 +294,10 @@ fn a_folder_of_another_cluster_is_refused() {
         .envs(settings)
         .output()
         .expect("the binary runs");
-    let said = String::from_utf8_lossy(&output.stderr);
+    let printed = String::from_utf8_lossy(&output.stderr);
     assert!(
-        !output.status.success() && said.contains("data folder of another cluster"),
-        "{said}"
+        !output.status.success() && printed.contains("data folder of another cluster"),
+        "{printed}"
     );
 }
 
@@ -330,10 +333,10 @@ async fn nodes_with_certificates_form_a_cluster() {
         );
     }
     let output = command.output().expect("the binary runs");
-    let said = String::from_utf8_lossy(&output.stderr);
+    let printed = String::from_utf8_lossy(&output.stderr);
     assert!(
-        !output.status.success() && said.contains("the certificate is not for 127.0.0.99"),
-        "{said}"
+        !output.status.success() && printed.contains("the certificate is not for 127.0.0.99"),
+        "{printed}"
     );
 }
 

@@ -1,10 +1,10 @@
-//! What a checker has to say.
+//! The findings of the checker.
 
 use std::fmt;
 
 use serde::Serialize;
 
-/// What is wrong with an event or a number.
+/// The kind of a finding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Trouble {
@@ -25,9 +25,9 @@ pub enum Trouble {
 /// One event, or one place, that breaks the promise.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Finding {
-    /// What is wrong.
+    /// The problem.
     pub trouble: Trouble,
-    /// Who saw it.
+    /// The reader that saw it.
     pub reader: String,
     /// Whose event; empty when it is about a number.
     pub tenant: String,

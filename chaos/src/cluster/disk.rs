@@ -39,7 +39,7 @@ impl Disk {
     /// Takes what is free.
     pub(super) fn fill(&self) -> anyhow::Result<()> {
         anyhow::ensure!(self.image.is_some(), "a folder cannot be full");
-        // What was preallocated until there was no more is kept by fallocate only block by block.
+        // A failed fallocate keeps nothing reliably, so the steps get smaller.
         let ballast = self.at.join(BALLAST);
         for bytes in [64 << 20, 1 << 20, 64 << 10, 4 << 10_u64] {
             while grow(&ballast, bytes).is_ok() {}

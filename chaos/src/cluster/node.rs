@@ -27,7 +27,7 @@ pub struct Node {
 }
 
 /// A locally administered hardware address.
-const NOBODY: &str = "02:00:00:00:00:01";
+const UNUSED_MAC: &str = "02:00:00:00:00:01";
 
 impl Node {
     pub(super) fn create(
@@ -144,12 +144,14 @@ impl Node {
 
     /// Nothing that it sends to `other` arrives any more.
     ///
-    /// No firewall is needed: the other's address is said to belong to a network card that nobody has.
+    /// No firewall is needed: a neighbour entry maps the other's address to a network card that does not exist.
     ///
     /// # Errors
     /// When it is not allowed.
     pub fn cut_way_to(&self, other: Ipv4Addr) -> anyhow::Result<()> {
-        self.neighbour(&format!("replace {other} lladdr {NOBODY} nud permanent"))
+        self.neighbour(&format!(
+            "replace {other} lladdr {UNUSED_MAC} nud permanent"
+        ))
     }
 
     /// It arrives again.
@@ -157,7 +159,7 @@ impl Node {
     /// # Errors
     /// When it is not allowed.
     pub fn mend_way_to(&self, other: Ipv4Addr) -> anyhow::Result<()> {
-        self.neighbour(&format!("replace {other} lladdr {NOBODY} nud failed"))
+        self.neighbour(&format!("replace {other} lladdr {UNUSED_MAC} nud failed"))
     }
 
     fn neighbour(&self, change: &str) -> anyhow::Result<()> {
@@ -203,7 +205,7 @@ impl Node {
         self.process.heal()
     }
 
-    /// How it ended when nobody told it to.
+    /// Its unexpected exits.
     #[must_use]
     pub fn exits(&self) -> Vec<Exit> {
         self.process.exits()

@@ -1,4 +1,4 @@
-//! A node's process: started again when it dies, as Kubernetes would, unless somebody wants it down.
+//! A node's process. It is restarted when it dies, as in Kubernetes, unless a fault keeps it down.
 
 use std::fs::OpenOptions;
 use std::path::PathBuf;
@@ -12,7 +12,7 @@ use watershed_kubelet::shell::{say, signal};
 
 use super::FailPoints;
 
-/// What is started.
+/// The command that starts a node.
 #[derive(Debug)]
 pub(super) struct Launch {
     pub(super) place: usize,
@@ -36,8 +36,8 @@ struct State {
     child: Option<Child>,
     /// It is to run: it is started again when it ends.
     is_wanted: bool,
-    /// It was told to end, and may take its time.
-    is_told: bool,
+    /// It was sent SIGTERM, so its exit is expected.
+    is_stopping: bool,
     is_healed: bool,
     /// It was started and has not been retired.
     is_member: bool,
@@ -50,14 +50,14 @@ struct State {
     exits: Vec<Exit>,
 }
 
-/// A process that ended though nobody told it to.
+/// An unexpected exit.
 #[derive(Clone, Debug, Serialize)]
 pub struct Exit {
     /// The node.
     pub place: usize,
     /// Which of its lives.
     pub life: u32,
-    /// How it ended.
+    /// The exit status.
     pub status: String,
     /// Fail points of that life.
     pub fail_points: String,
@@ -120,7 +120,7 @@ impl Process {
             .stderr(log);
         state.child = Some(command.spawn().context("nsenter")?);
         state.life += 1;
-        (state.fail_points, state.is_told, state.start_again) = (points, false, None);
+        (state.fail_points, state.is_stopping, state.start_again) = (points, false, None);
         Ok(())
     }
 
@@ -138,7 +138,7 @@ impl Process {
             .flatten();
         if let Some(status) = ended {
             state.child = None;
-            if !state.is_told {
+            if !state.is_stopping {
                 self.note(&mut state, &status.to_string());
             }
         }
@@ -185,7 +185,7 @@ impl Process {
     pub(super) async fn terminate(&self, patience: Duration) -> anyhow::Result<bool> {
         let life = {
             let mut state = self.state();
-            (state.is_wanted, state.is_told) = (false, true);
+            (state.is_wanted, state.is_stopping) = (false, true);
             state.life
         };
         self.signal("TERM");
@@ -218,7 +218,7 @@ impl Process {
         Ok(false)
     }
 
-    /// Whether a life that was told to end did so well, once it has. Another fault may have ended it, or the next has begun.
+    /// Whether a run exited successfully; `None` while it lasts. Another fault may have ended or restarted it.
     fn ended(&self, life: u32) -> anyhow::Result<Option<bool>> {
         let mut state = self.state();
         if state.life != life {

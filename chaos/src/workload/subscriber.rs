@@ -21,7 +21,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(3);
 const CONNECT_DEADLINE: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// What a subscription saw.
+/// The events that a subscription received.
 #[derive(Debug)]
 pub struct Followed {
     tenant: String,
@@ -57,19 +57,19 @@ impl Followed {
         &self.tenant
     }
 
-    /// How many events it saw.
+    /// The number of events received.
     #[must_use]
     pub fn count(&self) -> usize {
         self.state().rows.len()
     }
 
-    /// How often it went on from its token.
+    /// The number of times that it resumed from its token.
     #[must_use]
     pub fn resumed(&self) -> u64 {
         self.state().resumed
     }
 
-    /// What the server said that no subscriber should hear; for people, the set says what was lost.
+    /// Unexpected errors and gaps that the server reported.
     #[must_use]
     pub fn complaints(&self) -> Vec<String> {
         let state = self.state();
@@ -79,7 +79,7 @@ impl Followed {
             .map(|(error, times)| format!("{error} ({times} times)"));
         errors
             .chain(state.gaps.iter().cloned())
-            .map(|said| format!("subscription of {}: {said}", self.tenant))
+            .map(|report| format!("subscription of {}: {report}", self.tenant))
             .collect()
     }
 

@@ -17,7 +17,7 @@ pub(crate) async fn run<T: Send + 'static>(
     let (done, waiting) = oneshot::channel();
     let work = move || {
         step_back();
-        // Who waited may be gone.
+        // The caller may have stopped waiting.
         drop(done.send(work()));
     };
     thread::Builder::new().name(name.to_owned()).spawn(work)?;

@@ -1,4 +1,7 @@
 //! Committed events that wait for the lake: so many bytes of them may stand on a node, then its shards take no more.
+//!
+//! Archived entries that stay for their age do not count; otherwise a node would keep refusing for ten
+//! minutes after the lake is back.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -9,7 +12,7 @@ use parking_lot::{Mutex, MutexGuard};
 /// When a refused sender should come back: the archiver tries once a second at most. Spread by up to as much again.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
 
-/// What waits on this node, and why. Cheap to clone.
+/// The unarchived bytes on this node, and the last error of archiving. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Backlog {
     inner: Arc<Inner>,
@@ -121,7 +124,7 @@ impl Backlog {
     }
 }
 
-/// What one replica adds; given back when it goes.
+/// One replica's part of the backlog; subtracted when it is dropped.
 #[derive(Debug)]
 pub(crate) struct Share {
     backlog: Backlog,

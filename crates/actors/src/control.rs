@@ -1,4 +1,7 @@
-//! This node's replica of the control group: what the cluster is, and changes of it.
+//! This node's replica of the control group: members, placement and spread tenants.
+//!
+//! All nodes follow it; three vote, or five in a cluster of five or more. A query first takes a read
+//! index of this log, so that it looks in every shard that a writer uses.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -94,12 +97,12 @@ impl ControlHandle {
     }
 
     async fn leaders_index(&self) -> Result<Lsn, GroupError> {
-        let nobody = || GroupError::NotLeader { leader: None };
+        let no_leader = || GroupError::NotLeader { leader: None };
         let attempt = |leader, left| async move {
             if leader == self.route.me {
                 tokio::select! {
                     confirmed = self.group.read_index() => confirmed?,
-                    () = self.group.out_of_contact() => return Err(nobody()),
+                    () = self.group.out_of_contact() => return Err(no_leader()),
                 }
                 return Ok(Lsn(0));
             }
@@ -108,13 +111,13 @@ impl ControlHandle {
                 .ask(leader, Ask::ReadIndex, Bytes::new(), left)
                 .await;
             let positions = asked
-                .map_err(|_elsewhere| nobody())?
+                .map_err(|_elsewhere| no_leader())?
                 .positions
                 .unwrap_or_default();
             Ok(Lsn(positions.tail_seq))
         };
         self.route
-            .until_led(FRESH_DEADLINE, nobody, attempt, |_| true)
+            .until_led(FRESH_DEADLINE, no_leader, attempt, |_| true)
             .await
     }
 
@@ -189,7 +192,7 @@ impl ControlHandle {
         self.route.peers.set_members(self.others()).await;
     }
 
-    /// Whether nobody else votes.
+    /// Whether this node is the only voter.
     pub(crate) fn is_alone(&self) -> bool {
         self.group
             .status()

@@ -1,6 +1,6 @@
 //! The controller: on the control group's leader, moves replicas and leaders towards where they should be.
 //!
-//! It keeps nothing: what it sees and what it plans is asked anew at each tick, so another leader goes on where it stopped.
+//! It keeps no plan: each step is computed from fresh reports, so a new leader continues where the old one stopped.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};

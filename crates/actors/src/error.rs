@@ -11,7 +11,7 @@ pub enum StartError {
     Shard {
         /// The shard.
         shard: ShardId,
-        /// What happened.
+        /// The cause.
         reason: String,
     },
     /// The control group.

@@ -16,7 +16,7 @@ use crate::{AppendError, Appended, Permit};
 /// A decoded request: what the decoder says of it, and the fate of its batch.
 #[derive(Debug)]
 pub struct Ingested<T> {
-    /// Said by the decoder.
+    /// The decoder's result.
     pub said: T,
     /// `None` when there was nothing to append.
     pub appended: Option<Result<Appended, AppendError>>,

@@ -1,4 +1,8 @@
 //! Opens the replicas that the control group gives to this node, and deletes those that it takes away.
+//!
+//! It acts only after a read index of the control group: a starting node applies the log from its
+//! beginning, where every shard is on the founder. A shard is bootstrapped only while this node is the
+//! control group's sole voter.
 
 use std::sync::Arc;
 use std::time::Duration;

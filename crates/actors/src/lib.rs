@@ -1,6 +1,9 @@
-//! Who owns what, who tells whom, and when: ingest, shard, subscriber and archiver actors, byte budgets, supervision.
+//! The actors of a node (ingest, shard, subscriber, archiver), their byte budgets and their supervision.
 //!
 //! Must not know gRPC, SQL or any source format.
+//!
+//! Invariants: an append is acknowledged in one place, after its entry is committed and applied; every
+//! byte in flight holds a permit.
 
 mod archive;
 mod background;

@@ -7,11 +7,11 @@ use tokio::time::{Instant, sleep};
 use watershed_cluster::{Group, GroupError};
 use watershed_schema::NodeId;
 
-/// How long a new replica may take to catch up before the change is given up; it stays a learner and catches up further.
+/// Longest wait for a new replica to catch up. After it, the replica stays a learner and continues.
 const CATCH_UP: Duration = Duration::from_secs(20);
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
 
-/// Makes exactly `voters` vote: who is new follows first; who goes leaves for good.
+/// Sets the voters. A new one becomes a learner first; a former one leaves the group.
 pub(crate) async fn change(group: &Group, voters: BTreeSet<NodeId>) -> Result<(), GroupError> {
     let before = group.status();
     for new in voters.difference(&before.voters) {

@@ -37,13 +37,13 @@ const READY_AGAIN: Duration = Duration::from_millis(100);
 pub struct Membership {
     /// This node.
     pub me: NodeId,
-    /// What others find of this node; holds the budget of bytes in flight.
+    /// Serves other nodes; holds the budget of bytes in flight.
     pub gateway: Gateway,
     /// The way to others.
     pub peers: Arc<dyn Peers>,
     /// For the node that founds the cluster, at every start until others have joined.
     pub founding: Option<FoundCluster>,
-    /// What the others should know of this node; it may have moved since the last start.
+    /// This node's address and zone, which may have changed since the last start.
     pub who: JoinNode,
 }
 
@@ -176,7 +176,7 @@ impl Node {
         self.inner.gateway.local.budget()
     }
 
-    /// What waits for the lake.
+    /// The archive backlog.
     #[must_use]
     pub fn backlog(&self) -> &Backlog {
         self.inner.gateway.local.backlog()
@@ -194,7 +194,7 @@ impl Node {
         self.inner.control.me_and_leader()
     }
 
-    /// What can be done to the cluster.
+    /// The administrative operations.
     #[must_use]
     pub fn operator(&self) -> &Operator {
         &self.inner.operator

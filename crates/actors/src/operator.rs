@@ -62,10 +62,10 @@ impl Operator {
             .others()
             .into_iter()
             .filter(|(node, _)| self.control.is_reachable(*node));
-        let told = join_all(others.map(|(node, _)| ask(node))).await;
+        let reported = join_all(others.map(|(node, _)| ask(node))).await;
         status::replicas(&route.local)
             .into_iter()
-            .chain(told.into_iter().flatten())
+            .chain(reported.into_iter().flatten())
             .collect()
     }
 

@@ -1,4 +1,4 @@
-//! How a node asks others; the node's wiring fills this in.
+//! The traits through which a node calls the others.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use watershed_schema::{GroupId, NodeId, ShardId};
 
 use crate::ReadError;
 
-/// What is asked beside Raft. The number is on the wire, apart from those of `RaftCall`.
+/// The kinds of requests other than Raft's. The numbers are on the wire and differ from those of `RaftCall`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Ask {
@@ -35,9 +35,9 @@ pub enum Ask {
     Tail = 40,
     /// Where a shard stands, and which ranges wait for a snapshot; no body.
     Staged = 41,
-    /// How the node's replicas are; no body.
+    /// The status of the node's replicas; no body.
     Replicas = 42,
-    /// Keep the lake in shape, take rows out of it, or bring dead letters into it; [`watershed_schema::proto::PeerMaintenance`].
+    /// Maintain the lake, delete rows, or replay dead letters; [`watershed_schema::proto::PeerMaintenance`].
     Maintenance = 43,
     /// Stage all that is committed in the shards that the node leads; no body.
     Stage = 44,
@@ -95,7 +95,7 @@ impl Ask {
 /// A question to another node.
 #[derive(Clone, Debug)]
 pub struct Question {
-    /// What is asked.
+    /// The kind of request.
     pub ask: Ask,
     /// Of which group.
     pub group: GroupId,
@@ -114,7 +114,7 @@ pub trait Peers: Transport {
     /// [`TransportError`]; only `Unreachable` and `TooLarge` say that it was not asked.
     async fn ask(&self, to: NodeId, question: Question) -> Result<Bytes, TransportError>;
 
-    /// Where the other nodes are, as far as is known here; who has no address is gone for good and is not spoken with any
+    /// Sets the addresses of the other nodes. A node without an address was removed and is not accepted any
     /// more. A node that is not named may be one that this node has not heard of yet.
     async fn set_members(&self, members: BTreeMap<NodeId, Option<String>>);
 

@@ -21,7 +21,7 @@ use watershed_schema::{EntryKind, GroupId, NodeId};
 use crate::local::Local;
 use crate::{Ask, Peers, Question};
 
-/// How long to wait for news of a leader before it is looked for again.
+/// Longest wait for a change of the leader between two attempts.
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
 /// Interval at which a waiting request checks whether another node leads.
 const LEADER_CHECK: Duration = Duration::from_millis(100);
@@ -38,14 +38,14 @@ pub(crate) struct Route {
     pub(crate) local: Local,
     pub(crate) peers: Arc<dyn Peers>,
     view: watch::Receiver<Arc<ControlView>>,
-    /// Who is to be asked next where no replica here knows.
+    /// The node to try next if the local replica knows no leader.
     guess: Arc<Mutex<Option<NodeId>>>,
 }
 
 /// Why another node did not do what it was asked.
 #[derive(Clone, Debug)]
 pub(crate) enum Unanswered {
-    /// The node said no.
+    /// The node refused.
     Refused(PeerRefusal),
     /// Nothing was asked.
     Unreachable(String),
@@ -160,7 +160,7 @@ impl Route {
             .or_else(|| in_turn().next())
     }
 
-    /// Whom to ask next, after this one answered so.
+    /// Updates the guess from a node's response.
     fn learn(&self, from: NodeId, answer: &Result<PeerAnswer, Unanswered>) {
         let next = match answer {
             Ok(_) => Some(from),
@@ -256,12 +256,12 @@ impl Route {
         }
     }
 
-    /// Tries `attempt` with whoever leads until it succeeds, fails for good, or `deadline` has passed. `attempt` says
+    /// Runs `attempt` against the leader until it succeeds, fails permanently, or time runs out. `may_try_again` decides
     /// whether it may be tried again.
     pub(crate) async fn until_led<T, E, F>(
         &self,
         deadline: Duration,
-        nobody: impl Fn() -> E,
+        no_leader: impl Fn() -> E,
         mut attempt: impl FnMut(NodeId, Duration) -> F,
         mut may_try_again: impl FnMut(&E) -> bool,
     ) -> Result<T, E>
@@ -278,7 +278,7 @@ impl Route {
             let left = end.saturating_duration_since(Instant::now());
             let done = match leader {
                 Some(leader) => attempt(leader, left).await,
-                None => Err(nobody()),
+                None => Err(no_leader()),
             };
             match done {
                 Err(error) if may_try_again(&error) && has_time() => self.news(leader).await,

@@ -7,7 +7,7 @@ use watershed_schema::TenantId;
 
 use crate::Maintenance;
 
-/// How a node behaves.
+/// The settings of a node.
 #[derive(Clone, Debug)]
 pub struct Settings {
     /// Folder of the shards' files.
@@ -18,7 +18,7 @@ pub struct Settings {
     pub high_volume: Vec<TenantId>,
     /// Requests that are decoded at a time.
     pub ingest_actors: usize,
-    /// How long archived events stay hot, at least.
+    /// Minimum time for which archived events stay hot.
     pub hot_retention: Duration,
     /// Longest time between an event's commit and its data file.
     pub flush_interval: Duration,
@@ -26,8 +26,8 @@ pub struct Settings {
     pub archive_rows: u64,
     /// Bytes of rows that close a file set early.
     pub archive_bytes: usize,
-    /// Attempts after which rows that the lake refuses for good become a dead letter.
+    /// Attempts after which rows that the lake rejects become a dead letter.
     pub archive_attempts: u32,
-    /// What keeps the lake in shape.
+    /// The maintenance of the lake.
     pub maintenance: Maintenance,
 }

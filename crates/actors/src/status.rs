@@ -1,4 +1,4 @@
-//! What this node says of its replicas.
+//! The status reports of replicas.
 
 use std::collections::BTreeMap;
 

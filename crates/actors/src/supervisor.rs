@@ -1,4 +1,4 @@
-//! What an actor's exit means: a stop was asked for, a failure ends the node.
+//! The supervisor: the failure of an actor ends the node.
 //!
 //! A shard that failed has its state on disk and nowhere else that can be trusted, so it is not restarted in
 //! place: the node says that it failed, its process ends, and the next start reads the disk.

@@ -1,4 +1,4 @@
-//! An actor that does one thing again and again; it has no other messages.
+//! A periodic actor.
 
 use std::future::Future;
 use std::marker::PhantomData;
@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use ractor::{Actor, ActorCell, ActorProcessingErr, ActorRef, SpawnErr};
 
-/// What is done.
+/// The action.
 pub(crate) trait Tick: Sized + Send + Sync + 'static {
-    /// How often.
+    /// The interval.
     const EVERY: Duration;
 
     /// Does it once. An error ends the node.

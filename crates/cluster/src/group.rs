@@ -1,4 +1,9 @@
-//! A Raft group, hidden behind our own words: propose, read index, purge.
+//! One replica of a Raft group. No type of openraft leaves this module.
+//!
+//! Only the leader serves proposals and read indexes. Other replicas, and a leader that no quorum has
+//! confirmed within the lease (0.8 s), return `NotLeader`; forwarding is up to the caller. The commit
+//! position is not stored: after a restart, the new leader's blank entry commits the log. A leader id
+//! is the term alone, so a log record needs only `lsn` and `term`.
 
 mod fresh;
 mod inbound;
@@ -37,7 +42,7 @@ use crate::transport::Transport;
 use types::{Command, Types};
 
 const HEARTBEAT_MS: u64 = 100;
-/// What openraft takes for its heartbeat: it looks at its timers every 13/64 of this, and waits this long for
+/// The heartbeat interval given to openraft: it checks its timers every 13/64 of this, and waits this long for
 /// the answer to a heartbeat. Ours comes from [`Pulse`], so its own clock only has to see that an election is due.
 const CLOCK_MS: u64 = 390;
 const ELECTION_MIN_MS: u64 = 400;
@@ -49,10 +54,10 @@ const PURGE_DEADLINE: Duration = Duration::from_secs(10);
 /// Why a group did not do what it was asked.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum GroupError {
-    /// Another node leads, or nobody; nothing was written.
+    /// This node is not the leader; nothing was written.
     #[error("{}", .leader.map_or_else(|| "the group has no leader".to_owned(), |node| format!("the leader is node {node}")))]
     NotLeader {
-        /// Who leads, as far as is known.
+        /// The leader, if known.
         leader: Option<NodeId>,
     },
     /// The group stopped; what was proposed may or may not be committed.
@@ -64,7 +69,7 @@ pub enum GroupError {
     /// It took too long; what was asked may still happen.
     #[error("no leader within {0:?}")]
     NoLeader(Duration),
-    /// What another node sent cannot be used.
+    /// A message of another node is invalid.
     #[error("bad message: {0}")]
     BadMessage(String),
     /// The node is not what it would have to be: a learner to get a vote, a voter to lead.
@@ -101,7 +106,7 @@ pub enum GroupError {
     DiskStalled,
 }
 
-/// What a replica needs to exist.
+/// The parts of a replica.
 pub struct Replica {
     /// The group.
     pub group: GroupId,
@@ -109,7 +114,7 @@ pub struct Replica {
     pub node: NodeId,
     /// The log on disk.
     pub store: Arc<dyn ReplicaStore>,
-    /// What the log amounts to.
+    /// The state machine.
     pub state: Box<dyn StateMachine>,
     /// The way to the others.
     pub transport: Arc<dyn Transport>,
@@ -191,7 +196,7 @@ impl Group {
         }
     }
 
-    /// Waits until somebody leads.
+    /// Waits until there is a leader.
     ///
     /// # Errors
     /// [`GroupError::NoLeader`] after `deadline`.

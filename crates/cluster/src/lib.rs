@@ -1,6 +1,7 @@
-//! Which shard owns what, where its replicas stand, how they agree.
+//! Sharding, replica placement and Raft. Does not depend on SQLite, ractor or tonic.
 //!
-//! Must not know SQLite, ractor or tonic.
+//! Invariants: a reader looks in every shard that a writer used, also after a tenant was spread; a
+//! proposal is answered only when its entry is durable on a quorum, committed and applied.
 
 mod control;
 mod group;

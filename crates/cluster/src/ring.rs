@@ -51,7 +51,7 @@ impl Hash for Point {
     }
 }
 
-/// What is looked up; the length keeps `(a, bc)` and `(ab, c)` apart.
+/// The lookup key; the length keeps `(a, bc)` and `(ab, c)` apart.
 struct Key<'a> {
     tenant: &'a str,
     key: &'a [u8],

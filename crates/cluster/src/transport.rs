@@ -1,4 +1,4 @@
-//! How a replica reaches the others; the node fills this in.
+//! The trait through which a replica reaches the others.
 //!
 //! Knows nothing of sockets or actors: bytes to a node, bytes back.
 
@@ -10,7 +10,7 @@ use watershed_schema::{GroupId, NodeId};
 /// Bytes of a body that may share a session with heartbeats: what is larger is [`RaftCall::AppendBulk`].
 pub const SHARED_BODY_BYTES_MAX: usize = 256 * 1024;
 
-/// What a body is. The number is on the wire.
+/// The type of a message. The number is on the wire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[repr(u8)]
 pub enum RaftCall {
@@ -62,11 +62,11 @@ impl RaftCall {
 pub struct Call {
     /// The group whose replica is meant.
     pub group: GroupId,
-    /// What the body is.
+    /// The type of the body.
     pub kind: RaftCall,
     /// For [`crate::Group::receive`] of the other side; opaque in between.
     pub body: Bytes,
-    /// After this time nobody waits for the answer.
+    /// The caller stops waiting after this time.
     pub deadline: Duration,
 }
 
@@ -87,7 +87,7 @@ pub enum TransportError {
         /// The limit.
         limit: usize,
     },
-    /// The other side said no: no such group there, it stopped, or it does not understand the body.
+    /// The receiver refused: it has no such group, has stopped, or cannot decode the body.
     #[error("refused: {0}")]
     Refused(String),
 }
@@ -102,7 +102,7 @@ pub trait Transport: Send + Sync + 'static {
     async fn call(&self, to: NodeId, call: Call) -> Result<Bytes, TransportError>;
 }
 
-/// The transport of a node that is alone: nobody can be reached.
+/// The transport of a single node: every call fails.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NoPeers;
 

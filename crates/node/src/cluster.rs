@@ -1,4 +1,4 @@
-//! This node among others: who it is, and the way to them.
+//! This node's identity in its cluster and its connections to the other nodes.
 
 mod beats;
 mod gauges;
@@ -29,10 +29,10 @@ pub(crate) use presence::Presence;
 const REPLICAS: u32 = 3;
 /// Number of the node that founds a cluster.
 const FOUNDER: u64 = 1;
-/// How the secret of `deploy/k8s` begins.
+/// The prefix of the example secret in `deploy/k8s`.
 const PLACEHOLDER: &str = "replace-me";
 
-/// Finds or makes the node's place in its cluster; a node that joins nobody founds one of its own.
+/// Reads or obtains the node's identity and connects it. Without `join`, a new node founds its own cluster.
 pub(crate) async fn membership(
     config: &Config,
     shards: u16,

@@ -1,4 +1,4 @@
-//! What a node has to know before it can speak with others, and what is wrong with it.
+//! Settings of the connections between nodes, and their validation.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -9,10 +9,10 @@ use watershed_schema::NodeId;
 use crate::StartError;
 use crate::limits::{ADDRESS_BYTES_MAX, CLUSTER_BYTES_MAX, SECRET_BYTES_MIN};
 
-/// How nodes know each other.
+/// The authentication between nodes.
 #[derive(Clone)]
 pub enum Security {
-    /// Everybody who knows the secret is a node. Nothing is encrypted: for development, or inside a trusted network.
+    /// A shared secret. Nothing is encrypted: for development, or inside a trusted network.
     Secret(String),
     /// TLS 1.3 on both sides. A node's certificate is for the host that it advertises (a DNS name or an IP address in the
     /// subject alternative names), and its number stays with that host. The files are read again at each handshake, so
@@ -22,7 +22,7 @@ pub enum Security {
         cert: PathBuf,
         /// Its private key, PEM.
         key: PathBuf,
-        /// Who signs the nodes' certificates, PEM.
+        /// The certificate authority of the nodes, PEM.
         ca: PathBuf,
     },
 }
@@ -38,7 +38,7 @@ impl fmt::Debug for Security {
     }
 }
 
-/// Who this node is and where it listens.
+/// The identity and the address of this node.
 #[derive(Clone, Debug)]
 pub struct Config {
     /// This node; no other node that is alive may have the same number.
@@ -52,7 +52,7 @@ pub struct Config {
     pub listen: SocketAddr,
     /// `host:port` under which others reach this node. `None`: the address that it listens at.
     pub advertise: Option<String>,
-    /// How nodes know each other.
+    /// The authentication between nodes.
     pub security: Security,
     /// Credentials that are still accepted, and tried second, while the nodes change to `security`.
     pub previous: Option<Security>,

@@ -1,4 +1,4 @@
-//! What can go wrong: at the start, at a handshake, at a call.
+//! Errors of the start, of handshakes and of calls.
 
 use std::fmt;
 use std::io;
@@ -14,7 +14,7 @@ pub enum StartError {
     Invalid {
         /// Which.
         field: &'static str,
-        /// What is wrong, with the limit.
+        /// The problem, with the limit.
         fault: String,
     },
     /// The address cannot be listened at.
@@ -36,7 +36,7 @@ pub enum StartError {
     Actor(#[from] ractor::SpawnErr),
 }
 
-/// What is wrong with a file of [`crate::Security::Mtls`].
+/// A problem with a file of [`crate::Security::Mtls`].
 #[derive(Debug, thiserror::Error)]
 pub enum CertificateError {
     /// It cannot be read.
@@ -44,7 +44,7 @@ pub enum CertificateError {
     File {
         /// The file.
         file: PathBuf,
-        /// What is wrong.
+        /// The problem.
         fault: String,
     },
     /// It can be read, but not used.
@@ -52,7 +52,7 @@ pub enum CertificateError {
     Tls(#[from] rustls::Error),
 }
 
-/// Why one side of a handshake said no. The numbers are on the wire.
+/// The reason for refusing a handshake. The numbers are on the wire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum RefusalCode {
@@ -101,7 +101,7 @@ impl RefusalCode {
     }
 }
 
-/// One side of a handshake said no.
+/// The refusal of a handshake by one side.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refusal {
     /// The kind of reason.
@@ -138,10 +138,10 @@ pub enum DialError {
     /// The address is not `host:port`.
     #[error("address: {0}")]
     Address(String),
-    /// The network said no, or the peer went away.
+    /// The connection failed or was closed.
     #[error("{0}")]
     Network(String),
-    /// TLS said no.
+    /// The TLS handshake failed.
     #[error("TLS: {0}")]
     Tls(String),
     /// Not done within [`crate::limits::HANDSHAKE_DEADLINE`].
@@ -213,9 +213,9 @@ pub enum CallError {
     Busy {
         /// The node.
         to: NodeId,
-        /// What the call needs.
+        /// The bytes that the call needs.
         bytes: usize,
-        /// What may be in flight.
+        /// The limit of bytes in flight.
         limit: usize,
     },
     /// The request is too large for this session. Nothing was sent.
@@ -242,7 +242,7 @@ pub enum CallError {
         /// [`crate::Request::answer_bytes_max`].
         limit: usize,
     },
-    /// The peer's service said no.
+    /// The peer's service refused the call.
     #[error("refused: {0}")]
     Refused(String),
 }

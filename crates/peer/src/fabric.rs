@@ -116,7 +116,7 @@ impl Fabric {
     /// Connects to a node and stays connected. The host name is resolved again at each dial.
     ///
     /// # Errors
-    /// The address is not `host:port`, or this node is stopping. That nobody answers is no error.
+    /// The address is not `host:port`, or this node is stopping. An unreachable node is no error.
     pub async fn set_peer(&self, node: NodeId, address: &str) -> Result<(), DialError> {
         check_address(address).map_err(DialError::Address)?;
         if node == self.home.me {
@@ -144,7 +144,7 @@ impl Fabric {
     /// dialled at the address that it advertises.
     ///
     /// # Errors
-    /// Nobody answers, or one side refuses the other. It is not tried again.
+    /// The address is unreachable, or one side refuses the other. There is no retry.
     pub async fn dial_seed(&self, address: &str) -> Result<NodeId, DialError> {
         let (Dialled::Adopted(node) | Dialled::Superseded(node)) =
             dial(&self.home, &*self.directory, address, None).await?;

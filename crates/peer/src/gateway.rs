@@ -180,7 +180,7 @@ impl Promise {
         if let Some(port) = self.0.take()
             && port.send(answer.encode()).is_err()
         {
-            tracing::debug!("nobody waits for an answer any more");
+            tracing::debug!("the caller has stopped waiting");
         }
     }
 }

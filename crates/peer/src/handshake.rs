@@ -39,9 +39,9 @@ pub(crate) struct Handshaken {
     pub(crate) wire: Wire,
     pub(crate) candidate: Candidate,
     pub(crate) peer: NodeId,
-    /// What this node puts on its calls.
+    /// The token on this node's calls.
     pub(crate) token_out: u64,
-    /// What the peer puts on its calls.
+    /// The token on the peer's calls.
     pub(crate) token_in: u64,
     pub(crate) uses_previous: bool,
 }
@@ -57,7 +57,7 @@ pub(crate) trait Claim: Send {
     fn adopt(self: Box<Self>, connection: Handshaken);
 }
 
-/// How a dial ended, if not with an error.
+/// The result of a successful dial.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Dialled {
     Adopted(NodeId),
@@ -126,7 +126,7 @@ async fn dial_with(
     }
 }
 
-/// Takes a connection that somebody made to us.
+/// Runs the handshake of an incoming connection.
 pub(crate) async fn accept(
     home: &Arc<Home>,
     arbiter: &dyn Arbiter,
@@ -347,12 +347,12 @@ async fn explain(
     peer: Option<NodeId>,
 ) -> Result<Dialled, DialError> {
     if let DialError::Refused(refusal) = &error {
-        let told = timeout(
+        let sent = timeout(
             REFUSAL_DEADLINE,
             send(wire.stream(), &Greeting::Refused(refusal.clone())),
         )
         .await;
-        tracing::debug!(?told, %refusal, "refused");
+        tracing::debug!(?sent, %refusal, "refused");
     }
     match (&error, peer) {
         (DialError::Refused(refusal) | DialError::RefusedByPeer(refusal), Some(peer))

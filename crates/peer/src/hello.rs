@@ -2,6 +2,9 @@
 //!
 //! A message is 12 bytes of head (magic, version, kind, length) and a body. Head and refusal are the same in all
 //! versions, so that two nodes that do not understand each other can at least say so.
+//!
+//! A Hello carries the cluster's random id, so a data folder of another cluster is refused even if
+//! both clusters have the same name.
 
 use std::fmt;
 
@@ -19,7 +22,7 @@ pub const PROTOCOL_VERSION: u16 = 1;
 const MAGIC: [u8; 4] = *b"WSPR";
 const HEAD_BYTES: usize = 12;
 
-/// One life of a node: drawn anew at each start.
+/// Identifies one run of a node; random at each start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct BootId(pub u64);
 
@@ -29,7 +32,7 @@ impl fmt::Display for BootId {
     }
 }
 
-/// What a node says of itself. Field numbers are on the wire.
+/// A node's introduction. Field numbers are on the wire.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct Hello {
     #[prost(string, tag = "1")]
@@ -47,7 +50,7 @@ pub(crate) struct Hello {
     /// Makes the proof of the secret different each time.
     #[prost(bytes = "vec", tag = "6")]
     pub(crate) nonce: Vec<u8>,
-    /// What the other side puts on its calls, so that they are known as its own.
+    /// The token that identifies the other side's calls.
     #[prost(fixed64, tag = "7")]
     pub(crate) token: u64,
     /// The cluster's random name; empty as long as the node belongs to none.
@@ -203,7 +206,7 @@ async fn send_as(
 /// Reads one message, and no byte more. A refusal of the peer is an error, as is what this version cannot read.
 pub(crate) async fn receive(stream: &mut (impl AsyncRead + Unpin)) -> Result<Greeting, DialError> {
     let mut head = [0; HEAD_BYTES];
-    // Who speaks something else may say less than a head.
+    // A client of another protocol may send less than a header.
     stream.read_exact(&mut head[..4]).await?;
     check_magic(&head)?;
     stream.read_exact(&mut head[4..]).await?;

@@ -1,4 +1,4 @@
-//! What every connection of this node needs to know of it.
+//! State that all connections of this node share.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

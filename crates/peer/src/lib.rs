@@ -8,6 +8,9 @@
 //! ```
 //!
 //! The actor library logs payloads at `debug`: keep `ractor_cluster` at `info`.
+//!
+//! Invariants: two nodes use at most one session; an error says whether anything was sent; bytes in
+//! flight hold permits until they are answered or the session ends, even if the caller has left.
 
 mod chunks;
 mod config;

@@ -12,7 +12,7 @@ use ractor_cluster::node::NodeServerSessionInformation;
 use ractor_cluster::{NodeEventSubscription, NodeServer, NodeServerMessage, NodeSessionMessage};
 use tokio::sync::watch;
 
-/// What the actor library says of a connection that was handed to it.
+/// The state of a connection inside the actor library.
 #[derive(Clone)]
 pub(crate) enum Phase {
     HandedOver,

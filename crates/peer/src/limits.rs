@@ -51,7 +51,7 @@ pub const ADDRESS_BYTES_MAX: usize = 260;
 /// Largest message of the handshake, bytes.
 pub const HANDSHAKE_BYTES_MAX: usize = 4 * 1024;
 
-/// What a frame of `ractor_cluster` may have beside a body: headers, names of actors, group changes.
+/// Overhead of a frame of `ractor_cluster`: headers, names of actors, group changes.
 const FRAME_OVERHEAD_BYTES_MAX: usize = 64 * 1024;
 /// Largest frame that a node takes, bytes; a larger one ends the session.
 pub(crate) const FRAME_BYTES_MAX: u64 = (BODY_BYTES_MAX + FRAME_OVERHEAD_BYTES_MAX) as u64;

@@ -59,7 +59,7 @@ impl Link {
     }
 }
 
-/// Keeps a connection until it breaks, its heart stops, or it is told to end. Says why.
+/// Runs a connection until it breaks, misses its heartbeats, or is stopped. Returns the reason.
 async fn keep(
     home: &Home,
     peer: &impl Observer,

@@ -1,4 +1,4 @@
-//! Takes connections. Each handshake has a task and a deadline of its own, so a silent client delays nobody.
+//! Accepts connections. Each handshake has its own task and deadline, so a silent client delays no other.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

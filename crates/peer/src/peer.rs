@@ -22,7 +22,7 @@ mod backoff;
 
 const STOP_DEADLINE: Duration = Duration::from_secs(10);
 
-/// What is known of another node.
+/// The state of the connection to another node.
 #[derive(Clone, Debug)]
 pub struct PeerState {
     /// Which.
@@ -75,7 +75,7 @@ enum Message {
 
 impl ractor::Message for Message {}
 
-/// What others see of the actor's state.
+/// The published part of the actor's state.
 #[derive(Default)]
 struct View {
     address: Option<String>,

@@ -2,7 +2,7 @@
 //!
 //! HMAC-SHA256 over both Hellos, each with a nonce of 32 bytes, and the role of the prover: a proof that was
 //! overheard is good for no other connection and not for the other side. With mTLS the proof is empty, the
-//! certificates have said it all.
+//! certificates authenticate both sides.
 
 use aws_lc_rs::{hmac, rand};
 
@@ -88,12 +88,12 @@ fn message(role: Role, dialler: &[u8], acceptor: &[u8]) -> Vec<u8> {
     [role.as_slice(), &length, dialler, acceptor].concat()
 }
 
-/// Bytes that nobody can guess.
+/// Unpredictable bytes.
 pub(crate) fn nonce() -> Vec<u8> {
     random::<NONCE_BYTES>().to_vec()
 }
 
-/// A number that nobody can guess; never 0.
+/// An unpredictable number; never 0.
 pub(crate) fn token() -> u64 {
     u64::from_be_bytes(random::<8>()).max(1)
 }

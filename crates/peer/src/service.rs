@@ -1,4 +1,4 @@
-//! What a node asks of another, and how it answers.
+//! Requests, and the trait that serves them.
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -13,7 +13,7 @@ use crate::limits::{
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refused(pub String);
 
-/// What this node answers with.
+/// Serves the calls of other nodes.
 #[async_trait]
 pub trait Service: Send + Sync + 'static {
     /// Answers one call. Each call has a task of its own, so calls of one peer may overtake each other. The future is
@@ -28,9 +28,9 @@ pub trait Service: Send + Sync + 'static {
 /// One call: its words and the room that it needs on the way.
 #[derive(Clone, Debug)]
 pub struct Request {
-    /// What is asked; the meaning is the service's.
+    /// The type of the request, defined by the service.
     pub kind: u8,
-    /// Whom it is for inside the node; the meaning is the service's.
+    /// The recipient inside the node, defined by the service.
     pub group: u32,
     /// At most [`BODY_BYTES_MAX`].
     pub body: Bytes,

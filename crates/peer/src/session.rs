@@ -1,4 +1,7 @@
 //! A session that is up: calls to one life of one peer, with the bytes in flight counted.
+//!
+//! The caller also takes permits for the response, so one side bounds both directions. Heartbeats
+//! and urgent calls overtake waiting calls but not bytes in the socket, hence the small limits.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
@@ -22,7 +25,7 @@ pub(crate) struct Session {
     pub(crate) boot: BootId,
     pub(crate) since: SystemTime,
     pub(crate) uses_previous: bool,
-    /// What the peer knows our calls by.
+    /// Identifies our calls to the peer.
     token: u64,
     gateway: ActorRef<Frame>,
     bytes: Arc<Semaphore>,
@@ -66,7 +69,7 @@ impl Session {
         self.misses.load(Ordering::Relaxed)
     }
 
-    /// Nothing is sent any more; who waits for room is told.
+    /// Stops sending and fails the calls that wait for permits.
     pub(crate) fn close(&self) {
         self.bytes.close();
         self.urgent_bytes.close();

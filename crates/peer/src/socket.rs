@@ -31,7 +31,7 @@ pub(crate) fn listen(address: SocketAddr) -> io::Result<TcpListener> {
     TcpListener::from_std(socket.into())
 }
 
-/// Connects; the host name is resolved anew each time, and its addresses are tried in turn.
+/// Connects; the host name is resolved again each time, and its addresses are tried in turn.
 pub(crate) async fn connect(address: &str) -> Result<TcpStream, DialError> {
     let mut last = DialError::Network(format!("{address} has no address"));
     let resolved = lookup_host(address)
@@ -63,7 +63,7 @@ fn tune(stream: &TcpStream) -> io::Result<()> {
     socket.set_tcp_user_timeout(Some(UNACKNOWLEDGED_MAX))
 }
 
-/// What both plain TCP and TLS are.
+/// A plain or a TLS stream.
 trait Duplex: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Duplex for T {}
 

@@ -1,7 +1,7 @@
 //! TLS with the node's identity in the certificate: the host that it advertises.
 //!
 //! A node has no number before it has joined, but it has a name that others dial. The chain is verified in the TLS
-//! handshake, the name when the peer's Hello has said who it is; which number belongs to which host the control log knows.
+//! handshake, the name after the peer's Hello. The control log binds each node number to its host.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -27,7 +27,7 @@ pub(crate) struct Identity {
     pub(crate) client: Arc<ClientConfig>,
 }
 
-/// What the certificate of the node at `address` (`host:port`) is for: a DNS name or an IP address.
+/// The certificate name for `address` (`host:port`): a DNS name or an IP address.
 pub(crate) fn name_of(address: &str) -> Result<ServerName<'static>, String> {
     let host = host_of(address);
     ServerName::try_from(host.to_owned())
@@ -152,7 +152,7 @@ fn server(
         .with_protocol_versions(&[&version::TLS13])?
         .with_client_cert_verifier(verifier)
         .with_single_cert(chain, key)?;
-    // Each session proves anew who it is.
+    // Each session authenticates again.
     config.send_tls13_tickets = 0;
     Ok(config)
 }
@@ -234,7 +234,7 @@ impl ServerCertVerifier for AnyNode {
     }
 }
 
-/// A server that has no certificate and so takes nobody: for the listener of the actor library, which cannot be
+/// A server without a certificate, which rejects every client: for the listener of the actor library, which cannot be
 /// left out and would accept connections past our handshake.
 pub(crate) fn reject_all() -> Result<Arc<ServerConfig>, Error> {
     let config = ServerConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))

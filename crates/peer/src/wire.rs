@@ -11,7 +11,7 @@ use crate::{CallError, Refused, Request};
 const VERSION: u8 = 1;
 const HEAD_BYTES: usize = 23;
 
-/// What comes over a session.
+/// A request frame.
 #[derive(Debug, PartialEq)]
 pub(crate) enum Asked {
     /// Are you there?
@@ -97,7 +97,7 @@ fn take<const N: usize>(frame: &mut Bytes) -> Result<[u8; N], String> {
         .expect("invariant: split to this length"))
 }
 
-/// What goes back.
+/// A response frame.
 #[derive(Debug, PartialEq)]
 pub(crate) enum Answer {
     Done(Bytes),

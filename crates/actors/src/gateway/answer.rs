@@ -1,4 +1,4 @@
-//! What other nodes may ask of this one.
+//! The handlers for requests of other nodes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -314,7 +314,7 @@ impl Gateway {
     }
 }
 
-/// What concerns the lake.
+/// Requests about the lake.
 impl Gateway {
     fn lake(&self) -> Result<Arc<ArchiverHandle>, PeerRefusal> {
         self.archiver()

@@ -1,4 +1,4 @@
-//! Errors as other nodes are told them.
+//! Converts errors into refusals for other nodes.
 
 use std::time::Duration;
 

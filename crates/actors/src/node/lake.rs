@@ -1,4 +1,4 @@
-//! What a node can be asked of the lake.
+//! A node's operations on the lake.
 
 use watershed_lake::Rows;
 use watershed_schema::proto::{DeadLetter, Purged, Replayed, UpkeepStep};
@@ -16,7 +16,7 @@ impl Node {
         }
     }
 
-    /// What the lake refused for good, of all shards.
+    /// The dead letters of all shards.
     ///
     /// # Errors
     /// When a shard does not answer.
@@ -30,10 +30,10 @@ impl Node {
             .map_err(|error| error.to_string())
     }
 
-    /// A letter and its rows; `None`: there is no such letter.
+    /// A dead letter and its rows; `None` if it does not exist.
     ///
     /// # Errors
-    /// When a shard does not answer, or the letter cannot be read.
+    /// When a shard does not answer, or the dead letter cannot be read.
     pub async fn dead_letter(&self, name: &str) -> Result<Option<(DeadLetter, Rows)>, String> {
         let Some(archiver) = &self.inner.archiver else {
             return Ok(None);
@@ -47,7 +47,7 @@ impl Node {
     /// Runs of a tenant's events in a shard that are in dead letters, within `[from, to)`, in order.
     ///
     /// # Errors
-    /// When the letters cannot be read.
+    /// When the dead letters cannot be read.
     pub async fn lettered(
         &self,
         tenant: &TenantId,
@@ -63,7 +63,7 @@ impl Node {
             .map_err(|error| error.to_string())
     }
 
-    /// How many dead letters there are in the shards of which this node has a replica.
+    /// The number of dead letters in the shards of which this node has a replica.
     #[must_use]
     pub fn dead_letter_count(&self) -> usize {
         self.inner
@@ -83,7 +83,7 @@ impl Node {
             .map_err(|error| error.to_string())
     }
 
-    /// Has the committer give dead letters up: their rows are nowhere any longer. `*`: all of them.
+    /// Deletes dead letters permanently. `*` selects all of them.
     ///
     /// # Errors
     /// Why none could be tried; why a single one was not stands in its answer.
@@ -97,7 +97,7 @@ impl Node {
     /// Has the committer keep the lake in shape now: what was done, round by round. `dry_run`: only looks for orphans.
     ///
     /// # Errors
-    /// When this node has no lake, nobody commits now, or the committer went while it was at it.
+    /// When this node has no lake, there is no committer, or the committer stopped meanwhile.
     pub async fn maintain(&self, dry_run: bool) -> Result<Vec<UpkeepStep>, String> {
         self.archiver()?
             .maintain(dry_run)
@@ -109,7 +109,7 @@ impl Node {
     /// now on any node: what was done, round by round. Rows in dead letters go, too; where they may remain is a failed step.
     ///
     /// # Errors
-    /// When this node has no lake, nobody commits now, or what is committed cannot be archived: then nothing is deleted.
+    /// When this node has no lake, there is no committer, or archiving fails; nothing is deleted then.
     pub async fn delete(
         &self,
         tenant: &TenantId,

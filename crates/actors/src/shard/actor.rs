@@ -1,6 +1,9 @@
 //! The one owner of a shard's appends: joins what waits, recognises retries, proposes one entry at a time.
 //!
 //! One entry in flight makes the order plain: when it is answered, everything before it is committed.
+//!
+//! Appends that arrive meanwhile are joined into the next entry (group commit). Retries are recognised
+//! against applied ids only, so after a failed proposal the actor confirms its leadership first.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -30,7 +33,7 @@ pub(crate) enum Message {
     },
     /// Leadership was confirmed: everything older than this term is applied.
     Ready(Term),
-    /// Another node leads: what came while nobody did has to go there.
+    /// Another node leads: appends that waited for the election must go there.
     Elsewhere,
     /// Leadership could not be confirmed.
     NotReady,
@@ -171,7 +174,7 @@ impl ShardState {
         });
     }
 
-    /// What comes while another node leads is refused at once: it knows where to go. A leader that has only just been
+    /// Refuses an append at once while another node leads. A leader that has only just been
     /// elected confirms that first.
     fn admit(&mut self, batch: Arc<EventBatch>, permit: Arc<Permit>, reply: Reply) {
         self.pending.push((batch, permit, reply));
@@ -235,7 +238,7 @@ impl ShardState {
         (batches, waiting)
     }
 
-    /// How many waiting batches fit into one entry; at least one.
+    /// The number of waiting batches that fit into one entry; at least one.
     fn fitting(&self) -> usize {
         let mut bytes = 0;
         let fits = |(batch, _, _): &&(Arc<EventBatch>, Arc<Permit>, Reply)| {

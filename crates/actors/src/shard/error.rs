@@ -16,12 +16,12 @@ pub enum AppendError {
         /// When to come back.
         retry_after: Duration,
     },
-    /// Another node leads, or nobody does yet; nothing was written.
+    /// No leader was reached; nothing was written.
     #[error("shard {shard} has no reachable leader; see `watershed cluster status`")]
     NotLeader {
         /// The shard.
         shard: ShardId,
-        /// Who leads, as far as is known.
+        /// The leader, if known.
         leader: Option<NodeId>,
     },
     /// The leader has too much in flight; nothing was written.
@@ -29,7 +29,7 @@ pub enum AppendError {
     Busy {
         /// The shard.
         shard: ShardId,
-        /// What it said.
+        /// The leader's response.
         reason: String,
         /// When to come back.
         retry_after: Duration,
@@ -39,7 +39,7 @@ pub enum AppendError {
     ArchiveBehind {
         /// The shard.
         shard: ShardId,
-        /// How much, and why.
+        /// The size of the backlog and its cause.
         reason: String,
         /// When to come back.
         retry_after: Duration,
@@ -55,7 +55,7 @@ pub enum AppendError {
     Unknown {
         /// The shard.
         shard: ShardId,
-        /// What happened.
+        /// The cause.
         reason: String,
     },
 }

@@ -1,4 +1,6 @@
 //! A shard as seen from any node: its replica here where there is one, else a call to the node that leads.
+//!
+//! Ingestion, queries, subscribers and the committer use only this, so a node needs no replica to serve.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -25,7 +27,7 @@ use super::wire;
 use crate::route::{Route, Unanswered, propose};
 use crate::{Ask, Permit};
 
-/// How long a question for news waits where nothing happens.
+/// Longest wait of a poll for new events.
 const TAIL_WAIT: Duration = Duration::from_secs(2);
 
 /// A shard of the cluster. Cheap to clone.
@@ -112,7 +114,7 @@ impl ShardHandle {
         let batch = Arc::new(batch);
         let attempt =
             |leader, left| self.append_at(leader, Arc::clone(&batch), Arc::clone(&permit), left);
-        let nobody = || AppendError::NotLeader {
+        let no_leader = || AppendError::NotLeader {
             shard,
             leader: None,
         };
@@ -133,7 +135,7 @@ impl ShardHandle {
         };
         let appended = self
             .route
-            .until_led(APPEND_DEADLINE, nobody, attempt, retry)
+            .until_led(APPEND_DEADLINE, no_leader, attempt, retry)
             .await;
         appended.map_err(|error| match error {
             AppendError::Unknown { .. } => error,
@@ -228,14 +230,14 @@ impl ShardHandle {
         let answer = self
             .question(leader, Ask::ReadIndex, Bytes::new(), left)
             .await?;
-        let told = self.positions_of(answer.positions.as_ref())?;
-        // What is trimmed here is trimmed for those who read here.
+        let reported = self.positions_of(answer.positions.as_ref())?;
+        // Local reads must use the local trim point.
         match self.here() {
             Some(replica) => {
-                replica.applied(told.tail()).await?;
+                replica.applied(reported.tail()).await?;
                 Ok(replica.positions())
             }
-            None => Ok(told),
+            None => Ok(reported),
         }
     }
 
@@ -340,7 +342,7 @@ impl ShardHandle {
         ))
     }
 
-    /// Rows of it that the lake refused for good, confirmed by a quorum.
+    /// Its dead letters, confirmed by a quorum.
     pub(crate) async fn dead_letters(&self) -> Result<Arc<Vec<DeadLetter>>, ReadError> {
         self.of_leader(|leader, left| self.dead_letters_at(leader, left))
             .await
@@ -363,7 +365,7 @@ impl ShardHandle {
         ))
     }
 
-    /// Asks whoever leads, until somebody who does answers.
+    /// Repeats a read until the leader answers it.
     async fn of_leader<T, F>(
         &self,
         attempt: impl FnMut(NodeId, Duration) -> F,
@@ -371,11 +373,11 @@ impl ShardHandle {
     where
         F: Future<Output = Result<T, ReadError>>,
     {
-        let nobody = || ReadError::NoLeader(format!("shard {} has not elected one", self.id));
+        let no_leader = || ReadError::NoLeader(format!("shard {} has not elected one", self.id));
         let is_alone = self.replica().is_some_and(|replica| replica.is_alone());
         let again = |error: &ReadError| matches!(error, ReadError::NoLeader(_)) && !is_alone;
         self.route
-            .until_led(READ_DEADLINE, nobody, attempt, again)
+            .until_led(READ_DEADLINE, no_leader, attempt, again)
             .await
     }
 
@@ -394,14 +396,15 @@ impl ShardHandle {
         self.route.ask(to, ask, body, left).await.map_err(of_read)
     }
 
-    fn positions_of(&self, told: Option<&PeerPositions>) -> Result<Positions, ReadError> {
-        let told = told.and_then(wire::positions_of);
-        let told = told.ok_or_else(|| ReadError::NoLeader("positions out of order".to_owned()))?;
-        self.mirror.heard(told);
-        Ok(told)
+    fn positions_of(&self, reported: Option<&PeerPositions>) -> Result<Positions, ReadError> {
+        let reported = reported.and_then(wire::positions_of);
+        let reported =
+            reported.ok_or_else(|| ReadError::NoLeader("positions out of order".to_owned()))?;
+        self.mirror.heard(reported);
+        Ok(reported)
     }
 
-    /// Puts a written range into the log. `false`: it is not the next one, somebody else was faster.
+    /// Records a written range in the log. `false` if another range was recorded first.
     pub(crate) async fn stage(&self, range: &StagedFiles) -> Result<bool, GroupError> {
         self.propose(EntryKind::Staged, range.to_proto().encode_to_vec())
             .await
@@ -421,7 +424,7 @@ impl ShardHandle {
             .await
     }
 
-    /// Tells the log what became of a letter. `false`: the log names another file by now.
+    /// Records a change of a dead letter. `false` if the log names another file by now.
     pub(crate) async fn change_letter(
         &self,
         file: &str,

@@ -1,4 +1,7 @@
-//! What a shard's log means: applied entry by entry, the same on every replica.
+//! The state machine of a shard.
+//!
+//! A snapshot describes the purge point, not the newest entry, so the machine remembers the staged and
+//! archived ranges of earlier entries until they are purged.
 
 use std::collections::VecDeque;
 use std::io;
@@ -26,7 +29,7 @@ pub(crate) const ACCEPTED: &[u8] = b"accepted";
 /// A decoded batch and the hashes of its events' ids.
 pub(crate) type Hashed = (Arc<EventBatch>, Vec<u128>);
 
-/// What committed entries amount to. Written by [`Machine`], read by everybody else.
+/// The state built from committed entries. Only [`Machine`] writes it.
 pub(crate) struct Committed {
     state: Mutex<State>,
     positions: watch::Sender<Positions>,
@@ -39,16 +42,16 @@ pub(crate) struct State {
     pub(crate) recent: Recent,
     pub(crate) dedupe: Dedupe,
     pub(crate) staged: VecDeque<StagedFiles>,
-    /// Rows that the lake refused for good, in order. Shared: every mark of the past holds what there was then.
+    /// The dead letters, in order. Shared with the marks of earlier positions.
     pub(crate) letters: Arc<Vec<DeadLetter>>,
     pub(crate) ages: Ages,
-    /// What was staged and archived behind past entries, oldest first.
+    /// The staged and archived ranges after earlier entries, oldest first.
     marks: VecDeque<Mark>,
     no_files: Arc<watershed_lake::Staged>,
-    /// What the store held first when the state was restored. A snapshot knows less of what is archived than the purge
+    /// The store's first event when the state was restored. A snapshot knows less of what is archived than the purge
     /// did, so `trimmed` gets there only when that is applied again.
     floor: Seq,
-    /// What is not archived.
+    /// This replica's share of the archive backlog.
     backlog: Share,
 }
 
@@ -98,7 +101,7 @@ impl State {
     }
 
     /// Of what is archived, marks keep the ranges alone: files are tens of kilobytes for each, ten minutes of the log are
-    /// thousands of them, and who commits goes by the lake's watermark, below which nobody asks for files.
+    /// thousands of them, and the committer needs no files below the lake's watermark.
     fn let_go_of_files(&mut self, archived: Seq) {
         let files = self.marks.iter_mut().flat_map(|mark| &mut mark.files);
         files

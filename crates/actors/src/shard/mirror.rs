@@ -1,4 +1,6 @@
-//! Where a shard stands that has no replica on this node, kept up to date while somebody follows it.
+//! The positions of a shard that has no replica on this node.
+//!
+//! There is one long poll per shard, however many subscribers: a waiting call holds byte permits.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -41,7 +43,7 @@ impl Mirror {
         });
     }
 
-    /// Follows the shard for as long as somebody listens.
+    /// Polls the shard for as long as there is a receiver.
     pub(super) fn watch<F>(
         self: &Arc<Self>,
         poll: impl Fn(Seq) -> F + Send + Sync + 'static,
@@ -69,7 +71,7 @@ impl Mirror {
                 }
             }
             self.is_asking.store(false, Ordering::SeqCst);
-            // Who came in between took it for asking still.
+            // A receiver that arrived meanwhile relies on this task.
             if self.positions.receiver_count() == 0 || self.is_asking.swap(true, Ordering::SeqCst) {
                 return;
             }

@@ -1,4 +1,7 @@
 //! A shard's replica on this node: one owner of its appends, many readers of what is committed.
+//!
+//! A reader names the position up to which it reads. A replica that has not applied it yet waits; it
+//! never answers with less.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -17,9 +20,9 @@ use super::types::{Appended, Page, StagedFiles};
 use crate::store::Disk;
 use crate::{Backlog, Permit};
 
-/// How long an append may wait for its commit before its outcome is called unknown.
+/// Longest wait of an append for its commit; the outcome is unknown after it.
 pub(crate) const APPEND_DEADLINE: Duration = Duration::from_secs(10);
-/// How long a read may wait for a leader and for a replica to catch up.
+/// Longest wait of a read for a leader and for a replica to catch up.
 pub(crate) const READ_DEADLINE: Duration = Duration::from_secs(5);
 const DISK_FULL_RETRY: Duration = Duration::from_secs(1);
 const NO_CONTACT: &str = "the leader has lost contact with the other replicas";
@@ -63,7 +66,7 @@ impl Replica {
         self.store.bytes()
     }
 
-    /// How long the oldest event that is in no snapshot has waited.
+    /// The age of the oldest event that is not archived.
     #[must_use]
     pub fn archive_lag(&self) -> Duration {
         let state = self.committed.state();
@@ -74,7 +77,7 @@ impl Replica {
             .map_or(Duration::ZERO, |since| since.elapsed())
     }
 
-    /// What it knows of its group.
+    /// Its view of its group.
     #[must_use]
     pub fn status(&self) -> Status {
         self.group.live_status()
@@ -96,13 +99,13 @@ impl Replica {
         self.committed.state().staged.iter().cloned().collect()
     }
 
-    /// Rows of it that the lake refused for good.
+    /// Its dead letters.
     #[must_use]
     pub fn dead_letters(&self) -> Arc<Vec<proto::DeadLetter>> {
         Arc::clone(&self.committed.state().letters)
     }
 
-    /// The term in which this node leads, if it does: nobody else ever leads in it.
+    /// The term in which this node leads, if it does. A term has only one leader.
     pub(crate) fn leads_in(&self) -> Option<Term> {
         let status = self.group.status();
         (status.leader == Some(self.me)).then_some(status.term)
@@ -261,7 +264,7 @@ impl Replica {
         Ok(heads?)
     }
 
-    /// Waits until everything below `to` is applied here; where nobody said how far, what is applied now is all.
+    /// Waits until everything below `to` is applied here. Without an upper bound, returns the current tail.
     pub(crate) async fn applied(&self, to: Seq) -> Result<Seq, ReadError> {
         if to == Seq(u64::MAX) {
             return Ok(self.positions().tail());

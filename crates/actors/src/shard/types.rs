@@ -20,7 +20,7 @@ pub(crate) struct StagedFiles {
     pub(crate) to_seq: Seq,
     /// In the lake's own form, tens of kilobytes each. Shared: every mark of the past holds what was staged then.
     pub(crate) files: Arc<Staged>,
-    /// Those of its rows that the lake refused for good. Boxed: marks hold hundreds of ranges, and hardly one has a letter.
+    /// Its dead letter. Boxed: marks hold hundreds of ranges, and few have one.
     pub(crate) letter: Option<Box<DeadLetter>>,
 }
 

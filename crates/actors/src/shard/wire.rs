@@ -1,4 +1,4 @@
-//! What nodes tell each other of a shard, as messages.
+//! Conversions between a shard's types and the messages between nodes.
 
 use std::sync::Arc;
 
@@ -18,13 +18,13 @@ pub(crate) fn positions(now: &Positions) -> proto::PeerPositions {
 }
 
 /// `None`: positions out of order.
-pub(crate) fn positions_of(told: &proto::PeerPositions) -> Option<Positions> {
+pub(crate) fn positions_of(reported: &proto::PeerPositions) -> Option<Positions> {
     let &proto::PeerPositions {
         trimmed_seq,
         archived_seq,
         staged_seq,
         tail_seq,
-    } = told;
+    } = reported;
     let in_order = [
         Seq::FIRST.0,
         trimmed_seq,
@@ -61,7 +61,7 @@ pub(crate) fn scan(request: &ScanRequest) -> proto::PeerScan {
     }
 }
 
-/// What is wrong with it is the tenant's name.
+/// Fails if the tenant's name is invalid.
 pub(crate) fn scan_of(asked: proto::PeerScan) -> Result<ScanRequest, ReadError> {
     let tenant = (!asked.tenant.is_empty())
         .then(|| TenantId::new(&asked.tenant))
@@ -91,19 +91,19 @@ pub(crate) fn page(page: &Page) -> proto::PeerPage {
     }
 }
 
-pub(crate) fn page_of(told: proto::PeerPage) -> Result<Page, ReadError> {
+pub(crate) fn page_of(reported: proto::PeerPage) -> Result<Page, ReadError> {
     let open = |block: proto::PeerBlock| {
         let batch = EventBatch::open(&block.batch.unwrap_or_default())
             .map_err(|error| ReadError::NoLeader(error.to_string()))?;
         Ok((Seq(block.first_seq), Arc::new(batch)))
     };
     Ok(Page {
-        blocks: told
+        blocks: reported
             .blocks
             .into_iter()
             .map(open)
             .collect::<Result<_, ReadError>>()?,
-        next: Seq(told.next_seq),
+        next: Seq(reported.next_seq),
     })
 }
 
@@ -119,8 +119,9 @@ pub(crate) fn heads(heads: Vec<(Seq, proto::BatchHeader)>) -> proto::PeerPage {
     }
 }
 
-pub(crate) fn heads_of(told: proto::PeerPage) -> Vec<(Seq, proto::BatchHeader)> {
-    told.blocks
+pub(crate) fn heads_of(reported: proto::PeerPage) -> Vec<(Seq, proto::BatchHeader)> {
+    reported
+        .blocks
         .into_iter()
         .map(|block| (Seq(block.first_seq), block.header.unwrap_or_default()))
         .collect()

@@ -1,4 +1,7 @@
-//! What the controller does next: one step at a time, so that never more than one replica of a shard is on its way.
+//! The controller's next step, as a pure function.
+//!
+//! Voters change one at a time, and a replica is opened before it votes. A silent node keeps its
+//! replicas until another node can take them, and groups with a silent voter are left alone.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,12 +13,12 @@ use crate::{Member, place};
 /// Voters of the control group: enough to lose one, or two of a larger cluster.
 const CONTROL_VOTERS_MAX: usize = 5;
 
-/// What the controller sees of a group; it is asked anew for each step.
+/// A group as its leader reports it; fetched again for each step.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Seen {
-    /// Who leads.
+    /// The leader.
     pub leader: NodeId,
-    /// Who votes.
+    /// The voters.
     pub voters: BTreeSet<NodeId>,
 }
 
@@ -40,7 +43,7 @@ pub enum Step {
     Transfer {
         /// The group.
         group: GroupId,
-        /// Who leads then.
+        /// The new leader.
         to: NodeId,
     },
 }
@@ -106,7 +109,7 @@ fn control_step(
     voters(GroupId::CONTROL, now, &filled(view, wanted, &now.voters, 3))
 }
 
-/// A silent node keeps its place while nobody can take it: with fewer voters the group would bear no more.
+/// A silent node stays a voter until another can replace it: fewer voters would not tolerate more failures.
 fn filled(
     view: &ControlView,
     mut wanted: BTreeSet<NodeId>,
@@ -213,7 +216,7 @@ mod tests {
     use super::*;
     use crate::control::Node;
 
-    /// A cluster that does what it is told at once.
+    /// A cluster that executes each step at once.
     struct Model {
         view: ControlView,
         alive: BTreeSet<NodeId>,
@@ -390,7 +393,7 @@ mod tests {
     }
 
     #[test]
-    fn a_dead_node_is_replaced_where_somebody_can_take_its_place() {
+    fn a_dead_node_is_replaced_where_another_can_take_its_place() {
         let mut model = Model::founded(16);
         (2..=3).for_each(|node| model.join(node));
         model.settle();
@@ -413,7 +416,7 @@ mod tests {
         assert!(!model.seen[&GroupId::CONTROL].voters.contains(&NodeId(2)));
     }
 
-    /// Found by chaos: leadership was handed to a dead node again and again, and each time nobody led for seconds; and a
+    /// Otherwise leadership would be handed to a dead node repeatedly, each time with seconds without a leader; and a
     /// node that joined in its place pushed out a voter that lived.
     #[test]
     fn while_a_voter_is_silent_its_groups_are_left_alone() {
@@ -425,7 +428,7 @@ mod tests {
         assert_eq!(
             model.settle().seen,
             seen,
-            "nobody is asked to lead who does not answer"
+            "a silent node is not made leader"
         );
         model.join(4);
         assert_eq!(

@@ -1,4 +1,4 @@
-//! What the control group's log amounts to.
+//! The state machine of the control group.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
@@ -146,7 +146,7 @@ impl ControlView {
         Some(node)
     }
 
-    /// Whom it was about; `None`: the command was refused and changed nothing.
+    /// Returns the affected node; `None` if the command was refused and changed nothing.
     fn apply(&mut self, command: Command) -> Option<NodeId> {
         match command {
             Command::Found(asked) => self.found(asked),
@@ -241,7 +241,7 @@ impl Control {
         )
     }
 
-    /// Readers see the newest; what nobody will ask for goes. A cluster changes rarely: views are few.
+    /// Publishes the newest view and drops the oldest beyond a limit.
     fn publish(&mut self) {
         const PAST_MAX: usize = 1_000;
         if let Some((_, newest)) = self.past.back() {

@@ -13,7 +13,7 @@ use tokio::sync::Notify;
 use super::GroupError;
 use super::wire::Place;
 
-/// How long an append waits for those before it. They may be lost; then the sender starts a new stream.
+/// Longest wait of an append for its predecessors. If they are lost, the sender starts a new stream.
 const TURN_MAX: Duration = Duration::from_millis(250);
 
 /// The newest stream of each sender. Cheap to clone.
@@ -38,7 +38,7 @@ impl Inbound {
     /// Waits until all appends before `place` were handed on.
     ///
     /// # Errors
-    /// [`GroupError::BadMessage`] when they do not come, or nobody waits for the answer any more.
+    /// [`GroupError::BadMessage`] if they do not arrive, or the sender has abandoned the stream.
     pub(crate) async fn turn(&self, sender: u64, place: Place) -> Result<(), GroupError> {
         let waited = tokio::time::timeout(TURN_MAX, async {
             loop {

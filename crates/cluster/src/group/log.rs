@@ -1,4 +1,6 @@
 //! A [`ReplicaStore`] as openraft's log.
+//!
+//! The vote, the snapshot and the purge point are small JSON values, written in order with the log.
 
 use std::fmt::Debug;
 use std::io;
@@ -96,9 +98,9 @@ fn bounds(range: &impl RangeBounds<u64>) -> (u64, u64) {
 
 /// Calls and waits until it is durable.
 pub(crate) async fn durable(call: impl FnOnce(Done)) -> io::Result<()> {
-    let (tell, told) = oneshot::channel();
-    call(Box::new(move |result| drop(tell.send(result))));
-    told.await
+    let (tx, rx) = oneshot::channel();
+    call(Box::new(move |result| drop(tx.send(result))));
+    rx.await
         .unwrap_or_else(|_gone| Err(io::Error::other("the store stopped")))
 }
 
@@ -115,7 +117,7 @@ impl RaftLogReader<Types> for Log {
         self.read(from, to, usize::MAX)
     }
 
-    /// What goes into one append. A follower that lags gets the log in many small bodies, not in a few huge ones.
+    /// Reads the entries of one append. A lagging follower gets many small bodies instead of a few huge ones.
     async fn limited_get_log_entries(&mut self, from: u64, to: u64) -> io::Result<Vec<LogEntry>> {
         self.read(from, to, APPEND_BYTES)
     }

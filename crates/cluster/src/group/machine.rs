@@ -1,4 +1,7 @@
 //! A [`StateMachine`] as openraft drives it; its snapshot is kept beside the log.
+//!
+//! A snapshot carries the number of the first event after it, so a replica that installs it numbers
+//! events like the others.
 
 use std::io;
 use std::sync::Arc;
@@ -68,7 +71,7 @@ impl Kept {
     }
 }
 
-/// Up to which entry the next snapshot goes, counted from 1; 0 until somebody set it. Cheap to clone.
+/// The last entry of the next snapshot, counted from 1; 0 until it is set. Cheap to clone.
 ///
 /// A snapshot ends where the log will begin: a replica that installs it must get every entry behind the purge point,
 /// because rows that are not in the lake yet are only there.
@@ -80,7 +83,7 @@ impl SnapshotPoint {
         self.0.store(lsn.0 + 1, Ordering::Release);
     }
 
-    /// The point, unless nobody set one or it is not applied yet: then everything that is.
+    /// The point, or the last applied entry if the point is unset or later.
     fn or_applied(&self, applied: Option<Position>) -> Option<Lsn> {
         let applied = applied?.index;
         let point = self.0.load(Ordering::Acquire).checked_sub(1);

@@ -21,9 +21,9 @@ use super::{ELECTION_MAX_MS, Group, GroupError, Role, stopped};
 
 /// Entries that a learner may be behind when it is made a voter.
 const LAG_ENTRIES_MAX: u64 = 64;
-/// A named successor stands at once; if it cannot, the others elect somebody after the lease and an election timeout.
+/// A successor campaigns at once; if it cannot, an election follows after the lease and an election timeout.
 const TRANSFER_DEADLINE: Duration = Duration::from_millis(4 * ELECTION_MAX_MS);
-/// How long before the successor is named again: it refuses while entries are on their way to it.
+/// Delay before the transfer is repeated: the successor refuses while it lacks entries.
 const TRANSFER_RETRY: Duration = Duration::from_millis(100);
 
 impl Group {
@@ -176,7 +176,7 @@ impl Group {
     ///
     /// # Errors
     /// Nothing was changed: [`GroupError::NotLeader`], [`GroupError::NotMember`] for a node that does not vote,
-    /// [`GroupError::Lagging`]. [`GroupError::NoLeader`] when it did not take over in time: then somebody else leads.
+    /// [`GroupError::Lagging`], [`GroupError::Unresponsive`]. [`GroupError::NoLeader`] if it did not take over in time.
     pub async fn transfer_leader(&self, to: NodeId) -> Result<(), GroupError> {
         let status = self.status();
         self.must_lead()?;

@@ -29,7 +29,7 @@ use crate::transport::{Call, RaftCall, SHARED_BODY_BYTES_MAX, Transport, Transpo
 const APPEND_DEADLINE: Duration = Duration::from_secs(1);
 
 type RpcError = RPCError<Types>;
-/// What openraft wants of a stream of appends.
+/// The results of a stream of appends, as openraft expects them.
 pub(super) type Streamed<'s> =
     futures::stream::BoxStream<'s, Result<StreamAppendResult<Types>, RpcError>>;
 
@@ -159,7 +159,7 @@ impl Peer {
     }
 }
 
-/// What kind of call an append is, and its body.
+/// Encodes an append and chooses its kind of call.
 pub(super) fn append_body(
     rpc: AppendEntriesRequest<Types>,
     place: Option<Place>,

@@ -26,7 +26,7 @@ pub struct Pulse(Arc<Beating>);
 #[derive(Default)]
 struct Beating(Mutex<Vec<Weak<Heart>>>);
 
-/// What beats: gone with the last handle of its group.
+/// The timer state of one replica; dropped with the last handle of its group.
 pub(super) struct Heart {
     raft: Raft<Types, Machine>,
     /// Whether a leader was followed since the last beat.

@@ -1,4 +1,4 @@
-//! What other replicas ask of this one.
+//! Handles Raft messages from other replicas.
 
 use std::task::Poll;
 

@@ -1,4 +1,4 @@
-//! What a replica knows about its group.
+//! A replica's view of its group.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -13,7 +13,7 @@ use super::Group;
 use super::liveness::{self, CONTACT_AGE_MAX, STALL};
 use super::types::Types;
 
-/// What a replica is at the moment.
+/// The current role of a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
     /// It takes proposals.
@@ -48,11 +48,11 @@ impl Role {
 /// A replica's view of its group. Positions are those of the last entry that is included; none = no entry yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Status {
-    /// What this replica is.
+    /// Its role.
     pub role: Role,
     /// Its term.
     pub term: Term,
-    /// Who leads, as far as is known here.
+    /// The last leader that this replica heard of.
     pub leader: Option<NodeId>,
     /// Last entry of the log, durable or not.
     pub last: Option<Lsn>,
@@ -72,7 +72,7 @@ pub struct Status {
     pub lag: BTreeMap<NodeId, u64>,
 }
 
-/// Who leads, in which term.
+/// A leader and its term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Leadership {
     /// The term.
@@ -89,13 +89,13 @@ pub struct LeaderWatch {
 }
 
 impl LeaderWatch {
-    /// Who leads now.
+    /// The current leader and term.
     #[must_use]
     pub fn current(&self) -> Leadership {
         leadership(&self.metrics.borrow_watched())
     }
 
-    /// Waits until it is somebody else, or another term, than the last time; at first than when the watch was made.
+    /// Waits until the leader or the term differs from the last call, or from when the watch was created.
     /// None when the replica has stopped. Changes in between may be skipped.
     pub async fn changed(&mut self) -> Option<Leadership> {
         loop {
@@ -125,7 +125,7 @@ fn leader_of(named: Option<u64>, me: u64, state: ServerState) -> Option<NodeId> 
 }
 
 impl Group {
-    /// What this replica knows.
+    /// This replica's view of its group.
     #[must_use]
     pub fn status(&self) -> Status {
         let metrics = self.raft.metrics().borrow_watched().clone();
@@ -145,7 +145,7 @@ impl Group {
         }
     }
 
-    /// Who leads, as far as is known here.
+    /// The last leader that this replica heard of.
     #[must_use]
     pub fn leader(&self) -> Option<NodeId> {
         self.watch_leader().current().leader
@@ -225,7 +225,7 @@ impl Group {
             .any(|voter| voter == metrics.id)
     }
 
-    /// Tells when somebody else leads.
+    /// Watches for changes of the leader.
     #[must_use]
     pub fn watch_leader(&self) -> LeaderWatch {
         let metrics = self.raft.server_metrics();

@@ -1,4 +1,4 @@
-//! What replicas say to each other, as bytes: a version, then protobuf. A payload is copied once, into the body.
+//! The encoding of Raft messages: a version byte, then protobuf. A payload is copied once, into the body.
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 use openraft::impls::leader_id_std;
@@ -111,7 +111,7 @@ fn entry(item: Item, lsn: Lsn) -> Result<LogEntry, GroupError> {
     .map_err(|error| GroupError::BadMessage(format!("entry {lsn}: {error}")))
 }
 
-/// What became of an append.
+/// The result of an append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
 #[repr(i32)]
 pub(crate) enum Outcome {
@@ -187,7 +187,7 @@ pub(crate) struct Transfer {
     pub(crate) last: Option<At>,
 }
 
-/// What became of a transfer: empty when the successor stands for election.
+/// The result of a transfer: empty if the successor campaigns.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Transferred {
     #[prost(string, tag = "1")]

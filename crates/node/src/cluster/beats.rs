@@ -1,7 +1,7 @@
 //! Heartbeats of several groups to one node travel together.
 //!
 //! All groups that this node leads beat at the same moment. One call for each group would cost a node with many shards more
-//! than everything else that it does while nobody asks it anything.
+//! than everything else that it does while idle.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,13 +21,13 @@ use watershed_schema::{GroupId, NodeId};
 
 /// Kind of a call with heartbeats.
 pub(super) const BEATS: u8 = 102;
-/// How long the first waits for the others.
+/// Time for which the first heartbeat waits for others.
 const GATHER: Duration = Duration::from_millis(1);
 /// A group that is stuck does not keep the others' answers: they are what their leases live on.
 const ANSWER_DEADLINE: Duration = Duration::from_millis(50);
 /// Longest heartbeat that travels with others, bytes.
 const BEAT_BYTES_MAX: usize = 256;
-/// What is said of it beside, bytes.
+/// Overhead of each heartbeat, bytes.
 const HEAD_BYTES_MAX: usize = 16;
 const BEATS_MAX: usize = URGENT_BYTES_MAX / (BEAT_BYTES_MAX + HEAD_BYTES_MAX);
 /// Longest reason, characters: one group's must not make the answers to all the others too long to be sent.

@@ -1,4 +1,4 @@
-//! How long to wait before the next dial.
+//! Delays between attempts to dial a peer.
 
 use std::time::Duration;
 
@@ -46,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn waits_grow_to_the_limit_and_begin_anew() {
+    fn waits_grow_to_the_limit_and_begin_again() {
         let mut backoff = Backoff::default();
         let waits: Vec<_> = (0..8).map(|_| backoff.next()).collect();
         assert!(

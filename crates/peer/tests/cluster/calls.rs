@@ -79,9 +79,9 @@ fn limits_are_named() {
         "{answer}"
     );
     one.expect(&format!("call 2 {SIZED} 1000 0 5000 1000"), "ok");
-    let nobody = one.expect(&format!("call 3 {ECHO} 0 0 5000 100"), "err");
-    assert!(nobody.contains("Unreachable"), "{nobody}");
-    // What was too large was not sent.
+    let absent = one.expect(&format!("call 3 {ECHO} 0 0 5000 100"), "err");
+    assert!(absent.contains("Unreachable"), "{absent}");
+    // Oversized calls were not sent.
     assert_eq!(two.ask("count"), "ok 3 3");
 }
 

@@ -13,7 +13,7 @@ use watershed_peer::{CallError, Config, Fabric, Refused, Request, Security, Serv
 use watershed_schema::NodeId;
 
 pub(crate) const ECHO: u8 = 1;
-/// Answers once somebody has asked to [`RELEASE`].
+/// Answers after a call of [`RELEASE`].
 pub(crate) const HOLD: u8 = 2;
 pub(crate) const REFUSE: u8 = 3;
 pub(crate) const SIZED: u8 = 4;
@@ -22,7 +22,7 @@ pub(crate) const WHO: u8 = 6;
 pub(crate) const SWALLOW: u8 = 7;
 pub(crate) const RELEASE: u8 = 8;
 
-/// What the nodes of the tests answer with.
+/// The service of the test nodes.
 struct Answers {
     begun: AtomicU64,
     ended: AtomicU64,
@@ -185,7 +185,7 @@ async fn obey(fabric: &Fabric, answers: &Answers, words: &[String]) -> String {
             let (request, deadline) = request(rest);
             let begun = Instant::now();
             let result = fabric.call(NodeId(number(node)), request, deadline).await;
-            told(&result, begun.elapsed())
+            reported(&result, begun.elapsed())
         }
         ["pound", node, workers, millis, rest @ ..] => {
             pound(
@@ -231,7 +231,7 @@ fn request(words: &[&str]) -> (Request, Duration) {
     (request, Duration::from_millis(number(words[3])))
 }
 
-fn told(result: &Result<Bytes, CallError>, took: Duration) -> String {
+fn reported(result: &Result<Bytes, CallError>, took: Duration) -> String {
     match result {
         Ok(body) => format!(
             "ok {} {} {}",
@@ -285,7 +285,7 @@ async fn pound(
 
 /// `node=boot,connected-since-µs,rtt-µs,misses` or `node=down,reason`, one for each peer, separated by `;`.
 fn peers(fabric: &Fabric) -> String {
-    let told = fabric.peers().into_iter().map(|peer| match peer.session {
+    let reported = fabric.peers().into_iter().map(|peer| match peer.session {
         Some(session) => {
             let since = session
                 .connected_since
@@ -300,5 +300,5 @@ fn peers(fabric: &Fabric) -> String {
         }
         None => format!("{}=down,{}", peer.node, peer.last_error.unwrap_or_default()),
     });
-    format!("ok {}", told.collect::<Vec<_>>().join(";"))
+    format!("ok {}", reported.collect::<Vec<_>>().join(";"))
 }

@@ -81,8 +81,8 @@ fn dial(one: &Node, attempt: u64, advertised: &str) -> (u8, String) {
         PROOF,
         &proof(b"watershed dialler ", &mine, &theirs),
     );
-    let (kind, said) = receive(&mut stream);
-    (kind, String::from_utf8_lossy(&said).into_owned())
+    let (kind, printed) = receive(&mut stream);
+    (kind, String::from_utf8_lossy(&printed).into_owned())
 }
 
 #[test]
@@ -92,9 +92,12 @@ fn of_two_that_cross_the_later_attempt_is_used() {
     let address = listener.local_addr().expect("address").to_string();
     one.expect(&format!("set 2 {address}"), "ok");
     let (attempt, _dialled) = be_dialled(&listener, &address);
-    let (kind, said) = dial(&one, attempt - 1, &address);
+    let (kind, printed) = dial(&one, attempt - 1, &address);
     assert_eq!(kind, REFUSED, "the earlier one");
-    assert!(said.ends_with("node 2 has another connection"), "{said}");
+    assert!(
+        printed.ends_with("node 2 has another connection"),
+        "{printed}"
+    );
     // Of equals the higher number wins, at both nodes.
     assert_eq!(dial(&one, attempt, &address).0, ACCEPTED);
 }
@@ -112,11 +115,11 @@ fn a_proof_of_another_connection_is_worth_nothing() {
         PROOF,
         &proof(b"watershed dialler ", &old, &theirs),
     );
-    let (kind, said) = receive(&mut stream);
-    let said = String::from_utf8_lossy(&said);
+    let (kind, printed) = receive(&mut stream);
+    let printed = String::from_utf8_lossy(&printed);
     assert_eq!(kind, REFUSED);
     assert!(
-        said.ends_with("node 2 and node 1 do not have the same secret"),
-        "{said}"
+        printed.ends_with("node 2 and node 1 do not have the same secret"),
+        "{printed}"
     );
 }

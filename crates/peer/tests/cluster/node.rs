@@ -121,7 +121,7 @@ impl Node {
         self.expect(&format!("wait {peer} {millis}"), "ok true");
     }
 
-    /// What the node says of a peer.
+    /// The node's report about a peer.
     pub(crate) fn peer(&self, id: u64) -> String {
         let peers = self.ask("peers");
         let words = peers

@@ -61,7 +61,7 @@ fn a_second_node_with_the_same_number_is_refused_while_the_first_lives() {
 }
 
 #[test]
-fn another_version_is_told() {
+fn another_version_is_stopping() {
     let one = Node::start(1);
     let mut client = TcpStream::connect(one.address()).expect("connects");
     client

@@ -23,7 +23,7 @@ pub(crate) struct Hello {
     pub(crate) attempt: u64,
 }
 
-/// What a node of cluster `east` says first.
+/// The Hello of a node of cluster `east`.
 pub(crate) fn hello(node: u64, boot: u64, advertised: &str, attempt: u64) -> Vec<u8> {
     Hello {
         cluster: "east".to_owned(),

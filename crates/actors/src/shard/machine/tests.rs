@@ -1,4 +1,4 @@
-//! What the log says of dead letters, and what a snapshot of the past names.
+//! Dead letters in the log and in snapshots of earlier positions.
 
 use std::sync::mpsc;
 
@@ -29,7 +29,7 @@ impl World {
     fn apply(&mut self, kind: EntryKind, message: &impl prost::Message) -> bool {
         self.last += 1;
         let (lsn, payload) = (Lsn(self.last), Bytes::from(message.encode_to_vec()));
-        let (tell, told) = mpsc::channel();
+        let (tx, rx) = mpsc::channel();
         let record = LogRecord {
             lsn,
             term: Term(1),
@@ -38,9 +38,9 @@ impl World {
         };
         self.machine.store.append(
             vec![record],
-            Box::new(move |done| tell.send(done).expect("is heard")),
+            Box::new(move |done| tx.send(done).expect("is heard")),
         );
-        told.recv().expect("answers").expect("is durable");
+        rx.recv().expect("answers").expect("is durable");
         self.machine.apply(lsn, kind, &payload) == ACCEPTED
     }
 
@@ -114,11 +114,7 @@ fn a_letter_is_there_with_its_run_and_changes_by_the_file_that_the_log_names() {
     let mut world = World::new();
     assert!(world.apply(EntryKind::Append, &rows(8)));
     assert!(!world.staged((3, 5), "late"), "another run is next");
-    assert_eq!(
-        world.files(),
-        [""; 0],
-        "who was too late has no letter either"
-    );
+    assert_eq!(world.files(), [""; 0], "a late range adds no dead letter");
     assert!(world.staged((1, 5), "a") && world.staged((5, 9), "b"));
     let both = world.last;
     assert!(!world.changed("late", None));

@@ -72,7 +72,7 @@ fn conflict_at_the_beginning() -> RPCError<Types> {
     )))
 }
 
-/// What was sent behind a failed append failed too.
+/// Ends the stream at the first failure: later appends have failed too.
 fn until_failure<E>(
     answers: impl Stream<Item = Result<StreamAppendResult<Types>, E>>,
 ) -> impl Stream<Item = Result<StreamAppendResult<Types>, E>> {

@@ -26,7 +26,7 @@ impl Dice {
     }
 }
 
-/// What the user was told.
+/// The responses that the client received.
 #[derive(Default)]
 struct Told {
     next: u64,
@@ -86,7 +86,7 @@ async fn disturb(cluster: &mut Cluster, dice: &mut Dice) {
 }
 
 async fn storm(seed: u64) -> usize {
-    let (mut cluster, mut dice, mut told) =
+    let (mut cluster, mut dice, mut reported) =
         (Cluster::start(NODES).await, Dice(seed), Told::default());
     for _ in 0..STEPS {
         let bad = Weather {
@@ -96,19 +96,21 @@ async fn storm(seed: u64) -> usize {
         };
         cluster.net.set_weather(bad, dice.roll(u64::MAX));
         disturb(&mut cluster, &mut dice).await;
-        told.burst(&cluster, 1 + dice.roll(8)).await;
-        // How long this weather lasts; nothing is waited for, and the clock is the paused one.
+        reported.burst(&cluster, 1 + dice.roll(8)).await;
+        // The length of this phase, on the paused clock.
         tokio::time::sleep(Duration::from_millis(dice.roll(1500))).await;
     }
     cluster.net.heal();
     cluster.net.set_weather(Weather::default(), 0);
     cluster.nodes.values().for_each(|node| node.store.speak());
-    told.burst(&cluster, 1).await;
-    cluster.check(&told.acknowledged, &told.refused).await;
+    reported.burst(&cluster, 1).await;
+    cluster
+        .check(&reported.acknowledged, &reported.refused)
+        .await;
     for number in 1..=NODES {
         cluster.stop(node(number)).await;
     }
-    told.acknowledged.len()
+    reported.acknowledged.len()
 }
 
 #[tokio::test(start_paused = true)]

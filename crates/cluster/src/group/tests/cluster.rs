@@ -170,7 +170,7 @@ impl Cluster {
     pub(super) async fn restart(&mut self, id: NodeId) {
         self.net.leave(id);
         let store = Arc::clone(&self.at(id).store);
-        // What waits for a silent disk would wait for ever.
+        // Writes to a silent disk would wait indefinitely.
         store.cut_power();
         // A replica whose disk failed has stopped already.
         drop(self.at(id).group.shutdown().await);

@@ -23,21 +23,21 @@ const DEADLINE: Duration = Duration::from_secs(30);
 /// hot's store as a group's.
 struct OnDisk(Store);
 
-fn told(done: Done) -> watershed_hot::Done {
+fn reported(done: Done) -> watershed_hot::Done {
     Box::new(move |result| done(result.map_err(io::Error::other)))
 }
 
 impl ReplicaStore for OnDisk {
     fn append(&self, records: Vec<LogRecord>, done: Done) {
-        self.0.append(records, told(done));
+        self.0.append(records, reported(done));
     }
 
     fn truncate_from(&self, lsn: Lsn, done: Done) {
-        self.0.truncate_from(lsn, told(done));
+        self.0.truncate_from(lsn, reported(done));
     }
 
     fn put_meta(&self, key: &str, value: Bytes, done: Done) {
-        self.0.put_meta(key, value, told(done));
+        self.0.put_meta(key, value, reported(done));
     }
 
     fn purge_upto(&self, lsn_inclusive: Lsn) -> io::Result<()> {
@@ -53,7 +53,7 @@ impl ReplicaStore for OnDisk {
                 next_seq: base.next_seq,
             },
             values,
-            told(done),
+            reported(done),
         );
     }
 

@@ -1,4 +1,4 @@
-//! Who leads, and who does not.
+//! Elections and leadership transfers.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -39,7 +39,7 @@ async fn a_leader_that_is_cut_off_is_replaced_within_two_seconds_and_its_last_wo
     cluster.check(&(0..=50).collect::<Vec<_>>(), &[666]).await;
 }
 
-/// Waits until somebody has asked more than so many times for a vote, or whether it would get one.
+/// Waits for more than `times` vote or pre-vote requests.
 async fn asked_for_votes(cluster: &Cluster, times: u64) {
     let count = |kind: RaftCall| {
         cluster
@@ -79,7 +79,7 @@ async fn a_follower_that_comes_back_does_not_depose_the_leader() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_hears_nobody_but_is_heard_does_not_depose_the_leader() {
+async fn a_node_that_hears_nothing_but_is_heard_does_not_depose_the_leader() {
     let cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
     let (deaf, term) = (cluster.others(leader)[0], cluster.at(leader).group.term());

@@ -10,7 +10,7 @@ use watershed_schema::{EntryKind, LogRecord, Lsn, Seq, Term};
 use crate::group::storage::{Base, Done, ReplicaStore, StateMachine};
 use crate::group::types;
 
-/// What the disk does with a write.
+/// The disk's reaction to a write.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 enum Mood {
     #[default]
@@ -34,7 +34,7 @@ struct Inner {
     disk: Disk,
     mood: Mood,
     held: Vec<(Write, Done)>,
-    /// What the disk really holds while it lies.
+    /// The real contents of a disk that acknowledges without writing.
     truth: Option<Disk>,
 }
 
@@ -135,7 +135,7 @@ impl Memory {
         results.into_iter().for_each(|(done, result)| done(result));
     }
 
-    /// What was not written is gone, and nothing is written any more.
+    /// Drops unwritten data and accepts no more writes.
     pub(super) fn cut_power(&self) {
         let mut inner = self.inner();
         inner.mood = Mood::Broken;

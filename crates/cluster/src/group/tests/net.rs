@@ -10,7 +10,7 @@ use watershed_schema::NodeId;
 use crate::group::Group;
 use crate::transport::{Call, RaftCall, Transport, TransportError};
 
-/// How the network behaves, in per cent and milliseconds.
+/// Network faults, in per cent and milliseconds.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Weather {
     pub(super) lost: u64,
@@ -18,7 +18,7 @@ pub(super) struct Weather {
     pub(super) delay_ms_max: u64,
 }
 
-/// What went over the network.
+/// Counts of the calls sent.
 #[derive(Clone, Default)]
 pub(super) struct Traffic {
     pub(super) calls: BTreeMap<u8, u64>,
@@ -62,7 +62,7 @@ impl Net {
         self.state().groups.remove(&node);
     }
 
-    /// From now on nothing gets from `from` to `to`; nobody is told.
+    /// Silently drops everything from `from` to `to`.
     pub(super) fn cut(&self, from: NodeId, to: NodeId) {
         self.state().cut.insert((from, to));
     }

@@ -1,4 +1,4 @@
-//! What an acknowledgement means, and how entries travel.
+//! Replication and the meaning of an acknowledgement.
 
 use std::time::Duration;
 
