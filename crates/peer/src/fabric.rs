@@ -23,7 +23,7 @@ use crate::handshake::{Dialled, dial};
 use crate::hello::BootId;
 use crate::home::Home;
 use crate::library::{Arrivals, Events, Server};
-use crate::limits::{CALL_DEADLINE_MAX, FRAME_BYTES_MAX, HANDSHAKE_DEADLINE};
+use crate::limits::{CALL_DEADLINE_MAX, FRAME_BYTES_MAX, GUEST_NODE_MIN, HANDSHAKE_DEADLINE};
 use crate::peer::PeerState;
 use crate::proof::token;
 use crate::{
@@ -148,7 +148,8 @@ impl Fabric {
     pub async fn dial_seed(&self, address: &str) -> Result<NodeId, DialError> {
         let (Dialled::Adopted(node) | Dialled::Superseded(node)) =
             dial(&self.home, &*self.directory, address, None).await?;
-        if self.connected(node, HANDSHAKE_DEADLINE).await {
+        // A guest serves no calls and may be gone before its session is up.
+        if node.0 >= GUEST_NODE_MIN || self.connected(node, HANDSHAKE_DEADLINE).await {
             Ok(node)
         } else {
             Err(DialError::Timeout(HANDSHAKE_DEADLINE))

@@ -45,11 +45,12 @@ async fn rules_use_metrics_that_a_node_exports() {
     let fleet = Fleet::running(1).await;
     let node = &fleet.nodes[0];
     node.cli(&["query", "SELECT no_such_column FROM events"], 1);
-    watershed_tests::curl::post(
+    let refused = watershed_tests::curl::post(
         &node.url("/v1/track"),
         &["content-type: application/json"],
         b"{",
     );
+    assert_eq!(refused.status, 400);
     let (metrics, rules) = (
         node.get("/metrics").body,
         read("deploy/prometheus/alerts.yml"),

@@ -232,13 +232,14 @@ impl ShardHandle {
             .await?;
         let reported = self.positions_of(answer.positions.as_ref())?;
         // Local reads must use the local trim point.
-        match self.here() {
-            Some(replica) => {
-                replica.applied(reported.tail()).await?;
-                Ok(replica.positions())
-            }
-            None => Ok(reported),
+        if let Some(replica) = self.here()
+            && let Some(applied) = replica
+                .unless_left_behind(replica.applied(reported.tail()))
+                .await
+        {
+            return applied.map(|_| replica.positions());
         }
+        Ok(reported)
     }
 
     /// Committed events from `request.from_seq` on.
@@ -246,10 +247,14 @@ impl ShardHandle {
     /// # Errors
     /// [`ReadError`].
     pub async fn read(&self, request: ScanRequest) -> Result<Page, ReadError> {
-        match self.here() {
-            Some(replica) => replica.read(request).await,
-            None => wire::page_of(self.scan_elsewhere(Ask::Scan, &request).await?),
+        if let Some(replica) = self.here()
+            && let Some(page) = replica
+                .unless_left_behind(replica.read(request.clone()))
+                .await
+        {
+            return page;
         }
+        wire::page_of(Box::pin(self.scan_elsewhere(Ask::Scan, &request)).await?)
     }
 
     /// Headers of committed batches that may match, with the number of their first event; no batch is opened.
@@ -257,12 +262,16 @@ impl ShardHandle {
     /// # Errors
     /// [`ReadError`].
     pub async fn heads(&self, request: ScanRequest) -> Result<Vec<(Seq, BatchHeader)>, ReadError> {
-        match self.here() {
-            Some(replica) => replica.heads(request).await,
-            None => Ok(wire::heads_of(
-                self.scan_elsewhere(Ask::Heads, &request).await?,
-            )),
+        if let Some(replica) = self.here()
+            && let Some(heads) = replica
+                .unless_left_behind(replica.heads(request.clone()))
+                .await
+        {
+            return heads;
         }
+        Ok(wire::heads_of(
+            self.scan_elsewhere(Ask::Heads, &request).await?,
+        ))
     }
 
     /// Whether its events are read on this node.

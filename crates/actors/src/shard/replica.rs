@@ -25,6 +25,7 @@ pub(crate) const APPEND_DEADLINE: Duration = Duration::from_secs(10);
 /// Longest wait of a read for a leader and for a replica to catch up.
 pub(crate) const READ_DEADLINE: Duration = Duration::from_secs(5);
 const DISK_FULL_RETRY: Duration = Duration::from_secs(1);
+const STALL_CHECK: Duration = Duration::from_millis(100);
 const NO_CONTACT: &str = "the leader has lost contact with the other replicas";
 const LOOK_AGAIN: Duration = Duration::from_millis(2);
 
@@ -119,6 +120,20 @@ impl Replica {
     /// Whether its disk hangs or is full, so that it no longer follows the leader.
     pub(crate) fn is_left_behind(&self) -> bool {
         self.group.is_stalled() && self.group.live_leader().is_none()
+    }
+
+    /// Runs a read unless the replica is left behind first; the leader can serve it then.
+    pub(crate) async fn unless_left_behind<T>(&self, read: impl Future<Output = T>) -> Option<T> {
+        let left_behind = async {
+            while !self.is_left_behind() {
+                tokio::time::sleep(STALL_CHECK).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            done = read => Some(done),
+            () = left_behind => None,
+        }
     }
 
     /// Runs `work` unless the replica loses contact with its group first.

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use anyhow::Context as _;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::join_all;
@@ -20,7 +21,7 @@ use watershed_schema::{GroupId, NodeId};
 use super::presence::Presence;
 use crate::Config;
 
-/// A guest may become a member meanwhile and never answer under its old number.
+/// Longest time for which a frozen node delays the replies of the others.
 const SEED_DEADLINE: Duration = Duration::from_secs(2);
 const JOIN_DEADLINE: Duration = Duration::from_secs(5);
 const LOOK_AGAIN: Duration = Duration::from_millis(300);
@@ -100,7 +101,9 @@ async fn ask(fabric: &Fabric, address: &str, who: &JoinNode, presence: &Presence
 }
 
 async fn try_ask(fabric: &Fabric, address: &str, who: &JoinNode) -> anyhow::Result<Reply> {
-    let member = timeout(SEED_DEADLINE, fabric.dial_seed(address)).await??;
+    let member = timeout(SEED_DEADLINE, fabric.dial_seed(address))
+        .await
+        .context("no answer")??;
     if member.0 >= GUEST_NODE_MIN {
         return Ok(Reply::Guest);
     }
