@@ -82,15 +82,17 @@ async fn retention_is_separate_from_that_of_tenants() {
     let node = Node::start(&[WITH_ADMIN]);
     let key = node.key(rights("ingest", "acme")).await;
     assert_eq!(send(&node.client(&key)).await, Code::Ok);
+    let often = ("WATERSHED_LAKE_RETENTION_INTERVAL", "1s");
     let created = "SELECT count(*) FROM events WHERE event_name = 'key.created'";
-    let node = node.restart(&[WITH_ADMIN, ("WATERSHED_LAKE_RETENTION", "1s")]);
+    let node = node.restart(&[WITH_ADMIN, ("WATERSHED_LAKE_RETENTION", "1s"), often]);
     until("the tenant's event is deleted", async || {
-        node.client(ADMIN).maintain(false).await.unwrap();
         number(&node.admin("acme"), COUNT).await == 0
     })
     .await;
     assert_eq!(number(&node.admin("_audit"), created).await, 1);
-    let node = node.restart(&[WITH_ADMIN, ("WATERSHED_AUDIT_RETENTION", "1s")]);
-    node.client(ADMIN).maintain(false).await.unwrap();
-    assert_eq!(number(&node.admin("_audit"), created).await, 0);
+    let node = node.restart(&[WITH_ADMIN, ("WATERSHED_AUDIT_RETENTION", "1s"), often]);
+    until("the audit event is deleted", async || {
+        number(&node.admin("_audit"), created).await == 0
+    })
+    .await;
 }

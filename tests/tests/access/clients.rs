@@ -26,6 +26,10 @@ async fn stored_by(node: &Node, tenant: &str, script: &str, arguments: &[&str]) 
         .env("SEGMENT_WRITE_KEY", key);
     if node.server.http.starts_with("https") {
         command.env("OTEL_EXPORTER_OTLP_CERTIFICATE", node.file("ca.pem"));
+        // In Python, these would override that certificate.
+        command
+            .env_remove("REQUESTS_CA_BUNDLE")
+            .env_remove("CURL_CA_BUNDLE");
         command.env("NODE_EXTRA_CA_CERTS", node.file("ca.pem"));
     }
     let output = command.output().expect("run `cargo xtask prepare`");

@@ -204,7 +204,7 @@ fn duration(field: &str, ms: u64) -> Result<i64, Refusal> {
     valid.ok_or_else(|| invalid(format!("{field}: {ms} is more than 100 years")))
 }
 
-/// Normalizes every entry, and removes duplicates.
+/// Normalizes every entry, removes duplicates, and refuses a key that was pasted by mistake.
 fn list(
     field: &str,
     entries: &[String],
@@ -220,6 +220,7 @@ fn list(
     let mut normalized = Vec::new();
     for entry in entries {
         let entry = normalize(entry)
+            .filter(|entry| token::redact(entry) == *entry)
             .ok_or_else(|| invalid(format!("{field}: {entry:?} is not {expected}")))?;
         if !normalized.contains(&entry) {
             normalized.push(entry);

@@ -82,11 +82,13 @@ pub(super) async fn replay(
     request: Request,
 ) -> Result<Json<Value>, ApiError> {
     let ReplayRequest { names } = json_body(request).await?;
+    crate::auth::audit_detail("names", names.clone());
     let replayed = context
         .node
         .replay_dead_letters(names)
         .await
         .map_err(unavailable)?;
+    crate::auth::audit_failure(replayed.iter().map(|one| &one.refused));
     Ok(Json(
         json!({ "replayed": objects!(replayed.iter(); name, refused) }),
     ))
