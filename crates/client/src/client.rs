@@ -161,7 +161,8 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// [`Error::Status`]; when [`Error::is_retryable`], publishing the same batch again is safe.
+    /// [`Error::Status`]; when [`Error::is_retryable`], publishing the same batch again is safe
+    /// for events that have an id or a timestamp.
     pub async fn publish(&self, batch: EventBatch) -> Result<Published, Error> {
         Ok(self
             .ingest_service()
@@ -196,7 +197,8 @@ impl Client {
     /// Sends a request in the format of another source, as it would be posted to `path`, for example `/v1/cdc`.
     ///
     /// # Errors
-    /// [`Error::Status`]; when [`Error::is_retryable`], sending the same bytes again is safe.
+    /// [`Error::Status`]; when [`Error::is_retryable`], sending the same bytes again is safe for
+    /// records that have an id or a timestamp.
     pub async fn send(&self, path: &str, body: Vec<u8>) -> Result<Published, Error> {
         let request = proto::SendRequest {
             path: path.to_owned(),

@@ -49,6 +49,7 @@ pub use subscription::Subscription;
 pub use subscriptions::{Change, Subscriber, Subscriptions};
 pub use telemetry::context::traceparent;
 pub use telemetry::{MetricsRecorder, TracingLayer};
+pub use watershed_schema::proto::UpkeepStep as MaintenanceStep;
 pub use watershed_schema::proto::{ApiKey, CreateKeyRequest, CreatedKey};
 pub use watershed_schema::proto::{
     CohortEntry, CohortRequest, CohortResponse, Coverage, EventStep, FunnelGroup, FunnelRequest,

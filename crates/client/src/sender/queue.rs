@@ -257,13 +257,18 @@ impl Queue {
         state.for_handler.add(code, row, reason);
     }
 
-    /// Passes new refusals to the error handler. A handler that panics does not end the thread.
+    /// Passes new refusals to the error handler.
     pub(super) fn report(&self) {
         let error = self.state.lock().for_handler.take();
         if let Some(error) = error {
-            let call = std::panic::AssertUnwindSafe(|| (self.options.on_error.0)(&error));
-            drop(std::panic::catch_unwind(call));
+            self.call_handler(&error);
         }
+    }
+
+    /// A handler that panics does not end the thread.
+    pub(super) fn call_handler(&self, error: &Error) {
+        let call = std::panic::AssertUnwindSafe(|| (self.options.on_error.0)(error));
+        drop(std::panic::catch_unwind(call));
     }
 
     pub(super) fn collect(&self) {

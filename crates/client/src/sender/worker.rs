@@ -67,6 +67,11 @@ impl Worker {
             {
                 Ok(response) => match named_refusals(&response, &rows) {
                     Some(refusals) => {
+                        // Further lines report values that were stored with a change.
+                        for warning in &response.reasons[refusals.len()..] {
+                            self.queue
+                                .call_handler(&Error::local(Status::data_loss(warning)));
+                        }
                         for (index, reason) in refusals {
                             self.refuse(batch, index, Code::InvalidArgument, reason);
                         }
