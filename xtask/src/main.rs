@@ -86,6 +86,9 @@ fn lint() -> anyhow::Result<()> {
     cargo(&["fmt", "--all", "--check"])?;
     tidy()?;
     javascript::lint(&root())?;
+    prepare::python(&root())?;
+    let ruff = prepare::target(&root()).join("foreign/python/bin/ruff");
+    prepare::run(Command::new(ruff).args(["check", "--no-cache"]).arg(root()))?;
     cargo(&[
         "clippy",
         "--workspace",
