@@ -47,7 +47,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     )?;
     let mut config = prost_build::Config::new();
     config.bytes(["."]).include_file("protos.rs");
-    // What analytics say over gRPC is what they say in JSON.
+    // Analytics messages have the same form in gRPC and in JSON.
     for message in REQUESTS {
         config.type_attribute(
             format!(".watershed.v1.{message}"),

@@ -127,11 +127,7 @@ fn events(records: &mut Records, batch: usize) -> Result<EventBatch, String> {
         registry::by_path(records.path).ok_or("invariant: the path is the registry's")?;
     let request = records.request(batch);
     let received_at_us = i64::try_from(sample::now_ns() / 1_000).unwrap_or(i64::MAX);
-    let context = Context {
-        tenant: TenantId::default(),
-        received_at_us,
-        batch_id: String::new(),
-    };
+    let context = Context::new(TenantId::default(), received_at_us, String::new());
     let transformed = endpoint
         .transform(request.as_bytes(), &context)
         .map_err(|error| error.to_string())?;

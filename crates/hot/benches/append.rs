@@ -17,11 +17,7 @@ const BATCH: usize = 512;
 
 fn entry() -> Bytes {
     let request = watershed_sample::traces(&mut Random::new(1), BATCH).encode_to_vec();
-    let context = Context {
-        tenant: TenantId::default(),
-        received_at_us: 1_790_000_000_000_000,
-        batch_id: "b".into(),
-    };
+    let context = Context::new(TenantId::default(), 1_790_000_000_000_000, "b".into());
     let batch = transform(Signal::Traces, &request, &context)
         .unwrap()
         .batch

@@ -28,11 +28,7 @@ fn batch(random: &mut Random, (spans, trace_spans): (usize, usize)) -> Arc<Event
     let request = watershed_sample::traces_of(random, spans, trace_spans);
     // Received when it is made: spans from the future would keep their times a second time, in `data`.
     let received_at_us = i64::try_from(watershed_sample::now_ns() / 1_000).expect("this century");
-    let context = Context {
-        tenant: TenantId::default(),
-        received_at_us,
-        batch_id: "b".into(),
-    };
+    let context = Context::new(TenantId::default(), received_at_us, "b".into());
     Arc::new(
         transform(Signal::Traces, &request.encode_to_vec(), &context)
             .expect("a request")

@@ -44,11 +44,7 @@ pub(crate) fn word(signal: Signal) -> &'static str {
 
 /// What is known of a request that arrives now.
 pub(crate) fn context(tenant: TenantId) -> Context {
-    Context {
-        tenant,
-        received_at_us: now_us(),
-        batch_id: Uuid::now_v7().to_string(),
-    }
+    Context::new(tenant, now_us(), Uuid::now_v7().to_string())
 }
 
 /// Where requests become rows of the log, without what the tenant does not want stored.

@@ -119,7 +119,7 @@ const ROUTES: [&str; 6] = [
     "/orders/{id}",
 ];
 
-/// What all spans of one trace are about: a person asks for a page, and every service on the way says so.
+/// The request that all spans of one trace serve.
 struct Visit {
     trace: Vec<u8>,
     route: &'static str,
@@ -142,7 +142,7 @@ impl Visit {
     }
 }
 
-/// Spans of a trace, where nothing else is said.
+/// The default number of spans per trace.
 pub const TRACE_SPANS: usize = 4;
 
 /// About 0.9 KB each: twenty attributes; traces of four spans; one in twenty failed. User, session, address, page and

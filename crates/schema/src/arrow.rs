@@ -1,4 +1,7 @@
 //! Rows to columns: Arrow record batches with a projection.
+//!
+//! Shared values are appended as runs. Time columns have the zone `+00:00`, as Iceberg spells
+//! `timestamptz`, so hot and archived rows need no cast.
 
 mod column;
 mod runs;
@@ -156,7 +159,8 @@ impl ColumnsBuilder {
     }
 }
 
-/// What a row says itself, each column once: most are empty in most rows, so only those that a row has are touched.
+/// A row's own values, each column once. Most columns are empty, so only the present ones are
+/// touched.
 struct Own<'a> {
     values: Vec<Option<Value<'a>>>,
     present: Vec<usize>,

@@ -1,4 +1,8 @@
-//! A run of events of one tenant: non-empty, within limits, checked once at birth.
+//! A batch of events of one tenant: non-empty, within the limits, and validated once.
+//!
+//! A row is the protobuf merge of a shared part (resource, scope, system columns) and its own
+//! part, whose fields win. Any protobuf library can do that merge, so nothing is re-encoded between
+//! ingestion and a subscriber. A row begins with the number of its shared part (field 1000).
 
 mod builder;
 pub(crate) mod identity;
@@ -29,7 +33,7 @@ pub struct EventBatch {
     body: Bytes,
     shared: Vec<Range<usize>>,
     rows: Vec<RowPlace>,
-    /// What [`Self::id_hashes`] says, where that was known when the batch was made; else empty.
+    /// The result of [`Self::id_hashes`] if it was known when the batch was built, otherwise empty.
     ids: Vec<u128>,
     texts: texts::Texts,
 }
@@ -106,7 +110,7 @@ impl EventBatch {
     }
 
     /// Bytes that it takes in memory: beside the body where each event stands, its id's hash, and where its texts do that
-    /// filters look at ([`Self::texts`]), as soon as somebody looks.
+    /// filters read ([`Self::texts`]), once they are first used.
     #[must_use]
     pub fn memory_bytes(&self) -> usize {
         let events =

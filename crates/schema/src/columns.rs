@@ -5,7 +5,7 @@
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
-/// How a column's values look. Arrow type, protobuf type and Iceberg type follow from it.
+/// The type of a column. Its Arrow, protobuf and Iceberg types follow from it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Kind {
     /// UTF-8 text.
@@ -28,7 +28,7 @@ pub enum Kind {
     Time,
 }
 
-/// Who fills a column.
+/// The writer of a column.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Origin {
     /// The event itself.
@@ -50,7 +50,7 @@ pub struct Spec {
     pub required: bool,
     /// Family it belongs to.
     pub group: &'static str,
-    /// Who fills it.
+    /// Its writer.
     pub origin: Origin,
     /// Meaning.
     pub doc: &'static str,
@@ -162,7 +162,7 @@ columns! {
     18 ResourceId "resource_id" Text optional Resource Event "id of the thing acted on; cold-tier SQL prefixes ns/ when it holds no slash";
     19 ResourceName "resource_name" Text optional Resource Event "display name of the thing";
     20 ResourceVersion "resource_version" Text optional Resource Event "revision of the thing";
-    21 ResourceNs "resource_ns" Text optional Resource Event "namespace of the thing; cold-tier SQL falls back to ns";
+    21 ResourceNs "resource_ns" Text optional Resource Event "namespace of the thing; for OpenTelemetry the deployment environment";
     22 Timestamp "timestamp" Time optional Timing Event "when the event happened (ISO 8601 UTC, ms)";
     23 TimestampNs "timestamp_ns" Int optional Timing Event "same in nanoseconds since the epoch (64-bit)";
     24 StartedAt "started_at" Time optional Timing Event "operation start (ISO)";
@@ -177,9 +177,9 @@ columns! {
     33 ErrorStack "error_stack" Text optional Outcome Event "stack trace";
     34 HttpMethod "http_method" Text optional HttpContext Event "request method";
     35 HttpUrl "http_url" Text optional HttpContext Event "full URL";
-    36 HttpHost "http_host" Text optional HttpContext Event "host part";
+    36 HttpHost "http_host" Text optional HttpContext Event "host name of the server, lower case, without the port";
     37 HttpPath "http_path" Text optional HttpContext Event "path part";
-    38 HttpQuery "http_query" Text optional HttpContext Event "query string (leading ? kept by transformers)";
+    38 HttpQuery "http_query" Text optional HttpContext Event "query string with the leading ?";
     39 HttpStatus "http_status" Int optional HttpContext Event "response status";
     40 HttpProtocol "http_protocol" Text optional HttpContext Event "HTTP/1.1, HTTP/2 ...";
     41 HttpRequestSize "http_request_size" Int optional HttpContext Event "request body bytes";
@@ -211,7 +211,7 @@ columns! {
     67 ServiceName "service_name" Text optional ServiceInfra Event "service or worker name";
     68 ServiceVersion "service_version" Text optional ServiceInfra Event "build or release";
     69 ServiceInstance "service_instance" Text optional ServiceInfra Event "instance id";
-    70 ServiceNamespace "service_namespace" Text optional ServiceInfra Event "environment or stage";
+    70 ServiceNamespace "service_namespace" Text optional ServiceInfra Event "service.namespace, or else the deployment environment";
     71 HostName "host_name" Text optional ServiceInfra Event "host name";
     72 HostId "host_id" Text optional ServiceInfra Event "host id";
     73 CloudProvider "cloud_provider" Text optional ServiceInfra Event "cloudflare, aws, gcp, azure";
@@ -236,7 +236,7 @@ columns! {
     92 MsgOperation "msg_operation" Text optional MessagingQueue Event "publish, consume, ack, nack";
     93 MsgBatchSize "msg_batch_size" Int optional MessagingQueue Event "messages in the batch";
     94 MsgMessageId "msg_message_id" Text optional MessagingQueue Event "message id";
-    95 RpcSystem "rpc_system" Text optional Rpc Event "grpc, capnproto ... (the span transformer puts server/client here)";
+    95 RpcSystem "rpc_system" Text optional Rpc Event "grpc, capnproto ... ";
     96 RpcService "rpc_service" Text optional Rpc Event "RPC service";
     97 RpcMethod "rpc_method" Text optional Rpc Event "RPC method";
     98 RpcStatus "rpc_status" Text optional Rpc Event "RPC status word";
@@ -272,7 +272,7 @@ columns! {
     128 MetricMax "metric_max" Float optional OtelMetrics Event "largest sample";
     129 MetricBuckets "metric_buckets" Json optional OtelMetrics Event "JSON: explicit bounds and counts";
     130 MetricQuantiles "metric_quantiles" Json optional OtelMetrics Event "JSON: list of quantile/value";
-    131 LogLevel "log_level" Text optional Logging Event "lower-case level word";
+    131 LogLevel "log_level" Text optional Logging Event "trace, debug, info, warn, error or fatal";
     132 LogLevelNum "log_level_num" Int optional Logging Event "numeric severity (OTel 1-24 from the log transformer)";
     133 LogMessage "log_message" Text optional Logging Event "message text";
     134 LogLogger "log_logger" Text optional Logging Event "logger or category";

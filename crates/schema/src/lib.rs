@@ -1,6 +1,7 @@
-//! The words of Watershed: columns, rows, batches, positions, limits, and their form on the wire.
+//! The data model: columns, rows, batches, positions, limits, and their wire formats.
 //!
-//! Must not know who uses them, IO, time or tokio.
+//! This crate has no I/O, clock or async runtime. An event has the same values in all four forms
+//! (writer, projection, prost and Arrow), which `tests/forms.rs` checks for every column.
 
 pub mod arrow;
 pub mod batch;

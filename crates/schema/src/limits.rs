@@ -1,12 +1,18 @@
 //! Every limit, with its unit; related limits are checked against each other when compiling.
 
 /// Largest request after decompression, bytes.
-pub const MESSAGE_BYTES_MAX: usize = 16 * 1024 * 1024;
+pub const MESSAGE_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// Largest decompressed size as a multiple of the compressed size.
 pub const DECOMPRESSION_RATIO_MAX: usize = 100;
-/// Largest single attribute value, bytes.
-pub const ATTRIBUTE_VALUE_BYTES_MAX: usize = 64 * 1024;
-/// Attributes kept on one record; the rest is counted in the reply.
+/// Default size at which a string in an attribute is truncated, bytes.
+pub const ATTRIBUTE_VALUE_BYTES_MAX: usize = 1024 * 1024;
+/// Size at which a string in a log body is truncated, bytes.
+pub const LOG_BODY_BYTES_MAX: usize = 16 * 1024 * 1024;
+/// Largest single record after truncation, bytes.
+pub const RECORD_BYTES_MAX: usize = LOG_BODY_BYTES_MAX + 1024 * 1024;
+/// Most span events, links, exemplars or quantiles in one record.
+pub const RECORD_ITEMS_MAX: usize = 65_536;
+/// Default number of attributes kept per record. The response counts the others.
 pub const ATTRIBUTES_MAX: usize = 128;
 /// Deepest nesting of an attribute value.
 pub const NESTING_MAX: usize = 16;
@@ -14,14 +20,14 @@ pub const NESTING_MAX: usize = 16;
 pub const PAYLOAD_NESTING_MAX: usize = 2 * NESTING_MAX;
 /// Deepest nesting of a JSON request: a recorded page has two levels for each of its elements.
 pub const JSON_NESTING_MAX: usize = 1024;
-/// Most objects in an OTLP request in JSON: the shortest attribute has one for each 18 bytes.
-pub const JSON_OBJECTS_MAX: usize = MESSAGE_BYTES_MAX / 16;
+/// Most objects in a small OTLP/JSON request. Larger requests may have one per 8 bytes.
+pub const JSON_OBJECTS_MAX: usize = 1024 * 1024;
 /// Longest tenant name, bytes.
 pub const TENANT_BYTES_MAX: usize = 128;
 /// Most events in one batch.
 pub const BATCH_ROWS_MAX: usize = 65_536;
-/// Largest encoded batch, bytes: a request grows a little when it becomes rows.
-pub const BATCH_BYTES_MAX: usize = 4 * MESSAGE_BYTES_MAX;
+/// Largest encoded batch, bytes: nodes of earlier versions accept no more.
+pub const BATCH_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// Most bytes of a request's events when each carries what it shares with others: readers see them so.
 pub const BATCH_UNFOLDED_BYTES_MAX: usize = 16 * BATCH_BYTES_MAX;
 /// Bytes of small batches that the leader joins into one log entry.
@@ -34,7 +40,7 @@ pub const TOPIC_SEGMENTS_MAX: usize = 10;
 /// eighths full. A million would need tables
 /// of twice the size: half a gigabyte for sixteen shards.
 pub const DEDUPE_IDS_MAX: usize = 2 * (1 << 19) / 8 * 7;
-/// How far in the future an event's own time may lie, microseconds (24 h).
+/// Largest distance of an event's time into the future, microseconds (24 h).
 pub const FUTURE_MICROS_MAX: i64 = 24 * 3600 * 1_000_000;
 
 /// Earliest time that an event may name, microseconds since 1970: the year 1 begins.
@@ -52,8 +58,8 @@ const _: () = assert!(
     "the same before 1970"
 );
 const _: () = assert!(
-    BATCH_BYTES_MAX >= MESSAGE_BYTES_MAX,
-    "a full request must fit into a batch"
+    BATCH_BYTES_MAX >= 3 * RECORD_BYTES_MAX,
+    "a record and the columns copied from it must fit into a batch"
 );
 const _: () = assert!(
     BATCH_UNFOLDED_BYTES_MAX / BATCH_ROWS_MAX >= 16 * 1024,

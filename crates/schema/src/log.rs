@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use crate::{Lsn, Term};
 
-/// What an entry means; the number is on disk.
+/// The type of a log entry. The number is stored on disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[repr(u8)]
 pub enum EntryKind {
@@ -20,7 +20,7 @@ pub enum EntryKind {
     Archived = 4,
     /// A change of the cluster; payload is an encoded `proto::ControlCommand`.
     Control = 5,
-    /// What became of a dead letter; payload is an encoded `proto::DeadLetterChange`.
+    /// A change to a dead letter. The payload is an encoded `proto::DeadLetterChange`.
     DeadLetter = 6,
 }
 
@@ -48,7 +48,7 @@ pub struct LogRecord {
     pub lsn: Lsn,
     /// Term of the leader that wrote it.
     pub term: Term,
-    /// What the payload is.
+    /// The type of the payload.
     pub kind: EntryKind,
     /// Encoded payload; its form depends on `kind`.
     pub payload: Bytes,

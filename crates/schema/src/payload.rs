@@ -38,7 +38,7 @@ fn as_text(
     out: &mut String,
     write: impl FnOnce(&mut Vec<u8>) -> Result<(), Malformed>,
 ) -> Result<(), Malformed> {
-    // What stood there before is not looked at again.
+    // The existing content is not validated again.
     let mut bytes = if out.is_empty() {
         std::mem::take(out).into_bytes()
     } else {
@@ -252,7 +252,7 @@ mod tests {
                 json(&list("ü".as_bytes(), b"x\"y")),
                 Ok(format!(r#"{before}{{"ü":"x\"y"}}"#))
             );
-            // The two halves of a letter, one in each text.
+            // The two bytes of one character, one in each string.
             for (key, value) in [
                 (&b"\xc3"[..], &b"\xbc"[..]),
                 (b"k", b"\xff"),

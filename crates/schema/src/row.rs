@@ -117,14 +117,14 @@ pub struct Row<'a> {
 }
 
 impl<'a> Row<'a> {
-    /// How long it is with its shared part, encoded.
+    /// The encoded length, including the shared part.
     #[must_use]
     pub fn bytes(&self) -> usize {
         self.own.len() + self.shared.map_or(0, <[u8]>::len)
     }
 
     /// Brings the row's own part into the processor's cache: these reads do not wait for each other, while those of a walk
-    /// do, for where a field begins is said by the one before.
+    /// do, because each field determines where the next begins.
     #[inline]
     pub fn touch(&self) {
         std::hint::black_box(
@@ -201,7 +201,7 @@ impl<'a> Row<'a> {
         Ok(())
     }
 
-    /// What is the row's own.
+    /// Visits only the row's own part.
     pub(crate) fn visit_own(
         &self,
         projection: &Projection,
@@ -257,7 +257,7 @@ impl<'a> Walk<'a> {
         self.columns
     }
 
-    /// What the part shared by the last rows says, each column once.
+    /// The values of the most recent shared part, each column once.
     pub(crate) fn shared_values(&self) -> &[(usize, Value<'a>)] {
         &self.shared_values
     }

@@ -65,7 +65,7 @@ pub fn of(event_type: &str, event_name: &str) -> String {
     topic
 }
 
-/// What a subscriber asks for.
+/// A topic pattern of a subscriber.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Pattern {
     /// With its last dot when something must or may follow.

@@ -1,4 +1,7 @@
-//! Protobuf wire format, both ways, without copies.
+//! Reads and writes the protobuf wire format without copies.
+//!
+//! Lengths of nested messages are varints padded to four bytes, so that a message is written in
+//! one pass and its length is filled in afterwards. That is valid protobuf, only not the shortest.
 
 /// Length-delimited wire type.
 pub const LEN: u32 = 2;

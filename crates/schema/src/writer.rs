@@ -7,7 +7,7 @@ use crate::{Column, Kind};
 /// Field of [`crate::proto::Event`] that names the shared part.
 pub(crate) const SHARED_FIELD: u32 = 1000;
 
-/// What the header and the filters need to know of a row, collected while it is written.
+/// The values of a row that the header and the filters need, collected while it is written.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Facts {
     pub(crate) timestamp_us: Option<i64>,

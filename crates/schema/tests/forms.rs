@@ -16,7 +16,7 @@ use watershed_schema::{
 
 /// A value as a test says it.
 #[derive(Clone, Debug, PartialEq)]
-enum Said {
+enum Stated {
     Text(String),
     Int(i64),
     Float(f64),
@@ -25,24 +25,24 @@ enum Said {
     Json(String),
 }
 
-type Event = BTreeMap<Column, Said>;
+type Event = BTreeMap<Column, Stated>;
 
-fn value_of(column: Column) -> BoxedStrategy<Said> {
+fn value_of(column: Column) -> BoxedStrategy<Stated> {
     match column.kind() {
-        _ if column == Column::EventType => Just(Said::Text("track".into())).boxed(),
-        Kind::Text | Kind::Json => "\\PC{0,12}".prop_map(Said::Text).boxed(),
+        _ if column == Column::EventType => Just(Stated::Text("track".into())).boxed(),
+        Kind::Text | Kind::Json => "\\PC{0,12}".prop_map(Stated::Text).boxed(),
         Kind::Payload => any::<i32>()
-            .prop_map(|n| Said::Json(format!("{{\"n\":{n}}}")))
+            .prop_map(|n| Stated::Json(format!("{{\"n\":{n}}}")))
             .boxed(),
-        Kind::Int | Kind::Time => any::<i64>().prop_map(Said::Int).boxed(),
-        Kind::Int32 => any::<i32>().prop_map(|n| Said::Int(n.into())).boxed(),
+        Kind::Int | Kind::Time => any::<i64>().prop_map(Stated::Int).boxed(),
+        Kind::Int32 => any::<i32>().prop_map(|n| Stated::Int(n.into())).boxed(),
         Kind::Float => any::<f64>()
             .prop_filter("comparable", |f| !f.is_nan())
-            .prop_map(Said::Float)
+            .prop_map(Stated::Float)
             .boxed(),
-        Kind::Bool => any::<bool>().prop_map(Said::Bool).boxed(),
+        Kind::Bool => any::<bool>().prop_map(Stated::Bool).boxed(),
         Kind::Bytes => proptest::collection::vec(any::<u8>(), 0..12)
-            .prop_map(Said::Bytes)
+            .prop_map(Stated::Bytes)
             .boxed(),
     }
 }
@@ -79,14 +79,14 @@ fn event() -> impl Strategy<Value = Event> {
     })
 }
 
-fn write(writer: &mut EventWriter<'_>, column: Column, value: &Said) {
+fn write(writer: &mut EventWriter<'_>, column: Column, value: &Stated) {
     match value {
-        Said::Text(text) => writer.str(column, text),
-        Said::Int(number) => writer.int(column, *number),
-        Said::Float(number) => writer.float(column, *number),
-        Said::Bool(truth) => writer.bool(column, *truth),
-        Said::Bytes(bytes) => writer.bytes(column, bytes),
-        Said::Json(text) => writer.json(column, text),
+        Stated::Text(text) => writer.str(column, text),
+        Stated::Int(number) => writer.int(column, *number),
+        Stated::Float(number) => writer.float(column, *number),
+        Stated::Bool(truth) => writer.bool(column, *truth),
+        Stated::Bytes(bytes) => writer.bytes(column, bytes),
+        Stated::Json(text) => writer.json(column, text),
     }
 }
 
@@ -117,21 +117,21 @@ fn from_projection(batch: &EventBatch, index: usize) -> Event {
         .unwrap();
     let pairs = Column::ALL.iter().zip(values);
     pairs
-        .filter_map(|(column, value)| Some((*column, said(value?))))
+        .filter_map(|(column, value)| Some((*column, stated(value?))))
         .collect()
 }
 
-fn said(value: Value<'_>) -> Said {
+fn stated(value: Value<'_>) -> Stated {
     match value {
-        Value::Text(text) => Said::Text(text.into()),
-        Value::Int(number) => Said::Int(number),
-        Value::Float(number) => Said::Float(number),
-        Value::Bool(truth) => Said::Bool(truth),
-        Value::Bytes(bytes) => Said::Bytes(bytes.into()),
+        Value::Text(text) => Stated::Text(text.into()),
+        Value::Int(number) => Stated::Int(number),
+        Value::Float(number) => Stated::Float(number),
+        Value::Bool(truth) => Stated::Bool(truth),
+        Value::Bytes(bytes) => Stated::Bytes(bytes.into()),
         Value::Payload(payload) => {
             let mut json = String::new();
             watershed_schema::payload::to_json(payload, &mut json).unwrap();
-            Said::Json(json)
+            Stated::Json(json)
         }
     }
 }
@@ -144,16 +144,16 @@ fn from_arrow(columns: &[ArrayRef], row: usize) -> Event {
         .collect()
 }
 
-fn cell(column: Column, array: &ArrayRef, row: usize) -> Said {
+fn cell(column: Column, array: &ArrayRef, row: usize) -> Stated {
     match column.kind() {
-        Kind::Text | Kind::Json => Said::Text(array.as_string::<i32>().value(row).into()),
-        Kind::Payload => Said::Json(array.as_string::<i32>().value(row).into()),
-        Kind::Int => Said::Int(array.as_primitive::<Int64Type>().value(row)),
-        Kind::Int32 => Said::Int(array.as_primitive::<Int32Type>().value(row).into()),
-        Kind::Time => Said::Int(array.as_primitive::<TimestampMicrosecondType>().value(row)),
-        Kind::Float => Said::Float(array.as_primitive::<Float64Type>().value(row)),
-        Kind::Bool => Said::Bool(array.as_boolean().value(row)),
-        Kind::Bytes => Said::Bytes(array.as_binary::<i32>().value(row).into()),
+        Kind::Text | Kind::Json => Stated::Text(array.as_string::<i32>().value(row).into()),
+        Kind::Payload => Stated::Json(array.as_string::<i32>().value(row).into()),
+        Kind::Int => Stated::Int(array.as_primitive::<Int64Type>().value(row)),
+        Kind::Int32 => Stated::Int(array.as_primitive::<Int32Type>().value(row).into()),
+        Kind::Time => Stated::Int(array.as_primitive::<TimestampMicrosecondType>().value(row)),
+        Kind::Float => Stated::Float(array.as_primitive::<Float64Type>().value(row)),
+        Kind::Bool => Stated::Bool(array.as_boolean().value(row)),
+        Kind::Bytes => Stated::Bytes(array.as_binary::<i32>().value(row).into()),
     }
 }
 
@@ -169,11 +169,16 @@ fn merged(batch: &EventBatch, index: usize) -> proto::Event {
 
 /// Columns of every kind that rows may share; few values, so that neighbours often agree.
 fn few_values() -> impl Strategy<Value = Event> {
-    let text =
-        |column: Column| (Just(column), prop_oneof!["a", "b", ""].prop_map(Said::Text)).boxed();
-    let number = |column: Column| (Just(column), (0i64..2).prop_map(Said::Int)).boxed();
-    let zero = prop_oneof![Just(0.0), Just(-0.0)].prop_map(Said::Float);
-    let json = (0..2).prop_map(|n| Said::Json(format!("{{\"n\":{n}}}")));
+    let text = |column: Column| {
+        (
+            Just(column),
+            prop_oneof!["a", "b", ""].prop_map(Stated::Text),
+        )
+            .boxed()
+    };
+    let number = |column: Column| (Just(column), (0i64..2).prop_map(Stated::Int)).boxed();
+    let zero = prop_oneof![Just(0.0), Just(-0.0)].prop_map(Stated::Float);
+    let json = (0..2).prop_map(|n| Stated::Json(format!("{{\"n\":{n}}}")));
     let pair = prop_oneof![
         text(Column::Ns),
         text(Column::ServiceName),
@@ -181,7 +186,7 @@ fn few_values() -> impl Strategy<Value = Event> {
         number(Column::IngestedAt),
         number(Column::Hour),
         number(Column::HttpStatus),
-        (Just(Column::IsRoot), any::<bool>().prop_map(Said::Bool)),
+        (Just(Column::IsRoot), any::<bool>().prop_map(Stated::Bool)),
         (Just(Column::DurationMs), zero),
         (Just(Column::Context), json),
     ];
@@ -230,8 +235,8 @@ proptest! {
         let columns = builder.finish();
         for index in 0..rows.len() {
             let mut expected = from_projection(&batch, index);
-            expected.insert(Column::Shard, Said::Int(i64::try_from(index / 3).unwrap()));
-            expected.insert(Column::Sequence, Said::Int(i64::try_from(index).unwrap()));
+            expected.insert(Column::Shard, Stated::Int(i64::try_from(index / 3).unwrap()));
+            expected.insert(Column::Sequence, Stated::Int(i64::try_from(index).unwrap()));
             // As text, for the two zeros are equal.
             prop_assert_eq!(format!("{:?}", from_arrow(columns.columns(), index)), format!("{expected:?}"));
         }
@@ -250,8 +255,8 @@ proptest! {
         for (index, event) in events.iter().enumerate() {
             prop_assert_eq!(&from_projection(&batch, index), event);
             let mut with_place = event.clone();
-            with_place.insert(Column::Shard, Said::Int(7));
-            with_place.insert(Column::Sequence, Said::Int(41 + i64::try_from(index).unwrap()));
+            with_place.insert(Column::Shard, Stated::Int(7));
+            with_place.insert(Column::Sequence, Stated::Int(41 + i64::try_from(index).unwrap()));
             prop_assert_eq!(&from_arrow(record_batch.columns(), index), &with_place);
             let alone = proto::EventBatch { shared: vec![], events: vec![merged(&batch, index)] };
             let again = EventBatch::decode(TenantId::default(), Bytes::from(alone.encode_to_vec())).unwrap();

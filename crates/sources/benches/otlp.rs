@@ -19,11 +19,7 @@ fn parts(criterion: &mut Criterion) {
     let traces = watershed_sample::traces(&mut random, BATCH).encode_to_vec();
     let logs = watershed_sample::logs(&mut random, BATCH).encode_to_vec();
     let metrics = watershed_sample::metrics(&mut random, BATCH).encode_to_vec();
-    let context = Context {
-        tenant: TenantId::default(),
-        received_at_us: 1_790_000_000_000_000,
-        batch_id: "b".into(),
-    };
+    let context = Context::new(TenantId::default(), 1_790_000_000_000_000, "b".into());
     let mut group = criterion.benchmark_group("512 records");
     group.throughput(Throughput::Elements(BATCH as u64));
     group.bench_function("spans: prost decode alone", |bench| {

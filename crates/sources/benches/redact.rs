@@ -1,4 +1,5 @@
-//! What redaction costs a batch: when nothing matches, when escapes ask for a second look, when a row has a secret.
+//! The cost of redaction per batch: without a match, with escapes that need a second pass, and with
+//! a secret.
 
 #![allow(missing_docs, clippy::unwrap_used, reason = "a benchmark")]
 
@@ -15,11 +16,7 @@ use watershed_sources::{Context, registry};
 const BATCH: usize = 512;
 
 fn batches() -> Vec<(&'static str, EventBatch)> {
-    let context = Context {
-        tenant: TenantId::default(),
-        received_at_us: 1_790_000_000_000_000,
-        batch_id: "b".into(),
-    };
+    let context = Context::new(TenantId::default(), 1_790_000_000_000_000, "b".into());
     let mut random = Random::new(1);
     let spans = watershed_sample::traces(&mut random, BATCH).encode_to_vec();
     let logs = watershed_sample::logs(&mut random, BATCH).encode_to_vec();

@@ -21,11 +21,11 @@ fn main() -> Result<ExitCode, Box<dyn std::error::Error>> {
     let mut request = Vec::new();
     std::io::stdin().read_to_end(&mut request)?;
     let received_at_us = i64::try_from(SystemTime::now().duration_since(UNIX_EPOCH)?.as_micros())?;
-    let context = Context {
-        tenant: TenantId::new("example")?,
+    let context = Context::new(
+        TenantId::new("example")?,
         received_at_us,
-        batch_id: "example".to_owned(),
-    };
+        "example".to_owned(),
+    );
     let (_, endpoint) = registry::by_path(&path).ok_or("no such path")?;
     Ok(show(&endpoint.transform(&request, &context)?))
 }

@@ -33,7 +33,7 @@
   const remember = () => attempt(() => { sessionStorage[KEY] = json(session) })
   remember()
 
-  // What waits for its request, by path: JSON texts of records; and what the request calls them.
+  // Records waiting to be sent, as JSON text by path, and the name of their list in the request.
   const lists = { batch: "batch", snippet: "entries", vitals: "metrics", replay: "events" }
   const open = {}
   // Elements are not JSON, and libraries hang whole applications on them.
@@ -153,16 +153,16 @@
     if (library) return keys(library).forEach((name) => /^on[A-Z]+$/.test(name) && library[name](report))
     const limits = { CLS: [0.1, 0.25], FCP: [1800, 3000], INP: [200, 500], LCP: [2500, 4000], TTFB: [800, 1800] }
     const [navigation = {}] = performance.getEntriesByType("navigation")
-    const known = {}, told = {}, id = hex(8)
+    const known = {}, sent = {}, id = hex(8)
     tell = () => keys(known).forEach((name) => {
       const [value, element] = known[name], [fair, poor] = limits[name]
-      if (told[name] === value) return
+      if (sent[name] === value) return
       report({
-        name, value, delta: value - (told[name] || 0), id: id + name, navigationType: navigation.type,
+        name, value, delta: value - (sent[name] || 0), id: id + name, navigationType: navigation.type,
         rating: value > poor ? "poor" : value > fair ? "needs-improvement" : "good",
         attribution: element && { target: element.tagName.toLowerCase() + (element.id && "#" + element.id) }
       })
-      told[name] = value
+      sent[name] = value
     })
     if (navigation.responseStart) known.TTFB = [navigation.responseStart]
     let input, cls = 0, first = 0, last = 0

@@ -1,10 +1,11 @@
-//! What browsers send: records, bare or in an envelope that says once what they share.
+//! Requests of browsers: records, alone or in an envelope with the fields that they share.
 //!
 //! A request is a record, an array of records, or an envelope
 //! `{"sessionId":…,"pageUrl":…,"traceparent":…,"userId":…,"anonymousId":…,"userAgent":…,"timestamp":…,<list>:[record, …]}`;
 //! also several of these, one a line. Any of the shared members may stand in a record instead, and wins there.
 
 use serde_json::value::RawValue;
+use watershed_schema::limits::RECORD_BYTES_MAX;
 use watershed_schema::{Column, EventType};
 
 use crate::json::{self, Members, Object};
@@ -16,13 +17,18 @@ use crate::{Context, Fault, InvalidRequest, Transformed};
 pub(crate) struct Kind {
     /// Goes to `event_source`.
     pub(crate) source: &'static str,
-    /// What its records become.
+    /// The event type of its records.
     pub(crate) event_type: EventType,
     /// The envelope's member that holds the records.
     pub(crate) list: &'static str,
-    /// What the envelope may say beside [`SHARED`] and has a column.
+    /// Further envelope fields with a column, besides [`SHARED`].
     pub(crate) shared: &'static [&'static str],
+    /// Decodes records that are strings.
+    pub(crate) unpack: Option<Unpack>,
 }
+
+/// Takes the string and the bytes unpacked so far in the request.
+type Unpack = fn(&str, &mut usize) -> Result<Box<RawValue>, Fault>;
 
 /// Members that records have in common, and that are columns; the key is the transport's.
 const SHARED: [&str; 10] = [
@@ -45,18 +51,26 @@ impl Kind {
     }
 
     /// The records of an object, and what it says for all of them; without a list it is a record itself.
-    fn unpack<'a>(&self, raw: &'a RawValue) -> Result<(Envelope<'a>, Vec<&'a RawValue>), Fault> {
+    fn split<'a>(&self, raw: &'a RawValue) -> Result<(Envelope<'a>, Vec<&'a RawValue>), Fault> {
         let members = Object::of(raw).unwrap_or_default();
         let Some(records) = members.list(self.list)? else {
             return Ok((Envelope::default(), vec![raw]));
         };
+        let bytes = raw.get().len() - members.raw(self.list).map_or(0, |list| list.get().len());
         let rest = self.rest(&members, &[self.list]).finish();
         let rest = rest.map(|text| {
             RawValue::from_string(text).expect("invariant: JSON put together from JSON")
         });
         // Each record looks here: an envelope of a million members must not cost a million looks for each.
         let members = members.only(|name| SHARED.contains(&name) || self.shared.contains(&name));
-        Ok((Envelope { members, rest }, records))
+        Ok((
+            Envelope {
+                members,
+                rest,
+                bytes,
+            },
+            records,
+        ))
     }
 }
 
@@ -65,6 +79,8 @@ struct Envelope<'a> {
     members: Object<'a>,
     /// Members without a column: they go to `context`.
     rest: Option<Box<RawValue>>,
+    /// The size without the records.
+    bytes: usize,
 }
 
 /// A record as it was sent.
@@ -77,7 +93,7 @@ pub(crate) struct Sent<'r, 'a> {
 }
 
 impl<'a> Sent<'_, 'a> {
-    /// What the record says itself, else its envelope.
+    /// Reads a field from the record, or else from its envelope.
     pub(crate) fn either<T>(
         &self,
         read: impl Fn(&Object<'a>) -> Result<Option<T>, Fault>,
@@ -105,19 +121,16 @@ impl<'a> Sent<'_, 'a> {
         }
     }
 
-    /// Who was there, and what else the envelope says.
+    /// Writes the visitor's columns and the remaining fields of the envelope.
     pub(crate) fn write_visit(&self, row: &mut Row<'_, '_>) -> Result<(), Fault> {
         row.text(
             Column::SessionId,
-            self.either(|object| object.word("sessionId"))?,
+            self.either(|object| object.id("sessionId"))?,
         );
-        row.text(
-            Column::ActorId,
-            self.either(|object| object.word("userId"))?,
-        );
+        row.text(Column::ActorId, self.either(|object| object.id("userId"))?);
         row.text(
             Column::AnonymousId,
-            self.either(|object| object.word("anonymousId"))?,
+            self.either(|object| object.id("anonymousId"))?,
         );
         row.text(
             Column::HttpUserAgent,
@@ -139,11 +152,29 @@ pub(crate) fn transform(
     mut write: impl FnMut(&Sent<'_, '_>, &mut Row<'_, '_>) -> Result<(), Fault>,
 ) -> Result<Transformed, InvalidRequest> {
     let mut rows = Rows::new(kind.source, request, context);
-    let text = json::checked(request)?;
+    let text = json::decoded(request)?;
+    let mut unpacked_bytes = 0;
     for raw in json::records(&text)? {
-        match kind.unpack(raw) {
+        match kind.split(raw) {
+            Ok((envelope, _)) if envelope.bytes > RECORD_BYTES_MAX => {
+                return Err(InvalidRequest::Undecodable(format!(
+                    "the envelope has {} bytes besides `{}`, limit {RECORD_BYTES_MAX}",
+                    envelope.bytes, kind.list
+                )));
+            }
             Ok((envelope, records)) => {
                 for (place, raw) in records.into_iter().enumerate() {
+                    let unpacked = kind.unpack.and_then(|unpack| {
+                        Some(unpack(&json::string(raw.get())?, &mut unpacked_bytes))
+                    });
+                    let unpacked = match unpacked.transpose() {
+                        Ok(unpacked) => unpacked,
+                        Err(fault) => {
+                            rows.reject(fault);
+                            continue;
+                        }
+                    };
+                    let raw = unpacked.as_deref().unwrap_or(raw);
                     rows.record(raw, |record, rows| {
                         let sent = Sent {
                             raw,
@@ -155,7 +186,7 @@ pub(crate) fn transform(
                     });
                 }
             }
-            Err(fault) => rows.record(raw, |_, _| Err(fault)),
+            Err(fault) => rows.reject(fault),
         }
     }
     rows.finish()

@@ -9,7 +9,7 @@ use crate::{Context, Fault, InvalidRequest, Transformed};
 
 const SOURCE: &str = "do_action";
 
-/// What goes to columns.
+/// The fields that have a column.
 const OWN: [&str; 18] = [
     "id",
     "verb",
@@ -40,10 +40,7 @@ pub fn transform(request: &[u8], context: &Context) -> Result<Transformed, Inval
 }
 
 fn action(record: &Object<'_>, row: &mut Row<'_, '_>) -> Result<(), Fault> {
-    let id = record
-        .word("id")?
-        .filter(|id| !id.is_empty())
-        .ok_or_else(|| missing("id"))?;
+    let id = record.id("id")?.ok_or_else(|| missing("id"))?;
     let verb = record.required("verb", Object::text)?;
     let outcome = outcome(&record.required("status", Object::text)?)?;
     let (started, completed) = (record.time("startedAt")?, record.time("completedAt")?);
@@ -52,12 +49,14 @@ fn action(record: &Object<'_>, row: &mut Row<'_, '_>) -> Result<(), Fault> {
     row.time(started.or(completed))?;
     row.text(Column::SpanId, Some(id));
     TraceParent::of(record).write(row);
-    row.text(Column::SessionId, record.word("sessionId")?);
-    row.text(Column::WorkflowId, record.word("workflowId")?);
-    row.text(Column::CorrelationId, record.word("requestId")?);
-    row.text(Column::ActorId, record.word("actor")?);
+    row.text(Column::SessionId, record.id("sessionId")?);
+    row.text(Column::WorkflowId, record.id("workflowId")?);
+    row.text(Column::CorrelationId, record.id("requestId")?);
+    row.text(Column::ActorId, record.id("actor")?);
     row.text(Column::ActorType, record.text("actorType")?);
-    let target = record.text("target")?;
+    let target = record
+        .text("target")?
+        .filter(|target| !crate::normalize::is_blank(target));
     row.text(
         Column::ResourceType,
         target
@@ -90,7 +89,7 @@ fn outcome(status: &str) -> Result<&'static str, Fault> {
         "failed" => Ok("error"),
         "pending" | "in_progress" => Err((
             "status",
-            format!("`{status}` is not an end: send the action when it has one"),
+            format!("`{status}` is not a final status; send the action when it has ended"),
         )),
         other => Err((
             "status",
@@ -122,6 +121,9 @@ fn durability<'a>(record: &Object<'a>) -> Result<Option<std::borrow::Cow<'a, str
     let word = record.text("durability")?;
     match word.as_deref() {
         None | Some("send" | "try" | "do") => Ok(word),
-        Some(other) => Err(("durability", format!("`{other}` is none of send, try, do"))),
+        Some(other) => Err((
+            "durability",
+            format!("`{other}` is not one of send, try, do"),
+        )),
     }
 }

@@ -1,4 +1,5 @@
-//! Domain events: something happened to something, by somebody. EPCIS fields: <https://ref.gs1.org/standards/epcis/>.
+//! Domain events with a verb, an actor and a resource. EPCIS fields:
+//! <https://ref.gs1.org/standards/epcis/>.
 //!
 //! `POST /v1/events` takes native events in JSON, too: a record with `event_type` is one, a record with `verb` is a domain
 //! event.
@@ -13,7 +14,7 @@ use crate::{Context, Fault, InvalidRequest, Transformed};
 
 const SOURCE: &str = "do_event";
 
-/// What goes to columns.
+/// The fields that have a column.
 const OWN: [&str; 19] = [
     "id",
     "verb",
@@ -42,7 +43,7 @@ const OWN: [&str; 19] = [
 /// [`InvalidRequest`] when the request is not JSON or holds more than a batch may.
 pub fn transform(request: &[u8], context: &Context) -> Result<Transformed, InvalidRequest> {
     let mut rows = Rows::new(SOURCE, request, context);
-    let text = json::checked(request)?;
+    let text = json::decoded(request)?;
     for raw in json::records(&text)? {
         rows.record(raw, |record, rows| {
             match (record.has("verb"), record.has("event_type")) {
@@ -50,7 +51,7 @@ pub fn transform(request: &[u8], context: &Context) -> Result<Transformed, Inval
                 (false, true) => native_json::add(record, rows),
                 (true, true) => Err((
                     "verb",
-                    "stands beside `event_type`: is it a domain event or a native one?".to_owned(),
+                    "is sent together with `event_type`; send only one of them".to_owned(),
                 )),
                 (false, false) => Err((
                     "verb",
@@ -64,25 +65,24 @@ pub fn transform(request: &[u8], context: &Context) -> Result<Transformed, Inval
 
 fn event(record: &Object<'_>, row: &mut Row<'_, '_>) -> Result<(), Fault> {
     let verb = record.required("verb", Object::text)?;
-    // An empty id is none: all events with it would be one.
-    let told = |name| Ok(record.word(name)?.filter(|id| !id.is_empty()));
-    let (id, action) = (told("id")?, told("actionId")?);
+    let (id, action) = (record.id("id")?, record.id("actionId")?);
+    let time = record.time("timestamp")?.or(record.time("createdAt")?);
     match &id {
         Some(id) => row.id_of(action.as_deref().unwrap_or(id), &[SOURCE, id]),
-        None => row.id_of_place(),
+        None => row.id_of_position(time),
     }
     row.name(&verb);
-    row.time(record.time("timestamp")?.or(record.time("createdAt")?))?;
+    row.time(time)?;
     row.text(Column::SpanId, id);
     match action {
         Some(action) => row.text(Column::TraceId, Some(action)),
         None => TraceParent::of(record).write(row),
     }
-    row.text(Column::SessionId, record.word("sessionId")?);
-    row.text(Column::ActorId, record.word("actor")?);
+    row.text(Column::SessionId, record.id("sessionId")?);
+    row.text(Column::ActorId, record.id("actor")?);
     row.text(Column::ActorType, record.text("actorType")?);
     row.text(Column::ResourceType, record.text("sourceType")?);
-    let resource = record.word("source")?.filter(|source| !source.is_empty());
+    let resource = record.id("source")?;
     row.text(
         Column::ResourceId,
         resource.map(|source| row.qualified(&source)),
@@ -90,9 +90,9 @@ fn event(record: &Object<'_>, row: &mut Row<'_, '_>) -> Result<(), Fault> {
     row.text(Column::ActionVerb, Some(verb));
     row.text(Column::BizStep, record.text("bizStep")?);
     row.text(Column::BizDisposition, record.text("disposition")?);
-    row.text(Column::BizTransaction, record.word("bizTransaction")?);
-    row.text(Column::BizLocation, record.word("bizLocation")?);
-    row.text(Column::BizReadPoint, record.word("readPoint")?);
+    row.text(Column::BizTransaction, record.id("bizTransaction")?);
+    row.text(Column::BizLocation, record.id("bizLocation")?);
+    row.text(Column::BizReadPoint, record.id("readPoint")?);
     row.data(record.raw("data").map(|data| data.get().to_owned()));
     row.composed(Column::Context, record.rest(&OWN).finish());
     Ok(())

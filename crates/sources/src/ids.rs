@@ -1,37 +1,64 @@
-//! Deterministic event ids, so that a retry is recognised: a 128-bit hash as UUIDv8 text (RFC 9562, 5.8).
+//! Deterministic event ids: a 128-bit hash written as a UUIDv8 (RFC 9562, section 5.8).
 //!
-//! The first half is the hash of what the event belongs to (its trace, its request), the second that of all that
-//! names it: neighbours share a prefix, so that a stored id costs 10 bytes instead of 17 and no bit of the whole is lost
-//! between events of different traces; within one trace 62 bits tell spans apart.
+//! The first half hashes the event's group (its trace or request), the second half its whole
+//! key. Neighbouring rows then share a prefix, which LZ4 and Parquet's delta encoding compress:
+//! a stored id takes 10 bytes instead of 17. Within a group, 62 bits distinguish the events.
 
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
-/// Digest of a request's bytes; with a record's ordinal it names records that have no key of their own.
+use crate::Context;
+
+/// The source of ids for records that have no key of their own.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct RequestDigest(u128);
+pub(crate) struct RequestDigest {
+    timed: [u8; 16],
+    untimed: [u8; 16],
+}
 
 impl RequestDigest {
-    pub(crate) fn of(request: &[u8]) -> Self {
-        Self(xxh3_128(request))
+    /// The body counts even with an idempotency key, so that a reused key cannot discard new events.
+    pub(crate) fn of(request: &[u8], context: &Context) -> Self {
+        let body = xxh3_128(request).to_be_bytes();
+        let salted = |salt: &[u8]| xxh3_128(&[&body, salt].concat()).to_be_bytes();
+        match context.idempotency_key.as_deref().map(salted) {
+            Some(keyed) => Self {
+                timed: keyed,
+                untimed: keyed,
+            },
+            None => Self {
+                timed: body,
+                untimed: salted(context.batch_id.as_bytes()),
+            },
+        }
     }
 
-    pub(crate) fn id(self, ordinal: u64) -> Id {
-        id_in(
-            &self.0.to_be_bytes(),
-            &[&self.0.to_be_bytes(), &ordinal.to_be_bytes()],
-        )
+    /// Equal bytes indicate a retry only if they include the time of the event.
+    pub(crate) fn id(&self, ordinal: u64, has_timestamp: bool) -> Id {
+        let digest = if has_timestamp {
+            &self.timed
+        } else {
+            &self.untimed
+        };
+        id_in(digest, &[digest, &ordinal.to_be_bytes()])
     }
 }
 
-/// An id from a natural key inside a group; parts are length-prefixed, so no two keys run together.
+/// An id from a natural key inside a group. Parts are length-prefixed, so that keys are unambiguous.
 pub(crate) fn id_in(group: &[u8], parts: &[&[u8]]) -> Id {
-    // One pass over a short text is several times faster than the streaming hasher, whose state has half a kilobyte.
-    let mut key = Vec::with_capacity(parts.iter().map(|part| part.len() + 8).sum());
+    // Hashing one short buffer is several times faster than the streaming hasher.
+    let length = parts.iter().map(|part| part.len() + 8).sum();
+    let (mut short, mut long) = ([0; 128], Vec::new());
+    let key = short.get_mut(..length).unwrap_or_else(|| {
+        long.resize(length, 0);
+        &mut long
+    });
+    let mut at = 0;
     for part in parts {
-        key.extend_from_slice(&(part.len() as u64).to_le_bytes());
-        key.extend_from_slice(part);
+        key[at..at + 8].copy_from_slice(&(part.len() as u64).to_le_bytes());
+        key[at + 8..at + 8 + part.len()].copy_from_slice(part);
+        at += 8 + part.len();
     }
-    Id::new(u128::from(xxh3_64(group)) << 64 | u128::from(xxh3_64(&key)))
+    Id::new(u128::from(xxh3_64(group)) << 64 | u128::from(xxh3_64(key)))
 }
 
 /// 36 characters.
@@ -62,14 +89,6 @@ impl Id {
 }
 
 const HEX: &[u8; 16] = b"0123456789abcdef";
-
-/// Lower-case hexadecimal.
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    bytes
-        .chunks(16)
-        .map(|part| Hex::of(part).as_str().to_owned())
-        .collect()
-}
 
 /// Lower-case hexadecimal of up to 16 bytes; what is longer is no id and is cut.
 pub(crate) struct Hex {

@@ -1,4 +1,7 @@
-//! JSON requests, read one level at a time: what a transformer does not look into keeps its bytes.
+//! JSON requests, parsed one level at a time.
+//!
+//! A value that a transformer does not inspect keeps its text, so numbers stay exact and a
+//! replay plays as it was recorded.
 
 mod object;
 mod text;
@@ -7,13 +10,14 @@ mod time;
 use std::borrow::Cow;
 
 use serde_json::value::RawValue;
-use watershed_schema::limits::{BATCH_ROWS_MAX, JSON_NESTING_MAX};
-use watershed_schema::{BatchError, EventType};
+use watershed_schema::EventType;
+use watershed_schema::limits::JSON_NESTING_MAX;
 
+use crate::batches::Allowance;
 use crate::rows::{Row, Rows};
 use crate::{Context, Fault, InvalidRequest, Transformed};
-pub(crate) use object::{Loose, Object, missing};
-pub(crate) use text::{Members, mended, quoted, with_member};
+pub(crate) use object::{Loose, Name, Object, array, exact_integer, mismatch, missing, string};
+pub(crate) use text::{Members, quoted, searchable, with_member};
 pub(crate) use time::{iso_of as iso, millis};
 
 /// A request of records that all become one type of event: an object, an array of objects, or one object a line.
@@ -28,7 +32,7 @@ pub(crate) fn transform(
     write: impl Fn(&Object<'_>, &mut Row<'_, '_>) -> Result<(), Fault>,
 ) -> Result<Transformed, InvalidRequest> {
     let mut rows = Rows::new(source, request, context);
-    let text = checked(request)?;
+    let text = decoded(request)?;
     for record in records(&text)? {
         rows.record(record, |record, rows| {
             rows.add(kind, |row| write(record, row))
@@ -37,38 +41,87 @@ pub(crate) fn transform(
     rows.finish()
 }
 
-/// The request as text that is not nested too deep and has no half of a character; whether it is JSON shows when it is read.
-pub(crate) fn checked(request: &[u8]) -> Result<Cow<'_, str>, InvalidRequest> {
-    let text = std::str::from_utf8(request)
-        .map_err(|error| InvalidRequest::Undecodable(format!("JSON: {error}")))?;
-    let depth = depth(text);
-    if depth > JSON_NESTING_MAX {
-        return Err(InvalidRequest::Undecodable(format!(
-            "JSON: nested {depth} deep, limit {JSON_NESTING_MAX}"
-        )));
-    }
-    Ok(mended(text))
+/// The request as UTF-8 text without a byte-order mark and without unpaired surrogates.
+pub(crate) fn decoded(request: &[u8]) -> Result<Cow<'_, str>, InvalidRequest> {
+    let invalid = |reason: String| InvalidRequest::Undecodable(format!("JSON: {reason}"));
+    let (utf16, unit): (_, fn([u8; 2]) -> u16) = match request {
+        [0xff, 0xfe, rest @ ..] => (rest, u16::from_le_bytes),
+        [0xfe, 0xff, rest @ ..] => (rest, u16::from_be_bytes),
+        [0x1f, 0x8b, ..] => {
+            return Err(invalid(
+                "the body looks like gzip, send Content-Encoding: gzip".to_owned(),
+            ));
+        }
+        [0, ..] | [_, 0, ..] => {
+            return Err(invalid(
+                "the body is binary or UTF-16 without a byte-order mark; send UTF-8".to_owned(),
+            ));
+        }
+        _ => {
+            let text = std::str::from_utf8(request)
+                .map_err(|error| invalid(format!("{error}; send UTF-8")))?;
+            return Ok(text::mended(text.trim_start_matches('\u{feff}')));
+        }
+    };
+    let (pairs, odd) = utf16.as_chunks();
+    let text: Result<String, _> = char::decode_utf16(pairs.iter().copied().map(unit)).collect();
+    let text = text
+        .ok()
+        .filter(|text| odd.is_empty() && !text.starts_with('\0'))
+        .ok_or_else(|| invalid("invalid UTF-16; send UTF-8".to_owned()))?;
+    Ok(Cow::Owned(text::mended(&text).into_owned()))
 }
 
-/// The records of a request, whichever of the three forms it has.
+/// The records of a request: an object, an array, or one of these per line.
 pub(crate) fn records(text: &str) -> Result<Vec<&RawValue>, InvalidRequest> {
-    let undecodable =
-        |error: serde_json::Error| InvalidRequest::Undecodable(format!("JSON: {error}"));
-    let mut records: Vec<&RawValue> = Vec::new();
-    if text.trim_start().starts_with('[') {
-        records = serde_json::from_str(text).map_err(undecodable)?;
+    let allowance = Allowance::of(text.len());
+    let mut records = Vec::new();
+    if text.trim_ascii_start().starts_with('[')
+        && let Some(items) = array(text)
+    {
+        records = items;
     } else {
-        for value in serde_json::Deserializer::from_str(text).into_iter() {
-            records.push(value.map_err(undecodable)?);
+        for value in serde_json::Deserializer::from_str(text).into_iter::<&RawValue>() {
+            let value =
+                value.map_err(|error| check_depth(text).err().unwrap_or_else(|| error.into()))?;
+            if value.get().starts_with('[') {
+                records.append(&mut serde_json::from_str::<object::Array<'_>>(value.get())?.0);
+            } else {
+                records.push(value);
+            }
+            allowance.check_rows(records.len())?;
         }
     }
-    if records.len() > BATCH_ROWS_MAX {
-        return Err(BatchError::TooManyRows(records.len()).into());
-    }
+    allowance.check_rows(records.len())?;
+    records
+        .iter()
+        .try_for_each(|record| check_depth(record.get()))?;
     Ok(records)
 }
 
-/// How deep arrays and objects stand in each other.
+/// Protects the readers of stored JSON. The parser here does not recurse into raw values.
+pub(crate) fn check_depth(text: &str) -> Result<(), InvalidRequest> {
+    // Counting brackets is much faster than tracking strings, and settles most cases.
+    let count = |bracket| memchr::memchr_iter(bracket, text.as_bytes()).count();
+    if text.len() <= JSON_NESTING_MAX || count(b'[') + count(b'{') <= JSON_NESTING_MAX {
+        return Ok(());
+    }
+    match depth(text) {
+        ..=JSON_NESTING_MAX => Ok(()),
+        depth => Err(InvalidRequest::Undecodable(format!(
+            "JSON: nested {depth} deep, limit {JSON_NESTING_MAX}"
+        ))),
+    }
+}
+
+/// The JSON object inside a JSON string, if there is one.
+pub(crate) fn embedded(raw: &str) -> Option<Cow<'static, str>> {
+    let inner = string(raw)?;
+    check_depth(&inner).ok()?;
+    Object::parse(&inner)?;
+    Some(Cow::Owned(text::mended(&inner).into_owned()))
+}
+
 fn depth(text: &str) -> usize {
     let (mut depth, mut deepest) = (0_usize, 0);
     let mut bytes = text.bytes();
@@ -82,19 +135,6 @@ fn depth(text: &str) -> usize {
         deepest = deepest.max(depth);
     }
     deepest
-}
-
-/// How many objects a text has.
-pub(crate) fn objects(text: &str) -> usize {
-    let (mut objects, mut bytes) = (0, text.bytes());
-    while let Some(byte) = bytes.next() {
-        match byte {
-            b'"' => skip_string(&mut bytes),
-            b'{' => objects += 1,
-            _ => {}
-        }
-    }
-    objects
 }
 
 fn skip_string(bytes: &mut impl Iterator<Item = u8>) {
@@ -133,7 +173,7 @@ mod tests {
     #[test]
     fn what_is_cut_or_no_text_is_refused_whole_and_says_where() {
         let refused = |request: &[u8]| {
-            checked(request)
+            decoded(request)
                 .and_then(|text| records(&text).map(drop))
                 .unwrap_err()
                 .to_string()
@@ -145,7 +185,6 @@ mod tests {
 
     #[test]
     fn depth_is_that_of_brackets_outside_texts() {
-        assert_eq!(objects(r#"{"a{":["{\"{",{}]}"#), 2);
         assert_eq!(
             (
                 depth(r#"{"a":["[[[\"[["]}"#),
@@ -156,11 +195,11 @@ mod tests {
         );
         let deep = "[".repeat(JSON_NESTING_MAX + 1);
         assert!(
-            checked(deep.as_bytes())
+            check_depth(&deep)
                 .unwrap_err()
                 .to_string()
                 .contains("limit")
         );
-        assert!(checked(&deep.as_bytes()[1..]).is_ok());
+        assert!(check_depth(&deep[1..]).is_ok());
     }
 }

@@ -1,7 +1,10 @@
-//! Raw formats in, `(EventBatch, rejects)` out. Pure functions: no clock, no IO, no randomness.
+//! Transformers from the formats of senders to event batches.
 //!
-//! Must not know shards, storage or the network.
+//! They are pure functions of a request and its [`Context`]: no clock, no I/O, no randomness, and
+//! no knowledge of shards, storage or the network. An event is identified by tenant, source and
+//! id. Ids are deterministic, so that retries are recognised.
 
+mod batches;
 mod browser;
 pub mod cdc;
 mod context;
@@ -11,17 +14,21 @@ mod ids;
 mod json;
 pub mod native;
 pub mod native_json;
+mod normalize;
 pub mod otlp;
 pub mod redact;
 pub mod registry;
 pub mod replay;
+mod report;
 mod rows;
 pub mod segment;
 pub mod snippet;
 mod system;
 pub mod tail;
+mod time_unit;
 mod trace_context;
 pub mod web_vitals;
 
-pub(crate) use context::Fault;
-pub use context::{Context, InvalidRequest, Reject, Rejects, Transformed};
+pub use context::{Context, RecordLimits};
+pub(crate) use report::{Fault, excerpt};
+pub use report::{InvalidRequest, Reject, Rejects, Transformed, Warning, Warnings};

@@ -1,18 +1,22 @@
-//! Native events: an encoded `EventBatch` from a client. What storage fills in is never taken from it.
+//! Native events: an encoded `EventBatch` from a client.
 //!
-//! The owner is the caller's tenant, whatever a row says; times more than a day ahead are rejects, because a native
-//! sender can be told.
+//! System columns are never taken from the client, and the owner is always the caller's tenant.
+//! A time more than a day ahead is rejected instead of clamped: a native client reads responses.
 
 mod check;
 mod parts;
+mod tidy;
 
 use prost::Message as _;
-use watershed_schema::limits::{BATCH_BYTES_MAX, BATCH_UNFOLDED_BYTES_MAX, FUTURE_MICROS_MAX};
+use watershed_schema::limits::{
+    BATCH_BYTES_MAX, BATCH_UNFOLDED_BYTES_MAX, FUTURE_MICROS_MAX, RECORD_BYTES_MAX,
+};
 use watershed_schema::{BatchError, EventBatch, EventType, proto, wire};
 
+use crate::batches::Allowance;
 use crate::ids::RequestDigest;
 use crate::system::{date, hour};
-use crate::{Context, Fault, InvalidRequest, Reject, Rejects, Transformed};
+use crate::{Context, Fault, InvalidRequest, Rejects, Transformed, Warnings, normalize};
 use parts::{Common, Parts};
 
 /// Events of a client's batch. One is read at a time: in memory an event is a thousand times as big as on the wire.
@@ -23,7 +27,11 @@ pub fn transform(batch: &[u8], context: &Context) -> Result<Transformed, Invalid
     let parts = Parts::of(batch)?;
     let mut native = Native {
         context,
-        digest: RequestDigest::of(batch),
+        digest: RequestDigest::of(batch, context),
+        allowance: Allowance::of(batch.len()),
+        closed: Vec::new(),
+        rows: 0,
+        shared_bytes: 0,
         shared: Vec::new(),
         body: Vec::new(),
         unfolded_bytes: 0,
@@ -31,26 +39,33 @@ pub fn transform(batch: &[u8], context: &Context) -> Result<Transformed, Invalid
     for part in parts.shared {
         native.share(parts::event(part)?)?;
     }
-    let (mut rejects, mut taken) = (Rejects::default(), 0);
+    native.shared_bytes = native.body.len();
+    let mut rejects = Rejects::default();
     for (index, part) in (0..).zip(parts.events) {
-        match native.event(index, parts::event(part)?) {
-            Ok(event) => native.take(&event).map(|()| taken += 1)?,
-            Err((field, reason)) => rejects.add(Reject {
+        if part.len() > RECORD_BYTES_MAX {
+            rejects.add(
                 index,
-                field,
-                reason,
-            }),
+                (
+                    "record",
+                    format!("has {} bytes, limit {RECORD_BYTES_MAX}", part.len()),
+                ),
+            );
+            continue;
+        }
+        let mut event = parts::event(part)?;
+        match native.complete(index, &mut event) {
+            Ok(()) => native.take(&event)?,
+            Err(fault) => rejects.add(index, fault),
         }
     }
-    let body = (taken > 0).then_some(native.body);
-    let batch = body
-        .map(|body| EventBatch::decode(context.tenant.clone(), body.into()))
-        .transpose()?;
-    Ok(Transformed {
-        batch,
+    if native.rows > 0 {
+        native.close(Vec::new())?;
+    }
+    Ok(Transformed::new(
+        native.closed,
         rejects,
-        dropped_attributes: 0,
-    })
+        Warnings::default(),
+    ))
 }
 
 struct Native<'a> {
@@ -59,15 +74,33 @@ struct Native<'a> {
     shared: Vec<Common>,
     /// The encoded `EventBatch` that is stored.
     body: Vec<u8>,
+    /// The length of the shared parts, with which every batch begins.
+    shared_bytes: usize,
+    rows: usize,
     unfolded_bytes: usize,
+    allowance: Allowance,
+    closed: Vec<EventBatch>,
 }
 
 impl Native<'_> {
-    fn share(&mut self, event: proto::Event) -> Result<(), InvalidRequest> {
+    /// Closes the current batch and continues with `next`.
+    fn close(&mut self, next: Vec<u8>) -> Result<(), InvalidRequest> {
+        let body = std::mem::replace(&mut self.body, next);
+        self.closed.push(EventBatch::decode(
+            self.context.tenant.clone(),
+            body.into(),
+        )?);
+        self.rows = 0;
+        self.allowance
+            .check_bytes(self.closed.iter().map(|batch| batch.body().len()).sum())
+    }
+
+    fn share(&mut self, mut event: proto::Event) -> Result<(), InvalidRequest> {
+        tidy::tidy(&mut event, self.context);
         let fault = check::check(&event).err();
         // Parts are known by their number: one that cannot be stored leaves an empty one.
         let kept = if fault.is_none() {
-            without_storage(event.clone())
+            event.clone()
         } else {
             proto::Event::default()
         };
@@ -75,25 +108,42 @@ impl Native<'_> {
             fault,
             ..Common::of(&event)
         });
-        self.put(1, &kept)
+        self.put(1, &kept, kept.encoded_len())
     }
 
     fn take(&mut self, event: &proto::Event) -> Result<(), InvalidRequest> {
+        if self
+            .allowance
+            .is_full(self.rows, self.body.len() - self.shared_bytes)
+        {
+            self.close(self.body[..self.shared_bytes].to_vec())?;
+        }
+        self.rows += 1;
+        let length = event.encoded_len();
         let shared_bytes = self
             .common(event)
             .ok()
             .flatten()
             .map_or(0, |common| common.bytes);
-        self.unfolded_bytes += shared_bytes + event.encoded_len();
+        self.unfolded_bytes += shared_bytes + length;
         if self.unfolded_bytes > BATCH_UNFOLDED_BYTES_MAX {
             return Err(BatchError::TooManyUnfoldedBytes(self.unfolded_bytes).into());
         }
-        self.put(2, event)
+        self.put(2, event, length)
     }
 
     /// Refuses at once what would be refused in the end.
-    fn put(&mut self, field: u32, event: &proto::Event) -> Result<(), InvalidRequest> {
-        wire::put_bytes(&mut self.body, field, &event.encode_to_vec());
+    fn put(
+        &mut self,
+        field: u32,
+        event: &proto::Event,
+        length: usize,
+    ) -> Result<(), InvalidRequest> {
+        wire::put_tag(&mut self.body, field, wire::LEN);
+        wire::put_varint(&mut self.body, length as u64);
+        event
+            .encode(&mut self.body)
+            .expect("invariant: a vector grows as needed");
         let bytes = self.body.len();
         if bytes > BATCH_BYTES_MAX {
             Err(BatchError::TooManyBytes(bytes).into())
@@ -102,10 +152,11 @@ impl Native<'_> {
         }
     }
 
-    /// The event as it is stored.
-    fn event(&self, index: u64, event: proto::Event) -> Result<proto::Event, Fault> {
-        let common = self.common(&event)?;
-        check::check(&event)?;
+    /// Validates an event and fills in its system columns.
+    fn complete(&self, index: u64, event: &mut proto::Event) -> Result<(), Fault> {
+        tidy::tidy(event, self.context);
+        let common = self.common(event)?;
+        check::check(event)?;
         common
             .and_then(|common| common.fault.clone())
             .map_or(Ok(()), Err)?;
@@ -115,14 +166,14 @@ impl Native<'_> {
         };
         let kind = text(&event.event_type, |common| &common.event_type).unwrap_or_default();
         if EventType::from_word(&kind).is_none() {
-            return Err(("event_type", format!("`{kind}` is no event type")));
+            return Err(("event_type", format!("`{kind}` is not an event type")));
         }
-        let id = text(&event.id, |common| &common.id).filter(|id| !id.is_empty());
+        let id = text(&event.id, |common| &common.id).filter(|id| !normalize::is_blank(id));
         let name = text(&event.event_name, |common| &common.event_name).unwrap_or_default();
-        let us = event
+        let time = event
             .timestamp
-            .or_else(|| common.and_then(|common| common.timestamp))
-            .unwrap_or(self.context.received_at_us);
+            .or_else(|| common.and_then(|common| common.timestamp));
+        let us = time.unwrap_or(self.context.received_at_us);
         if us
             > self
                 .context
@@ -137,20 +188,19 @@ impl Native<'_> {
                 ),
             ));
         }
-        Ok(proto::Event {
-            id: Some(id.unwrap_or_else(|| self.digest.id(index).as_str().to_owned())),
-            event_name: Some(name),
-            timestamp: Some(us),
-            hour: Some(hour(us)),
-            day: Some(date(us)),
-            ns: Some(self.context.tenant.as_str().to_owned()),
-            event_source: Some("native".to_owned()),
-            visibility: Some("user".to_owned()),
-            ingested_at: Some(self.context.received_at_us),
-            batch_id: Some(self.context.batch_id.clone()),
-            schema_version: Some(1),
-            ..without_storage(event)
-        })
+        event.id =
+            Some(id.unwrap_or_else(|| self.digest.id(index, time.is_some()).as_str().to_owned()));
+        event.event_name = Some(name);
+        event.timestamp = Some(us);
+        event.hour = Some(hour(us));
+        event.day = Some(date(us));
+        event.ns = Some(self.context.tenant.as_str().to_owned());
+        event.event_source = Some("native".to_owned());
+        event.visibility = Some("user".to_owned());
+        event.ingested_at = Some(self.context.received_at_us);
+        event.batch_id = Some(self.context.batch_id.clone());
+        event.schema_version = Some(1);
+        Ok(())
     }
 
     /// The shared part that the event names.
@@ -169,23 +219,6 @@ impl Native<'_> {
     }
 }
 
-/// Without what only storage says, and without payloads of no form: as text they would be no JSON.
-fn without_storage(event: proto::Event) -> proto::Event {
-    let formed = |payload: Option<proto::Payload>| payload.filter(|payload| payload.form.is_some());
-    proto::Event {
-        ns: None,
-        shard: None,
-        seq: None,
-        data: formed(event.data),
-        attributes: formed(event.attributes),
-        labels: formed(event.labels),
-        context: formed(event.context),
-        properties: formed(event.properties),
-        traits: formed(event.traits),
-        ..event
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use watershed_schema::{Column, TenantId, Value};
@@ -195,11 +228,7 @@ mod tests {
     const NOW_US: i64 = 1_790_000_000_000_000;
 
     fn context() -> Context {
-        Context {
-            tenant: TenantId::new("acme").unwrap(),
-            received_at_us: NOW_US,
-            batch_id: "b1".into(),
-        }
+        Context::new(TenantId::new("acme").unwrap(), NOW_US, "b1".into())
     }
 
     fn event(id: &str) -> proto::Event {

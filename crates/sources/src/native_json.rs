@@ -1,6 +1,7 @@
 //! Native events in JSON: columns by their names. What has no column goes to `attributes`.
 //!
-//! What storage and the door fill in (`ns`, `_shard`, `_seq`, `hour`, `day`, `ingested_at`, `batch_id`, `event_source`,
+//! A system column (`ns`, `_shard`, `_seq`, `hour`, `day`, `ingested_at`, `batch_id`,
+//! `event_source`,
 //! `visibility`, `schema_version`) is never taken from a sender.
 
 use serde_json::value::RawValue;
@@ -29,7 +30,7 @@ const WRITTEN: [Column; 6] = [
 /// [`InvalidRequest`] when the request is not JSON or holds more than a batch may.
 pub fn transform(request: &[u8], context: &Context) -> Result<Transformed, InvalidRequest> {
     let mut rows = Rows::new(SOURCE, request, context);
-    let text = json::checked(request)?;
+    let text = json::decoded(request)?;
     for raw in json::records(&text)? {
         rows.record(raw, add);
     }
@@ -40,7 +41,7 @@ pub fn transform(request: &[u8], context: &Context) -> Result<Transformed, Inval
 pub(crate) fn add(record: &Object<'_>, rows: &mut Rows<'_>) -> Result<(), Fault> {
     let word = record.required("event_type", Object::text)?;
     let kind = EventType::from_word(&word)
-        .ok_or_else(|| ("event_type", format!("`{word}` is no event type")))?;
+        .ok_or_else(|| ("event_type", format!("`{word}` is not an event type")))?;
     rows.add_from(SOURCE, kind, |row| event(record, row))
 }
 
@@ -48,12 +49,13 @@ fn event(record: &Object<'_>, row: &mut Row<'_, '_>) -> Result<(), Fault> {
     // Each column is looked up by its name: among a million members that have none this would take long.
     let columns = record.only(|name| Column::from_name(name).is_some());
     let name = columns.required("event_name", Object::text)?;
-    match columns.word("id")?.filter(|id| !id.is_empty()) {
+    let time = time(&columns, row.context())?;
+    match columns.id("id")? {
         Some(id) => row.id(&id),
-        None => row.id_of_place(),
+        None => row.id_of_position(time),
     }
     row.name(&name);
-    row.time(time(&columns, row.context())?)?;
+    row.time(time)?;
     for column in Column::ALL
         .iter()
         .filter(|column| column.spec().origin == Origin::Event && !WRITTEN.contains(column))
@@ -67,7 +69,7 @@ fn event(record: &Object<'_>, row: &mut Row<'_, '_>) -> Result<(), Fault> {
     Ok(())
 }
 
-/// A native sender can be told that its clock is wrong.
+/// Rejects a time far in the future, because a native client reads the response.
 fn time(record: &Object<'_>, context: &Context) -> Result<Option<i64>, Fault> {
     let at = record.time("timestamp")?;
     match at.filter(|at| *at > context.received_at_us.saturating_add(FUTURE_MICROS_MAX)) {

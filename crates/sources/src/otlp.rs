@@ -1,25 +1,34 @@
-//! OpenTelemetry traces, metrics and logs: one pass over the protobuf bytes.
+//! OpenTelemetry traces, metrics and logs, decoded in one pass over the protobuf bytes.
 //!
-//! Attribute bytes are copied as they are; prost structs are the oracle in tests only.
+//! Attributes are copied without decoding them into structs. Protobuf allows fields in any
+//! order, so a group is scanned for its resource or scope before its records are read.
 
 mod attributes;
+mod columns;
+pub mod conventions;
+mod descriptor;
 pub mod export;
 mod json;
 mod logs;
 mod metrics;
 mod resource;
 mod traces;
+mod truncate;
 mod walk;
+mod work;
 
+use watershed_schema::EventType;
 use watershed_schema::wire::{Fields, Raw};
-use watershed_schema::{BatchBuilder, BatchError, EventType, Shared, limits};
 
-use crate::ids::RequestDigest;
-use crate::{Context, Fault, InvalidRequest, Reject, Rejects, Transformed};
-pub use json::transform_json;
-use resource::Resource;
+use crate::batches::Allowance;
+use crate::{Context, InvalidRequest, Transformed};
+use descriptor::Descriptor;
+use resource::{Resource, Scope};
+pub(crate) use truncate::MARKER as TRUNCATION_MARKER;
+use walk::Group;
+use work::Work;
 
-/// Which of the three.
+/// The type of an export request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Signal {
     /// `ExportTraceServiceRequest`.
@@ -31,6 +40,18 @@ pub enum Signal {
 }
 
 impl Signal {
+    const ALL: [Self; 3] = [Self::Traces, Self::Metrics, Self::Logs];
+
+    /// The name in URL paths and metric labels.
+    #[must_use]
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Traces => "traces",
+            Self::Metrics => "metrics",
+            Self::Logs => "logs",
+        }
+    }
+
     fn event_type(self) -> EventType {
         match self {
             Self::Traces => EventType::Trace,
@@ -38,122 +59,120 @@ impl Signal {
             Self::Logs => EventType::Log,
         }
     }
-}
 
-/// What one record needs while it is written.
-struct Work<'c> {
-    context: &'c Context,
-    digest: RequestDigest,
-    builder: BatchBuilder,
-    rejects: Rejects,
-    dropped_attributes: u64,
-    ordinal: u64,
-}
-
-impl Work<'_> {
-    /// Counts a record, good or bad.
-    fn next_ordinal(&mut self) -> u64 {
-        self.ordinal += 1;
-        self.ordinal - 1
-    }
-
-    /// Whether so many records more may fit: asked before they are read, so that what is refused costs nothing.
-    fn check_room(&self, more: usize) -> Result<(), InvalidRequest> {
-        self.builder.check()?;
-        let rows = self.builder.len().saturating_add(more);
-        if rows > limits::BATCH_ROWS_MAX {
-            Err(BatchError::TooManyRows(rows).into())
-        } else {
-            Ok(())
+    fn descriptor(self) -> &'static Descriptor {
+        match self {
+            Self::Traces => &descriptor::TRACES,
+            Self::Metrics => &descriptor::METRICS,
+            Self::Logs => &descriptor::LOGS,
         }
     }
-
-    fn reject(&mut self, index: u64, (field, reason): Fault) {
-        self.rejects.add(Reject {
-            index,
-            field,
-            reason,
-        });
-    }
 }
 
-/// Events of an encoded export request.
+/// Decodes an export request in protobuf.
 ///
 /// # Errors
-/// [`InvalidRequest`] when the bytes are no such request, or hold more than a batch may.
+/// [`InvalidRequest`] if the bytes are not such a request or exceed the limits.
 pub fn transform(
     signal: Signal,
     request: &[u8],
     context: &Context,
 ) -> Result<Transformed, InvalidRequest> {
-    let mut work = Work {
-        context,
-        digest: RequestDigest::of(request),
-        builder: BatchBuilder::new(context.tenant.clone(), request.len() + request.len() / 4),
-        rejects: Rejects::default(),
-        dropped_attributes: 0,
-        ordinal: 0,
-    };
-    let mut fields = Fields::new(request);
-    while let Some((field, raw)) = fields.next_field()? {
-        if let (1, Raw::Bytes(resource_group)) = (field, raw) {
-            walk_resource(signal, resource_group, &mut work)?;
-        }
-    }
-    finish(work)
-}
-
-fn finish(work: Work<'_>) -> Result<Transformed, InvalidRequest> {
-    let Work {
-        builder,
-        rejects,
-        dropped_attributes,
-        ..
-    } = work;
-    let batch = if builder.is_empty() {
-        None
-    } else {
-        Some(builder.finish()?)
-    };
-    Ok(Transformed {
-        batch,
-        rejects,
-        dropped_attributes,
+    let work = Work::new(request, Allowance::of(request.len()), context);
+    walk_request(signal, request, work).map_err(|error| match (error, request) {
+        (InvalidRequest::Undecodable(reason), [b'{', ..]) => InvalidRequest::Undecodable(format!(
+            "{reason}; the body looks like JSON, send Content-Type: application/json"
+        )),
+        (InvalidRequest::Undecodable(reason), [0x1f, 0x8b, ..]) => InvalidRequest::Undecodable(
+            format!("{reason}; the body looks like gzip, send Content-Encoding: gzip"),
+        ),
+        (error, _) => error,
     })
 }
 
-/// `ResourceSpans`, `ResourceMetrics`, `ResourceLogs`: the same three fields. Fields may come in any order.
-fn walk_resource(signal: Signal, group: &[u8], work: &mut Work<'_>) -> Result<(), InvalidRequest> {
-    let group = walk::Group::of(group)?;
-    if group.members.is_empty() {
-        return Ok(());
-    }
-    // Read once: a resource may be big and have many scopes.
-    let resource = Resource::of(&group)?;
-    work.dropped_attributes += resource.dropped();
-    for scope_group in &group.members {
-        let scope = walk::Group::of(scope_group)?;
-        if !scope.members.is_empty() {
-            work.check_room(scope.members.len())?;
-            let shared = resource.write(&scope, signal.event_type(), work)?;
-            walk_records(signal, &scope.members, shared, work)?;
-        }
-    }
-    Ok(())
+/// Decodes one export request in JSON, or one per line. The events equal those of the same
+/// request in protobuf.
+///
+/// # Errors
+/// [`InvalidRequest`] with line and column if the text is not such a request.
+pub fn transform_json(
+    signal: Signal,
+    request: &[u8],
+    context: &Context,
+) -> Result<Transformed, InvalidRequest> {
+    let transcoded = json::transcode(signal, request)?;
+    let mut work = Work::new(&transcoded.protobuf, Allowance::of(request.len()), context);
+    work.invalid = transcoded.invalid.into();
+    work.rejects = transcoded.rejects;
+    work.warnings = transcoded.warnings;
+    walk_request(signal, &transcoded.protobuf, work)
 }
 
-fn walk_records(
+/// Decodes a request that came without a content type.
+pub(crate) fn transform_any(
     signal: Signal,
-    records: &[&[u8]],
-    shared: Shared,
+    request: &[u8],
+    context: &Context,
+) -> Result<Transformed, InvalidRequest> {
+    // Protobuf starts with the tag 0x0a, which is also a line feed.
+    match (request, request.trim_ascii_start()) {
+        ([b'\n', ..], [b'{', ..]) => transform_json(signal, request, context)
+            .or_else(|_not_json| transform(signal, request, context)),
+        ([] | [b'\n', ..], _) => transform(signal, request, context),
+        _ => transform_json(signal, request, context),
+    }
+}
+
+fn walk_request(
+    signal: Signal,
+    request: &[u8],
+    mut work: Work<'_>,
+) -> Result<Transformed, InvalidRequest> {
+    let mut fields = Fields::new(request);
+    while let Some((field, raw)) = fields.next_field()? {
+        match (field, raw) {
+            (1, Raw::Bytes(group)) => walk_resource(signal, group, &mut work)?,
+            _ => work.unknown_field("the request", Some(field)),
+        }
+    }
+    work.finish(signal)
+}
+
+/// Reads a `ResourceSpans`, `ResourceMetrics` or `ResourceLogs`.
+fn walk_resource(
+    signal: Signal,
+    message: &[u8],
     work: &mut Work<'_>,
 ) -> Result<(), InvalidRequest> {
-    for record in records {
-        work.builder.check()?;
-        match signal {
-            Signal::Traces => traces::span(record, shared, work)?,
-            Signal::Logs => logs::record(record, shared, work)?,
-            Signal::Metrics => metrics::metric(record, shared, work)?,
+    let group = Group::of(message)?;
+    work.unknown_field("a resource group", group.unknown);
+    if group.count == 0 {
+        return Ok(());
+    }
+    let records = std::cell::LazyCell::new(|| signal.descriptor().records_in_field(1, message));
+    let header = truncate::shared(group.header, &descriptor::RESOURCE, || *records, work)?;
+    let resource = Resource::of(&header, group.schema_url, work)?;
+    for message in group.members() {
+        let group = Group::of(message)?;
+        work.unknown_field("a scope group", group.unknown);
+        if group.count == 0 {
+            continue;
+        }
+        work.batches.check_rows(group.count)?;
+        let header = truncate::shared(group.header, &descriptor::SCOPE, || *records, work)?;
+        let mut scope = Scope::of(
+            &resource,
+            &header,
+            group.schema_url,
+            signal.event_type(),
+            work,
+        )?;
+        for record in group.members() {
+            match signal {
+                Signal::Traces => traces::span(record, &mut scope, work)?,
+                Signal::Logs => logs::record(record, &mut scope, work)?,
+                Signal::Metrics => metrics::metric(record, &mut scope, work)?,
+            }
         }
     }
     Ok(())

@@ -1,4 +1,4 @@
-//! Redaction: what must not be stored is taken out at the door, before a batch goes anywhere.
+//! Redaction removes secrets from a finished batch of any source before it is stored or forwarded.
 //!
 //! Two kinds of rules: keys, whose members and columns disappear, and patterns, whose matches are written over. A whole
 //! batch is looked through once first; what cannot match is copied, and if that is all, the batch is returned as it is.
@@ -16,7 +16,7 @@ mod words;
 
 use watershed_schema::{BatchError, EventBatch};
 
-use crate::{Reject, Transformed};
+use crate::Transformed;
 use names::Names;
 pub use rules::{InvalidRules, Pattern, Redactions, Rules, Settings};
 use suspicion::Suspicion;
@@ -72,16 +72,24 @@ impl Redaction {
     /// A batch that replacements make larger than a batch may be is refused: its events become rejects.
     #[must_use]
     pub fn apply(&self, transformed: Transformed) -> Transformed {
-        let Some(batch) = &transformed.batch else {
-            return transformed;
-        };
-        match self.apply_to(batch) {
-            Ok(batch) => Transformed {
-                batch: Some(batch),
-                ..transformed
-            },
-            Err(error) => refused(&error, batch.len(), &transformed),
+        let Transformed {
+            batch,
+            overflow,
+            mut rejects,
+            warnings,
+        } = transformed;
+        let (mut redacted, mut first) = (Vec::new(), 0);
+        for batch in batch.into_iter().chain(overflow) {
+            let indexes = first..first + batch.len() as u64;
+            first = indexes.end;
+            match self.apply_to(&batch) {
+                Ok(batch) => redacted.push(batch),
+                Err(error) => indexes.for_each(|index| {
+                    rejects.add(index, ("record", format!("after redaction: {error}")))
+                }),
+            }
         }
+        Transformed::new(redacted, rejects, warnings)
     }
 
     /// Like [`Self::apply`], for a batch alone.
@@ -100,21 +108,5 @@ impl Redaction {
         } else {
             batch.clone()
         })
-    }
-}
-
-fn refused(error: &BatchError, rows: usize, transformed: &Transformed) -> Transformed {
-    let mut rejects = transformed.rejects.clone();
-    for index in 0..rows as u64 {
-        rejects.add(Reject {
-            index,
-            field: "record",
-            reason: format!("after redaction: {error}"),
-        });
-    }
-    Transformed {
-        batch: None,
-        rejects,
-        dropped_attributes: transformed.dropped_attributes,
     }
 }

@@ -1,4 +1,7 @@
 //! Every source by name. A new one is a file of its own and a line here.
+//!
+//! The HTTP routes, `IngestService.Send`, `watershed sources` and `tests/every_source.rs` are built
+//! from this list.
 
 use crate::otlp::Signal;
 use crate::{
@@ -12,13 +15,13 @@ use watershed_schema::limits::MESSAGE_BYTES_MAX;
 pub struct Source {
     /// Its name: what stands in `event_source`.
     pub name: &'static str,
-    /// What it takes, in a few words.
+    /// A short description.
     pub about: &'static str,
     /// Where it is sent to.
     pub endpoints: &'static [Endpoint],
     /// A payload to try with the first endpoint.
     pub example: &'static str,
-    /// Who speaks to it.
+    /// Its request and response conventions.
     pub face: Face,
 }
 
@@ -32,10 +35,10 @@ pub struct Endpoint {
     transform: Transform,
 }
 
-/// What all transformers are.
+/// The signature of a transformer.
 pub type Transform = fn(&[u8], &Context) -> Result<Transformed, InvalidRequest>;
 
-/// How a request is received and answered.
+/// The request and response conventions of a source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Face {
     /// By the OTLP specification; gRPC, too.
@@ -111,13 +114,13 @@ pub const ALL: &[Source] = &[
         about: "OpenTelemetry traces, metrics and logs: OTLP over gRPC and HTTP",
         endpoints: &[
             Endpoint::new("/v1/traces", MESSAGE_BYTES_MAX, |request, context| {
-                otlp(Signal::Traces, request, context)
+                otlp::transform_any(Signal::Traces, request, context)
             }),
             Endpoint::new("/v1/metrics", MESSAGE_BYTES_MAX, |request, context| {
-                otlp(Signal::Metrics, request, context)
+                otlp::transform_any(Signal::Metrics, request, context)
             }),
             Endpoint::new("/v1/logs", MESSAGE_BYTES_MAX, |request, context| {
-                otlp(Signal::Logs, request, context)
+                otlp::transform_any(Signal::Logs, request, context)
             }),
         ],
         example: include_str!("../payloads/otel.json"),
@@ -219,14 +222,6 @@ pub const ALL: &[Source] = &[
         face: Face::Browser,
     },
 ];
-
-/// Without a content type the first byte tells: no protobuf message begins like an object.
-fn otlp(signal: Signal, request: &[u8], context: &Context) -> Result<Transformed, InvalidRequest> {
-    match request.first() {
-        Some(b'{') => otlp::transform_json(signal, request, context),
-        _ => otlp::transform(signal, request, context),
-    }
-}
 
 /// The short paths are those of `analytics.js`.
 const SEGMENT: &[Endpoint] = &[

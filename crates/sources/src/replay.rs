@@ -5,6 +5,8 @@
 //! of the first event there, `sessionStart` the time of the session's first event. `replay_data` is the event as it was
 //! sent (half a surrogate pair is U+FFFD, as players show it): the values of a session, in order, are what `rrweb.Replayer` takes.
 
+mod packed;
+
 use std::collections::BTreeMap;
 
 use watershed_schema::limits::MESSAGE_BYTES_MAX;
@@ -29,6 +31,7 @@ const KIND: Kind = Kind {
     event_type: EventType::Replay,
     list: "events",
     shared: &["sequence", "sessionStart"],
+    unpack: Some(packed::unpack),
 };
 
 /// `EventType` of rrweb, by number.
@@ -76,19 +79,22 @@ pub fn transform(request: &[u8], context: &Context) -> Result<Transformed, Inval
     })
 }
 
-/// How many events of each session the request had so far.
+/// The number of events per session so far in the request.
 type Counts = BTreeMap<String, i64>;
 
 fn write(sent: &Sent<'_, '_>, counts: &mut Counts, row: &mut Row<'_, '_>) -> Result<(), Fault> {
-    let session = sent
-        .either(|object| object.word("sessionId"))?
-        .filter(|id| !id.is_empty());
+    let session = sent.either(|object| object.id("sessionId"))?;
     let session = session.ok_or_else(|| missing("sessionId"))?;
     let number = sent.record.required("type", Object::int)?;
     let (kind, source) = (name_of(&TYPES, number), source(number, sent.record)?);
     let time = sent.record.time("timestamp")?;
-    let sequence = sequence(sent, &session, counts)?;
-    row.id_of(&session, &[&sequence.to_string(), sent.raw.get()]);
+    let given = sequence(sent)?;
+    let sequence = given.unwrap_or_else(|| counts.get(&*session).copied().unwrap_or(0));
+    if given.is_some() || time.is_some() {
+        row.id_of(&session, &[&sequence.to_string(), sent.raw.get()]);
+    } else {
+        row.id_of_position(None);
+    }
     row.name(
         &source
             .as_ref()
@@ -97,10 +103,10 @@ fn write(sent: &Sent<'_, '_>, counts: &mut Counts, row: &mut Row<'_, '_>) -> Res
     row.time(time)?;
     sent.write_visit(row)?;
     sent.trace().write(row);
-    row.text(
-        Column::HttpUrl,
+    row.url(
         sent.either(|object| object.text("pageUrl"))?
-            .or_else(|| page(number, sent.record)),
+            .or_else(|| page(number, sent.record))
+            .as_deref(),
     );
     row.text(Column::ReplayType, Some(kind));
     row.text(Column::ReplaySource, source);
@@ -124,7 +130,7 @@ fn name_of(names: &[&str], number: i64) -> String {
     name.map_or_else(|| format!("Unknown({number})"), |name| (*name).to_owned())
 }
 
-/// What an incremental event is about.
+/// The source of an incremental event.
 fn source(number: i64, event: &Object<'_>) -> Result<Option<String>, Fault> {
     if number != INCREMENTAL {
         return Ok(None);
@@ -146,12 +152,11 @@ fn page<'a>(number: i64, event: &Object<'a>) -> Option<std::borrow::Cow<'a, str>
         .or_absent()
 }
 
-/// Given, or counted in the request.
-fn sequence(sent: &Sent<'_, '_>, session: &str, counts: &Counts) -> Result<i64, Fault> {
+/// The sequence number that the sender gave.
+fn sequence(sent: &Sent<'_, '_>) -> Result<Option<i64>, Fault> {
     let first = sent.in_envelope(|envelope| envelope.int("sequence"))?;
     let in_envelope = first.map(|first| first.saturating_add_unsigned(sent.place as u64));
-    let own = sent.record.int("sequence")?.or(in_envelope);
-    Ok(own.unwrap_or_else(|| counts.get(session).copied().unwrap_or(0)))
+    Ok(sent.record.int("sequence")?.or(in_envelope))
 }
 
 #[expect(

@@ -1,19 +1,26 @@
-//! Records of a JSON request on their way to rows: ids, times, system columns and rejects, the same for every source.
+//! Turns the records of a JSON request into rows. Ids, times, system columns and rejects are
+//! handled here for every source.
 
 use serde_json::value::RawValue;
-use watershed_schema::{BatchBuilder, Column, EventType, EventWriter, Kind, Shared};
+use watershed_schema::limits::RECORD_BYTES_MAX;
+use watershed_schema::{Column, EventType, EventWriter, Kind, Shared};
 
+use crate::batches::{Allowance, Batches};
 use crate::ids::{RequestDigest, id_in};
-use crate::json::{Object, with_member};
+use crate::json::{Object, mismatch, searchable, with_member};
+use crate::normalize::{self, UrlParts};
 use crate::system::{EventTime, storable, write_shared};
-use crate::{Context, Fault, InvalidRequest, Reject, Rejects, Transformed};
+use crate::{Context, Fault, InvalidRequest, Rejects, Transformed, Warning, Warnings};
 
 /// The rows of one request.
 pub(crate) struct Rows<'c> {
     context: &'c Context,
     source: &'static str,
     digest: RequestDigest,
-    builder: BatchBuilder,
+    batches: Batches,
+    /// Set once the request exceeds a limit.
+    refusal: Option<InvalidRequest>,
+    warnings: Warnings,
     shared: Vec<(&'static str, EventType, Shared)>,
     rejects: Rejects,
     records: u64,
@@ -25,8 +32,10 @@ impl<'c> Rows<'c> {
         Self {
             context,
             source,
-            digest: RequestDigest::of(request),
-            builder: BatchBuilder::new(context.tenant.clone(), request.len() + request.len() / 4),
+            digest: RequestDigest::of(request, context),
+            batches: Batches::new(&context.tenant, Allowance::of(request.len()), request.len()),
+            refusal: None,
+            warnings: Warnings::default(),
             shared: Vec::new(),
             rejects: Rejects::default(),
             records: 0,
@@ -34,31 +43,51 @@ impl<'c> Rows<'c> {
     }
 
     /// Takes the next record of the request: `each` adds its rows; a fault makes it a reject.
-    pub(crate) fn record(
+    pub(crate) fn record<'a>(
         &mut self,
-        raw: &RawValue,
-        each: impl FnOnce(&Object<'_>, &mut Self) -> Result<(), Fault>,
+        raw: &'a RawValue,
+        each: impl FnOnce(&Object<'a>, &mut Self) -> Result<(), Fault>,
     ) {
-        // The request will be refused whole: reading on would cost time for nothing.
-        if self.builder.check().is_err() {
+        if self.refusal.is_some() {
             return;
         }
-        let wanted = || ("record", "must be an object".to_owned());
-        let taken = Object::of(raw)
-            .ok_or_else(wanted)
-            .and_then(|object| each(&object, self));
-        if let Err((field, reason)) = taken {
-            self.rejects.add(Reject {
-                index: self.records,
-                field,
-                reason,
-            });
+        let object = match raw.get().len() {
+            ..=RECORD_BYTES_MAX => {
+                Object::of(raw).ok_or_else(|| ("record", mismatch("an object", raw.get())))
+            }
+            bytes => Err((
+                "record",
+                format!("has {bytes} bytes, limit {RECORD_BYTES_MAX}"),
+            )),
+        };
+        match object.and_then(|object| each(&object, self)) {
+            Ok(()) => self.skip(),
+            Err(fault) => self.reject(fault),
         }
-        self.records += 1;
+    }
+
+    /// Rejects the next record.
+    pub(crate) fn reject(&mut self, fault: Fault) {
+        self.reject_part(fault);
+        self.skip();
+    }
+
+    /// Rejects one of several events in the current record.
+    pub(crate) fn reject_part(&mut self, fault: Fault) {
+        self.rejects.add(self.records, fault);
+    }
+
+    pub(crate) fn is_refused(&self) -> bool {
+        self.refusal.is_some()
+    }
+
+    pub(crate) fn warn(&mut self, kind: Warning) {
+        self.warnings
+            .add(kind, 1, || format!("record {}", self.records));
     }
 
     /// Counts a record that is no event and no reject.
-    pub(crate) fn pass_over(&mut self) {
+    pub(crate) fn skip(&mut self) {
         self.records += 1;
     }
 
@@ -78,22 +107,32 @@ impl<'c> Rows<'c> {
         kind: EventType,
         write: impl FnOnce(&mut Row<'_, '_>) -> Result<(), Fault>,
     ) -> Result<(), Fault> {
+        match self.batches.advance() {
+            Ok(true) => self.shared.clear(),
+            Ok(false) => {}
+            Err(refusal) => {
+                self.refusal = Some(refusal);
+                return Ok(());
+            }
+        }
         let shared = self.shared(source, kind);
         let (context, digest, ordinal) = (
             self.context,
             self.digest,
-            self.builder.len() as u64 + self.rejects.count,
+            self.batches.rows() as u64 + self.rejects.count,
         );
-        self.builder.try_row(Some(shared), |out| {
+        self.batches.current.try_row(Some(shared), |out| {
             let mut row = Row {
                 out,
                 context,
                 digest,
                 ordinal,
-                original_ns: None,
+                time: EventTime::received(context),
                 data: None,
             };
             write(&mut row)?;
+            row.time
+                .report(self.records, "milliseconds", &mut self.warnings);
             row.close();
             Ok(())
         })
@@ -107,7 +146,8 @@ impl<'c> Rows<'c> {
             .map(|known| known.2);
         known.unwrap_or_else(|| {
             let shared = self
-                .builder
+                .batches
+                .current
                 .shared(|row| write_shared(row, self.context, kind, source));
             self.shared.push((source, kind, shared));
             shared
@@ -115,16 +155,14 @@ impl<'c> Rows<'c> {
     }
 
     pub(crate) fn finish(self) -> Result<Transformed, InvalidRequest> {
-        let batch = if self.builder.is_empty() {
-            None
-        } else {
-            Some(self.builder.finish()?)
-        };
-        Ok(Transformed {
-            batch,
-            rejects: self.rejects,
-            dropped_attributes: 0,
-        })
+        match self.refusal {
+            Some(refusal) => Err(refusal),
+            None => Ok(Transformed::new(
+                self.batches.finish()?,
+                self.rejects,
+                self.warnings,
+            )),
+        }
     }
 }
 
@@ -134,7 +172,7 @@ pub(crate) struct Row<'w, 'b> {
     context: &'w Context,
     digest: RequestDigest,
     ordinal: u64,
-    original_ns: Option<i128>,
+    time: EventTime,
     data: Option<String>,
 }
 
@@ -145,7 +183,7 @@ impl Row<'_, '_> {
 
     /// A resource's id under its owner, `{ns}/…`.
     pub(crate) fn owned(&self, id: &str) -> String {
-        format!("{}/{id}", self.context.tenant.as_str())
+        [self.context.tenant.as_str(), "/", id].concat()
     }
 
     /// The same of an id that may say its owner already, and then stays as it is.
@@ -172,10 +210,12 @@ impl Row<'_, '_> {
             .str(Column::Id, id_in(group.as_bytes(), &parts).as_str());
     }
 
-    /// An id for a record without a key: the request's bytes and the record's place in it.
-    pub(crate) fn id_of_place(&mut self) {
-        self.out
-            .str(Column::Id, self.digest.id(self.ordinal).as_str());
+    /// An id for a record without a key, from the request and the record's position in it.
+    pub(crate) fn id_of_position(&mut self, own_time: Option<i64>) {
+        self.out.str(
+            Column::Id,
+            self.digest.id(self.ordinal, own_time.is_some()).as_str(),
+        );
     }
 
     pub(crate) fn name(&mut self, name: &str) {
@@ -189,14 +229,50 @@ impl Row<'_, '_> {
             EventTime::of_us(us, self.context)
         });
         time.write(self.out);
-        self.original_ns = time.original_ns;
+        self.time = time;
         Ok(())
     }
 
     pub(crate) fn text(&mut self, column: Column, value: Option<impl AsRef<str>>) {
-        value
-            .into_iter()
-            .for_each(|value| self.out.str(column, value.as_ref()));
+        if let Some(value) = value {
+            self.put_text(column, value.as_ref());
+        }
+    }
+
+    fn put_text(&mut self, column: Column, value: &str) {
+        if !normalize::is_identifier(column) {
+            self.out.str(column, value);
+        } else if let Some(id) = normalize::identifier(column, value) {
+            self.out.str(column, &id);
+        }
+    }
+
+    /// Writes `http_url` and its parts.
+    pub(crate) fn url(&mut self, url: Option<&str>) {
+        self.text(Column::HttpUrl, url);
+        self.url_parts(
+            &url.filter(|url| !url.is_empty())
+                .map(UrlParts::of)
+                .unwrap_or_default(),
+        );
+    }
+
+    pub(crate) fn url_parts(&mut self, parts: &UrlParts<'_>) {
+        self.text(Column::HttpHost, parts.authority.map(normalize::host));
+        self.text(Column::HttpPath, parts.path);
+        self.text(Column::HttpQuery, parts.query.and_then(normalize::query));
+    }
+
+    /// Writes `http_url` and the parts that a URL parser found in it.
+    pub(crate) fn parsed_url(&mut self, url: &str, parsed: Option<&url::Url>) {
+        self.text(Column::HttpUrl, Some(url));
+        if let Some(parsed) = parsed {
+            self.url_parts(&UrlParts {
+                authority: parsed.host_str(),
+                path: Some(parsed.path()),
+                query: parsed.query(),
+            });
+        }
     }
 
     pub(crate) fn int(&mut self, column: Column, value: Option<i64>) {
@@ -234,15 +310,15 @@ impl Row<'_, '_> {
 
     fn json_text(&mut self, column: Column, text: &str) {
         match column.kind() {
-            Kind::Payload => self.out.json(column, text),
-            _ => self.out.str(column, text),
+            Kind::Payload => self.out.json(column, &searchable(text)),
+            _ => self.out.str(column, &searchable(text)),
         }
     }
 
     /// JSON text that was put together. `data` has a method of its own.
-    pub(crate) fn composed(&mut self, column: Column, json: Option<String>) {
+    pub(crate) fn composed(&mut self, column: Column, json: Option<impl AsRef<str>>) {
         json.into_iter()
-            .for_each(|json| self.json_text(column, &json));
+            .for_each(|json| self.json_text(column, json.as_ref()));
     }
 
     /// The `data` column as JSON text.
@@ -252,11 +328,12 @@ impl Row<'_, '_> {
 
     fn close(self) {
         let original = self
+            .time
             .original_ns
             .map(|ns| with_member(self.data.as_deref(), "original_timestamp", &ns.to_string()));
         original
             .or(self.data)
             .into_iter()
-            .for_each(|data| self.out.json(Column::Data, &data));
+            .for_each(|data| self.out.json(Column::Data, &searchable(&data)));
     }
 }

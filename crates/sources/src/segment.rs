@@ -20,18 +20,18 @@ pub const MESSAGE_BYTES_MAX: usize = 32 * 1024;
 /// Largest request, bytes: Segment's own limit.
 pub const REQUEST_BYTES_MAX: usize = 500 * 1024;
 
-/// What a message is.
+/// The type of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Call {
-    /// Somebody did something.
+    /// An action of a user.
     Track,
-    /// Who somebody is.
+    /// The traits of a user.
     Identify,
-    /// Somebody saw a page.
+    /// A page view.
     Page,
-    /// Somebody saw a screen of an app.
+    /// A screen view in an app.
     Screen,
-    /// Somebody belongs to a group.
+    /// A user's membership in a group.
     Group,
     /// Two ids are one person.
     Alias,
@@ -125,10 +125,10 @@ fn transform(
     context: &Context,
 ) -> Result<Transformed, InvalidRequest> {
     let mut rows = Rows::new(SOURCE, request, context);
-    let text = json::checked(request)?;
+    let text = json::decoded(request)?;
     for request in json::records(&text)? {
         let whole = Object::of(request)
-            .ok_or_else(|| InvalidRequest::Undecodable("JSON: an object is wanted".to_owned()))?;
+            .ok_or_else(|| InvalidRequest::Undecodable("JSON: expected an object".to_owned()))?;
         let fields =
             |(field, reason): Fault| InvalidRequest::Undecodable(format!("{field}: {reason}"));
         let messages = whole.list("batch").map_err(fields)?;
@@ -138,6 +138,7 @@ fn transform(
             sent_at,
             context: whole.raw("context"),
             is_batch: messages.is_some(),
+            message_bytes_max: context.limits.segment_message_bytes_max,
         };
         for message in messages.unwrap_or_else(|| vec![request]) {
             rows.record(message, |record, rows| {
@@ -148,13 +149,14 @@ fn transform(
     rows.finish()
 }
 
-/// What a request says for all of its messages.
+/// The fields that apply to all messages of a request.
 struct Envelope<'a> {
     call: Option<Call>,
     sent_at: Option<i64>,
     context: Option<&'a RawValue>,
     /// Whether it has messages, or is one itself.
     is_batch: bool,
+    message_bytes_max: usize,
 }
 
 impl Envelope<'_> {
@@ -171,22 +173,24 @@ impl Envelope<'_> {
 
     /// The batch's context becomes part of every message that has none: it counts for each.
     fn check_bytes(&self, raw: &RawValue, record: &Object<'_>) -> Result<(), Fault> {
-        let own = raw.get().len();
-        if own > MESSAGE_BYTES_MAX {
+        let (own, limit) = (raw.get().len(), self.message_bytes_max);
+        if own > limit {
             return Err((
                 "message",
-                format!("has {own} bytes, limit {MESSAGE_BYTES_MAX}"),
+                format!("has {own} bytes, limit {limit}; raise limits.segment_message_size"),
             ));
         }
         let shared = self
             .context
             .filter(|_| !record.has("context"))
             .map_or(0, |context| context.get().len());
-        if self.is_batch && own + shared > MESSAGE_BYTES_MAX {
+        if self.is_batch && own + shared > limit {
             let all = own + shared;
             return Err((
                 "message",
-                format!("has {all} bytes with the batch's context, limit {MESSAGE_BYTES_MAX}"),
+                format!(
+                    "has {all} bytes with the batch's context, limit {limit}; raise limits.segment_message_size"
+                ),
             ));
         }
         Ok(())
@@ -199,57 +203,59 @@ impl Envelope<'_> {
         let unknown = || {
             (
                 "type",
-                format!("`{word}` is none of track, identify, page, screen, group, alias"),
+                format!("`{word}` is not one of track, identify, page, screen, group, alias"),
             )
         };
         Call::from_word(&word).ok_or_else(unknown)
     }
 
     fn write(&self, call: Call, record: &Object<'_>, row: &mut Row<'_, '_>) -> Result<(), Fault> {
-        let (user, anonymous) = (record.word("userId")?, record.word("anonymousId")?);
+        let (user, anonymous) = (record.id("userId")?, record.id("anonymousId")?);
         if user.is_none() && anonymous.is_none() {
             return Err((
                 "userId",
-                "one of userId and anonymousId is required".to_owned(),
+                "one of userId and anonymousId is required and must not be empty".to_owned(),
             ));
         }
-        match record.word("messageId")?.filter(|id| !id.is_empty()) {
+        let original = match record.time("originalTimestamp")? {
+            Some(time) => Some(time),
+            None => record.time("timestamp")?,
+        };
+        match record.id("messageId")? {
             Some(id) => row.id(&id),
-            None => row.id_of_place(),
+            None => row.id_of_position(original),
         }
         row.name(&name(call, record)?);
         row.text(Column::ActorId, user);
         row.text(Column::AnonymousId, anonymous);
-        let said = self.write_time(record, row)?;
+        let corrected = self.write_time(original, record, row)?;
         let raw_context = record.raw("context").or(self.context);
         let about = context::About::of(raw_context, call, record);
         about.write(row);
         row.json(Column::Context, raw_context);
         row.json(Column::Properties, record.raw("properties"));
-        row.data(rest(record, said));
+        row.data(rest(record, corrected));
         Ok(())
     }
 
     /// The sender's clock may be wrong, its differences are right. Returns the times as they were sent, if corrected.
     fn write_time(
         &self,
+        original: Option<i64>,
         record: &Object<'_>,
         row: &mut Row<'_, '_>,
     ) -> Result<Option<(i64, i64)>, Fault> {
-        let original = match record.time("originalTimestamp")? {
-            Some(time) => Some(time),
-            None => record.time("timestamp")?,
-        };
-        let said = record
+        let corrected = record
             .time("sentAt")?
             .or(self.sent_at)
             .and_then(|sent| Some((original?, sent)));
         let received = row.context().received_at_us;
         row.time(
-            said.map(|(original, sent)| received.saturating_sub(sent.saturating_sub(original)))
+            corrected
+                .map(|(original, sent)| received.saturating_sub(sent.saturating_sub(original)))
                 .or(original),
         )?;
-        Ok(said)
+        Ok(corrected)
     }
 }
 
@@ -289,7 +295,7 @@ const KNOWN: [&str; 12] = [
     "traits",
 ];
 
-/// What has no column: integrations, category, previousId …
+/// The fields without a column, such as `integrations`, `category` and `previousId`.
 fn rest(record: &Object<'_>, corrected: Option<(i64, i64)>) -> Option<String> {
     let mut rest = record.rest(&KNOWN);
     if let Some((original, sent)) = corrected {

@@ -31,6 +31,7 @@ const KIND: Kind = Kind {
     event_type: EventType::Snippet,
     list: "entries",
     shared: &["timeOrigin"],
+    unpack: None,
 };
 
 /// Events of a request to `/v1/snippet`.
@@ -44,24 +45,30 @@ pub fn transform(request: &[u8], context: &Context) -> Result<Transformed, Inval
 fn write(sent: &Sent<'_, '_>, row: &mut Row<'_, '_>) -> Result<(), Fault> {
     let entry = sent.record;
     let name = entry.required("name", Object::text)?;
-    let url = Url::parse(&name).map_err(|error| ("name", format!("is no URL: {error}")))?;
+    let url = Url::parse(&name).map_err(|error| {
+        (
+            "name",
+            format!("{:?} is not a URL: {error}", crate::excerpt(&name)),
+        )
+    })?;
     let initiator = entry.required("initiatorType", Object::text)?;
     let (timing, page) = (
         Timing::of(entry)?,
         sent.either(|object| object.text("pageUrl"))?,
     );
-    row.id_of_place();
+    let time = time(sent, &timing)?;
+    row.id_of_position(time);
     row.name(&format!("{initiator}.request"));
-    row.time(time(sent, &timing)?)?;
+    row.time(time)?;
     sent.write_visit(row)?;
     sent.trace()
-        .or_trace(sent.either(|object| object.word("sessionId"))?)
+        .or_trace(sent.either(|object| object.id("sessionId"))?)
         .write(row);
-    write_url(&name, &url, row);
+    row.parsed_url(&name, Some(&url));
     row.text(Column::HttpReferrer, page.as_deref());
     row.text(Column::SnippetInitiator, Some(&initiator));
     row.text(Column::SnippetResourceType, Some(&initiator));
-    let request_id = entry.word("requestId")?;
+    let request_id = entry.id("requestId")?;
     row.text(Column::CorrelationId, request_id.as_deref());
     row.text(Column::SnippetRequestId, request_id);
     timing.write(row);
@@ -88,25 +95,6 @@ fn time(sent: &Sent<'_, '_>, timing: &Timing) -> Result<Option<i64>, Fault> {
 )]
 fn began_at(origin_us: i64, start_ms: f64) -> Option<i64> {
     storable("startTime", json::millis(origin_us as f64 / 1e3 + start_ms)).ok()
-}
-
-fn write_url(name: &str, url: &Url, row: &mut Row<'_, '_>) {
-    let port = url
-        .port()
-        .map(|port| format!(":{port}"))
-        .unwrap_or_default();
-    row.text(Column::HttpUrl, Some(name));
-    row.text(
-        Column::HttpHost,
-        url.host_str().map(|host| format!("{host}{port}")),
-    );
-    row.text(Column::HttpPath, Some(url.path()));
-    row.text(
-        Column::HttpQuery,
-        url.query()
-            .filter(|query| !query.is_empty())
-            .map(|query| format!("?{query}")),
-    );
 }
 
 /// Sizes and status. The browser hides what a page of another origin may not know as 0 and "".

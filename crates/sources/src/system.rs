@@ -3,7 +3,8 @@
 use watershed_schema::limits::{FUTURE_MICROS_MAX, TIME_MICROS_MAX, TIME_MICROS_MIN};
 use watershed_schema::{Column, EventType, EventWriter, KeyValueWriter};
 
-use crate::{Context, Fault};
+use crate::time_unit::FIRST_YEAR_SECONDS;
+use crate::{Context, Fault, Warning, Warnings};
 
 const DAY_MICROS: i64 = 86_400_000_000;
 const HOUR_MICROS: i64 = 3_600_000_000;
@@ -14,12 +15,12 @@ pub(crate) fn storable(field: &'static str, us: i64) -> Result<i64, Fault> {
     is_storable.then_some(us).ok_or_else(|| {
         (
             field,
-            format!("{us} microseconds since 1970 lie outside the years 1 to 9999"),
+            format!("{us} microseconds since 1970 is outside the years 1 to 9999"),
         )
     })
 }
 
-/// What all events of a request have in common.
+/// Writes the columns that all events of a request share.
 pub(crate) fn write_shared(
     row: &mut EventWriter<'_>,
     context: &Context,
@@ -80,6 +81,18 @@ impl EventTime {
         }
     }
 
+    /// Adds a warning if the time was replaced or is suspicious. `unit` is that of the source.
+    #[inline]
+    pub(crate) fn report(self, index: u64, unit: &str, warnings: &mut Warnings) {
+        if self.original_ns.is_some() {
+            warnings.add(Warning::ClampedTimestamp, 1, || format!("record {index}"));
+        } else if (0..FIRST_YEAR_SECONDS * 1_000_000).contains(&self.us) {
+            warnings.add(Warning::EpochTimestamp, 1, || {
+                format!("expected {unit} since 1970")
+            });
+        }
+    }
+
     /// Writes `original_timestamp` into `data` of OTLP, whose times have 64 bits.
     pub(crate) fn write_original(self, list: &mut KeyValueWriter<'_>) {
         let original = self
@@ -94,7 +107,7 @@ impl EventTime {
     pub(crate) fn write(self, row: &mut EventWriter<'_>) {
         row.int(Column::Timestamp, self.us);
         row.int(Column::Hour, hour(self.us));
-        row.str(Column::Day, &date(self.us));
+        with_date(self.us, |date| row.str(Column::Day, date));
     }
 }
 
@@ -103,8 +116,14 @@ pub(crate) fn hour(us: i64) -> i64 {
     us.rem_euclid(DAY_MICROS) / HOUR_MICROS
 }
 
-/// `YYYY-MM-DD` of a day since the epoch (Howard Hinnant, "chrono-compatible low-level date algorithms").
+/// The UTC date as `YYYY-MM-DD`.
 pub(crate) fn date(us: i64) -> String {
+    with_date(us, str::to_owned)
+}
+
+/// Every row has a date, so this avoids allocation and `format!`. The algorithm is from Howard
+/// Hinnant's "chrono-compatible low-level date algorithms".
+fn with_date<T>(us: i64, consume: impl FnOnce(&str) -> T) -> T {
     let shifted = us.div_euclid(DAY_MICROS) + 719_468;
     let era = shifted.div_euclid(146_097);
     let day_of_era = shifted.rem_euclid(146_097);
@@ -119,30 +138,23 @@ pub(crate) fn date(us: i64) -> String {
         shifted_month - 9
     };
     let year = year_of_era + era * 400 + i64::from(month <= 2);
-    ten_chars(year, month, day).unwrap_or_else(|| format!("{year:04}-{month:02}-{day:02}"))
-}
-
-/// For years of four digits; formatting machinery costs ten times as much, and every row has a date.
-fn ten_chars(year: i64, month: i64, day: i64) -> Option<String> {
-    let digit = |number: i64| char::from_digit(u32::try_from(number % 10).ok()?, 10);
-    let digits = [
-        year / 1000,
-        year / 100,
-        year / 10,
-        year,
-        month / 10,
-        month,
-        day / 10,
-        day,
-    ];
-    let mut text = String::with_capacity(10);
-    for (place, number) in digits.into_iter().enumerate() {
-        if matches!(place, 4 | 6) {
-            text.push('-');
-        }
-        text.push(digit(number)?);
+    if !(0..10_000).contains(&year) {
+        return consume(&format!("{year:04}-{month:02}-{day:02}"));
     }
-    (year < 10_000).then_some(text)
+    let digit = |number: i64| b'0' + (number.unsigned_abs() % 10) as u8;
+    let text = [
+        digit(year / 1000),
+        digit(year / 100),
+        digit(year / 10),
+        digit(year),
+        b'-',
+        digit(month / 10),
+        digit(month),
+        b'-',
+        digit(day / 10),
+        digit(day),
+    ];
+    consume(std::str::from_utf8(&text).expect("invariant: digits and dashes"))
 }
 
 #[cfg(test)]

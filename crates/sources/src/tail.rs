@@ -3,7 +3,9 @@
 //! Shapes: <https://developers.cloudflare.com/workers/runtime-apis/handlers/tail/#tailitems>. An item or an array of them.
 
 mod invocation;
+mod outcome;
 mod request;
+mod stream;
 
 use serde_json::value::RawValue;
 use watershed_schema::limits::MESSAGE_BYTES_MAX;
@@ -20,7 +22,7 @@ const SOURCE: &str = "workers_tail";
 /// Largest request, bytes.
 pub const REQUEST_BYTES_MAX: usize = MESSAGE_BYTES_MAX;
 
-/// What goes to columns, or to `data` in another form.
+/// The fields that have a column or go to `data` in another form.
 const OWN: [&str; 6] = [
     "outcome",
     "eventTimestamp",
@@ -39,6 +41,9 @@ pub fn transform(request: &[u8], context: &Context) -> Result<Transformed, Inval
 }
 
 fn item(item: &Object<'_>, row: &mut Row<'_, '_>) -> Result<(), Fault> {
+    if stream::is_event(item) {
+        return stream::write(item, row);
+    }
     let at = item.time("eventTimestamp")?;
     let invocation = Invocation::of(item.object("event")?.unwrap_or_default());
     let script = item.text("scriptName")?;
@@ -58,12 +63,12 @@ fn item(item: &Object<'_>, row: &mut Row<'_, '_>) -> Result<(), Fault> {
             &ray,
             &[&[SOURCE, &ray, &invocation.url()], &key[..]].concat(),
         ),
-        _ => row.id_of_place(),
+        _ => row.id_of_position(at),
     }
     row.name(&format!("workers.{}", invocation.kind()));
     row.time(at)?;
-    let word = item.required("outcome", Object::text)?;
-    row.text(Column::Outcome, Some(outcome(&word)));
+    let outcome = item.required("outcome", Object::text)?;
+    row.text(Column::Outcome, Some(outcome::normalized(&outcome)));
     TraceParent::of_header(&invocation.header("traceparent").unwrap_or_default()).write(row);
     row.text(Column::ServiceName, script);
     row.text(Column::ServiceVersion, version(item));
@@ -72,23 +77,8 @@ fn item(item: &Object<'_>, row: &mut Row<'_, '_>) -> Result<(), Fault> {
     row.float(Column::DurationMs, item.float("wallTime")?);
     write_exception(item, row);
     invocation.write(row)?;
-    row.data(data(item, &word, &invocation));
+    row.data(data(item, &invocation));
     Ok(())
-}
-
-/// The reference system's words, and every other outcome in its style.
-fn outcome(word: &str) -> &'static str {
-    match word {
-        "ok" => "success",
-        "exception" => "error",
-        "exceededCpu" => "exceeded_cpu",
-        "exceededMemory" => "exceeded_memory",
-        "canceled" => "canceled",
-        "scriptNotFound" => "script_not_found",
-        "responseStreamDisconnected" => "response_stream_disconnected",
-        "loadShed" => "load_shed",
-        _ => "unknown",
-    }
 }
 
 /// A text, or `{"id", "tag", "message"}`.
@@ -115,16 +105,12 @@ fn write_exception(item: &Object<'_>, row: &mut Row<'_, '_>) {
 }
 
 /// Logs, exceptions and whatever else the item and its event say; what is empty says nothing.
-fn data(item: &Object<'_>, word: &str, invocation: &Invocation<'_>) -> Option<String> {
+fn data(item: &Object<'_>, invocation: &Invocation<'_>) -> Option<String> {
     let mut data = Members::default();
     for (name, value) in item.members().filter(|(name, _)| !OWN.contains(name)) {
         if !matches!(value.get(), "[]" | "{}" | "null" | "\"\"") {
             data.raw(name, value.get());
         }
-    }
-    // A word of tomorrow must not be lost in `unknown`.
-    if outcome(word) == "unknown" {
-        data.maybe("outcome", item.raw("outcome").map(RawValue::get));
     }
     invocation.write_data(&mut data);
     data.finish()

@@ -57,7 +57,12 @@ impl<'a> TraceParent<'a> {
     }
 
     fn tidy(self) -> Self {
-        let tidy = |id: Cow<'a, str>| Cow::<'a, str>::Owned(id.to_ascii_lowercase());
+        let tidy = |mut id: Cow<'a, str>| {
+            if id.bytes().any(|byte| byte.is_ascii_uppercase()) {
+                id.to_mut().make_ascii_lowercase();
+            }
+            id
+        };
         let known = |id: &Cow<'_, str>| id.bytes().any(|byte| byte != b'0');
         Self {
             trace: self.trace.filter(known).map(tidy),

@@ -22,6 +22,7 @@ const KIND: Kind = Kind {
     event_type: EventType::Vital,
     list: "metrics",
     shared: &[],
+    unpack: None,
 };
 
 /// Metrics there are; FID was dropped from the library's version 5 and is still sent by older ones.
@@ -36,16 +37,25 @@ pub fn transform(request: &[u8], context: &Context) -> Result<Transformed, Inval
 }
 
 fn write(sent: &Sent<'_, '_>, row: &mut Row<'_, '_>) -> Result<(), Fault> {
-    let (metric, name) = (sent.record, name(sent.record)?);
+    let metric = sent.record;
+    let name = metric.required("name", Object::text)?;
+    if name.trim().is_empty() {
+        return Err(("name", "is empty".to_owned()));
+    }
+    let standard = standard_name(&name);
+    let name = standard.unwrap_or(&name);
+    // The unit of other custom metrics is unknown.
+    let is_duration = standard.is_some_and(|name| name != "CLS") || name.starts_with("Next.js-");
+    let time = sent.either(|object| object.time("timestamp"))?;
     let value = metric.required("value", Object::float)?;
-    write_id(sent, row)?;
+    write_id(sent, time, row)?;
     row.name(name);
-    row.time(sent.either(|object| object.time("timestamp"))?)?;
+    row.time(time)?;
     sent.write_visit(row)?;
     sent.trace().write(row);
-    row.text(Column::SpanId, metric.word("id")?);
-    row.text(Column::HttpUrl, page(sent)?);
-    row.float(Column::DurationMs, (name != "CLS").then_some(value));
+    row.text(Column::SpanId, metric.id("id")?);
+    row.url(page(sent)?.as_deref());
+    row.float(Column::DurationMs, is_duration.then_some(value));
     row.text(Column::VitalName, Some(name));
     row.float(Column::VitalValue, Some(value));
     row.float(Column::VitalDelta, metric.float("delta")?);
@@ -62,23 +72,24 @@ fn write(sent: &Sent<'_, '_>, row: &mut Row<'_, '_>) -> Result<(), Fault> {
     Ok(())
 }
 
-fn name(metric: &Object<'_>) -> Result<&'static str, Fault> {
-    let name = metric.required("name", Object::text)?;
-    let known = NAMES.iter().find(|known| **known == name).copied();
-    known.ok_or_else(|| ("name", format!("`{name}` is none of {}", NAMES.join(", "))))
+/// The usual spelling of a standard metric.
+pub(crate) fn standard_name(name: &str) -> Option<&'static str> {
+    NAMES
+        .into_iter()
+        .find(|known| known.eq_ignore_ascii_case(name))
 }
 
 /// A metric is reported again under its id when its value grew; a beacon that is sent twice says the same value.
-fn write_id(sent: &Sent<'_, '_>, row: &mut Row<'_, '_>) -> Result<(), Fault> {
-    let Some(id) = sent.record.word("id")?.filter(|id| !id.is_empty()) else {
-        row.id_of_place();
+fn write_id(sent: &Sent<'_, '_>, time: Option<i64>, row: &mut Row<'_, '_>) -> Result<(), Fault> {
+    let Some(id) = sent.record.id("id")? else {
+        row.id_of_position(time);
         return Ok(());
     };
-    let session = sent.either(|object| object.word("sessionId"))?;
-    let said = |name| sent.record.raw(name).map_or("", |raw| raw.get());
+    let session = sent.either(|object| object.id("sessionId"))?;
+    let raw = |name| sent.record.raw(name).map_or("", |raw| raw.get());
     row.id_of(
         session.as_ref().unwrap_or(&id),
-        &[&id, said("name"), said("value"), said("delta")],
+        &[&id, raw("name"), raw("value"), raw("delta")],
     );
     Ok(())
 }
@@ -107,7 +118,8 @@ fn write_attribution(metric: &Object<'_>, row: &mut Row<'_, '_>) {
     );
 }
 
-/// What the selector of the responsible element is called: of LCP, CLS, INP; the rest are names of versions before 4.
+/// The fields with the responsible element's selector: for LCP, CLS and INP, then those before
+/// version 4.
 const TARGETS: [&str; 5] = [
     "target",
     "largestShiftTarget",

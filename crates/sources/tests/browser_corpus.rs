@@ -1,4 +1,4 @@
-//! What a real browser sent (`corpus/README.md`): all of it is taken, none of it is lost.
+//! Requests of a real browser (`corpus/README.md`) are stored completely.
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 

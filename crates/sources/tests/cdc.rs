@@ -216,7 +216,7 @@ fn debezium_of_other_servers_and_versions() {
             Some("24bc7850-2c16:5"),
         ),
         (
-            "transaction_id: what is told first",
+            "transaction_id: what is reported first",
             value(r#","gtid":"g""#, r#","transaction":{"id":"t"}"#),
             "transaction_id",
             Some("t"),
@@ -504,7 +504,7 @@ fn changes_that_break_a_rule() {
                 "unknown operation",
                 r#"{"operation":"MERGE","table":"t"}"#,
                 "operation",
-                "`MERGE` is none of",
+                "`MERGE` is not one of",
             ),
             (
                 "no table",
@@ -512,7 +512,7 @@ fn changes_that_break_a_rule() {
                 "table",
                 "is missing",
             ),
-            ("unknown op", &envelope("x", ""), "op", "`x` is none of"),
+            ("unknown op", &envelope("x", ""), "op", "`x` is not one of"),
             (
                 "no source",
                 r#"{"op":"c","after":{}}"#,
@@ -541,7 +541,7 @@ fn changes_that_break_a_rule() {
                 "unknown action",
                 r#"{"action":"X","table":"t"}"#,
                 "action",
-                "`X` is none of",
+                "`X` is not one of",
             ),
             (
                 "columns are no list",

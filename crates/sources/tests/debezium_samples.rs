@@ -1,4 +1,4 @@
-//! What Debezium's engine really sent, from PostgreSQL and with its connector of MySQL, with and without schemas.
+//! Records of Debezium's engine for PostgreSQL and MySQL, with and without schemas.
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
@@ -115,9 +115,13 @@ fn place_transaction_and_time_are_the_databases() {
     ];
     for (name, place, transaction, time) in rules {
         let row = row_at_recording(&sample(name));
-        let told = |column| row.get(column).map(String::as_str);
+        let reported = |column| row.get(column).map(String::as_str);
         assert_eq!(
-            (told("db_lsn"), told("transaction_id"), told("timestamp")),
+            (
+                reported("db_lsn"),
+                reported("transaction_id"),
+                reported("timestamp")
+            ),
             (Some(place), transaction, Some(time)),
             "{name}"
         );
@@ -180,7 +184,7 @@ fn a_schema_around_it_changes_nothing() {
     }
 }
 
-/// What recognises a change that is delivered again.
+/// The identity by which a redelivered change is recognised.
 fn identity(request: &str) -> Option<String> {
     let mut row: Texts = row(PATH, request);
     row.remove("id")

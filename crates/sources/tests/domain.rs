@@ -186,13 +186,13 @@ fn domain_events_that_break_a_rule() {
                 "verb is a number",
                 r#"{"verb":1}"#,
                 "verb",
-                "must be a text",
+                "must be a string",
             ),
             (
                 "actor is an object",
                 r#"{"verb":"v","actor":{}}"#,
                 "actor",
-                "must be a text or a number",
+                "must be a string or a number",
             ),
             (
                 "time is nonsense",
@@ -498,7 +498,7 @@ fn native_events_of_wrong_types_are_named() {
                 "unknown type",
                 r#"{"event_type":"x","event_name":"n"}"#,
                 "event_type",
-                "`x` is no event type",
+                "`x` is not an event type",
             ),
             (
                 "no name",
@@ -510,7 +510,7 @@ fn native_events_of_wrong_types_are_named() {
                 "text column",
                 r#"{"event_type":"log","event_name":"n","log_message":5}"#,
                 "log_message",
-                "must be a text",
+                "must be a string",
             ),
             (
                 "integer column",

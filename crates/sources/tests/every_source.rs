@@ -1,4 +1,4 @@
-//! What is promised of every JSON source in the registry.
+//! Properties of every JSON source in the registry.
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 

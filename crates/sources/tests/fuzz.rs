@@ -36,7 +36,7 @@ type Outcome = Result<Transformed, InvalidRequest>;
 #[test]
 fn damaged_requests_of_every_source() {
     for source in registry::ALL {
-        let door = |endpoint: &'static Endpoint| {
+        let target = |endpoint: &'static Endpoint| {
             (endpoint.path, move |request: &[u8]| {
                 endpoint.transform(request, &context())
             })
@@ -46,13 +46,13 @@ fn damaged_requests_of_every_source() {
             fuzz(
                 source.name,
                 &seeds(source),
-                &source.endpoints.iter().map(door).collect::<Vec<_>>()
+                &source.endpoints.iter().map(target).collect::<Vec<_>>()
             )
         );
     }
 }
 
-/// What all sources' examples become, as a client would send it over gRPC.
+/// The events of all examples, as a client would send them over gRPC.
 #[test]
 fn damaged_native_batches() {
     let batch = |source: &Source| {
@@ -83,7 +83,7 @@ fn damaged_native_batches() {
     );
 }
 
-fn fuzz(name: &str, seeds: &[Vec<u8>], doors: &[(&str, impl Fn(&[u8]) -> Outcome)]) -> String {
+fn fuzz(name: &str, seeds: &[Vec<u8>], targets: &[(&str, impl Fn(&[u8]) -> Outcome)]) -> String {
     #[expect(
         clippy::disallowed_methods,
         reason = "how long a test runs is no setting of the product"
@@ -96,10 +96,10 @@ fn fuzz(name: &str, seeds: &[Vec<u8>], doors: &[(&str, impl Fn(&[u8]) -> Outcome
     while seconds.map_or(rounds < ROUNDS, |seconds| {
         began.elapsed() < Duration::from_secs(seconds)
     }) {
-        let (path, door) = &doors[pick(&mut random, doors.len())];
+        let (path, target) = &targets[pick(&mut random, targets.len())];
         taken += usize::from(check(
             &format!("{name} {path}"),
-            door,
+            target,
             &damaged(seeds, &mut random),
         ));
         rounds += 1;
@@ -175,7 +175,7 @@ fn pick(random: &mut Random, end: usize) -> usize {
     usize::try_from(random.draw() % end.max(1) as u64).unwrap()
 }
 
-/// What replaces a value of JSON, or stands anywhere.
+/// Fragments that replace a JSON value or are inserted anywhere.
 const WORDS: [&str; 24] = [
     "null",
     "true",
@@ -244,38 +244,38 @@ fn replace_value(bytes: &mut Vec<u8>, random: &mut Random) {
 }
 
 /// Whether it had events.
-fn check(name: &str, door: impl Fn(&[u8]) -> Outcome, request: &[u8]) -> bool {
-    let told = || format!("{name}: {}", String::from_utf8_lossy(request));
-    let Ok(Transformed { batch, rejects, .. }) = door(request) else {
+fn check(name: &str, target: impl Fn(&[u8]) -> Outcome, request: &[u8]) -> bool {
+    let reported = || format!("{name}: {}", String::from_utf8_lossy(request));
+    let Ok(Transformed { batch, rejects, .. }) = target(request) else {
         return false;
     };
     for reject in &rejects.first {
         assert!(
             !reject.field.is_empty() && !reject.reason.is_empty(),
             "{}",
-            told()
+            reported()
         );
     }
-    let again = door(request).unwrap();
+    let again = target(request).unwrap();
     let Some(batch) = batch else { return false };
-    assert_eq!(again.batch.unwrap().body(), batch.body(), "{}", told());
+    assert_eq!(again.batch.unwrap().body(), batch.body(), "{}", reported());
     for batch in [&batch, &REDACTION.apply_to(&batch).unwrap()] {
         assert!(
             batch.len() <= BATCH_ROWS_MAX && batch.body().len() <= BATCH_BYTES_MAX,
             "{}",
-            told()
+            reported()
         );
         let decoded = EventBatch::decode(batch.tenant().clone(), batch.body().clone());
         assert_eq!(
             decoded
-                .unwrap_or_else(|error| panic!("{error}: {}", told()))
+                .unwrap_or_else(|error| panic!("{error}: {}", reported()))
                 .len(),
             batch.len()
         );
         assert!(
             proto::EventBatch::decode(batch.body().clone()).is_ok(),
             "{}",
-            told()
+            reported()
         );
     }
     true

@@ -1,4 +1,5 @@
-//! What used to disappear: events under one id, attributes that nobody counted, requests refused for half a character.
+//! Input that is easily lost: events with equal ids, attributes above the limit, unpaired
+//! surrogates.
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
@@ -76,7 +77,12 @@ fn attributes_above_the_limit_are_counted_wherever_they_stand() {
         attributes: too_many(),
         ..Default::default()
     };
-    assert_eq!(spans(vec![span]).dropped_attributes, 8);
+    assert_eq!(
+        spans(vec![span])
+            .warnings
+            .count(watershed_sources::Warning::DroppedAttribute),
+        8
+    );
 
     let exemplar = || Exemplar {
         filtered_attributes: too_many(),
@@ -104,7 +110,12 @@ fn attributes_above_the_limit_are_counted_wherever_they_stand() {
         }],
     };
     let taken = transform(Signal::Metrics, &request.encode_to_vec(), &context()).unwrap();
-    assert_eq!(taken.dropped_attributes, 6);
+    assert_eq!(
+        taken
+            .warnings
+            .count(watershed_sources::Warning::DroppedAttribute),
+        6
+    );
 }
 
 #[test]

@@ -22,7 +22,7 @@ fn columns_of_a_wide_key() {
     assert!(row("/v1/cdc", &change)["db_row_id"].starts_with(r#"{"0":0,"1":0,"10":0,"#));
 }
 
-/// Said again and again for all records; of equal names the last counts.
+/// A field repeated many times in the envelope. The last one counts.
 #[test]
 fn members_of_an_envelope() {
     let members = each(|number| format!(r#""sessionId":"{number}""#));

@@ -114,7 +114,7 @@ fn a_payload_that_no_query_could_read_is_a_reject() {
             ..event()
         },
         "labels",
-        "is no JSON",
+        "is not JSON",
     );
     rejected(
         proto::Event {
@@ -122,7 +122,7 @@ fn a_payload_that_no_query_could_read_is_a_reject() {
             ..event()
         },
         "context",
-        "is no JSON",
+        "is not JSON",
     );
     rejected(
         proto::Event {
@@ -130,7 +130,7 @@ fn a_payload_that_no_query_could_read_is_a_reject() {
             ..event()
         },
         "traits",
-        "is no JSON",
+        "is not JSON",
     );
     let deep = json("[".repeat(JSON_NESTING_MAX + 1) + &"]".repeat(JSON_NESTING_MAX + 1));
     rejected(
@@ -152,7 +152,7 @@ fn a_json_column_that_is_no_json_is_a_reject() {
             ..event()
         },
         "db_before",
-        "is no JSON",
+        "is not JSON",
     );
     rejected(
         proto::Event {
@@ -160,7 +160,7 @@ fn a_json_column_that_is_no_json_is_a_reject() {
             ..event()
         },
         "db_after",
-        "is no JSON",
+        "is not JSON",
     );
     rejected(
         proto::Event {
@@ -168,7 +168,7 @@ fn a_json_column_that_is_no_json_is_a_reject() {
             ..event()
         },
         "metric_buckets",
-        "is no JSON",
+        "is not JSON",
     );
     rejected(
         proto::Event {
@@ -176,7 +176,7 @@ fn a_json_column_that_is_no_json_is_a_reject() {
             ..event()
         },
         "metric_quantiles",
-        "is no JSON",
+        "is not JSON",
     );
     assert_eq!(
         row(proto::Event {

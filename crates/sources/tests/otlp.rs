@@ -24,11 +24,7 @@ const NOW_US: i64 = 1_790_000_000_000_000;
 const START_NS: u64 = 1_789_999_000_123_456_789;
 
 fn context() -> Context {
-    Context {
-        tenant: TenantId::new("acme").unwrap(),
-        received_at_us: NOW_US,
-        batch_id: "b1".into(),
-    }
+    Context::new(TenantId::new("acme").unwrap(), NOW_US, "b1".into())
 }
 
 fn any(value: Any) -> AnyValue {
@@ -389,7 +385,7 @@ fn a_span_without_ids_and_name_is_valid() {
 }
 
 #[test]
-fn bad_records_are_told_and_the_others_taken() {
+fn bad_records_are_reported_and_the_others_taken() {
     let short = Span {
         trace_id: vec![1; 5],
         ..span(vec![])
@@ -426,7 +422,12 @@ fn attributes_beyond_the_limit_are_counted() {
         .map(|n| kv(&format!("k{n}"), Any::IntValue(n)))
         .collect();
     let transformed = transform(Signal::Traces, &traces(vec![span(many)]), &context()).unwrap();
-    assert_eq!(transformed.dropped_attributes, 2);
+    assert_eq!(
+        transformed
+            .warnings
+            .count(watershed_sources::Warning::DroppedAttribute),
+        2
+    );
 }
 
 #[test]

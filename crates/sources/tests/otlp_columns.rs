@@ -146,14 +146,14 @@ fn begin_and_end_of_a_span() {
 
 #[test]
 fn an_exception_event_says_what_went_wrong() {
-    let said = texts_of(&[
+    let stated = texts_of(&[
         ("exception.type", "E"),
         ("exception.message", "why"),
         ("exception.stacktrace", "at f"),
     ]);
     let event = |name: &str| span::Event {
         name: name.into(),
-        attributes: said.clone(),
+        attributes: stated.clone(),
         ..Default::default()
     };
     let row = otlp::span(Span {

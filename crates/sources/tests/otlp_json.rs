@@ -9,11 +9,11 @@ use watershed_sources::otlp::{Signal, transform, transform_json};
 use watershed_sources::{Context, InvalidRequest};
 
 fn context() -> Context {
-    Context {
-        tenant: TenantId::new("acme").unwrap(),
-        received_at_us: 1_790_000_000_000_000,
-        batch_id: "b1".into(),
-    }
+    Context::new(
+        TenantId::new("acme").unwrap(),
+        1_790_000_000_000_000,
+        "b1".into(),
+    )
 }
 
 /// From the examples of the specification, with values that are easily lost.
@@ -91,7 +91,7 @@ fn bad_json_says_where() {
         "{",
         "[]",
         r#"{"resourceSpans": 5}"#,
-        r#"{"resourceSpans":[{"scopeSpans":[{"spans":[{"traceId":"xyz"}]}]}]}"#,
+        r#"{"resourceSpans":[{"scopeSpans":[{"spans":[{"traceId":xyz}]}]}]}"#,
     ];
     for text in bad {
         let refused = transform_json(Signal::Traces, text.as_bytes(), &context());

@@ -124,11 +124,9 @@ fn what_is_too_big_or_too_deep_is_a_reject() {
         }])
     };
     let big = || text(&"x".repeat(ATTRIBUTE_VALUE_BYTES_MAX + 1));
-    rejected(
-        Signal::Logs,
-        &with_attribute(big()),
-        "attribute value",
-        &format!("limit {ATTRIBUTE_VALUE_BYTES_MAX}"),
+    assert!(
+        otlp::row(Signal::Logs, &with_attribute(big()))["attributes"]
+            .ends_with("x…[truncated 1 bytes]\"}")
     );
     let reason = format!("nested deeper than {NESTING_MAX}");
     rejected(

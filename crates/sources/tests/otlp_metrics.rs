@@ -189,7 +189,7 @@ fn huge_numbers() {
 }
 
 #[test]
-fn what_is_too_big_or_too_deep_is_a_reject() {
+fn long_values_are_truncated_and_deep_ones_rejected() {
     let with = |value| {
         metrics_of(vec![metric(gauge(NumberDataPoint {
             attributes: vec![kv("k", value)],
@@ -197,12 +197,7 @@ fn what_is_too_big_or_too_deep_is_a_reject() {
         }))])
     };
     let big = text(&"x".repeat(ATTRIBUTE_VALUE_BYTES_MAX + 1));
-    rejected(
-        Signal::Metrics,
-        &with(big),
-        "attribute value",
-        &format!("limit {ATTRIBUTE_VALUE_BYTES_MAX}"),
-    );
+    assert!(otlp::row(Signal::Metrics, &with(big))["labels"].ends_with("x…[truncated 1 bytes]\"}"));
     let reason = format!("nested deeper than {NESTING_MAX}");
     rejected(
         Signal::Metrics,

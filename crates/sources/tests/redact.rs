@@ -77,7 +77,7 @@ fn has(bytes: &[u8], text: &str) -> bool {
         .any(|window| window == text.as_bytes())
 }
 
-/// What is true of every redacted batch.
+/// Checks the invariants of a redacted batch.
 fn is_whole(before: &EventBatch, after: &EventBatch) {
     assert_eq!(
         before.id_hashes().unwrap(),
@@ -166,7 +166,7 @@ fn inject(value: &Value, pointer: &str) -> String {
     value.to_string()
 }
 
-/// How many of a source's objects take what is put into them.
+/// The number of a source's objects that keep an inserted member.
 fn injected(source: &Source) -> usize {
     let values: Vec<Value> = serde_json::Deserializer::from_str(source.example)
         .into_iter()

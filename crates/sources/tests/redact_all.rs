@@ -30,7 +30,7 @@ static REDACTION: LazyLock<Redaction> = LazyLock::new(|| {
 });
 static REGEX: LazyLock<Regex> = LazyLock::new(|| Regex::new(PATTERN).unwrap());
 
-/// What a reader of the rules would do, without caring for speed or bytes.
+/// A simple, slow reference implementation of the rules.
 fn oracle(value: &Value) -> Value {
     match value {
         Value::Object(members) => {

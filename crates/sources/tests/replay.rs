@@ -285,7 +285,7 @@ fn events_that_break_a_rule_are_named() {
                 "session is a list",
                 r#"{"type":1,"sessionId":[1]}"#,
                 "sessionId",
-                "must be a text or a number",
+                "must be a string or a number",
             ),
             (
                 "no type",
@@ -297,7 +297,7 @@ fn events_that_break_a_rule_are_named() {
                 "type is a text",
                 r#"{"sessionId":"s","type":"3"}"#,
                 "type",
-                "must be a whole number of 64 bits",
+                "must be a 64-bit integer",
             ),
             (
                 "type is no whole number",

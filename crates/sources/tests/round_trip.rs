@@ -329,17 +329,21 @@ impl Draw {
 }
 
 fn events(signal: Signal, request: &[u8]) -> Vec<watershed_schema::proto::Event> {
-    let context = Context {
-        tenant: TenantId::new("acme").unwrap(),
-        received_at_us: NOW_US,
-        batch_id: "b".into(),
-    };
+    let context = Context::new(TenantId::new("acme").unwrap(), NOW_US, "b".into());
     let Transformed {
         batch,
         rejects,
-        dropped_attributes,
+        warnings,
+        ..
     } = transform(signal, request, &context).unwrap();
-    assert_eq!((rejects.count, dropped_attributes), (0, 0), "{rejects:?}");
+    assert_eq!(
+        (
+            rejects.count,
+            warnings.count(watershed_sources::Warning::DroppedAttribute)
+        ),
+        (0, 0),
+        "{rejects:?}"
+    );
     batch.as_ref().map(export::events).unwrap_or_default()
 }
 
@@ -455,7 +459,7 @@ proptest! {
         let mut bytes = request.encode_to_vec();
         let at = place.index(bytes.len());
         if cut { bytes.truncate(at) } else { bytes[at] ^= 1 << bit }
-        let context = Context { tenant: TenantId::new("acme").unwrap(), received_at_us: NOW_US, batch_id: "b".into() };
+        let context = Context::new(TenantId::new("acme").unwrap(), NOW_US, "b".into());
         for signal in [Signal::Traces, Signal::Metrics, Signal::Logs] {
             if let Ok(Transformed { batch: Some(batch), .. }) = transform(signal, &bytes, &context) {
                 prop_assert!(export::events(&batch).len() == batch.len());

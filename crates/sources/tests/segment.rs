@@ -79,7 +79,7 @@ fn columns_of_every_call() {
 
 #[test]
 fn type_and_name_of_each_call() {
-    let said = |call: &str, kind: &'static str, name: &'static str| {
+    let stated = |call: &str, kind: &'static str, name: &'static str| {
         hold(
             &format!("/v1/{call}"),
             &[(
@@ -89,12 +89,12 @@ fn type_and_name_of_each_call() {
             )],
         );
     };
-    said("track", "track", "Order Completed");
-    said("identify", "track", "identify");
-    said("page", "page", "Shop.page_view");
-    said("screen", "page", "Shop.screen_view");
-    said("group", "track", "group");
-    said("alias", "track", "alias");
+    stated("track", "track", "Order Completed");
+    stated("identify", "track", "identify");
+    stated("page", "page", "Shop.page_view");
+    stated("screen", "page", "Shop.screen_view");
+    stated("group", "track", "group");
+    stated("alias", "track", "alias");
     let plain = |call: &str| {
         row(&format!("/v1/{call}"), r#"{"userId":"u"}"#)
             .remove("event_name")
@@ -304,16 +304,16 @@ fn messages_that_break_a_rule_are_named() {
                 "unknown type",
                 r#"{"type":"buy","userId":"u"}"#,
                 "type",
-                "`buy` is none of",
+                "`buy` is not one of",
             ),
             (
-                "nobody",
+                "no user",
                 r#"{"type":"track","event":"e"}"#,
                 "userId",
                 "one of userId and anonymousId",
             ),
             (
-                "null is nobody",
+                "null is no user",
                 r#"{"type":"track","event":"e","userId":null}"#,
                 "userId",
                 "one of",
@@ -328,7 +328,7 @@ fn messages_that_break_a_rule_are_named() {
                 "event is a number",
                 r#"{"type":"track","userId":"u","event":5}"#,
                 "event",
-                "must be a text, is 5",
+                "must be a string, is 5",
             ),
             (
                 "no time",
@@ -340,7 +340,7 @@ fn messages_that_break_a_rule_are_named() {
                 "user is a list",
                 r#"{"type":"page","userId":["u"]}"#,
                 "userId",
-                "must be a text or a number",
+                "must be a string or a number",
             ),
             (
                 "no message",

@@ -333,7 +333,7 @@ fn entries_that_break_a_rule_are_named() {
                 "name is a number",
                 r#"{"name":7,"initiatorType":"img"}"#,
                 "name",
-                "must be a text",
+                "must be a string",
             ),
             (
                 "no initiator",
@@ -381,7 +381,7 @@ fn entries_that_break_a_rule_are_named() {
                 "request id is a list",
                 &with(r#""requestId":[]"#),
                 "requestId",
-                "must be a text or a number",
+                "must be a string or a number",
             ),
             (
                 "origin is nonsense",

@@ -308,7 +308,7 @@ fn every_rule_of_a_request() {
 }
 
 #[test]
-fn headers_are_kept_without_what_lets_somebody_in() {
+fn headers_are_kept_without_credentials() {
     let headers = r#""headers":{"Authorization":"Bearer s3cret","cookie":"sid=s3cret","set-cookie":"s3cret","accept":"*/*"}"#;
     let data = row(PATH, &fetch(headers)).remove("data").unwrap();
     assert!(!data.contains("s3cret"), "{data}");
@@ -432,7 +432,7 @@ fn items_that_break_a_rule() {
                 "outcome is a number",
                 r#"{"outcome":1}"#,
                 "outcome",
-                "must be a text",
+                "must be a string",
             ),
             (
                 "time is huge",
@@ -456,7 +456,7 @@ fn items_that_break_a_rule() {
                 "script is a number",
                 r#"{"outcome":"ok","scriptName":5}"#,
                 "scriptName",
-                "must be a text",
+                "must be a string",
             ),
             (
                 "cpu is a text",

@@ -182,13 +182,16 @@ fn native_events_and_what_they_share() {
     }
     .encode_to_vec();
     let taken = native::transform(&request, &context()).unwrap();
-    let told: Vec<_> = taken
+    let reported: Vec<_> = taken
         .rejects
         .first
         .iter()
         .map(|reject| (reject.index, reject.field))
         .collect();
-    assert_eq!(told, [(1, "timestamp"), (2, "ended_at"), (3, "started_at")]);
+    assert_eq!(
+        reported,
+        [(1, "timestamp"), (2, "ended_at"), (3, "started_at")]
+    );
     assert!(
         taken
             .rejects

@@ -4,7 +4,7 @@ use super::column::ColumnBuilder;
 use crate::Value;
 use crate::wire::Malformed;
 
-/// Rows up to now have this value in a column, and are not yet told so.
+/// The value of a column in the preceding rows, which has not been appended yet.
 #[derive(Clone, Copy)]
 struct Run<'a> {
     slot: usize,

@@ -1,4 +1,7 @@
 //! Building a batch row by row.
+//!
+//! A batch stops growing at its limits, so a small request that repeats one value for many events
+//! cannot exhaust memory. The size with shared parts repeated, which readers see, is limited too.
 
 use bytes::Bytes;
 

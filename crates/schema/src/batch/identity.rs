@@ -1,4 +1,4 @@
-//! What makes an event the same as another: its tenant, its source and its id.
+//! The identity of an event: its tenant, its source and its id.
 //!
 //! Each is hashed for itself, with a seed of its own, for a writer meets them one after the other; so a batch knows the hashes
 //! of its events when they are written, and only one that comes from the disk or from another node is walked for them.

@@ -56,7 +56,7 @@ fn row(own: &[u8], shared: Option<usize>, body: &mut Vec<u8>) {
     wire::end_nested(body, mark);
 }
 
-/// What stands before and behind the field that names the shared part. Our own writer puts it first.
+/// The bytes before and after the field that names the shared part. Our writer puts it first.
 fn around_shared(own: &[u8]) -> (&[u8], &[u8]) {
     let (mut fields, mut begin) = (Fields::new(own), 0);
     while let Some((field, _)) = fields
@@ -129,14 +129,14 @@ mod tests {
                 .and_then(crate::Value::as_str)
                 .map(str::to_owned)
         };
-        let said: Vec<_> = joined
+        let stated: Vec<_> = joined
             .rows()
             .map(|row| (text(&row, Column::Id), text(&row, Column::ServiceName)))
             .collect();
         let pair =
             |id: &str, service: Option<&str>| (Some(id.to_owned()), service.map(str::to_owned));
         assert_eq!(
-            said,
+            stated,
             [
                 pair("1", Some("b")),
                 pair("2", None),

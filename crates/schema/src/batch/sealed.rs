@@ -1,4 +1,8 @@
 //! A batch as it is stored and forwarded: header in the open, body in an LZ4 block.
+//!
+//! The uncompressed header holds a binary fuse filter (18 bits per key) of trace ids, session ids
+//! and event names, so a lookup decompresses only batches that may match. The filter's hashes are
+//! on disk, so its library is pinned.
 
 use bytes::Bytes;
 
@@ -26,10 +30,10 @@ pub enum OpenError {
     #[error(transparent)]
     Body(#[from] Malformed),
     /// Header and body disagree.
-    #[error("sealed batch says {said} events and has {has}")]
+    #[error("sealed batch says {stated} events and has {has}")]
     Rows {
         /// In the header.
-        said: u32,
+        stated: u32,
         /// In the body.
         has: usize,
     },
@@ -60,7 +64,7 @@ impl EventBatch {
         let index = Index::of(&body)?;
         if index.rows.len() as u64 != u64::from(header.rows) {
             return Err(OpenError::Rows {
-                said: header.rows,
+                stated: header.rows,
                 has: index.rows.len(),
             });
         }

@@ -8,7 +8,7 @@ use crate::Column;
 use crate::row::{Projection, Value};
 use crate::wire::Malformed;
 
-/// What filters of streams look at; a thousand streams read the same batch.
+/// A cache of the columns that stream filters read, because many streams read the same batch.
 pub const FILTERED: [Column; 5] = [
     Column::EventType,
     Column::EventName,
@@ -20,10 +20,10 @@ pub const FILTERED: [Column; 5] = [
 /// Where the texts of one event stand in the body.
 type Places = [Range<u32>; FILTERED.len()];
 
-/// What is kept of each event.
+/// The cached columns.
 pub(super) const EVENT_BYTES: usize = size_of::<Places>();
 
-/// Of every event, once somebody asked.
+/// The values of every event, filled on first use.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Texts(OnceLock<Result<Box<[Places]>, Malformed>>);
 
@@ -84,13 +84,13 @@ mod tests {
             });
         }
         let batch = builder.finish().unwrap();
-        let told = |row| {
+        let reported = |row| {
             (0..super::FILTERED.len())
                 .map(batch.texts(row).unwrap())
                 .collect::<Vec<_>>()
         };
-        assert_eq!(told(0), ["log", "a", "", "", "s1"]);
-        assert_eq!(told(1), ["log", "name with ü", "", "", ""]);
+        assert_eq!(reported(0), ["log", "a", "", "", "s1"]);
+        assert_eq!(reported(1), ["log", "name with ü", "", "", ""]);
         let places = super::EVENT_BYTES + size_of::<crate::batch::RowPlace>();
         assert!(
             batch.memory_bytes() >= batch.body().len() + 2 * places,

@@ -1,4 +1,5 @@
-//! Payloads one after the other: what one has in common with the one before is not written anew.
+//! Renders consecutive payloads and reuses the text of entries that equal those of the previous
+//! one.
 
 use std::ops::Range;
 
@@ -148,7 +149,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_renderer_says_what_is_said_of_each_alone(all in proptest::collection::vec(entries(), 1..12)) {
+        fn a_renderer_says_the_same_as_for_each_alone(all in proptest::collection::vec(entries(), 1..12)) {
             let mut renderer = Renderer::default();
             for entries in all {
                 let (payload, mut alone) = (payload(&entries), String::new());

@@ -5,7 +5,7 @@ use std::collections::{BTreeSet, HashMap};
 
 use super::{Pattern, Tail};
 
-/// Who asks for a topic; `K` names the one who asks.
+/// The subscribers by topic pattern. `K` identifies a subscriber.
 #[derive(Clone, Debug)]
 pub struct Trie<K> {
     everything: BTreeSet<K>,
@@ -34,13 +34,13 @@ impl<K> Default for Trie<K> {
 
 impl<K> Default for Node<K> {
     fn default() -> Self {
-        let nobody = BTreeSet::new;
+        let empty = BTreeSet::new;
         Self {
             children: HashMap::new(),
-            exact: nobody(),
-            one_level: nobody(),
-            self_or_below: nobody(),
-            below: nobody(),
+            exact: empty(),
+            one_level: empty(),
+            self_or_below: empty(),
+            below: empty(),
         }
     }
 }
@@ -69,13 +69,13 @@ impl<K: Copy + Ord> Trie<K> {
             .remove(&segments(pattern).collect::<Vec<_>>(), pattern.tail, key);
     }
 
-    /// Whether nobody asks for anything.
+    /// Whether there are no subscribers.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.everything.is_empty() && self.root.is_empty()
     }
 
-    /// Adds everybody who asks for this topic.
+    /// Adds all subscribers of this topic.
     pub fn find(&self, topic: &str, found: &mut Vec<K>) {
         found.extend(&self.everything);
         let (mut node, mut rest) = (&self.root, Some(topic));
@@ -126,7 +126,7 @@ impl<K: Copy + Ord> Node<K> {
         self.children.is_empty() && lists.iter().all(|list| list.is_empty())
     }
 
-    /// Branches that nobody asks for any more go with the last who did.
+    /// A branch is removed together with its last subscriber.
     fn remove(&mut self, path: &[&str], tail: Tail, key: K) {
         let Some((first, rest)) = path.split_first() else {
             self.keys(tail).remove(&key);
@@ -170,7 +170,7 @@ mod tests {
         static COMPARED: Cell<u64> = const { Cell::new(0) };
     }
 
-    /// One who asks, and counts how often it is told from another.
+    /// A subscriber that counts its comparisons.
     #[derive(Clone, Copy, Debug)]
     struct Counted(u32);
 

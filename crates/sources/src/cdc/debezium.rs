@@ -1,191 +1,189 @@
-//! Debezium's envelope: <https://debezium.io/documentation/reference/stable/connectors/postgresql.html#postgresql-events>.
+//! Debezium's change events: <https://debezium.io/documentation/reference/stable/connectors/>.
 //!
-//! With or without the `schema`/`payload` wrapper. The key travels beside the value: `{"key": …, "value": …}` keeps both;
-//! for a value alone the row's own `id`, if it has one, is taken for its key.
+//! A record is a value, or `{"key": …, "value": …}`. Each may have the `schema`/`payload`
+//! wrapper. The value is an envelope, a CloudEvent, or a row flattened by
+//! `ExtractNewRecordState`. Without a key, the row's `id` column stands in for it.
+
+mod geometry;
+mod logical;
+mod reshape;
+mod schema;
+mod source;
 
 use std::borrow::Cow;
 
 use serde_json::value::RawValue;
 
-use super::position::Position;
-use super::{Change, Operation, key};
-use crate::Fault;
-use crate::json::{Loose as _, Object};
-use crate::system::storable;
+use super::change::{Change, Operation};
+use super::key;
+use crate::json::{self, Loose as _, Object};
 use crate::trace_context::TraceParent;
+use crate::{Fault, excerpt};
+pub(super) use reshape::is_flattened;
+use reshape::{Envelope, Message};
+pub(super) use schema::Schemas;
 
-/// What goes to columns.
+/// The fields of the envelope that have a column.
 const OWN: [&str; 3] = ["before", "after", "op"];
 
-pub(super) fn change<'a>(record: &Object<'a>) -> Result<Option<Change<'a>>, Fault> {
-    let Some(value) = value(record)? else {
+/// Returns `None` for tombstones and other records that do not change a row.
+pub(super) fn change<'a>(
+    record: &Object<'a>,
+    schemas: &mut Schemas,
+) -> Result<Option<Change<'a>>, Fault> {
+    let is_pair = record.members().any(|(name, _)| name == "value") && !is_flattened(record);
+    let value = if is_pair {
+        record.object("value")?
+    } else {
+        Some(record.clone())
+    };
+    let Some(message) = value.map(Message::of).transpose()?.flatten() else {
         return Ok(None);
     };
-    let Some(envelope) = unwrapped(&value)? else {
+    let Some(envelope) = Envelope::of(message, record)? else {
         return Ok(None);
     };
-    let Some(op) = envelope.text("op")? else {
-        if is_mark(&envelope) {
-            return Ok(None);
+    let operation = match envelope.fields.text("op")?.as_deref() {
+        Some("c") => Operation::Insert,
+        Some("u") => Operation::Update,
+        Some("d") => Operation::Delete,
+        Some("r") => Operation::Read,
+        Some("t") => Operation::Truncate,
+        // `pg_logical_emit_message`.
+        Some("m") => return Ok(None),
+        Some(op) => {
+            return Err((
+                "op",
+                format!("`{}` is not one of c, u, d, r, t, m", excerpt(op)),
+            ));
         }
+        None if envelope.is_deleted() => Operation::Delete,
+        None => Operation::Upsert,
+    };
+    let key = record
+        .raw("key")
+        .filter(|_| is_pair || envelope.row.is_none());
+    read(&envelope, operation, key, schemas).map(Some)
+}
+
+fn read<'a>(
+    envelope: &Envelope<'a>,
+    operation: Operation,
+    sent_key: Option<&RawValue>,
+    schemas: &mut Schemas,
+) -> Result<Change<'a>, Fault> {
+    let (fields, source) = (&envelope.fields, &envelope.source);
+    let is_document = source.has("collection");
+    let shape = envelope.schema.and_then(|schema| schemas.shape(schema));
+    let image = |name| {
+        let raw = fields.raw(name)?.get();
+        let converted = shape
+            .as_ref()
+            .and_then(|shape| shape.field(name)?.convert(raw));
+        Some(
+            converted
+                .map(Cow::Owned)
+                .or_else(|| json::embedded(raw))
+                .unwrap_or(Cow::Borrowed(raw)),
+        )
+    };
+    let flat = envelope.row.as_ref().map(|row| {
+        Cow::Owned(
+            shape
+                .as_ref()
+                .and_then(|shape| shape.convert(row))
+                .unwrap_or_else(|| row.clone()),
+        )
+    });
+    let (before, after) = match flat {
+        None => (image("before"), image("after")),
+        row if operation == Operation::Delete => (row, None),
+        row => (None, row),
+    };
+    let new_row = after.as_deref().and_then(Object::parse);
+    let trace = trace(new_row.as_ref(), fields);
+    let key = match sent_key {
+        Some(key) => key_of(key, is_document, schemas),
+        None => new_row
+            .or_else(|| Object::parse(before.as_deref()?))
+            .and_then(|row| id_of(&row)),
+    };
+    let transaction = fields.object("transaction")?.unwrap_or_default();
+    let position = source::position(source, fields)?;
+    let table = source
+        .text("table")?
+        .or(source.text("collection")?)
+        .or_else(|| envelope.table.clone().map(Cow::Owned));
+    if table.is_none() && envelope.row.is_none() {
         return Err((
-            "op",
-            "is missing, and so are `operation` and `action`".to_owned(),
+            "table",
+            "is missing in `source`, and so is `collection`".to_owned(),
         ));
-    };
-    let Some(operation) = operation(&op)? else {
-        return Ok(None);
-    };
-    let source = envelope.object("source")?.unwrap_or_default();
-    let whole = |name| {
-        envelope
-            .raw(name)
-            .map(|raw: &RawValue| Cow::Borrowed(raw.get()))
-    };
-    Ok(Some(Change {
+    }
+    Ok(Change {
         operation,
         system: source
             .text("connector")?
             .unwrap_or(Cow::Borrowed("unknown")),
-        server: server(&source)?,
-        database: source.text("schema")?.or(source.text("db")?),
-        table: source.required("table", Object::text)?,
-        key: key(record, &envelope)?,
-        is_key_told: record.has("key"),
-        ordinal: envelope
-            .object("transaction")?
-            .unwrap_or_default()
-            .int("total_order")?,
-        before: whole("before"),
-        after: whole("after"),
-        position: position(&source)?,
-        transaction: transaction(&envelope, &source)?,
+        server: source::server(source)?,
+        database: source
+            .text("schema")?
+            .or(source.text("db")?)
+            .or(source.text("keyspace")?),
+        table,
+        key,
+        // A flattened record may carry only a part of its position.
+        is_key_unique: sent_key.is_some()
+            && envelope.row.is_none()
+            && position.as_ref().is_none_or(|position| position.is_exact),
+        ordinal: source::number(&transaction, "total_order")?,
+        before,
+        after,
+        position,
+        // PostgreSQL's connector appends the position of each row to `transaction.id`.
+        transaction: source
+            .id("txId")?
+            .or(transaction.id("id")?)
+            .or(source.text("gtid")?),
         version: None,
-        at: time(&source)?.or(time(&envelope)?),
-        trace: trace(&envelope),
+        at: source::time(source)?.or(source::time(fields)?),
+        trace,
         session: None,
-        context: envelope.rest(&OWN).finish(),
-    }))
+        context: fields.rest(&OWN).finish(),
+    })
 }
 
-/// What stands beside the key, or all of it; none is a tombstone.
-fn value<'a>(record: &Object<'a>) -> Result<Option<Object<'a>>, Fault> {
-    let is_beside_key = record.members().any(|(name, _)| name == "value");
-    if is_beside_key {
-        record.object("value")
-    } else {
-        Ok(Some(record.clone()))
-    }
+fn key_of(sent: &RawValue, is_document: bool, schemas: &mut Schemas) -> Option<String> {
+    let Some(outer) = Object::of(sent) else {
+        return key::of_raw(sent);
+    };
+    let payload = outer.raw("payload");
+    let converted =
+        payload.and_then(|payload| schemas.shape(outer.raw("schema")?)?.convert(payload.get()));
+    let key = match (converted, payload) {
+        (Some(json), _) => key::of_raw(serde_json::from_str(&json).ok()?),
+        (None, Some(payload)) => key::of_raw(payload),
+        (None, None) => key::of_members(outer.members().collect()),
+    }?;
+    // MongoDB's key is extended JSON in a string, such as `{"$oid": "…"}`.
+    let inner = is_document.then(|| key::of_raw(serde_json::from_str(&key).ok()?));
+    inner.flatten().or(Some(key))
 }
 
-/// The payload of a wrapper that tells its schema; none is a tombstone.
-fn unwrapped<'a>(value: &Object<'a>) -> Result<Option<Object<'a>>, Fault> {
-    let is_wrapped = value.members().any(|(name, _)| name == "payload") && !value.has("op");
-    if is_wrapped {
-        value.object("payload")
-    } else {
-        Ok(Some(value.clone()))
-    }
+fn id_of(row: &Object<'_>) -> Option<String> {
+    ["_id", "id", "ID", "Id"]
+        .into_iter()
+        .find_map(|name| row.raw(name))
+        .and_then(key::of_raw)
 }
 
-/// What a connector may send between changes, on topics of their own: heartbeats, the begin and end of a transaction
-/// (`provide.transaction.metadata`), statements that change a schema.
-fn is_mark(envelope: &Object<'_>) -> bool {
-    let mut names = envelope.members().map(|(name, _)| name).peekable();
-    let is_heartbeat = names.peek().is_some() && names.all(|name| name.starts_with("ts_"));
-    let status = envelope.text("status").or_absent();
-    let is_boundary = matches!(status.as_deref(), Some("BEGIN" | "END")) && envelope.has("id");
-    is_heartbeat || is_boundary || envelope.has("tableChanges")
-}
-
-/// A message (`pg_logical_emit_message`) changes no row.
-fn operation(op: &str) -> Result<Option<Operation>, Fault> {
-    Ok(Some(match op {
-        "c" => Operation::Insert,
-        "u" => Operation::Update,
-        "d" => Operation::Delete,
-        "r" => Operation::Read,
-        "t" => Operation::Truncate,
-        "m" => return Ok(None),
-        _ => return Err(("op", format!("`{op}` is none of c, u, d, r, t, m"))),
-    }))
-}
-
-/// The connector's name and the database, as far as they are told.
-fn server(source: &Object<'_>) -> Result<String, Fault> {
-    let (name, database) = (
-        source.text("name")?.unwrap_or_default(),
-        source.text("db")?.unwrap_or_default(),
-    );
-    Ok(format!("{name}/{database}"))
-}
-
-fn key(record: &Object<'_>, envelope: &Object<'_>) -> Result<Option<String>, Fault> {
-    if let Some(told) = record.raw("key") {
-        let wrapped = Object::of(told)
-            .filter(|key| key.has("payload"))
-            .and_then(|key| key.raw("payload"));
-        return Ok(key::of_raw(wrapped.unwrap_or(told)));
-    }
-    let row = envelope
-        .object("after")
-        .or_absent()
-        .or_else(|| envelope.object("before").or_absent());
-    Ok(row.and_then(|row| row.raw("id")).and_then(key::of_raw))
-}
-
-/// PostgreSQL: `lsn`. MySQL: `file`, `pos`, and `row` within the event. A snapshot's rows share a place, not their keys.
-fn position(source: &Object<'_>) -> Result<Option<Position>, Fault> {
-    if let Some(lsn) = source.int("lsn")? {
-        let number =
-            u64::try_from(lsn).map_err(|_negative| ("lsn", format!("{lsn} is negative")))?;
-        return Ok(Some(Position::postgres(number)));
-    }
-    let place = source
-        .int("pos")?
-        .and_then(|place| u64::try_from(place).ok());
-    let row = source.word("row")?.unwrap_or_default().into_owned();
-    Ok(source
-        .text("file")?
-        .zip(place)
-        .map(|(file, place)| Position::binlog(&file, place).within(row)))
-}
-
-/// The database's own id first: PostgreSQL's connector appends a position to it, another for each row of one transaction.
-fn transaction<'a>(
-    envelope: &Object<'a>,
-    source: &Object<'a>,
-) -> Result<Option<Cow<'a, str>>, Fault> {
-    let told = envelope
-        .object("transaction")?
-        .unwrap_or_default()
-        .word("id")?;
-    Ok(source.word("txId")?.or(told).or(source.text("gtid")?))
-}
-
-/// The finest of three units; those of `source` are the database's own.
-fn time(object: &Object<'_>) -> Result<Option<i64>, Fault> {
-    if let Some(ns) = object.int("ts_ns")? {
-        return Ok(Some(ns.div_euclid(1000)));
-    }
-    if let Some(us) = object.int("ts_us")? {
-        return storable("ts_us", us).map(Some);
-    }
-    object
-        .int("ts_ms")?
-        .map(|ms| storable("ts_ms", ms.saturating_mul(1000)))
-        .transpose()
-}
-
-/// What Debezium's tracing transformation reads: a properties text in a column of the row.
-/// <https://debezium.io/documentation/reference/stable/integrations/tracing.html>
-fn trace<'a>(envelope: &Object<'a>) -> TraceParent<'a> {
-    let row = envelope.object("after").or_absent().unwrap_or_default();
-    let text = row
-        .text("tracingspancontext")
-        .or_absent()
+/// Debezium's tracing integration passes Java properties in a column of the row:
+/// <https://debezium.io/documentation/reference/stable/integrations/tracing.html>.
+fn trace<'a>(row: Option<&Object<'_>>, envelope: &Object<'a>) -> TraceParent<'a> {
+    let properties = row
+        .and_then(|row| row.text("tracingspancontext").or_absent())
         .unwrap_or_default();
-    let header = text
+    let header = properties
         .lines()
         .find_map(|line| line.trim().strip_prefix("traceparent="));
     header.map_or_else(|| TraceParent::of(envelope), TraceParent::of_header)

@@ -2,7 +2,7 @@
 
 use serde_json::value::RawValue;
 
-use crate::json::{Members, Object};
+use crate::json::{self, Members, Object};
 
 /// Names and values of a key; one is its value, several are a JSON object with sorted names.
 pub(super) fn of_members(mut members: Vec<(&str, &RawValue)>) -> Option<String> {
@@ -14,7 +14,7 @@ pub(super) fn of_members(mut members: Vec<(&str, &RawValue)>) -> Option<String> 
             let mut all = Members::default();
             members
                 .iter()
-                .for_each(|(name, value)| all.raw(name, value.get()));
+                .for_each(|(name, value)| all.raw(name, &json::searchable(value.get())));
             all.finish()
         }
     }
@@ -22,7 +22,12 @@ pub(super) fn of_members(mut members: Vec<(&str, &RawValue)>) -> Option<String> 
 
 /// A key that stands for itself, or an object of its members.
 pub(super) fn of_raw(raw: &RawValue) -> Option<String> {
-    match Object::of(raw) {
+    match raw
+        .get()
+        .starts_with('{')
+        .then(|| Object::of(raw))
+        .flatten()
+    {
         Some(object) => of_members(object.members().collect()),
         None => Some(scalar(raw)),
     }
@@ -30,5 +35,5 @@ pub(super) fn of_raw(raw: &RawValue) -> Option<String> {
 
 /// A text without its quotes, anything else as its JSON.
 fn scalar(raw: &RawValue) -> String {
-    serde_json::from_str(raw.get()).unwrap_or_else(|_no_text| raw.get().to_owned())
+    json::string(raw.get()).map_or_else(|| raw.get().to_owned(), Into::into)
 }

@@ -2,13 +2,14 @@
 
 use std::borrow::Cow;
 
+use super::change::{Change, Operation};
+use super::key;
 use super::position::Position;
-use super::{Change, Operation, key};
 use crate::Fault;
 use crate::json::Object;
 use crate::trace_context::TraceParent;
 
-/// What goes to columns.
+/// The fields that have a column.
 const OWN: [&str; 15] = [
     "operation",
     "table",
@@ -34,18 +35,18 @@ pub(super) fn change<'a>(record: &Object<'a>) -> Result<Change<'a>, Fault> {
         system: record.text("dbSystem")?.unwrap_or(Cow::Borrowed("sqlite")),
         server: String::new(),
         database: record.text("schema")?,
-        table: record.required("table", Object::text)?,
+        table: Some(record.required("table", Object::text)?),
         key: record.raw("primaryKey").and_then(key::of_raw),
-        is_key_told: record.has("primaryKey"),
+        is_key_unique: record.has("primaryKey"),
         ordinal: None,
         before: whole("before"),
         after: whole("after"),
-        position: record.word("lsn")?.map(|lsn| Position::any(&lsn)),
-        transaction: record.word("transactionId")?,
+        position: record.id("lsn")?.map(|lsn| Position::any(&lsn)),
+        transaction: record.id("transactionId")?,
         version: record.int("version")?,
         at: record.time("timestamp")?,
         trace: TraceParent::of(record),
-        session: record.word("sessionId")?,
+        session: record.id("sessionId")?,
         context: record.rest(&OWN).finish(),
     })
 }
@@ -60,7 +61,7 @@ fn operation(word: &str) -> Result<Operation, Fault> {
         _ => {
             return Err((
                 "operation",
-                format!("`{word}` is none of INSERT, UPDATE, DELETE, READ, TRUNCATE"),
+                format!("`{word}` is not one of INSERT, UPDATE, DELETE, READ, TRUNCATE"),
             ));
         }
     })

@@ -7,13 +7,16 @@ pub(super) struct Position {
     pub(super) text: String,
     /// Which of several changes at the same place.
     pub(super) within: String,
+    /// Whether a row changes at most once at this position.
+    pub(super) is_exact: bool,
 }
 
 impl Position {
-    fn new(text: String) -> Self {
+    pub(super) fn new(text: String) -> Self {
         Self {
             text,
             within: String::new(),
+            is_exact: true,
         }
     }
 
@@ -45,6 +48,13 @@ impl Position {
         Self::postgres_text(text)
             .or_else(number)
             .unwrap_or_else(|| Self::new(text.to_owned()))
+    }
+
+    pub(super) fn inexact(self) -> Self {
+        Self {
+            is_exact: false,
+            ..self
+        }
     }
 
     pub(super) fn within(self, within: String) -> Self {

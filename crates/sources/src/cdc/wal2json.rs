@@ -1,21 +1,23 @@
-//! wal2json, format 2: one object for each change, <https://github.com/eulerto/wal2json#parameters>.
+//! wal2json: <https://github.com/eulerto/wal2json#parameters>. Format 2 has one object per
+//! change, format 1 one per transaction.
 //!
-//! `include-lsn`, `include-xids`, `include-timestamp` and `include-pk` should be on: the first makes a change recognised
-//! when it is delivered again, the last names its key. What `watershed-pump` adds: `cluster` and `database`, which tell
-//! equal LSNs of two servers apart, and `ordinal` for rows at one LSN (`COPY`), from 1.
+//! `include-lsn` lets redeliveries be recognised and `include-pk` names the key. `watershed-pump`
+//! adds `cluster` and `database`, which distinguish equal LSNs of two servers, and `ordinal`,
+//! which numbers the rows at one LSN from 1.
 
 use std::borrow::Cow;
 use std::collections::HashSet;
 
 use serde_json::value::RawValue;
 
+use super::change::{Change, Operation};
+use super::key;
 use super::position::Position;
-use super::{Change, Operation, key};
 use crate::Fault;
-use crate::json::{Members, Object};
+use crate::json::{self, Members, Object};
 use crate::trace_context::TraceParent;
 
-/// What goes to columns. The types of `columns` stay in `context`.
+/// The fields that have a column. The types of `columns` stay in `context`.
 const OWN: [&str; 8] = [
     "action",
     "xid",
@@ -32,26 +34,136 @@ pub(super) fn change<'a>(record: &Object<'a>) -> Result<Option<Change<'a>>, Faul
         return Ok(None);
     };
     let (columns, identity) = (columns(record, "columns")?, columns(record, "identity")?);
-    let key = key(record, &columns, &identity)?;
+    let names = record.list("pk")?.map(|list| {
+        list.into_iter()
+            .filter_map(|raw| Object::of(raw)?.text("name").ok()?)
+            .collect()
+    });
+    let key = key(names.as_ref(), &columns, &identity);
     Ok(Some(Change {
         operation,
         system: Cow::Borrowed("postgresql"),
         server: server(record)?,
         database: record.text("schema")?,
-        table: record.required("table", Object::text)?,
-        is_key_told: key.is_some(),
+        table: Some(record.required("table", Object::text)?),
+        is_key_unique: key.is_some(),
         key,
         ordinal: record.int("ordinal")?,
         before: object(&identity).map(Cow::Owned),
         after: object(&columns).map(Cow::Owned),
-        position: record.text("lsn")?.map(|lsn| Position::any(&lsn)),
-        transaction: record.word("xid")?,
+        position: record.id("lsn")?.map(|lsn| Position::any(&lsn)),
+        transaction: record.id("xid")?,
         version: None,
         at: record.time("timestamp")?,
         trace: TraceParent::default(),
         session: None,
-        context: context(record, &columns, &identity),
+        context: context(record.rest(&OWN), &columns, &identity),
     }))
+}
+
+/// The changes of a transaction in format 1.
+pub(super) fn transaction<'a>(
+    record: &Object<'a>,
+) -> Result<impl Iterator<Item = Result<Option<Change<'a>>, Fault>>, Fault> {
+    let (xid, at) = (record.id("xid")?, record.time("timestamp")?);
+    let commit = record.id("nextlsn")?.map(|lsn| Position::any(&lsn));
+    let changes = record.required("change", Object::list)?;
+    Ok((0..).zip(changes).map(move |(ordinal, raw)| {
+        let change =
+            Object::of(raw).ok_or_else(|| ("change", json::mismatch("an object", raw.get())))?;
+        let operation = match &*change.required("kind", Object::text)? {
+            "insert" => Operation::Insert,
+            "update" => Operation::Update,
+            "delete" => Operation::Delete,
+            "truncate" => Operation::Truncate,
+            "message" => return Ok(None),
+            kind => {
+                return Err((
+                    "kind",
+                    format!(
+                        "`{}` is not one of insert, update, delete, truncate, message",
+                        crate::excerpt(kind)
+                    ),
+                ));
+            }
+        };
+        let columns = parallel_lists(&change, "columnnames", "columntypes", "columnvalues")?;
+        let identity = parallel_lists(
+            &change.object("oldkeys")?.unwrap_or_default(),
+            "keynames",
+            "keytypes",
+            "keyvalues",
+        )?;
+        let names = change.object("pk")?.unwrap_or_default().list("pknames")?;
+        let names = names.map(|names| {
+            names
+                .into_iter()
+                .filter_map(|name| json::string(name.get()))
+                .collect()
+        });
+        let rest = change.rest(&[
+            "kind",
+            "schema",
+            "table",
+            "columnnames",
+            "columntypes",
+            "columnvalues",
+            "oldkeys",
+        ]);
+        Ok(Some(Change {
+            operation,
+            system: Cow::Borrowed("postgresql"),
+            database: change.text("schema")?,
+            table: Some(change.required("table", Object::text)?),
+            server: String::new(),
+            key: key(names.as_ref(), &columns, &identity),
+            is_key_unique: false,
+            ordinal: Some(ordinal),
+            before: object(&identity).map(Cow::Owned),
+            after: object(&columns).map(Cow::Owned),
+            position: commit.clone(),
+            transaction: xid.clone(),
+            version: None,
+            at,
+            trace: TraceParent::default(),
+            session: None,
+            context: context(rest, &columns, &identity),
+        }))
+    }))
+}
+
+fn parallel_lists<'a>(
+    object: &Object<'a>,
+    names: &'static str,
+    types: &'static str,
+    values: &'static str,
+) -> Result<Vec<Column<'a>>, Fault> {
+    let list = |name| object.list(name).map(Option::unwrap_or_default);
+    let (all_names, all_values, mut types) =
+        (list(names)?, list(values)?, list(types)?.into_iter());
+    if all_names.len() != all_values.len() {
+        return Err((
+            values,
+            format!(
+                "has {} items, but `{names}` has {}",
+                all_values.len(),
+                all_names.len()
+            ),
+        ));
+    }
+    all_names
+        .into_iter()
+        .zip(all_values)
+        .map(|(name, value)| {
+            let name = json::string(name.get())
+                .ok_or_else(|| (names, json::mismatch("a string", name.get())))?;
+            Ok(Column {
+                name,
+                kind: types.next(),
+                value,
+            })
+        })
+        .collect()
 }
 
 /// Begin, commit and messages change no row.
@@ -65,7 +177,7 @@ fn operation(action: &str) -> Result<Option<Operation>, Fault> {
         _ => {
             return Err((
                 "action",
-                format!("`{action}` is none of I, U, D, T, B, C, M"),
+                format!("`{action}` is not one of I, U, D, T, B, C, M"),
             ));
         }
     }))
@@ -74,14 +186,14 @@ fn operation(action: &str) -> Result<Option<Operation>, Fault> {
 /// Which server and database, as the pump tells them.
 fn server(record: &Object<'_>) -> Result<String, Fault> {
     let (cluster, database) = (
-        record.word("cluster")?.unwrap_or_default(),
+        record.id("cluster")?.unwrap_or_default(),
         record.text("database")?.unwrap_or_default(),
     );
     Ok(format!("{cluster}/{database}"))
 }
 
 struct Column<'a> {
-    name: String,
+    name: Cow<'a, str>,
     /// As it was sent.
     kind: Option<&'a RawValue>,
     value: &'a RawValue,
@@ -93,7 +205,7 @@ fn columns<'a>(record: &Object<'a>, list: &'static str) -> Result<Vec<Column<'a>
     for raw in record.list(list)?.unwrap_or_default() {
         let column =
             Object::of(raw).ok_or_else(|| (list, "must be a list of objects".to_owned()))?;
-        let name = column.required("name", Object::text)?.into_owned();
+        let name = column.required("name", Object::text)?;
         columns.push(Column {
             name,
             kind: column.raw("type"),
@@ -111,9 +223,13 @@ fn object(columns: &[Column<'_>]) -> Option<String> {
     members.finish()
 }
 
-/// What has no column, and the type of each column of the row.
-fn context(record: &Object<'_>, columns: &[Column<'_>], identity: &[Column<'_>]) -> Option<String> {
-    let (mut context, mut types) = (record.rest(&OWN), Members::default());
+/// The fields without a column, and the type of each column of the row.
+fn context(
+    mut context: Members,
+    columns: &[Column<'_>],
+    identity: &[Column<'_>],
+) -> Option<String> {
+    let mut types = Members::default();
     let known = if columns.is_empty() {
         identity
     } else {
@@ -134,27 +250,19 @@ fn context(record: &Object<'_>, columns: &[Column<'_>], identity: &[Column<'_>])
 
 /// The columns that `pk` names, as they were; without it all of the old identity.
 fn key(
-    record: &Object<'_>,
+    names: Option<&HashSet<Cow<'_, str>>>,
     columns: &[Column<'_>],
     identity: &[Column<'_>],
-) -> Result<Option<String>, Fault> {
+) -> Option<String> {
     let known = if identity.is_empty() {
         columns
     } else {
         identity
     };
-    let names: Option<HashSet<String>> = record.list("pk")?.map(|list| {
-        let name = |raw: &RawValue| Object::of(raw)?.text("name").ok()?.map(Cow::into_owned);
-        list.into_iter().filter_map(name).collect()
-    });
-    let is_key = |name: &String| {
-        names
-            .as_ref()
-            .map_or(!identity.is_empty(), |names| names.contains(name))
-    };
+    let is_key = |name: &str| names.map_or(!identity.is_empty(), |names| names.contains(name));
     let key = known
         .iter()
         .filter(|column| is_key(&column.name))
-        .map(|column| (column.name.as_str(), column.value));
-    Ok(key::of_members(key.collect()))
+        .map(|column| (&*column.name, column.value));
+    key::of_members(key.collect())
 }

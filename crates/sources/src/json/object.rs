@@ -1,16 +1,19 @@
-//! One level of a JSON object, and what its members must be.
+//! One level of a JSON object, with typed access to its members.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::fmt;
 
 use serde::Deserialize;
-use serde::de::{Deserializer, MapAccess, Visitor};
+use serde::de::{Deserializer, Error as _, MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
 
 use super::{Members, time};
-use crate::Fault;
 use crate::system::storable;
+use crate::{Fault, excerpt, normalize, time_unit};
+
+/// Most members of an object or items of an array. Each takes more memory than text.
+const ITEMS_MAX: usize = 1 << 21;
 
 /// Members in order, values as they were sent. A member that is `null` counts as absent; of equal names the last counts,
 /// as in `JSON.parse`.
@@ -20,7 +23,15 @@ pub(crate) struct Object<'a>(Vec<(Cow<'a, str>, &'a RawValue)>);
 impl<'a> Object<'a> {
     /// The object in `raw`, if it is one.
     pub(crate) fn of(raw: &'a RawValue) -> Option<Self> {
-        serde_json::from_str(raw.get()).ok()
+        Self::parse(raw.get())
+    }
+
+    pub(crate) fn parse(json: &'a str) -> Option<Self> {
+        serde_json::from_str(json).ok()
+    }
+
+    pub(crate) fn push(&mut self, name: impl Into<Cow<'a, str>>, value: &'a RawValue) {
+        self.0.push((name.into(), value));
     }
 
     pub(crate) fn raw(&self, name: &str) -> Option<&'a RawValue> {
@@ -74,29 +85,30 @@ impl<'a> Object<'a> {
 
     /// A text.
     pub(crate) fn text(&self, name: &'static str) -> Result<Option<Cow<'a, str>>, Fault> {
-        self.read(name, "a text", text)
+        self.read(name, "a string", string)
     }
 
-    /// A text, or a number as its text: what ids are.
-    pub(crate) fn word(&self, name: &'static str) -> Result<Option<Cow<'a, str>>, Fault> {
-        self.read(name, "a text or a number", |raw| {
+    /// An id: a string or a number. A blank string counts as absent.
+    pub(crate) fn id(&self, name: &'static str) -> Result<Option<Cow<'a, str>>, Fault> {
+        self.read(name, "a string or a number", |raw| {
             let number = |raw: &'a str| {
                 raw.starts_with(|first: char| first == '-' || first.is_ascii_digit())
                     .then_some(raw)
             };
-            text(raw).or_else(|| number(raw).map(Cow::Borrowed))
+            string(raw).or_else(|| number(raw).map(Cow::Borrowed))
         })
+        .map(|id| id.filter(|id| !normalize::is_blank(id)))
     }
 
     /// A whole number of 64 bits.
     pub(crate) fn int(&self, name: &'static str) -> Result<Option<i64>, Fault> {
-        self.read(name, "a whole number of 64 bits", whole)
+        self.read(name, "a 64-bit integer", whole)
     }
 
     /// A number.
     pub(crate) fn float(&self, name: &'static str) -> Result<Option<f64>, Fault> {
-        self.read(name, "a number of 64 bits", |raw| {
-            serde_json::from_str(raw).ok()
+        self.read(name, "a 64-bit number", |raw| {
+            raw.parse().ok().filter(|number: &f64| number.is_finite())
         })
     }
 
@@ -110,12 +122,16 @@ impl<'a> Object<'a> {
         let time = self.read(
             name,
             "a time in ISO 8601 or milliseconds since 1970",
-            |raw| match text(raw) {
-                Some(text) => time::iso(&text),
-                None => serde_json::from_str(raw).ok().map(time::millis),
+            |raw| match string(raw) {
+                // Digits in a string could also be a date without separators, such as `20260921`.
+                Some(text) => time::iso(&text).map(Ok).or_else(|| {
+                    time_unit::detect(text.parse().ok()?).filter(|_| !text.starts_with("20"))?;
+                    time_unit::millis(name, &text)
+                }),
+                None => time_unit::millis(name, raw),
             },
         )?;
-        time.map(|us| storable(name, us)).transpose()
+        time.map(|us| storable(name, us?)).transpose()
     }
 
     /// An object.
@@ -125,7 +141,7 @@ impl<'a> Object<'a> {
 
     /// An array.
     pub(crate) fn list(&self, name: &'static str) -> Result<Option<Vec<&'a RawValue>>, Fault> {
-        self.read(name, "an array", |raw| serde_json::from_str(raw).ok())
+        self.read(name, "an array", array)
     }
 
     fn read<T>(
@@ -139,11 +155,24 @@ impl<'a> Object<'a> {
         };
         read(raw.get())
             .map(Some)
-            .ok_or_else(|| (name, format!("must be {wanted}, is {}", excerpt(raw.get()))))
+            .ok_or_else(|| (name, mismatch(wanted, raw.get())))
     }
 }
 
-/// A member that must be there is not.
+/// The reason for rejecting a value that could not be read as `expected`.
+pub(crate) fn mismatch(expected: &str, raw: &str) -> String {
+    if raw.len() > ITEMS_MAX
+        && matches!(
+            (expected, raw.as_bytes()),
+            ("an array", [b'[', ..]) | ("an object", [b'{', ..])
+        )
+    {
+        return format!("has too many items, limit {ITEMS_MAX}");
+    }
+    format!("must be {expected}, is {}", excerpt(raw))
+}
+
+/// The fault of a missing required member.
 pub(crate) fn missing(field: &'static str) -> Fault {
     (field, "is missing".to_owned())
 }
@@ -159,37 +188,67 @@ impl<T> Loose<T> for Result<Option<T>, Fault> {
     }
 }
 
-fn text(raw: &str) -> Option<Cow<'_, str>> {
-    match serde_json::from_str::<&str>(raw) {
-        Ok(plain) => Some(Cow::Borrowed(plain)),
-        Err(_escaped) => serde_json::from_str(raw).ok().map(Cow::Owned),
+/// The content of a string. `raw` must be valid JSON.
+#[inline]
+pub(crate) fn string(raw: &str) -> Option<Cow<'_, str>> {
+    let inner = raw.strip_prefix('"')?.strip_suffix('"')?;
+    match memchr::memchr(b'\\', inner.as_bytes()) {
+        None => Some(Cow::Borrowed(inner)),
+        Some(_) => serde_json::from_str(raw).ok().map(Cow::Owned),
     }
 }
 
-/// `3` and `3.0`, not `3.5`; JavaScript has one kind of number only.
-fn whole(raw: &str) -> Option<i64> {
-    const EXACT_MAX: f64 = 9_007_199_254_740_992.0;
-    let from_float =
-        |number: f64| (number.fract() == 0.0 && number.abs() <= EXACT_MAX).then_some(number);
-    let parsed = raw.parse().ok();
-    #[expect(clippy::cast_possible_truncation, reason = "a whole number up to 2^53")]
-    parsed.or_else(|| from_float(serde_json::from_str(raw).ok()?).map(|number| number as i64))
+/// The items of an array.
+pub(crate) fn array(raw: &str) -> Option<Vec<&RawValue>> {
+    serde_json::from_str(raw).ok().map(|Array(items)| items)
 }
 
-fn excerpt(raw: &str) -> String {
-    const TOLD_CHARS: usize = 40;
-    let told: String = raw.chars().take(TOLD_CHARS).collect();
-    if told.len() < raw.len() {
-        format!("{told}…")
-    } else {
-        told
+/// Accepts `3` and `3.0`, because JavaScript has only one number type.
+fn whole(raw: &str) -> Option<i64> {
+    raw.parse()
+        .ok()
+        .or_else(|| exact_integer(raw.parse().ok()?))
+}
+
+#[expect(clippy::cast_possible_truncation, reason = "an integer up to 2^53")]
+pub(crate) fn exact_integer(number: f64) -> Option<i64> {
+    const EXACT_MAX: f64 = 9_007_199_254_740_992.0;
+    (number.fract() == 0.0 && number.abs() <= EXACT_MAX).then_some(number as i64)
+}
+
+/// An array of bounded length.
+pub(super) struct Array<'a>(pub(super) Vec<&'a RawValue>);
+
+impl<'de> Deserialize<'de> for Array<'de> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_seq(Self(Vec::new()))
+    }
+}
+
+impl<'de> Visitor<'de> for Array<'de> {
+    type Value = Self;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an array")
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(mut self, mut items: A) -> Result<Self, A::Error> {
+        while let Some(item) = items.next_element()? {
+            if self.0.len() == ITEMS_MAX {
+                return Err(A::Error::custom(format_args!(
+                    "too many items, limit {ITEMS_MAX}"
+                )));
+            }
+            self.0.push(item);
+        }
+        Ok(self)
     }
 }
 
 /// Without escapes a name stays where it is.
 #[derive(Deserialize)]
 #[serde(transparent)]
-struct Name<'a>(#[serde(borrow)] Cow<'a, str>);
+pub(crate) struct Name<'a>(#[serde(borrow)] pub(crate) Cow<'a, str>);
 
 impl<'de> Deserialize<'de> for Object<'de> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
@@ -207,8 +266,11 @@ impl<'de> Visitor<'de> for Level {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Object<'de>, A::Error> {
-        let mut members = Vec::new();
+        let mut members = Vec::with_capacity(16);
         while let Some((Name(name), value)) = map.next_entry()? {
+            if members.len() == ITEMS_MAX {
+                return Err(A::Error::custom("too many members"));
+            }
             members.push((name, value));
         }
         Ok(Object(members))
@@ -231,7 +293,7 @@ mod tests {
         let object = sent();
         assert_eq!(object.text("t").unwrap().unwrap(), "x");
         assert_eq!(object.text("e").unwrap().unwrap(), "a\nb");
-        assert_eq!(object.word("n").unwrap().unwrap(), "7");
+        assert_eq!(object.id("n").unwrap().unwrap(), "7");
         assert_eq!(
             (object.int("n"), object.int("f"), object.int("z")),
             (Ok(Some(7)), Ok(Some(7)), Ok(Some(0)))
@@ -250,14 +312,14 @@ mod tests {
             (Ok(Some(2)), Ok(Some(3)))
         );
         for (fault, reason) in [
-            (object.text("n").unwrap_err(), "must be a text, is 7"),
+            (object.text("n").unwrap_err(), "must be a string, is 7"),
             (
                 object.int("h").unwrap_err(),
-                "must be a whole number of 64 bits, is 7.5",
+                "must be a 64-bit integer, is 7.5",
             ),
             (
                 object.float("huge").unwrap_err(),
-                "must be a number of 64 bits, is 1e400",
+                "must be a 64-bit number, is 1e400",
             ),
             (
                 object.object("l").map(drop).unwrap_err(),
@@ -270,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn the_rest_is_what_nobody_named() {
+    fn the_rest_is_the_unnamed_members() {
         let object: Object<'_> =
             serde_json::from_str(r#"{"t":"e","other":1.10,"none":null}"#).unwrap();
         assert_eq!(

@@ -1,4 +1,4 @@
-//! JSON text put together from parts, without looking into them.
+//! Composes JSON text from parts, and rewrites escape sequences.
 
 use std::borrow::Cow;
 
@@ -18,6 +18,9 @@ pub(crate) struct Members(String);
 impl Members {
     /// Adds a member whose value is JSON already.
     pub(crate) fn raw(&mut self, name: &str, json: &str) {
+        if self.0.is_empty() {
+            self.0.reserve(256);
+        }
         self.0.push(if self.0.is_empty() { '{' } else { ',' });
         payload::quote(name, &mut self.0);
         self.0.push(':');
@@ -46,7 +49,7 @@ pub(crate) fn mended(text: &str) -> Cow<'_, str> {
     while let Some(found) = text
         .as_bytes()
         .get(at..)
-        .and_then(|rest| rest.iter().position(|byte| *byte == b'\\'))
+        .and_then(|rest| memchr::memchr(b'\\', rest))
     {
         at += found;
         match (unit(text, at), unit(text, at + UNIT_BYTES)) {
@@ -68,13 +71,61 @@ pub(crate) fn mended(text: &str) -> Cow<'_, str> {
     }
 }
 
+/// Replaces the escapes that JSON does not require (`\u00fc`, `\/`) with their characters, so
+/// that `LIKE` finds the text. The JSON value stays the same.
+pub(crate) fn searchable(text: &str) -> Cow<'_, str> {
+    let (mut plain, mut copied, mut at) = (String::new(), 0, 0);
+    while let Some(found) = text
+        .as_bytes()
+        .get(at..)
+        .and_then(|rest| memchr::memchr(b'\\', rest))
+    {
+        at += found;
+        let Some((character, bytes)) = optional_escape(text, at) else {
+            at += 2;
+            continue;
+        };
+        if copied == 0 {
+            plain.reserve(text.len());
+        }
+        plain.push_str(&text[copied..at]);
+        plain.push(character);
+        at += bytes;
+        copied = at;
+    }
+    if copied == 0 {
+        Cow::Borrowed(text)
+    } else {
+        Cow::Owned(plain + &text[copied..])
+    }
+}
+
+/// The character and the length of the escape at a position, unless JSON requires it.
+fn optional_escape(text: &str, at: usize) -> Option<(char, usize)> {
+    if text.as_bytes().get(at + 1) == Some(&b'/') {
+        return Some(('/', 2));
+    }
+    let units = [at, at + UNIT_BYTES]
+        .into_iter()
+        .map_while(|at| unit(text, at));
+    match char::decode_utf16(units)
+        .next()?
+        .unwrap_or(char::REPLACEMENT_CHARACTER)
+    {
+        '\0'..' ' | '"' | '\\' => None,
+        character => Some((character, character.len_utf16() * UNIT_BYTES)),
+    }
+}
+
 /// `\u` and four digits.
 const UNIT_BYTES: usize = 6;
 
 /// The UTF-16 unit that is escaped at a place.
 fn unit(text: &str, at: usize) -> Option<u16> {
     let digits = text.get(at..at + UNIT_BYTES)?.strip_prefix("\\u")?;
-    u16::from_str_radix(digits, 16).ok()
+    u16::from_str_radix(digits, 16)
+        .ok()
+        .filter(|_| !digits.starts_with('+'))
 }
 
 /// `object` with one more member; what is no object becomes the member `value` of a new one.

@@ -1,4 +1,4 @@
-//! What a reader could not read, or a table not hold, is refused at the door: stored, it would break every query.
+//! Validates native events. A value that readers cannot decode would break every query over it.
 
 use serde::de::IgnoredAny;
 use watershed_schema::limits::PAYLOAD_NESTING_MAX;
@@ -27,8 +27,7 @@ pub(super) fn check(event: &proto::Event) -> Result<(), Fault> {
         ("metric_quantiles", &event.metric_quantiles),
     ] {
         text.as_deref()
-            .map_or(Ok(()), is_json)
-            .map_err(|reason| (field, reason))?;
+            .map_or(Ok(()), |text| check_json(field, text))?;
     }
     for (field, payload) in [
         ("data", &event.data),
@@ -39,15 +38,14 @@ pub(super) fn check(event: &proto::Event) -> Result<(), Fault> {
         ("traits", &event.traits),
     ] {
         let form = payload.as_ref().and_then(|payload| payload.form.as_ref());
-        form.map_or(Ok(()), form_is_readable)
-            .map_err(|reason| (field, reason))?;
+        form.map_or(Ok(()), |form| check_payload(field, form))?;
     }
     Ok(())
 }
 
-fn form_is_readable(form: &Form) -> Result<(), String> {
+fn check_payload(field: &'static str, form: &Form) -> Result<(), Fault> {
     match form {
-        Form::Json(text) => is_json(text),
+        Form::Json(text) => check_json(field, text),
         Form::Otlp(list) => {
             let depth = list
                 .values
@@ -57,7 +55,10 @@ fn form_is_readable(form: &Form) -> Result<(), String> {
                 .max()
                 .unwrap_or(0);
             if depth > PAYLOAD_NESTING_MAX {
-                Err(format!("nested {depth} deep, limit {PAYLOAD_NESTING_MAX}"))
+                Err((
+                    field,
+                    format!("nested {depth} deep, limit {PAYLOAD_NESTING_MAX}"),
+                ))
             } else {
                 Ok(())
             }
@@ -65,14 +66,14 @@ fn form_is_readable(form: &Form) -> Result<(), String> {
     }
 }
 
-fn is_json(text: &str) -> Result<(), String> {
-    json::checked(text.as_bytes()).map_err(|error| error.to_string())?;
+fn check_json(field: &'static str, text: &str) -> Result<(), Fault> {
+    json::check_depth(text).map_err(|error| (field, error.to_string()))?;
     serde_json::from_str::<IgnoredAny>(text)
         .map(drop)
-        .map_err(|error| format!("is no JSON: {error}"))
+        .map_err(|error| (field, format!("is not JSON: {error}")))
 }
 
-/// How many lists and objects stand in each other. The decoder has a limit of its own, so that this ends.
+/// The nesting depth of a value. The decoder's own limit bounds this recursion.
 fn depth(value: &AnyValue) -> usize {
     match &value.value {
         Some(Value::ArrayValue(list)) => 1 + list.values.iter().map(depth).max().unwrap_or(0),

@@ -5,6 +5,7 @@ use watershed_schema::limits::BATCH_ROWS_MAX;
 use watershed_schema::wire::{Fields, Malformed, Raw};
 use watershed_schema::{BatchError, proto};
 
+use crate::batches::Allowance;
 use crate::{Fault, InvalidRequest};
 
 /// Encoded events of an `EventBatch`.
@@ -25,10 +26,9 @@ impl<'a> Parts<'a> {
                 (1 | 2, _) => return Err(Malformed("wire type does not fit the field").into()),
                 _ => {}
             }
-            // A part that no event names has no use: there are never more of them than events.
-            let most = parts.events.len().max(parts.shared.len());
-            if most > BATCH_ROWS_MAX {
-                return Err(BatchError::TooManyRows(most).into());
+            Allowance::of(batch.len()).check_rows(parts.events.len())?;
+            if parts.shared.len() > BATCH_ROWS_MAX {
+                return Err(BatchError::TooManyRows(parts.shared.len()).into());
             }
         }
         Ok(parts)
@@ -40,7 +40,7 @@ pub(super) fn event(part: &[u8]) -> Result<proto::Event, InvalidRequest> {
     proto::Event::decode(part).map_err(|error| InvalidRequest::Undecodable(error.to_string()))
 }
 
-/// What the door needs to know of a shared part.
+/// The values of a shared part that validation needs.
 pub(super) struct Common {
     pub(super) id: Option<String>,
     pub(super) event_type: Option<String>,

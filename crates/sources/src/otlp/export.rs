@@ -20,7 +20,7 @@ use prost::Message as _;
 use watershed_schema::proto::Event;
 use watershed_schema::{EventBatch, proto};
 
-use payload::{Context, Data};
+use payload::{Context, Data, Mismatch};
 
 /// An event that did not come from OTLP, or is damaged.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -28,7 +28,7 @@ use payload::{Context, Data};
 pub struct NotOtlp {
     /// The event.
     pub id: String,
-    /// What is missing or wrong.
+    /// The reason.
     pub reason: String,
 }
 
@@ -133,13 +133,13 @@ type Groups<R> = Vec<(Context, Vec<R>)>;
 /// Records by resource and scope, in the order of their first.
 fn grouped<R>(
     events: &[Event],
-    record: fn(&Event, &Data) -> Result<R, String>,
+    record: fn(&Event, &Data) -> Result<R, Mismatch>,
 ) -> Result<Groups<R>, NotOtlp> {
     let (mut groups, mut places): (Groups<R>, _) = (Vec::new(), BTreeMap::new());
     for event in events {
-        let wrong = |reason: String| NotOtlp {
+        let wrong = |reason: Mismatch| NotOtlp {
             id: event.id.clone().unwrap_or_default(),
-            reason,
+            reason: reason.to_string(),
         };
         let record = Data::of(event)
             .and_then(|data| record(event, &data))

@@ -1,14 +1,17 @@
 //! Log records.
 
-use watershed_schema::wire::{Fields, Malformed, Raw};
-use watershed_schema::{Column, EventWriter, Shared, payload};
+use watershed_schema::wire::{Fields, Raw};
+use watershed_schema::{Column, EventWriter, payload};
 
-use super::attributes::{Attributes, of_record};
-use super::resource::count;
+use super::attributes::{Attributes, count};
+use super::columns::{Columns, Owner};
+use super::resource::Scope;
 use super::traces::{id_bytes, write_id};
 use super::walk::{self, AnyValue};
-use super::{Fault, Work};
+use super::work::Work;
+use super::{descriptor, truncate};
 use crate::system::EventTime;
+use crate::{Fault, InvalidRequest, normalize, time_unit};
 
 #[derive(Default)]
 struct Record<'a> {
@@ -23,48 +26,62 @@ struct Record<'a> {
     trace_id: &'a [u8],
     span_id: &'a [u8],
     event_name: &'a str,
+    unknown: Option<u32>,
 }
 
-/// Writes one `LogRecord` as an event, or says why not.
-pub(super) fn record(message: &[u8], shared: Shared, work: &mut Work<'_>) -> Result<(), Malformed> {
-    let index = work.next_ordinal();
+/// Stores or rejects one record.
+pub(super) fn record(
+    message: &[u8],
+    scope: &mut Scope<'_>,
+    work: &mut Work<'_>,
+) -> Result<(), InvalidRequest> {
+    let Some(index) = work.next_record() else {
+        return Ok(());
+    };
+    let message = match truncate::record(message, &descriptor::LOG_RECORD, work) {
+        Ok(message) => message,
+        Err(fault) => {
+            work.rejects.add(index, fault);
+            return Ok(());
+        }
+    };
     let mut record = Record::default();
-    let mut fault = None;
-    let mut fields = Fields::new(message);
+    let mut fields = Fields::new(&message);
     while let Some((field, raw)) = fields.next_field()? {
-        if let Err(found) = record.take(field, raw) {
-            fault.get_or_insert(found);
+        if let Err(fault) = record.take(field, raw, work.context.limits.attributes_max) {
+            work.rejects.add(index, fault);
+            return Ok(());
         }
     }
-    if let Some(fault) = fault {
-        work.reject(index, fault);
-        return Ok(());
-    }
-    work.dropped_attributes += record.attributes.dropped;
-    let id = work.digest.id(index);
-    let time = EventTime::of(record.moment_ns(), work.context);
-    work.builder.row(Some(shared), |row| {
+    work.dropped_attributes(record.attributes.dropped);
+    work.unknown_field("LogRecord", record.unknown);
+    let id = work.digest.id(index, record.moment_ns() != 0);
+    let (time, columns) = (work.time(index, record.moment_ns()), record.columns(scope));
+    scope.row(work, |row| {
         row.str(Column::Id, id.as_str());
+        columns.write(row);
         record.write(time, row);
-    });
-    Ok(())
+    })
 }
 
 impl<'a> Record<'a> {
-    fn take(&mut self, field: u32, raw: Raw<'a>) -> Result<(), Fault> {
+    fn take(&mut self, field: u32, raw: Raw<'a>, attributes_max: usize) -> Result<(), Fault> {
         match (field, raw) {
-            (1, Raw::Fixed64(ns)) => self.time_ns = ns,
+            (1, Raw::Fixed64(ns)) => self.time_ns = time_unit::nanos("time_unix_nano", ns)?,
             (2, Raw::Varint(number)) => self.severity = number,
             (3, Raw::Bytes(bytes)) => self.severity_text = walk::text("severity_text", bytes)?,
             (5, Raw::Bytes(bytes)) => self.body = Some((bytes, walk::any_value(bytes, 1)?)),
-            (6, Raw::Bytes(bytes)) => self.attributes.add(bytes)?,
+            (6, Raw::Bytes(bytes)) => self.attributes.add(bytes, attributes_max)?,
             (7, Raw::Varint(number)) => self.dropped = number,
             (8, Raw::Fixed32(number)) => self.flags = number,
             (9, Raw::Bytes(bytes)) => self.trace_id = id_bytes("trace_id", bytes, 16)?,
             (10, Raw::Bytes(bytes)) => self.span_id = id_bytes("span_id", bytes, 8)?,
-            (11, Raw::Fixed64(ns)) => self.observed_ns = ns,
+            (11, Raw::Fixed64(ns)) => {
+                self.observed_ns = time_unit::nanos("observed_time_unix_nano", ns).unwrap_or(ns)
+            }
             (12, Raw::Bytes(bytes)) => self.event_name = walk::text("event_name", bytes)?,
-            _ => {}
+            (1..=3 | 5..=12, _) => return Err(walk::wrong_signal("LogRecord", field)),
+            _ => self.unknown = Some(field),
         }
         Ok(())
     }
@@ -77,16 +94,16 @@ impl<'a> Record<'a> {
         }
     }
 
-    fn name(&self) -> &'a str {
-        if self.event_name.is_empty() {
-            self.attributes.text("event.name").unwrap_or("otel.log")
-        } else {
-            self.event_name
+    fn columns(&self, scope: &Scope<'_>) -> Columns<'a> {
+        let mut columns = scope.columns(&self.attributes, Owner::Log);
+        if !self.event_name.is_empty() {
+            columns.offer(Column::EventName, 0, AnyValue::Text(self.event_name));
         }
+        columns.or(Column::EventName, Some("otel.log"));
+        columns
     }
 
     fn write(&self, time: EventTime, row: &mut EventWriter<'_>) {
-        row.str(Column::EventName, self.name());
         write_id(row, Column::TraceId, self.trace_id);
         write_id(row, Column::SpanId, self.span_id);
         time.write(row);
@@ -97,11 +114,6 @@ impl<'a> Record<'a> {
             );
         }
         self.write_level(row);
-        self.attributes.write_columns(of_record, row);
-        self.attributes
-            .text("exception.message")
-            .into_iter()
-            .for_each(|text| row.str(Column::ErrorMessage, text));
         self.attributes.write_payload(Column::Attributes, row);
         self.write_body(row);
         self.write_data(time, row);
@@ -111,10 +123,8 @@ impl<'a> Record<'a> {
         if self.severity != 0 {
             row.int(Column::LogLevelNum, self.severity.cast_signed());
         }
-        match (self.severity_text, self.severity) {
-            ("", 0) => {}
-            ("", number) => row.str(Column::LogLevel, level_of(number.cast_signed())),
-            (text, _) => row.str(Column::LogLevel, &text.to_lowercase()),
+        if let Some(level) = normalize::log_level(self.severity.cast_signed(), self.severity_text) {
+            row.str(Column::LogLevel, level);
         }
     }
 
@@ -151,17 +161,5 @@ impl<'a> Record<'a> {
             count(list, "dropped_attributes_count", self.dropped);
             time.write_original(list);
         });
-    }
-}
-
-/// Word of an OpenTelemetry severity number (logs data model, "Displaying Severity"); what is below all of them is the least.
-fn level_of(number: i64) -> &'static str {
-    match number {
-        21.. => "fatal",
-        17.. => "error",
-        13.. => "warn",
-        9.. => "info",
-        5.. => "debug",
-        _ => "trace",
     }
 }

@@ -1,16 +1,22 @@
 //! Metrics: one event for each data point of all five kinds.
 
+mod distribution;
+mod exemplar;
 mod point;
 
-use watershed_schema::Shared;
+use std::borrow::Cow;
+
 use watershed_schema::wire::{Fields, Malformed, Raw};
 
-use super::{Fault, Work, walk};
-use crate::InvalidRequest;
-use crate::system::EventTime;
+use super::columns::Owner;
+use super::descriptor::{self, Descriptor};
+use super::resource::Scope;
+use super::work::Work;
+use super::{truncate, walk};
+use crate::{Fault, InvalidRequest};
 use point::Point;
 
-/// What the points of a metric have in common.
+/// The fields that all points of a metric share.
 #[derive(Default)]
 pub(super) struct Metric<'a> {
     name: &'a str,
@@ -19,9 +25,12 @@ pub(super) struct Metric<'a> {
     kind: Kind,
     temporality: u64,
     monotonic: bool,
-    points: Vec<&'a [u8]>,
+    /// The encoded `Gauge`, `Sum`, … Protobuf allows a message to come in several pieces.
+    data: Vec<&'a [u8]>,
+    points: usize,
+    unknown: Option<u32>,
     /// Encoded `KeyValue`s.
-    metadata: Vec<&'a [u8]>,
+    metadata: Vec<Cow<'a, [u8]>>,
 }
 
 /// The metric's oneof; the number is its field.
@@ -43,81 +52,112 @@ const KINDS: [Kind; 5] = [
     Kind::Summary,
 ];
 
-/// Writes the points of one `Metric`.
+impl Kind {
+    fn point(self) -> &'static Descriptor {
+        match self {
+            Self::Gauge | Self::Sum => &descriptor::NUMBER_POINT,
+            Self::Histogram => &descriptor::HISTOGRAM_POINT,
+            Self::ExponentialHistogram => &descriptor::EXPONENTIAL_POINT,
+            Self::Summary => &descriptor::SUMMARY_POINT,
+        }
+    }
+}
+
+/// Stores or rejects the points of one `Metric`.
 pub(super) fn metric(
     message: &[u8],
-    shared: Shared,
+    scope: &mut Scope<'_>,
     work: &mut Work<'_>,
 ) -> Result<(), InvalidRequest> {
-    let (metric, fault) = parse(message)?;
-    work.check_room(metric.points.len())?;
-    for raw in &metric.points {
-        // Each point repeats what its metric says: a long description is multiplied.
-        work.builder.check()?;
-        let index = work.next_ordinal();
-        let point = match &fault {
-            Some(fault) => Err(fault.clone()),
-            None => Point::of(metric.kind, raw)?,
+    let mut metric = Metric::default();
+    let fault = metric.parse(message, work)?;
+    work.unknown_field("Metric", metric.unknown);
+    work.batches.check_rows(metric.points)?;
+    if let Some(fault) = fault.as_ref().filter(|_| metric.points == 0) {
+        work.rejects.add(work.records, fault.clone());
+    }
+    // As in `http.server.request.duration`.
+    let owner = match metric.name.split('.').nth(1) {
+        Some("server") => Owner::Server,
+        Some("client") => Owner::Client,
+        _ => Owner::Other,
+    };
+    for message in metric.data.iter().flat_map(|data| walk::repeated(data, 1)) {
+        let Some(index) = work.next_record() else {
+            continue;
         };
-        match point {
-            Ok(point) => write(&metric, &point, index, shared, work),
-            Err(fault) => work.reject(index, fault),
+        let message = fault
+            .clone()
+            .map_or_else(|| truncate::record(message, metric.kind.point(), work), Err);
+        let point = match &message {
+            Ok(message) => Point::of(metric.kind, message, work.context.limits.attributes_max)?,
+            Err(fault) => Err(fault.clone()),
+        };
+        match &point {
+            Ok(point) => {
+                work.dropped_attributes(point.all_dropped());
+                work.unknown_field("a data point", point.unknown);
+                let id = work.digest.id(index, point.time_ns != 0);
+                let time = work.time(index, point.time_ns);
+                let columns = scope.columns(&point.attributes, owner);
+                scope.row(work, |row| point.write(&metric, &id, time, &columns, row))?;
+            }
+            Err(fault) => work.rejects.add(index, fault.clone()),
         }
     }
     Ok(())
 }
 
-fn write(metric: &Metric<'_>, point: &Point<'_>, index: u64, shared: Shared, work: &mut Work<'_>) {
-    work.dropped_attributes += point.all_dropped();
-    let (id, time) = (
-        work.digest.id(index),
-        EventTime::of(point.time_ns, work.context),
-    );
-    work.builder
-        .row(Some(shared), |row| point.write(metric, &id, time, row));
-}
-
-fn parse(message: &[u8]) -> Result<(Metric<'_>, Option<Fault>), Malformed> {
-    let mut metric = Metric::default();
-    let mut fault = None;
-    let mut fields = Fields::new(message);
-    while let Some((field, raw)) = fields.next_field()? {
-        let Raw::Bytes(bytes) = raw else { continue };
-        let taken = match field {
-            1 => walk::text("name", bytes).map(|text| metric.name = text),
-            2 => walk::text("description", bytes).map(|text| metric.description = text),
-            3 => walk::text("unit", bytes).map(|text| metric.unit = text),
-            12 => walk::Attribute::of(bytes).map(|_| metric.metadata.push(bytes)),
-            _ => {
-                metric.take_kind(field, bytes)?;
-                Ok(())
-            }
-        };
-        fault = fault.or(taken.err());
-    }
-    Ok((metric, fault))
-}
-
 impl<'a> Metric<'a> {
-    fn take_kind(&mut self, field: u32, message: &'a [u8]) -> Result<(), Malformed> {
-        let Some(kind) = KINDS.into_iter().find(|kind| *kind as u32 == field) else {
-            return Ok(());
-        };
+    /// Returns the first fault, which rejects all points.
+    fn parse(
+        &mut self,
+        message: &'a [u8],
+        work: &mut Work<'_>,
+    ) -> Result<Option<Fault>, Malformed> {
+        let mut fault = None;
+        let mut fields = Fields::new(message);
+        while let Some((field, raw)) = fields.next_field()? {
+            let kind = KINDS.into_iter().find(|kind| *kind as u32 == field);
+            let result = match (field, raw, kind) {
+                (_, Raw::Bytes(bytes), Some(kind)) => self.take_data(kind, bytes).map(Ok)?,
+                (1, Raw::Bytes(bytes), _) => walk::text("name", bytes).map(|text| self.name = text),
+                (2, Raw::Bytes(bytes), _) => {
+                    walk::text("description", bytes).map(|text| self.description = text)
+                }
+                (3, Raw::Bytes(bytes), _) => walk::text("unit", bytes).map(|text| self.unit = text),
+                (12, Raw::Bytes(bytes), _) => walk::Attribute::of(bytes)
+                    .and_then(|_| truncate::record(bytes, &descriptor::KEY_VALUE, work))
+                    .and_then(|entry| walk::push("metadata", &mut self.metadata, entry)),
+                (1..=3 | 12, ..) | (_, _, Some(_)) => Err(walk::wrong_signal("Metric", field)),
+                _ => {
+                    self.unknown = Some(field);
+                    Ok(())
+                }
+            };
+            fault = fault.or(result.err());
+        }
+        Ok(fault)
+    }
+
+    fn take_data(&mut self, kind: Kind, message: &'a [u8]) -> Result<(), Malformed> {
         self.kind = kind;
+        walk::push("data", &mut self.data, message)
+            .map_err(|_full| Malformed("a metric repeats its data field"))?;
         let mut fields = Fields::new(message);
         while let Some((field, raw)) = fields.next_field()? {
             match (field, raw) {
-                (1, Raw::Bytes(point)) => self.points.push(point),
+                (1, Raw::Bytes(_)) => self.points += 1,
                 (2, Raw::Varint(number)) => self.temporality = number,
                 (3, Raw::Varint(number)) => self.monotonic = number != 0,
-                _ => {}
+                _ => self.unknown = Some(field),
             }
         }
         Ok(())
     }
 
-    /// The word in `metric_type`: a sum that may fall is a gauge.
-    fn type_word(&self) -> &'static str {
+    /// The value of `metric_type`. A sum that is not monotonic is a gauge.
+    fn type_name(&self) -> &'static str {
         match self.kind {
             Kind::Sum if self.monotonic => "counter",
             Kind::Gauge | Kind::Sum => "gauge",
@@ -126,8 +166,8 @@ impl<'a> Metric<'a> {
         }
     }
 
-    /// The kind as OTLP calls it: `metric_type` alone does not tell it.
-    fn kind_word(&self) -> &'static str {
+    /// The OTLP name of the kind, which is more specific than `metric_type`.
+    fn kind_name(&self) -> &'static str {
         match self.kind {
             Kind::Gauge => "gauge",
             Kind::Sum => "sum",

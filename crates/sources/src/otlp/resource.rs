@@ -1,128 +1,161 @@
-//! Resource and scope: written once for all records below them.
+//! Resource and scope, which are written once per batch for all of their records.
 
 use watershed_schema::wire::{Fields, Raw};
-use watershed_schema::{Column, EventType, KeyValueWriter, Shared};
+use watershed_schema::{Column, EventType, EventWriter, KeyValueWriter, Shared};
 
-use super::attributes::{Attributes, of_resource};
-use super::{Fault, Work, walk};
-use crate::{InvalidRequest, system};
+use super::attributes::{Attributes, copy, count};
+use super::columns::{Columns, Owner};
+use super::walk;
+use super::work::Work;
+use crate::{Context, Fault, InvalidRequest, system};
 
-/// Where records come from.
+#[derive(Default)]
 pub(super) struct Resource<'a> {
-    about: About<'a>,
+    attributes: Attributes<'a>,
+    columns: Columns<'a>,
+    dropped: u64,
+    /// Encoded `EntityRef`s.
+    entities: Vec<&'a [u8]>,
     schema_url: &'a str,
 }
 
-/// `Resource` and `InstrumentationScope`, which differ in their field numbers only.
-#[derive(Default)]
-struct About<'a> {
+impl<'a> Resource<'a> {
+    pub(super) fn of(
+        message: &'a [u8],
+        schema_url: &'a [u8],
+        work: &mut Work<'_>,
+    ) -> Result<Self, InvalidRequest> {
+        let mut resource = Self {
+            schema_url: walk::text("schema_url", schema_url).map_err(undecodable)?,
+            ..Self::default()
+        };
+        let mut fields = Fields::new(message);
+        while let Some((field, raw)) = fields.next_field()? {
+            match (field, raw) {
+                (1, Raw::Bytes(bytes)) => resource
+                    .attributes
+                    .add(bytes, work.context.limits.attributes_max)
+                    .map_err(undecodable)?,
+                (2, Raw::Varint(number)) => resource.dropped = number,
+                (3, Raw::Bytes(bytes)) => {
+                    walk::push("entity_refs", &mut resource.entities, bytes).map_err(undecodable)?
+                }
+                _ => work.unknown_field("Resource", Some(field)),
+            }
+        }
+        work.dropped_attributes(resource.attributes.dropped);
+        resource.columns = Columns::of(&resource.attributes, Owner::Resource, &Columns::default());
+        Ok(resource)
+    }
+}
+
+pub(super) struct Scope<'a> {
+    resource: &'a Resource<'a>,
+    event_type: EventType,
     name: &'a str,
     version: &'a str,
     attributes: Attributes<'a>,
     dropped: u64,
-    /// Encoded `EntityRef`s.
-    entities: Vec<&'a [u8]>,
+    schema_url: &'a str,
+    /// The shared part in the current batch.
+    shared: Option<Shared>,
 }
 
-impl<'a> Resource<'a> {
-    pub(super) fn of(group: &walk::Group<'a>) -> Result<Self, InvalidRequest> {
-        Ok(Self {
-            about: about(group.about, [0, 0, 1, 2, 3])?,
-            schema_url: schema_url(group)?,
-        })
-    }
-
-    /// Attributes above the limit.
-    pub(super) fn dropped(&self) -> u64 {
-        self.about.attributes.dropped
-    }
-
-    /// Writes the shared part of a scope's records: system columns, resource columns, `context`.
-    pub(super) fn write(
-        &self,
-        scope: &walk::Group<'_>,
+impl<'a> Scope<'a> {
+    pub(super) fn of(
+        resource: &'a Resource<'a>,
+        message: &'a [u8],
+        schema_url: &'a [u8],
         event_type: EventType,
         work: &mut Work<'_>,
-    ) -> Result<Shared, InvalidRequest> {
-        let schemas = [
-            ("resource_schema_url", self.schema_url),
-            ("scope_schema_url", schema_url(scope)?),
-        ];
-        let scope = about(scope.about, [1, 2, 3, 4, 0])?;
-        work.dropped_attributes += scope.attributes.dropped;
-        let (context, resource) = (work.context, &self.about);
-        Ok(work.builder.shared(|row| {
-            system::write_shared(row, context, event_type, "otel");
-            resource.attributes.write_columns(of_resource, row);
-            row.otlp(Column::Context, |list| {
-                list.object("resource", |inner| copy(&resource.attributes, inner));
-                count(list, "resource_dropped_attributes_count", resource.dropped);
-                resource
-                    .entities
-                    .iter()
-                    .for_each(|entity| list.bytes("resource_entity_refs", entity));
-                list.object("scope", |inner| write_scope(&scope, inner));
-                schemas
-                    .iter()
-                    .filter(|(_, url)| !url.is_empty())
-                    .for_each(|(key, url)| list.str(key, url));
-            });
-        }))
-    }
-}
-
-fn schema_url<'a>(group: &walk::Group<'a>) -> Result<&'a str, InvalidRequest> {
-    walk::text("schema_url", group.schema_url).map_err(undecodable)
-}
-
-fn undecodable((field, reason): Fault) -> InvalidRequest {
-    InvalidRequest::Undecodable(format!("{field}: {reason}"))
-}
-
-/// Field numbers of name, version, attributes, dropped count, entities; 0 = has none.
-fn about<'a>(
-    message: &'a [u8],
-    [name, version, attributes, dropped, entities]: [u32; 5],
-) -> Result<About<'a>, InvalidRequest> {
-    let mut about = About::default();
-    let mut fields = Fields::new(message);
-    while let Some((field, raw)) = fields.next_field()? {
-        match raw {
-            Raw::Bytes(bytes) if field == name => {
-                about.name = walk::text("scope name", bytes).map_err(undecodable)?
+    ) -> Result<Self, InvalidRequest> {
+        let text = |field, bytes| walk::text(field, bytes).map_err(undecodable);
+        let mut scope = Self {
+            resource,
+            event_type,
+            name: "",
+            version: "",
+            attributes: Attributes::default(),
+            dropped: 0,
+            schema_url: text("schema_url", schema_url)?,
+            shared: None,
+        };
+        let mut fields = Fields::new(message);
+        while let Some((field, raw)) = fields.next_field()? {
+            match (field, raw) {
+                (1, Raw::Bytes(bytes)) => scope.name = text("scope name", bytes)?,
+                (2, Raw::Bytes(bytes)) => scope.version = text("scope version", bytes)?,
+                (3, Raw::Bytes(bytes)) => scope
+                    .attributes
+                    .add(bytes, work.context.limits.attributes_max)
+                    .map_err(undecodable)?,
+                (4, Raw::Varint(number)) => scope.dropped = number,
+                _ => work.unknown_field("InstrumentationScope", Some(field)),
             }
-            Raw::Bytes(bytes) if field == version => {
-                about.version = walk::text("scope version", bytes).map_err(undecodable)?
-            }
-            Raw::Bytes(bytes) if field == attributes => {
-                about.attributes.add(bytes).map_err(undecodable)?
-            }
-            Raw::Bytes(bytes) if field == entities => about.entities.push(bytes),
-            Raw::Varint(number) if field == dropped => about.dropped = number,
-            _ => {}
         }
+        work.dropped_attributes(scope.attributes.dropped);
+        Ok(scope)
     }
-    Ok(about)
+
+    /// Chooses the columns of a record in this scope.
+    pub(super) fn columns<'r>(&self, attributes: &Attributes<'r>, owner: Owner) -> Columns<'r> {
+        Columns::of(attributes, owner, &self.resource.columns)
+    }
+
+    /// Writes one event of this scope.
+    #[inline]
+    pub(super) fn row(
+        &mut self,
+        work: &mut Work<'_>,
+        fill: impl FnOnce(&mut EventWriter<'_>),
+    ) -> Result<(), InvalidRequest> {
+        if work.batches.advance()? || self.shared.is_none() {
+            self.shared = Some(
+                work.batches
+                    .current
+                    .shared(|row| self.write_shared(work.context, row)),
+            );
+        }
+        work.batches.current.row(self.shared, fill);
+        Ok(())
+    }
+
+    fn write_shared(&self, context: &Context, row: &mut EventWriter<'_>) {
+        let resource = self.resource;
+        system::write_shared(row, context, self.event_type, "otel");
+        resource.columns.write(row);
+        if self.event_type == EventType::Log && !self.name.is_empty() {
+            row.str(Column::LogLogger, self.name);
+        }
+        row.otlp(Column::Context, |list| {
+            list.object("resource", |inner| copy(&resource.attributes, inner));
+            count(list, "resource_dropped_attributes_count", resource.dropped);
+            for entity in &resource.entities {
+                list.bytes("resource_entity_refs", entity);
+            }
+            list.object("scope", |inner| self.write_scope(inner));
+            for (key, url) in [
+                ("resource_schema_url", resource.schema_url),
+                ("scope_schema_url", self.schema_url),
+            ] {
+                if !url.is_empty() {
+                    list.str(key, url);
+                }
+            }
+        });
+    }
+
+    fn write_scope(&self, list: &mut KeyValueWriter<'_>) {
+        list.str("name", self.name);
+        list.str("version", self.version);
+        if !self.attributes.is_empty() {
+            list.object("attributes", |inner| copy(&self.attributes, inner));
+        }
+        count(list, "dropped_attributes_count", self.dropped);
+    }
 }
 
-pub(super) fn copy(attributes: &Attributes<'_>, list: &mut KeyValueWriter<'_>) {
-    attributes
-        .iter()
-        .for_each(|attribute| list.raw(attribute.raw));
-}
-
-/// A count that is 0 when absent.
-pub(super) fn count(list: &mut KeyValueWriter<'_>, key: &str, number: u64) {
-    if number != 0 {
-        list.int(key, number.cast_signed());
-    }
-}
-
-fn write_scope(scope: &About<'_>, list: &mut KeyValueWriter<'_>) {
-    list.str("name", scope.name);
-    list.str("version", scope.version);
-    if !scope.attributes.is_empty() {
-        list.object("attributes", |inner| copy(&scope.attributes, inner));
-    }
-    count(list, "dropped_attributes_count", scope.dropped);
+fn undecodable(fault: Fault) -> InvalidRequest {
+    let (field, reason) = fault;
+    InvalidRequest::Undecodable(format!("resource or scope: {field}: {reason}"))
 }

@@ -1,13 +1,19 @@
 //! Spans.
+//!
+//! The event id is a hash of trace id, span id, start time and kind, because client and server
+//! share one span id in B3 propagation.
 
-use watershed_schema::wire::{Fields, Malformed, Raw};
-use watershed_schema::{Column, EventWriter, KeyValueWriter, Shared};
+use watershed_schema::wire::{Fields, Raw};
+use watershed_schema::{Column, EventWriter, KeyValueWriter};
 
-use super::attributes::{Attributes, of_record};
-use super::resource::{copy, count};
-use super::{Fault, Work, walk};
+use super::attributes::{Attributes, copy, count};
+use super::columns::{Columns, Owner};
+use super::resource::Scope;
+use super::work::Work;
+use super::{descriptor, truncate, walk};
 use crate::ids::{Hex, Id, id_in};
 use crate::system::EventTime;
+use crate::{Fault, InvalidRequest, time_unit};
 
 #[derive(Default)]
 struct Span<'a> {
@@ -27,9 +33,12 @@ struct Span<'a> {
     dropped_links: u64,
     status: Option<Status<'a>>,
     flags: u32,
+    unknown: Option<u32>,
 }
 
-/// Span kinds of messaging.
+/// Span kinds.
+const SERVER: u64 = 2;
+const CLIENT: u64 = 3;
 const PRODUCER: u64 = 4;
 const CONSUMER: u64 = 5;
 
@@ -52,35 +61,38 @@ struct Member<'a> {
     flags: u32,
 }
 
-/// Writes one `Span` as an event, or says why not.
-pub(super) fn span(message: &[u8], shared: Shared, work: &mut Work<'_>) -> Result<(), Malformed> {
-    let index = work.next_ordinal();
-    match parse(message)? {
-        Ok(span) => {
-            work.dropped_attributes += span.all_dropped();
-            let (time, id) = (
-                EventTime::of(span.start_ns, work.context),
-                span.id(work, index),
-            );
-            work.builder
-                .row(Some(shared), |row| span.write(&id, time, row));
+/// Stores or rejects one record.
+pub(super) fn span(
+    message: &[u8],
+    scope: &mut Scope<'_>,
+    work: &mut Work<'_>,
+) -> Result<(), InvalidRequest> {
+    let Some(index) = work.next_record() else {
+        return Ok(());
+    };
+    let message = match truncate::record(message, &descriptor::SPAN, work) {
+        Ok(message) => message,
+        Err(fault) => {
+            work.rejects.add(index, fault);
+            return Ok(());
         }
-        Err(fault) => work.reject(index, fault),
-    }
-    Ok(())
-}
-
-/// Outer error: not protobuf. Inner error: a record that breaks a rule.
-fn parse(message: &[u8]) -> Result<Result<Span<'_>, Fault>, Malformed> {
+    };
     let mut span = Span::default();
-    let mut fault = None;
-    let mut fields = Fields::new(message);
+    let mut fields = Fields::new(&message);
     while let Some((field, raw)) = fields.next_field()? {
-        if let Err(found) = span.take(field, raw) {
-            fault.get_or_insert(found);
+        if let Err(fault) = span.take(field, raw, work.context.limits.attributes_max) {
+            work.rejects.add(index, fault);
+            return Ok(());
         }
     }
-    Ok(fault.map_or(Ok(span), Err))
+    work.dropped_attributes(span.all_dropped());
+    work.unknown_field("Span", span.unknown);
+    let (time, id, columns) = (
+        work.time(index, span.start_ns),
+        span.id(work, index),
+        span.columns(scope),
+    );
+    scope.row(work, |row| span.write(&id, time, &columns, row))
 }
 
 /// An id of 16 or 8 bytes, or none at all.
@@ -108,7 +120,7 @@ pub(super) fn write_id(row: &mut EventWriter<'_>, column: Column, bytes: &[u8]) 
 }
 
 impl<'a> Span<'a> {
-    fn take(&mut self, field: u32, raw: Raw<'a>) -> Result<(), Fault> {
+    fn take(&mut self, field: u32, raw: Raw<'a>, attributes_max: usize) -> Result<(), Fault> {
         match (field, raw) {
             (1, Raw::Bytes(bytes)) => self.trace_id = id_bytes("trace_id", bytes, 16)?,
             (2, Raw::Bytes(bytes)) => self.span_id = id_bytes("span_id", bytes, 8)?,
@@ -116,17 +128,30 @@ impl<'a> Span<'a> {
             (4, Raw::Bytes(bytes)) => self.parent_id = id_bytes("parent_span_id", bytes, 8)?,
             (5, Raw::Bytes(bytes)) => self.name = walk::text("name", bytes)?,
             (6, Raw::Varint(number)) => self.kind = number,
-            (7, Raw::Fixed64(number)) => self.start_ns = number,
-            (8, Raw::Fixed64(number)) => self.end_ns = number,
-            (9, Raw::Bytes(bytes)) => self.attributes.add(bytes)?,
+            (7, Raw::Fixed64(number)) => {
+                self.start_ns = time_unit::nanos("start_time_unix_nano", number)?
+            }
+            (8, Raw::Fixed64(number)) => {
+                self.end_ns = time_unit::nanos("end_time_unix_nano", number)?
+            }
+            (9, Raw::Bytes(bytes)) => self.attributes.add(bytes, attributes_max)?,
             (10, Raw::Varint(number)) => self.dropped_attributes = number,
-            (11, Raw::Bytes(bytes)) => self.events.push(Member::event(bytes)?),
+            (11, Raw::Bytes(bytes)) => walk::push(
+                "events",
+                &mut self.events,
+                Member::event(bytes, attributes_max)?,
+            )?,
             (12, Raw::Varint(number)) => self.dropped_events = number,
-            (13, Raw::Bytes(bytes)) => self.links.push(Member::link(bytes)?),
+            (13, Raw::Bytes(bytes)) => walk::push(
+                "links",
+                &mut self.links,
+                Member::link(bytes, attributes_max)?,
+            )?,
             (14, Raw::Varint(number)) => self.dropped_links = number,
             (15, Raw::Bytes(bytes)) => self.status = Some(Status::of(bytes)?),
             (16, Raw::Fixed32(number)) => self.flags = number,
-            _ => {}
+            (1..=16, _) => return Err(walk::wrong_signal("Span", field)),
+            _ => self.unknown = Some(field),
         }
         Ok(())
     }
@@ -137,11 +162,12 @@ impl<'a> Span<'a> {
         self.attributes.dropped + members.map(|member| member.attributes.dropped).sum::<u64>()
     }
 
-    /// Client and server may share a span id (B3), so kind and start belong to the key.
     fn id(&self, work: &Work<'_>, ordinal: u64) -> Id {
         // Zeros are how some senders say that there is none: two such spans are two.
         if is_absent(self.trace_id) || is_absent(self.span_id) {
-            return work.digest.id(ordinal);
+            return work
+                .digest
+                .id(ordinal, self.start_ns != 0 || self.end_ns != 0);
         }
         let key: [&[u8]; 5] = [
             b"span",
@@ -153,7 +179,7 @@ impl<'a> Span<'a> {
         id_in(self.trace_id, &key)
     }
 
-    fn write(&self, id: &Id, time: EventTime, row: &mut EventWriter<'_>) {
+    fn write(&self, id: &Id, time: EventTime, columns: &Columns<'_>, row: &mut EventWriter<'_>) {
         row.str(Column::Id, id.as_str());
         row.str(Column::EventName, self.name);
         write_id(row, Column::TraceId, self.trace_id);
@@ -163,10 +189,7 @@ impl<'a> Span<'a> {
         time.write(row);
         self.write_times(row);
         self.write_status(row);
-        self.attributes.write_columns(of_record, row);
-        self.write_target(row);
-        self.write_operation(row);
-        self.write_exception(row);
+        columns.write(row);
         self.attributes.write_payload(Column::Attributes, row);
         row.otlp(Column::Data, |list| self.write_data(time, list));
     }
@@ -198,67 +221,45 @@ impl<'a> Span<'a> {
                 .is_some_and(|took| took < 1 << 53)
     }
 
+    /// Instrumentation leaves the status unset unless the operation failed.
     fn write_status(&self, row: &mut EventWriter<'_>) {
-        let Some(status) = &self.status else { return };
-        row.int(Column::StatusCode, status.code.cast_signed());
-        match status.code {
-            1 => row.str(Column::Outcome, "success"),
+        if let Some(status) = &self.status {
+            row.int(Column::StatusCode, status.code.cast_signed());
+        }
+        match self.status.as_ref().map_or(0, |status| status.code) {
+            0 if self.end_ns == 0 => {}
+            0 | 1 => row.str(Column::Outcome, "success"),
             2 => row.str(Column::Outcome, "error"),
             _ => {}
         }
     }
 
-    /// A producer publishes and a consumer consumes, also where no attribute says so.
-    fn write_operation(&self, row: &mut EventWriter<'_>) {
-        match self.kind {
-            PRODUCER if !self.attributes.fill(Column::MsgOperation) => {
-                row.str(Column::MsgOperation, "publish")
-            }
-            CONSUMER if !self.attributes.fill(Column::MsgOperation) => {
-                row.str(Column::MsgOperation, "consume")
-            }
-            _ => {}
-        }
-    }
-
-    /// `http.target` is path and query in one; the newer attributes win.
-    fn write_target(&self, row: &mut EventWriter<'_>) {
-        let Some(target) = self.attributes.text("http.target") else {
-            return;
+    /// Attributes come first. The kind, the first `exception` event and the status fill the gaps.
+    fn columns(&self, scope: &Scope<'_>) -> Columns<'a> {
+        let (owner, operation) = match self.kind {
+            SERVER => (Owner::Server, None),
+            CLIENT => (Owner::Client, None),
+            PRODUCER => (Owner::Client, Some("publish")),
+            CONSUMER => (Owner::Client, Some("consume")),
+            _ => (Owner::Other, None),
         };
-        let at = target.find('?').unwrap_or(target.len());
-        if !self.attributes.fill(Column::HttpPath) {
-            row.str(Column::HttpPath, &target[..at]);
+        let mut columns = scope.columns(&self.attributes, owner);
+        columns.or(Column::MsgOperation, operation);
+        if let Some(event) = self.events.iter().find(|event| event.name == "exception") {
+            for (column, key) in [
+                (Column::ErrorType, "exception.type"),
+                (Column::ErrorMessage, "exception.message"),
+                (Column::ErrorStack, "exception.stacktrace"),
+            ] {
+                columns.or(column, event.attributes.text(key));
+            }
         }
-        if !self.attributes.fill(Column::HttpQuery) && at < target.len() {
-            row.str(Column::HttpQuery, &target[at..]);
-        }
-    }
-
-    /// What went wrong: the span's own attributes, else its first `exception` event, else the status.
-    fn write_exception(&self, row: &mut EventWriter<'_>) {
-        let event = self.events.iter().find(|event| event.name == "exception");
-        let of_event = |key: &str| event.and_then(|event| event.attributes.text(key));
-        let own = |key: &str| self.attributes.text(key);
-        for (column, key) in [
-            (Column::ErrorType, "exception.type"),
-            (Column::ErrorStack, "exception.stacktrace"),
-        ] {
-            of_event(key)
-                .filter(|_| !self.attributes.fill(column))
-                .into_iter()
-                .for_each(|text| row.str(column, text));
-        }
-        let status = self
+        let error = self
             .status
             .as_ref()
             .filter(|status| status.code == 2 && !status.message.is_empty());
-        let message = own("exception.message")
-            .or_else(|| of_event("exception.message"))
-            .or(status.map(|status| status.message));
-        message
-            .into_iter()
-            .for_each(|text| row.str(Column::ErrorMessage, text));
+        columns.or(Column::ErrorMessage, error.map(|status| status.message));
+        columns
     }
 
     /// Everything that has no column: with the columns and `context`, the span can be written again.
@@ -310,7 +311,7 @@ impl<'a> Status<'a> {
 }
 
 impl<'a> Member<'a> {
-    fn event(message: &'a [u8]) -> Result<Self, Fault> {
+    fn event(message: &'a [u8], attributes_max: usize) -> Result<Self, Fault> {
         let mut event = Self::default();
         let mut fields = Fields::new(message);
         while let Some((field, raw)) = fields
@@ -318,9 +319,11 @@ impl<'a> Member<'a> {
             .map_err(|error| ("events", error.to_string()))?
         {
             match (field, raw) {
-                (1, Raw::Fixed64(ns)) => event.time_ns = ns,
+                (1, Raw::Fixed64(ns)) => {
+                    event.time_ns = time_unit::nanos("events", ns).unwrap_or(ns)
+                }
                 (2, Raw::Bytes(bytes)) => event.name = walk::text("events.name", bytes)?,
-                (3, Raw::Bytes(bytes)) => event.attributes.add(bytes)?,
+                (3, Raw::Bytes(bytes)) => event.attributes.add(bytes, attributes_max)?,
                 (4, Raw::Varint(number)) => event.dropped = number,
                 _ => {}
             }
@@ -328,7 +331,7 @@ impl<'a> Member<'a> {
         Ok(event)
     }
 
-    fn link(message: &'a [u8]) -> Result<Self, Fault> {
+    fn link(message: &'a [u8], attributes_max: usize) -> Result<Self, Fault> {
         let mut link = Self::default();
         let mut fields = Fields::new(message);
         while let Some((field, raw)) = fields
@@ -341,7 +344,7 @@ impl<'a> Member<'a> {
                 (3, Raw::Bytes(bytes)) => {
                     link.trace_state = walk::text("links.trace_state", bytes)?
                 }
-                (4, Raw::Bytes(bytes)) => link.attributes.add(bytes)?,
+                (4, Raw::Bytes(bytes)) => link.attributes.add(bytes, attributes_max)?,
                 (5, Raw::Varint(number)) => link.dropped = number,
                 (6, Raw::Fixed32(number)) => link.flags = number,
                 _ => {}

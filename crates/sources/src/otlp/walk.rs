@@ -1,32 +1,90 @@
 //! The OTLP messages that all signals share, as slices of the request.
 
-use watershed_schema::limits::{ATTRIBUTE_VALUE_BYTES_MAX, NESTING_MAX};
+use watershed_schema::limits::{NESTING_MAX, RECORD_ITEMS_MAX};
 use watershed_schema::wire::{Fields, Malformed, Raw};
 
-use super::Fault;
+use crate::Fault;
 
-/// `ResourceX` and `ScopeX`: about whom, the members, the schema's address.
+/// Bounds recursion over nested messages. A map in an attribute takes three per level.
+pub(super) const MESSAGE_DEPTH_MAX: usize = 4 * NESTING_MAX;
+
+const MEMBERS: u32 = 2;
+/// `instrumentation_library_spans` and its siblings in OTLP 0.15 to 0.18.
+const DEPRECATED_MEMBERS: u32 = 1000;
+
+/// A `ResourceSpans` or `ScopeSpans`, or the same message of another signal.
 #[derive(Default)]
 pub(super) struct Group<'a> {
-    pub(super) about: &'a [u8],
-    pub(super) members: Vec<&'a [u8]>,
+    message: &'a [u8],
+    members_field: u32,
+    /// The encoded resource or scope.
+    pub(super) header: &'a [u8],
+    pub(super) count: usize,
     pub(super) schema_url: &'a [u8],
+    pub(super) unknown: Option<u32>,
 }
 
 impl<'a> Group<'a> {
     pub(super) fn of(message: &'a [u8]) -> Result<Self, Malformed> {
-        let mut group = Self::default();
-        let mut fields = Fields::new(message);
+        let mut group = Self {
+            message,
+            members_field: MEMBERS,
+            ..Self::default()
+        };
+        let (mut fields, mut deprecated) = (Fields::new(message), 0);
         while let Some((field, raw)) = fields.next_field()? {
             match (field, raw) {
-                (1, Raw::Bytes(about)) => group.about = about,
-                (2, Raw::Bytes(member)) => group.members.push(member),
+                (1, Raw::Bytes(header)) => group.header = header,
+                (MEMBERS, Raw::Bytes(_)) => group.count += 1,
                 (3, Raw::Bytes(url)) => group.schema_url = url,
-                _ => {}
+                (DEPRECATED_MEMBERS, Raw::Bytes(_)) => deprecated += 1,
+                _ => group.unknown = Some(field),
             }
+        }
+        if group.count == 0 {
+            (group.members_field, group.count) = (DEPRECATED_MEMBERS, deprecated);
         }
         Ok(group)
     }
+
+    pub(super) fn members(&self) -> impl Iterator<Item = &'a [u8]> + use<'a> {
+        repeated(self.message, self.members_field)
+    }
+}
+
+/// The values of a repeated field in a message that is known to be well-formed.
+pub(super) fn repeated(message: &[u8], number: u32) -> impl Iterator<Item = &[u8]> {
+    let mut fields = Fields::new(message);
+    std::iter::from_fn(move || {
+        loop {
+            if let (field, Raw::Bytes(value)) = fields.next_field().ok()??
+                && field == number
+            {
+                return Some(value);
+            }
+        }
+    })
+}
+
+/// Adds an item to a list of a record. An empty item has two bytes on the wire and far more in
+/// memory, so the length is limited.
+pub(super) fn push<T>(field: &'static str, list: &mut Vec<T>, item: T) -> Result<(), Fault> {
+    if list.len() >= RECORD_ITEMS_MAX {
+        return Err((field, format!("too many items, limit {RECORD_ITEMS_MAX}")));
+    }
+    list.push(item);
+    Ok(())
+}
+
+/// The requests of all signals have the same outer messages, so a mix-up shows in the records.
+#[cold]
+pub(super) fn wrong_signal(message: &str, field: u32) -> Fault {
+    (
+        "record",
+        format!(
+            "field {field} has the wrong wire type for a {message}; check that the endpoint matches the signal"
+        ),
+    )
 }
 
 /// An OTLP `AnyValue`.
@@ -41,7 +99,16 @@ pub(super) enum AnyValue<'a> {
     Other(&'a [u8]),
 }
 
-/// An OTLP `KeyValue`, checked: UTF-8, size, depth.
+impl<'a> AnyValue<'a> {
+    pub(super) fn text(self) -> Option<&'a str> {
+        match self {
+            Self::Text(text) => Some(text),
+            _ => None,
+        }
+    }
+}
+
+/// An OTLP `KeyValue` with valid UTF-8 and a bounded depth.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Attribute<'a> {
     pub(super) raw: &'a [u8],
@@ -111,12 +178,6 @@ pub(super) fn text<'a>(field: &'static str, bytes: &'a [u8]) -> Result<&'a str, 
 
 /// A value whose inside is checked down to the leaves.
 pub(super) fn any_value(bytes: &[u8], depth: usize) -> Result<AnyValue<'_>, Fault> {
-    if bytes.len() > ATTRIBUTE_VALUE_BYTES_MAX && depth == 0 {
-        return Err((
-            "attribute value",
-            format!("{} bytes, limit {ATTRIBUTE_VALUE_BYTES_MAX}", bytes.len()),
-        ));
-    }
     if depth > NESTING_MAX {
         return Err((
             "attribute value",

@@ -162,7 +162,7 @@ fn end_of_value(text: &str, from: usize) -> usize {
     text.len()
 }
 
-/// What a string says. Half a surrogate pair, which JSON allows, reads as U+FFFD.
+/// The content of a string. An unpaired surrogate, which JSON allows, reads as U+FFFD.
 fn decoded(string: &str) -> Cow<'_, str> {
     let inside = string.get(1..string.len() - 1).unwrap_or_default();
     if !inside.contains('\\') {
@@ -314,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_json_is_told_and_depth_is_no_danger() {
+    fn what_is_no_json_is_reported_and_depth_is_no_danger() {
         for text in ["", "{", r#"{"secret":1"#, "{} {}", "<html>", r#"{"a":"\"}"#] {
             assert_eq!(redacted(text), None, "{text}");
         }

@@ -111,7 +111,7 @@ fn joined(members: &[Cow<'_, [u8]>]) -> Vec<u8> {
     out
 }
 
-/// A message written anew, field by field.
+/// A message rewritten field by field.
 fn fields_of<'a>(
     message: &'a [u8],
     mut write: impl FnMut(u32, Raw<'a>, &mut Vec<u8>) -> Result<(), Malformed>,

@@ -58,7 +58,7 @@ fn is_reference(column: Column) -> bool {
     ids.contains(&column) || column.spec().origin == Origin::System
 }
 
-/// The batch written anew. Rows that are not suspect are copied.
+/// Rebuilds the batch. Rows that are not suspect are copied.
 pub(super) fn rebuilt(
     pass: &Pass<'_>,
     batch: &EventBatch,

@@ -7,7 +7,7 @@ use watershed_schema::{InvalidTenant, TenantId};
 
 use super::{Redaction, builtin};
 
-/// What must not be stored. Nothing by default.
+/// The data that must not be stored. Nothing by default.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Rules {
@@ -17,7 +17,7 @@ pub struct Rules {
     /// Names whose members, attributes and columns disappear, whatever their case, at any depth; `password` is also the
     /// last part of `user.password`. In texts, a parameter `password=…` loses its value.
     pub keys: Vec<String>,
-    /// What is written over in texts, in order.
+    /// Patterns that are replaced in text, in order.
     pub patterns: Vec<Pattern>,
 }
 
@@ -59,7 +59,7 @@ pub enum InvalidRules {
     Pattern {
         /// As it was given.
         pattern: String,
-        /// What is wrong, and where.
+        /// The error and its position.
         reason: String,
     },
     /// More bytes than a replacement may have.
@@ -77,7 +77,7 @@ pub enum InvalidRules {
     Tenant {
         /// As it was given.
         name: String,
-        /// What is wrong with it.
+        /// The reason.
         reason: InvalidTenant,
     },
     /// Rules of one tenant.
@@ -123,7 +123,7 @@ impl Redactions {
         })
     }
 
-    /// What is taken out of a tenant's events; `None`: nothing.
+    /// The redaction of a tenant's events, if there is any.
     #[must_use]
     pub fn for_tenant(&self, tenant: &TenantId) -> Option<&Redaction> {
         self.tenants.get(tenant).unwrap_or(&self.others).as_ref()
@@ -184,7 +184,7 @@ mod tests {
 
     #[test]
     fn what_cannot_be_a_rule_is_named() {
-        let told = |keys: &[&str], patterns: &[(&str, &str)]| {
+        let reported = |keys: &[&str], patterns: &[(&str, &str)]| {
             let pattern = |(pattern, replacement): &(&str, &str)| Pattern {
                 pattern: (*pattern).into(),
                 replacement: (*replacement).into(),
@@ -209,27 +209,27 @@ mod tests {
             "_seq",
         ] {
             assert!(
-                told(&[column], &[]).contains("must not be dropped"),
+                reported(&[column], &[]).contains("must not be dropped"),
                 "{column}"
             );
         }
-        assert_eq!(told(&[""], &[]), "key is empty");
-        assert!(told(&[], &[("(a", "")]).contains("unclosed group"));
+        assert_eq!(reported(&[""], &[]), "key is empty");
+        assert!(reported(&[], &[("(a", "")]).contains("unclosed group"));
         for empty in ["a*", r"\b", "", "a|", "^$"] {
             assert!(
-                told(&[], &[(empty, "")]).contains("matches empty text"),
+                reported(&[], &[(empty, "")]).contains("matches empty text"),
                 "{empty}"
             );
         }
-        assert!(told(&[], &[("a", &"x".repeat(257))]).contains("257 bytes, limit 256"));
-        assert!(told(&[], &[(r"(?:\pL{1000}){1000}", "")]).contains("size limit"));
+        assert!(reported(&[], &[("a", &"x".repeat(257))]).contains("257 bytes, limit 256"));
+        assert!(reported(&[], &[(r"(?:\pL{1000}){1000}", "")]).contains("size limit"));
         let tenants = BTreeMap::from([("no tenant".to_owned(), Rules::default())]);
-        let told = Redactions::new(&Settings {
+        let reported = Redactions::new(&Settings {
             tenants,
             ..Settings::default()
         })
         .unwrap_err()
         .to_string();
-        assert!(told.starts_with("tenant no tenant: "));
+        assert!(reported.starts_with("tenant no tenant: "));
     }
 }

@@ -88,7 +88,7 @@ impl Builder {
         Ok(())
     }
 
-    /// A word of letters that is in every match of a pattern.
+    /// An alphabetic word that is part of every match of a pattern.
     pub(super) fn add_word(&mut self, word: &str) {
         self.words.push(word.to_owned());
     }

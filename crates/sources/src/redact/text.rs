@@ -4,14 +4,13 @@ use std::borrow::Cow;
 use std::cell::Cell;
 
 use regex::Regex;
-use watershed_schema::limits::MESSAGE_BYTES_MAX;
 
 use super::suspicion::invalid;
 use super::{InvalidRules, Redaction, card, json};
 
 const REPLACEMENT_BYTES_MAX: usize = 256;
-/// How much longer all texts of a batch may become, bytes; a text that would go beyond is emptied.
-const GROWTH_BYTES_MAX: usize = MESSAGE_BYTES_MAX;
+/// The total growth allowed in a batch, bytes. A text that would exceed it is emptied.
+const GROWTH_BYTES_MAX: usize = 16 << 20;
 /// JSON in a text of a JSON is looked into so deep; what is deeper and may have members to drop is emptied.
 const LEVELS_MAX: usize = 8;
 
@@ -107,7 +106,7 @@ impl<'r> Pass<'r> {
         self.settle(text, new)
     }
 
-    /// What is written instead of a number of a JSON, if it is that of a card.
+    /// The replacement for a JSON number that is a card number.
     pub(super) fn number(&self, number: &str) -> Option<Cow<'static, str>> {
         let may_be_card = self.rules.cards && !number.starts_with('-');
         let new = may_be_card
@@ -124,7 +123,14 @@ impl<'r> Pass<'r> {
                 .may_be_in(text)
                 .then_some(Cow::Borrowed(""));
         }
-        json::rewritten(self, text, level + 1)
+        json::rewritten(self, text, level + 1).or_else(|| {
+            // Truncation has made this JSON unreadable, so its members cannot be dropped one by one.
+            let marker = &text[text.rfind(crate::otlp::TRUNCATION_MARKER)?..];
+            self.rules
+                .names
+                .may_be_in(text)
+                .then(|| Cow::Owned(marker.split_inclusive(']').take(1).collect()))
+        })
     }
 
     /// Text that should be JSON. `None`: it is not, and may have members that must not stay.

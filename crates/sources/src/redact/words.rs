@@ -68,7 +68,7 @@ impl Words {
     }
 }
 
-/// Two bytes as a place in the tables; the case of letters is left out.
+/// The table index of two bytes, ignoring case.
 fn block(first: u8, second: u8) -> usize {
     let folded = |byte: u8| usize::from(byte & 0x1f | (byte & 0x40) >> 1);
     folded(first) << 6 | folded(second)

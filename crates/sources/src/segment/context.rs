@@ -7,12 +7,14 @@ use watershed_schema::Column;
 
 use super::Call;
 use crate::json::{Loose as _, Object};
+use crate::normalize::UrlParts;
 use crate::rows::Row;
 use crate::trace_context::TraceParent;
 
 type Text<'a> = Option<Cow<'a, str>>;
 
-/// What a message says about itself, level by level. Senders fill it as they like: what does not fit is left in the JSON.
+/// The context of a message. It is free-form, so a value of an unexpected type stays only in the
+/// JSON.
 pub(super) struct About<'r, 'a> {
     call: Call,
     record: &'r Object<'a>,
@@ -67,14 +69,20 @@ impl<'r, 'a> About<'r, 'a> {
                 .or_absent()
                 .or_else(|| self.page.text(name).or_absent())
         };
-        row.text(Column::HttpUrl, either("url"));
-        row.text(Column::HttpPath, either("path"));
+        let (url, path, search) = (either("url"), either("path"), either("search"));
+        let parts = url
+            .as_deref()
+            .filter(|url| !url.is_empty())
+            .map(UrlParts::of)
+            .unwrap_or_default();
+        row.text(Column::HttpUrl, url.as_deref());
+        row.url_parts(&UrlParts {
+            authority: parts.authority,
+            path: path.as_deref().or(parts.path),
+            query: search.as_deref().or(parts.query),
+        });
         row.text(Column::HttpReferrer, either("referrer"));
         row.text(Column::PageTitle, self.title());
-        let search = either("search");
-        if self.call.is_view() {
-            row.text(Column::HttpQuery, search.as_deref());
-        }
         row.text(Column::PageSearch, search);
     }
 
@@ -109,7 +117,7 @@ impl<'r, 'a> About<'r, 'a> {
         );
         let os = level(&self.context, "os");
         row.text(Column::OsName, os.text("name").or_absent());
-        row.text(Column::OsVersion, os.word("version").or_absent());
+        row.text(Column::OsVersion, os.id("version").or_absent());
         row.text(Column::ScreenSize, screen(&level(&self.context, "screen")));
     }
 
@@ -141,16 +149,13 @@ impl<'r, 'a> About<'r, 'a> {
         );
     }
 
-    /// What ties a message to other sources: ours, Segment has no names for them.
+    /// Writes session and trace ids, which are our extension of Segment's context.
     fn write_ties(&self, row: &mut Row<'_, '_>) {
-        row.text(
-            Column::SessionId,
-            self.context.word("sessionId").or_absent(),
-        );
+        row.text(Column::SessionId, self.context.id("sessionId").or_absent());
         TraceParent::of(&self.context).write(row);
         if self.call == Call::Group {
             row.text(Column::ResourceType, Some("group"));
-            row.text(Column::ResourceId, self.record.word("groupId").or_absent());
+            row.text(Column::ResourceId, self.record.id("groupId").or_absent());
         }
     }
 }

@@ -1,4 +1,5 @@
-//! What called the worker: a request, a schedule, a queue, an alarm, a mail, another worker.
+//! The trigger of an invocation: a request, a schedule, a queue, an alarm, an email or another
+//! worker.
 
 use std::borrow::Cow;
 
@@ -49,7 +50,8 @@ impl<'a> Invocation<'a> {
     /// Cloudflare's own id of a request.
     pub(super) fn ray(&self) -> Option<Cow<'a, str>> {
         self.header("cf-ray")
-            .or_else(|| self.event.word("rayId").or_absent())
+            .filter(|ray| !ray.is_empty())
+            .or_else(|| self.event.id("rayId").or_absent())
     }
 
     pub(super) fn url(&self) -> Cow<'a, str> {

@@ -10,7 +10,7 @@ use watershed_schema::Column;
 use crate::json::{Loose as _, Members, Object};
 use crate::rows::Row;
 
-/// Headers whose values are nobody's business here.
+/// Headers with credentials.
 const SECRET: [&str; 4] = [
     "authorization",
     "proxy-authorization",
@@ -37,34 +37,46 @@ impl<'a> Request<'a> {
         }
     }
 
+    /// The request of a streaming event, whose headers are a list of names and values.
+    pub(super) fn streamed(info: &Object<'a>) -> Self {
+        let mut headers = info.object("headers").or_absent().unwrap_or_default();
+        for header in info
+            .list("headers")
+            .or_absent()
+            .into_iter()
+            .flatten()
+            .filter_map(Object::of)
+        {
+            if let Some((name, value)) = header.text("name").or_absent().zip(header.raw("value")) {
+                headers.push(name, value);
+            }
+        }
+        Self {
+            request: info.clone(),
+            headers,
+            cf: info.object("cfJson").or_absent().unwrap_or_default(),
+        }
+    }
+
     pub(super) fn url(&self) -> Option<Cow<'a, str>> {
         self.request.text("url").or_absent()
     }
 
-    /// Names of headers are lower case in tail items, but nobody promises it.
+    /// Header names are usually lower case, but that is not guaranteed.
     pub(super) fn header(&self, name: &str) -> Option<Cow<'a, str>> {
         let value = self
             .headers
             .members()
             .find(|(own, _)| own.eq_ignore_ascii_case(name))
             .map(|(_, value)| value)?;
-        serde_json::from_str::<String>(value.get())
-            .ok()
-            .map(Cow::Owned)
+        crate::json::string(value.get())
     }
 
     pub(super) fn write(&self, row: &mut Row<'_, '_>) {
         row.text(Column::HttpMethod, self.request.text("method").or_absent());
-        let url = self.url();
-        let parsed = url.as_deref().and_then(|url| Url::parse(url).ok());
-        row.text(Column::HttpUrl, url);
-        row.text(Column::HttpHost, parsed.as_ref().and_then(Url::host_str));
-        row.text(Column::HttpPath, parsed.as_ref().map(Url::path));
-        let query = parsed
-            .as_ref()
-            .and_then(Url::query)
-            .filter(|query| !query.is_empty());
-        row.text(Column::HttpQuery, query.map(|query| format!("?{query}")));
+        if let Some(url) = self.url() {
+            row.parsed_url(&url, Url::parse(&url).ok().as_ref());
+        }
         row.text(
             Column::HttpProtocol,
             self.cf.text("httpProtocol").or_absent(),
@@ -95,7 +107,7 @@ impl<'a> Request<'a> {
 
     /// Cloudflare sends degrees as text.
     fn degrees(&self, name: &'static str) -> Option<f64> {
-        let degrees: f64 = self.cf.word(name).or_absent()?.parse().ok()?;
+        let degrees: f64 = self.cf.id(name).or_absent()?.parse().ok()?;
         degrees.is_finite().then_some(degrees)
     }
 
@@ -109,7 +121,7 @@ impl<'a> Request<'a> {
         row.bool(Column::BotVerified, bot.bool("verifiedBot").or_absent());
     }
 
-    /// The request as it was sent, but for the values of headers that let somebody in.
+    /// The request as it was sent, without credentials in headers.
     pub(super) fn kept(&self) -> Option<String> {
         let mut headers = Members::default();
         for (name, value) in self.headers.members() {

@@ -1,4 +1,4 @@
-//! What the tests of all sources share: a request's rows as text, and tables of rules.
+//! Helpers for the tests of all sources: rows as text, and tables of rules.
 
 #![allow(
     dead_code,
@@ -15,11 +15,7 @@ use watershed_sources::{Context, InvalidRequest, Transformed};
 pub(crate) const NOW_US: i64 = 1_790_000_000_000_000;
 
 pub(crate) fn context() -> Context {
-    Context {
-        tenant: TenantId::new("acme").unwrap(),
-        received_at_us: NOW_US,
-        batch_id: "b1".into(),
-    }
+    Context::new(TenantId::new("acme").unwrap(), NOW_US, "b1".into())
 }
 
 /// The endpoint with a path, of whichever source.

@@ -4,9 +4,9 @@ use opentelemetry_proto::tonic::common::v1::{AnyValue, any_value::Value};
 use opentelemetry_proto::tonic::logs::v1::LogRecord;
 use watershed_schema::proto::Event;
 
-use super::payload::{Data, id_of, key_values};
+use super::payload::{Data, Mismatch, id_of, key_values};
 
-pub(super) fn record(event: &Event, data: &Data) -> Result<LogRecord, String> {
+pub(super) fn record(event: &Event, data: &Data) -> Result<LogRecord, Mismatch> {
     let text = || {
         event.log_message.clone().map(|text| AnyValue {
             value: Some(Value::StringValue(text)),

@@ -10,9 +10,9 @@ use opentelemetry_proto::tonic::metrics::v1::{
 use serde_json::Value as Json;
 use watershed_schema::proto::Event;
 
-use super::payload::{Data, key_values};
+use super::payload::{Data, Mismatch, key_values};
 
-pub(super) fn metric(event: &Event, data: &Data) -> Result<Metric, String> {
+pub(super) fn metric(event: &Event, data: &Data) -> Result<Metric, Mismatch> {
     Ok(Metric {
         name: event.metric_name.clone().unwrap_or_default(),
         description: data.text("description"),
@@ -22,7 +22,7 @@ pub(super) fn metric(event: &Event, data: &Data) -> Result<Metric, String> {
     })
 }
 
-/// What all kinds of points have.
+/// The fields of all kinds of points.
 struct Common {
     attributes: Vec<KeyValue>,
     start: u64,
@@ -32,7 +32,7 @@ struct Common {
     flags: u32,
 }
 
-fn kind(event: &Event, data: &Data) -> Result<Kind, String> {
+fn kind(event: &Event, data: &Data) -> Result<Kind, Mismatch> {
     let common = Common {
         attributes: key_values(event.attributes.as_ref())?,
         start: data.nanos("start_time_unix_nano"),
@@ -70,7 +70,7 @@ fn kind(event: &Event, data: &Data) -> Result<Kind, String> {
         "summary" => Kind::Summary(Summary {
             data_points: vec![summary(event, common)?],
         }),
-        other => return Err(format!("`{other}` is no kind of metric")),
+        other => return Err(Mismatch::Kind(other.to_owned())),
     })
 }
 
@@ -89,7 +89,7 @@ fn number(event: &Event, data: &Data, common: Common) -> NumberDataPoint {
     }
 }
 
-fn histogram(event: &Event, common: Common) -> Result<HistogramDataPoint, String> {
+fn histogram(event: &Event, common: Common) -> Result<HistogramDataPoint, Mismatch> {
     let buckets = json(event.metric_buckets.as_ref())?;
     Ok(HistogramDataPoint {
         attributes: common.attributes,
@@ -111,7 +111,7 @@ fn histogram(event: &Event, common: Common) -> Result<HistogramDataPoint, String
     })
 }
 
-fn exponential(event: &Event, common: Common) -> Result<ExponentialHistogramDataPoint, String> {
+fn exponential(event: &Event, common: Common) -> Result<ExponentialHistogramDataPoint, Mismatch> {
     let text = json(event.metric_buckets.as_ref())?;
     let buckets = |name: &str| {
         let side = text.get(name)?;
@@ -138,7 +138,7 @@ fn exponential(event: &Event, common: Common) -> Result<ExponentialHistogramData
     })
 }
 
-fn summary(event: &Event, common: Common) -> Result<SummaryDataPoint, String> {
+fn summary(event: &Event, common: Common) -> Result<SummaryDataPoint, Mismatch> {
     let quantiles = json(event.metric_quantiles.as_ref())?;
     let quantile = |one: &Json| ValueAtQuantile {
         quantile: double(&one["quantile"]),
@@ -160,7 +160,7 @@ fn summary(event: &Event, common: Common) -> Result<SummaryDataPoint, String> {
     })
 }
 
-fn exemplar(data: &Data) -> Result<Exemplar, String> {
+fn exemplar(data: &Data) -> Result<Exemplar, Mismatch> {
     let value = match (data.get("double_value"), data.int("int_value")) {
         (Some(Any::DoubleValue(number)), _) => Some(exemplar::Value::AsDouble(*number)),
         (_, number) => number.map(exemplar::Value::AsInt),
@@ -174,9 +174,9 @@ fn exemplar(data: &Data) -> Result<Exemplar, String> {
     })
 }
 
-fn json(text: Option<&String>) -> Result<Json, String> {
+fn json(text: Option<&String>) -> Result<Json, Mismatch> {
     text.map_or(Ok(Json::Null), |text| {
-        serde_json::from_str(text).map_err(|error| error.to_string())
+        serde_json::from_str(text).map_err(Mismatch::from)
     })
 }
 
@@ -195,7 +195,7 @@ fn small(number: &Json) -> i32 {
         .unwrap_or_default()
 }
 
-/// What JSON lacks (`NaN`, `inf`) is text.
+/// Numbers that JSON lacks (`NaN`, `inf`) are strings.
 fn double(number: &Json) -> f64 {
     number
         .as_f64()

@@ -7,16 +7,33 @@ use opentelemetry_proto::tonic::resource::v1::Resource;
 use prost::Message as _;
 use watershed_schema::proto::{Event, Payload, payload::Form};
 
+/// The reason why an event cannot be converted to OTLP.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Mismatch {
+    #[error("a payload is JSON: it did not come over OTLP")]
+    JsonPayload,
+    #[error("`{0}` is not a hex id")]
+    Id(String),
+    #[error("`{0}` is not a metric kind")]
+    Kind(String),
+    #[error("resource_entity_refs must be bytes")]
+    Entity,
+    #[error(transparent)]
+    Protobuf(#[from] prost::DecodeError),
+    #[error(transparent)]
+    Json(#[from] serde_json::Error),
+}
+
 /// Key-values of a payload; its OTLP form is the same message under another name.
-pub(super) fn key_values(payload: Option<&Payload>) -> Result<Vec<KeyValue>, String> {
+pub(super) fn key_values(payload: Option<&Payload>) -> Result<Vec<KeyValue>, Mismatch> {
     match payload.and_then(|payload| payload.form.as_ref()) {
         None => Ok(Vec::new()),
         Some(Form::Otlp(list)) => {
-            let list = KeyValueList::decode(list.encode_to_vec().as_slice())
-                .map_err(|error| error.to_string())?;
+            let list =
+                KeyValueList::decode(list.encode_to_vec().as_slice()).map_err(Mismatch::from)?;
             Ok(list.values)
         }
-        Some(Form::Json(_)) => Err("a payload is JSON: it did not come over OTLP".to_owned()),
+        Some(Form::Json(_)) => Err(Mismatch::JsonPayload),
     }
 }
 
@@ -25,7 +42,7 @@ pub(super) fn key_values(payload: Option<&Payload>) -> Result<Vec<KeyValue>, Str
 pub(super) struct Data(pub(super) Vec<KeyValue>);
 
 impl Data {
-    pub(super) fn of(event: &Event) -> Result<Self, String> {
+    pub(super) fn of(event: &Event) -> Result<Self, Mismatch> {
         key_values(event.data.as_ref()).map(Self)
     }
 
@@ -62,7 +79,7 @@ impl Data {
             .unwrap_or_default()
     }
 
-    pub(super) fn id(&self, key: &str) -> Result<Vec<u8>, String> {
+    pub(super) fn id(&self, key: &str) -> Result<Vec<u8>, Mismatch> {
         unhex(&self.text(key))
     }
 
@@ -86,18 +103,12 @@ impl Data {
 }
 
 /// An id from its text; null is none.
-pub(super) fn id_of(text: Option<&String>) -> Result<Vec<u8>, String> {
+pub(super) fn id_of(text: Option<&String>) -> Result<Vec<u8>, Mismatch> {
     text.map_or_else(|| Ok(Vec::new()), |text| unhex(text))
 }
 
-fn unhex(text: &str) -> Result<Vec<u8>, String> {
-    let pairs = (0..text.len()).step_by(2).map(|at| {
-        text.get(at..at + 2)
-            .and_then(|pair| u8::from_str_radix(pair, 16).ok())
-    });
-    pairs
-        .collect::<Option<_>>()
-        .ok_or_else(|| format!("`{text}` is no id"))
+fn unhex(text: &str) -> Result<Vec<u8>, Mismatch> {
+    hex::decode(text).map_err(|_not_hex| Mismatch::Id(text.to_owned()))
 }
 
 /// Resource and scope of a group of records.
@@ -110,15 +121,15 @@ pub(super) struct Context {
 }
 
 impl Context {
-    pub(super) fn of(event: &Event) -> Result<Self, String> {
+    pub(super) fn of(event: &Event) -> Result<Self, Mismatch> {
         let context = Data(key_values(event.context.as_ref())?);
         let scope = context.object("scope");
         let entity =
             |entry: &KeyValue| match entry.value.as_ref().and_then(|value| value.value.as_ref()) {
                 Some(Value::BytesValue(bytes)) => {
-                    EntityRef::decode(bytes.as_slice()).map_err(|error| error.to_string())
+                    EntityRef::decode(bytes.as_slice()).map_err(Mismatch::from)
                 }
-                _ => Err("resource_entity_refs: bytes are wanted".to_owned()),
+                _ => Err(Mismatch::Entity),
             };
         let entities = context
             .0

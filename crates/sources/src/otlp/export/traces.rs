@@ -4,9 +4,9 @@ use opentelemetry_proto::tonic::trace::v1::span::{Event as SpanEvent, Link};
 use opentelemetry_proto::tonic::trace::v1::{Span, Status};
 use watershed_schema::proto::Event;
 
-use super::payload::{Data, id_of, key_values};
+use super::payload::{Data, Mismatch, id_of, key_values};
 
-pub(super) fn span(event: &Event, data: &Data) -> Result<Span, String> {
+pub(super) fn span(event: &Event, data: &Data) -> Result<Span, Mismatch> {
     let start = event.timestamp_ns.unwrap_or_default().cast_unsigned();
     let status = event.status_code.map(|code| Status {
         code: i32::try_from(code).unwrap_or_default(),
@@ -61,7 +61,7 @@ fn span_event(data: &Data) -> SpanEvent {
     }
 }
 
-fn link(data: &Data) -> Result<Link, String> {
+fn link(data: &Data) -> Result<Link, Mismatch> {
     Ok(Link {
         trace_id: data.id("trace_id")?,
         span_id: data.id("span_id")?,

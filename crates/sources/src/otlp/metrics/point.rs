@@ -1,22 +1,27 @@
-//! A data point of any kind: the same facts under other field numbers.
+//! A data point of any kind of metric. The kinds use different numbers for the same fields.
 
 use std::fmt::Write as _;
 
 use watershed_schema::wire::{Fields, Malformed, Raw};
 use watershed_schema::{Column, EventWriter, KeyValueWriter};
 
-use super::super::Fault;
-use super::super::attributes::{Attributes, as_text, of_record};
-use super::super::resource::{copy, count};
+use super::distribution::{Buckets, double, doubles, integers, push_fixed, quantile_of, zigzag};
+use super::exemplar::{Exemplar, Number};
 use super::{Kind, Metric};
-use crate::ids::{Id, hex};
+use crate::ids::Id;
+use crate::otlp::attributes::{Attributes, as_text, count};
+use crate::otlp::columns::Columns;
+use crate::otlp::walk;
 use crate::system::EventTime;
+use crate::{Fault, time_unit};
 
 #[derive(Default)]
 pub(super) struct Point<'a> {
     pub(super) time_ns: u64,
     start_ns: u64,
-    attributes: Attributes<'a>,
+    pub(super) attributes: Attributes<'a>,
+    attributes_max: usize,
+    pub(super) unknown: Option<u32>,
     value: Option<Number>,
     count: Option<u64>,
     sum: Option<f64>,
@@ -30,29 +35,21 @@ pub(super) struct Point<'a> {
     zero_threshold: f64,
     positive: Option<Buckets>,
     negative: Option<Buckets>,
-    exemplars: Vec<&'a [u8]>,
-    /// Attributes of exemplars above the limit.
-    exemplars_dropped: u64,
+    exemplars: Vec<Exemplar<'a>>,
     flags: u64,
-}
-
-#[derive(Clone, Copy)]
-enum Number {
-    Int(i64),
-    Double(f64),
-}
-
-#[derive(Default)]
-struct Buckets {
-    offset: i64,
-    counts: Vec<u64>,
 }
 
 impl<'a> Point<'a> {
     /// Outer error: not protobuf. Inner error: a point that breaks a rule.
-    pub(super) fn of(kind: Kind, message: &'a [u8]) -> Result<Result<Self, Fault>, Malformed> {
-        let mut point = Self::default();
-        let mut fault = None;
+    pub(super) fn of(
+        kind: Kind,
+        message: &'a [u8],
+        attributes_max: usize,
+    ) -> Result<Result<Self, Fault>, Malformed> {
+        let mut point = Self {
+            attributes_max,
+            ..Self::default()
+        };
         let mut fields = Fields::new(message);
         while let Some((field, raw)) = fields.next_field()? {
             let taken = match kind {
@@ -61,10 +58,15 @@ impl<'a> Point<'a> {
                 Kind::ExponentialHistogram => point.take_exponential(field, raw)?,
                 Kind::Summary => point.take_summary(field, raw)?,
             };
-            fault = fault.or(taken.err());
+            if let Err(fault) = taken {
+                return Ok(Err(fault));
+            }
         }
         point.fill_zeros(kind);
-        Ok(fault.map_or(Ok(point), Err))
+        point.start_ns =
+            time_unit::nanos("start_time_unix_nano", point.start_ns).unwrap_or(point.start_ns);
+        Ok(time_unit::nanos("time_unix_nano", point.time_ns)
+            .map(|time_ns| Self { time_ns, ..point }))
     }
 
     /// On the wire a zero is absent in fields that every point of a kind has.
@@ -82,7 +84,12 @@ impl<'a> Point<'a> {
 
     /// Attributes above the limit, of the point and of its exemplars.
     pub(super) fn all_dropped(&self) -> u64 {
-        self.attributes.dropped + self.exemplars_dropped
+        self.attributes.dropped
+            + self
+                .exemplars
+                .iter()
+                .map(|exemplar| exemplar.attributes.dropped)
+                .sum::<u64>()
     }
 
     fn take_times(&mut self, field: u32, raw: Raw<'a>) {
@@ -91,24 +98,16 @@ impl<'a> Point<'a> {
             (3, Raw::Fixed64(ns)) => self.time_ns = ns,
             (4, Raw::Fixed64(number)) => self.count = Some(number),
             (5, Raw::Fixed64(bits)) => self.sum = Some(f64::from_bits(bits)),
-            _ => {}
+            _ => self.unknown = Some(field),
         }
     }
 
-    /// Checked when it is taken: writing it cannot fail.
-    fn add_exemplar(&mut self, raw: &'a [u8]) -> Result<(), Fault> {
-        let (mut fields, mut filtered) = (Fields::new(raw), Attributes::default());
-        while let Some((field, raw)) = fields
-            .next_field()
-            .map_err(|error| ("exemplars", error.to_string()))?
-        {
-            if let (7, Raw::Bytes(attribute)) = (field, raw) {
-                filtered.add(attribute)?;
-            }
-        }
-        self.exemplars_dropped += filtered.dropped;
-        self.exemplars.push(raw);
-        Ok(())
+    fn add_exemplar(&mut self, message: &'a [u8]) -> Result<(), Fault> {
+        walk::push(
+            "exemplars",
+            &mut self.exemplars,
+            Exemplar::of(message, self.attributes_max)?,
+        )
     }
 
     fn take_number(&mut self, field: u32, raw: Raw<'a>) -> Result<(), Fault> {
@@ -118,9 +117,9 @@ impl<'a> Point<'a> {
             (4, Raw::Fixed64(bits)) => self.value = Some(Number::Double(f64::from_bits(bits))),
             (6, Raw::Fixed64(bits)) => self.value = Some(Number::Int(bits.cast_signed())),
             (5, Raw::Bytes(exemplar)) => self.add_exemplar(exemplar)?,
-            (7, Raw::Bytes(attribute)) => self.attributes.add(attribute)?,
+            (7, Raw::Bytes(attribute)) => self.attributes.add(attribute, self.attributes_max)?,
             (8, Raw::Varint(flags)) => self.flags = flags,
-            _ => {}
+            _ => self.unknown = Some(field),
         }
         Ok(())
     }
@@ -130,7 +129,9 @@ impl<'a> Point<'a> {
             (6, raw) => push_fixed(raw, |bits| self.counts.push(bits))?,
             (7, raw) => push_fixed(raw, |bits| self.bounds.push(f64::from_bits(bits)))?,
             (8, Raw::Bytes(exemplar)) => return Ok(self.add_exemplar(exemplar)),
-            (9, Raw::Bytes(attribute)) => return Ok(self.attributes.add(attribute)),
+            (9, Raw::Bytes(attribute)) => {
+                return Ok(self.attributes.add(attribute, self.attributes_max));
+            }
             (10, Raw::Varint(flags)) => self.flags = flags,
             (11, Raw::Fixed64(bits)) => self.min = Some(f64::from_bits(bits)),
             (12, Raw::Fixed64(bits)) => self.max = Some(f64::from_bits(bits)),
@@ -145,7 +146,9 @@ impl<'a> Point<'a> {
         raw: Raw<'a>,
     ) -> Result<Result<(), Fault>, Malformed> {
         match (field, raw) {
-            (1, Raw::Bytes(attribute)) => return Ok(self.attributes.add(attribute)),
+            (1, Raw::Bytes(attribute)) => {
+                return Ok(self.attributes.add(attribute, self.attributes_max));
+            }
             (6, Raw::Varint(number)) => self.scale = zigzag(number),
             (7, Raw::Fixed64(number)) => self.zero_count = number,
             (8, Raw::Bytes(buckets)) => self.positive = Some(Buckets::of(buckets)?),
@@ -162,8 +165,16 @@ impl<'a> Point<'a> {
 
     fn take_summary(&mut self, field: u32, raw: Raw<'a>) -> Result<Result<(), Fault>, Malformed> {
         match (field, raw) {
-            (6, Raw::Bytes(quantile)) => self.quantiles.push(quantile_of(quantile)?),
-            (7, Raw::Bytes(attribute)) => return Ok(self.attributes.add(attribute)),
+            (6, Raw::Bytes(quantile)) => {
+                return Ok(walk::push(
+                    "quantile_values",
+                    &mut self.quantiles,
+                    quantile_of(quantile)?,
+                ));
+            }
+            (7, Raw::Bytes(attribute)) => {
+                return Ok(self.attributes.add(attribute, self.attributes_max));
+            }
             (8, Raw::Varint(flags)) => self.flags = flags,
             _ => self.take_times(field, raw),
         }
@@ -175,6 +186,7 @@ impl<'a> Point<'a> {
         metric: &Metric<'_>,
         id: &Id,
         time: EventTime,
+        columns: &Columns<'_>,
         row: &mut EventWriter<'_>,
     ) {
         row.str(Column::Id, id.as_str());
@@ -194,10 +206,10 @@ impl<'a> Point<'a> {
         }
         row.str(Column::MetricName, metric.name);
         row.str(Column::MetricUnit, metric.unit);
-        row.str(Column::MetricType, metric.type_word());
+        row.str(Column::MetricType, metric.type_name());
         self.write_numbers(row);
         self.write_distribution(metric.kind, row);
-        self.attributes.write_columns(of_record, row);
+        columns.write(row);
         self.attributes.write_payload(Column::Attributes, row);
         self.write_labels(row);
         row.otlp(Column::Data, |list| self.write_data(metric, time, list));
@@ -289,7 +301,7 @@ impl<'a> Point<'a> {
     }
 
     fn write_data(&self, metric: &Metric<'_>, time: EventTime, list: &mut KeyValueWriter<'_>) {
-        list.str("kind", metric.kind_word());
+        list.str("kind", metric.kind_name());
         if !metric.description.is_empty() {
             list.str("description", metric.description);
         }
@@ -313,132 +325,10 @@ impl<'a> Point<'a> {
         count(list, "start_time_unix_nano", self.start_ns);
         count(list, "flags", self.flags);
         if !self.exemplars.is_empty() {
-            list.objects("exemplars", &self.exemplars, |inner, raw| {
-                write_exemplar(raw, inner)
+            list.objects("exemplars", &self.exemplars, |inner, exemplar| {
+                exemplar.write(inner)
             });
         }
         time.write_original(list);
-    }
-}
-
-impl Buckets {
-    fn of(message: &[u8]) -> Result<Self, Malformed> {
-        let mut buckets = Self::default();
-        let mut fields = Fields::new(message);
-        while let Some((field, raw)) = fields.next_field()? {
-            match (field, raw) {
-                (1, Raw::Varint(number)) => buckets.offset = zigzag(number),
-                (2, Raw::Varint(number)) => buckets.counts.push(number),
-                (2, Raw::Bytes(packed)) => push_varints(packed, &mut buckets.counts)?,
-                _ => {}
-            }
-        }
-        Ok(buckets)
-    }
-}
-
-fn zigzag(number: u64) -> i64 {
-    (number >> 1).cast_signed() ^ -(number & 1).cast_signed()
-}
-
-fn push_varints(mut packed: &[u8], into: &mut Vec<u64>) -> Result<(), Malformed> {
-    while let Some(length) = packed.iter().position(|byte| byte & 0x80 == 0) {
-        if length > 9 {
-            return Err(Malformed("varint too long"));
-        }
-        let (varint, rest) = packed.split_at(length + 1);
-        into.push(
-            varint
-                .iter()
-                .rev()
-                .fold(0, |number, byte| number << 7 | u64::from(byte & 0x7f)),
-        );
-        packed = rest;
-    }
-    if packed.is_empty() {
-        Ok(())
-    } else {
-        Err(Malformed("varint cut"))
-    }
-}
-
-/// Packed or single eight-byte numbers.
-fn push_fixed(raw: Raw<'_>, mut push: impl FnMut(u64)) -> Result<(), Malformed> {
-    match raw {
-        Raw::Fixed64(bits) => push(bits),
-        Raw::Bytes(packed) if packed.len().is_multiple_of(8) => {
-            packed.chunks_exact(8).for_each(|chunk| {
-                push(u64::from_le_bytes(
-                    chunk.try_into().expect("invariant: chunks of eight"),
-                ))
-            });
-        }
-        _ => return Err(Malformed("packed 64-bit numbers")),
-    }
-    Ok(())
-}
-
-fn quantile_of(message: &[u8]) -> Result<(f64, f64), Malformed> {
-    let (mut quantile, mut value) = (0.0, 0.0);
-    let mut fields = Fields::new(message);
-    while let Some((field, raw)) = fields.next_field()? {
-        match (field, raw) {
-            (1, Raw::Fixed64(bits)) => quantile = f64::from_bits(bits),
-            (2, Raw::Fixed64(bits)) => value = f64::from_bits(bits),
-            _ => {}
-        }
-    }
-    Ok((quantile, value))
-}
-
-fn write_exemplar(raw: &[u8], list: &mut KeyValueWriter<'_>) {
-    let mut filtered = Attributes::default();
-    let mut fields = Fields::new(raw);
-    while let Ok(Some((field, raw))) = fields.next_field() {
-        match (field, raw) {
-            (2, Raw::Fixed64(ns)) => count(list, "time_unix_nano", ns),
-            (3, Raw::Fixed64(bits)) => list.float("double_value", f64::from_bits(bits)),
-            (6, Raw::Fixed64(bits)) => list.int("int_value", bits.cast_signed()),
-            (4, Raw::Bytes(id)) => list.str("span_id", &hex(id)),
-            (5, Raw::Bytes(id)) => list.str("trace_id", &hex(id)),
-            (7, Raw::Bytes(attribute)) => filtered
-                .add(attribute)
-                .expect("invariant: it was checked when it was taken"),
-            _ => {}
-        }
-    }
-    if !filtered.is_empty() {
-        list.object("filtered_attributes", |inner| copy(&filtered, inner));
-    }
-}
-
-/// Into one text: a request may hold millions of counts.
-fn integers(numbers: &[u64]) -> String {
-    let mut text = String::from("[");
-    for (place, number) in numbers.iter().enumerate() {
-        let comma = if place > 0 { "," } else { "" };
-        write!(text, "{comma}{number}").expect("invariant: a string takes everything");
-    }
-    text + "]"
-}
-
-fn doubles(numbers: &[f64]) -> String {
-    format!(
-        "[{}]",
-        numbers
-            .iter()
-            .copied()
-            .map(double)
-            .collect::<Vec<_>>()
-            .join(",")
-    )
-}
-
-/// A double as JSON; what JSON lacks is text.
-fn double(number: f64) -> String {
-    if number.is_finite() {
-        format!("{number:?}")
-    } else {
-        format!("\"{number}\"")
     }
 }

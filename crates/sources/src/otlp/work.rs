@@ -1,0 +1,99 @@
+//! The state of one OTLP request while it is decoded.
+
+use std::collections::VecDeque;
+
+use super::Signal;
+use super::json::InvalidRecords;
+use crate::batches::{Allowance, Batches};
+use crate::ids::RequestDigest;
+use crate::system::EventTime;
+use crate::{Context, InvalidRequest, Rejects, Transformed, Warning, Warnings};
+
+pub(super) struct Work<'c> {
+    pub(super) context: &'c Context,
+    pub(super) digest: RequestDigest,
+    pub(super) batches: Batches,
+    pub(super) rejects: Rejects,
+    pub(super) warnings: Warnings,
+    /// Upcoming records that the JSON transcoder could not read, in order.
+    pub(super) invalid: VecDeque<InvalidRecords>,
+    /// The number of records so far, valid or not.
+    pub(super) records: u64,
+}
+
+impl<'c> Work<'c> {
+    pub(super) fn new(protobuf: &[u8], allowance: Allowance, context: &'c Context) -> Self {
+        Self {
+            context,
+            digest: RequestDigest::of(protobuf, context),
+            batches: Batches::new(&context.tenant, allowance, protobuf.len()),
+            rejects: Rejects::default(),
+            warnings: Warnings::default(),
+            invalid: VecDeque::new(),
+            records: 0,
+        }
+    }
+
+    /// Returns the index of the next record, or rejects it if it is known to be invalid.
+    #[inline]
+    pub(super) fn next_record(&mut self) -> Option<u64> {
+        let index = self.records;
+        self.records += 1;
+        let Some(invalid) = self
+            .invalid
+            .front()
+            .filter(|next| next.indexes.contains(&index))
+        else {
+            return Some(index);
+        };
+        self.rejects
+            .add(index, invalid.fault.as_deref().cloned().unwrap_or_default());
+        if invalid.indexes.end == self.records {
+            self.invalid.pop_front();
+        }
+        None
+    }
+
+    #[inline]
+    pub(super) fn time(&mut self, index: u64, ns: u64) -> EventTime {
+        let time = EventTime::of(ns, self.context);
+        time.report(index, "nanoseconds", &mut self.warnings);
+        time
+    }
+
+    #[inline]
+    pub(super) fn dropped_attributes(&mut self, count: u64) {
+        if count > 0 {
+            let limit = self.context.limits.attributes_max;
+            self.warnings.add(Warning::DroppedAttribute, count, || {
+                format!("limit {limit}")
+            });
+        }
+    }
+
+    #[inline]
+    pub(super) fn unknown_field(&mut self, message: &str, field: Option<u32>) {
+        if let Some(field) = field {
+            self.warnings.add(Warning::UnknownField, 1, || {
+                format!("field {field} of {message}")
+            });
+        }
+    }
+
+    pub(super) fn finish(self, signal: Signal) -> Result<Transformed, InvalidRequest> {
+        if self.records + self.rejects.count == 0
+            && let Some(unknown) = self.warnings.examples(Warning::UnknownField)
+        {
+            return Err(InvalidRequest::Undecodable(format!(
+                "no records, only unknown fields: {unknown}; /v1/{} expects OTLP with `{}`",
+                signal.as_str(),
+                signal.descriptor().fields[0].name,
+            )));
+        }
+        Ok(Transformed::new(
+            self.batches.finish()?,
+            self.rejects,
+            self.warnings,
+        ))
+    }
+}
