@@ -1,0 +1,8 @@
+//! Compatibility with real senders, their libraries and their specifications.
+
+#![allow(clippy::unwrap_used, reason = "tests")]
+
+mod conventions;
+mod databases;
+mod libraries;
+mod requests;
