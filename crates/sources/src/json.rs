@@ -67,7 +67,7 @@ pub(crate) fn decoded(request: &[u8]) -> Result<Cow<'_, str>, InvalidRequest> {
     let text: Result<String, _> = char::decode_utf16(pairs.iter().copied().map(unit)).collect();
     let text = text
         .ok()
-        .filter(|text| odd.is_empty() && !text.starts_with('\0'))
+        .filter(|text| odd.is_empty() && text.starts_with(|first| first != '\0'))
         .ok_or_else(|| invalid("invalid UTF-16; send UTF-8".to_owned()))?;
     Ok(Cow::Owned(text::mended(&text).into_owned()))
 }

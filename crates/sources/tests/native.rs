@@ -226,7 +226,7 @@ fn nothing_is_no_batch_and_an_empty_event_is_a_reject() {
 #[test]
 fn zero_false_and_empty_are_values() {
     let row = row(proto::Event {
-        actor_id: Some(String::new()),
+        log_message: Some(String::new()),
         http_status: Some(0),
         duration_ms: Some(0.0),
         bot_verified: Some(false),
@@ -236,7 +236,7 @@ fn zero_false_and_empty_are_values() {
         ..event()
     });
     for (column, text) in [
-        ("actor_id", ""),
+        ("log_message", ""),
         ("http_status", "0"),
         ("duration_ms", "0"),
         ("bot_verified", "false"),

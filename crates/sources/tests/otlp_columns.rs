@@ -213,7 +213,7 @@ fn the_current_name_wins_whatever_its_type_and_is_written_once() {
     let batch = otlp::send(Signal::Traces, &request).unwrap().batch.unwrap();
     holds(
         &support::texts(&batch.row(0)),
-        &[("http_path", Some("7")), ("http_query", Some("false"))],
+        &[("http_path", Some("7")), ("http_query", Some("?false"))],
     );
     let mut fields = watershed_schema::wire::Fields::new(batch.row(0).own);
     let (mut numbers, mut seen) = (Vec::new(), std::collections::BTreeSet::new());

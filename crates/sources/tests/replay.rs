@@ -321,13 +321,13 @@ fn events_that_break_a_rule_are_named() {
                 "source is a text",
                 r#"{"sessionId":"s","type":3,"data":{"source":"x"}}"#,
                 "source",
-                "must be a whole number",
+                "must be a 64-bit integer",
             ),
             (
                 "source at the top is a text",
                 r#"{"sessionId":"s","type":3,"source":"x"}"#,
                 "source",
-                "must be a whole number",
+                "must be a 64-bit integer",
             ),
             (
                 "time is nonsense",
@@ -339,7 +339,7 @@ fn events_that_break_a_rule_are_named() {
                 "sequence is a text",
                 r#"{"sessionId":"s","type":1,"sequence":"1"}"#,
                 "sequence",
-                "must be a whole number",
+                "must be a 64-bit integer",
             ),
             (
                 "start is nonsense",

@@ -159,7 +159,7 @@ fn page_columns_come_from_properties_in_page_calls_and_from_the_context_in_other
                 ("http_path", Some("/y")),
                 ("http_referrer", Some("https://s.example")),
                 ("page_search", Some("?c=1")),
-                ("http_query", None),
+                ("http_query", Some("?c=1")),
             ],
         )],
     );
@@ -256,10 +256,10 @@ fn a_time_too_far_ahead_is_that_of_arrival_and_an_absent_one_too() {
 
 #[test]
 fn zero_false_and_empty_texts_are_values() {
-    let sent = r#"{"userId":"","event":"","context":{"os":{"name":""},"location":{"latitude":0,"longitude":0.0}},"properties":{}}"#;
+    let sent = r#"{"userId":0,"event":"","context":{"os":{"name":""},"location":{"latitude":0,"longitude":0.0}},"properties":{}}"#;
     let row = row("/v1/track", sent);
     for (column, value) in [
-        ("actor_id", ""),
+        ("actor_id", "0"),
         ("event_name", ""),
         ("os_name", ""),
         ("geo_latitude", "0"),

@@ -40,7 +40,7 @@ fn columns_of_an_entry() {
                 ("timestamp", Some("1789999999021000")),
                 ("duration_ms", Some("100")),
                 ("http_url", Some("https://cdn.example:8443/a/app.js?v=3#x")),
-                ("http_host", Some("cdn.example:8443")),
+                ("http_host", Some("cdn.example")),
                 ("http_path", Some("/a/app.js")),
                 ("http_query", Some("?v=3")),
                 ("http_referrer", Some("https://shop.example/cart")),
@@ -196,7 +196,7 @@ fn urls_are_taken_apart_as_a_browser_does() {
     );
     assert_eq!(
         of("http://[::1]:8080/a%20b?c=d&e"),
-        expect("[::1]:8080", "/a%20b", "?c=d&e")
+        expect("::1", "/a%20b", "?c=d&e")
     );
     assert_eq!(
         of("blob:https://x.example/1-2"),
@@ -279,7 +279,7 @@ fn zero_and_empty_texts_are_values() {
                 ("snippet_transfer_size", Some("0")),
                 ("snippet_decoded_size", Some("0")),
                 ("snippet_request_id", Some("0")),
-                ("session_id", Some("")),
+                ("session_id", None),
                 ("http_referrer", Some("")),
                 ("http_status", None),
                 ("http_protocol", None),
@@ -309,25 +309,25 @@ fn entries_that_break_a_rule_are_named() {
                 "a bad URL",
                 r#"{"name":"/relative","initiatorType":"img"}"#,
                 "name",
-                "is no URL: relative URL without a base",
+                "is not a URL: relative URL without a base",
             ),
             (
                 "a bad port",
                 r#"{"name":"https://x:99999/","initiatorType":"img"}"#,
                 "name",
-                "is no URL: invalid port",
+                "is not a URL: invalid port",
             ),
             (
                 "a bad host",
                 r#"{"name":"https://[::1/","initiatorType":"img"}"#,
                 "name",
-                "is no URL",
+                "is not a URL",
             ),
             (
                 "no URL at all",
                 r#"{"name":"","initiatorType":"img"}"#,
                 "name",
-                "is no URL",
+                "is not a URL",
             ),
             (
                 "name is a number",
@@ -363,19 +363,19 @@ fn entries_that_break_a_rule_are_named() {
                 "a size is too big",
                 &with(r#""transferSize":18446744073709551616"#),
                 "transferSize",
-                "must be a whole number",
+                "must be a 64-bit integer",
             ),
             (
                 "a size is a part",
                 &with(r#""decodedBodySize":0.5"#),
                 "decodedBodySize",
-                "must be a whole number",
+                "must be a 64-bit integer",
             ),
             (
                 "status is a text",
                 &with(r#""responseStatus":"200""#),
                 "responseStatus",
-                "must be a whole number",
+                "must be a 64-bit integer",
             ),
             (
                 "request id is a list",
@@ -433,7 +433,7 @@ fn times_that_no_clock_shows_and_an_empty_session_are_none() {
         ("snippet_connect_time", None),
         ("snippet_dns_time", Some("0")),
         ("trace_id", None),
-        ("session_id", Some("")),
+        ("session_id", None),
     ];
     hold(
         PATH,

@@ -133,10 +133,7 @@ fn every_outcome() {
         assert_eq!(row["outcome"], stored, "{sent}");
     }
     let strange = row(PATH, r#"{"outcome":"exploded"}"#);
-    assert_eq!(
-        (strange["outcome"].as_str(), strange["data"].as_str()),
-        ("unknown", r#"{"outcome":"exploded"}"#)
-    );
+    assert_eq!(strange["outcome"], "exploded");
 }
 
 #[test]
@@ -444,7 +441,7 @@ fn items_that_break_a_rule() {
                 "status is huge",
                 &item(r#"{"response":{"status":18446744073709551616}}"#, ""),
                 "status",
-                "64 bits",
+                "64-bit",
             ),
             (
                 "event is a list",

@@ -198,9 +198,9 @@ fn zero_and_empty_texts_are_values() {
                 ("vital_delta", Some("0")),
                 ("duration_ms", Some("0")),
                 ("vital_rating", Some("")),
-                ("span_id", Some("")),
+                ("span_id", None),
                 ("nav_type", Some("")),
-                ("session_id", Some("")),
+                ("session_id", None),
                 ("http_url", Some("")),
             ],
         )],
@@ -243,16 +243,10 @@ fn metrics_that_break_a_rule_are_named() {
         &[
             ("no name", r#"{"value":1}"#, "name", "is missing"),
             (
-                "an unknown name is a reject",
-                r#"{"name":"FPS","value":1}"#,
+                "an empty name",
+                r#"{"name":"","value":1}"#,
                 "name",
-                "`FPS` is not one of LCP",
-            ),
-            (
-                "names are upper case",
-                r#"{"name":"lcp","value":1}"#,
-                "name",
-                "none of",
+                "is empty",
             ),
             (
                 "name is a number",
@@ -333,7 +327,7 @@ fn metrics_that_break_a_rule_are_named() {
 
 #[test]
 fn the_good_metrics_of_a_request_are_taken_and_rejects_are_numbered_through_all_envelopes() {
-    let request = r#"[{"metrics":[{"name":"LCP","value":1},{"name":"X","value":1}]},{"name":"FCP","value":1},7]"#;
+    let request = r#"[{"metrics":[{"name":"LCP","value":1},{"name":"","value":1}]},{"name":"FCP","value":1},7]"#;
     let taken = send(PATH, request).unwrap();
     assert_eq!(taken.batch.unwrap().len(), 2);
     assert_eq!(

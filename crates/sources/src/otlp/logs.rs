@@ -80,7 +80,7 @@ impl<'a> Record<'a> {
                 self.observed_ns = time_unit::nanos("observed_time_unix_nano", ns).unwrap_or(ns)
             }
             (12, Raw::Bytes(bytes)) => self.event_name = walk::text("event_name", bytes)?,
-            (1..=3 | 5..=12, _) => return Err(walk::wrong_signal("LogRecord", field)),
+            (1, _) => return Err(walk::wrong_signal("LogRecord", field)),
             _ => self.unknown = Some(field),
         }
         Ok(())

@@ -84,7 +84,9 @@ pub(super) fn position(
 /// The most precise of the three time fields, in microseconds. Some snapshots send 0 for none.
 pub(super) fn time(object: &Object<'_>) -> Result<Option<i64>, Fault> {
     for (name, nanos) in [("ts_ns", 1), ("ts_us", 1_000), ("ts_ms", 1_000_000)] {
-        if let Some(number) = number(object, name)?.filter(|number| *number != 0) {
+        if let Some(number) =
+            number(object, name)?.filter(|number| *number != 0 || !object.has("snapshot"))
+        {
             let us = match time_unit::detect(number).unwrap_or(nanos) {
                 1 => number.div_euclid(1000),
                 nanos => number.saturating_mul(nanos / 1000),

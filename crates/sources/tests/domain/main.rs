@@ -2,8 +2,10 @@
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
-#[path = "support/rows.rs"]
+#[path = "../support/rows.rs"]
 mod support;
+
+mod native;
 
 use support::{hold, reject, row, rows};
 
@@ -180,7 +182,7 @@ fn domain_events_that_break_a_rule() {
                 "both kinds",
                 r#"{"verb":"v","event_type":"track"}"#,
                 "verb",
-                "beside `event_type`",
+                "together with `event_type`",
             ),
             (
                 "verb is a number",
@@ -382,13 +384,13 @@ fn actions_that_break_a_rule() {
                 "pending is no end",
                 r#"{"id":"1","verb":"v","status":"pending"}"#,
                 "status",
-                "`pending` is not an end",
+                "`pending` is not a final status",
             ),
             (
                 "in_progress is no end",
                 r#"{"id":"1","verb":"v","status":"in_progress"}"#,
                 "status",
-                "is not an end",
+                "is not a final status",
             ),
             (
                 "unknown status",
@@ -418,13 +420,13 @@ fn actions_that_break_a_rule() {
                 "unknown durability",
                 r#"{"id":"1","verb":"v","status":"failed","durability":"maybe"}"#,
                 "durability",
-                "none of send",
+                "not one of send",
             ),
             (
                 "version is huge",
                 r#"{"id":"1","verb":"v","status":"failed","inputVersion":18446744073709551616}"#,
                 "inputVersion",
-                "64 bits",
+                "64-bit",
             ),
         ],
     );
@@ -460,100 +462,5 @@ fn native_events_fill_columns_by_name() {
                 ("_seq", None),
             ],
         )],
-    );
-}
-
-#[test]
-fn native_events_may_stand_among_domain_events() {
-    let both = rows(
-        EVENTS,
-        r#"[{"verb":"v"},{"event_type":"page","event_name":"n"},{"verb":"w"}]"#,
-    );
-    let sources: Vec<_> = both
-        .iter()
-        .map(|row| (row["event_source"].as_str(), row["event_type"].as_str()))
-        .collect();
-    assert_eq!(
-        sources,
-        [
-            ("do_event", "track"),
-            ("native", "page"),
-            ("do_event", "track")
-        ]
-    );
-}
-
-#[test]
-fn native_events_of_wrong_types_are_named() {
-    reject(
-        NATIVE,
-        &[
-            (
-                "no type",
-                r#"{"event_name":"n"}"#,
-                "event_type",
-                "is missing",
-            ),
-            (
-                "unknown type",
-                r#"{"event_type":"x","event_name":"n"}"#,
-                "event_type",
-                "`x` is not an event type",
-            ),
-            (
-                "no name",
-                r#"{"event_type":"log"}"#,
-                "event_name",
-                "is missing",
-            ),
-            (
-                "text column",
-                r#"{"event_type":"log","event_name":"n","log_message":5}"#,
-                "log_message",
-                "must be a string",
-            ),
-            (
-                "integer column",
-                r#"{"event_type":"log","event_name":"n","http_status":2.5}"#,
-                "http_status",
-                "whole number",
-            ),
-            (
-                "float column",
-                r#"{"event_type":"log","event_name":"n","duration_ms":"5"}"#,
-                "duration_ms",
-                "must be a number",
-            ),
-            (
-                "float too big",
-                r#"{"event_type":"log","event_name":"n","duration_ms":1e400}"#,
-                "duration_ms",
-                "must be a number",
-            ),
-            (
-                "boolean column",
-                r#"{"event_type":"log","event_name":"n","bot_verified":1}"#,
-                "bot_verified",
-                "true or false",
-            ),
-            (
-                "time column",
-                r#"{"event_type":"log","event_name":"n","ended_at":"x"}"#,
-                "ended_at",
-                "must be a time",
-            ),
-            (
-                "attributes",
-                r#"{"event_type":"log","event_name":"n","attributes":[]}"#,
-                "attributes",
-                "must be an object",
-            ),
-            (
-                "too far ahead",
-                r#"{"event_type":"log","event_name":"n","timestamp":"2036-01-01"}"#,
-                "timestamp",
-                "24 h ahead",
-            ),
-        ],
     );
 }
