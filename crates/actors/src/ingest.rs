@@ -13,13 +13,15 @@ use watershed_schema::EventBatch;
 use crate::shards::Shards;
 use crate::{AppendError, Appended, Permit};
 
-/// A decoded request: what the decoder says of it, and the fate of its batch.
+/// The result of decoding and appending a request.
 #[derive(Debug)]
 pub struct Ingested<T> {
-    /// The decoder's result.
-    pub said: T,
-    /// `None` when there was nothing to append.
-    pub appended: Option<Result<Appended, AppendError>>,
+    /// The decoder's output besides the batches.
+    pub output: T,
+    /// The total of the batches that were committed.
+    pub appended: Appended,
+    /// The error of the first batch that failed. Later batches were not tried.
+    pub error: Option<AppendError>,
 }
 
 type Work = Box<dyn FnOnce(Arc<Shards>) + Send>;
@@ -88,18 +90,33 @@ impl Ingest {
     /// Decodes on an ingest actor, then appends; `None` when the node stops.
     pub(crate) async fn run<T: Send + 'static>(
         &self,
-        decode: impl FnOnce() -> (T, Option<EventBatch>) + Send + 'static,
+        decode: impl FnOnce() -> (T, Vec<EventBatch>) + Send + 'static,
         permit: Permit,
     ) -> Option<Ingested<T>> {
         let (tell, told) = oneshot::channel();
         let work: Work = Box::new(move |shards| {
-            let (said, batch) = decode();
+            let (output, batches) = decode();
             tokio::spawn(async move {
-                let appended = match batch {
-                    Some(batch) => Some(shards.append(batch, permit).await),
-                    None => None,
-                };
-                drop(tell.send(Ingested { said, appended }));
+                let (permit, mut appended, mut error) =
+                    (Arc::new(permit), Appended::default(), None);
+                for batch in batches {
+                    match shards.append(batch, Arc::clone(&permit)).await {
+                        Ok(done) => {
+                            appended.events += done.events;
+                            appended.duplicates += done.duplicates;
+                        }
+                        Err(failed) => {
+                            error = Some(failed);
+                            break;
+                        }
+                    }
+                }
+                drop(permit);
+                drop(tell.send(Ingested {
+                    output,
+                    appended,
+                    error,
+                }));
             });
         });
         let turn = self.next.fetch_add(1, Ordering::Relaxed) % self.actors.len();

@@ -242,13 +242,13 @@ impl Node {
     /// # Errors
     /// [`AppendError`] of the first part that failed; other parts may be committed, a retry is recognised.
     pub async fn append(&self, batch: EventBatch, permit: Permit) -> Result<Appended, AppendError> {
-        self.inner.shards.append(batch, permit).await
+        self.inner.shards.append(batch, Arc::new(permit)).await
     }
 
     /// Decodes a request on an ingest actor and appends what comes of it; `None` when the node stops.
     pub async fn ingest<T: Send + 'static>(
         &self,
-        decode: impl FnOnce() -> (T, Option<EventBatch>) + Send + 'static,
+        decode: impl FnOnce() -> (T, Vec<EventBatch>) + Send + 'static,
         permit: Permit,
     ) -> Option<Ingested<T>> {
         self.inner.ingest.run(decode, permit).await

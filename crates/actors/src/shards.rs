@@ -72,9 +72,8 @@ impl Shards {
     pub(crate) async fn append(
         &self,
         batch: EventBatch,
-        permit: Permit,
+        permit: Arc<Permit>,
     ) -> Result<Appended, AppendError> {
-        let permit = Arc::new(permit);
         let append = |(shard, part): (ShardId, EventBatch)| {
             self.handles[usize::from(shard.0)].append(part, Arc::clone(&permit))
         };

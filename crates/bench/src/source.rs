@@ -9,7 +9,7 @@ use watershed_client::Client;
 use watershed_sample as sample;
 use watershed_schema::{EventBatch, TenantId};
 use watershed_sources::Context;
-use watershed_sources::registry::{self, Face, Source};
+use watershed_sources::registry::{self, Protocol, Source};
 
 use super::Subject;
 use super::load::{Connection, Load};
@@ -36,7 +36,7 @@ pub(super) struct Flags {
 const APART: usize = 100_000_000;
 
 pub(super) async fn run(subject: &Subject, flags: &Flags) -> anyhow::Result<Value> {
-    let source = registry::by_name(&flags.name).filter(|source| source.face != Face::Otlp);
+    let source = registry::by_name(&flags.name).filter(|source| source.protocol != Protocol::Otlp);
     let source = source.ok_or_else(|| {
         anyhow::anyhow!("a JSON source is wanted: `watershed sources` lists them")
     })?;
@@ -138,7 +138,7 @@ fn events(records: &mut Records, batch: usize) -> Result<EventBatch, String> {
 
 /// Segment's batches have a path of their own.
 fn path(source: &'static Source) -> &'static str {
-    if source.face == Face::Segment {
+    if source.protocol == Protocol::Segment {
         "/v1/batch"
     } else {
         source.endpoints[0].path
@@ -157,7 +157,7 @@ fn record(source: &Source) -> anyhow::Result<Value> {
         Value::Array(mut list) => list.swap_remove(0),
         other => other,
     };
-    if source.face == Face::Segment && first.get("type").is_none() {
+    if source.protocol == Protocol::Segment && first.get("type").is_none() {
         first["type"] = "track".into();
     }
     Ok(first)

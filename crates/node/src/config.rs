@@ -254,6 +254,7 @@ impl Config {
             );
         }
         self.limits.rates()?;
+        self.limits.records()?;
         self.cluster_security()?;
         self.check_tls()?;
         if !self.join.is_empty() && self.lake.is_in_the_data_folder()? {

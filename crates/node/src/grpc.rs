@@ -58,7 +58,7 @@ pub(crate) fn routes(context: &Context) -> anyhow::Result<Routes> {
         .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
         .build_v1()?;
     let query = QueryServiceServer::new(query::Query(context.clone()))
-        .max_encoding_message_size(MESSAGE_BYTES_MAX * 4);
+        .max_encoding_message_size(MESSAGE_BYTES_MAX);
     let lake = LakeServiceServer::new(lake::Keeper(context.node.clone(), context.lake.clone()));
     let analytics = AnalyticsServiceServer::new(analytics::Analytics(context.engine.clone()));
     let cluster = ClusterServiceServer::new(cluster::Cluster(context.node.clone()));

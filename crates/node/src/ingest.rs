@@ -1,9 +1,10 @@
-//! A request of telemetry on its way in, whatever face it came through.
+//! The path of an ingest request from its body to the log, for HTTP and gRPC.
 
 use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Bytes;
+use http::HeaderMap;
 use opentelemetry_proto::tonic::collector::trace::v1::{
     ExportTracePartialSuccess, ExportTraceServiceResponse,
 };
@@ -13,235 +14,214 @@ use watershed_schema::TenantId;
 use watershed_sources::otlp::{self, Signal};
 use watershed_sources::redact::Redactions;
 use watershed_sources::registry::{Endpoint, Source};
-use watershed_sources::{Context, InvalidRequest, Rejects, Transformed, native};
+use watershed_sources::{
+    Context, InvalidRequest, RecordLimits, Rejects, Transformed, Warning, Warnings, native,
+};
 
 use crate::clock::now_us;
 use crate::rate::Rates;
 use crate::refusal::Refusal;
 
-/// A served request: what was not taken, in words for a `partial_success`.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Accepted {
-    pub(crate) rejected: u64,
-    pub(crate) message: String,
+const IDEMPOTENCY_KEY_BYTES_MAX: usize = 1024;
+
+/// The format of a request body.
+#[derive(Clone, Copy)]
+pub(crate) enum Format {
+    OtlpProtobuf(Signal),
+    OtlpJson(Signal),
+    Native,
+    Source(&'static Source, &'static Endpoint),
 }
 
-/// What stands in the request's body.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Encoding {
-    Protobuf,
-    Json,
-}
+impl Format {
+    /// The `signal` label in metrics.
+    pub(crate) fn label(self) -> &'static str {
+        match self {
+            Self::OtlpProtobuf(signal) | Self::OtlpJson(signal) => signal.as_str(),
+            Self::Native => "native",
+            Self::Source(source, _) => source.name,
+        }
+    }
 
-/// The word for a signal in metrics.
-pub(crate) fn word(signal: Signal) -> &'static str {
-    match signal {
-        Signal::Traces => "traces",
-        Signal::Metrics => "metrics",
-        Signal::Logs => "logs",
+    fn decode(self, body: &[u8], context: &Context) -> Result<Transformed, InvalidRequest> {
+        match self {
+            Self::OtlpProtobuf(signal) => otlp::transform(signal, body, context),
+            Self::OtlpJson(signal) => otlp::transform_json(signal, body, context),
+            Self::Native => native::transform(body, context),
+            Self::Source(_, endpoint) => endpoint.transform(body, context),
+        }
     }
 }
 
-/// What is known of a request that arrives now.
-pub(crate) fn context(tenant: TenantId) -> Context {
-    Context::new(tenant, now_us(), Uuid::now_v7().to_string())
+/// The headers, or gRPC metadata, that affect the events of a request.
+#[derive(Clone)]
+pub(crate) struct Sender {
+    pub(crate) tenant: TenantId,
+    idempotency_key: Option<Vec<u8>>,
 }
 
-/// Where requests become rows of the log, without what the tenant does not want stored.
+impl Sender {
+    pub(crate) fn of(headers: &HeaderMap) -> Result<Self, Refusal> {
+        let invalid = |reason: &str| {
+            Err(Refusal::Invalid(format!(
+                "header idempotency-key: {reason}"
+            )))
+        };
+        let mut keys = headers.get_all("idempotency-key").iter();
+        let key = keys.next();
+        if keys.any(|other| Some(other) != key) {
+            return invalid("is repeated with different values; send it once");
+        }
+        // The IETF draft puts the key in quotes, and most clients do not.
+        let key = match key.map_or(&[][..], http::HeaderValue::as_bytes) {
+            [b'"', inner @ .., b'"'] => inner,
+            bare => bare,
+        };
+        if key.len() > IDEMPOTENCY_KEY_BYTES_MAX {
+            return invalid(&format!(
+                "has {} bytes, limit {IDEMPOTENCY_KEY_BYTES_MAX}",
+                key.len()
+            ));
+        }
+        Ok(Self {
+            tenant: crate::tenant::of(headers)?,
+            idempotency_key: (!key.is_empty()).then(|| key.to_vec()),
+        })
+    }
+
+    /// Gives each message of a stream its own idempotency key.
+    pub(crate) fn for_message(&self, number: u64) -> Self {
+        let mut sender = self.clone();
+        if let Some(key) = &mut sender.idempotency_key {
+            key.extend_from_slice(&number.to_be_bytes());
+        }
+        sender
+    }
+}
+
+/// Decodes, redacts and appends requests.
 #[derive(Clone)]
 pub(crate) struct Intake {
     pub(crate) node: Node,
     pub(crate) redactions: Arc<Redactions>,
+    pub(crate) record_limits: RecordLimits,
     pub(crate) rates: Rates,
     /// The setting `limits.request_size`.
     pub(crate) request_bytes_max: usize,
 }
 
-/// How many events are durable, and what was not taken.
+/// The result of a request that was served.
 #[derive(Clone, Debug)]
-pub(crate) struct Counts {
+pub(crate) struct Receipt {
+    /// Events that are durable, including recognised retries.
     pub(crate) accepted: u64,
     pub(crate) rejects: Rejects,
+    pub(crate) warnings: Warnings,
+}
+
+impl Receipt {
+    /// The responses of the three signals are the same on the wire.
+    pub(crate) fn to_otlp(&self) -> ExportTraceServiceResponse {
+        let rejects = (self.rejects.count > 0).then(|| self.rejects.summary());
+        let messages: Vec<_> = rejects
+            .into_iter()
+            .chain(self.warnings.messages())
+            .collect();
+        let partial_success = (!messages.is_empty()).then(|| ExportTracePartialSuccess {
+            rejected_spans: i64::try_from(self.rejects.count).unwrap_or(i64::MAX),
+            error_message: messages.join("; "),
+        });
+        ExportTraceServiceResponse { partial_success }
+    }
 }
 
 impl Intake {
-    /// Takes a request of OTLP; returns when everything good in it is durable.
-    pub(crate) async fn otlp(
+    /// Returns once all valid records of the request are durable.
+    pub(crate) async fn ingest(
         &self,
-        (signal, encoding): (Signal, Encoding),
+        format: Format,
         body: Bytes,
-        tenant: TenantId,
+        sender: Sender,
         permit: Permit,
-    ) -> Result<Accepted, Refusal> {
-        let bytes = body.len();
-        let decode = move |context: &Context| match encoding {
-            Encoding::Protobuf => otlp::transform(signal, &body, context),
-            Encoding::Json => otlp::transform_json(signal, &body, context),
-        };
-        let taken = self
-            .take((word(signal), bytes), decode, tenant, permit)
-            .await;
-        let taken = taken.inspect_err(|refusal| refused(word(signal), refusal))?;
-        Ok(Accepted {
-            rejected: taken.rejects.count,
-            message: message(&taken.rejects.summary(), taken.dropped_attributes),
-        })
+    ) -> Result<Receipt, Refusal> {
+        let result = self.store(format, body, sender, permit).await;
+        result.inspect_err(|refusal| refused(format.label(), refusal))
     }
 
-    /// Takes a client's batch of native events.
-    pub(crate) async fn native(
+    async fn store(
         &self,
-        batch: Bytes,
-        tenant: TenantId,
-        permit: Permit,
-    ) -> Result<Counts, Refusal> {
-        let named = ("native", batch.len());
-        counted(
-            self.take(
-                named,
-                move |context| native::transform(&batch, context),
-                tenant,
-                permit,
-            )
-            .await,
-            named.0,
-        )
-    }
-
-    /// Takes a request of any source in the registry.
-    pub(crate) async fn source(
-        &self,
-        (source, endpoint): (&'static Source, &'static Endpoint),
+        format: Format,
         body: Bytes,
-        tenant: TenantId,
+        sender: Sender,
         permit: Permit,
-    ) -> Result<Counts, Refusal> {
-        let named = (source.name, body.len());
-        counted(
-            self.take(
-                named,
-                move |context| endpoint.transform(&body, context),
-                tenant,
-                permit,
-            )
-            .await,
-            named.0,
-        )
-    }
-
-    async fn take(
-        &self,
-        (signal, bytes): (&'static str, usize),
-        decode: impl FnOnce(&Context) -> Result<Transformed, InvalidRequest> + Send + 'static,
-        tenant: TenantId,
-        permit: Permit,
-    ) -> Result<Taken, Refusal> {
-        let (since, owner) = (Instant::now(), tenant.clone());
-        let (context, redactions) = (context(tenant), Arc::clone(&self.redactions));
-        let split = move || match decode(&context)
-            .map(|transformed| redacted(&redactions, &context.tenant, transformed))
-        {
-            Ok(Transformed {
-                batch,
-                rejects,
-                dropped_attributes,
-            }) => (Ok((rejects, dropped_attributes)), batch),
-            Err(error) => (Err(error), None),
+    ) -> Result<Receipt, Refusal> {
+        let (since, bytes, owner) = (Instant::now(), body.len(), sender.tenant);
+        let context = Context {
+            idempotency_key: sender.idempotency_key,
+            limits: self.record_limits,
+            ..Context::new(owner.clone(), now_us(), Uuid::now_v7().to_string())
         };
-        let stopping = || Refusal::Unavailable("the node stops".to_owned());
-        let ingested = self.node.ingest(split, permit).await.ok_or_else(stopping)?;
-        let events = ingested
-            .appended
-            .as_ref()
-            .and_then(|appended| appended.as_ref().ok())
-            .map_or(0, |done| done.events + done.duplicates);
+        let redactions = Arc::clone(&self.redactions);
+        let decode = move || match format.decode(&body, &context) {
+            Ok(mut decoded) => {
+                if let Some(redaction) = redactions.for_tenant(&context.tenant) {
+                    decoded = redaction.apply(decoded);
+                }
+                let batches = decoded.batch.into_iter().chain(decoded.overflow).collect();
+                (Ok((decoded.rejects, decoded.warnings)), batches)
+            }
+            Err(error) => (Err(error), Vec::new()),
+        };
+        let stopping = || Refusal::Unavailable("the node is shutting down".to_owned());
+        let ingested = self
+            .node
+            .ingest(decode, permit)
+            .await
+            .ok_or_else(stopping)?;
+        let events = ingested.appended.events + ingested.appended.duplicates;
         self.rates.spent(&owner, events, bytes);
         crate::auth::charge_quota(events, bytes);
-        let (rejects, dropped_attributes) = ingested
-            .said
+        let (rejects, warnings) = ingested
+            .output
             .map_err(|error| Refusal::Invalid(error.to_string()))?;
-        let appended = match ingested.appended {
-            Some(appended) => appended?,
-            None if rejects.count > 0 => {
-                return Err(Refusal::Invalid(format!(
-                    "no record was taken: {}",
-                    rejects.summary()
-                )));
+        match ingested.error {
+            Some(error) if events == 0 => Err(error.into()),
+            // 429 would promise that nothing was written.
+            Some(error) => Err(Refusal::Unavailable(format!(
+                "{error}, after {events} events were stored; send the request again"
+            ))),
+            None if events == 0 && rejects.count > 0 => Err(Refusal::Invalid(format!(
+                "no record was taken: {}",
+                rejects.summary()
+            ))),
+            None => {
+                let receipt = Receipt {
+                    accepted: events,
+                    rejects,
+                    warnings,
+                };
+                record_metrics(format.label(), ingested.appended, &receipt, since);
+                Ok(receipt)
             }
-            None => Appended::default(),
-        };
-        accepted(signal, appended, since);
-        metrics::counter!("watershed_events_rejected_total", "signal" => signal)
-            .increment(rejects.count);
-        metrics::counter!("watershed_attributes_dropped_total", "signal" => signal)
-            .increment(dropped_attributes);
-        Ok(Taken {
-            appended,
-            rejects,
-            dropped_attributes,
-        })
+        }
     }
 }
 
-/// Before anything is stored, forwarded or compared.
-fn redacted(redactions: &Redactions, tenant: &TenantId, transformed: Transformed) -> Transformed {
-    match redactions.for_tenant(tenant) {
-        Some(redaction) => redaction.apply(transformed),
-        None => transformed,
-    }
-}
-
-fn counted(taken: Result<Taken, Refusal>, source: &'static str) -> Result<Counts, Refusal> {
-    let counts = |Taken {
-                      appended, rejects, ..
-                  }| Counts {
-        accepted: appended.events + appended.duplicates,
-        rejects,
-    };
-    taken
-        .map(counts)
-        .inspect_err(|refusal| refused(source, refusal))
-}
-
-/// What became of a request.
-struct Taken {
-    appended: Appended,
-    rejects: Rejects,
-    dropped_attributes: u64,
-}
-
-fn message(rejects: &str, dropped: u64) -> String {
-    let kept = watershed_schema::limits::ATTRIBUTES_MAX;
-    let attributes = (dropped > 0)
-        .then(|| format!("{dropped} attributes beyond {kept} of a record were not kept"));
-    [
-        (!rejects.is_empty()).then(|| rejects.to_owned()),
-        attributes,
-    ]
-    .into_iter()
-    .flatten()
-    .collect::<Vec<_>>()
-    .join("; ")
-}
-
-fn accepted(signal: &'static str, appended: Appended, since: Instant) {
+fn record_metrics(signal: &'static str, appended: Appended, receipt: &Receipt, since: Instant) {
     metrics::counter!("watershed_events_accepted_total", "signal" => signal)
         .increment(appended.events);
     metrics::counter!("watershed_events_duplicate_total", "signal" => signal)
         .increment(appended.duplicates);
+    metrics::counter!("watershed_events_rejected_total", "signal" => signal)
+        .increment(receipt.rejects.count);
+    metrics::counter!("watershed_attributes_dropped_total", "signal" => signal)
+        .increment(receipt.warnings.count(Warning::DroppedAttribute));
+    for kind in receipt.warnings.kinds() {
+        metrics::counter!("watershed_ingest_warnings_total", "signal" => signal, "kind" => kind.as_str()).increment(receipt.warnings.count(kind));
+    }
     metrics::histogram!("watershed_ack_seconds", "signal" => signal).record(since.elapsed());
 }
 
 pub(crate) fn refused(signal: &'static str, refusal: &Refusal) {
     metrics::counter!("watershed_requests_refused_total", "signal" => signal, "reason" => refusal.word()).increment(1);
-}
-
-/// The answer of all three signals: their messages differ in the field's name only, not on the wire.
-pub(crate) fn response(accepted: &Accepted) -> ExportTraceServiceResponse {
-    let said = accepted.rejected > 0 || !accepted.message.is_empty();
-    let partial_success = said.then(|| ExportTracePartialSuccess {
-        rejected_spans: i64::try_from(accepted.rejected).unwrap_or(i64::MAX),
-        error_message: accepted.message.clone(),
-    });
-    ExportTraceServiceResponse { partial_success }
 }

@@ -94,6 +94,7 @@ pub async fn serve(
     let tokens = Tokens::new(cluster_id::number(&node.cluster().cluster_id)?);
     let intake = Intake {
         node: node.clone(),
+        record_limits: config.limits.records()?,
         redactions,
         rates,
         request_bytes_max: config.limits.request_size.0,

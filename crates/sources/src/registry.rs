@@ -22,7 +22,7 @@ pub struct Source {
     /// A payload to try with the first endpoint.
     pub example: &'static str,
     /// Its request and response conventions.
-    pub face: Face,
+    pub protocol: Protocol,
 }
 
 /// A path that requests are posted to.
@@ -40,7 +40,7 @@ pub type Transform = fn(&[u8], &Context) -> Result<Transformed, InvalidRequest>;
 
 /// The request and response conventions of a source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Face {
+pub enum Protocol {
     /// By the OTLP specification; gRPC, too.
     Otlp,
     /// As Segment's libraries expect it, from browsers, too.
@@ -51,7 +51,7 @@ pub enum Face {
     Browser,
 }
 
-impl Face {
+impl Protocol {
     /// Whether pages of any origin may send.
     #[must_use]
     pub fn is_open_to_browsers(self) -> bool {
@@ -124,14 +124,14 @@ pub const ALL: &[Source] = &[
             }),
         ],
         example: include_str!("../payloads/otel.json"),
-        face: Face::Otlp,
+        protocol: Protocol::Otlp,
     },
     Source {
         name: "segment",
         about: "Segment's tracking API: track, identify, page, screen, group, alias, batches",
         endpoints: SEGMENT,
         example: include_str!("../payloads/segment.json"),
-        face: Face::Segment,
+        protocol: Protocol::Segment,
     },
     Source {
         name: "cdc",
@@ -142,7 +142,7 @@ pub const ALL: &[Source] = &[
             cdc::transform,
         )],
         example: include_str!("../payloads/cdc.json"),
-        face: Face::Json,
+        protocol: Protocol::Json,
     },
     Source {
         name: "workers_tail",
@@ -153,7 +153,7 @@ pub const ALL: &[Source] = &[
             tail::transform,
         )],
         example: include_str!("../payloads/workers_tail.json"),
-        face: Face::Json,
+        protocol: Protocol::Json,
     },
     Source {
         name: "do_event",
@@ -164,7 +164,7 @@ pub const ALL: &[Source] = &[
             do_event::transform,
         )],
         example: include_str!("../payloads/do_event.json"),
-        face: Face::Json,
+        protocol: Protocol::Json,
     },
     Source {
         name: "do_action",
@@ -175,7 +175,7 @@ pub const ALL: &[Source] = &[
             do_action::transform,
         )],
         example: include_str!("../payloads/do_action.json"),
-        face: Face::Json,
+        protocol: Protocol::Json,
     },
     Source {
         name: "native",
@@ -186,7 +186,7 @@ pub const ALL: &[Source] = &[
             native_json::transform,
         )],
         example: include_str!("../payloads/native.json"),
-        face: Face::Json,
+        protocol: Protocol::Json,
     },
     Source {
         name: "web_vitals",
@@ -197,7 +197,7 @@ pub const ALL: &[Source] = &[
             web_vitals::transform,
         )],
         example: include_str!("../payloads/web_vitals.json"),
-        face: Face::Browser,
+        protocol: Protocol::Browser,
     },
     Source {
         name: "replay",
@@ -208,7 +208,7 @@ pub const ALL: &[Source] = &[
             replay::transform,
         )],
         example: include_str!("../payloads/replay.json"),
-        face: Face::Browser,
+        protocol: Protocol::Browser,
     },
     Source {
         name: "snippet",
@@ -219,7 +219,7 @@ pub const ALL: &[Source] = &[
             snippet::transform,
         )],
         example: include_str!("../payloads/snippet.json"),
-        face: Face::Browser,
+        protocol: Protocol::Browser,
     },
 ];
 

@@ -7,12 +7,12 @@ mod support;
 
 use support::{Texts, context, rows, send, texts};
 use watershed_schema::limits::{BATCH_ROWS_MAX, JSON_NESTING_MAX};
-use watershed_sources::registry::{self, Face, Source};
+use watershed_sources::registry::{self, Protocol, Source};
 
 fn json_sources() -> impl Iterator<Item = &'static Source> {
     registry::ALL
         .iter()
-        .filter(|source| source.face != Face::Otlp)
+        .filter(|source| source.protocol != Protocol::Otlp)
 }
 
 fn path(source: &Source) -> &'static str {
@@ -125,7 +125,7 @@ fn an_empty_request_is_no_event_and_no_error() {
 
 #[test]
 fn records_that_are_no_objects_are_rejects() {
-    for source in json_sources().filter(|source| source.face != Face::Segment) {
+    for source in json_sources().filter(|source| source.protocol != Protocol::Segment) {
         let taken = send(path(source), r#"[1,null,"x",[],true]"#).unwrap();
         // To CDC, `null` is a tombstone.
         let rejects = if source.name == "cdc" { 4 } else { 5 };
@@ -170,7 +170,7 @@ fn ten_thousand_records_and_duplicates_among_them_are_taken() {
 
 #[test]
 fn more_records_than_a_batch_may_have_are_refused() {
-    for source in json_sources().filter(|source| source.face != Face::Segment) {
+    for source in json_sources().filter(|source| source.protocol != Protocol::Segment) {
         let refusal = send(path(source), &"{}\n".repeat(BATCH_ROWS_MAX + 1)).unwrap_err();
         assert!(
             refusal.to_string().contains(&BATCH_ROWS_MAX.to_string()),

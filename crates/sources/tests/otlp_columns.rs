@@ -54,11 +54,12 @@ fn a_resource_fills_its_columns() {
         ("os.type", "os_name"),
         ("os.version", "os_version"),
     ] {
-        for value in ["1", ""] {
-            holds(
-                &of_resource(&[(attribute, value)]),
-                &[(column, Some(value))],
-            );
+        let is_identifier = column != "service_version"
+            && ["service_", "host_", "container_", "k8s_"]
+                .iter()
+                .any(|prefix| column.starts_with(prefix));
+        for (value, stored) in [("1", Some("1")), ("", (!is_identifier).then_some(""))] {
+            holds(&of_resource(&[(attribute, value)]), &[(column, stored)]);
         }
     }
     let both = of_resource(&[

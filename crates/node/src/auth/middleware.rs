@@ -15,7 +15,7 @@ use tonic::{Code, Status};
 use watershed_cluster::Key;
 use watershed_schema::TenantId;
 use watershed_schema::proto::ApiKey;
-use watershed_sources::registry::{self, Face};
+use watershed_sources::registry::{self, Protocol};
 
 use super::audit::{Audit, Denied, Event};
 use super::caller::{CALLER, Caller};
@@ -125,7 +125,9 @@ impl Guard {
             Some(text) => text,
             None => {
                 let (_, source) = registry::by_path(endpoint.path)
-                    .filter(|(source, _)| matches!(source.face, Face::Segment | Face::Browser))
+                    .filter(|(source, _)| {
+                        matches!(source.protocol, Protocol::Segment | Protocol::Browser)
+                    })
                     .ok_or(Denial::MissingKey)?;
                 let key = Box::pin(credential::in_body(parts, body, source.bytes_max)).await?;
                 key.ok_or(Denial::MissingKey)?.into()
@@ -158,8 +160,8 @@ impl Guard {
     }
 }
 
-fn protocol(endpoint: &Endpoint) -> Option<Face> {
-    registry::by_path(endpoint.path).map(|(source, _)| source.face)
+fn protocol(endpoint: &Endpoint) -> Option<Protocol> {
+    registry::by_path(endpoint.path).map(|(source, _)| source.protocol)
 }
 
 fn client(parts: &Parts) -> Option<IpAddr> {
@@ -180,7 +182,7 @@ fn authorize(
         if !key.origins.is_empty() {
             if !matches!(
                 protocol(endpoint),
-                Some(Face::Segment | Face::Browser | Face::Otlp)
+                Some(Protocol::Segment | Protocol::Browser | Protocol::Otlp)
             ) {
                 return Err(Denial::PublicKey);
             }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use watershed_schema::TenantId;
+use watershed_sources::RecordLimits;
 
 use super::{Bytes, Config, ConfigError, Span, range};
 use crate::rate::{Rate, Rates};
@@ -28,6 +29,12 @@ pub struct LimitsConfig {
     pub burst: Span,
     /// Largest ingest request, before and after decompression. A larger one is refused with 413.
     pub request_size: Bytes,
+    /// Longest string in an OpenTelemetry attribute. A longer one is truncated, marked and reported.
+    pub attribute_size: Bytes,
+    /// Attributes kept per span, log record, data point or resource. Further ones are dropped and reported.
+    pub attributes_per_record: usize,
+    /// Largest Segment message. A larger one is rejected. The default is Segment's own limit.
+    pub segment_message_size: Bytes,
     /// Limits of single tenants: `[limits.tenants.NAME]`, in the file only.
     pub tenants: BTreeMap<String, TenantLimits>,
 }
@@ -48,6 +55,7 @@ impl Default for LimitsConfig {
             events_per_second,
             bytes_per_second,
         } = TenantLimits::default();
+        let records = RecordLimits::default();
         Self {
             events_per_second,
             bytes_per_second,
@@ -57,6 +65,9 @@ impl Default for LimitsConfig {
             public_key_bytes_per_second: Bytes(4 << 20),
             burst: Span::from_secs(2),
             request_size: Bytes(64 << 20),
+            attribute_size: Bytes(records.value_bytes_max),
+            attributes_per_record: records.attributes_max,
+            segment_message_size: Bytes(records.segment_message_bytes_max),
             tenants: BTreeMap::new(),
         }
     }
@@ -72,6 +83,23 @@ impl Default for TenantLimits {
 }
 
 impl LimitsConfig {
+    pub(crate) fn records(&self) -> Result<RecordLimits, ConfigError> {
+        if !(64..=16 << 20).contains(&self.attribute_size.0) {
+            return range("limits.attribute_size", "must be 64B to 16MiB");
+        }
+        if !(1..=65_536).contains(&self.attributes_per_record) {
+            return range("limits.attributes_per_record", "must be 1 to 65536");
+        }
+        if !(1 << 10..=500 << 10).contains(&self.segment_message_size.0) {
+            return range("limits.segment_message_size", "must be 1KiB to 500KiB");
+        }
+        Ok(RecordLimits {
+            value_bytes_max: self.attribute_size.0,
+            attributes_max: self.attributes_per_record,
+            segment_message_bytes_max: self.segment_message_size.0,
+        })
+    }
+
     pub(crate) fn rates(&self) -> Result<Rates, ConfigError> {
         let rate = |events: u64, bytes: Bytes| Rate {
             events,

@@ -8,8 +8,8 @@ use watershed_sources::otlp::Signal;
 
 use super::Context;
 use super::raw::unary;
-use crate::ingest::{self, Encoding};
-use crate::{admission, refusal::Refusal, tenant};
+use crate::ingest::{self, Format, Sender};
+use crate::{admission, refusal::Refusal};
 
 const METHODS: [(Signal, &str); 3] = [
     (
@@ -45,16 +45,16 @@ async fn export(
     request: Request<Bytes>,
 ) -> Result<Bytes, Status> {
     let refuse = |refusal: Refusal| {
-        ingest::refused(ingest::word(signal), &refusal);
+        ingest::refused(signal.as_str(), &refusal);
         Status::from(refusal)
     };
-    let tenant = tenant::of(&request.metadata().clone().into_headers()).map_err(refuse)?;
+    let sender = Sender::of(request.metadata().as_ref()).map_err(refuse)?;
     let body = request.into_inner();
-    let permit =
-        admission::admit(&context.intake, &context.drain, &tenant, body.len()).map_err(refuse)?;
-    let accepted = context
+    let permit = admission::admit(&context.intake, &context.drain, &sender.tenant, body.len())
+        .map_err(refuse)?;
+    let receipt = context
         .intake
-        .otlp((signal, Encoding::Protobuf), body, tenant, permit)
+        .ingest(Format::OtlpProtobuf(signal), body, sender, permit)
         .await?;
-    Ok(Bytes::from(ingest::response(&accepted).encode_to_vec()))
+    Ok(Bytes::from(receipt.to_otlp().encode_to_vec()))
 }

@@ -5,17 +5,17 @@ use bytes::Bytes;
 use futures::{Stream, StreamExt as _};
 use prost::Message as _;
 use tonic::{Request, Status, Streaming};
+use watershed_schema::proto;
 use watershed_schema::wire::{Fields, Raw};
-use watershed_schema::{TenantId, proto};
 use watershed_sources::registry;
 
 use super::Context;
 use super::raw::{streaming, unary};
-use crate::ingest::Counts;
-use crate::{admission, refusal::Refusal, tenant};
+use crate::ingest::{Format, Receipt, Sender};
+use crate::{admission, refusal::Refusal};
 
-/// Requests of one stream that are under way at a time; each has its own permit of the byte budget.
-const UNDER_WAY: usize = 8;
+/// Requests of one stream that are in flight at a time; each has its own permit of the byte budget.
+const IN_FLIGHT_MAX: usize = 8;
 
 pub(super) fn routes(context: &Context) -> Router {
     let (one, many, other) = (context.clone(), context.clone(), context.clone());
@@ -32,16 +32,21 @@ pub(super) fn routes(context: &Context) -> Router {
 }
 
 async fn publish(context: Context, request: Request<Bytes>) -> Result<Bytes, Status> {
-    let tenant = tenant::of(&request.metadata().clone().into_headers())?;
-    let counts = native(&context, request.into_inner(), tenant).await?;
-    Ok(Bytes::from(response(&counts).encode_to_vec()))
+    let sender = Sender::of(request.metadata().as_ref())?;
+    let receipt = native(&context, request.into_inner(), sender).await?;
+    Ok(Bytes::from(response(&receipt).encode_to_vec()))
 }
 
-async fn native(context: &Context, message: Bytes, tenant: TenantId) -> Result<Counts, Refusal> {
-    let permit = admission::admit(&context.intake, &context.drain, &tenant, message.len())?;
+async fn native(context: &Context, message: Bytes, sender: Sender) -> Result<Receipt, Refusal> {
+    let permit = admission::admit(
+        &context.intake,
+        &context.drain,
+        &sender.tenant,
+        message.len(),
+    )?;
     context
         .intake
-        .native(batch_of(&message)?, tenant, permit)
+        .ingest(Format::Native, batch_of(&message)?, sender, permit)
         .await
 }
 
@@ -50,11 +55,11 @@ async fn stream(
     context: Context,
     requests: Request<Streaming<Bytes>>,
 ) -> Result<impl Stream<Item = Result<Bytes, Status>> + Send + 'static, Status> {
-    let tenant = tenant::of(&requests.metadata().clone().into_headers())?;
+    let sender = Sender::of(requests.metadata().as_ref())?;
     let answer = move |(number, message): (usize, Result<Bytes, Status>)| {
-        let (context, tenant) = (context.clone(), tenant.clone());
+        let (context, sender) = (context.clone(), sender.for_message(number as u64));
         async move {
-            let outcome = native(&context, message?, tenant).await;
+            let outcome = native(&context, message?, sender).await;
             Ok(Bytes::from(ack(number as u64, outcome).encode_to_vec()))
         }
     };
@@ -62,13 +67,13 @@ async fn stream(
         .into_inner()
         .enumerate()
         .map(answer)
-        .buffered(UNDER_WAY))
+        .buffered(IN_FLIGHT_MAX))
 }
 
-fn ack(number: u64, outcome: Result<Counts, Refusal>) -> proto::PublishAck {
+fn ack(number: u64, outcome: Result<Receipt, Refusal>) -> proto::PublishAck {
     use proto::publish_ack::Outcome;
     let outcome = match outcome {
-        Ok(counts) => Outcome::Done(response(&counts)),
+        Ok(receipt) => Outcome::Done(response(&receipt)),
         Err(refusal) => Outcome::Refused(refusal.to_proto()),
     };
     proto::PublishAck {
@@ -78,29 +83,44 @@ fn ack(number: u64, outcome: Result<Counts, Refusal>) -> proto::PublishAck {
 }
 
 async fn send(context: Context, request: Request<Bytes>) -> Result<Bytes, Status> {
-    let tenant = tenant::of(&request.metadata().clone().into_headers())?;
+    let sender = Sender::of(request.metadata().as_ref())?;
     let message = request.into_inner();
-    let permit = admission::admit(&context.intake, &context.drain, &tenant, message.len())?;
+    let permit = admission::admit(
+        &context.intake,
+        &context.drain,
+        &sender.tenant,
+        message.len(),
+    )?;
     let undecodable = |error| Refusal::Invalid(format!("request is not decodable: {error}"));
     let proto::SendRequest { path, body } =
         proto::SendRequest::decode(message).map_err(undecodable)?;
     let unknown = || Refusal::Invalid(format!("path: `{path}` is no endpoint of a source"));
-    let found = registry::by_path(&path).ok_or_else(unknown)?;
-    let counts = context.intake.source(found, body, tenant, permit).await?;
-    Ok(Bytes::from(response(&counts).encode_to_vec()))
+    let (source, endpoint) = registry::by_path(&path).ok_or_else(unknown)?;
+    let receipt = context
+        .intake
+        .ingest(Format::Source(source, endpoint), body, sender, permit)
+        .await?;
+    Ok(Bytes::from(response(&receipt).encode_to_vec()))
 }
 
-fn response(Counts { accepted, rejects }: &Counts) -> proto::PublishResponse {
-    let reasons = rejects.first.iter().map(|reject| {
+fn response(receipt: &Receipt) -> proto::PublishResponse {
+    let reasons = receipt.rejects.first.iter().map(|reject| {
         format!(
             "event {}: {}: {}",
             reject.index, reject.field, reject.reason
         )
     });
     proto::PublishResponse {
-        accepted: *accepted,
-        rejected: rejects.count,
-        reasons: reasons.collect(),
+        accepted: receipt.accepted,
+        rejected: receipt.rejects.count,
+        reasons: reasons
+            .chain(
+                receipt
+                    .warnings
+                    .messages()
+                    .map(|warning| format!("warning: {warning}")),
+            )
+            .collect(),
     }
 }
 

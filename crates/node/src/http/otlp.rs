@@ -4,7 +4,7 @@
 
 use axum::Router;
 use axum::extract::{Request, State};
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use axum::routing::post;
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, StatusCode};
@@ -12,10 +12,11 @@ use prost::Message as _;
 use watershed_schema::limits::MESSAGE_BYTES_MAX;
 use watershed_sources::otlp::Signal;
 
+use super::Context;
 use super::answer::{self, JSON};
-use super::{Context, body};
-use crate::ingest::{self, Accepted, Encoding};
-use crate::{refusal::Refusal, tenant};
+use super::sources::{any_origin, ingest_body};
+use crate::ingest::{self, Format, Receipt};
+use crate::refusal::Refusal;
 
 const PROTOBUF: &str = "application/x-protobuf";
 
@@ -25,87 +26,79 @@ pub(super) fn routes() -> Router<Context> {
         .route("/v1/traces", path(Signal::Traces))
         .route("/v1/metrics", path(Signal::Metrics))
         .route("/v1/logs", path(Signal::Logs))
+        .route_layer(any_origin())
 }
 
 async fn export(context: Context, signal: Signal, request: Request) -> Response {
-    let Some(encoding) = encoding_of(request.headers()) else {
-        let refusal =
-            Refusal::Invalid(format!("header content-type: must be {PROTOBUF} or {JSON}"));
-        ingest::refused(ingest::word(signal), &refusal);
-        return (StatusCode::UNSUPPORTED_MEDIA_TYPE, refusal.to_string()).into_response();
+    let format = match format_of(signal, request.headers()) {
+        Ok(format) => format,
+        Err(refusal) => {
+            ingest::refused(signal.as_str(), &refusal);
+            let mut response = answer::refusal_json(&refusal);
+            *response.status_mut() = StatusCode::UNSUPPORTED_MEDIA_TYPE;
+            return response;
+        }
     };
-    match take(&context, (signal, encoding), request).await {
-        Ok(accepted) => answer((signal, encoding), &accepted),
-        Err(refusal) => refuse(encoding, &refusal),
-    }
-}
-
-fn encoding_of(headers: &HeaderMap) -> Option<Encoding> {
-    let kind = headers.get(CONTENT_TYPE)?.to_str().ok()?;
-    match kind.split(';').next()?.trim() {
-        PROTOBUF => Some(Encoding::Protobuf),
-        JSON => Some(Encoding::Json),
-        _ => None,
-    }
-}
-
-async fn take(
-    context: &Context,
-    (signal, encoding): (Signal, Encoding),
-    request: Request,
-) -> Result<Accepted, Refusal> {
-    let counted = |refusal: Refusal| {
-        ingest::refused(ingest::word(signal), &refusal);
-        refusal
-    };
-    let (parts, body) = request.into_parts();
-    let tenant = tenant::of(&parts.headers).map_err(counted)?;
-    let (plain, permit) = body::admitted(context, &tenant, &parts, body, MESSAGE_BYTES_MAX)
-        .await
-        .map_err(counted)?;
-    context
-        .intake
-        .otlp((signal, encoding), plain, tenant, permit)
-        .await
-}
-
-fn answer((signal, encoding): (Signal, Encoding), accepted: &Accepted) -> Response {
-    let (response, rejected) = (ingest::response(accepted), rejected_field(signal));
-    match encoding {
-        Encoding::Protobuf => answer::respond(StatusCode::OK, PROTOBUF, response.encode_to_vec()),
-        Encoding::Json => {
-            let partial = response.partial_success.map(|partial| {
-                serde_json::json!({ "errorMessage": partial.error_message, rejected: partial.rejected_spans.to_string() })
-            });
-            let json = partial.map_or_else(
-                || serde_json::json!({}),
-                |partial| serde_json::json!({ "partialSuccess": partial }),
-            );
-            answer::json(StatusCode::OK, &json)
+    match (
+        format,
+        ingest_body(&context, format, request, MESSAGE_BYTES_MAX).await,
+    ) {
+        (Format::OtlpJson(_), Ok(receipt)) => {
+            answer::json(StatusCode::OK, &to_json(signal, &receipt))
+        }
+        (Format::OtlpJson(_), Err(refusal)) => answer::refusal_json(&refusal),
+        (_, Ok(receipt)) => {
+            answer::respond(StatusCode::OK, PROTOBUF, receipt.to_otlp().encode_to_vec())
+        }
+        (_, Err(refusal)) => {
+            let status = tonic_types::Status {
+                code: refusal.code() as i32,
+                message: refusal.to_string(),
+                details: Vec::new(),
+            };
+            answer::refusal(&refusal, PROTOBUF, status.encode_to_vec())
         }
     }
 }
 
-/// In protobuf the three have one number, in JSON three names.
-fn rejected_field(signal: Signal) -> &'static str {
-    match signal {
+fn format_of(signal: Signal, headers: &HeaderMap) -> Result<Format, Refusal> {
+    let header = headers
+        .get(CONTENT_TYPE)
+        .and_then(|value| value.to_str().ok())
+        .unwrap_or_default();
+    let media_type = header.split(';').next().unwrap_or_default().trim();
+    let is_any = |names: &[&str]| {
+        names
+            .iter()
+            .any(|name| name.eq_ignore_ascii_case(media_type))
+    };
+    if is_any(&[PROTOBUF, "application/protobuf"]) {
+        Ok(Format::OtlpProtobuf(signal))
+    } else if is_any(&[
+        JSON,
+        "application/x-ndjson",
+        "application/ndjson",
+        "application/jsonl",
+    ]) {
+        Ok(Format::OtlpJson(signal))
+    } else {
+        Err(Refusal::Invalid(format!(
+            "header content-type: must be {PROTOBUF} or {JSON}, is `{media_type:.80}`"
+        )))
+    }
+}
+
+fn to_json(signal: Signal, receipt: &Receipt) -> serde_json::Value {
+    let Some(partial) = receipt.to_otlp().partial_success else {
+        return serde_json::json!({});
+    };
+    let rejected = match signal {
         Signal::Traces => "rejectedSpans",
         Signal::Metrics => "rejectedDataPoints",
         Signal::Logs => "rejectedLogRecords",
-    }
-}
-
-fn refuse(encoding: Encoding, refusal: &Refusal) -> Response {
-    match encoding {
-        Encoding::Protobuf => {
-            let (code, message) = (refusal.code() as i32, refusal.to_string());
-            let status = tonic_types::Status {
-                code,
-                message,
-                details: Vec::new(),
-            };
-            answer::refusal(refusal, PROTOBUF, status.encode_to_vec())
-        }
-        Encoding::Json => answer::refusal_json(refusal),
-    }
+    };
+    serde_json::json!({ "partialSuccess": {
+        "errorMessage": partial.error_message,
+        rejected: partial.rejected_spans.to_string(),
+    } })
 }

@@ -1,31 +1,78 @@
-//! Every JSON source of the registry under its paths. Whether a body is what it should be shows when it is read: what
-//! browsers send as `text/plain` is JSON, too.
+//! The routes of the JSON sources. The content type is not checked, because browsers send JSON
+//! as `text/plain`.
 
 use axum::Router;
-use axum::extract::{Request, State};
+use axum::extract::{Path, Request, State};
 use axum::response::Response;
 use axum::routing::{get, post};
-use http::header::CACHE_CONTROL;
+use http::header::{CACHE_CONTROL, HOST, RETRY_AFTER};
 use http::{HeaderValue, Method, StatusCode};
 use serde_json::{Value, json};
 use tower_http::cors::{AllowHeaders, AllowOrigin, CorsLayer};
-use watershed_sources::registry::{self, Endpoint, Face, Source};
+use watershed_sources::registry::{self, Endpoint, Protocol, Source};
 use watershed_sources::snippet;
 
 use super::{Context, answer, body};
-use crate::ingest::{self, Counts};
-use crate::{refusal::Refusal, tenant};
+use crate::ingest::{self, Format, Receipt, Sender};
+use crate::refusal::Refusal;
 
 pub(super) fn routes() -> Router<Context> {
-    let script = Router::new().route("/snippet.js", get(script));
+    let script = Router::new().route("/snippet.js", get(script)).route(
+        "/v1/projects/{write_key}/settings",
+        get(segment_settings).layer(any_origin()),
+    );
     registry::ALL
         .iter()
-        .filter(|source| source.face != Face::Otlp)
+        .filter(|source| source.protocol != Protocol::Otlp)
         .map(routes_of)
         .fold(script, Router::merge)
 }
 
-/// For pages of any origin; an hour is how long a fixed one takes to be everywhere.
+/// The settings that `analytics.js` loads from its `cdnURL`. They point it at the address under
+/// which it reached this node, and turn off the usage metrics that it would send to Segment.
+async fn segment_settings(Path(key): Path<String>, request: Request) -> Response {
+    let header = |name: &str| {
+        Some(
+            request
+                .headers()
+                .get(name)?
+                .to_str()
+                .ok()?
+                .split(',')
+                .next()?
+                .trim(),
+        )
+    };
+    let authority = request.uri().authority().map(http::uri::Authority::as_str);
+    let host = header("x-forwarded-host")
+        .or(header(HOST.as_str()))
+        .or(authority)
+        .unwrap_or_default();
+    // A browser does not let an HTTPS page load these settings over HTTP.
+    let is_secure = [
+        header("x-forwarded-proto"),
+        request.uri().scheme_str(),
+        header("origin"),
+    ]
+    .into_iter()
+    .flatten()
+    .any(|value| value.starts_with("https"));
+    let settings = json!({
+        "integrations": { "Segment.io": {
+            "apiKey": key,
+            "apiHost": format!("{host}/v1"),
+            "protocol": if is_secure { "https" } else { "http" },
+        } },
+        "metrics": { "sampleRate": 0 },
+    });
+    let mut response = answer::json(StatusCode::OK, &settings);
+    response.headers_mut().insert(
+        CACHE_CONTROL,
+        HeaderValue::from_static("private, max-age=300"),
+    );
+    response
+}
+
 async fn script() -> Response {
     let mut response = answer::respond(
         StatusCode::OK,
@@ -48,19 +95,22 @@ fn routes_of(source: &'static Source) -> Router<Context> {
         .fold(Router::new(), |routes, endpoint| {
             routes.route(endpoint.path, path(endpoint))
         });
-    if source.face.is_open_to_browsers() {
+    if source.protocol.is_open_to_browsers() {
         routes.layer(any_origin())
     } else {
         routes
     }
 }
 
-/// `sendBeacon` sends with credentials, to which `*` is no answer; there are none that we would look at.
-fn any_origin() -> CorsLayer {
+/// Mirrors the origin, because `sendBeacon` sends credentials, for which `*` is not valid.
+/// Cookies are never read.
+pub(super) fn any_origin() -> CorsLayer {
     CorsLayer::new()
         .allow_origin(AllowOrigin::mirror_request())
         .allow_headers(AllowHeaders::mirror_request())
         .allow_methods([Method::POST])
+        .expose_headers([RETRY_AFTER])
+        .max_age(std::time::Duration::from_secs(7200))
         .allow_credentials(true)
 }
 
@@ -70,9 +120,16 @@ async fn receive(
     endpoint: &'static Endpoint,
     request: Request,
 ) -> Response {
-    match take(&context, source, endpoint, request).await {
-        Ok(counts) => answer::json(StatusCode::OK, &said(source.face, &counts)),
-        Err(refusal) if source.face == Face::Segment => {
+    match ingest_body(
+        &context,
+        Format::Source(source, endpoint),
+        request,
+        endpoint.bytes_max,
+    )
+    .await
+    {
+        Ok(receipt) => answer::json(StatusCode::OK, &to_json(source.protocol, &receipt)),
+        Err(refusal) if source.protocol == Protocol::Segment => {
             let body = json!({ "success": false, "message": refusal.to_string() });
             answer::refusal(&refusal, answer::JSON, body.to_string())
         }
@@ -80,35 +137,37 @@ async fn receive(
     }
 }
 
-async fn take(
+/// Admits, reads and stores the body of a request.
+pub(super) async fn ingest_body(
     context: &Context,
-    source: &'static Source,
-    endpoint: &'static Endpoint,
+    format: Format,
     request: Request,
-) -> Result<Counts, Refusal> {
-    let counted = |refusal: Refusal| {
-        ingest::refused(source.name, &refusal);
-        refusal
-    };
+    bytes_max: usize,
+) -> Result<Receipt, Refusal> {
+    let count = |refusal: &Refusal| ingest::refused(format.label(), refusal);
     let (parts, body) = request.into_parts();
-    let tenant = tenant::of(&parts.headers).map_err(counted)?;
-    let (plain, permit) = body::admitted(context, &tenant, &parts, body, endpoint.bytes_max)
+    let sender = Sender::of(&parts.headers).inspect_err(count)?;
+    let (plain, permit) = body::admitted(context, &sender.tenant, &parts, body, bytes_max)
         .await
-        .map_err(counted)?;
-    context
-        .intake
-        .source((source, endpoint), plain, tenant, permit)
-        .await
+        .inspect_err(count)?;
+    context.intake.ingest(format, plain, sender, permit).await
 }
 
-/// Segment's libraries look for `success`; for the rest it is how many are durable, and what was not taken.
-fn said(face: Face, counts: &Counts) -> Value {
-    let told = counts.rejects.first.iter();
-    let rejects: Vec<_> =
-        told.map(|reject| json!({ "record": reject.index, "field": reject.field, "reason": reject.reason })).collect();
-    let mut said = json!({ "accepted": counts.accepted, "rejected": counts.rejects.count, "rejects": rejects });
-    if face == Face::Segment {
-        said["success"] = Value::Bool(true);
+fn to_json(protocol: Protocol, receipt: &Receipt) -> Value {
+    let rejects = receipt.rejects.first.iter().map(
+        |reject| json!({ "record": reject.index, "field": reject.field, "reason": reject.reason }),
+    );
+    let mut response = json!({
+        "accepted": receipt.accepted,
+        "rejected": receipt.rejects.count,
+        "rejects": rejects.collect::<Value>(),
+    });
+    if receipt.warnings.kinds().next().is_some() {
+        response["warnings"] = receipt.warnings.messages().collect();
     }
-    said
+    if protocol == Protocol::Segment {
+        // Segment's libraries check this field.
+        response["success"] = Value::Bool(true);
+    }
+    response
 }

@@ -5,7 +5,7 @@
 #[path = "../support/rows.rs"]
 mod support;
 
-mod rejects;
+mod records;
 
 use std::collections::BTreeSet;
 
@@ -177,7 +177,7 @@ fn every_rule_of_the_plain_shape() {
 }
 
 /// As an engine sent it, see `debezium_samples.rs`.
-const MYSQL_UPDATE: &str = include_str!("debezium/mysql_update_with_schema.json");
+const MYSQL_UPDATE: &str = include_str!("../debezium/mysql_update_with_schema.json");
 
 #[test]
 fn debezium_of_other_servers_and_versions() {

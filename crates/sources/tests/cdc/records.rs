@@ -1,4 +1,4 @@
-//! Further formats and invalid records.
+//! Identity and validation of single changes.
 
 use super::*;
 
