@@ -1,8 +1,11 @@
-//! Bytes are permits: what is in memory on its way to the disk is bounded, and freed when the data is.
+//! The write queue of a node, bounded by bytes. A permit travels with its request until the commit.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
+
+use tokio::sync::Notify;
+use watershed_memory::Reservation;
 
 const RETRY_MIN: Duration = Duration::from_millis(50);
 const RETRY_MAX: Duration = Duration::from_secs(5);
@@ -18,19 +21,19 @@ struct Inner {
     bytes_max: usize,
     used: AtomicUsize,
     drained: AtomicU64,
-    refusals: AtomicU64,
+    released: Notify,
     since: Instant,
 }
 
 /// The budget is used up; nothing was taken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{used} of {bytes_max} bytes are in flight")]
+#[error("{used} of {bytes_max} bytes are in flight; retry later or raise the setting budget")]
 pub struct Busy {
     /// Bytes in flight.
     pub used: usize,
     /// The bound.
     pub bytes_max: usize,
-    /// When to come back: from the drain rate, with jitter.
+    /// The time until a retry: from the drain rate, with jitter.
     pub retry_after: Duration,
 }
 
@@ -40,6 +43,7 @@ pub struct Busy {
 pub struct Permit {
     budget: Budget,
     bytes: usize,
+    memory: Option<Reservation>,
 }
 
 impl Budget {
@@ -50,7 +54,7 @@ impl Budget {
             bytes_max,
             used: AtomicUsize::new(0),
             drained: AtomicU64::new(0),
-            refusals: AtomicU64::new(0),
+            released: Notify::new(),
             since: Instant::now(),
         };
         Self {
@@ -67,7 +71,24 @@ impl Budget {
         Ok(Permit {
             budget: self.clone(),
             bytes,
+            memory: None,
         })
+    }
+
+    /// Like [`Self::admit`], but waits up to `wait` for other requests to finish.
+    ///
+    /// # Errors
+    /// [`Busy`] when the bytes still do not fit.
+    pub async fn admit_within(&self, bytes: usize, wait: Duration) -> Result<Permit, Busy> {
+        let deadline = Instant::now() + wait;
+        loop {
+            let released = self.inner.released.notified();
+            match self.admit(bytes) {
+                Err(_) if Instant::now() < deadline => {}
+                decided => return decided,
+            }
+            let _released_or_late = tokio::time::timeout_at(deadline.into(), released).await;
+        }
     }
 
     /// Claims `more` for a request that has `mine` already.
@@ -99,7 +120,7 @@ impl Budget {
         self.inner.bytes_max
     }
 
-    /// How long a refused sender should wait: the time to drain what is in flight, spread by up to a half.
+    /// The wait for a refused sender: the time to drain the queue, plus up to 50 % jitter.
     #[must_use]
     pub fn retry_after(&self) -> Duration {
         let drained = self.inner.drained.load(Ordering::Relaxed).max(1);
@@ -108,15 +129,19 @@ impl Budget {
             .since
             .elapsed()
             .mul_f64((self.used() as f64 / drained as f64).min(1e3));
-        let refusals = self.inner.refusals.fetch_add(1, Ordering::Relaxed);
-        let spread =
-            (refusals.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 40) as f64 / (1u64 << 24) as f64;
-        wait.clamp(RETRY_MIN, RETRY_MAX).mul_f64(1.0 + spread / 2.0)
+        wait.clamp(RETRY_MIN, RETRY_MAX)
+            .mul_f64(1.0 + fastrand::f64() / 2.0)
     }
 }
 
 impl Permit {
-    /// Claims so many bytes in all, for a request that is bigger than it said. Alone it is admitted, whatever its size.
+    /// Keeps the memory of the request reserved for as long as the permit lasts.
+    pub fn with_memory(mut self, memory: Reservation) -> Self {
+        self.memory = Some(memory);
+        self
+    }
+
+    /// Claims so many bytes in all, for a request that has grown. Alone it is admitted, whatever its size.
     ///
     /// # Errors
     /// [`Busy`] when they do not fit; what was claimed before stays claimed.
@@ -138,6 +163,7 @@ impl Drop for Permit {
             .inner
             .drained
             .fetch_add(self.bytes as u64, Ordering::Relaxed);
+        self.budget.inner.released.notify_waiters();
     }
 }
 

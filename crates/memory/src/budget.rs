@@ -7,11 +7,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 use crate::{Exhausted, Purpose};
 
 /// The time that a request waits for memory before it is refused.
 pub const BRIEF_WAIT: Duration = Duration::from_secs(1);
+/// The time after which a client that does not read loses its memory to others that need it.
+pub const STALLED_AFTER: Duration = Duration::from_secs(3);
 
 /// The memory budget of a node. Clones share it.
 #[derive(Clone, Debug)]
@@ -21,9 +24,16 @@ pub struct MemoryBudget(Arc<Mutex<State>>);
 struct State {
     total_bytes: usize,
     used_bytes: [usize; Purpose::ALL.len()],
-    /// By ticket, which is the order of arrival.
-    waiters: [BTreeMap<u64, Waiter>; Purpose::ALL.len()],
+    waiters: [BTreeMap<Ticket, Waiter>; Purpose::ALL.len()],
     next_ticket: u64,
+    refused_at: [Option<Instant>; Purpose::ALL.len()],
+}
+
+/// The order of waiters: small ones first, then by arrival.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Ticket {
+    is_large: bool,
+    number: u64,
 }
 
 #[derive(Debug)]
@@ -34,19 +44,42 @@ struct Waiter {
 }
 
 impl State {
-    fn available(&self, purpose: Purpose) -> usize {
-        let share = purpose.share_of(self.total_bytes);
-        let in_share = share.saturating_sub(self.used_bytes[purpose as usize]);
+    fn is_large(&self, purpose: Purpose, bytes: usize) -> bool {
+        match purpose {
+            Purpose::Ingest => bytes > self.total_bytes / 256,
+            Purpose::Stream => bytes > 1 << 20,
+            Purpose::Query | Purpose::Connection => false,
+        }
+    }
+
+    /// The part of the budget, and of a share, that large reservations leave free.
+    fn headroom(&self) -> usize {
+        self.total_bytes / 16
+    }
+
+    fn share(&self, purpose: Purpose, is_large: bool) -> usize {
+        purpose.share_of(self.total_bytes) - if is_large { self.headroom() } else { 0 }
+    }
+
+    fn available(&self, purpose: Purpose, is_large: bool) -> usize {
+        let in_share = self
+            .share(purpose, is_large)
+            .saturating_sub(self.used_bytes[purpose as usize]);
+        let left_free = match purpose {
+            Purpose::Ingest if !is_large => 0,
+            Purpose::Connection => self.headroom() / 2,
+            _ => self.headroom(),
+        };
         let used: usize = self.used_bytes.iter().sum();
-        in_share.min(self.total_bytes.saturating_sub(used))
+        in_share.min((self.total_bytes - left_free).saturating_sub(used))
     }
 
     /// Hands free memory to waiters. A waiter that has left the queue owns its bytes.
     fn grant(&mut self) {
         for purpose in Purpose::ALL {
             let index = purpose as usize;
-            while let Some((_, first)) = self.waiters[index].first_key_value()
-                && first.bytes <= self.available(purpose)
+            while let Some((ticket, first)) = self.waiters[index].first_key_value()
+                && first.bytes <= self.available(purpose, ticket.is_large)
             {
                 self.used_bytes[index] += first.bytes;
                 self.waiters[index].pop_first();
@@ -118,10 +151,26 @@ impl MemoryBudget {
         self.0.lock().used_bytes[purpose as usize]
     }
 
-    /// The size of the largest reservation that would succeed now.
+    /// The memory that is free for a purpose.
     #[must_use]
     pub fn available_bytes(&self, purpose: Purpose) -> usize {
-        self.0.lock().available(purpose)
+        self.0.lock().available(purpose, false)
+    }
+
+    /// Whether reservations of a purpose are waiting or have just been refused.
+    #[must_use]
+    pub fn is_scarce(&self, purpose: Purpose) -> bool {
+        let state = self.0.lock();
+        !state.waiters[purpose as usize].is_empty()
+            || state.refused_at[purpose as usize].is_some_and(|at| at.elapsed() < BRIEF_WAIT)
+    }
+
+    /// Counts `data`, which is already allocated, until the result is dropped.
+    #[must_use]
+    pub fn charge(&self, purpose: Purpose, data: impl AsRef<[u8]> + Send + 'static) -> Bytes {
+        let mut reservation = self.empty(purpose);
+        reservation.force_grow(data.as_ref().len());
+        reservation.attach(data)
     }
 }
 
@@ -147,13 +196,19 @@ impl Reservation {
     /// When they are not available.
     pub fn try_grow(&mut self, bytes: usize) -> Result<(), Exhausted> {
         let mut state = self.budget.0.lock();
-        let available = state.available(self.purpose);
+        let needed_bytes = self.bytes.saturating_add(bytes);
+        let is_large = state.is_large(self.purpose, needed_bytes);
+        let available = state.available(self.purpose, is_large);
         if bytes > available {
+            let share_bytes = state.share(self.purpose, is_large);
+            if needed_bytes <= share_bytes {
+                state.refused_at[self.purpose as usize] = Some(Instant::now());
+            }
             return Err(Exhausted {
                 purpose: self.purpose,
-                needed_bytes: self.bytes.saturating_add(bytes),
+                needed_bytes,
                 available_bytes: self.bytes + available,
-                share_bytes: self.purpose.share_of(state.total_bytes),
+                share_bytes,
                 retry_after: Duration::from_millis(fastrand::u64(500..2000)),
             });
         }
@@ -245,14 +300,18 @@ impl Drop for Reservation {
 /// A place in the queue. On drop, also by cancellation, granted bytes go to the reservation.
 struct Queued<'a> {
     reservation: &'a mut Reservation,
-    ticket: u64,
+    ticket: Ticket,
     bytes: usize,
 }
 
 impl<'a> Queued<'a> {
     fn enter(reservation: &'a mut Reservation, waiter: Waiter) -> Self {
         let mut state = reservation.budget.0.lock();
-        let (ticket, bytes) = (state.next_ticket, waiter.bytes);
+        let bytes = waiter.bytes;
+        let ticket = Ticket {
+            is_large: state.is_large(reservation.purpose, reservation.bytes + bytes),
+            number: state.next_ticket,
+        };
         state.next_ticket += 1;
         state.waiters[reservation.purpose as usize].insert(ticket, waiter);
         state.grant();
@@ -283,5 +342,73 @@ struct Attached<T> {
 impl<T: AsRef<[u8]>> AsRef<[u8]> for Attached<T> {
     fn as_ref(&self) -> &[u8] {
         self.data.as_ref()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MIB: usize = 1 << 20;
+
+    #[test]
+    fn reads_and_large_uploads_leave_memory_to_small_requests() {
+        let budget = MemoryBudget::new(1024 * MIB);
+        let fill = |purpose, bytes| {
+            std::iter::from_fn(|| budget.try_reserve(purpose, bytes).ok()).collect::<Vec<_>>()
+        };
+        let held = [
+            fill(Purpose::Query, MIB),
+            fill(Purpose::Stream, MIB),
+            fill(Purpose::Ingest, 16 * MIB),
+        ];
+        assert_eq!(held.each_ref().map(Vec::len), [512, 256, 12]);
+        assert_eq!(fill(Purpose::Ingest, MIB).len(), 64);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn waiter_gets_released_memory_or_is_refused() {
+        let budget = MemoryBudget::new(200);
+        let data = budget.try_reserve(Purpose::Query, 80).unwrap().attach([0]);
+        assert!(
+            budget
+                .reserve(Purpose::Query, 101)
+                .await
+                .unwrap_err()
+                .is_permanent()
+        );
+        assert!(!budget.is_scarce(Purpose::Query));
+        let began = Instant::now();
+        assert!(
+            !budget
+                .reserve(Purpose::Query, 30)
+                .await
+                .unwrap_err()
+                .is_permanent()
+        );
+        assert!(budget.is_scarce(Purpose::Query));
+        let (granted, ()) =
+            tokio::join!(biased; budget.reserve(Purpose::Query, 30), async { drop(data) });
+        assert_eq!(
+            (granted.unwrap().bytes(), began.elapsed()),
+            (30, BRIEF_WAIT)
+        );
+        assert_eq!(budget.used_bytes(Purpose::Query), 0);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn cancelled_waiter_returns_what_it_was_granted() {
+        let budget = MemoryBudget::new(200);
+        let first = budget.try_reserve(Purpose::Query, 80).unwrap();
+        let mut waiting = Box::pin(budget.reserve(Purpose::Query, 30));
+        assert!(
+            tokio::time::timeout(BRIEF_WAIT / 2, &mut waiting)
+                .await
+                .is_err()
+        );
+        drop(first);
+        assert_eq!(budget.used_bytes(Purpose::Query), 30);
+        drop(waiting);
+        assert_eq!(budget.used_bytes(Purpose::Query), 0);
     }
 }

@@ -2,14 +2,15 @@
 //!
 //! Code reserves bytes before it allocates them and keeps the [`Reservation`] next to the data.
 //! Each [`Purpose`] may use only a share of the budget, so queries and streams together always
-//! leave a quarter to ingest, and ingest always leaves a quarter to them.
+//! leave a quarter to ingest and its connections. Large reservations leave some memory to small
+//! ones, so that a few big uploads or replays do not delay ordinary requests and live streams.
 
 mod budget;
 mod exhausted;
 mod purpose;
 mod system;
 
-pub use budget::{BRIEF_WAIT, MemoryBudget, Reservation};
+pub use budget::{BRIEF_WAIT, MemoryBudget, Reservation, STALLED_AFTER};
 pub use exhausted::Exhausted;
 pub use purpose::Purpose;
 pub use system::process_limit_bytes;

@@ -9,11 +9,13 @@ pub enum Purpose {
     Query,
     /// Subscriptions and their unread output: up to a quarter of the budget.
     Stream,
+    /// Buffers of connections and headers of requests: up to three eighths of the budget.
+    Connection,
 }
 
 impl Purpose {
     /// All purposes, in the order in which they get memory that becomes free.
-    pub const ALL: [Self; 3] = [Self::Ingest, Self::Query, Self::Stream];
+    pub const ALL: [Self; 4] = [Self::Ingest, Self::Connection, Self::Query, Self::Stream];
 
     /// The name in metrics and messages.
     #[must_use]
@@ -22,6 +24,7 @@ impl Purpose {
             Self::Ingest => "ingest",
             Self::Query => "queries",
             Self::Stream => "streams",
+            Self::Connection => "connections",
         }
     }
 
@@ -30,6 +33,7 @@ impl Purpose {
             Self::Ingest => total_bytes / 4 * 3,
             Self::Query => total_bytes / 2,
             Self::Stream => total_bytes / 4,
+            Self::Connection => total_bytes / 8 * 3,
         }
     }
 }

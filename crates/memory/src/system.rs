@@ -39,3 +39,30 @@ fn physical(root: &Path) -> Option<usize> {
     let kibibytes: usize = total?.split_whitespace().next()?.parse().ok()?;
     kibibytes.checked_mul(1024)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn limit_is_the_smallest_of_machine_and_cgroups() {
+        let root = tempfile::tempdir().unwrap();
+        assert_eq!(limit_below(root.path()), None);
+        for (file, text, expected) in [
+            ("proc/meminfo", "MemTotal:   8 kB\n", 8192),
+            (
+                "proc/self/cgroup",
+                "4:memory:/host/path\n0::/pod/app\n",
+                8192,
+            ),
+            ("sys/fs/cgroup/pod/app/memory.max", "max\n", 8192),
+            ("sys/fs/cgroup/pod/memory.max", "4096\n", 4096),
+            ("sys/fs/cgroup/memory/memory.limit_in_bytes", "2048\n", 2048),
+        ] {
+            let path = root.path().join(file);
+            std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+            std::fs::write(path, text).unwrap();
+            assert_eq!(limit_below(root.path()), Some(expected), "{file}");
+        }
+    }
+}

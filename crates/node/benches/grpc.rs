@@ -1,24 +1,20 @@
-//! The gRPC part of an append: 512 spans over loopback to a raw method that only looks at their length.
+//! The gRPC part of an append: 512 spans over loopback to a raw method that discards them.
 //!
 //! Messages are framed and compressed beforehand, so that the sender costs next to nothing; what is left is HTTP/2 on both
 //! sides, and the server's decompression.
 
 #![allow(missing_docs, clippy::unwrap_used, reason = "a benchmark")]
 
-use std::hint::black_box;
 use std::io::Write;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use http_body_util::{BodyExt, Full};
 use prost::Message;
-use tokio::net::TcpListener;
 use tonic::body::Body;
-use tonic::service::Routes;
-use tonic::transport::server::TcpIncoming;
-use tonic::transport::{Channel, Endpoint, Server};
+use tonic::transport::{Channel, Endpoint};
 use tower::ServiceExt;
-use watershed_node::bench::unary;
+use watershed_node::bench::discarding_method;
 use watershed_sample::Random;
 
 const BATCH: usize = 512;
@@ -26,18 +22,7 @@ const PATH: &str = "/bench.Service/Length";
 
 /// Serves until the runtime goes.
 async fn connected() -> Channel {
-    let method = unary(PATH, |request| async move {
-        black_box(request.into_inner().len());
-        Ok(Bytes::new())
-    });
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = listener.local_addr().unwrap();
-    let incoming = TcpIncoming::from(listener).with_nodelay(Some(true));
-    tokio::spawn(
-        Server::builder()
-            .add_routes(Routes::from(method))
-            .serve_with_incoming(incoming),
-    );
+    let address = discarding_method(PATH).await.unwrap();
     Endpoint::from_shared(format!("http://{address}"))
         .unwrap()
         .tcp_nodelay(true)

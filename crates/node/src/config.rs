@@ -2,6 +2,8 @@
 
 mod access;
 mod explain;
+mod connections;
+mod http;
 mod lake;
 mod layers;
 mod limits;
@@ -20,6 +22,8 @@ use watershed_schema::TenantId;
 use watershed_sources::redact;
 
 pub(crate) use access::AuthMode;
+pub(crate) use connections::ConnectionsConfig;
+pub(crate) use http::HttpConfig;
 pub(crate) use lake::Catalog;
 pub use lake::{LakeConfig, S3Config};
 pub(crate) use limits::LimitsConfig;
@@ -124,6 +128,10 @@ pub struct Config {
     pub redaction: redact::Settings,
     /// What tenants may send: `[limits]`.
     pub limits: LimitsConfig,
+    /// Limits and timeouts of client connections: `[connections]`.
+    pub connections: ConnectionsConfig,
+    /// Access from web pages: `[http]`.
+    pub http: HttpConfig,
     /// What subscriptions may use: `[streams]`.
     pub streams: StreamsConfig,
     /// Where old events go: `[lake]`.
@@ -173,6 +181,8 @@ impl Default for Config {
             log_format: "text".to_owned(),
             redaction: redact::Settings::default(),
             limits: LimitsConfig::default(),
+            connections: ConnectionsConfig::default(),
+            http: HttpConfig::default(),
             streams: StreamsConfig::default(),
             lake: LakeConfig::default(),
         }
@@ -253,7 +263,7 @@ impl Config {
                 "must be given with join: host:port under which other nodes reach this one",
             );
         }
-        self.limits.rates()?;
+        self.check_limits()?;
         self.limits.records()?;
         self.cluster_security()?;
         self.check_tls()?;

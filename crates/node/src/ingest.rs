@@ -108,6 +108,7 @@ pub(crate) struct Intake {
     pub(crate) rates: Rates,
     /// The setting `limits.request_size`.
     pub(crate) request_bytes_max: usize,
+    pub(crate) memory: watershed_memory::MemoryBudget,
 }
 
 /// The result of a request that was served.

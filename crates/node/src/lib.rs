@@ -11,6 +11,7 @@ mod drain;
 mod grpc;
 mod hot_tier;
 mod http;
+mod inbound;
 mod ingest;
 mod listen;
 mod rate;
@@ -28,11 +29,7 @@ pub use telemetry::init as init_telemetry;
 pub use watershed_query::function_names as sql_function_names;
 
 #[doc(hidden)]
-pub mod bench {
-    //! For `benches/grpc.rs`, which is a crate of its own: it measures the way of a message to its handler, without a node.
-
-    pub use crate::grpc::raw::unary;
-}
+pub mod bench;
 
 #[cfg(feature = "failpoints")]
 pub use failing::{FailScenario, fail_points};

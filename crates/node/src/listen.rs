@@ -2,8 +2,16 @@
 //!
 //! Every request carries the client's address as `ConnectInfo<SocketAddr>` in its extensions.
 
+mod activity;
+mod browser;
 mod connection;
+mod dispatch;
 mod endpoint;
+mod paths;
+mod problem;
+mod registry;
+mod response;
+mod socket;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -33,8 +41,8 @@ impl Server {
     /// Binds both ports and accepts connections. Requests wait until their port has a router.
     pub(crate) async fn bind(config: &Config, memory: &MemoryBudget) -> anyhow::Result<Self> {
         let tls = Tls::load(config)?;
-        let (grpc, grpc_listener) = Endpoint::bind(Port::Grpc, config.grpc_addr).await?;
-        let (http, http_listener) = Endpoint::bind(Port::Http, config.http_addr).await?;
+        let (grpc, grpc_listener) = Endpoint::bind(Port::Grpc, config.grpc_addr)?;
+        let (http, http_listener) = Endpoint::bind(Port::Http, config.http_addr)?;
         let shared = Arc::new(Shared::new(config, memory, grpc, http));
         let (tasks, abort) = (TaskTracker::new(), CancellationToken::new());
         for (port, listener) in [(Port::Grpc, grpc_listener), (Port::Http, http_listener)] {

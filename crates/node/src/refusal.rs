@@ -18,6 +18,9 @@ pub(crate) enum Refusal {
     /// The request exceeds a size limit. Nothing was written.
     #[error("{0}")]
     TooLarge(String),
+    /// The body did not arrive in time. Nothing was written.
+    #[error("{0}")]
+    SlowBody(String),
     /// Too much at the moment. Nothing was written.
     #[error("{reason}")]
     Overloaded {
@@ -59,6 +62,7 @@ impl Refusal {
     pub(crate) fn word(&self) -> &'static str {
         match self {
             Self::Invalid(_) | Self::TooLarge(_) => "invalid",
+            Self::SlowBody(_) => "slow_body",
             Self::Overloaded { .. } => "overloaded",
             Self::Limited { .. } => "rate_limited",
             Self::Unavailable(_) => "unavailable",
@@ -69,10 +73,12 @@ impl Refusal {
 
     pub(crate) fn code(&self) -> Code {
         match self {
-            Self::Invalid(_) | Self::TooLarge(_) => Code::InvalidArgument,
+            Self::Invalid(_) => Code::InvalidArgument,
+            // Without `RetryInfo`, OTLP exporters do not retry.
+            Self::TooLarge(_) => Code::ResourceExhausted,
             Self::Overloaded { .. } | Self::Limited { .. } => Code::ResourceExhausted,
             Self::Unavailable(_) => Code::Unavailable,
-            Self::Deadline(_) => Code::DeadlineExceeded,
+            Self::Deadline(_) | Self::SlowBody(_) => Code::DeadlineExceeded,
             Self::Internal(_) => Code::Internal,
         }
     }
@@ -81,6 +87,7 @@ impl Refusal {
         match self {
             Self::Invalid(_) => StatusCode::BAD_REQUEST,
             Self::TooLarge(_) => StatusCode::PAYLOAD_TOO_LARGE,
+            Self::SlowBody(_) => StatusCode::REQUEST_TIMEOUT,
             Self::Overloaded { .. } | Self::Limited { .. } => StatusCode::TOO_MANY_REQUESTS,
             Self::Unavailable(_) => StatusCode::SERVICE_UNAVAILABLE,
             Self::Deadline(_) => StatusCode::GATEWAY_TIMEOUT,
@@ -93,7 +100,7 @@ impl Refusal {
             Self::Overloaded { retry_after, .. } | Self::Limited { retry_after, .. } => {
                 Some(*retry_after)
             }
-            Self::Unavailable(_) => Some(UNAVAILABLE_RETRY),
+            Self::Unavailable(_) | Self::SlowBody(_) => Some(UNAVAILABLE_RETRY),
             Self::Invalid(_) | Self::TooLarge(_) | Self::Deadline(_) | Self::Internal(_) => None,
         }
     }

@@ -98,6 +98,7 @@ pub async fn serve(
         redactions,
         rates,
         request_bytes_max: config.limits.request_size.0,
+        memory: memory.clone(),
     };
     let seats = Seats::new(config.streams.limits());
     let streams = Streams {

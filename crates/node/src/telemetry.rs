@@ -1,7 +1,12 @@
-//! Our own log and metrics.
+//! The log and the metrics of the node itself.
+
+mod escape;
+
+use std::io::IsTerminal as _;
 
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 use tracing_subscriber::EnvFilter;
+use watershed_memory::{MemoryBudget, Purpose};
 
 use crate::Config;
 
@@ -20,9 +25,15 @@ pub fn init(config: &Config) -> anyhow::Result<()> {
         .with_env_filter(filter)
         .with_writer(|| crate::auth::Redacting(std::io::stderr()));
     let started = if config.log_format == "json" {
-        builder.json().try_init()
+        builder.json().with_writer(|| escape::JsonStderr).try_init()
     } else {
-        builder.try_init()
+        // On a terminal the default applies, which respects NO_COLOR.
+        let builder = if std::io::stderr().is_terminal() {
+            builder
+        } else {
+            builder.with_ansi(false)
+        };
+        builder.fmt_fields(escape::EscapedFields).try_init()
     };
     if started.is_err() {
         tracing::debug!("the log was started before");
@@ -41,4 +52,13 @@ pub(crate) fn recorder() -> anyhow::Result<PrometheusHandle> {
         .set_buckets_for_metric(Matcher::Suffix("_seconds".to_owned()), &SECONDS)?;
     let installed = builder.install_recorder()?;
     Ok(handle.insert(installed).clone())
+}
+
+/// Updates the gauges of the memory budget.
+pub(crate) fn record_memory(memory: &MemoryBudget) {
+    metrics::gauge!("watershed_memory_budget_bytes").set(memory.total_bytes() as f64);
+    for purpose in Purpose::ALL {
+        metrics::gauge!("watershed_memory_used_bytes", "purpose" => purpose.as_str())
+            .set(memory.used_bytes(purpose) as f64);
+    }
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use watershed_schema::TenantId;
 use watershed_sources::RecordLimits;
+use watershed_schema::limits::MESSAGE_BYTES_MAX;
 
 use super::{Bytes, Config, ConfigError, Span, range};
 use crate::rate::{Rate, Rates};
@@ -27,7 +28,7 @@ pub struct LimitsConfig {
     pub public_key_bytes_per_second: Bytes,
     /// So many seconds' worth may come at once after a rest.
     pub burst: Span,
-    /// Largest ingest request, before and after decompression. A larger one is refused with 413.
+    /// Largest ingest request, before and after decompression; at most 64MiB. A larger one is refused with 413.
     pub request_size: Bytes,
     /// Longest string in an OpenTelemetry attribute. A longer one is truncated, marked and reported.
     pub attribute_size: Bytes,
@@ -125,6 +126,24 @@ impl LimitsConfig {
 }
 
 impl Config {
+    pub(super) fn check_limits(&self) -> Result<(), ConfigError> {
+        if !(1 << 10..=MESSAGE_BYTES_MAX).contains(&self.limits.request_size.0) {
+            return range(
+                "limits.request_size",
+                &format!("must be 1KiB to {}MiB", MESSAGE_BYTES_MAX >> 20),
+            );
+        }
+        if (1..16 << 20).contains(&self.memory_budget.0) {
+            return range(
+                "memory_budget",
+                "must be at least 16MiB, or 0B for half of the memory limit",
+            );
+        }
+        self.limits.rates()?;
+        self.connections.check()?;
+        self.http.check()
+    }
+
     /// The effective `memory_budget`. The other half of the limit is for the node's own work:
     /// caches, archiving, compaction and the allocator's overhead.
     pub(crate) fn memory_budget_bytes(&self) -> usize {

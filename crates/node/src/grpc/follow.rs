@@ -4,13 +4,13 @@ use axum::Router;
 use bytes::Bytes;
 use futures::{Stream, StreamExt as _, stream};
 use prost::Message as _;
-use tonic::{Request, Status, Streaming};
+use tonic::{Request, Status};
 use watershed_schema::TenantId;
 use watershed_schema::proto::follow_request::Command;
 use watershed_schema::proto::{self, follow_response};
 
 use super::Context;
-use super::raw::streaming;
+use super::raw::{Incoming, streaming};
 use crate::refusal::Refusal;
 use crate::subscribe::{Message, Session, Streams};
 use crate::tenant;
@@ -25,7 +25,7 @@ pub(super) fn routes(context: &Context) -> Router {
 /// A client and its subscriptions.
 struct Connection {
     /// None once the client has said its last command: what it has subscribed to goes on.
-    commands: Option<Streaming<Bytes>>,
+    commands: Option<Incoming>,
     session: Session<Message>,
     streams: Streams,
     tenant: TenantId,
@@ -33,7 +33,7 @@ struct Connection {
 
 async fn follow(
     streams: Streams,
-    requests: Request<Streaming<Bytes>>,
+    requests: Request<Incoming>,
 ) -> Result<impl Stream<Item = Result<Bytes, Status>> + Send + 'static, Status> {
     streams.drain.refuse_if_begun()?;
     let tenant = tenant::of(&requests.metadata().clone().into_headers())?;
@@ -61,7 +61,7 @@ impl Connection {
             let commands = &mut self.commands;
             let command = async {
                 match commands {
-                    Some(commands) => commands.message().await,
+                    Some(commands) => commands.next().await.transpose(),
                     None => std::future::pending().await,
                 }
             };

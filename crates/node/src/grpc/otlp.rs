@@ -51,6 +51,7 @@ async fn export(
     let sender = Sender::of(request.metadata().as_ref()).map_err(refuse)?;
     let body = request.into_inner();
     let permit = admission::admit(&context.intake, &context.drain, &sender.tenant, body.len())
+        .await
         .map_err(refuse)?;
     let receipt = context
         .intake

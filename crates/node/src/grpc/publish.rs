@@ -4,13 +4,13 @@ use axum::Router;
 use bytes::Bytes;
 use futures::{Stream, StreamExt as _};
 use prost::Message as _;
-use tonic::{Request, Status, Streaming};
+use tonic::{Request, Status};
 use watershed_schema::proto;
 use watershed_schema::wire::{Fields, Raw};
 use watershed_sources::registry;
 
 use super::Context;
-use super::raw::{streaming, unary};
+use super::raw::{Incoming, streaming, unary};
 use crate::ingest::{Format, Receipt, Sender};
 use crate::{admission, refusal::Refusal};
 
@@ -43,7 +43,8 @@ async fn native(context: &Context, message: Bytes, sender: Sender) -> Result<Rec
         &context.drain,
         &sender.tenant,
         message.len(),
-    )?;
+    )
+    .await?;
     context
         .intake
         .ingest(Format::Native, batch_of(&message)?, sender, permit)
@@ -53,7 +54,7 @@ async fn native(context: &Context, message: Bytes, sender: Sender) -> Result<Rec
 /// Answers in the order of the requests. Ends with the requests, or when one of them cannot be read.
 async fn stream(
     context: Context,
-    requests: Request<Streaming<Bytes>>,
+    requests: Request<Incoming>,
 ) -> Result<impl Stream<Item = Result<Bytes, Status>> + Send + 'static, Status> {
     let sender = Sender::of(requests.metadata().as_ref())?;
     let answer = move |(number, message): (usize, Result<Bytes, Status>)| {
@@ -90,7 +91,8 @@ async fn send(context: Context, request: Request<Bytes>) -> Result<Bytes, Status
         &context.drain,
         &sender.tenant,
         message.len(),
-    )?;
+    )
+    .await?;
     let undecodable = |error| Refusal::Invalid(format!("request is not decodable: {error}"));
     let proto::SendRequest { path, body } =
         proto::SendRequest::decode(message).map_err(undecodable)?;

@@ -1,203 +1,173 @@
-//! gRPC methods over raw message bytes: rows are copied through, never decoded and encoded again.
+//! gRPC methods over raw message bytes.
+//!
+//! Rows pass through without being decoded into prost structs. A memory reservation that is
+//! attached to a response lasts until the response is written, and a stream keeps no buffer
+//! between messages. tonic's codec offers neither.
 
 use std::convert::Infallible;
-use std::future::Future;
-use std::marker::PhantomData;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
 
 use axum::Router;
 use axum::body::Body;
-use bytes::{Buf as _, BufMut as _, Bytes};
-use futures::Stream;
-use futures::future::BoxFuture;
-use http::HeaderValue;
-use tonic::codec::{
-    BufferSettings, Codec, CompressionEncoding, DecodeBuf, Decoder, EncodeBuf, Encoder,
-};
-use tonic::server::{Grpc, ServerStreamingService, StreamingService, UnaryService};
-use tonic::{Code, Request, Response, Status, Streaming as Incoming};
+use axum::response::Response;
+use bytes::Bytes;
+use futures::stream::{self, BoxStream};
+use futures::{Stream, StreamExt as _, TryFutureExt as _, TryStreamExt as _};
+use http::header::CONTENT_TYPE;
+use http::{HeaderMap, HeaderValue};
+use hyper::body::Frame;
+use tonic::{Request, Status};
 use tower::service_fn;
-use watershed_schema::limits::{BATCH_BYTES_MAX, MESSAGE_BYTES_MAX};
 
-/// A stream keeps its buffers for as long as it is open, also one that sleeps: tonic's default of 8 KiB each is most of what
-/// it weighs. They grow with what comes through.
-fn buffers() -> BufferSettings {
-    BufferSettings::new(128, 32 * 1024)
-}
+use crate::inbound::grpc::{messages, prefix};
 
-/// Messages as they stand on the wire.
-#[derive(Clone, Copy, Debug, Default)]
-struct Raw;
+/// Messages up to this size are copied behind their prefix, which saves an HTTP/2 frame.
+const COPY_BYTES_MAX: usize = 4 << 10;
+/// Larger messages would occupy the thread for too long.
+const COMPRESS_BYTES_MAX: usize = 1 << 20;
 
-impl Codec for Raw {
-    type Encode = Bytes;
-    type Decode = Bytes;
-    type Encoder = Self;
-    type Decoder = Self;
+/// The messages of a client stream.
+pub(crate) type Incoming = BoxStream<'static, Result<Bytes, Status>>;
 
-    fn encoder(&mut self) -> Self {
-        Self
-    }
+/// Marks a response whose messages carry their own memory reservations.
+#[derive(Clone, Copy)]
+pub(crate) struct Reserved;
 
-    fn decoder(&mut self) -> Self {
-        Self
-    }
-}
-
-impl Encoder for Raw {
-    type Item = Bytes;
-    type Error = Status;
-
-    fn encode(&mut self, message: Bytes, buffer: &mut EncodeBuf<'_>) -> Result<(), Status> {
-        buffer.put(message);
-        Ok(())
-    }
-
-    fn buffer_settings(&self) -> BufferSettings {
-        buffers()
-    }
-}
-
-impl Decoder for Raw {
-    type Item = Bytes;
-    type Error = Status;
-
-    fn decode(&mut self, buffer: &mut DecodeBuf<'_>) -> Result<Option<Bytes>, Status> {
-        Ok(Some(buffer.copy_to_bytes(buffer.remaining())))
-    }
-
-    fn buffer_settings(&self) -> BufferSettings {
-        buffers()
-    }
-}
-
-fn grpc() -> Grpc<Raw> {
-    Grpc::new(Raw)
-        .accept_compressed(CompressionEncoding::Gzip)
-        .accept_compressed(CompressionEncoding::Zstd)
-        .send_compressed(CompressionEncoding::Zstd)
-        .max_decoding_message_size(MESSAGE_BYTES_MAX)
-        .max_encoding_message_size(BATCH_BYTES_MAX * 2)
-}
-
-/// tonic calls a message beyond its limit, also one that only grows so big when it is decompressed, a lack of
-/// resources, which exporters answer with a retry. It is bad input: our own overload carries details, tonic's does not.
-fn blame<B>(mut response: http::Response<B>) -> http::Response<B> {
-    const TOO_BIG: [Code; 2] = [Code::ResourceExhausted, Code::OutOfRange];
-    let headers = response.headers_mut();
-    let code = headers
-        .get(Status::GRPC_STATUS)
-        .map(|code| Code::from_bytes(code.as_bytes()));
-    let is_ours = headers.contains_key("grpc-status-details-bin");
-    if code.is_some_and(|code| TOO_BIG.contains(&code)) && !is_ours {
-        headers.insert(
-            Status::GRPC_STATUS,
-            HeaderValue::from(Code::InvalidArgument as i32),
-        );
-    }
-    response
-}
-
-struct Unary<F>(F);
-
-impl<F, R> UnaryService<Bytes> for Unary<F>
-where
-    F: FnMut(Request<Bytes>) -> R,
-    R: Future<Output = Result<Bytes, Status>> + Send + 'static,
-{
-    type Response = Bytes;
-    type Future = BoxFuture<'static, Result<Response<Bytes>, Status>>;
-
-    fn call(&mut self, request: Request<Bytes>) -> Self::Future {
-        let answer = self.0(request);
-        Box::pin(async move { answer.await.map(Response::new) })
-    }
-}
-
-/// A method that answers once.
-pub fn unary<F, R>(path: &str, handler: F) -> Router
+/// A method with one request and one response.
+pub(crate) fn unary<F, R>(path: &str, handler: F) -> Router
 where
     F: Fn(Request<Bytes>) -> R + Clone + Send + Sync + 'static,
     R: Future<Output = Result<Bytes, Status>> + Send + 'static,
 {
-    let service = service_fn(move |request: http::Request<Body>| {
-        let handler = handler.clone();
-        async move { Ok::<_, Infallible>(blame(grpc().unary(Unary(handler), request).await)) }
-    });
-    Router::new().route_service(path, service)
+    server_streaming(path, move |request| {
+        handler(request).map_ok(|message| stream::iter([Ok(message)]))
+    })
 }
 
-struct Streaming<F, S>(F, PhantomData<fn() -> S>);
-
-impl<F, R, S> ServerStreamingService<Bytes> for Streaming<F, S>
-where
-    F: FnMut(Request<Bytes>) -> R,
-    R: Future<Output = Result<S, Status>> + Send + 'static,
-    S: Stream<Item = Result<Bytes, Status>> + Send + 'static,
-{
-    type Response = Bytes;
-    type ResponseStream = S;
-    type Future = BoxFuture<'static, Result<Response<S>, Status>>;
-
-    fn call(&mut self, request: Request<Bytes>) -> Self::Future {
-        let answer = self.0(request);
-        Box::pin(async move { answer.await.map(Response::new) })
-    }
-}
-
-/// A method that answers with a stream.
+/// A method with one request and a stream of responses.
 pub(super) fn server_streaming<F, R, S>(path: &str, handler: F) -> Router
 where
     F: Fn(Request<Bytes>) -> R + Clone + Send + Sync + 'static,
     R: Future<Output = Result<S, Status>> + Send + 'static,
     S: Stream<Item = Result<Bytes, Status>> + Send + 'static,
 {
+    streaming(path, move |request| {
+        only_message(request).and_then(handler.clone())
+    })
+}
+
+async fn only_message(mut request: Request<Incoming>) -> Result<Request<Bytes>, Status> {
+    let message = request.get_mut().try_next().await?;
+    let message = message.ok_or_else(|| Status::invalid_argument("gRPC request has no message"))?;
+    request.get_mut().try_next().await?;
+    Ok(request.map(|_| message))
+}
+
+/// A method with streams in both directions.
+pub(super) fn streaming<F, R, S>(path: &str, handler: F) -> Router
+where
+    F: Fn(Request<Incoming>) -> R + Clone + Send + Sync + 'static,
+    R: Future<Output = Result<S, Status>> + Send + 'static,
+    S: Stream<Item = Result<Bytes, Status>> + Send + 'static,
+{
     let service = service_fn(move |request: http::Request<Body>| {
-        let handler = handler.clone();
+        let accepted = request.headers().get("grpc-accept-encoding");
+        let accepts_zstd = accepted
+            .and_then(|names| names.to_str().ok())
+            .is_some_and(|names| names.split(',').any(|name| name.trim() == "zstd"));
+        let responses = Box::pin(handler(Request::from_http(request.map(messages))));
         async move {
-            Ok::<_, Infallible>(
-                grpc()
-                    .server_streaming(Streaming(handler, PhantomData), request)
-                    .await,
-            )
+            Ok::<_, Infallible>(match responses.await {
+                Ok(responses) => respond(responses.boxed(), accepts_zstd),
+                Err(status) => status.into_http(),
+            })
         }
     });
     Router::new().route_service(path, service)
 }
 
-struct Duplex<F, S>(F, PhantomData<fn() -> S>);
+fn respond(messages: BoxStream<'static, Result<Bytes, Status>>, accepts_zstd: bool) -> Response {
+    let mut response = Response::new(Body::new(Outgoing {
+        messages: Some(messages),
+        announced: None,
+        accepts_zstd,
+    }));
+    let headers = response.headers_mut();
+    headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
+    if accepts_zstd {
+        headers.insert("grpc-encoding", HeaderValue::from_static("zstd"));
+    }
+    response.extensions_mut().insert(Reserved);
+    response
+}
 
-impl<F, R, S> StreamingService<Bytes> for Duplex<F, S>
-where
-    F: FnMut(Request<Incoming<Bytes>>) -> R,
-    R: Future<Output = Result<S, Status>> + Send + 'static,
-    S: Stream<Item = Result<Bytes, Status>> + Send + 'static,
-{
-    type Response = Bytes;
-    type ResponseStream = S;
-    type Future = BoxFuture<'static, Result<Response<S>, Status>>;
+/// A response body: messages, then trailers with the status.
+struct Outgoing {
+    messages: Option<BoxStream<'static, Result<Bytes, Status>>>,
+    /// The message whose prefix was the last frame.
+    announced: Option<Bytes>,
+    accepts_zstd: bool,
+}
 
-    fn call(&mut self, requests: Request<Incoming<Bytes>>) -> Self::Future {
-        let answers = self.0(requests);
-        Box::pin(async move { answers.await.map(Response::new) })
+impl Outgoing {
+    fn first_frame(&mut self, message: Bytes) -> Bytes {
+        let data = if message.len() <= COPY_BYTES_MAX {
+            [&prefix(false, message.len())[..], &message].concat()
+        } else if self.accepts_zstd
+            && message.len() <= COMPRESS_BYTES_MAX
+            && let Ok(packed) = zstd::bulk::compress(&message, zstd::DEFAULT_COMPRESSION_LEVEL)
+        {
+            [&prefix(true, packed.len())[..], &packed].concat()
+        } else {
+            return Bytes::copy_from_slice(&prefix(false, self.announced.insert(message).len()));
+        };
+        Bytes::from_owner(Framed {
+            data,
+            _message: message,
+        })
     }
 }
 
-/// A method that takes a stream and answers with one.
-pub(super) fn streaming<F, R, S>(path: &str, handler: F) -> Router
-where
-    F: Fn(Request<Incoming<Bytes>>) -> R + Clone + Send + Sync + 'static,
-    R: Future<Output = Result<S, Status>> + Send + 'static,
-    S: Stream<Item = Result<Bytes, Status>> + Send + 'static,
-{
-    let service = service_fn(move |request: http::Request<Body>| {
-        let handler = handler.clone();
-        async move {
-            Ok::<_, Infallible>(
-                grpc()
-                    .streaming(Duplex(handler, PhantomData), request)
-                    .await,
-            )
+impl hyper::body::Body for Outgoing {
+    type Data = Bytes;
+    type Error = Status;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        if let Some(message) = self.announced.take() {
+            return Poll::Ready(Some(Ok(Frame::data(message))));
         }
-    });
-    Router::new().route_service(path, service)
+        let Some(messages) = &mut self.messages else {
+            return Poll::Ready(None);
+        };
+        let status = match ready!(messages.poll_next_unpin(context)) {
+            Some(Ok(message)) => {
+                return Poll::Ready(Some(Ok(Frame::data(self.first_frame(message)))));
+            }
+            Some(Err(status)) => status,
+            None => Status::ok(""),
+        };
+        self.messages = None;
+        let mut trailers = HeaderMap::new();
+        Poll::Ready(Some(
+            status
+                .add_header(&mut trailers)
+                .map(|()| Frame::trailers(trailers)),
+        ))
+    }
+}
+
+/// A copy of a message that keeps the reservation of the original.
+struct Framed {
+    data: Vec<u8>,
+    _message: Bytes,
+}
+
+impl AsRef<[u8]> for Framed {
+    fn as_ref(&self) -> &[u8] {
+        &self.data
+    }
 }

@@ -84,6 +84,7 @@ async fn metrics(State(context): State<Context>) -> String {
     reason = "gauges are floating point; positions stay far below 2^53"
 )]
 fn gauges(context: &Context) {
+    crate::telemetry::record_memory(context.engine.memory());
     let budget = context.node.budget();
     metrics::gauge!("watershed_budget_used_bytes").set(budget.used() as f64);
     metrics::gauge!("watershed_budget_max_bytes").set(budget.max() as f64);

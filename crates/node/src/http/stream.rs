@@ -13,7 +13,6 @@ use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 use http::header::UPGRADE;
 use http::{HeaderMap, HeaderValue};
-use tower_http::cors::{Any, CorsLayer};
 use watershed_schema::TenantId;
 
 use super::{Context, answer};
@@ -24,10 +23,7 @@ use crate::tenant;
 const COMMAND_BYTES_MAX: usize = 512 << 10;
 
 pub(super) fn routes() -> Router<Context> {
-    let any_origin = CorsLayer::new().allow_origin(Any).allow_headers(Any);
-    Router::new()
-        .route("/v1/stream", get(stream).connect(stream))
-        .layer(any_origin)
+    Router::new().route("/v1/stream", get(stream))
 }
 
 async fn stream(

@@ -1,24 +1,30 @@
 //! One client connection, from accepting it to closing it.
 
+use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::extract::ConnectInfo;
-use hyper::body::Incoming;
+use futures::FutureExt as _;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
-use tower::ServiceExt as _;
 
+use super::dispatch::Dispatcher;
 use super::endpoint::{Port, Shared};
+use super::registry::Registration;
+use super::socket::{BUFFER_BYTES_MAX, Socket};
+
+const ACCEPT_RETRY: Duration = Duration::from_millis(50);
+const HTTP2_PING_INTERVAL: Duration = Duration::from_secs(30);
 
 pub(super) struct Connection {
     port: Port,
     pub(super) peer: SocketAddr,
     shared: Arc<Shared>,
+    registration: Registration,
 }
 
 impl Connection {
@@ -35,13 +41,28 @@ impl Connection {
                 .await?
             {
                 Ok((stream, peer)) => {
-                    drop(stream.set_nodelay(true));
+                    let Some(registration) = shared.registry.register() else {
+                        continue;
+                    };
+                    if let Err(error) = configure(&stream) {
+                        tracing::debug!(%error, %peer, "cannot set socket options");
+                    }
                     let shared = Arc::clone(shared);
-                    return Some((stream, Self { port, peer, shared }));
+                    return Some((
+                        stream,
+                        Self {
+                            port,
+                            peer,
+                            shared,
+                            registration,
+                        },
+                    ));
                 }
+                Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
                 Err(error) => {
-                    tracing::warn!(%error, "cannot accept a connection");
-                    tokio::time::sleep(Duration::from_millis(100)).await;
+                    shared.registry.warn(&format!("cannot accept connections: {error}; check the limit for open files (ulimit -n)"));
+                    shared.registry.evict(None);
+                    tokio::time::sleep(ACCEPT_RETRY).await;
                 }
             }
         }
@@ -52,30 +73,73 @@ impl Connection {
     where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
-        let Self { port, peer, shared } = self;
-        let Ok(Ok(stream)) = tokio::time::timeout(Duration::from_secs(10), transport).await else {
-            return;
+        let Self {
+            port,
+            peer,
+            shared,
+            registration,
+        } = self;
+        let activity = Arc::clone(&registration.activity);
+        let stopping = shared.stopping.child_token();
+        let stream = tokio::select! {
+            stream = transport => match stream {
+                Ok(stream) => stream,
+                Err(error) => return tracing::debug!(%error, %peer, "handshake failed"),
+            },
+            () = activity.wait_until(|state| state.is_closed) => return,
+            () = stopping.cancelled() => return,
         };
-        let stopping = shared.stopping.clone();
-        let service = hyper::service::service_fn(move |mut request: http::Request<Incoming>| {
-            let shared = Arc::clone(&shared);
-            request.extensions_mut().insert(ConnectInfo(peer));
-            async move { shared.endpoint(port).router().await.oneshot(request).await }
+        let builder = builder(shared.registry.config.http2_streams);
+        let dispatcher = Arc::new(Dispatcher {
+            port,
+            peer,
+            shared,
+            activity: Arc::clone(&activity),
+            is_excess: registration.is_excess,
         });
-        let mut builder = Builder::new(TokioExecutor::new());
-        builder
-            .http2()
-            .timer(TokioTimer::new())
-            .max_concurrent_streams(None)
-            .enable_connect_protocol()
-            .keep_alive_interval(Duration::from_secs(30));
-        let mut serving =
-            Box::pin(builder.serve_connection_with_upgrades(TokioIo::new(stream), service));
-        tokio::select! {
-            _ = serving.as_mut() => return,
-            () = stopping.cancelled() => {}
+        let service = hyper::service::service_fn(move |request| {
+            dispatcher.call(request).map(Ok::<_, Infallible>)
+        });
+        let socket = TokioIo::new(Socket::new(stream, registration));
+        let mut serving = Some(Box::pin(
+            builder.serve_connection_with_upgrades(socket, service),
+        ));
+        let mut is_closing = false;
+        // Dropping the socket marks the connection as closed. A WebSocket outlives `serving`.
+        while !activity.state.lock().is_closed {
+            tokio::select! {
+                Some(_) = futures::future::OptionFuture::from(serving.as_mut()) => serving = None,
+                () = stopping.cancelled(), if !is_closing => activity.close_gracefully(),
+                () = activity.changed.notified() => {}
+            }
+            if !is_closing && activity.state.lock().closing_since.is_some() {
+                is_closing = true;
+                if let Some(serving) = &mut serving {
+                    serving.as_mut().graceful_shutdown();
+                }
+            }
         }
-        serving.as_mut().graceful_shutdown();
-        drop(serving.await);
     }
+}
+
+fn builder(http2_streams: u32) -> Builder<TokioExecutor> {
+    let mut builder = Builder::new(TokioExecutor::new());
+    // Without `writev`, hyper would copy responses and release their reservations too early.
+    builder.http1().max_buf_size(BUFFER_BYTES_MAX).writev(true);
+    builder
+        .http2()
+        .timer(TokioTimer::new())
+        .max_concurrent_streams(http2_streams)
+        .max_pending_accept_reset_streams(http2_streams as usize)
+        .max_send_buf_size(BUFFER_BYTES_MAX)
+        .keep_alive_interval(HTTP2_PING_INTERVAL);
+    builder
+}
+
+fn configure(stream: &TcpStream) -> io::Result<()> {
+    stream.set_nodelay(true)?;
+    // The kernel would queue megabytes for a client that does not read, at the container's cost.
+    #[cfg(target_os = "linux")]
+    socket2::SockRef::from(stream).set_tcp_notsent_lowat(64 << 10)?;
+    Ok(())
 }

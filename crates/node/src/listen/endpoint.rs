@@ -1,15 +1,19 @@
 //! The state that all connections share.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use anyhow::Context as _;
 use axum::Router;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use watershed_memory::MemoryBudget;
 
+use super::browser::BrowserPolicy;
+use super::registry::Registry;
 use crate::Config;
+use crate::inbound::BodyLimits;
 
 /// One of the two client ports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,13 +38,13 @@ pub(super) struct Endpoint {
 }
 
 impl Endpoint {
-    pub(super) async fn bind(
-        port: Port,
-        address: SocketAddr,
-    ) -> anyhow::Result<(Self, TcpListener)> {
-        let listener = TcpListener::bind(address)
-            .await
-            .with_context(|| format!("{}_addr {address}", port.as_str()))?;
+    pub(super) fn bind(port: Port, address: SocketAddr) -> anyhow::Result<(Self, TcpListener)> {
+        let name = port.as_str();
+        let listener = listen(address).with_context(|| {
+            format!(
+                "cannot listen on {name}_addr {address} (choose another address with --{name}-addr)"
+            )
+        })?;
         let endpoint = Self {
             address: listener.local_addr()?,
             router: watch::Sender::new(None),
@@ -58,18 +62,43 @@ impl Endpoint {
     }
 }
 
+fn listen(address: SocketAddr) -> std::io::Result<TcpListener> {
+    /// With the default of 128, a burst of connections makes other clients wait for a second.
+    const BACKLOG: u32 = 4096;
+    let socket = if address.is_ipv4() {
+        TcpSocket::new_v4()?
+    } else {
+        TcpSocket::new_v6()?
+    };
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    socket.listen(BACKLOG)
+}
+
 pub(super) struct Shared {
     grpc: Endpoint,
     http: Endpoint,
     pub(super) stopping: CancellationToken,
+    pub(super) registry: Arc<Registry>,
+    pub(super) bodies: Arc<BodyLimits>,
+    pub(super) browsers: BrowserPolicy,
 }
 
 impl Shared {
-    pub(super) fn new(_: &Config, _: &MemoryBudget, grpc: Endpoint, http: Endpoint) -> Self {
+    pub(super) fn new(
+        config: &Config,
+        memory: &MemoryBudget,
+        grpc: Endpoint,
+        http: Endpoint,
+    ) -> Self {
+        let stopping = CancellationToken::new();
         Self {
             grpc,
             http,
-            stopping: CancellationToken::new(),
+            registry: Registry::start(&config.connections, memory, stopping.clone()),
+            bodies: Arc::new(BodyLimits::new(config, memory, stopping.clone())),
+            browsers: BrowserPolicy::new(&config.http),
+            stopping,
         }
     }
 
