@@ -46,4 +46,4 @@ pub use operator::Operator;
 pub use peers::{Aggregates, Alone, Ask, Peers, Question};
 pub use settings::Settings;
 pub use shard::{AppendError, Appended, Page, ReadError, Replica, ShardHandle, StaleReplica};
-pub use subscriber::{Cursor, Filter, FilterError, OnLag, Step, Subscriber};
+pub use subscriber::{Cursor, Filter, FilterError, OnLag, Pages, Step, Subscriber};

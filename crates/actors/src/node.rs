@@ -24,7 +24,7 @@ use crate::shard::{
     AppendError, Appended, Opening, ReadError, Replica, ShardHandle, ShardSettings,
 };
 use crate::shards::Shards;
-use crate::subscriber::{Cursor, Filter, Hub, OnLag, Subscriber};
+use crate::subscriber::{Cursor, Filter, Hub, OnLag, Pages, Subscriber};
 use crate::supervisor::{self, Supervisor};
 use crate::tick::{Now, Tick as _};
 use crate::{Aggregates, Backlog, Budget, Gateway, Peers, Permit, Settings, StartError};
@@ -260,6 +260,7 @@ impl Node {
     #[must_use]
     pub fn subscribe(
         &self,
+        pages: &Pages,
         tenant: TenantId,
         filter: Arc<Filter>,
         on_lag: OnLag,
@@ -268,7 +269,10 @@ impl Node {
         Subscriber::new(
             self.inner.hub.clone(),
             self.shards(),
-            (tenant, filter, on_lag),
+            pages.clone(),
+            tenant,
+            filter,
+            on_lag,
             cursors,
         )
     }

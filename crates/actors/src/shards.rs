@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::try_join_all;
+use futures::future::join_all;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use watershed_cluster::{ControlView, Ring};
@@ -77,13 +77,40 @@ impl Shards {
         let append = |(shard, part): (ShardId, EventBatch)| {
             self.handles[usize::from(shard.0)].append(part, Arc::clone(&permit))
         };
-        let done = try_join_all(split(&self.ring(), batch).into_iter().map(append)).await?;
+        let done = combine(join_all(split(&self.ring(), batch).into_iter().map(append)).await)?;
         let sum = |field: fn(&Appended) -> u64| done.iter().map(field).sum();
         Ok(Appended {
             events: sum(|one| one.events),
             duplicates: sum(|one| one.duplicates),
         })
     }
+}
+
+/// A refusal promises that nothing was written, so it holds only if every shard refused its part.
+fn combine(parts: Vec<Result<Appended, AppendError>>) -> Result<Vec<Appended>, AppendError> {
+    let may_be_written = parts.iter().any(|part| {
+        matches!(
+            part,
+            Ok(_)
+                | Err(AppendError::Unknown { .. }
+                    | AppendError::NotLeader { .. }
+                    | AppendError::Stopped { .. })
+        )
+    });
+    let combined: Result<_, _> = parts.into_iter().collect();
+    combined.map_err(|error| match error {
+        AppendError::DiskFull { shard, .. }
+        | AppendError::Busy { shard, .. }
+        | AppendError::ArchiveBehind { shard, .. }
+            if may_be_written =>
+        {
+            let reason = format!(
+                "{error}; other shards may have stored their part, so send the same request again"
+            );
+            AppendError::Unknown { shard, reason }
+        }
+        other => other,
+    })
 }
 
 /// The routing key of an event: trace, else session, else actor, else the event itself.
@@ -116,4 +143,23 @@ fn split(ring: &Ring, batch: EventBatch) -> Vec<(ShardId, EventBatch)> {
         .into_iter()
         .filter_map(|(shard, rows)| Some((shard, batch.select(&rows)?)))
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn append_that_one_shard_stored_is_not_reported_as_refused() {
+        let full = AppendError::DiskFull {
+            shard: ShardId(1),
+            retry_after: Default::default(),
+        };
+        assert_eq!(
+            combine(vec![Err(full.clone()), Err(full.clone())]).unwrap_err(),
+            full
+        );
+        let partial = combine(vec![Err(full), Ok(Appended::default())]);
+        assert!(matches!(partial, Err(AppendError::Unknown { .. })));
+    }
 }

@@ -6,18 +6,20 @@
 mod filter;
 mod hub;
 mod index;
+mod pages;
 mod watch;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 use tokio::sync::oneshot;
-use watershed_hot::ScanRequest;
+use watershed_memory::{BRIEF_WAIT, Purpose, Reservation};
 use watershed_schema::proto::GapReason;
 use watershed_schema::{EventBatch, Seq, ShardId, TenantId};
 
 pub use filter::{Filter, FilterError};
 pub(crate) use hub::Hub;
+pub use pages::Pages;
 
 use crate::shard::{ReadError, ShardHandle};
 use hub::{Place, Sleeper};
@@ -86,6 +88,9 @@ pub enum OnLag {
 /// A stream's reader.
 pub struct Subscriber {
     hub: Hub,
+    pages: Pages,
+    /// The page of the last step, which the consumer holds until it asks for the next.
+    memory: Reservation,
     tenant: TenantId,
     filter: Arc<Filter>,
     on_lag: OnLag,
@@ -105,7 +110,10 @@ impl Subscriber {
     pub(crate) fn new(
         hub: Hub,
         shards: &[ShardHandle],
-        (tenant, filter, on_lag): (TenantId, Arc<Filter>, OnLag),
+        pages: Pages,
+        tenant: TenantId,
+        filter: Arc<Filter>,
+        on_lag: OnLag,
         cursors: &[Cursor],
     ) -> Self {
         let follow = |cursor: &Cursor| {
@@ -121,6 +129,8 @@ impl Subscriber {
         let follows: Box<[Follow]> = cursors.iter().filter_map(follow).collect();
         Self {
             hub,
+            memory: pages.memory().empty(Purpose::Stream),
+            pages,
             tenant,
             filter,
             on_lag,
@@ -135,12 +145,13 @@ impl Subscriber {
     /// # Errors
     /// [`ReadError`] when the log cannot be read.
     pub async fn next(&mut self) -> Result<Step, ReadError> {
+        self.memory.shrink(usize::MAX);
         loop {
             if let Some(step) = self.passed.pop_front() {
                 return Ok(step);
             }
             for index in 0..self.follows.len() {
-                if let Some(step) = self.follows[index].step(&self.tenant, self.on_lag).await? {
+                if let Some(step) = self.step(index).await? {
                     self.follows.rotate_left(index + 1);
                     return Ok(step);
                 }
@@ -209,17 +220,16 @@ impl Subscriber {
             });
         }
     }
-}
 
-impl Follow {
     /// What is there now; `None` at the tail.
-    async fn step(&mut self, tenant: &TenantId, on_lag: OnLag) -> Result<Option<Step>, ReadError> {
-        let (shard, from) = (self.shard.id(), self.next);
-        let tail = self.shard.positions().tail();
+    async fn step(&mut self, index: usize) -> Result<Option<Step>, ReadError> {
+        let follow = &self.follows[index];
+        let (shard, from) = (follow.shard.id(), follow.next);
+        let tail = follow.shard.positions().tail();
         if from >= tail {
             return Ok(None);
         }
-        let step = match on_lag {
+        let step = match self.on_lag {
             OnLag::Drop { events } if tail.0 - from.0 > events => Step::Gap {
                 shard,
                 from,
@@ -227,21 +237,32 @@ impl Follow {
                 reason: GapReason::PassedOver,
             },
             // In a box, as going to sleep is: a stream that sleeps should not hold room for what it did before.
-            OnLag::CatchUp | OnLag::Drop { .. } => Box::pin(self.read(tenant)).await?,
+            OnLag::CatchUp | OnLag::Drop { .. } => Box::pin(self.read(index)).await?,
         };
-        self.next = match &step {
+        self.follows[index].next = match &step {
             Step::Events { to, .. } | Step::Trimmed { to, .. } | Step::Gap { to, .. } => *to,
         };
         Ok(Some(step))
     }
 
-    async fn read(&self, tenant: &TenantId) -> Result<Step, ReadError> {
-        let (shard, from) = (self.shard.id(), self.next);
-        let request = ScanRequest {
-            tenant: Some(tenant.clone()),
-            ..ScanRequest::from(from)
-        };
-        match self.shard.read(request).await {
+    /// Waits for memory for as long as it takes: the log is the buffer.
+    async fn read(&mut self, index: usize) -> Result<Step, ReadError> {
+        while let Err(exhausted) = self
+            .memory
+            .grow_within(pages::PAGE_BYTES_MAX, 60 * BRIEF_WAIT)
+            .await
+        {
+            if exhausted.is_permanent() {
+                return Err(ReadError::Refused(exhausted.to_string()));
+            }
+        }
+        let follow = &self.follows[index];
+        let (shard, from) = (follow.shard.id(), follow.next);
+        let read = self.pages.read(&follow.shard, &self.tenant, from).await;
+        self.memory
+            .force_grow(read.as_ref().map_or(0, pages::bytes_of));
+        self.memory.shrink(pages::PAGE_BYTES_MAX);
+        match read {
             Ok(page) => Ok(Step::Events {
                 shard,
                 from,

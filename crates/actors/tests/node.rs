@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use watershed_actors::{
-    AppendError, Cursor, Filter, Maintenance, Membership, Node, OnLag, Settings, Step,
+    AppendError, Cursor, Filter, Maintenance, Membership, Node, OnLag, Pages, Settings, Step,
 };
 use watershed_catalog::SqliteCatalog;
 use watershed_hot::ScanRequest;
@@ -219,10 +219,15 @@ async fn a_subscriber_sees_every_event_once_across_memory_disk_and_a_resume() {
     node.stop().await;
 }
 
+fn pages() -> Pages {
+    Pages::new(watershed_memory::MemoryBudget::unlimited())
+}
+
 /// Follows tenant `a` until `count` events came; every event at most once.
 async fn follow(node: &Node, mut cursors: Vec<Cursor>, count: usize) -> (Vec<u64>, Vec<Cursor>) {
     let everything = Arc::new(Filter::new(&proto::Filter::default()).expect("a filter"));
-    let mut subscriber = node.subscribe(tenant("a"), everything, OnLag::CatchUp, &cursors);
+    let mut subscriber =
+        node.subscribe(&pages(), tenant("a"), everything, OnLag::CatchUp, &cursors);
     let mut seen = Vec::new();
     while seen.len() < count {
         let Step::Events {
@@ -268,7 +273,8 @@ async fn a_stream_sleeps_until_something_comes_that_it_wants() {
     };
     let follow = |topic: &str| {
         let filter = Arc::new(Filter::new(&wanted(topic)).expect("a filter"));
-        let mut subscriber = node.subscribe(tenant("a"), filter, OnLag::CatchUp, &cursors);
+        let mut subscriber =
+            node.subscribe(&pages(), tenant("a"), filter, OnLag::CatchUp, &cursors);
         tokio::spawn(async move { subscriber.next().await })
     };
     let (logs, nothing, gone) = (follow("log.n"), follow("trace.**"), follow("log.n"));
@@ -309,6 +315,7 @@ async fn a_stream_that_would_rather_drop_is_moved_to_the_tail() {
     }];
     let everything = || Arc::new(Filter::new(&proto::Filter::default()).expect("a filter"));
     let mut dropping = node.subscribe(
+        &pages(),
         tenant("a"),
         everything(),
         OnLag::Drop { events: 499 },
@@ -325,6 +332,7 @@ async fn a_stream_that_would_rather_drop_is_moved_to_the_tail() {
         )
     );
     let mut patient = node.subscribe(
+        &pages(),
         tenant("a"),
         everything(),
         OnLag::Drop { events: 500 },

@@ -17,6 +17,11 @@ impl Drain {
         self.0.cancel();
     }
 
+    /// Cancelled when the drain begins.
+    pub(crate) fn token(&self) -> CancellationToken {
+        self.0.child_token()
+    }
+
     pub(crate) fn has_begun(&self) -> bool {
         self.0.is_cancelled()
     }

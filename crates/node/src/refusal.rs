@@ -9,6 +9,8 @@ use watershed_actors::{AppendError, Busy};
 use watershed_memory::Exhausted;
 use watershed_schema::proto;
 
+use crate::subscribe::StreamError;
+
 /// A request that was not served.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Refusal {
@@ -128,6 +130,27 @@ impl From<Refusal> for Status {
                 Self::with_error_details(code, message, ErrorDetails::with_retry_info(Some(wait)))
             }
             None => Self::new(code, message),
+        }
+    }
+}
+
+impl From<StreamError> for Refusal {
+    fn from(error: StreamError) -> Self {
+        match error {
+            StreamError::Invalid(reason) => Self::Invalid(reason),
+            StreamError::Overloaded {
+                reason,
+                retry_after,
+            } => Self::Overloaded {
+                reason,
+                retry_after,
+            },
+            StreamError::Unavailable(_) | StreamError::Draining => {
+                Self::Unavailable(error.to_string())
+            }
+            StreamError::Damaged(_) => Self::Internal(error.to_string()),
+            StreamError::Memory(exhausted) => exhausted.into(),
+            StreamError::Query(error) => error.into(),
         }
     }
 }

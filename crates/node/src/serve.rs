@@ -29,7 +29,7 @@ use crate::drain::Drain;
 use crate::hot_tier::ClusterShards;
 use crate::ingest::Intake;
 use crate::listen::{Port, Server};
-use crate::subscribe::{Seats, Streams, Tokens};
+use crate::subscribe::Streams;
 use crate::{auth, grpc, http, telemetry};
 
 /// Where a node that started can be reached.
@@ -91,7 +91,6 @@ pub async fn serve(
     let engine = engine(&config, &node, lake.clone()).with_memory(memory.clone());
     node.aggregate_with(Arc::new(Slices::new(engine.clone())));
     let drain = Drain::new();
-    let tokens = Tokens::new(cluster_id::number(&node.cluster().cluster_id)?);
     let intake = Intake {
         node: node.clone(),
         record_limits: config.limits.records()?,
@@ -100,14 +99,13 @@ pub async fn serve(
         request_bytes_max: config.limits.request_size.0,
         memory: memory.clone(),
     };
-    let seats = Seats::new(config.streams.limits());
-    let streams = Streams {
-        node: node.clone(),
-        tokens,
-        drain: drain.clone(),
-        seats,
-        engine: engine.clone(),
-    };
+    let streams = Streams::new(
+        node.clone(),
+        engine.clone(),
+        cluster_id::number(&node.cluster().cluster_id)?,
+        config.streams.limits(&config.connections),
+        drain.token(),
+    );
     let auth = auth::Auth::start(access, &node);
     let http = http::Context {
         auth: auth.clone(),

@@ -1,6 +1,7 @@
 //! A subscription: where it starts, what it wants, what it is told. The faces only spell it.
 
 mod draining;
+mod error;
 mod history;
 mod json;
 mod limits;
@@ -8,6 +9,7 @@ mod live;
 mod matching;
 mod message;
 mod pace;
+mod protobuf;
 mod session;
 mod start;
 mod token;
@@ -15,47 +17,56 @@ mod token;
 use std::sync::Arc;
 
 use futures::stream::{self, Stream as FuturesStream};
-use watershed_actors::{Cursor, Filter, Node, OnLag, Step, Subscriber};
+use prost::Message as _;
+use tokio_util::sync::CancellationToken;
+use watershed_actors::{Cursor, Filter, Node, OnLag, Pages, Step, Subscriber};
+use watershed_memory::{MemoryBudget, Purpose, Reservation};
 use watershed_query::{Condition, Engine};
 use watershed_schema::{Seq, ShardId, TenantId, proto};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::drain::Drain;
-use crate::refusal::Refusal;
 use draining::{Source, until_drained};
-use history::PastTheHotTier;
-use limits::Seat;
+use history::LakeReader;
+use limits::{Seat, Seats};
 use live::Progress;
 use matching::Wanted;
+use message::Content;
 use pace::Pace;
+use token::Tokens;
 
-pub(crate) use json::{token_of, token_text};
-pub(crate) use limits::{Limits, Seats};
-pub(crate) use live::{Live, LiveAsked, LiveTold};
-pub(crate) use message::{Message, Told};
+pub(crate) use error::StreamError;
+pub(crate) use json::{JsonEvents, JsonMessage, token_of, token_text};
+pub(crate) use limits::Limits;
+pub(crate) use live::{Live, LiveRequest, LiveUpdate};
+pub(crate) use matching::Found;
+pub(crate) use message::{CONTENT_BYTES_MAX, Events, Message};
+pub(crate) use protobuf::ProtobufEvents;
 pub(crate) use session::Session;
-pub(crate) use token::Tokens;
 
 /// Events of a shard that may be passed over, because none is wanted, before the client is told: as many are read again when
 /// it resumes.
 const PASSED_OVER_MAX: u64 = 10_000;
 /// How far behind a stream may fall that asked to be moved to the tail rather than to read everything, events of a shard.
 const DROP_BEHIND: u64 = 10_000;
+/// The memory of an idle subscription, and of its filter as a multiple of the encoded size.
+const IDLE_BYTES: usize = 4 << 10;
+const FILTER_FACTOR: usize = 16;
 
 /// What opens subscriptions. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Streams {
-    pub(crate) node: Node,
-    pub(crate) tokens: Tokens,
-    pub(crate) drain: Drain,
-    pub(crate) seats: Seats,
-    pub(crate) engine: Engine,
+    node: Node,
+    tokens: Tokens,
+    drain: CancellationToken,
+    seats: Seats,
+    pages: Pages,
+    engine: Engine,
 }
 
 /// An open subscription.
 pub(crate) struct Stream {
     subscriber: Subscriber,
-    history: PastTheHotTier,
+    history: LakeReader,
     wanted: Wanted,
     filter_hash: u64,
     tokens: Tokens,
@@ -64,17 +75,69 @@ pub(crate) struct Stream {
     /// What comes next, before anything else is read.
     waiting: Option<Step>,
     pace: Pace,
+    unsent: Option<Unsent>,
+    pages: Pages,
     _seat: Seat,
+    _memory: Reservation,
+}
+
+/// The matching events of a step that no message has had room for yet.
+struct Unsent {
+    shard: ShardId,
+    to: Seq,
+    found: Vec<Found>,
 }
 
 impl Streams {
-    /// Opens a subscription, if there is room for one more.
+    /// Streams draw on the memory budget of `engine`, and end when `drain` is cancelled.
+    #[must_use]
+    pub(crate) fn new(
+        node: Node,
+        engine: Engine,
+        cluster_id: u128,
+        limits: Limits,
+        drain: CancellationToken,
+    ) -> Self {
+        Self {
+            node,
+            tokens: Tokens::new(cluster_id),
+            drain,
+            seats: Seats::new(limits),
+            pages: Pages::new(engine.memory().clone()),
+            engine,
+        }
+    }
+
+    /// The limits of streams on this node.
+    #[must_use]
+    pub(crate) fn limits(&self) -> &Limits {
+        self.seats.limits()
+    }
+
+    /// The budget that unread messages must be charged to.
+    #[must_use]
+    pub(crate) fn memory(&self) -> &MemoryBudget {
+        self.engine.memory()
+    }
+
+    /// Cancelled when the node shuts down.
+    #[must_use]
+    pub(crate) fn drain(&self) -> &CancellationToken {
+        &self.drain
+    }
+
+    /// Opens a subscription.
+    ///
+    /// # Errors
+    /// When the request is invalid, a limit is reached, or a shard is unavailable.
     pub(crate) async fn open(
         &self,
         tenant: TenantId,
         asked: proto::SubscribeRequest,
-    ) -> Result<Stream, Refusal> {
-        self.drain.refuse_if_begun()?;
+    ) -> Result<Stream, StreamError> {
+        if self.drain.is_cancelled() {
+            return Err(StreamError::Draining);
+        }
         let on_lag = match asked.on_lag() {
             proto::OnLag::CatchUp => OnLag::CatchUp,
             proto::OnLag::Drop => OnLag::Drop {
@@ -82,7 +145,10 @@ impl Streams {
             },
         };
         let wanted = asked.filter.unwrap_or_default();
-        let filter = Filter::new(&wanted).map_err(|error| Refusal::Invalid(error.to_string()))?;
+        let bytes = IDLE_BYTES + FILTER_FACTOR * wanted.encoded_len();
+        let memory = self.memory().reserve(Purpose::Stream, bytes).await?;
+        let filter =
+            Filter::new(&wanted).map_err(|error| StreamError::Invalid(error.to_string()))?;
         let condition = condition(&wanted.where_sql)?;
         let needs = condition
             .iter()
@@ -97,11 +163,11 @@ impl Streams {
         }
         .cursors(asked.start, resume)
         .await?;
-        let history = PastTheHotTier::new(self, &tenant, &filter);
-        let subscriber = self
-            .node
-            .subscribe(tenant, Arc::clone(&filter), on_lag, &cursors);
-        let pace = self.seats.limits().pace();
+        let history = LakeReader::new(self, &tenant, &filter);
+        let subscriber =
+            self.node
+                .subscribe(&self.pages, tenant, Arc::clone(&filter), on_lag, &cursors);
+        let pace = self.limits().pace();
         let wanted = Wanted { filter, condition };
         let tokens = self.tokens.clone();
         Ok(Stream {
@@ -113,18 +179,21 @@ impl Streams {
             cursors,
             waiting: None,
             pace,
+            unsent: None,
+            pages: self.pages.clone(),
             _seat: seat,
+            _memory: memory,
         })
     }
 }
 
-fn condition(text: &str) -> Result<Option<Condition>, Refusal> {
+fn condition(text: &str) -> Result<Option<Condition>, StreamError> {
     if text.is_empty() {
         return Ok(None);
     }
     Condition::compile(text)
         .map(Some)
-        .map_err(|error| Refusal::Invalid(format!("filter.where_sql: {error}")))
+        .map_err(|error| StreamError::Invalid(format!("filter.where_sql: {error}")))
 }
 
 /// What a resume token is bound to: it resumes the same question only.
@@ -135,42 +204,50 @@ fn hash(tenant: &TenantId, asked: &impl prost::Message) -> u64 {
     xxh3_64(&bytes)
 }
 
-impl Source for Stream {
-    type Told = Message;
-
-    fn next(&mut self) -> impl Future<Output = Result<Message, Refusal>> + Send {
+impl<E: Events> Source<Message<E>> for Stream {
+    fn next(&mut self) -> impl Future<Output = Result<Message<E>, StreamError>> + Send {
         self.message()
     }
 }
 
 impl Stream {
     /// The messages, each with the token behind it; ends with a refusal, when the node drains with `Unavailable`.
-    pub(crate) fn messages(
+    pub(crate) fn messages<E: Events>(
         self,
-        drain: Drain,
-    ) -> impl FuturesStream<Item = Result<Message, Refusal>> + Send + 'static {
+        streams: &Streams,
+    ) -> impl FuturesStream<Item = Result<Message<E>, StreamError>> + Send + use<E> {
         let first = Message {
-            told: Told::Subscribed {
+            content: Content::Subscribed {
                 shards: self.cursors.len(),
             },
             token: self.token(),
         };
         futures::StreamExt::chain(
             stream::once(async move { Ok(first) }),
-            until_drained(self, drain),
+            until_drained(self, streams.drain.clone()),
         )
     }
 
     /// The next message that has something to say. What was passed over is covered by it: to the client, a step that does
     /// not begin where the last ended is a hole.
-    async fn message(&mut self) -> Result<Message, Refusal> {
+    async fn message<E: Events>(&mut self) -> Result<Message<E>, StreamError> {
+        if let Some(unsent) = self.unsent.take() {
+            self.pages.take_turn().await;
+            return self.deliver(unsent).await;
+        }
         loop {
             match self.step().await? {
                 Step::Trimmed { shard, from, to } => self.history.begin(shard, from, to).await?,
                 // What was passed over before it is not lost.
                 gap @ Step::Gap { shard, from, .. } if self.at(shard) != from => {
                     self.waiting = Some(gap);
-                    return Ok(self.deliver(shard, from, Vec::new()));
+                    return self
+                        .deliver(Unsent {
+                            shard,
+                            to: from,
+                            found: Vec::new(),
+                        })
+                        .await;
                 }
                 Step::Gap {
                     shard,
@@ -180,7 +257,7 @@ impl Stream {
                 } => {
                     self.advance(shard, to);
                     return Ok(Message {
-                        told: Told::Gap {
+                        content: Content::Gap {
                             shard,
                             from,
                             to,
@@ -195,11 +272,9 @@ impl Stream {
                     to,
                     blocks,
                 } => {
-                    let found = self.wanted.found(shard, (from, to), blocks)?;
-                    let events = found.iter().map(|one| one.wanted.len()).sum();
-                    if events > 0 || to.0 - self.at(shard).0 >= PASSED_OVER_MAX {
-                        self.pace.take(events).await;
-                        return Ok(self.deliver(shard, to, found));
+                    let found = self.wanted.found(shard, from..to, blocks)?;
+                    if !found.is_empty() || to.0 - self.at(shard).0 >= PASSED_OVER_MAX {
+                        return self.deliver(Unsent { shard, to, found }).await;
                     }
                 }
             }
@@ -232,17 +307,17 @@ impl Stream {
     fn steps(
         self,
         behind: Vec<Cursor>,
-    ) -> impl FuturesStream<Item = Result<Progress, Refusal>> + Send + 'static {
+    ) -> impl FuturesStream<Item = Result<Progress, StreamError>> + Send + 'static {
         stream::unfold(Some((self, behind)), |state| async move {
             let (mut stream, mut behind) = state?;
             match stream.progress(&mut behind).await {
                 Ok(progress) => Some((Ok(progress), Some((stream, behind)))),
-                Err(refusal) => Some((Err(refusal), None)),
+                Err(error) => Some((Err(error), None)),
             }
         })
     }
 
-    async fn progress(&mut self, behind: &mut Vec<Cursor>) -> Result<Progress, Refusal> {
+    async fn progress(&mut self, behind: &mut Vec<Cursor>) -> Result<Progress, StreamError> {
         loop {
             let (shard, found, lost, to) = match self.step().await? {
                 Step::Trimmed { shard, from, to } => {
@@ -259,7 +334,7 @@ impl Stream {
                     blocks,
                 } => (
                     shard,
-                    self.wanted.found(shard, (from, to), blocks)?,
+                    self.wanted.found(shard, from..to, blocks)?,
                     to..to,
                     to,
                 ),
@@ -282,32 +357,34 @@ impl Stream {
         }
     }
 
-    async fn step(&mut self) -> Result<Step, Refusal> {
+    async fn step(&mut self) -> Result<Step, StreamError> {
         if let Some(step) = self.waiting.take() {
             return Ok(step);
         }
         if let Some(step) = self.history.next().await? {
             return Ok(step);
         }
-        self.subscriber
-            .next()
-            .await
-            .map_err(|error| Refusal::Unavailable(error.to_string()))
+        self.subscriber.next().await.map_err(StreamError::from)
     }
 
-    /// Everything since the last message about the shard, up to `to`.
-    fn deliver(&mut self, shard: ShardId, to: Seq, found: Vec<matching::Found>) -> Message {
-        let from = self.at(shard);
+    /// A message that continues the shard with as many of the events as fit. The rest stays unsent.
+    async fn deliver<E: Events>(&mut self, mut unsent: Unsent) -> Result<Message<E>, StreamError> {
+        let (shard, from) = (unsent.shard, self.at(unsent.shard));
+        let (events, count) = E::encode(shard, &unsent.found)?;
+        let rest = matching::remove_first(&mut unsent.found, count);
+        let to = rest.unwrap_or(unsent.to);
+        self.unsent = rest.map(|_| unsent);
+        self.pace.take(count).await;
         self.advance(shard, to);
-        Message {
-            told: Told::Events {
+        Ok(Message {
+            content: Content::Events {
                 shard,
                 from,
                 to,
-                found,
+                events,
             },
             token: self.token(),
-        }
+        })
     }
 
     fn at(&self, shard: ShardId) -> Seq {

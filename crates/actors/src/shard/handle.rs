@@ -257,6 +257,11 @@ impl ShardHandle {
         wire::page_of(Box::pin(self.scan_elsewhere(Ask::Scan, &request)).await?)
     }
 
+    /// A page that this node has in memory.
+    pub(crate) fn read_recent(&self, request: ScanRequest) -> Option<Page> {
+        self.here()?.read_recent(request)
+    }
+
     /// Headers of committed batches that may match, with the number of their first event; no batch is opened.
     ///
     /// # Errors

@@ -259,6 +259,13 @@ impl Replica {
             .map_err(|_joined| ReadError::Stopped)?
     }
 
+    /// A page of committed events, if they are still in memory.
+    pub(crate) fn read_recent(&self, mut request: ScanRequest) -> Option<Page> {
+        request.to_seq_exclusive = self.positions().tail();
+        let page = self.committed.state().recent.read(&request)?;
+        (page.next > request.from_seq).then_some(page)
+    }
+
     /// Headers of committed batches that may match, with the number of their first event; no batch is opened.
     ///
     /// # Errors

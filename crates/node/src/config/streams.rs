@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::Bytes;
+use super::{Bytes, ConnectionsConfig};
 use crate::subscribe::Limits;
 
 /// Settings of streams; `WATERSHED_STREAMS_RATE` is `rate`.
@@ -34,13 +34,14 @@ impl Default for StreamsConfig {
 }
 
 impl StreamsConfig {
-    pub(crate) fn limits(&self) -> Limits {
+    pub(crate) fn limits(&self, connections: &ConnectionsConfig) -> Limits {
         Limits {
             per_node: self.max,
             per_tenant: self.max_per_tenant,
             rate: self.rate,
             burst: self.burst,
             window_bytes: self.window.0,
+            ping_interval: connections.ping_interval.0,
         }
     }
 }

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use futures::{Stream, StreamExt as _, stream};
 use prost::Message as _;
 use tonic::{Request, Status};
+use watershed_memory::Purpose;
 use watershed_schema::TenantId;
 use watershed_schema::proto::follow_request::Command;
 use watershed_schema::proto::{self, follow_response};
@@ -12,7 +13,7 @@ use watershed_schema::proto::{self, follow_response};
 use super::Context;
 use super::raw::{Incoming, streaming};
 use crate::refusal::Refusal;
-use crate::subscribe::{Message, Session, Streams};
+use crate::subscribe::{Message, ProtobufEvents, Session, StreamError, Streams};
 use crate::tenant;
 
 pub(super) fn routes(context: &Context) -> Router {
@@ -26,7 +27,7 @@ pub(super) fn routes(context: &Context) -> Router {
 struct Connection {
     /// None once the client has said its last command: what it has subscribed to goes on.
     commands: Option<Incoming>,
-    session: Session<Message>,
+    session: Session<Message<ProtobufEvents>>,
     streams: Streams,
     tenant: TenantId,
 }
@@ -35,9 +36,11 @@ async fn follow(
     streams: Streams,
     requests: Request<Incoming>,
 ) -> Result<impl Stream<Item = Result<Bytes, Status>> + Send + 'static, Status> {
-    streams.drain.refuse_if_begun()?;
+    if streams.drain().is_cancelled() {
+        return Err(Refusal::from(StreamError::Draining).into());
+    }
     let tenant = tenant::of(&requests.metadata().clone().into_headers())?;
-    let session = Session::new(streams.seats.limits().window_bytes);
+    let session = Session::new(&streams);
     let connection = Connection {
         commands: Some(requests.into_inner()),
         session,
@@ -56,7 +59,7 @@ async fn follow(
 impl Connection {
     /// The next thing to say.
     async fn next(&mut self) -> Result<Bytes, Status> {
-        let drain = self.streams.drain.clone();
+        let drain = self.streams.drain().clone();
         loop {
             let commands = &mut self.commands;
             let command = async {
@@ -67,7 +70,7 @@ impl Connection {
             };
             tokio::select! {
                 biased;
-                () = drain.begun() => return Err(Refusal::Unavailable("the node is draining, resume elsewhere".to_owned()).into()),
+                () = drain.cancelled() => return Err(Refusal::from(StreamError::Draining).into()),
                 command = command => match command? {
                     None => self.commands = None,
                     Some(bytes) => if let Some(said) = self.obey(bytes).await {
@@ -91,17 +94,20 @@ impl Connection {
             }
             Ok(Command::Unsubscribe(id)) => Some(match self.session.unsubscribe(&id) {
                 Ok(()) => said(id, follow_response::Said::Unsubscribed(true)),
-                Err(refusal) => refused(id, &refusal),
+                Err(refusal) => refused(id, &refusal.into()),
             }),
             Ok(Command::Subscribe(asked)) => self
                 .subscribe(asked)
                 .await
                 .err()
-                .map(|(id, refusal)| refused(id, &refusal)),
+                .map(|(id, refusal)| refused(id, &refusal.into())),
         }
     }
 
-    async fn subscribe(&mut self, asked: proto::FollowSubscribe) -> Result<(), (String, Refusal)> {
+    async fn subscribe(
+        &mut self,
+        asked: proto::FollowSubscribe,
+    ) -> Result<(), (String, StreamError)> {
         let proto::FollowSubscribe { id, request, acks } = asked;
         let id = self.session.admit(Some(id).filter(|id| !id.is_empty()))?;
         match self
@@ -110,25 +116,23 @@ impl Connection {
             .await
         {
             Ok(stream) => {
-                self.session.open(
-                    id,
-                    acks,
-                    stream.messages(self.streams.drain.clone()).boxed(),
-                );
+                self.session
+                    .open(id, acks, stream.messages(&self.streams).boxed());
                 Ok(())
             }
             Err(refusal) => Err((id, refusal)),
         }
     }
 
-    fn told(&mut self, id: String, told: Result<Message, Refusal>) -> Bytes {
+    fn told(&mut self, id: String, told: Result<Message<ProtobufEvents>, StreamError>) -> Bytes {
         match told {
             Ok(message) => {
-                let bytes = message.to_proto_of(&id);
-                self.session.sent(&id, message.token, bytes.len());
-                bytes
+                let token = message.token.clone();
+                let bytes = message.into_follow_response(&id);
+                self.session.sent(&id, token, bytes.len());
+                self.streams.memory().charge(Purpose::Stream, bytes)
             }
-            Err(refusal) => refused(id, &refusal),
+            Err(refusal) => refused(id, &refusal.into()),
         }
     }
 }

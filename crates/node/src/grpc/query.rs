@@ -69,8 +69,11 @@ impl QueryService for Query {
         let tenant = tenant::of(&request.metadata().clone().into_headers())?;
         let asked = request.into_inner();
         let streams = &self.0.streams;
-        let live = streams.live(tenant, live::asked(asked)).await?;
-        Ok(Response::new(live::ipc(live, streams.drain.clone())?))
+        let live = streams
+            .live(tenant, live::asked(asked))
+            .await
+            .map_err(Refusal::from)?;
+        Ok(Response::new(live::ipc(live, streams)?))
     }
 
     async fn get_trace(

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use futures::{Stream, StreamExt as _};
 use prost::Message as _;
 use tonic::{Request, Status};
+use watershed_memory::Purpose;
 use watershed_schema::proto;
 
 use super::Context;
@@ -24,12 +25,13 @@ async fn follow(
     streams: Streams,
     request: Request<Bytes>,
 ) -> Result<impl Stream<Item = Result<Bytes, Status>> + Send + 'static, Status> {
-    streams.drain.refuse_if_begun()?;
     let tenant = tenant::of(&request.metadata().clone().into_headers())?;
     let asked = proto::SubscribeRequest::decode(request.into_inner())
         .map_err(|error| Refusal::Invalid(format!("request is not decodable: {error}")))?;
-    let stream = streams.open(tenant, asked).await?;
-    Ok(stream
-        .messages(streams.drain)
-        .map(|told| told.map(|message| message.to_proto()).map_err(Status::from)))
+    let stream = streams.open(tenant, asked).await.map_err(Refusal::from)?;
+    let memory = streams.memory().clone();
+    Ok(stream.messages(&streams).map(move |message| {
+        let response = message.map_err(Refusal::from)?.into_subscribe_response();
+        Ok(memory.charge(Purpose::Stream, response))
+    }))
 }

@@ -2,7 +2,7 @@
 
 mod commands;
 mod events;
-mod said;
+mod output;
 mod socket;
 
 use axum::Router;
@@ -21,6 +21,8 @@ use crate::tenant;
 
 /// Longest message of a client, bytes: as many patterns as a stream may have, each as long as one may be.
 const COMMAND_BYTES_MAX: usize = 512 << 10;
+/// Commands are short, and the default of 128 KiB is allocated for every connection.
+const READ_BUFFER_BYTES: usize = 4 << 10;
 
 pub(super) fn routes() -> Router<Context> {
     Router::new().route("/v1/stream", get(stream))
@@ -46,6 +48,8 @@ async fn stream(
             let streams = context.streams;
             let access = crate::auth::access_ended();
             upgrade
+                .read_buffer_size(READ_BUFFER_BYTES)
+                .max_frame_size(COMMAND_BYTES_MAX)
                 .max_message_size(COMMAND_BYTES_MAX)
                 .on_upgrade(move |socket| socket::run(socket, streams, tenant, access))
         }

@@ -19,7 +19,8 @@ use crate::refusal::Refusal;
 const PREFIX_BYTES: usize = 5;
 /// The largest message of methods that do not ingest.
 const COMMAND_BYTES_MAX: usize = 4 << 20;
-const INGEST_SERVICES: [&str; 2] = ["/opentelemetry.", "/watershed.v1.IngestService/"];
+const OTLP: &str = "/opentelemetry.";
+const INGEST_SERVICES: [&str; 2] = [OTLP, "/watershed.v1.IngestService/"];
 /// Methods whose clients may pause between messages.
 const CLIENT_STREAMS: [&str; 3] = ["/PublishStream", "/Follow", "/ServerReflectionInfo"];
 
@@ -49,6 +50,12 @@ pub(crate) fn whole_messages(
     })?;
     let path = request.uri().path();
     let is_ingest = INGEST_SERVICES.iter().any(|name| path.starts_with(name));
+    // Released versions of watershed-client retry every RESOURCE_EXHAUSTED.
+    let is_otlp = path.starts_with(OTLP);
+    let status = move |refusal| match refusal {
+        Refusal::TooLarge(reason) if !is_otlp => Status::invalid_argument(reason),
+        other => Status::from(other),
+    };
     let retained = Retained::default();
     let reader = Box::new(Reader {
         is_stream: CLIENT_STREAMS.iter().any(|name| path.ends_with(name)),
@@ -64,8 +71,14 @@ pub(crate) fn whole_messages(
         announced: None,
         is_first: true,
     });
-    let chunks = stream::try_unfold(reader, |mut reader| async move {
-        Ok::<_, Status>(reader.next_chunk().await?.map(|chunk| (chunk, reader)))
+    let chunks = stream::try_unfold(reader, move |mut reader| async move {
+        Ok::<_, Status>(
+            reader
+                .next_chunk()
+                .await
+                .map_err(status)?
+                .map(|chunk| (chunk, reader)),
+        )
     });
     *request.body_mut() = Body::from_stream(chunks);
     Ok(retained)

@@ -1,36 +1,30 @@
-//! What a stream says for as long as its node serves.
-
-use std::future::Future;
+//! Ends streams when the node shuts down.
 
 use futures::stream::{self, Stream};
+use tokio_util::sync::CancellationToken;
 
-use crate::drain::Drain;
-use crate::refusal::Refusal;
+use super::error::StreamError;
 
-/// What has something to say, again and again, until it refuses to go on.
-pub(super) trait Source: Send + 'static {
-    type Told: Send;
-
-    fn next(&mut self) -> impl Future<Output = Result<Self::Told, Refusal>> + Send;
+/// Produces messages until it fails.
+pub(super) trait Source<T>: Send + 'static {
+    fn next(&mut self) -> impl Future<Output = Result<T, StreamError>> + Send;
 }
 
-/// All of it, until the node drains; that, as any refusal, is the last.
-pub(super) fn until_drained<S: Source>(
-    source: S,
-    drain: Drain,
-) -> impl Stream<Item = Result<S::Told, Refusal>> + Send + 'static {
-    // In a box: what is moved into a future lies in it twice, and there are as many as there are streams that sleep.
+/// The messages of `source`. The last item is an error: its own, or [`StreamError::Draining`].
+pub(super) fn until_drained<T: Send + 'static>(
+    source: impl Source<T>,
+    drain: CancellationToken,
+) -> impl Stream<Item = Result<T, StreamError>> + Send + 'static {
+    // Boxed, because a future stores a moved value twice, and there are many idle streams.
     stream::unfold(Some(Box::new((source, drain))), |open| async move {
         let mut open = open?;
         let (source, drain) = &mut *open;
         let next = tokio::select! {
             biased;
-            () = drain.begun() => Err(Refusal::Unavailable("the node is draining, resume elsewhere".to_owned())),
+            () = drain.cancelled() => Err(StreamError::Draining),
             next = source.next() => next,
         };
-        match next {
-            Ok(told) => Some((Ok(told), Some(open))),
-            Err(refusal) => Some((Err(refusal), None)),
-        }
+        let rest = next.is_ok().then_some(open);
+        Some((next, rest))
     })
 }

@@ -4,18 +4,26 @@
 //! the lake refused are in dead letters: a stream is told that it does not get them.
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
+use tokio_util::task::AbortOnDropHandle;
 use watershed_actors::{Filter, Node, Step};
 use watershed_lake::ShardRows;
+use watershed_memory::{Purpose, Reservation};
 use watershed_query::{Engine, History, HistoryStep};
 use watershed_schema::proto::GapReason;
 use watershed_schema::{Column, Seq, ShardId, TenantId};
 
 use super::Streams;
-use crate::refusal::Refusal;
+use crate::subscribe::error::StreamError;
+
+/// The compressed events, the open page and the last step of a stream that reads the lake.
+const READING_BYTES: usize = 3 << 20;
+/// Long enough for the node to disconnect clients that hold memory and do not read.
+const MEMORY_WAIT: Duration = Duration::from_secs(10);
 
 /// Reads what lies before the hot tier.
-pub(super) struct PastTheHotTier {
+pub(super) struct LakeReader {
     engine: Engine,
     node: Node,
     tenant: TenantId,
@@ -34,9 +42,10 @@ struct Reading {
     read: Option<HistoryStep>,
     /// What is in dead letters of it.
     lettered: VecDeque<(Seq, Seq)>,
+    _memory: Reservation,
 }
 
-impl PastTheHotTier {
+impl LakeReader {
     pub(super) fn new(streams: &Streams, tenant: &TenantId, filter: &Filter) -> Self {
         let any_of = filter
             .lists()
@@ -58,9 +67,12 @@ impl PastTheHotTier {
         shard: ShardId,
         from: Seq,
         to: Seq,
-    ) -> Result<(), Refusal> {
-        let unreadable =
-            |error: String| Refusal::Unavailable(format!("dead letters of shard {shard}: {error}"));
+    ) -> Result<(), StreamError> {
+        let mut memory = self.engine.memory().empty(Purpose::Stream);
+        Box::pin(memory.grow_within(READING_BYTES, MEMORY_WAIT)).await?;
+        let unreadable = |error: String| {
+            StreamError::Unavailable(format!("dead letters of shard {shard}: {error}"))
+        };
         let lettered = Box::pin(self.node.lettered(&self.tenant, shard, (from, to)))
             .await
             .map_err(unreadable)?
@@ -80,6 +92,7 @@ impl PastTheHotTier {
             history,
             read: None,
             lettered,
+            _memory: memory,
         }));
         Ok(())
     }
@@ -92,7 +105,7 @@ impl PastTheHotTier {
     }
 
     /// The next step of what is read; `None` when the hot tier goes on. What the lake does not have, either, is a gap.
-    pub(super) async fn next(&mut self) -> Result<Option<Step>, Refusal> {
+    pub(super) async fn next(&mut self) -> Result<Option<Step>, StreamError> {
         let Some(reading) = &mut self.reading else {
             return Ok(None);
         };
@@ -100,10 +113,15 @@ impl PastTheHotTier {
             if let Some(step) = reading.told() {
                 return Ok(Some(step));
             }
-            reading.read = match &mut reading.history {
-                Some(history) => Box::pin(history.next()).await?,
-                None => None,
-            };
+            reading.read = None;
+            if let Some(mut history) = reading.history.take() {
+                // A stream that is not polled must not keep its turn at the lake from the others.
+                let task = tokio::spawn(async move { (Box::pin(history.next()).await, history) });
+                let (read, history) = AbortOnDropHandle::new(task)
+                    .await
+                    .map_err(|error| StreamError::Unavailable(error.to_string()))?;
+                (reading.read, reading.history) = (read?, Some(history));
+            }
             if reading.read.is_none() {
                 break;
             }

@@ -1,4 +1,4 @@
-//! What a subscription says, as JSON: for WebSocket and server-sent events.
+//! Messages as JSON, for WebSockets and server-sent events.
 
 use std::fmt::Write as _;
 
@@ -8,104 +8,112 @@ use watershed_schema::payload::quote;
 use watershed_schema::proto::GapReason;
 use watershed_schema::{ShardId, event_json};
 
+use super::error::StreamError;
 use super::matching::Found;
-use super::{Message, Told};
-use crate::refusal::Refusal;
+use super::message::{Content, Events, Message};
 
-impl Message {
-    /// The token as text.
-    pub(crate) fn token_text(&self) -> String {
-        token_text(&self.token)
-    }
+/// Well below the limit for messages, because a WebSocket keeps a buffer of its largest one.
+const EVENTS_BYTES_MAX: usize = 64 << 10;
 
-    /// One word for what is said.
-    pub(crate) fn word(&self) -> &'static str {
-        match self.told {
-            Told::Subscribed { .. } => "subscribed",
-            Told::Events { .. } => "events",
-            Told::Gap { .. } => "gap",
+/// The member `events` of a JSON message.
+pub(crate) struct JsonEvents(String);
+
+impl Events for JsonEvents {
+    fn encode(shard: ShardId, found: &[Found]) -> Result<(Self, usize), StreamError> {
+        let (mut out, mut count) = ("\"events\":[".to_owned(), 0);
+        for (_, seq, row) in found.iter().flat_map(|one| one.rows(shard)) {
+            let (before, comma) = (out.len(), if count > 0 { "," } else { "" });
+            write!(out, "{comma}{{\"_shard\":{shard},\"_seq\":{seq},")
+                .expect("invariant: a String takes every write");
+            event_json::members(&row, &mut out)?;
+            out.push('}');
+            if count > 0 && out.len() > EVENTS_BYTES_MAX {
+                out.truncate(before);
+                break;
+            }
+            count += 1;
         }
+        out.push_str("],");
+        Ok((Self(out), count))
     }
+}
 
-    /// An object of `type`, what is said, `token`, and `id` where there is one.
-    ///
-    /// # Errors
-    /// When an event in the log is damaged.
-    pub(crate) fn to_json(&self, id: Option<&str>) -> Result<String, Refusal> {
-        let mut out = format!("{{\"type\":\"{}\",", self.word());
-        if let Some(id) = id {
-            out.push_str("\"id\":");
-            quote(id, &mut out);
-            out.push(',');
-        }
-        match &self.told {
-            Told::Subscribed { .. } => {}
-            Told::Gap {
+/// A message of a subscription or live query.
+pub(crate) struct JsonMessage {
+    /// The value of `type`.
+    pub(crate) kind: &'static str,
+    /// The members of this type, each followed by a comma.
+    pub(crate) members: String,
+    /// Resumes after this message.
+    pub(crate) token: Vec<u8>,
+}
+
+impl JsonMessage {
+    /// Converts a message of a subscription.
+    #[must_use]
+    pub(crate) fn of(Message { content, token }: Message<JsonEvents>) -> Self {
+        let (kind, members) = match content {
+            Content::Subscribed { .. } => ("subscribed", String::new()),
+            Content::Events { events, .. } => ("events", events.0),
+            Content::Gap {
                 shard,
                 from,
                 to,
                 reason,
             } => {
-                let reason = reason_word(*reason);
-                add(
-                    &mut out,
-                    format_args!(
+                let reason = reason_name(reason);
+                (
+                    "gap",
+                    format!(
                         "\"shard\":{shard},\"from_seq\":{from},\"to_seq\":{to},\"reason\":\"{reason}\","
                     ),
-                );
+                )
             }
-            Told::Events { shard, found, .. } => events(*shard, found, &mut out)?,
+        };
+        Self {
+            kind,
+            members,
+            token,
         }
-        add(
-            &mut out,
-            format_args!("\"token\":\"{}\"}}", self.token_text()),
-        );
-        Ok(out)
+    }
+
+    /// The JSON object, with the `id` of its subscription if there is one.
+    #[must_use]
+    pub(crate) fn to_text(&self, id: Option<&str>) -> String {
+        let mut head = format!("{{\"type\":\"{}\",", self.kind);
+        if let Some(id) = id {
+            head.push_str("\"id\":");
+            quote(id, &mut head);
+            head.push(',');
+        }
+        [
+            &head,
+            &self.members,
+            "\"token\":\"",
+            &token_text(&self.token),
+            "\"}",
+        ]
+        .concat()
     }
 }
 
-/// A token as text.
+/// Encodes a resume token as text.
+#[must_use]
 pub(crate) fn token_text(token: &[u8]) -> String {
     URL_SAFE_NO_PAD.encode(token)
 }
 
-/// The token that a text is, if it is one.
+/// Decodes the text of a resume token.
+#[must_use]
 pub(crate) fn token_of(text: &str) -> Option<Vec<u8>> {
     URL_SAFE_NO_PAD.decode(text).ok()
 }
 
-fn reason_word(reason: GapReason) -> &'static str {
+fn reason_name(reason: GapReason) -> &'static str {
     match reason {
         GapReason::Unspecified => "unknown",
         GapReason::PassedOver => "passed_over",
         GapReason::Lost => "lost",
         GapReason::DeadLetter => "dead_letter",
     }
-}
-
-fn events(shard: ShardId, found: &[Found], out: &mut String) -> Result<(), Refusal> {
-    out.push_str("\"events\":[");
-    let each = found
-        .iter()
-        .flat_map(|one| one.wanted.iter().map(move |index| (one, *index)));
-    for (place, (one, index)) in each.enumerate() {
-        let comma = if place > 0 { "," } else { "" };
-        add(
-            out,
-            format_args!(
-                "{comma}{{\"_shard\":{shard},\"_seq\":{},",
-                one.first.0 + index as u64
-            ),
-        );
-        event_json::members(&one.batch.row(index), out)
-            .map_err(|error| Refusal::Internal(format!("row in the log: {error}")))?;
-        out.push('}');
-    }
-    out.push_str("],");
-    Ok(())
-}
-
-fn add(out: &mut String, what: std::fmt::Arguments<'_>) {
-    out.write_fmt(what)
-        .expect("invariant: a String takes every write");
 }

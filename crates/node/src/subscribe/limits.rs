@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use watershed_schema::TenantId;
 
 use super::pace::Pace;
-use crate::refusal::Refusal;
+use crate::subscribe::error::StreamError;
 
 /// A stream ends when its client likes: there is nothing that would say when.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
@@ -26,6 +26,8 @@ pub(crate) struct Limits {
     pub(crate) burst: u32,
     /// Bytes to a client that acknowledges and has not yet.
     pub(crate) window_bytes: usize,
+    /// The time between keep-alive messages.
+    pub(crate) ping_interval: Duration,
 }
 
 /// Places for streams. Cheap to clone.
@@ -64,7 +66,7 @@ impl Seats {
     }
 
     /// Takes a place.
-    pub(super) fn take(&self, tenant: &TenantId) -> Result<Seat, Refusal> {
+    pub(super) fn take(&self, tenant: &TenantId) -> Result<Seat, StreamError> {
         let mut taken = self.0.taken.lock();
         let (all, own) = (
             taken.values().sum::<u32>(),
@@ -80,8 +82,10 @@ impl Seats {
             (all, per_node, "this node"),
         ] {
             if open >= limit {
-                let reason = format!("streams: {whose} has {open} open, limit {limit}");
-                return Err(Refusal::Overloaded {
+                let reason = format!(
+                    "streams: {whose} has {open} open, limit {limit}; close some, or raise the settings streams.max and streams.max_per_tenant"
+                );
+                return Err(StreamError::Overloaded {
                     reason,
                     retry_after: RETRY_AFTER,
                 });
@@ -123,6 +127,7 @@ mod tests {
             rate: 0,
             burst: 0,
             window_bytes: 0,
+            ping_interval: Duration::ZERO,
         });
         let (a, b) = (TenantId::new("a").unwrap(), TenantId::new("b").unwrap());
         let first = seats.take(&a).unwrap();

@@ -10,33 +10,34 @@
 mod place;
 mod start;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::pin::Pin;
 use std::time::Duration;
 
-use arrow::array::RecordBatch;
-use arrow::datatypes::SchemaRef;
+use arrow::array::{AsArray as _, RecordBatch};
+use arrow::datatypes::{SchemaRef, TimestampMicrosecondType};
 use futures::StreamExt as _;
 use futures::stream::{BoxStream, Stream as FuturesStream};
 use tokio::time::{Instant, Interval};
+use watershed_memory::Reservation;
 use watershed_query::Windows;
 use watershed_schema::{Column, Row, Seq, ShardId, Value, proto};
 
 use super::draining::{Source, until_drained};
 use super::matching::Found;
-use super::{PASSED_OVER_MAX, Tokens};
-use crate::clock::now_us;
-use crate::drain::Drain;
-use crate::refusal::Refusal;
+use super::{PASSED_OVER_MAX, Streams, Tokens};
+use crate::subscribe::error::StreamError;
 use place::Places;
 
 pub(crate) use place::{LivePlace, ShardPlace};
 
 /// How often the clock is looked at.
 const TICK: Duration = Duration::from_millis(100);
+/// Windows that close together share an update up to this size in memory.
+const UPDATE_BYTES: usize = 32 << 10;
 
 /// What is asked for.
-pub(crate) struct LiveAsked {
+pub(crate) struct LiveRequest {
     pub(crate) sql: String,
     pub(crate) every: Duration,
     pub(crate) lateness: Duration,
@@ -46,7 +47,7 @@ pub(crate) struct LiveAsked {
 
 /// What has come.
 #[derive(Debug)]
-pub(crate) struct LiveTold {
+pub(crate) struct LiveUpdate {
     /// Rows of windows that closed; none when only a number has changed.
     pub(crate) rows: Vec<RecordBatch>,
     /// Events so far that came after their window was closed.
@@ -59,7 +60,7 @@ pub(crate) struct LiveTold {
 
 /// A live query that runs.
 pub(crate) struct Live {
-    steps: Pin<Box<dyn FuturesStream<Item = Result<Progress, Refusal>> + Send>>,
+    steps: Pin<Box<dyn FuturesStream<Item = Result<Progress, StreamError>> + Send>>,
     windows: Windows,
     every: Duration,
     lateness_us: i64,
@@ -76,6 +77,9 @@ pub(crate) struct Live {
     /// Late and lost events, and positions, at the last message.
     told: (u64, u64),
     told_positions: u64,
+    /// Windows that have closed and are not sent yet.
+    closed: VecDeque<RecordBatch>,
+    closed_memory: Reservation,
 }
 
 /// A step, and which shards have not read yet what was there in the beginning.
@@ -100,10 +104,12 @@ fn micros(duration: Duration) -> i64 {
     i64::try_from(duration.as_micros()).unwrap_or(i64::MAX)
 }
 
-impl Source for Live {
-    type Told = LiveTold;
+fn now_us() -> i64 {
+    micros(std::time::UNIX_EPOCH.elapsed().unwrap_or_default())
+}
 
-    fn next(&mut self) -> impl Future<Output = Result<LiveTold, Refusal>> + Send {
+impl Source<LiveUpdate> for Live {
+    fn next(&mut self) -> impl Future<Output = Result<LiveUpdate, StreamError>> + Send {
         self.rows()
     }
 }
@@ -115,19 +121,31 @@ impl Live {
 
     /// Resumes where it stands.
     pub(crate) fn token(&mut self) -> Vec<u8> {
-        let place = self
-            .places
-            .token(self.windows.closed_us(), (self.windows.late(), self.lost));
+        // For a client that resumes, windows that were not sent are still open.
+        let start_us = |window: &RecordBatch| {
+            window
+                .column(0)
+                .as_primitive::<TimestampMicrosecondType>()
+                .value(0)
+        };
+        let closed_us = self
+            .closed
+            .front()
+            .map_or(self.windows.closed_us(), start_us);
+        let place = self.places.token(closed_us, self.windows.late(), self.lost);
         self.tokens.write_live(&place, self.query_hash)
     }
 
     /// What comes, until the node drains.
-    pub(crate) fn told(self, drain: Drain) -> BoxStream<'static, Result<LiveTold, Refusal>> {
-        until_drained(self, drain).boxed()
+    pub(crate) fn updates(
+        self,
+        streams: &Streams,
+    ) -> BoxStream<'static, Result<LiveUpdate, StreamError>> {
+        until_drained(self, streams.drain.clone()).boxed()
     }
 
-    async fn rows(&mut self) -> Result<LiveTold, Refusal> {
-        loop {
+    async fn rows(&mut self) -> Result<LiveUpdate, StreamError> {
+        while self.closed.is_empty() {
             let closed = tokio::select! {
                 step = self.steps.next() => self.folded(step.expect("invariant: a subscription ends with a refusal")?)?,
                 _ = self.ticks.tick() => self.ticked()?,
@@ -139,14 +157,31 @@ impl Live {
                 || positions - self.told_positions >= PASSED_OVER_MAX
             {
                 (self.told, self.told_positions) = ((late, lost), positions);
-                return Ok(LiveTold {
-                    rows: closed,
-                    late,
-                    lost,
-                    token: self.token(),
-                });
+                self.closed
+                    .extend(closed.into_iter().filter(|window| window.num_rows() > 0));
+                self.closed_memory.force_grow(
+                    self.closed
+                        .iter()
+                        .map(RecordBatch::get_array_memory_size)
+                        .sum(),
+                );
+                break;
             }
         }
+        let (mut rows, mut bytes) = (Vec::new(), 0);
+        while let Some(window) = self.closed.pop_front_if(|window| {
+            bytes == 0 || bytes + window.get_array_memory_size() <= UPDATE_BYTES
+        }) {
+            bytes += window.get_array_memory_size();
+            rows.push(window);
+        }
+        self.closed_memory.shrink(bytes);
+        Ok(LiveUpdate {
+            rows,
+            late: self.windows.late(),
+            lost: self.lost,
+            token: self.token(),
+        })
     }
 
     fn folded(
@@ -158,8 +193,8 @@ impl Live {
             to,
             behind,
         }: Progress,
-    ) -> Result<Vec<RecordBatch>, Refusal> {
-        self.lost += self.places.lost(shard, (lost.start, lost.end));
+    ) -> Result<Vec<RecordBatch>, StreamError> {
+        self.lost += self.places.lost(shard, lost);
         self.is_resuming &= !behind.is_empty();
         self.time.behind = behind;
         for one in &found {
@@ -168,7 +203,7 @@ impl Live {
             for (_, seq, row) in one.rows(shard) {
                 let at = time_of(&row);
                 self.time.saw(shard, at);
-                counts.push(self.places.saw((shard, seq), at));
+                counts.push(self.places.saw(shard, seq, at));
             }
             let rows = one
                 .rows(shard)
@@ -181,7 +216,7 @@ impl Live {
         self.close_by_events()
     }
 
-    fn ticked(&mut self) -> Result<Vec<RecordBatch>, Refusal> {
+    fn ticked(&mut self) -> Result<Vec<RecordBatch>, StreamError> {
         let is_idle = self.time.behind.is_empty()
             && self.came.elapsed()
                 >= self.every + Duration::from_micros(self.lateness_us.cast_unsigned());
@@ -191,7 +226,7 @@ impl Live {
         }
     }
 
-    fn close_by_events(&mut self) -> Result<Vec<RecordBatch>, Refusal> {
+    fn close_by_events(&mut self) -> Result<Vec<RecordBatch>, StreamError> {
         let Some(newest) = self.time.newest().filter(|_| !self.is_resuming) else {
             return Ok(Vec::new());
         };

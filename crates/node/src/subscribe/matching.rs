@@ -1,13 +1,13 @@
 //! Which events of a step a subscription wants.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use watershed_actors::Filter;
 use watershed_query::Condition;
-use watershed_schema::wire::Malformed;
 use watershed_schema::{EventBatch, Row, Seq, ShardId};
 
-use crate::refusal::Refusal;
+use crate::subscribe::error::StreamError;
 
 /// Events of one batch.
 pub(crate) struct Found {
@@ -31,7 +31,18 @@ impl Found {
     }
 }
 
-/// What a subscription wants.
+/// Removes the first `count` events. Returns the position of the next one, if any is left.
+pub(super) fn remove_first(found: &mut Vec<Found>, mut count: usize) -> Option<Seq> {
+    found.retain_mut(|one| {
+        count -= one.wanted.drain(..count.min(one.wanted.len())).len();
+        !one.wanted.is_empty()
+    });
+    found
+        .first()
+        .map(|one| Seq(one.first.0 + one.wanted[0] as u64))
+}
+
+/// The filter and the SQL condition of a subscription.
 pub(super) struct Wanted {
     pub(super) filter: Arc<Filter>,
     pub(super) condition: Option<Condition>,
@@ -42,9 +53,12 @@ impl Wanted {
     pub(super) fn found(
         &self,
         shard: ShardId,
-        (from, to): (Seq, Seq),
+        Range {
+            start: from,
+            end: to,
+        }: Range<Seq>,
         blocks: Vec<(Seq, Arc<EventBatch>)>,
-    ) -> Result<Vec<Found>, Refusal> {
+    ) -> Result<Vec<Found>, StreamError> {
         let mut all = Vec::new();
         for (first, batch) in blocks {
             let wanted = self.filtered(
@@ -65,14 +79,11 @@ impl Wanted {
         Ok(all)
     }
 
-    fn filtered(&self, from: u64, to: u64, batch: &EventBatch) -> Result<Vec<usize>, Refusal> {
-        let damaged = |error: Malformed| Refusal::Internal(format!("row in the log: {error}"));
+    fn filtered(&self, from: u64, to: u64, batch: &EventBatch) -> Result<Vec<usize>, StreamError> {
         let inside = |index: &usize| (from..to).contains(&(*index as u64));
         let mut wanted = Vec::new();
         for index in (0..batch.len()).filter(inside) {
-            if self.filter.is_everything()
-                || self.filter.wants(batch.texts(index).map_err(damaged)?)
-            {
+            if self.filter.is_everything() || self.filter.wants(batch.texts(index)?) {
                 wanted.push(index);
             }
         }
@@ -80,13 +91,13 @@ impl Wanted {
     }
 
     /// Keeps what meets the condition.
-    fn meet(&self, shard: ShardId, found: &mut Found) -> Result<(), Refusal> {
+    fn meet(&self, shard: ShardId, found: &mut Found) -> Result<(), StreamError> {
         let Some(condition) = self.condition.as_ref().filter(|_| !found.wanted.is_empty()) else {
             return Ok(());
         };
         let truth = condition.matches(found.rows(shard));
         let mut truth = truth
-            .map_err(|error| Refusal::Invalid(format!("filter.where_sql: {error}")))?
+            .map_err(|error| StreamError::Invalid(format!("filter.where_sql: {error}")))?
             .into_iter();
         found.wanted.retain(|_| truth.next() == Some(true));
         Ok(())
@@ -196,7 +207,7 @@ mod tests {
         let found = wanted
             .found(
                 ShardId(0),
-                (Seq(1), Seq(1_000)),
+                Seq(1)..Seq(1_000),
                 vec![(Seq(1), Arc::clone(batch))],
             )
             .unwrap();

@@ -34,7 +34,9 @@ impl Pace {
         let events = u32::try_from(events).unwrap_or(u32::MAX);
         let wait = (full_at + self.time_for(events.min(self.burst)))
             .saturating_duration_since(now + self.time_for(self.burst));
-        sleep(wait).await;
+        if !wait.is_zero() {
+            sleep(wait).await;
+        }
         self.full_at = full_at + self.time_for(events);
     }
 

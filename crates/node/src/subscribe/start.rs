@@ -7,7 +7,7 @@ use watershed_schema::proto::subscribe_request::Start;
 use watershed_schema::{Column, Row, Seq, TenantId, Value};
 
 use super::Streams;
-use crate::refusal::Refusal;
+use crate::subscribe::error::StreamError;
 
 /// Finds the starts of one tenant's stream.
 pub(super) struct Starts<'a> {
@@ -20,18 +20,14 @@ impl Starts<'_> {
     pub(super) async fn cursors(
         &self,
         start: Option<Start>,
-        resume: impl FnOnce(&[u8]) -> Result<Vec<Cursor>, Refusal>,
-    ) -> Result<Vec<Cursor>, Refusal> {
+        resume: impl FnOnce(&[u8]) -> Result<Vec<Cursor>, StreamError>,
+    ) -> Result<Vec<Cursor>, StreamError> {
         let resumed = match &start {
             Some(Start::ResumeToken(token)) => resume(token)?,
             _ => Vec::new(),
         };
         let node = &self.streams.node;
-        let homes = node
-            .fresh_ring()
-            .await
-            .map_err(unavailable)?
-            .query_shards(self.tenant, None);
+        let homes = node.fresh_ring().await?.query_shards(self.tenant, None);
         let mut cursors = Vec::new();
         for shard in node
             .shards()
@@ -46,13 +42,9 @@ impl Starts<'_> {
                 (Some(Start::ResumeToken(_)), Some(next)) => within(shard, next).await?,
                 (Some(Start::ResumeToken(_)), None) => Seq::FIRST,
                 (Some(Start::Earliest(_)), _) if self.streams.engine.has_lake() => Seq::FIRST,
-                (Some(Start::Earliest(_)), _) => {
-                    shard.read_index().await.map_err(unavailable)?.trimmed()
-                }
+                (Some(Start::Earliest(_)), _) => shard.read_index().await?.trimmed(),
                 (Some(Start::TimestampUs(from_us)), _) => self.first_at(shard, *from_us).await?,
-                (Some(Start::Now(_)) | None, _) => {
-                    shard.read_index().await.map_err(unavailable)?.tail()
-                }
+                (Some(Start::Now(_)) | None, _) => shard.read_index().await?.tail(),
             };
             cursors.push(Cursor {
                 shard: shard.id(),
@@ -63,8 +55,8 @@ impl Starts<'_> {
     }
 
     /// The first event at or after a time: in the lake where the hot tier begins later, else in the hot tier.
-    async fn first_at(&self, shard: &ShardHandle, from_us: i64) -> Result<Seq, Refusal> {
-        let tail = shard.read_index().await.map_err(unavailable)?.tail();
+    async fn first_at(&self, shard: &ShardHandle, from_us: i64) -> Result<Seq, StreamError> {
+        let tail = shard.read_index().await?.tail();
         let mut next = Seq::FIRST;
         while next < tail {
             let request = ScanRequest {
@@ -72,7 +64,9 @@ impl Starts<'_> {
                 min_ts_us: Some(from_us),
                 ..ScanRequest::from(next)
             };
-            let page = match shard.read(request).await {
+            let (pages, handle) = (&self.streams.pages, shard.clone());
+            let read = Box::pin(async move { handle.read(request).await });
+            let page = match pages.limited(shard.is_here(), read).await? {
                 Ok(page) => page,
                 Err(ReadError::Trimmed { first: to }) => {
                     let tenant = self.tenant.clone();
@@ -83,13 +77,15 @@ impl Starts<'_> {
                         to,
                         from_us: Some(from_us),
                     };
-                    if let Some(seq) = self.streams.engine.first_in_lake(trimmed).await? {
+                    let engine = self.streams.engine.clone();
+                    let search = Box::pin(async move { engine.first_in_lake(trimmed).await });
+                    if let Some(seq) = pages.limited(false, search).await?? {
                         return Ok(seq);
                     }
                     next = to;
                     continue;
                 }
-                Err(error) => return Err(unavailable(error)),
+                Err(error) => return Err(error.into()),
             };
             for (first, batch) in &page.blocks {
                 let found = batch
@@ -109,20 +105,16 @@ impl Starts<'_> {
     }
 }
 
-fn unavailable(error: ReadError) -> Refusal {
-    Refusal::Unavailable(error.to_string())
-}
-
 /// A token from the future belongs to another history of this shard. This replica may be behind the one that gave it.
-async fn within(shard: &ShardHandle, next: Seq) -> Result<Seq, Refusal> {
+async fn within(shard: &ShardHandle, next: Seq) -> Result<Seq, StreamError> {
     let here = shard.positions().tail();
     let tail = if next <= here {
         here
     } else {
-        shard.read_index().await.map_err(unavailable)?.tail()
+        shard.read_index().await?.tail()
     };
     let ahead = || {
-        Refusal::Invalid(format!(
+        StreamError::Invalid(format!(
             "resume_token: shard {} is at {tail}, the token at {next}",
             shard.id()
         ))

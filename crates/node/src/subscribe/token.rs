@@ -10,7 +10,7 @@ use watershed_schema::{Seq, ShardId};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::live::{LivePlace, ShardPlace};
-use crate::refusal::Refusal;
+use crate::subscribe::error::StreamError;
 
 const VERSION: u8 = 1;
 /// Of a live query.
@@ -46,7 +46,7 @@ impl Tokens {
         })
     }
 
-    pub(crate) fn read(&self, token: &[u8], filter_hash: u64) -> Result<Vec<Cursor>, Refusal> {
+    pub(crate) fn read(&self, token: &[u8], filter_hash: u64) -> Result<Vec<Cursor>, StreamError> {
         let body = self.opened(VERSION, token, filter_hash)?;
         if !body.len().is_multiple_of(CURSOR_BYTES) {
             return Err(invalid(OTHER_VERSION));
@@ -67,7 +67,11 @@ impl Tokens {
         })
     }
 
-    pub(crate) fn read_live(&self, token: &[u8], query_hash: u64) -> Result<LivePlace, Refusal> {
+    pub(crate) fn read_live(
+        &self,
+        token: &[u8],
+        query_hash: u64,
+    ) -> Result<LivePlace, StreamError> {
         let body = self.opened(LIVE_VERSION, token, query_hash)?;
         let Some((head, shards)) = body.split_first_chunk::<LIVE_HEAD_BYTES>() else {
             return Err(invalid(OTHER_VERSION));
@@ -97,7 +101,7 @@ impl Tokens {
         token
     }
 
-    fn opened<'a>(&self, version: u8, token: &'a [u8], hash: u64) -> Result<&'a [u8], Refusal> {
+    fn opened<'a>(&self, version: u8, token: &'a [u8], hash: u64) -> Result<&'a [u8], StreamError> {
         let Some((body, seal)) = token.split_last_chunk::<SEAL_BYTES>() else {
             return Err(invalid("too short"));
         };
@@ -129,8 +133,8 @@ impl Tokens {
     }
 }
 
-fn invalid(reason: &str) -> Refusal {
-    Refusal::Invalid(format!("resume_token: {reason}"))
+fn invalid(reason: &str) -> StreamError {
+    StreamError::Invalid(format!("resume_token: {reason}"))
 }
 
 fn cursor(bytes: &[u8]) -> Cursor {

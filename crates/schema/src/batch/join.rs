@@ -12,35 +12,46 @@ pub(super) type Part<'a> = (&'a EventBatch, &'a [usize]);
 /// An encoded `EventBatch` of the rows that the parts name.
 pub(super) fn join(parts: &[Part<'_>]) -> Bytes {
     let mut body = Vec::with_capacity(parts.iter().map(bytes_of).sum());
-    for (batch, _) in parts {
-        batch
-            .shared
-            .iter()
-            .for_each(|shared| wire::put_bytes(&mut body, 1, &batch.body[shared.clone()]));
+    let used: Vec<Vec<usize>> = parts.iter().map(used_shared).collect();
+    for ((batch, _), used) in parts.iter().zip(&used) {
+        for shared in used {
+            wire::put_bytes(&mut body, 1, &batch.body[batch.shared[*shared].clone()]);
+        }
     }
     let mut before = 0;
-    for (batch, indexes) in parts {
+    for ((batch, indexes), used) in parts.iter().zip(&used) {
+        let renumber = |shared| before + used.partition_point(|other| *other < shared);
         for index in *indexes {
             let place = &batch.rows[*index];
             row(
                 &batch.body[place.own.clone()],
-                place.shared.map(|shared| before + shared),
+                place.shared.map(renumber),
                 &mut body,
             );
         }
-        before += batch.shared.len();
+        before += used.len();
     }
     Bytes::from(body)
 }
 
-/// Bytes of a part, about: tags and lengths take a few each.
-fn bytes_of((batch, indexes): &Part<'_>) -> usize {
-    let shared: usize = batch.shared.iter().map(|shared| shared.len() + 8).sum();
-    shared
-        + indexes
-            .iter()
-            .map(|index| batch.rows[*index].own.len() + 8)
-            .sum::<usize>()
+/// The shared parts that the rows refer to, in ascending order.
+fn used_shared((batch, indexes): &Part<'_>) -> Vec<usize> {
+    let mut used: Vec<_> = indexes
+        .iter()
+        .filter_map(|index| batch.rows[*index].shared)
+        .collect();
+    used.sort_unstable();
+    used.dedup();
+    used
+}
+
+/// The approximate size of a part: tags and lengths take a few bytes each.
+fn bytes_of(part @ (batch, indexes): &Part<'_>) -> usize {
+    let shared = used_shared(part)
+        .into_iter()
+        .map(|shared| batch.shared[shared].len());
+    let own = indexes.iter().map(|index| batch.rows[*index].own.len());
+    shared.chain(own).map(|bytes| bytes + 8).sum()
 }
 
 fn row(own: &[u8], shared: Option<usize>, body: &mut Vec<u8>) {

@@ -8,7 +8,7 @@ use watershed_client::Start;
 use watershed_schema::proto;
 
 use crate::refusal::Refusal;
-use crate::subscribe::LiveAsked;
+use crate::subscribe::LiveRequest;
 
 /// Length of a live query's windows, and how long they wait for late events, unless it says so.
 const EVERY_DEFAULT: Duration = Duration::from_secs(1);
@@ -78,7 +78,7 @@ impl Subscribe {
     /// The live query that it asks for, if it does, else events.
     pub(super) fn into_request(
         mut self,
-    ) -> Result<Either<LiveAsked, proto::SubscribeRequest>, Refusal> {
+    ) -> Result<Either<LiveRequest, proto::SubscribeRequest>, Refusal> {
         let spans = (
             span("every", self.every.take())?,
             span("lateness", self.lateness.take())?,
@@ -96,7 +96,7 @@ impl Subscribe {
                     spans.0.unwrap_or(EVERY_DEFAULT),
                     spans.1.unwrap_or(LATENESS_DEFAULT),
                 );
-                Ok(Either::Left(LiveAsked {
+                Ok(Either::Left(LiveRequest {
                     sql,
                     every,
                     lateness,

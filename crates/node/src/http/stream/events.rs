@@ -1,24 +1,26 @@
-//! Server-sent events: a message is an event whose `id` is the token behind it, so a browser resumes by itself.
+//! Server-sent events. The `id` of an event is its resume token, so browsers resume automatically.
 
 use std::convert::Infallible;
-use std::time::Duration;
 
-use axum::response::sse::{Event, KeepAlive, Sse};
+use axum::body::Body;
 use axum::response::{IntoResponse as _, Response};
-use futures::StreamExt as _;
-use futures::stream::BoxStream;
+use futures::{StreamExt as _, stream};
 use http::HeaderMap;
+use watershed_memory::Purpose;
 use watershed_schema::TenantId;
 
 use super::commands::Query;
-use super::said::{self, Said};
+use super::output::{self, Messages};
 use crate::http::answer;
 use crate::refusal::Refusal;
-use crate::subscribe::{Streams, token_text};
+use crate::subscribe::{JsonMessage, Streams, token_text};
 
-const LAST_EVENT_ID: &str = "last-event-id";
-/// Proxies end what is silent for a minute.
-const KEEP_ALIVE: Duration = Duration::from_secs(20);
+const HEADERS: [(&str, &str); 3] = [
+    ("content-type", "text/event-stream"),
+    ("cache-control", "no-cache"),
+    // nginx would hold events back until its buffer is full.
+    ("x-accel-buffering", "no"),
+];
 
 pub(super) async fn respond(
     streams: Streams,
@@ -26,48 +28,64 @@ pub(super) async fn respond(
     query: Query,
     headers: &HeaderMap,
 ) -> Response {
-    match open(streams, tenant, query, headers)
-        .await
-        .map(|events| events.map(Ok::<_, Infallible>))
-    {
-        Ok(events) => Sse::new(events)
-            .keep_alive(KeepAlive::new().interval(KEEP_ALIVE))
-            .into_response(),
-        Err(refusal) => answer::refusal_json(&refusal),
-    }
+    let messages = match open(&streams, tenant, query, headers).await {
+        Ok(messages) => messages,
+        Err(refusal) => return answer::refusal_json(&refusal),
+    };
+    let (interval, memory) = (streams.limits().ping_interval, streams.memory().clone());
+    let events = stream::unfold(messages, move |mut messages| async move {
+        let text = match tokio::time::timeout(interval, messages.next()).await {
+            Ok(message) => {
+                message?.map_or_else(|error| last_event(&error.into()), |message| event(&message))
+            }
+            Err(_silent) => ":\n\n".to_owned(),
+        };
+        Some((text, messages))
+    });
+    let chunks = events.map(move |text| Ok::<_, Infallible>(memory.charge(Purpose::Stream, text)));
+    (HEADERS, Body::from_stream(chunks)).into_response()
 }
 
 async fn open(
-    streams: Streams,
+    streams: &Streams,
     tenant: TenantId,
     mut query: Query,
     headers: &HeaderMap,
-) -> Result<BoxStream<'static, Event>, Refusal> {
-    if let Some(last) = headers
-        .get(LAST_EVENT_ID)
-        .and_then(|value| value.to_str().ok())
-        .filter(|last| !last.is_empty())
-    {
+) -> Result<Messages, Refusal> {
+    let last = headers
+        .get("last-event-id")
+        .and_then(|value| value.to_str().ok());
+    if let Some(last) = last.filter(|last| !last.is_empty()) {
         query.resume(last);
     }
-    let said = said::open(&streams, tenant, query.subscribe.into_request()?).await?;
-    Ok(said
-        .map(|said| {
-            said.and_then(|said| event(&said))
-                .unwrap_or_else(|refusal| ended(&refusal))
-        })
-        .boxed())
+    Ok(Box::pin(output::open(
+        streams,
+        tenant,
+        query.subscribe.into_request()?,
+    ))
+    .await?)
 }
 
-fn event(said: &Said) -> Result<Event, Refusal> {
-    Ok(Event::default()
-        .event(said.word())
-        .id(token_text(said.token()))
-        .data(said.to_json(None)?))
+fn event(message: &JsonMessage) -> String {
+    let mut data = message.to_text(None);
+    // In JSON a line break is white space, but here it would end the field.
+    if data.contains('\n') || data.contains('\r') {
+        data = data.replace(['\n', '\r'], " ");
+    }
+    [
+        "event: ",
+        message.kind,
+        "\nid: ",
+        &token_text(&message.token),
+        "\ndata: ",
+        &data,
+        "\n\n",
+    ]
+    .concat()
 }
 
-/// The last one: the client comes back with the token that it has.
-fn ended(refusal: &Refusal) -> Event {
+/// The client reconnects with the token that it has.
+fn last_event(refusal: &Refusal) -> String {
     let data = serde_json::json!({ "type": "error", "code": refusal.word(), "message": refusal.to_string() });
-    Event::default().event("error").data(data.to_string())
+    format!("event: error\ndata: {data}\n\n")
 }

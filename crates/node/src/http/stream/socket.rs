@@ -4,18 +4,23 @@ use std::collections::BTreeMap;
 
 use axum::extract::ws::{CloseFrame, Message as Frame, WebSocket, close_code};
 use serde_json::{Value, json};
+use tokio::time::{Instant, MissedTickBehavior, interval_at};
+use watershed_memory::Purpose;
 use watershed_schema::TenantId;
 
 use super::commands::{Command, Subscribe};
-use super::said::{self, Said};
+use super::output;
 use crate::refusal::Refusal;
-use crate::subscribe::{Session, Streams, token_of, token_text};
+use crate::subscribe::{JsonMessage, Session, StreamError, Streams, token_of, token_text};
+
+/// A client without subscriptions is disconnected after ignoring this many pings.
+const UNANSWERED_PINGS_MAX: u32 = 3;
 
 struct Connection {
     socket: WebSocket,
     streams: Streams,
     tenant: TenantId,
-    session: Session<Said>,
+    session: Session<JsonMessage>,
 }
 
 /// The connection is over.
@@ -33,7 +38,7 @@ pub(super) async fn run(
     tenant: TenantId,
     access_ended: impl Future<Output = crate::auth::Denial>,
 ) {
-    let session = Session::new(streams.seats.limits().window_bytes);
+    let session = Session::new(&streams);
     let mut connection = Connection {
         socket,
         streams,
@@ -50,17 +55,28 @@ pub(super) async fn run(
 impl Connection {
     async fn serve(&mut self) -> Result<(), Closed> {
         self.say(&json!({ "type": "connected" })).await?;
-        let drain = self.streams.drain.clone();
+        let drain = self.streams.drain().clone();
+        let interval = self.streams.limits().ping_interval;
+        let mut pings = interval_at(Instant::now() + interval, interval);
+        pings.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut unanswered = 0;
         loop {
             tokio::select! {
                 biased;
-                () = drain.begun() => return self.shut_down().await,
+                () = drain.cancelled() => return self.shut_down().await,
                 frame = self.socket.recv() => match frame.ok_or(Closed)?? {
                     Frame::Text(text) => self.obey(text.as_str()).await?,
                     Frame::Close(_) => return Ok(()),
                     // The library answers pings by itself.
-                    Frame::Binary(_) | Frame::Ping(_) | Frame::Pong(_) => {}
+                    Frame::Binary(_) | Frame::Ping(_) | Frame::Pong(_) => unanswered = 0,
                 },
+                _ = pings.tick() => {
+                    if unanswered >= UNANSWERED_PINGS_MAX && self.session.is_empty() {
+                        return Err(Closed);
+                    }
+                    unanswered += 1;
+                    self.socket.send(Frame::Ping(bytes::Bytes::new())).await?;
+                }
                 (id, told) = self.session.next() => self.tell(&id, told).await?,
             }
         }
@@ -78,7 +94,7 @@ impl Connection {
             }
             Ok(Command::Unsubscribe { id }) => match self.session.unsubscribe(&id) {
                 Ok(()) => self.say(&json!({ "type": "unsubscribed", "id": id })).await,
-                Err(refusal) => self.refuse(Some(&id), &refusal).await,
+                Err(refusal) => self.refuse(Some(&id), &refusal.into()).await,
             },
             Ok(Command::Subscribe(asked)) => match self.subscribe(*asked).await {
                 Ok(()) => Ok(()),
@@ -97,25 +113,31 @@ impl Connection {
         let id = self
             .session
             .admit(id)
-            .map_err(|(id, refusal)| (Some(id), refusal))?;
-        match said::open(&self.streams, self.tenant.clone(), request).await {
+            .map_err(|(id, refusal)| (Some(id), refusal.into()))?;
+        match Box::pin(output::open(&self.streams, self.tenant.clone(), request)).await {
             Ok(told) => {
                 self.session.open(id, acks, told);
                 Ok(())
             }
-            Err(refusal) => Err((Some(id), refusal)),
+            Err(refusal) => Err((Some(id), refusal.into())),
         }
     }
 
-    async fn tell(&mut self, id: &str, told: Result<Said, Refusal>) -> Result<(), Closed> {
-        match told.and_then(|said| Ok((said.to_json(Some(id))?, said.token().to_vec()))) {
+    async fn tell(
+        &mut self,
+        id: &str,
+        message: Result<JsonMessage, StreamError>,
+    ) -> Result<(), Closed> {
+        match message.map(|message| (message.to_text(Some(id)), message.token)) {
             Ok((text, token)) => {
                 self.session.sent(id, token, text.len());
+                let mut unread = self.streams.memory().empty(Purpose::Stream);
+                unread.force_grow(text.len());
                 Ok(self.socket.send(Frame::Text(text.into())).await?)
             }
             // A node that drains says so to all of them at once.
-            Err(_) if self.streams.drain.has_begun() => Ok(()),
-            Err(refusal) => self.refuse(Some(id), &refusal).await,
+            Err(_) if self.streams.drain().is_cancelled() => Ok(()),
+            Err(refusal) => self.refuse(Some(id), &refusal.into()).await,
         }
     }
 

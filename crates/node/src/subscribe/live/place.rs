@@ -4,6 +4,7 @@
 //! before, events of closed windows were told or counted as late, and count no second time.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use watershed_schema::{Seq, ShardId};
 
@@ -65,7 +66,7 @@ impl Places {
     }
 
     /// An event was read; whether it counts.
-    pub(super) fn saw(&mut self, (shard, seq): (ShardId, Seq), at_us: i64) -> bool {
+    pub(super) fn saw(&mut self, shard: ShardId, seq: Seq, at_us: i64) -> bool {
         let start = at_us - at_us.rem_euclid(self.every_us);
         if start < self.closed_before_us && seq < self.before(shard) {
             return false;
@@ -101,8 +102,10 @@ impl Places {
     }
 
     /// How many of these positions count as lost now.
-    pub(super) fn lost(&self, shard: ShardId, (from, to): (Seq, Seq)) -> u64 {
-        to.0.saturating_sub(from.max(self.before(shard)).0)
+    pub(super) fn lost(&self, shard: ShardId, lost: Range<Seq>) -> u64 {
+        lost.end
+            .0
+            .saturating_sub(lost.start.max(self.before(shard)).0)
     }
 
     /// A shard was read up to here.
@@ -116,7 +119,7 @@ impl Places {
     }
 
     /// What is resumed from: windows that begin before `closed_us` are closed.
-    pub(super) fn token(&mut self, closed_us: i64, (late, lost): (u64, u64)) -> LivePlace {
+    pub(super) fn token(&mut self, closed_us: i64, late: u64, lost: u64) -> LivePlace {
         self.open = self.open.split_off(&closed_us);
         let place = |(shard, read): (&ShardId, &Seq)| {
             let first = self
@@ -170,52 +173,52 @@ mod tests {
             },
         );
         for (seq, at) in [(10, 50), (11, 150), (12, 90), (13, 260)] {
-            assert!(places.saw((A, Seq(seq)), at));
+            assert!(places.saw(A, Seq(seq), at));
         }
         places.read(A, Seq(14));
         assert_eq!(
-            places.token(0, (0, 0)).shards,
+            places.token(0, 0, 0).shards,
             [shard(A, 10, 14), shard(B, 1, 1)],
             "all windows are open"
         );
-        let place = places.token(100, (3, 2));
+        let place = places.token(100, 3, 2);
         assert_eq!(
             (place.shards.as_slice(), place.late),
             (&[shard(A, 11, 14), shard(B, 1, 1)][..], 3)
         );
 
         let mut again = Places::new(100, [(A, Seq(11)), (B, Seq(1))].into_iter(), &place);
-        assert!(again.saw((A, Seq(11)), 150));
-        assert!(!again.saw((A, Seq(12)), 90), "of a window that was told");
+        assert!(again.saw(A, Seq(11), 150));
+        assert!(!again.saw(A, Seq(12), 90), "of a window that was told");
         assert!(
-            again.saw((A, Seq(13)), 260) && again.saw((A, Seq(14)), 90),
+            again.saw(A, Seq(13), 260) && again.saw(A, Seq(14), 90),
             "what was not read before may be late"
         );
         assert_eq!(
             (
-                again.lost(A, (Seq(11), Seq(13))),
-                again.lost(A, (Seq(12), Seq(16)))
+                again.lost(A, Seq(11)..Seq(13)),
+                again.lost(A, Seq(12)..Seq(16))
             ),
             (0, 2)
         );
         assert_eq!(
-            again.token(100, (3, 2)).shards[0],
+            again.token(100, 3, 2).shards[0],
             shard(A, 11, 14),
             "not yet read again: what was read stays known"
         );
         for window in 10..10 + 2 * i64::try_from(WINDOWS_MAX).unwrap() {
-            again.saw((B, Seq(7)), window * 100);
+            again.saw(B, Seq(7), window * 100);
         }
         assert_eq!(again.open.len(), WINDOWS_MAX);
         assert_eq!(
-            again.token(100, (0, 0)).shards[0].from,
+            again.token(100, 0, 0).shards[0].from,
             Seq(11),
             "what is not known each is read again"
         );
         again.open.clear();
         again.read(A, Seq(15));
         assert_eq!(
-            again.token(300, (4, 2)).shards,
+            again.token(300, 4, 2).shards,
             [shard(A, 15, 15), shard(B, 1, 1)],
             "no window is open"
         );

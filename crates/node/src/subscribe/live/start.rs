@@ -1,17 +1,18 @@
 //! Where a live query begins: at the events that are asked for, or where another left off.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 use watershed_actors::Cursor;
+use watershed_memory::Purpose;
 use watershed_query::{LiveLimits, LiveQuery, Windows};
 use watershed_schema::proto::subscribe_request::Start;
 use watershed_schema::{TenantId, proto};
 
 use super::place::{LivePlace, Places, ShardPlace};
-use super::{EventTime, Live, LiveAsked, TICK, micros};
-use crate::refusal::Refusal;
+use super::{EventTime, Live, LiveRequest, TICK, micros};
+use crate::subscribe::error::StreamError;
 use crate::subscribe::pace::Pace;
 use crate::subscribe::{Streams, hash};
 
@@ -22,11 +23,19 @@ const EVERY_MAX: Duration = Duration::from_hours(24);
 const LATENESS_MAX: Duration = Duration::from_hours(24);
 /// How long a node that is behind is waited for.
 const CATCH_UP: Duration = Duration::from_secs(5);
+
 impl Streams {
-    /// Starts a live query, or goes on with one.
-    pub(crate) async fn live(&self, tenant: TenantId, asked: LiveAsked) -> Result<Live, Refusal> {
+    /// Starts or resumes a live query.
+    ///
+    /// # Errors
+    /// When the query is invalid, or its subscription cannot be opened.
+    pub(crate) async fn live(
+        &self,
+        tenant: TenantId,
+        asked: LiveRequest,
+    ) -> Result<Live, StreamError> {
         let query_hash = asked.hash(&tenant);
-        let LiveAsked {
+        let LiveRequest {
             sql,
             every,
             lateness,
@@ -71,6 +80,8 @@ impl Streams {
             lost: resumed.lost,
             told_positions: places.positions(),
             places,
+            closed: VecDeque::new(),
+            closed_memory: self.memory().empty(Purpose::Stream),
             is_resuming: !resumed.shards.is_empty() && !behind.is_empty(),
             tokens: self.tokens.clone(),
             query_hash,
@@ -99,7 +110,7 @@ impl Streams {
     }
 
     /// Waits until this node has seen what the node had that gave the token: what is read again ends there.
-    async fn caught_up(&self, place: &LivePlace) -> Result<(), Refusal> {
+    async fn caught_up(&self, place: &LivePlace) -> Result<(), StreamError> {
         for ShardPlace { shard, read, .. } in &place.shards {
             let Some(handle) = self.node.shards().get(usize::from(shard.0)) else {
                 continue;
@@ -107,7 +118,7 @@ impl Streams {
             let mut positions = handle.watch();
             let seen = timeout(CATCH_UP, positions.wait_for(|now| now.tail() >= *read)).await;
             if !seen.is_ok_and(|seen| seen.is_ok()) {
-                return Err(Refusal::Unavailable(format!(
+                return Err(StreamError::Unavailable(format!(
                     "resume_token: shard {shard} has not come to {read} on this node yet"
                 )));
             }
@@ -116,7 +127,7 @@ impl Streams {
     }
 }
 
-impl LiveAsked {
+impl LiveRequest {
     /// What a token is bound to.
     fn hash(&self, tenant: &TenantId) -> u64 {
         let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
@@ -131,11 +142,11 @@ impl LiveAsked {
     }
 }
 
-fn within(field: &str, asked: Duration, min: Duration, max: Duration) -> Result<(), Refusal> {
+fn within(field: &str, asked: Duration, min: Duration, max: Duration) -> Result<(), StreamError> {
     if (min..=max).contains(&asked) {
         return Ok(());
     }
-    Err(Refusal::Invalid(format!(
+    Err(StreamError::Invalid(format!(
         "{field} is {} ms, must be {} to {} ms",
         asked.as_millis(),
         min.as_millis(),

@@ -1,0 +1,93 @@
+//! The messages of subscriptions and live queries as JSON, for WebSockets and server-sent events.
+
+use arrow::array::RecordBatch;
+use arrow::json::LineDelimitedWriter;
+use futures::future::Either;
+use futures::stream::{self, BoxStream};
+use futures::{StreamExt as _, TryStreamExt as _};
+use watershed_memory::{MemoryBudget, Purpose};
+use watershed_query::QueryError;
+use watershed_schema::TenantId;
+use watershed_schema::proto::SubscribeRequest;
+
+use crate::subscribe::{
+    CONTENT_BYTES_MAX, JsonMessage, LiveRequest, LiveUpdate, StreamError, Streams,
+};
+
+pub(super) type Messages = BoxStream<'static, Result<JsonMessage, StreamError>>;
+
+/// Opens a live query or a subscription.
+pub(super) async fn open(
+    streams: &Streams,
+    tenant: TenantId,
+    request: Either<LiveRequest, SubscribeRequest>,
+) -> Result<Messages, StreamError> {
+    let mut live = match request {
+        Either::Left(request) => streams.live(tenant, request).await?,
+        Either::Right(request) => {
+            let messages = streams.open(tenant, request).await?.messages(streams);
+            return Ok(messages.map_ok(JsonMessage::of).boxed());
+        }
+    };
+    let (mut token, memory) = (live.token(), streams.memory().clone());
+    let subscribed = JsonMessage {
+        kind: "subscribed",
+        members: String::new(),
+        token: token.clone(),
+    };
+    let rows = live.updates(streams).map(move |update| {
+        let update = update?;
+        let before = std::mem::replace(&mut token, update.token.clone());
+        rows_messages(update, before, &memory).map(|messages| stream::iter(messages.map(Ok)))
+    });
+    Ok(stream::iter([Ok(subscribed)])
+        .chain(rows.try_flatten())
+        .boxed())
+}
+
+/// A window that is too large for one message continues in the next. Until its last part, messages
+/// have `"more":true` and the token from `before` the window.
+fn rows_messages(
+    update: LiveUpdate,
+    before: Vec<u8>,
+    memory: &MemoryBudget,
+) -> Result<impl Iterator<Item = JsonMessage> + use<>, StreamError> {
+    let LiveUpdate {
+        rows,
+        late,
+        lost,
+        token,
+    } = update;
+    let mut rest = Some(memory.charge(Purpose::Stream, json_lines(&rows)?));
+    Ok(std::iter::from_fn(move || {
+        let mut lines = rest.take()?;
+        let mut end = 0;
+        for line in lines.split_inclusive(|byte| *byte == b'\n') {
+            if end > 0 && end + line.len() > CONTENT_BYTES_MAX {
+                break;
+            }
+            end += line.len();
+        }
+        let rows = String::from_utf8_lossy(&lines.split_to(end))
+            .trim_end()
+            .replace('\n', ",");
+        rest = Some(lines).filter(|lines| !lines.is_empty());
+        let (more, token) = if rest.is_some() {
+            ("\"more\":true,", &before)
+        } else {
+            ("", &token)
+        };
+        Some(JsonMessage {
+            kind: "rows",
+            members: format!("\"rows\":[{rows}],\"late\":{late},\"lost\":{lost},{more}"),
+            token: token.clone(),
+        })
+    }))
+}
+
+fn json_lines(windows: &[RecordBatch]) -> Result<Vec<u8>, QueryError> {
+    let mut writer = LineDelimitedWriter::new(Vec::new());
+    let written = windows.iter().try_for_each(|window| writer.write(window));
+    written.map_err(|error| QueryError::Internal(error.to_string()))?;
+    Ok(writer.into_inner())
+}
