@@ -1,7 +1,7 @@
-//! Streams: each reads the log as its consumer pulls, and sleeps in the node's [`Hub`] when it has seen everything.
+//! Subscribers read the log as their consumers pull, and sleep in the node's [`Hub`] at the tail.
 //!
-//! Nothing is buffered for a slow consumer: it asks for the next step when it wants one. At the tail a step comes
-//! from memory as soon as there is one, behind the tail from the log; the consumer cannot tell.
+//! Nothing is buffered for a slow consumer. Events that have left the hot tier are reported as
+//! [`Step::Trimmed`] and read from the lake by the caller, so this crate needs no SQL.
 
 mod filter;
 mod hub;
@@ -24,10 +24,10 @@ pub use pages::Pages;
 use crate::shard::{ReadError, ShardHandle};
 use hub::{Place, Sleeper};
 
-/// Events that may be passed over in a sleep before the consumer is told.
+/// The number of events skipped during a sleep at which the consumer gets an empty step.
 const PASSED_OVER_MAX: u64 = 10_000;
 
-/// Where a stream stands in a shard: the next event that it has not seen.
+/// The position of a stream in a shard: the next event that it has not seen.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cursor {
     /// The shard.
@@ -36,7 +36,7 @@ pub struct Cursor {
     pub next: Seq,
 }
 
-/// What comes next in a shard.
+/// The next range of a shard.
 #[derive(Clone, Debug)]
 pub enum Step {
     /// Events `[from, to)`: batches of the stream's tenant with the number of their first event, which may lie
@@ -48,7 +48,7 @@ pub enum Step {
         from: Seq,
         /// Position behind the last.
         to: Seq,
-        /// What is inside.
+        /// The batches.
         blocks: Vec<(Seq, Arc<EventBatch>)>,
     },
     /// Events `[from, to)` are no longer in the hot tier.
@@ -60,7 +60,7 @@ pub enum Step {
         /// First position still here.
         to: Seq,
     },
-    /// Events `[from, to)` are not told.
+    /// Events `[from, to)` are not delivered.
     Gap {
         /// The shard.
         shard: ShardId,
@@ -73,12 +73,12 @@ pub enum Step {
     },
 }
 
-/// What a stream does that falls behind.
+/// The behaviour of a stream that falls behind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OnLag {
     /// Reads everything, however long it takes.
     CatchUp,
-    /// Passes over what is more than so many events behind a shard's tail, and says so.
+    /// Skips to the tail when the lag exceeds `events`, and reports a gap.
     Drop {
         /// Events.
         events: u64,
@@ -97,7 +97,7 @@ pub struct Subscriber {
     follows: VecDeque<Follow>,
     /// Where it sleeps.
     place: Option<Place>,
-    /// What was passed over in a sleep.
+    /// Ranges that were skipped during a sleep.
     passed: VecDeque<Step>,
 }
 
@@ -169,7 +169,7 @@ impl Subscriber {
             .map(|follow| follow.next)
     }
 
-    /// Until there is something that the filter wants, or somebody has read on without this stream.
+    /// Sleeps until an event matches. Returns at once if the hub has already read further.
     async fn sleep(&mut self) -> Result<(), ReadError> {
         let (wake, woken) = oneshot::channel();
         let cursors = self
@@ -221,7 +221,7 @@ impl Subscriber {
         }
     }
 
-    /// What is there now; `None` at the tail.
+    /// The next step of a shard, or `None` at its tail.
     async fn step(&mut self, index: usize) -> Result<Option<Step>, ReadError> {
         let follow = &self.follows[index];
         let (shard, from) = (follow.shard.id(), follow.next);
@@ -236,7 +236,7 @@ impl Subscriber {
                 to: tail,
                 reason: GapReason::PassedOver,
             },
-            // In a box, as going to sleep is: a stream that sleeps should not hold room for what it did before.
+            // Boxed, to keep the future of a sleeping stream small.
             OnLag::CatchUp | OnLag::Drop { .. } => Box::pin(self.read(index)).await?,
         };
         self.follows[index].next = match &step {

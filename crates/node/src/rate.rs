@@ -1,7 +1,8 @@
-//! How much a tenant may send: so that a noisy one does not take what the others need.
+//! Rate limits of tenants.
 //!
-//! What a request holds is known once it is decoded, and it must be refused before that. So a request goes through while
-//! its tenant is not in debt, what it held is put down afterwards, and the next one waits until that is paid off.
+//! The events of a request are known only after decoding, but it must be refused before. A request
+//! is therefore admitted while its tenant is not in debt and is charged afterwards, so a tenant can
+//! exceed its limit by one request.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -15,10 +16,10 @@ use crate::refusal::{Refusal, Spent};
 
 /// Tenants that are remembered; beyond, those without debt are forgotten.
 const TENANTS_MAX: usize = 10_000;
-/// No client is sent away for longer, however much it sent at once.
+/// The longest retry time, however large the debt.
 const RETRY_MAX: Duration = Duration::from_secs(60);
 
-/// What a tenant may send; 0 = no limit.
+/// The limits of a tenant; 0 means none.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Rate {
     /// Events a second.
@@ -61,7 +62,7 @@ impl Rates {
         self.0.tenants.get(tenant).copied().unwrap_or(self.0.usual)
     }
 
-    /// Lets a request of the tenant through, or says when to come again.
+    /// Admits a request, or refuses it with a retry time.
     pub(crate) fn check(&self, tenant: &TenantId) -> Result<(), Refusal> {
         let rate = self.of(tenant);
         let debts = self.0.debts.lock();
@@ -109,7 +110,7 @@ impl Rates {
         }
     }
 
-    /// Puts down what a request held.
+    /// Charges a request to its tenant.
     pub(crate) fn spent(&self, tenant: &TenantId, events: u64, bytes: usize) {
         let rate = self.of(tenant);
         if rate == Rate::default() {

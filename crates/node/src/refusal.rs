@@ -1,4 +1,4 @@
-//! Why a request is not served, once for both faces (DESIGN §6).
+//! The reasons for refusing a request, and their status codes in HTTP and gRPC.
 
 use std::time::Duration;
 
@@ -42,7 +42,7 @@ pub(crate) enum Refusal {
     /// It took longer than allowed.
     #[error("{0}")]
     Deadline(String),
-    /// A fault of ours.
+    /// A defect of the node.
     #[error("{0}")]
     Internal(String),
 }
@@ -50,9 +50,9 @@ pub(crate) enum Refusal {
 /// A limit that was reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Spent {
-    /// Of what.
+    /// The unit: events or bytes.
     pub(crate) what: &'static str,
-    /// How much of it in the window.
+    /// The amount that is allowed in the window.
     pub(crate) quota: u64,
     pub(crate) window: Duration,
 }
@@ -60,7 +60,7 @@ pub(crate) struct Spent {
 const UNAVAILABLE_RETRY: Duration = Duration::from_secs(1);
 
 impl Refusal {
-    /// One word for metrics.
+    /// The label in metrics and stream errors.
     pub(crate) fn word(&self) -> &'static str {
         match self {
             Self::Invalid(_) | Self::TooLarge(_) => "invalid",
@@ -109,7 +109,7 @@ impl Refusal {
 }
 
 impl Refusal {
-    /// The same inside a message of a stream that goes on.
+    /// The refusal as a message of a stream that continues.
     pub(crate) fn to_proto(&self) -> proto::Refused {
         let retry_after_ms = self.retry_after().map_or(0, |wait| {
             u64::try_from(wait.as_millis()).unwrap_or(u64::MAX)

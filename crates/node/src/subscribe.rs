@@ -1,4 +1,11 @@
-//! A subscription: where it starts, what it wants, what it is told. The faces only spell it.
+//! Subscriptions and live queries, independent of the protocol: start, filter, messages, tokens.
+//!
+//! gRPC, WebSockets and server-sent events only encode the messages. Every message has a resume
+//! token. A stream is pulled by its client and delayed rather than dropped: the log is its buffer.
+//!
+//! An idle stream holds little memory, because its rare work is in boxed futures. `=` and `IN` in a
+//! SQL condition narrow the filter, so that the hub's index finds the subscription; the condition
+//! itself still decides.
 
 mod draining;
 mod error;
@@ -27,7 +34,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use draining::{Source, until_drained};
 use history::LakeReader;
-use limits::{Seat, Seats};
+use limits::{Slot, Slots};
 use live::Progress;
 use matching::Wanted;
 use message::Content;
@@ -43,22 +50,22 @@ pub(crate) use message::{CONTENT_BYTES_MAX, Events, Message};
 pub(crate) use protobuf::ProtobufEvents;
 pub(crate) use session::Session;
 
-/// Events of a shard that may be passed over, because none is wanted, before the client is told: as many are read again when
-/// it resumes.
+/// After this many events of a shard without a match, the client gets a new token. It limits the
+/// events that are read again on resuming.
 const PASSED_OVER_MAX: u64 = 10_000;
-/// How far behind a stream may fall that asked to be moved to the tail rather than to read everything, events of a shard.
+/// The lag, in events of a shard, at which `on_lag = drop` skips to the tail.
 const DROP_BEHIND: u64 = 10_000;
 /// The memory of an idle subscription, and of its filter as a multiple of the encoded size.
 const IDLE_BYTES: usize = 4 << 10;
 const FILTER_FACTOR: usize = 16;
 
-/// What opens subscriptions. Cheap to clone.
+/// Opens subscriptions. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Streams {
     node: Node,
     tokens: Tokens,
     drain: CancellationToken,
-    seats: Seats,
+    slots: Slots,
     pages: Pages,
     engine: Engine,
 }
@@ -70,14 +77,14 @@ pub(crate) struct Stream {
     wanted: Wanted,
     filter_hash: u64,
     tokens: Tokens,
-    /// Behind what the client was told last.
+    /// The positions after the last message.
     cursors: Vec<Cursor>,
-    /// What comes next, before anything else is read.
+    /// A step to handle before reading on.
     waiting: Option<Step>,
     pace: Pace,
     unsent: Option<Unsent>,
     pages: Pages,
-    _seat: Seat,
+    _slot: Slot,
     _memory: Reservation,
 }
 
@@ -102,7 +109,7 @@ impl Streams {
             node,
             tokens: Tokens::new(cluster_id),
             drain,
-            seats: Seats::new(limits),
+            slots: Slots::new(limits),
             pages: Pages::new(engine.memory().clone()),
             engine,
         }
@@ -111,7 +118,7 @@ impl Streams {
     /// The limits of streams on this node.
     #[must_use]
     pub(crate) fn limits(&self) -> &Limits {
-        self.seats.limits()
+        self.slots.limits()
     }
 
     /// The budget that unread messages must be charged to.
@@ -133,18 +140,18 @@ impl Streams {
     pub(crate) async fn open(
         &self,
         tenant: TenantId,
-        asked: proto::SubscribeRequest,
+        request: proto::SubscribeRequest,
     ) -> Result<Stream, StreamError> {
         if self.drain.is_cancelled() {
             return Err(StreamError::Draining);
         }
-        let on_lag = match asked.on_lag() {
+        let on_lag = match request.on_lag() {
             proto::OnLag::CatchUp => OnLag::CatchUp,
             proto::OnLag::Drop => OnLag::Drop {
                 events: DROP_BEHIND,
             },
         };
-        let wanted = asked.filter.unwrap_or_default();
+        let wanted = request.filter.unwrap_or_default();
         let bytes = IDLE_BYTES + FILTER_FACTOR * wanted.encoded_len();
         let memory = self.memory().reserve(Purpose::Stream, bytes).await?;
         let filter =
@@ -154,14 +161,14 @@ impl Streams {
             .iter()
             .flat_map(|condition| condition.needs().iter().cloned());
         let filter = Arc::new(filter.narrowed(needs));
-        let seat = self.seats.take(&tenant)?;
+        let slot = self.slots.take(&tenant)?;
         let filter_hash = hash(&tenant, &wanted);
         let resume = |token: &[u8]| self.tokens.read(token, filter_hash);
         let cursors = start::Starts {
             streams: self,
             tenant: &tenant,
         }
-        .cursors(asked.start, resume)
+        .cursors(request.start, resume)
         .await?;
         let history = LakeReader::new(self, &tenant, &filter);
         let subscriber =
@@ -181,7 +188,7 @@ impl Streams {
             pace,
             unsent: None,
             pages: self.pages.clone(),
-            _seat: seat,
+            _slot: slot,
             _memory: memory,
         })
     }
@@ -196,11 +203,11 @@ fn condition(text: &str) -> Result<Option<Condition>, StreamError> {
         .map_err(|error| StreamError::Invalid(format!("filter.where_sql: {error}")))
 }
 
-/// What a resume token is bound to: it resumes the same question only.
-fn hash(tenant: &TenantId, asked: &impl prost::Message) -> u64 {
+/// Binds a resume token to its tenant and request.
+fn hash(tenant: &TenantId, request: &impl prost::Message) -> u64 {
     let mut bytes = tenant.as_str().as_bytes().to_vec();
     bytes.push(0);
-    bytes.extend(asked.encode_to_vec());
+    bytes.extend(request.encode_to_vec());
     xxh3_64(&bytes)
 }
 
@@ -211,7 +218,7 @@ impl<E: Events> Source<Message<E>> for Stream {
 }
 
 impl Stream {
-    /// The messages, each with the token behind it; ends with a refusal, when the node drains with `Unavailable`.
+    /// The messages of the subscription. The last item is an error.
     pub(crate) fn messages<E: Events>(
         self,
         streams: &Streams,
@@ -228,8 +235,8 @@ impl Stream {
         )
     }
 
-    /// The next message that has something to say. What was passed over is covered by it: to the client, a step that does
-    /// not begin where the last ended is a hole.
+    /// The next message. It covers skipped positions too, because to the client a message that does
+    /// not begin where the last one ended is a hole.
     async fn message<E: Events>(&mut self) -> Result<Message<E>, StreamError> {
         if let Some(unsent) = self.unsent.take() {
             self.pages.take_turn().await;
@@ -238,7 +245,7 @@ impl Stream {
         loop {
             match self.step().await? {
                 Step::Trimmed { shard, from, to } => self.history.begin(shard, from, to).await?,
-                // What was passed over before it is not lost.
+                // The positions before the gap had no match and are not lost.
                 gap @ Step::Gap { shard, from, .. } if self.at(shard) != from => {
                     self.waiting = Some(gap);
                     return self
@@ -281,7 +288,7 @@ impl Stream {
         }
     }
 
-    /// Shards in which there is more than the stream begins with, as far as is known here, and how much.
+    /// The tails of the shards that are ahead of the stream, as far as this node knows.
     fn behind(&self, node: &Node) -> Vec<Cursor> {
         let tail = |cursor: &&Cursor| {
             Some(
@@ -303,7 +310,7 @@ impl Stream {
             .collect()
     }
 
-    /// Every step as it is read, also when nothing in it matches; ends with a refusal.
+    /// Every step, also those without a match. The last item is an error.
     fn steps(
         self,
         behind: Vec<Cursor>,

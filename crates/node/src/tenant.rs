@@ -1,4 +1,4 @@
-//! Who owns a request: `x-scope-orgid`, else `default`. Never trusted from a payload.
+//! The tenant of a request: `x-scope-orgid`, or `default`. It is never taken from a payload.
 
 use http::{HeaderMap, HeaderName};
 use watershed_schema::TenantId;

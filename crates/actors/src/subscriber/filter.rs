@@ -1,4 +1,4 @@
-//! Which events a subscription wants.
+//! The filter of a subscription.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -97,8 +97,8 @@ impl Filter {
         self.topics.is_empty() && self.any_of.iter().all(Option::is_none)
     }
 
-    /// Lists of which one value each must be there, for who can leave out events early; not those that want an event without
-    /// one, too.
+    /// Columns that must have one of some values, for readers that can skip events early. Lists
+    /// that accept a missing value are left out.
     pub fn lists(&self) -> impl Iterator<Item = (Column, &HashSet<String>)> {
         let lists = FILTERED
             .into_iter()

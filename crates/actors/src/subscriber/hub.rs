@@ -1,7 +1,9 @@
-//! The subscriber actor of a node: where streams sleep that have seen everything.
+//! The actor in which streams sleep while they are at the tail.
 //!
-//! A stream at the tail is an entry here and nothing else: no task, no timer, no buffer. Each shard that somebody sleeps on
-//! is read once; an event wakes those who want it, who then read on by themselves, from where it stands.
+//! A sleeping stream is only an entry here, without a task, timer or buffer. An actor for each
+//! stream would have to look at every event. Instead each shard with sleepers is read once, its
+//! events are matched against an index of all filters, and a woken stream reads on from the event
+//! that woke it.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -27,7 +29,7 @@ pub(super) struct Sleeper {
     pub(super) tenant: TenantId,
     pub(super) filter: Arc<Filter>,
     pub(super) cursors: Vec<Cursor>,
-    /// Told where to read on: nothing that it wants lies before.
+    /// Receives the positions to continue from. No matching event is before them.
     pub(super) wake: oneshot::Sender<Vec<Cursor>>,
 }
 
@@ -36,7 +38,7 @@ pub(super) enum Message {
     Sleep(u64, Sleeper, RpcReplyPort<bool>),
     /// Its client went.
     Leave(u64, TenantId),
-    /// What came in a shard, or nothing; the answer is where to read on, none when nobody sleeps there any more.
+    /// New events of a shard, if any. The reply is the next position, or `None` without sleepers.
     Came(
         ShardId,
         Option<Result<Page, ReadError>>,
@@ -68,8 +70,8 @@ pub(crate) struct Hub {
     ids: Arc<AtomicU64>,
 }
 
-/// A stream's place in the index, also while it is awake: one with many values would be filed anew for each sleep. Who drops
-/// it leaves.
+/// A stream's entry in the index, removed on drop. It stays while the stream is awake, because
+/// indexing a filter with many values for each sleep would be slow.
 pub(super) struct Place {
     hub: Hub,
     id: u64,
@@ -264,7 +266,7 @@ impl State {
         }
     }
 
-    /// Wakes who wants one of a batch's events from `at` on.
+    /// Wakes the streams that match an event of the batch at or after `at`.
     fn held_against(&mut self, shard: ShardId, at: Seq, first: Seq, batch: &EventBatch) {
         let mut found = Vec::new();
         for index in 0..batch.len() {

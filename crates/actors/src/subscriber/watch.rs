@@ -1,4 +1,4 @@
-//! Reads one shard for all who sleep on it.
+//! Reads one shard for all streams that sleep on it.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use watershed_schema::Seq;
 use super::hub::{Message, called};
 use crate::shard::{Page, ReadError, ShardHandle};
 
-/// How long a shard is waited for before it is looked for again: its replica may have moved.
+/// The time after which a shard is looked up again, because its replica may have moved.
 const LOOK_AGAIN: Duration = Duration::from_secs(1);
 
 pub(super) struct Watch {
@@ -19,7 +19,7 @@ pub(super) struct Watch {
 }
 
 impl Watch {
-    /// Until nobody sleeps there any more.
+    /// Runs until the shard has no sleepers.
     pub(super) async fn run(self, from: Seq) {
         let mut next = Some(from);
         while let Some(at) = next {
@@ -35,7 +35,7 @@ impl Watch {
         }
     }
 
-    /// What is there behind `at`, once there is something; nothing after a while.
+    /// Waits for events at or after `at`. Returns `None` after a while without any.
     async fn came(&self, at: Seq) -> Option<Result<Page, ReadError>> {
         let mut positions = self.shard.watch();
         let news = timeout(LOOK_AGAIN, positions.wait_for(|now| now.tail() > at))

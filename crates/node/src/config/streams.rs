@@ -1,4 +1,4 @@
-//! What subscriptions may use.
+//! Limits of subscriptions.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,15 +9,16 @@ use crate::subscribe::Limits;
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct StreamsConfig {
-    /// Streams of this node; more are refused with `RESOURCE_EXHAUSTED`.
+    /// Open subscriptions on this node. Further ones are refused with 429.
     pub max: u32,
     /// Streams of one tenant on this node.
     pub max_per_tenant: u32,
-    /// Events a second that a stream is told; what is more is delayed, never dropped. 0: as fast as it reads.
+    /// Events per second for one subscription. Further events are delayed, never dropped. 0: no
+    /// limit.
     pub rate: u32,
-    /// Events that a stream is told at once after a rest.
+    /// Events that a subscription may receive at once after a pause.
     pub burst: u32,
-    /// Bytes on their way to a client that acknowledges them (WebSocket, `acks`).
+    /// Bytes that are sent ahead of the acknowledgements of a client that uses `acks`.
     pub window: Bytes,
 }
 

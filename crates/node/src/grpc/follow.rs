@@ -1,4 +1,4 @@
-//! `SubscribeService.Follow`: the subscriptions of a [`Session`], spelled as protobuf.
+//! `SubscribeService.Follow`: the subscriptions of a [`Session`] as protobuf.
 
 use axum::Router;
 use bytes::Bytes;
@@ -25,7 +25,7 @@ pub(super) fn routes(context: &Context) -> Router {
 
 /// A client and its subscriptions.
 struct Connection {
-    /// None once the client has said its last command: what it has subscribed to goes on.
+    /// `None` after the client's last command. Its subscriptions continue.
     commands: Option<Incoming>,
     session: Session<Message<ProtobufEvents>>,
     streams: Streams,
@@ -50,14 +50,14 @@ async fn follow(
     Ok(stream::unfold(Some(connection), |connection| async move {
         let mut connection = connection?;
         match connection.next().await {
-            Ok(said) => Some((Ok(said), Some(connection))),
+            Ok(response) => Some((Ok(response), Some(connection))),
             Err(status) => Some((Err(status), None)),
         }
     }))
 }
 
 impl Connection {
-    /// The next thing to say.
+    /// The next response.
     async fn next(&mut self) -> Result<Bytes, Status> {
         let drain = self.streams.drain().clone();
         loop {
@@ -73,31 +73,35 @@ impl Connection {
                 () = drain.cancelled() => return Err(Refusal::from(StreamError::Draining).into()),
                 command = command => match command? {
                     None => self.commands = None,
-                    Some(bytes) => if let Some(said) = self.obey(bytes).await {
-                        return Ok(said);
+                    Some(bytes) => if let Some(response) = self.run_command(bytes).await {
+                        return Ok(response);
                     },
                 },
-                (id, told) = self.session.next() => return Ok(self.told(id, told)),
+                (id, message) = self.session.next() => return Ok(self.deliver(id, message)),
             }
         }
     }
 
-    /// The answer, where there is one at once.
-    async fn obey(&mut self, bytes: Bytes) -> Option<Bytes> {
-        let asked = proto::FollowRequest::decode(bytes)
+    /// Runs a command and returns its immediate response, if it has one.
+    async fn run_command(&mut self, bytes: Bytes) -> Option<Bytes> {
+        let request = proto::FollowRequest::decode(bytes)
             .map_err(|error| format!("request is not decodable: {error}"));
-        match asked.and_then(|asked| asked.command.ok_or_else(|| "command is missing".to_owned())) {
+        match request.and_then(|request| {
+            request
+                .command
+                .ok_or_else(|| "command is missing".to_owned())
+        }) {
             Err(reason) => Some(refused(String::new(), &Refusal::Invalid(reason))),
             Ok(Command::AckToken(token)) => {
                 self.session.acknowledged(&token);
                 None
             }
             Ok(Command::Unsubscribe(id)) => Some(match self.session.unsubscribe(&id) {
-                Ok(()) => said(id, follow_response::Said::Unsubscribed(true)),
+                Ok(()) => encode(id, follow_response::Said::Unsubscribed(true)),
                 Err(refusal) => refused(id, &refusal.into()),
             }),
-            Ok(Command::Subscribe(asked)) => self
-                .subscribe(asked)
+            Ok(Command::Subscribe(request)) => self
+                .subscribe(request)
                 .await
                 .err()
                 .map(|(id, refusal)| refused(id, &refusal.into())),
@@ -106,9 +110,9 @@ impl Connection {
 
     async fn subscribe(
         &mut self,
-        asked: proto::FollowSubscribe,
+        request: proto::FollowSubscribe,
     ) -> Result<(), (String, StreamError)> {
-        let proto::FollowSubscribe { id, request, acks } = asked;
+        let proto::FollowSubscribe { id, request, acks } = request;
         let id = self.session.admit(Some(id).filter(|id| !id.is_empty()))?;
         match self
             .streams
@@ -124,8 +128,12 @@ impl Connection {
         }
     }
 
-    fn told(&mut self, id: String, told: Result<Message<ProtobufEvents>, StreamError>) -> Bytes {
-        match told {
+    fn deliver(
+        &mut self,
+        id: String,
+        message: Result<Message<ProtobufEvents>, StreamError>,
+    ) -> Bytes {
+        match message {
             Ok(message) => {
                 let token = message.token.clone();
                 let bytes = message.into_follow_response(&id);
@@ -138,14 +146,14 @@ impl Connection {
 }
 
 fn refused(id: String, refusal: &Refusal) -> Bytes {
-    said(id, follow_response::Said::Refused(refusal.to_proto()))
+    encode(id, follow_response::Said::Refused(refusal.to_proto()))
 }
 
-fn said(id: String, said: follow_response::Said) -> Bytes {
+fn encode(id: String, response: follow_response::Said) -> Bytes {
     Bytes::from(
         proto::FollowResponse {
             id,
-            said: Some(said),
+            said: Some(response),
         }
         .encode_to_vec(),
     )

@@ -73,14 +73,14 @@ fn split(mut rest: proto::LiveResponse, before: &Bytes) -> Vec<proto::LiveRespon
 
 fn response(
     writer: &mut StreamWriter<Vec<u8>>,
-    told: LiveUpdate,
+    update: LiveUpdate,
 ) -> Result<proto::LiveResponse, ArrowError> {
     let LiveUpdate {
         rows,
         late: late_events,
         lost: lost_events,
         token,
-    } = told;
+    } = update;
     rows.iter().try_for_each(|rows| writer.write(rows))?;
     Ok(proto::LiveResponse {
         arrow_ipc: written(writer),

@@ -26,9 +26,9 @@ async fn follow(
     request: Request<Bytes>,
 ) -> Result<impl Stream<Item = Result<Bytes, Status>> + Send + 'static, Status> {
     let tenant = tenant::of(&request.metadata().clone().into_headers())?;
-    let asked = proto::SubscribeRequest::decode(request.into_inner())
+    let request = proto::SubscribeRequest::decode(request.into_inner())
         .map_err(|error| Refusal::Invalid(format!("request is not decodable: {error}")))?;
-    let stream = streams.open(tenant, asked).await.map_err(Refusal::from)?;
+    let stream = streams.open(tenant, request).await.map_err(Refusal::from)?;
     let memory = streams.memory().clone();
     Ok(stream.messages(&streams).map(move |message| {
         let response = message.map_err(Refusal::from)?.into_subscribe_response();

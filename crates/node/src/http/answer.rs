@@ -1,4 +1,4 @@
-//! Answers of the HTTP face.
+//! HTTP responses and refusals.
 
 use axum::body::Body;
 use axum::response::Response;

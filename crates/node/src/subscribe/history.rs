@@ -1,7 +1,7 @@
-//! What a stream wants and the hot tier has no longer: read from the lake, one shard at a time.
+//! Reads events that have left the hot tier from the lake, one shard at a time.
 //!
-//! Meanwhile the other shards wait in the log. What is trimmed there in the meantime is read from the lake, too. Events that
-//! the lake refused are in dead letters: a stream is told that it does not get them.
+//! The other shards wait in the log, and events that are trimmed there meanwhile are read from the
+//! lake too. Events in dead letters are reported as a gap.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -22,26 +22,26 @@ const READING_BYTES: usize = 3 << 20;
 /// Long enough for the node to disconnect clients that hold memory and do not read.
 const MEMORY_WAIT: Duration = Duration::from_secs(10);
 
-/// Reads what lies before the hot tier.
+/// Reads the events before the hot tier.
 pub(super) struct LakeReader {
     engine: Engine,
     node: Node,
     tenant: TenantId,
     any_of: Vec<(Column, Vec<String>)>,
-    /// In a box, as its futures are: most streams never read here.
+    /// Boxed, like its futures, because most streams never read the lake.
     reading: Option<Box<Reading>>,
 }
 
 /// A shard that is read up to `to`, where its hot tier goes on.
 struct Reading {
     shard: ShardId,
-    /// Behind what was told.
+    /// The position after the last step.
     from: Seq,
     to: Seq,
     history: Option<History>,
     read: Option<HistoryStep>,
-    /// What is in dead letters of it.
-    lettered: VecDeque<(Seq, Seq)>,
+    /// The ranges that are in dead letters.
+    dead_ranges: VecDeque<(Seq, Seq)>,
     _memory: Reservation,
 }
 
@@ -61,7 +61,8 @@ impl LakeReader {
         }
     }
 
-    /// Reads `[from, to)` of a shard next. Letters first: one that is replayed in between is told as a gap, and not passed over.
+    /// Starts reading `[from, to)` of a shard. Dead letters are listed first, so that one that is
+    /// replayed meanwhile becomes a gap and is not skipped silently.
     pub(super) async fn begin(
         &mut self,
         shard: ShardId,
@@ -73,7 +74,7 @@ impl LakeReader {
         let unreadable = |error: String| {
             StreamError::Unavailable(format!("dead letters of shard {shard}: {error}"))
         };
-        let lettered = Box::pin(self.node.lettered(&self.tenant, shard, (from, to)))
+        let dead_ranges = Box::pin(self.node.lettered(&self.tenant, shard, (from, to)))
             .await
             .map_err(unreadable)?
             .into();
@@ -91,7 +92,7 @@ impl LakeReader {
             to,
             history,
             read: None,
-            lettered,
+            dead_ranges,
             _memory: memory,
         }));
         Ok(())
@@ -104,13 +105,13 @@ impl LakeReader {
             .is_some_and(|reading| reading.shard == shard)
     }
 
-    /// The next step of what is read; `None` when the hot tier goes on. What the lake does not have, either, is a gap.
+    /// The next step, or `None` when the hot tier takes over. Events that the lake lacks are a gap.
     pub(super) async fn next(&mut self) -> Result<Option<Step>, StreamError> {
         let Some(reading) = &mut self.reading else {
             return Ok(None);
         };
         loop {
-            if let Some(step) = reading.told() {
+            if let Some(step) = reading.step() {
                 return Ok(Some(step));
             }
             reading.read = None;
@@ -144,14 +145,14 @@ impl LakeReader {
 }
 
 impl Reading {
-    /// What was read, up to what is in dead letters; then that.
-    fn told(&mut self) -> Option<Step> {
+    /// The events that were read up to the next dead letter, then its gap.
+    fn step(&mut self) -> Option<Step> {
         let (shard, from) = (self.shard, self.from);
         let read = self.read.as_ref().filter(|read| read.to > from)?;
-        while self.lettered.front().is_some_and(|(_, to)| *to <= from) {
-            self.lettered.pop_front();
+        while self.dead_ranges.front().is_some_and(|(_, to)| *to <= from) {
+            self.dead_ranges.pop_front();
         }
-        let to = match self.lettered.front() {
+        let to = match self.dead_ranges.front() {
             Some((begin, to)) if *begin <= from => {
                 self.from = *to;
                 return Some(Step::Gap {

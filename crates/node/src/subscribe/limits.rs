@@ -1,4 +1,4 @@
-//! How many streams there may be, and how fast each is.
+//! Limits on the number and the rate of streams.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -10,10 +10,10 @@ use watershed_schema::TenantId;
 use super::pace::Pace;
 use crate::subscribe::error::StreamError;
 
-/// A stream ends when its client likes: there is nothing that would say when.
+/// A guess: the node cannot know when a stream will end.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
 
-/// What streams may use.
+/// The limits of streams.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Limits {
     /// Streams of a node.
@@ -22,17 +22,17 @@ pub(crate) struct Limits {
     pub(crate) per_tenant: u32,
     /// Events a second to one stream; 0 = no limit.
     pub(crate) rate: u32,
-    /// Events at once to a stream that rested.
+    /// Events that a stream may get at once after a pause.
     pub(crate) burst: u32,
-    /// Bytes to a client that acknowledges and has not yet.
+    /// Unacknowledged bytes for a client that acknowledges.
     pub(crate) window_bytes: usize,
     /// The time between keep-alive messages.
     pub(crate) ping_interval: Duration,
 }
 
-/// Places for streams. Cheap to clone.
+/// Counts open streams. Cheap to clone.
 #[derive(Clone, Debug)]
-pub(crate) struct Seats(Arc<Inner>);
+pub(crate) struct Slots(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
@@ -40,10 +40,10 @@ struct Inner {
     taken: Mutex<HashMap<TenantId, u32>>,
 }
 
-/// The place of one stream; it is free again when this is dropped.
+/// Counts as one stream until it is dropped.
 #[derive(Debug)]
-pub(super) struct Seat {
-    seats: Seats,
+pub(super) struct Slot {
+    slots: Slots,
     tenant: TenantId,
 }
 
@@ -53,7 +53,7 @@ impl Limits {
     }
 }
 
-impl Seats {
+impl Slots {
     pub(crate) fn new(limits: Limits) -> Self {
         Self(Arc::new(Inner {
             limits,
@@ -65,8 +65,8 @@ impl Seats {
         &self.0.limits
     }
 
-    /// Takes a place.
-    pub(super) fn take(&self, tenant: &TenantId) -> Result<Seat, StreamError> {
+    /// Counts one more stream, if the limits allow it.
+    pub(super) fn take(&self, tenant: &TenantId) -> Result<Slot, StreamError> {
         let mut taken = self.0.taken.lock();
         let (all, own) = (
             taken.values().sum::<u32>(),
@@ -93,16 +93,16 @@ impl Seats {
         }
         taken.insert(tenant.clone(), own + 1);
         gauge(all + 1);
-        Ok(Seat {
-            seats: self.clone(),
+        Ok(Slot {
+            slots: self.clone(),
             tenant: tenant.clone(),
         })
     }
 }
 
-impl Drop for Seat {
+impl Drop for Slot {
     fn drop(&mut self) {
-        let mut taken = self.seats.0.taken.lock();
+        let mut taken = self.slots.0.taken.lock();
         match taken.get_mut(&self.tenant) {
             Some(own) if *own > 1 => *own -= 1,
             _ => drop(taken.remove(&self.tenant)),
@@ -121,7 +121,7 @@ mod tests {
 
     #[test]
     fn a_place_is_free_again() {
-        let seats = Seats::new(Limits {
+        let slots = Slots::new(Limits {
             per_node: 3,
             per_tenant: 2,
             rate: 0,
@@ -130,24 +130,24 @@ mod tests {
             ping_interval: Duration::ZERO,
         });
         let (a, b) = (TenantId::new("a").unwrap(), TenantId::new("b").unwrap());
-        let first = seats.take(&a).unwrap();
-        let _second = seats.take(&a).unwrap();
+        let first = slots.take(&a).unwrap();
+        let _second = slots.take(&a).unwrap();
         assert!(
-            seats
+            slots
                 .take(&a)
                 .unwrap_err()
                 .to_string()
                 .contains("this tenant has 2 open, limit 2")
         );
-        let _third = seats.take(&b).unwrap();
+        let _third = slots.take(&b).unwrap();
         assert!(
-            seats
+            slots
                 .take(&b)
                 .unwrap_err()
                 .to_string()
                 .contains("this node has 3 open, limit 3")
         );
         drop(first);
-        assert!(seats.take(&b).is_ok());
+        assert!(slots.take(&b).is_ok());
     }
 }

@@ -1,11 +1,13 @@
-//! A live query: a subscription whose events are folded into windows here; the client gets rows.
+//! A live query: a subscription without a rate limit whose events are aggregated into windows on
+//! this node.
 //!
-//! Time is the events' own. It goes with the newest event that was read, less the allowed lateness, and no further than the
-//! clock on the wall: one event from tomorrow closes nothing. As long as a shard reads what was there when the query began,
-//! time waits for it. When nothing comes for a window's length and the lateness, the windows that are over close.
+//! Windows follow event time: the newest event that was read, less the lateness, but never ahead of
+//! the wall clock, so an event from tomorrow closes nothing. Time waits for shards that still read
+//! their backlog. When no event arrives for a window's length plus the lateness, the windows that
+//! have ended close.
 //!
-//! A token is in everything that is told. With it another node computes the open windows again, from the events' first on, and
-//! goes on: each window is told once, with all its events.
+//! Every update has a token, from which any node computes the open windows again. Each window is
+//! delivered once, with all its events.
 
 mod place;
 mod start;
@@ -31,21 +33,21 @@ use place::Places;
 
 pub(crate) use place::{LivePlace, ShardPlace};
 
-/// How often the clock is looked at.
+/// The time between checks of the wall clock.
 const TICK: Duration = Duration::from_millis(100);
 /// Windows that close together share an update up to this size in memory.
 const UPDATE_BYTES: usize = 32 << 10;
 
-/// What is asked for.
+/// The request for a live query.
 pub(crate) struct LiveRequest {
     pub(crate) sql: String,
     pub(crate) every: Duration,
     pub(crate) lateness: Duration,
-    /// Which events are read at all, and from where.
+    /// The filter and the start of the events.
     pub(crate) request: proto::SubscribeRequest,
 }
 
-/// What has come.
+/// The news of a live query.
 #[derive(Debug)]
 pub(crate) struct LiveUpdate {
     /// Rows of windows that closed; none when only a number has changed.
@@ -54,7 +56,7 @@ pub(crate) struct LiveUpdate {
     pub(crate) late: u64,
     /// Events so far that neither tier has any longer.
     pub(crate) lost: u64,
-    /// Resumes behind it.
+    /// Resumes after this update.
     pub(crate) token: Vec<u8>,
 }
 
@@ -75,25 +77,25 @@ pub(crate) struct Live {
     tokens: Tokens,
     query_hash: u64,
     /// Late and lost events, and positions, at the last message.
-    told: (u64, u64),
-    told_positions: u64,
+    reported: (u64, u64),
+    reported_positions: u64,
     /// Windows that have closed and are not sent yet.
     closed: VecDeque<RecordBatch>,
     closed_memory: Reservation,
 }
 
-/// A step, and which shards have not read yet what was there in the beginning.
+/// A step, and the shards that still read their backlog.
 pub(super) struct Progress {
     pub(super) shard: ShardId,
     pub(super) found: Vec<Found>,
     /// Positions that are not delivered.
     pub(super) lost: std::ops::Range<Seq>,
-    /// Behind the last that was read.
+    /// The position after the step.
     pub(super) to: Seq,
     pub(super) behind: Vec<ShardId>,
 }
 
-/// How far the events' time has come.
+/// The progress of event time.
 #[derive(Debug, Default)]
 struct EventTime {
     newest: BTreeMap<ShardId, i64>,
@@ -119,7 +121,7 @@ impl Live {
         self.windows.schema()
     }
 
-    /// Resumes where it stands.
+    /// A token that resumes after the last update.
     pub(crate) fn token(&mut self) -> Vec<u8> {
         // For a client that resumes, windows that were not sent are still open.
         let start_us = |window: &RecordBatch| {
@@ -136,7 +138,7 @@ impl Live {
         self.tokens.write_live(&place, self.query_hash)
     }
 
-    /// What comes, until the node drains.
+    /// The updates. The last item is an error.
     pub(crate) fn updates(
         self,
         streams: &Streams,
@@ -153,10 +155,10 @@ impl Live {
             let (late, lost) = (self.windows.late(), self.lost);
             let positions = self.places.positions();
             if !closed.is_empty()
-                || self.told != (late, lost)
-                || positions - self.told_positions >= PASSED_OVER_MAX
+                || self.reported != (late, lost)
+                || positions - self.reported_positions >= PASSED_OVER_MAX
             {
-                (self.told, self.told_positions) = ((late, lost), positions);
+                (self.reported, self.reported_positions) = ((late, lost), positions);
                 self.closed
                     .extend(closed.into_iter().filter(|window| window.num_rows() > 0));
                 self.closed_memory.force_grow(

@@ -1,4 +1,4 @@
-//! Which events of a step a subscription wants.
+//! Selects the events of a step that match a subscription.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ pub(crate) struct Found {
     /// Number of the batch's first event.
     pub(super) first: Seq,
     pub(super) batch: Arc<EventBatch>,
-    /// Which rows, in order; there is at least one.
+    /// The matching rows in order, at least one.
     pub(super) wanted: Vec<usize>,
 }
 
@@ -198,7 +198,7 @@ mod tests {
         Arc::new(builder.finish().unwrap())
     }
 
-    /// What the hub's index finds by the narrowed filter is shown beside it; here, that nothing is narrowed away.
+    /// The hub's index has its own test. This one shows that narrowing loses no event.
     fn found(filter: Filter, condition: &Condition, batch: &Arc<EventBatch>) -> Vec<usize> {
         let wanted = Wanted {
             filter: Arc::new(filter),

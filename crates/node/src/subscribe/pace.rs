@@ -1,4 +1,4 @@
-//! How fast a stream may be told events: a token bucket that delays and never drops.
+//! The rate limit of a stream: a token bucket that delays and never drops.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Any number of subscriptions over one connection, opened and closed as the client likes. The faces only spell what is said.
+//! Several subscriptions on one connection, for WebSockets and gRPC's `Follow`.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -13,22 +13,22 @@ use crate::subscribe::error::StreamError;
 
 /// Subscriptions of one connection.
 const SUBSCRIPTIONS_MAX: usize = 100;
-/// Longest name of one, bytes.
+/// The longest id of a subscription.
 const ID_BYTES_MAX: usize = 64;
 
-/// The subscriptions of one connection, which say `T`.
+/// The subscriptions of one connection, with messages of type `T`.
 pub(crate) struct Session<T> {
-    /// Bytes on their way to a client that acknowledges, at most.
+    /// The limit for unacknowledged bytes.
     window_bytes: usize,
     open: StreamMap<String, BoxStream<'static, Result<T, StreamError>>>,
-    /// Where each subscription resumes.
+    /// The last token of each subscription.
     tokens: BTreeMap<String, Vec<u8>>,
     window: Window,
     named: u64,
     memory: MemoryBudget,
 }
 
-/// Bytes on their way to a client that acknowledges, by the token that they end with.
+/// The sizes of unacknowledged messages, by token.
 #[derive(Default)]
 struct Window {
     acks: bool,
@@ -51,7 +51,7 @@ impl<T> Session<T> {
         }
     }
 
-    /// The name of one that may be opened, in all that is said of it; without one it gets a number.
+    /// Checks the id of a new subscription, or assigns a number.
     ///
     /// # Errors
     /// When the id is too long or in use, or the session is full.
@@ -79,16 +79,15 @@ impl<T> Session<T> {
         })
     }
 
-    /// From now on it says what comes of `told`, the first of which is that it is set up. A client that acknowledges (`acks`) has
-    /// no more than a window of bytes on its way.
+    /// Adds a subscription. With `acks`, at most one window is sent ahead of the acknowledgements.
     pub(crate) fn open(
         &mut self,
         id: String,
         acks: bool,
-        told: BoxStream<'static, Result<T, StreamError>>,
+        messages: BoxStream<'static, Result<T, StreamError>>,
     ) {
         self.window.acks |= acks;
-        self.open.insert(id, told);
+        self.open.insert(id, messages);
     }
 
     /// Closes a subscription.
@@ -101,13 +100,13 @@ impl<T> Session<T> {
         self.open.remove(id).map(drop).ok_or_else(there_is_none)
     }
 
-    /// A token stands for everything that was sent before it.
+    /// Acknowledges the message with this token and all before it.
     pub(crate) fn acknowledged(&mut self, token: &[u8]) {
         self.window.acknowledged(token);
     }
 
-    /// What one of them says next, with its name; one that says a refusal is over. Waits while there is nothing, or too much
-    /// on its way. Dropped, it has taken nothing.
+    /// The next message and the id of its subscription, which an error ends. Waits while the window
+    /// is full. Safe to cancel.
     pub(crate) async fn next(&mut self) -> (String, Result<T, StreamError>) {
         if self.window.bytes >= self.window_bytes {
             return self.end_one_if_stalled().await;
@@ -121,7 +120,7 @@ impl<T> Session<T> {
                 }
                 (id, Err(error))
             }
-            Some(told) => told,
+            Some(message) => message,
             None => std::future::pending().await,
         }
     }
@@ -153,13 +152,13 @@ impl<T> Session<T> {
         self.open.is_empty()
     }
 
-    /// Notes that a message is on its way, as so many bytes.
+    /// Records that a message of `bytes` bytes was sent.
     pub(crate) fn sent(&mut self, id: &str, token: Vec<u8>, bytes: usize) {
         self.window.sent(token.clone(), bytes);
         self.tokens.insert(id.to_owned(), token);
     }
 
-    /// Where each of them resumes.
+    /// The last token of each subscription.
     pub(crate) fn tokens(&self) -> &BTreeMap<String, Vec<u8>> {
         &self.tokens
     }

@@ -1,4 +1,4 @@
-//! Where a subscription starts in each shard.
+//! The start position of a subscription in each shard.
 
 use watershed_actors::{Cursor, ReadError, ShardHandle};
 use watershed_hot::ScanRequest;

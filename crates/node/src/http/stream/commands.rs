@@ -1,4 +1,4 @@
-//! What clients ask of a stream: commands over a WebSocket, a query in an address.
+//! Requests for streams: WebSocket commands and URL parameters.
 
 use std::time::Duration;
 
@@ -32,7 +32,7 @@ pub(super) enum Command {
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(super) struct Subscribe {
-    /// Its name in what the server says; without one it gets a number.
+    /// The id in the server's messages. The default is a number.
     pub(super) id: Option<String>,
     topics: Vec<String>,
     filter: Predicates,
@@ -55,7 +55,7 @@ struct Predicates {
     service_names: Vec<String>,
     trace_ids: Vec<String>,
     session_ids: Vec<String>,
-    /// What stands behind SQL's `WHERE`.
+    /// A SQL condition, without `WHERE`.
     #[serde(rename = "where")]
     condition: String,
 }
@@ -158,26 +158,26 @@ impl Query {
     }
 
     fn take(&mut self, key: &str, value: String) -> Result<(), Refusal> {
-        let asked = &mut self.subscribe;
+        let request = &mut self.subscribe;
         match key {
-            "topic" => asked.topics.push(value),
-            "event_type" => asked.filter.event_types.push(value),
-            "service_name" => asked.filter.service_names.push(value),
-            "trace_id" => asked.filter.trace_ids.push(value),
-            "session_id" => asked.filter.session_ids.push(value),
-            "where" => asked.filter.condition = value,
-            "from" => asked.from = value,
-            "on_lag" if value == "catch_up" => asked.on_lag = Lag::CatchUp,
-            "on_lag" if value == "drop" => asked.on_lag = Lag::Drop,
+            "topic" => request.topics.push(value),
+            "event_type" => request.filter.event_types.push(value),
+            "service_name" => request.filter.service_names.push(value),
+            "trace_id" => request.filter.trace_ids.push(value),
+            "session_id" => request.filter.session_ids.push(value),
+            "where" => request.filter.condition = value,
+            "from" => request.from = value,
+            "on_lag" if value == "catch_up" => request.on_lag = Lag::CatchUp,
+            "on_lag" if value == "drop" => request.on_lag = Lag::Drop,
             "on_lag" => {
                 return Err(Refusal::Invalid(
                     "on_lag: must be catch_up or drop".to_owned(),
                 ));
             }
             "tenant" => self.tenant = Some(value),
-            "sql" => asked.sql = Some(value),
-            "every" => asked.every = Some(value),
-            "lateness" => asked.lateness = Some(value),
+            "sql" => request.sql = Some(value),
+            "every" => request.every = Some(value),
+            "lateness" => request.lateness = Some(value),
             other => return Err(Refusal::Invalid(format!("query: `{other}` is unknown"))),
         }
         Ok(())
@@ -187,7 +187,7 @@ impl Query {
         self.subscribe.sql.is_some()
     }
 
-    /// A client that comes back says what it has seen.
+    /// Starts after the last event that a reconnecting client has seen.
     pub(super) fn resume(&mut self, last_event_id: &str) {
         last_event_id.clone_into(&mut self.subscribe.from);
     }

@@ -1,4 +1,4 @@
-//! A WebSocket: the subscriptions of a [`Session`], spelled as JSON.
+//! The subscriptions of a [`Session`] as JSON over a WebSocket.
 
 use std::collections::BTreeMap;
 
@@ -54,7 +54,7 @@ pub(super) async fn run(
 
 impl Connection {
     async fn serve(&mut self) -> Result<(), Closed> {
-        self.say(&json!({ "type": "connected" })).await?;
+        self.send(&json!({ "type": "connected" })).await?;
         let drain = self.streams.drain().clone();
         let interval = self.streams.limits().ping_interval;
         let mut pings = interval_at(Instant::now() + interval, interval);
@@ -65,7 +65,7 @@ impl Connection {
                 biased;
                 () = drain.cancelled() => return self.shut_down().await,
                 frame = self.socket.recv() => match frame.ok_or(Closed)?? {
-                    Frame::Text(text) => self.obey(text.as_str()).await?,
+                    Frame::Text(text) => self.run_command(text.as_str()).await?,
                     Frame::Close(_) => return Ok(()),
                     // The library answers pings by itself.
                     Frame::Binary(_) | Frame::Ping(_) | Frame::Pong(_) => unanswered = 0,
@@ -77,26 +77,29 @@ impl Connection {
                     unanswered += 1;
                     self.socket.send(Frame::Ping(bytes::Bytes::new())).await?;
                 }
-                (id, told) = self.session.next() => self.tell(&id, told).await?,
+                (id, output) = self.session.next() => self.deliver(&id, output).await?,
             }
         }
     }
 
-    async fn obey(&mut self, text: &str) -> Result<(), Closed> {
+    async fn run_command(&mut self, text: &str) -> Result<(), Closed> {
         match Command::parse(text) {
-            Ok(Command::Ping) => self.say(&json!({ "type": "pong" })).await,
+            Ok(Command::Ping) => self.send(&json!({ "type": "pong" })).await,
             Ok(Command::Ack { token }) => {
-                // One that is none acknowledges nothing.
+                // An invalid token acknowledges nothing.
                 token_of(&token)
                     .into_iter()
                     .for_each(|token| self.session.acknowledged(&token));
                 Ok(())
             }
             Ok(Command::Unsubscribe { id }) => match self.session.unsubscribe(&id) {
-                Ok(()) => self.say(&json!({ "type": "unsubscribed", "id": id })).await,
+                Ok(()) => {
+                    self.send(&json!({ "type": "unsubscribed", "id": id }))
+                        .await
+                }
                 Err(refusal) => self.refuse(Some(&id), &refusal.into()).await,
             },
-            Ok(Command::Subscribe(asked)) => match self.subscribe(*asked).await {
+            Ok(Command::Subscribe(command)) => match self.subscribe(*command).await {
                 Ok(()) => Ok(()),
                 Err((id, refusal)) => self.refuse(id.as_deref(), &refusal).await,
             },
@@ -105,9 +108,9 @@ impl Connection {
     }
 
     /// Events, or rows of a live query.
-    async fn subscribe(&mut self, mut asked: Subscribe) -> Result<(), (Option<String>, Refusal)> {
-        let (id, acks) = (asked.id.take(), asked.acks);
-        let request = asked
+    async fn subscribe(&mut self, mut command: Subscribe) -> Result<(), (Option<String>, Refusal)> {
+        let (id, acks) = (command.id.take(), command.acks);
+        let request = command
             .into_request()
             .map_err(|refusal| (id.clone(), refusal))?;
         let id = self
@@ -115,15 +118,15 @@ impl Connection {
             .admit(id)
             .map_err(|(id, refusal)| (Some(id), refusal.into()))?;
         match Box::pin(output::open(&self.streams, self.tenant.clone(), request)).await {
-            Ok(told) => {
-                self.session.open(id, acks, told);
+            Ok(output) => {
+                self.session.open(id, acks, output);
                 Ok(())
             }
             Err(refusal) => Err((Some(id), refusal.into())),
         }
     }
 
-    async fn tell(
+    async fn deliver(
         &mut self,
         id: &str,
         message: Result<JsonMessage, StreamError>,
@@ -135,7 +138,7 @@ impl Connection {
                 unread.force_grow(text.len());
                 Ok(self.socket.send(Frame::Text(text.into())).await?)
             }
-            // A node that drains says so to all of them at once.
+            // The `shutdown` message covers all subscriptions.
             Err(_) if self.streams.drain().is_cancelled() => Ok(()),
             Err(refusal) => self.refuse(Some(id), &refusal.into()).await,
         }
@@ -149,7 +152,7 @@ impl Connection {
             .iter()
             .map(|(id, token)| (id, token_text(token)))
             .collect();
-        self.say(&json!({ "type": "shutdown", "tokens": tokens }))
+        self.send(&json!({ "type": "shutdown", "tokens": tokens }))
             .await?;
         let frame = CloseFrame {
             code: close_code::AWAY,
@@ -167,10 +170,10 @@ impl Connection {
         if let Some(wait) = refusal.retry_after() {
             error["retry_after_ms"] = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX).into();
         }
-        self.say(&error).await
+        self.send(&error).await
     }
 
-    async fn say(&mut self, what: &Value) -> Result<(), Closed> {
+    async fn send(&mut self, what: &Value) -> Result<(), Closed> {
         Ok(self
             .socket
             .send(Frame::Text(what.to_string().into()))

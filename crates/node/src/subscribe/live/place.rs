@@ -1,17 +1,18 @@
-//! Where a live query stands, so that it can go on elsewhere as if it had never stopped.
+//! The position of a live query, from which another node can continue it.
 //!
-//! Windows are not kept anywhere. Who resumes reads again from the first event of any window that was open; of what was read
-//! before, events of closed windows were told or counted as late, and count no second time.
+//! Windows are not stored. A resumed query reads again from the first event of any open window.
+//! Events of closed windows that were read before have been delivered or counted as late, and do
+//! not count again.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
 use watershed_schema::{Seq, ShardId};
 
-/// Windows whose first events are known each; beyond, the oldest is as good as begun with the next.
+/// The number of windows whose first events are tracked. Beyond it, the oldest two are merged.
 const WINDOWS_MAX: usize = 4_096;
 
-/// What a resume token says.
+/// The content of a resume token.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct LivePlace {
     /// Windows that begin before are closed.
@@ -31,14 +32,14 @@ pub(crate) struct ShardPlace {
     pub(crate) read: Seq,
 }
 
-/// How far each shard was read, and where the open windows begin in it.
+/// The read position of each shard, and the first events of the open windows.
 #[derive(Debug)]
 pub(super) struct Places {
     every_us: i64,
     read: BTreeMap<ShardId, Seq>,
     /// By begin of the window.
     open: BTreeMap<i64, BTreeMap<ShardId, Seq>>,
-    /// What was read before this stream, and which windows were closed then.
+    /// The read positions and the closed windows at the time of the token.
     before: BTreeMap<ShardId, Seq>,
     closed_before_us: i64,
 }
@@ -82,7 +83,7 @@ impl Places {
         true
     }
 
-    /// To read on from too early is right, too: a window that is not known any more begins in the next where that began later.
+    /// Merges the oldest two windows. Resuming too early is still correct.
     fn bound(&mut self) {
         if self.open.len() <= WINDOWS_MAX {
             return;
@@ -101,7 +102,7 @@ impl Places {
         }
     }
 
-    /// How many of these positions count as lost now.
+    /// The number of these positions that were not counted as lost before.
     pub(super) fn lost(&self, shard: ShardId, lost: Range<Seq>) -> u64 {
         lost.end
             .0
@@ -118,7 +119,7 @@ impl Places {
         self.read.values().map(|seq| seq.0).sum()
     }
 
-    /// What is resumed from: windows that begin before `closed_us` are closed.
+    /// The position to resume from. Windows that begin before `closed_us` are closed.
     pub(super) fn token(&mut self, closed_us: i64, late: u64, lost: u64) -> LivePlace {
         self.open = self.open.split_off(&closed_us);
         let place = |(shard, read): (&ShardId, &Seq)| {
@@ -189,7 +190,7 @@ mod tests {
 
         let mut again = Places::new(100, [(A, Seq(11)), (B, Seq(1))].into_iter(), &place);
         assert!(again.saw(A, Seq(11), 150));
-        assert!(!again.saw(A, Seq(12), 90), "of a window that was told");
+        assert!(!again.saw(A, Seq(12), 90), "of a window that was reported");
         assert!(
             again.saw(A, Seq(13), 260) && again.saw(A, Seq(14), 90),
             "what was not read before may be late"

@@ -1,4 +1,4 @@
-//! Where a live query begins: at the events that are asked for, or where another left off.
+//! Starts a live query at the requested events or from a token.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -21,7 +21,7 @@ const EVERY_MIN: Duration = Duration::from_millis(100);
 const EVERY_MAX: Duration = Duration::from_hours(24);
 /// Longest lateness.
 const LATENESS_MAX: Duration = Duration::from_hours(24);
-/// How long a node that is behind is waited for.
+/// The time that this node gets to catch up with a token.
 const CATCH_UP: Duration = Duration::from_secs(5);
 
 impl Streams {
@@ -32,15 +32,15 @@ impl Streams {
     pub(crate) async fn live(
         &self,
         tenant: TenantId,
-        asked: LiveRequest,
+        live: LiveRequest,
     ) -> Result<Live, StreamError> {
-        let query_hash = asked.hash(&tenant);
+        let query_hash = live.hash(&tenant);
         let LiveRequest {
             sql,
             every,
             lateness,
             mut request,
-        } = asked;
+        } = live;
         within("every", every, EVERY_MIN, EVERY_MAX)?;
         within("lateness", lateness, Duration::ZERO, LATENESS_MAX)?;
         let query = LiveQuery::compile(&sql).await?;
@@ -78,14 +78,14 @@ impl Streams {
             ticks,
             came: Instant::now(),
             lost: resumed.lost,
-            told_positions: places.positions(),
+            reported_positions: places.positions(),
             places,
             closed: VecDeque::new(),
             closed_memory: self.memory().empty(Purpose::Stream),
             is_resuming: !resumed.shards.is_empty() && !behind.is_empty(),
             tokens: self.tokens.clone(),
             query_hash,
-            told: (resumed.late, resumed.lost),
+            reported: (resumed.late, resumed.lost),
             steps: Box::pin(stream.steps(behind)),
         })
     }
@@ -128,7 +128,7 @@ impl Streams {
 }
 
 impl LiveRequest {
-    /// What a token is bound to.
+    /// Binds a token to its tenant and query.
     fn hash(&self, tenant: &TenantId) -> u64 {
         let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         let query = proto::LiveRequest {
@@ -142,13 +142,13 @@ impl LiveRequest {
     }
 }
 
-fn within(field: &str, asked: Duration, min: Duration, max: Duration) -> Result<(), StreamError> {
-    if (min..=max).contains(&asked) {
+fn within(field: &str, value: Duration, min: Duration, max: Duration) -> Result<(), StreamError> {
+    if (min..=max).contains(&value) {
         return Ok(());
     }
     Err(StreamError::Invalid(format!(
         "{field} is {} ms, must be {} to {} ms",
-        asked.as_millis(),
+        value.as_millis(),
         min.as_millis(),
         max.as_millis()
     )))
