@@ -57,6 +57,11 @@ const ROOMS: &[Room] = &[
         &["schema", "memory", "cluster", "hot", "lake", "catalog"],
         &["ractor"],
     ),
+    room(
+        "streams",
+        &["schema", "memory", "hot", "lake", "query", "actors"],
+        &[],
+    ),
     room("client", &["schema"], &["tonic"]),
     room(
         "pump",
@@ -67,7 +72,7 @@ const ROOMS: &[Room] = &[
         "node",
         &[
             "schema", "sample", "sources", "cluster", "hot", "catalog", "lake", "query", "actors",
-            "peer", "client", "memory",
+            "peer", "client", "memory", "streams",
         ],
         &[
             "tonic",

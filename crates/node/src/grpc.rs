@@ -24,13 +24,13 @@ use watershed_client::services::query_service_server::QueryServiceServer;
 use watershed_lake::Lake;
 use watershed_query::Engine;
 use watershed_schema::limits::MESSAGE_BYTES_MAX;
+use watershed_streams::Streams;
 
 pub(crate) use lake_contents::snapshots;
 pub(crate) use query::shard_status;
 
 use crate::drain::Drain;
 use crate::ingest::Intake;
-use crate::subscribe::Streams;
 
 /// First in reflection: its `common.proto` is whole, ours of the same name is the part that `watershed.v1` needs.
 const OTLP: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/otlp.bin"));

@@ -19,12 +19,12 @@ use metrics_exporter_prometheus::PrometheusHandle;
 use watershed_actors::Node;
 use watershed_lake::Lake;
 use watershed_query::Engine;
+use watershed_streams::Streams;
 
 pub(crate) use answer::refusal_json;
 
 use crate::drain::Drain;
 use crate::ingest::Intake;
-use crate::subscribe::Streams;
 
 /// What the handlers share.
 #[derive(Clone)]

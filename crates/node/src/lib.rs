@@ -17,7 +17,6 @@ mod listen;
 mod rate;
 mod refusal;
 mod serve;
-mod subscribe;
 mod telemetry;
 mod tenant;
 mod tls;

@@ -8,8 +8,7 @@ use tonic_types::{ErrorDetails, StatusExt as _};
 use watershed_actors::{AppendError, Busy};
 use watershed_memory::Exhausted;
 use watershed_schema::proto;
-
-use crate::subscribe::StreamError;
+use watershed_streams::StreamError;
 
 /// A request that was not served.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

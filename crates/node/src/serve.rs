@@ -19,6 +19,7 @@ use watershed_lake::Lake;
 use watershed_memory::MemoryBudget;
 use watershed_query::{Engine, Limits};
 use watershed_sources::redact::Redactions;
+use watershed_streams::Streams;
 
 pub(crate) use cluster_id::write_durably;
 
@@ -29,7 +30,6 @@ use crate::drain::Drain;
 use crate::hot_tier::ClusterShards;
 use crate::ingest::Intake;
 use crate::listen::{Port, Server};
-use crate::subscribe::Streams;
 use crate::{auth, grpc, http, telemetry};
 
 /// Where a node that started can be reached.

@@ -1,9 +1,9 @@
 //! Limits of subscriptions.
 
 use serde::{Deserialize, Serialize};
+use watershed_streams::Limits;
 
 use super::{Bytes, ConnectionsConfig};
-use crate::subscribe::Limits;
 
 /// Settings of streams; `WATERSHED_STREAMS_RATE` is `rate`.
 #[derive(Clone, Debug, Serialize, Deserialize)]

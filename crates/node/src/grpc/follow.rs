@@ -9,11 +9,11 @@ use watershed_memory::Purpose;
 use watershed_schema::TenantId;
 use watershed_schema::proto::follow_request::Command;
 use watershed_schema::proto::{self, follow_response};
+use watershed_streams::{Message, ProtobufEvents, Session, StreamError, Streams};
 
 use super::Context;
 use super::raw::{Incoming, streaming};
 use crate::refusal::Refusal;
-use crate::subscribe::{Message, ProtobufEvents, Session, StreamError, Streams};
 use crate::tenant;
 
 pub(super) fn routes(context: &Context) -> Router {

@@ -7,11 +7,11 @@ use prost::Message as _;
 use tonic::{Request, Status};
 use watershed_memory::Purpose;
 use watershed_schema::proto;
+use watershed_streams::Streams;
 
 use super::Context;
 use super::raw::server_streaming;
 use crate::refusal::Refusal;
-use crate::subscribe::Streams;
 use crate::tenant;
 
 pub(super) fn routes(context: &Context) -> Router {

@@ -6,9 +6,9 @@ use futures::future::Either;
 use serde::Deserialize;
 use watershed_client::Start;
 use watershed_schema::proto;
+use watershed_streams::LiveRequest;
 
 use crate::refusal::Refusal;
-use crate::subscribe::LiveRequest;
 
 /// Length of a live query's windows, and how long they wait for late events, unless it says so.
 const EVERY_DEFAULT: Duration = Duration::from_secs(1);

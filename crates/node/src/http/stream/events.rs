@@ -8,12 +8,12 @@ use futures::{StreamExt as _, stream};
 use http::HeaderMap;
 use watershed_memory::Purpose;
 use watershed_schema::TenantId;
+use watershed_streams::{JsonMessage, Streams, token_text};
 
 use super::commands::Query;
 use super::output::{self, Messages};
 use crate::http::answer;
 use crate::refusal::Refusal;
-use crate::subscribe::{JsonMessage, Streams, token_text};
 
 const HEADERS: [(&str, &str); 3] = [
     ("content-type", "text/event-stream"),

@@ -9,8 +9,7 @@ use watershed_memory::{MemoryBudget, Purpose};
 use watershed_query::QueryError;
 use watershed_schema::TenantId;
 use watershed_schema::proto::SubscribeRequest;
-
-use crate::subscribe::{
+use watershed_streams::{
     CONTENT_BYTES_MAX, JsonMessage, LiveRequest, LiveUpdate, StreamError, Streams,
 };
 

@@ -7,11 +7,11 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, MissedTickBehavior, interval_at};
 use watershed_memory::Purpose;
 use watershed_schema::TenantId;
+use watershed_streams::{JsonMessage, Session, StreamError, Streams, token_of, token_text};
 
 use super::commands::{Command, Subscribe};
 use super::output;
 use crate::refusal::Refusal;
-use crate::subscribe::{JsonMessage, Session, StreamError, Streams, token_of, token_text};
 
 /// A client without subscriptions is disconnected after ignoring this many pings.
 const UNANSWERED_PINGS_MAX: u32 = 3;

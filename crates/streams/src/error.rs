@@ -9,7 +9,7 @@ use watershed_schema::wire::Malformed;
 
 /// A subscription was refused, or cannot continue.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum StreamError {
+pub enum StreamError {
     /// The request is wrong. The message names the field.
     #[error("{0}")]
     Invalid(String),

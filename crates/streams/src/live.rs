@@ -25,10 +25,10 @@ use watershed_memory::Reservation;
 use watershed_query::Windows;
 use watershed_schema::{Column, Row, Seq, ShardId, Value, proto};
 
-use super::draining::{Source, until_drained};
-use super::matching::Found;
-use super::{PASSED_OVER_MAX, Streams, Tokens};
-use crate::subscribe::error::StreamError;
+use crate::draining::{Source, until_drained};
+use crate::error::StreamError;
+use crate::matching::Found;
+use crate::{PASSED_OVER_MAX, Streams, Tokens};
 use place::Places;
 
 pub(crate) use place::{LivePlace, ShardPlace};
@@ -39,29 +39,29 @@ const TICK: Duration = Duration::from_millis(100);
 const UPDATE_BYTES: usize = 32 << 10;
 
 /// The request for a live query.
-pub(crate) struct LiveRequest {
-    pub(crate) sql: String,
-    pub(crate) every: Duration,
-    pub(crate) lateness: Duration,
+pub struct LiveRequest {
+    pub sql: String,
+    pub every: Duration,
+    pub lateness: Duration,
     /// The filter and the start of the events.
-    pub(crate) request: proto::SubscribeRequest,
+    pub request: proto::SubscribeRequest,
 }
 
 /// The news of a live query.
 #[derive(Debug)]
-pub(crate) struct LiveUpdate {
+pub struct LiveUpdate {
     /// Rows of windows that closed; none when only a number has changed.
-    pub(crate) rows: Vec<RecordBatch>,
+    pub rows: Vec<RecordBatch>,
     /// Events so far that came after their window was closed.
-    pub(crate) late: u64,
+    pub late: u64,
     /// Events so far that neither tier has any longer.
-    pub(crate) lost: u64,
+    pub lost: u64,
     /// Resumes after this update.
-    pub(crate) token: Vec<u8>,
+    pub token: Vec<u8>,
 }
 
 /// A live query that runs.
-pub(crate) struct Live {
+pub struct Live {
     steps: Pin<Box<dyn FuturesStream<Item = Result<Progress, StreamError>> + Send>>,
     windows: Windows,
     every: Duration,
@@ -117,12 +117,12 @@ impl Source<LiveUpdate> for Live {
 }
 
 impl Live {
-    pub(crate) fn schema(&self) -> SchemaRef {
+    pub fn schema(&self) -> SchemaRef {
         self.windows.schema()
     }
 
     /// A token that resumes after the last update.
-    pub(crate) fn token(&mut self) -> Vec<u8> {
+    pub fn token(&mut self) -> Vec<u8> {
         // For a client that resumes, windows that were not sent are still open.
         let start_us = |window: &RecordBatch| {
             window
@@ -139,10 +139,7 @@ impl Live {
     }
 
     /// The updates. The last item is an error.
-    pub(crate) fn updates(
-        self,
-        streams: &Streams,
-    ) -> BoxStream<'static, Result<LiveUpdate, StreamError>> {
+    pub fn updates(self, streams: &Streams) -> BoxStream<'static, Result<LiveUpdate, StreamError>> {
         until_drained(self, streams.drain.clone()).boxed()
     }
 

@@ -7,10 +7,10 @@ use watershed_actors::Filter;
 use watershed_query::Condition;
 use watershed_schema::{EventBatch, Row, Seq, ShardId};
 
-use crate::subscribe::error::StreamError;
+use crate::error::StreamError;
 
 /// Events of one batch.
-pub(crate) struct Found {
+pub struct Found {
     /// Number of the batch's first event.
     pub(super) first: Seq,
     pub(super) batch: Arc<EventBatch>,

@@ -3,18 +3,18 @@
 use watershed_schema::proto::GapReason;
 use watershed_schema::{Seq, ShardId};
 
-use super::error::StreamError;
-use super::matching::Found;
+use crate::error::StreamError;
+use crate::matching::Found;
 
 /// The events or rows of one message. With the token of 1024 shards, a message has at most 256 KiB.
 /// Only a single event that is larger exceeds this; it is sent alone.
-pub(crate) const CONTENT_BYTES_MAX: usize = 224 << 10;
+pub const CONTENT_BYTES_MAX: usize = 224 << 10;
 
 /// One message of a subscription.
-pub(crate) struct Message<E> {
+pub struct Message<E> {
     pub(super) content: Content<E>,
     /// Resumes after this message.
-    pub(crate) token: Vec<u8>,
+    pub token: Vec<u8>,
 }
 
 pub(super) enum Content<E> {
@@ -37,7 +37,7 @@ pub(super) enum Content<E> {
 }
 
 /// The encoded events of one message.
-pub(crate) trait Events: Sized + Send + 'static {
+pub trait Events: Sized + Send + 'static {
     /// Encodes as many of the first events as fit into a message, and at least one if there is
     /// any. Returns their number.
     ///

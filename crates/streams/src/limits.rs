@@ -7,27 +7,27 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use watershed_schema::TenantId;
 
-use super::pace::Pace;
-use crate::subscribe::error::StreamError;
+use crate::error::StreamError;
+use crate::pace::Pace;
 
 /// A guess: the node cannot know when a stream will end.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
 
 /// The limits of streams.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Limits {
+pub struct Limits {
     /// Streams of a node.
-    pub(crate) per_node: u32,
+    pub per_node: u32,
     /// Streams of one tenant on a node.
-    pub(crate) per_tenant: u32,
+    pub per_tenant: u32,
     /// Events a second to one stream; 0 = no limit.
-    pub(crate) rate: u32,
+    pub rate: u32,
     /// Events that a stream may get at once after a pause.
-    pub(crate) burst: u32,
+    pub burst: u32,
     /// Unacknowledged bytes for a client that acknowledges.
-    pub(crate) window_bytes: usize,
+    pub window_bytes: usize,
     /// The time between keep-alive messages.
-    pub(crate) ping_interval: Duration,
+    pub ping_interval: Duration,
 }
 
 /// Counts open streams. Cheap to clone.

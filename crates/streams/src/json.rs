@@ -8,15 +8,15 @@ use watershed_schema::payload::quote;
 use watershed_schema::proto::GapReason;
 use watershed_schema::{ShardId, event_json};
 
-use super::error::StreamError;
-use super::matching::Found;
-use super::message::{Content, Events, Message};
+use crate::error::StreamError;
+use crate::matching::Found;
+use crate::message::{Content, Events, Message};
 
 /// Well below the limit for messages, because a WebSocket keeps a buffer of its largest one.
 const EVENTS_BYTES_MAX: usize = 64 << 10;
 
 /// The member `events` of a JSON message.
-pub(crate) struct JsonEvents(String);
+pub struct JsonEvents(String);
 
 impl Events for JsonEvents {
     fn encode(shard: ShardId, found: &[Found]) -> Result<(Self, usize), StreamError> {
@@ -39,19 +39,19 @@ impl Events for JsonEvents {
 }
 
 /// A message of a subscription or live query.
-pub(crate) struct JsonMessage {
+pub struct JsonMessage {
     /// The value of `type`.
-    pub(crate) kind: &'static str,
+    pub kind: &'static str,
     /// The members of this type, each followed by a comma.
-    pub(crate) members: String,
+    pub members: String,
     /// Resumes after this message.
-    pub(crate) token: Vec<u8>,
+    pub token: Vec<u8>,
 }
 
 impl JsonMessage {
     /// Converts a message of a subscription.
     #[must_use]
-    pub(crate) fn of(Message { content, token }: Message<JsonEvents>) -> Self {
+    pub fn of(Message { content, token }: Message<JsonEvents>) -> Self {
         let (kind, members) = match content {
             Content::Subscribed { .. } => ("subscribed", String::new()),
             Content::Events { events, .. } => ("events", events.0),
@@ -79,7 +79,7 @@ impl JsonMessage {
 
     /// The JSON object, with the `id` of its subscription if there is one.
     #[must_use]
-    pub(crate) fn to_text(&self, id: Option<&str>) -> String {
+    pub fn to_text(&self, id: Option<&str>) -> String {
         let mut head = format!("{{\"type\":\"{}\",", self.kind);
         if let Some(id) = id {
             head.push_str("\"id\":");
@@ -99,13 +99,13 @@ impl JsonMessage {
 
 /// Encodes a resume token as text.
 #[must_use]
-pub(crate) fn token_text(token: &[u8]) -> String {
+pub fn token_text(token: &[u8]) -> String {
     URL_SAFE_NO_PAD.encode(token)
 }
 
 /// Decodes the text of a resume token.
 #[must_use]
-pub(crate) fn token_of(text: &str) -> Option<Vec<u8>> {
+pub fn token_of(text: &str) -> Option<Vec<u8>> {
     URL_SAFE_NO_PAD.decode(text).ok()
 }
 

@@ -8,8 +8,8 @@ use tokio::time::Instant;
 use tokio_stream::StreamMap;
 use watershed_memory::{MemoryBudget, Purpose, STALLED_AFTER};
 
-use super::Streams;
-use crate::subscribe::error::StreamError;
+use crate::Streams;
+use crate::error::StreamError;
 
 /// Subscriptions of one connection.
 const SUBSCRIPTIONS_MAX: usize = 100;
@@ -17,7 +17,7 @@ const SUBSCRIPTIONS_MAX: usize = 100;
 const ID_BYTES_MAX: usize = 64;
 
 /// The subscriptions of one connection, with messages of type `T`.
-pub(crate) struct Session<T> {
+pub struct Session<T> {
     /// The limit for unacknowledged bytes.
     window_bytes: usize,
     open: StreamMap<String, BoxStream<'static, Result<T, StreamError>>>,
@@ -40,7 +40,7 @@ struct Window {
 impl<T> Session<T> {
     /// A session without subscriptions.
     #[must_use]
-    pub(crate) fn new(streams: &Streams) -> Self {
+    pub fn new(streams: &Streams) -> Self {
         Self {
             window_bytes: streams.limits().window_bytes,
             memory: streams.memory().clone(),
@@ -55,7 +55,7 @@ impl<T> Session<T> {
     ///
     /// # Errors
     /// When the id is too long or in use, or the session is full.
-    pub(crate) fn admit(&mut self, id: Option<String>) -> Result<String, (String, StreamError)> {
+    pub fn admit(&mut self, id: Option<String>) -> Result<String, (String, StreamError)> {
         let id = id.unwrap_or_else(|| {
             self.named += 1;
             self.named.to_string()
@@ -80,7 +80,7 @@ impl<T> Session<T> {
     }
 
     /// Adds a subscription. With `acks`, at most one window is sent ahead of the acknowledgements.
-    pub(crate) fn open(
+    pub fn open(
         &mut self,
         id: String,
         acks: bool,
@@ -94,20 +94,20 @@ impl<T> Session<T> {
     ///
     /// # Errors
     /// When there is none with this id.
-    pub(crate) fn unsubscribe(&mut self, id: &str) -> Result<(), StreamError> {
+    pub fn unsubscribe(&mut self, id: &str) -> Result<(), StreamError> {
         self.tokens.remove(id);
         let there_is_none = || StreamError::Invalid(format!("id: there is no subscription `{id}`"));
         self.open.remove(id).map(drop).ok_or_else(there_is_none)
     }
 
     /// Acknowledges the message with this token and all before it.
-    pub(crate) fn acknowledged(&mut self, token: &[u8]) {
+    pub fn acknowledged(&mut self, token: &[u8]) {
         self.window.acknowledged(token);
     }
 
     /// The next message and the id of its subscription, which an error ends. Waits while the window
     /// is full. Safe to cancel.
-    pub(crate) async fn next(&mut self) -> (String, Result<T, StreamError>) {
+    pub async fn next(&mut self) -> (String, Result<T, StreamError>) {
         if self.window.bytes >= self.window_bytes {
             return self.end_one_if_stalled().await;
         }
@@ -148,18 +148,18 @@ impl<T> Session<T> {
 
     /// Whether no subscription is open.
     #[must_use]
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.open.is_empty()
     }
 
     /// Records that a message of `bytes` bytes was sent.
-    pub(crate) fn sent(&mut self, id: &str, token: Vec<u8>, bytes: usize) {
+    pub fn sent(&mut self, id: &str, token: Vec<u8>, bytes: usize) {
         self.window.sent(token.clone(), bytes);
         self.tokens.insert(id.to_owned(), token);
     }
 
     /// The last token of each subscription.
-    pub(crate) fn tokens(&self) -> &BTreeMap<String, Vec<u8>> {
+    pub fn tokens(&self) -> &BTreeMap<String, Vec<u8>> {
         &self.tokens
     }
 }

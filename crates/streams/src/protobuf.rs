@@ -6,9 +6,9 @@ use prost::encoding::{WireType, encode_key, encode_varint};
 use watershed_schema::proto::subscribe_response::Message as Wire;
 use watershed_schema::{EventBatch, ShardId, proto};
 
-use super::error::StreamError;
-use super::matching::Found;
-use super::message::{CONTENT_BYTES_MAX, Content, Events, Message};
+use crate::error::StreamError;
+use crate::matching::Found;
+use crate::message::{CONTENT_BYTES_MAX, Content, Events, Message};
 
 /// Fields of `SubscribeResponse` and `Delivery`, see `subscribe.proto`.
 const DELIVERY: u32 = 2;
@@ -21,7 +21,7 @@ const RESPONSE: u32 = 2;
 const EVENT_OVERHEAD_BYTES: usize = 24;
 
 /// The events of a `Delivery`.
-pub(crate) struct ProtobufEvents {
+pub struct ProtobufEvents {
     seqs: Vec<u64>,
     batch: Bytes,
 }
@@ -70,7 +70,7 @@ impl Events for ProtobufEvents {
 impl Message<ProtobufEvents> {
     /// An encoded `SubscribeResponse`.
     #[must_use]
-    pub(crate) fn into_subscribe_response(self) -> Vec<u8> {
+    pub fn into_subscribe_response(self) -> Vec<u8> {
         let message = match self.content {
             Content::Subscribed { shards } => Wire::Subscribed(proto::Subscribed {
                 shards: u32::try_from(shards).unwrap_or(u32::MAX),
@@ -116,7 +116,7 @@ impl Message<ProtobufEvents> {
 
     /// An encoded `FollowResponse` for the subscription `id`.
     #[must_use]
-    pub(crate) fn into_follow_response(self, id: &str) -> Vec<u8> {
+    pub fn into_follow_response(self, id: &str) -> Vec<u8> {
         let response = self.into_subscribe_response();
         let mut out = Vec::with_capacity(response.len() + id.len() + 16);
         bytes_field(ID, id.as_bytes(), &mut out);

@@ -14,8 +14,8 @@ use watershed_query::{Engine, History, HistoryStep};
 use watershed_schema::proto::GapReason;
 use watershed_schema::{Column, Seq, ShardId, TenantId};
 
-use super::Streams;
-use crate::subscribe::error::StreamError;
+use crate::Streams;
+use crate::error::StreamError;
 
 /// The compressed events, the open page and the last step of a stream that reads the lake.
 const READING_BYTES: usize = 3 << 20;

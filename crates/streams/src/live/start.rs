@@ -12,9 +12,9 @@ use watershed_schema::{TenantId, proto};
 
 use super::place::{LivePlace, Places, ShardPlace};
 use super::{EventTime, Live, LiveRequest, TICK, micros};
-use crate::subscribe::error::StreamError;
-use crate::subscribe::pace::Pace;
-use crate::subscribe::{Streams, hash};
+use crate::error::StreamError;
+use crate::pace::Pace;
+use crate::{Streams, hash};
 
 /// Shortest and longest window.
 const EVERY_MIN: Duration = Duration::from_millis(100);
@@ -29,11 +29,7 @@ impl Streams {
     ///
     /// # Errors
     /// When the query is invalid, or its subscription cannot be opened.
-    pub(crate) async fn live(
-        &self,
-        tenant: TenantId,
-        live: LiveRequest,
-    ) -> Result<Live, StreamError> {
+    pub async fn live(&self, tenant: TenantId, live: LiveRequest) -> Result<Live, StreamError> {
         let query_hash = live.hash(&tenant);
         let LiveRequest {
             sql,

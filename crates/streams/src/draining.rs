@@ -3,7 +3,7 @@
 use futures::stream::{self, Stream};
 use tokio_util::sync::CancellationToken;
 
-use super::error::StreamError;
+use crate::error::StreamError;
 
 /// Produces messages until it fails.
 pub(super) trait Source<T>: Send + 'static {

@@ -6,8 +6,8 @@ use watershed_lake::ShardRows;
 use watershed_schema::proto::subscribe_request::Start;
 use watershed_schema::{Column, Row, Seq, TenantId, Value};
 
-use super::Streams;
-use crate::subscribe::error::StreamError;
+use crate::Streams;
+use crate::error::StreamError;
 
 /// Finds the starts of one tenant's stream.
 pub(super) struct Starts<'a> {

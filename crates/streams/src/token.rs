@@ -9,8 +9,8 @@ use watershed_actors::Cursor;
 use watershed_schema::{Seq, ShardId};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::live::{LivePlace, ShardPlace};
-use crate::subscribe::error::StreamError;
+use crate::error::StreamError;
+use crate::live::{LivePlace, ShardPlace};
 
 const VERSION: u8 = 1;
 /// Of a live query.

@@ -41,14 +41,14 @@ use message::Content;
 use pace::Pace;
 use token::Tokens;
 
-pub(crate) use error::StreamError;
-pub(crate) use json::{JsonEvents, JsonMessage, token_of, token_text};
-pub(crate) use limits::Limits;
-pub(crate) use live::{Live, LiveRequest, LiveUpdate};
-pub(crate) use matching::Found;
-pub(crate) use message::{CONTENT_BYTES_MAX, Events, Message};
-pub(crate) use protobuf::ProtobufEvents;
-pub(crate) use session::Session;
+pub use error::StreamError;
+pub use json::{JsonEvents, JsonMessage, token_of, token_text};
+pub use limits::Limits;
+pub use live::{Live, LiveRequest, LiveUpdate};
+pub use matching::Found;
+pub use message::{CONTENT_BYTES_MAX, Events, Message};
+pub use protobuf::ProtobufEvents;
+pub use session::Session;
 
 /// After this many events of a shard without a match, the client gets a new token. It limits the
 /// events that are read again on resuming.
@@ -61,7 +61,7 @@ const FILTER_FACTOR: usize = 16;
 
 /// Opens subscriptions. Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct Streams {
+pub struct Streams {
     node: Node,
     tokens: Tokens,
     drain: CancellationToken,
@@ -71,7 +71,7 @@ pub(crate) struct Streams {
 }
 
 /// An open subscription.
-pub(crate) struct Stream {
+pub struct Stream {
     subscriber: Subscriber,
     history: LakeReader,
     wanted: Wanted,
@@ -98,7 +98,7 @@ struct Unsent {
 impl Streams {
     /// Streams draw on the memory budget of `engine`, and end when `drain` is cancelled.
     #[must_use]
-    pub(crate) fn new(
+    pub fn new(
         node: Node,
         engine: Engine,
         cluster_id: u128,
@@ -117,19 +117,19 @@ impl Streams {
 
     /// The limits of streams on this node.
     #[must_use]
-    pub(crate) fn limits(&self) -> &Limits {
+    pub fn limits(&self) -> &Limits {
         self.slots.limits()
     }
 
     /// The budget that unread messages must be charged to.
     #[must_use]
-    pub(crate) fn memory(&self) -> &MemoryBudget {
+    pub fn memory(&self) -> &MemoryBudget {
         self.engine.memory()
     }
 
     /// Cancelled when the node shuts down.
     #[must_use]
-    pub(crate) fn drain(&self) -> &CancellationToken {
+    pub fn drain(&self) -> &CancellationToken {
         &self.drain
     }
 
@@ -137,7 +137,7 @@ impl Streams {
     ///
     /// # Errors
     /// When the request is invalid, a limit is reached, or a shard is unavailable.
-    pub(crate) async fn open(
+    pub async fn open(
         &self,
         tenant: TenantId,
         request: proto::SubscribeRequest,
@@ -219,7 +219,7 @@ impl<E: Events> Source<Message<E>> for Stream {
 
 impl Stream {
     /// The messages of the subscription. The last item is an error.
-    pub(crate) fn messages<E: Events>(
+    pub fn messages<E: Events>(
         self,
         streams: &Streams,
     ) -> impl FuturesStream<Item = Result<Message<E>, StreamError>> + Send + use<E> {
