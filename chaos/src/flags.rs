@@ -8,6 +8,7 @@ use clap::{Parser, Subcommand};
 use watershed_chaos::cluster::{FailPoints, Settings};
 use watershed_chaos::day::{Day, FOUNDERS};
 use watershed_chaos::fault::Kind;
+use watershed_chaos::misuse::Misuse;
 use watershed_chaos::prove::Tools;
 use watershed_chaos::run::Scenario;
 use watershed_chaos::schedule::{Bounds, plan};
@@ -77,6 +78,8 @@ pub(crate) enum Command {
         #[arg(long)]
         short: bool,
     },
+    /// Let clients misbehave while one node ingests, and check events, latency, memory and shutdown.
+    Misuse(Misuse),
     /// Break each guarantee on purpose, and see that the checker finds it.
     Prove {
         /// Only those whose fail point has this in its name.
@@ -94,7 +97,9 @@ const TENANTS: [&str; 3] = ["default", "acme", "globex"];
 impl Flags {
     /// Everything is ended then, whatever it does.
     pub(crate) fn deadline(&self) -> Duration {
-        if self.command.is_some() {
+        if let Some(Command::Misuse(misuse)) = &self.command {
+            2 * misuse.duration + AROUND
+        } else if self.command.is_some() {
             PROVE_MAX
         } else {
             self.duration + AROUND

@@ -10,6 +10,7 @@ pub mod day;
 pub mod fault;
 pub mod history;
 pub mod iceberg;
+pub mod misuse;
 pub mod nemesis;
 pub mod prove;
 pub mod random;

@@ -55,6 +55,12 @@ async fn carry_out(flags: &Flags) -> anyhow::Result<bool> {
     let dir = flags.keep.as_deref().unwrap_or(gone.path());
     std::fs::create_dir_all(dir)?;
     let dir = dir.canonicalize()?;
+    if let Some(Command::Misuse(misuse)) = &flags.command {
+        let report = Box::pin(misuse.run(flags.tools()?.server, &dir)).await?;
+        write(flags.json.as_deref(), &report)?;
+        say(&format!("{report:#?}"));
+        return Ok(report.is_latency_bounded() && report.disturbed.failed == 0);
+    }
     if let Some(Command::Prove { only }) = &flags.command {
         let (holds, reports) = Box::pin(prove(&flags.tools()?, &dir, &network, only)).await?;
         write(flags.json.as_deref(), &reports)?;

@@ -1,6 +1,6 @@
 //! The load: senders of all tenants, a subscriber for each, and a reader that looks while things break.
 
-mod otlp;
+pub(crate) mod otlp;
 mod probe;
 mod reader;
 mod sender;

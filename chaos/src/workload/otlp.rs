@@ -12,7 +12,7 @@ use tonic::metadata::{Ascii, MetadataValue};
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Status};
 
-const TRACES: &str = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
+pub(crate) const TRACES: &str = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Some of a trace, so that a high-volume tenant's batches go to several shards.
 const SPANS_OF_A_TRACE: u64 = 4;
@@ -20,13 +20,13 @@ const START_NS: u64 = 1_760_000_000_000_000_000;
 
 /// A way to one node, which connects when it is used.
 #[derive(Clone, Debug)]
-pub(super) struct Exporter {
+pub(crate) struct Exporter {
     channel: Channel,
     tenant: MetadataValue<Ascii>,
 }
 
 impl Exporter {
-    pub(super) fn new(endpoint: &str, tenant: &str) -> Self {
+    pub(crate) fn new(endpoint: &str, tenant: &str) -> Self {
         let endpoint =
             Endpoint::from_shared(endpoint.to_owned()).expect("invariant: an address of ours");
         let channel = endpoint
@@ -40,7 +40,7 @@ impl Exporter {
     }
 
     /// Whether all of it was taken; an error says nothing about what was stored.
-    pub(super) async fn send(
+    pub(crate) async fn send(
         &self,
         spans: ExportTraceServiceRequest,
         deadline: Duration,
@@ -76,7 +76,7 @@ impl Exporter {
 }
 
 /// Spans with these ids; the same bytes each time.
-pub(super) fn spans(ids: Range<u64>) -> ExportTraceServiceRequest {
+pub(crate) fn spans(ids: Range<u64>) -> ExportTraceServiceRequest {
     let span = |id: u64| Span {
         trace_id: (u128::from(id / SPANS_OF_A_TRACE) << 64 | 1)
             .to_be_bytes()
