@@ -48,7 +48,7 @@ async fn a_retry_of_the_same_request_adds_nothing() {
 #[tokio::test(flavor = "multi_thread")]
 async fn bad_requests_get_a_clear_error_and_nothing_is_written() {
     let dir = tempfile::tempdir().expect("a folder");
-    let mut server = Server::start(dir.path(), &[]);
+    let mut server = Server::start(dir.path(), &["--set", "limits_request_size=16MiB"]);
     let url = format!("{}/v1/traces", server.http);
     let whole = spans(0, 10).encode_to_vec();
     let mut lying = whole.clone();
@@ -88,14 +88,14 @@ async fn bad_requests_get_a_clear_error_and_nothing_is_written() {
             "too big",
             vec![0; (16 << 20) + 1],
             &[PROTOBUF],
-            400,
+            413,
             "limit 16777216",
         ),
         (
             "a bomb",
             bomb,
             &[PROTOBUF, "Content-Encoding: gzip"],
-            400,
+            413,
             "limit 16777216",
         ),
         (
@@ -144,7 +144,7 @@ async fn bad_requests_get_a_clear_error_and_nothing_is_written() {
 #[tokio::test(flavor = "multi_thread")]
 async fn grpc_refuses_bombs_and_takes_both_compressions() {
     let dir = tempfile::tempdir().expect("a folder");
-    let mut server = Server::start(dir.path(), &[]);
+    let mut server = Server::start(dir.path(), &["--set", "limits_request_size=16MiB"]);
     let mut exporter = Exporter::connect(&server.grpc).await;
     for (index, compression) in [CompressionEncoding::Gzip, CompressionEncoding::Zstd]
         .into_iter()
@@ -160,7 +160,7 @@ async fn grpc_refuses_bombs_and_takes_both_compressions() {
             .attributes
             .push(text("a", &"a".repeat(40 << 20)));
         let refused = exporter.traces(bomb).await.expect_err("a bomb");
-        assert_eq!(refused.code(), Code::InvalidArgument, "{refused}");
+        assert_eq!(refused.code(), Code::ResourceExhausted, "{refused}");
         assert!(refused.message().contains("limit"), "{refused}");
     }
     assert_eq!(number(&server.client().await, COUNT).await, 20);

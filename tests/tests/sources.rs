@@ -215,7 +215,7 @@ async fn bodies_may_be_compressed_and_belong_to_the_tenant_of_their_header() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_large_recording_is_taken_and_one_that_unfolds_without_end_is_not() {
     let dir = tempfile::tempdir().expect("a folder");
-    let server = Server::start(dir.path(), &[]);
+    let server = Server::start(dir.path(), &["--set", "limits_request_size=16MiB"]);
     let url = format!("{}/v1/replay", server.http);
     let recording = |bytes: usize| {
         // Letters that no compression guesses.
@@ -254,7 +254,7 @@ async fn a_large_recording_is_taken_and_one_that_unfolds_without_end_is_not() {
     ] {
         let refused = curl::post(&url, headers, &body);
         assert!(
-            refused.status == 400 && refused.body.contains("limit"),
+            refused.status == 413 && refused.body.contains("limit"),
             "{refused:?}"
         );
     }

@@ -103,6 +103,7 @@ impl Socket {
             .expect("it says something");
         match frame.expect("open").expect("whole") {
             Message::Text(text) => serde_json::from_str(text.as_str()).expect("JSON"),
+            Message::Ping(_) => Box::pin(self.hear()).await,
             other => panic!("{other:?}"),
         }
     }

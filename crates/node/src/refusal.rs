@@ -149,7 +149,7 @@ impl From<StreamError> for Refusal {
             }
             StreamError::Damaged(_) => Self::Internal(error.to_string()),
             StreamError::Memory(exhausted) => exhausted.into(),
-            StreamError::Query(error) => error.into(),
+            StreamError::Query(error) => (*error).into(),
         }
     }
 }

@@ -35,7 +35,13 @@ pub enum StreamError {
     Memory(#[from] Exhausted),
     /// A live query, or a read from the lake, failed.
     #[error(transparent)]
-    Query(#[from] QueryError),
+    Query(Box<QueryError>),
+}
+
+impl From<QueryError> for StreamError {
+    fn from(error: QueryError) -> Self {
+        Self::Query(Box::new(error))
+    }
 }
 
 impl From<ReadError> for StreamError {

@@ -1,4 +1,4 @@
-//! A full byte budget as a sender sees it: told when to come back, nothing written, and service goes on.
+//! A full write queue and rate limits as a sender sees them: a retry time, and nothing written.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
@@ -17,10 +17,17 @@ const USED: &str = "watershed_budget_used_bytes";
 const BUDGET: usize = 64 * 1024;
 
 fn start(dir: &Path) -> Server {
-    Server::start(dir, &["--set", &format!("budget={BUDGET}B")])
+    std::fs::write(dir.join("hold"), "").expect("writes");
+    let hold = format!("admission::hold=return({})", dir.join("hold").display());
+    Server::start_with(
+        &dir.join("data"),
+        &["--set", &format!("budget={BUDGET}B")],
+        &[("FAILPOINTS", &hold)],
+    )
+    .expect("starts")
 }
 
-/// A request that was admitted by its declared length and whose body is on its way for as long as the test wants.
+/// A request that was admitted and waits for as long as the file `hold` exists.
 struct InFlight {
     connection: TcpStream,
     body: Vec<u8>,
@@ -41,6 +48,7 @@ impl InFlight {
             "POST /v1/traces HTTP/1.1\r\nHost: {address}\r\n{PROTOBUF}\r\nConnection: close\r\n"
         );
         write!(connection, "{head}Content-Length: {}\r\n\r\n", body.len()).expect("writes");
+        connection.write_all(&body).expect("writes");
         let flight = Self { connection, body };
         until("bytes are in use", async || flight.holds_its_bytes(server)).await;
         flight
@@ -50,9 +58,9 @@ impl InFlight {
         server.metric(USED) >= self.body.len() as f64
     }
 
-    /// Sends the body; what is answered.
-    fn end(mut self) -> String {
-        self.connection.write_all(&self.body).expect("writes");
+    /// Releases the request and returns its response.
+    fn end(mut self, dir: &Path) -> String {
+        std::fs::remove_file(dir.join("hold")).expect("removes");
         let mut answer = Vec::new();
         self.connection.read_to_end(&mut answer).expect("answers");
         String::from_utf8_lossy(&answer).into_owned()
@@ -105,7 +113,7 @@ async fn a_full_budget_refuses_says_when_to_come_back_and_writes_nothing() {
         (server.metric(refused) - 2.0).abs() < f64::EPSILON,
         "both are counted by their reason"
     );
-    let answer = first.end();
+    let answer = first.end(dir.path());
     assert!(
         answer.starts_with("HTTP/1.1 200"),
         "is acknowledged in the end: {answer}"
