@@ -26,11 +26,6 @@ impl Drain {
         self.0.is_cancelled()
     }
 
-    /// Returns when it begins.
-    pub(crate) async fn begun(&self) {
-        self.0.cancelled().await;
-    }
-
     pub(crate) fn refuse_if_begun(&self) -> Result<(), Refusal> {
         if self.has_begun() {
             Err(Refusal::Unavailable("the node is draining".to_owned()))
