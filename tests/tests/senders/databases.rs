@@ -61,7 +61,8 @@ async fn wal2json_format_1_is_read() {
     let sent = postgres.psql("SELECT data FROM pg_logical_slot_get_changes('s', NULL, NULL, 'include-lsn', '1', 'include-pk', '1', 'include-timestamp', '1')");
     let server = Server::start(dir.path(), &[]);
     let client = server.client().await;
-    client.send("/v1/cdc", sent.clone().into()).await.unwrap();
+    let published = client.send("/v1/cdc", sent.clone().into()).await.unwrap();
+    assert_eq!(published.rejected, 0);
     assert_eq!(
         texts(&client, STORED).await,
         [

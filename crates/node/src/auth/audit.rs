@@ -213,7 +213,11 @@ impl Audit {
     async fn store(&self, events: &[String]) -> anyhow::Result<()> {
         let body = format!("[{}]", events.join(","));
         let (_, native) = registry::by_path("/v1/native").expect("invariant: it is registered");
-        let context = crate::ingest::context(TenantId::new(AUDIT_TENANT)?);
+        let context = watershed_sources::Context::new(
+            TenantId::new(AUDIT_TENANT)?,
+            crate::clock::now_us(),
+            uuid::Uuid::now_v7().to_string(),
+        );
         let rows = native.transform(body.as_bytes(), &context)?;
         if let Some(batch) = rows.batch {
             let permit = self.node.budget().admit(body.len())?;
