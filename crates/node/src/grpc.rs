@@ -2,6 +2,7 @@
 
 mod analytics;
 mod cluster;
+mod discovery;
 mod follow;
 mod lake;
 mod lake_contents;
@@ -26,14 +27,12 @@ use watershed_query::Engine;
 use watershed_schema::limits::MESSAGE_BYTES_MAX;
 use watershed_streams::Streams;
 
+pub(crate) use discovery::set_health;
 pub(crate) use lake_contents::snapshots;
 pub(crate) use query::shard_status;
 
 use crate::drain::Drain;
 use crate::ingest::Intake;
-
-/// First in reflection: its `common.proto` is whole, ours of the same name is the part that `watershed.v1` needs.
-const OTLP: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/otlp.bin"));
 
 /// What the services share.
 #[derive(Clone)]
@@ -52,18 +51,12 @@ pub(crate) fn routes(context: &Context) -> anyhow::Result<Routes> {
         .merge(publish::routes(context))
         .merge(subscribe::routes(context));
     let router = router.merge(follow::routes(context));
-    let reflection = tonic_reflection::server::Builder::configure()
-        .register_encoded_file_descriptor_set(OTLP)
-        .register_encoded_file_descriptor_set(watershed_schema::FILE_DESCRIPTOR_SET)
-        .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
-        .build_v1()?;
     let query = QueryServiceServer::new(query::Query(context.clone()))
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
     let lake = LakeServiceServer::new(lake::Keeper(context.node.clone(), context.lake.clone()));
     let analytics = AnalyticsServiceServer::new(analytics::Analytics(context.engine.clone()));
     let cluster = ClusterServiceServer::new(cluster::Cluster(context.node.clone()));
-    let routes = Routes::from(router)
-        .add_service(reflection)
+    let routes = discovery::with_reflection(Routes::from(router))?
         .add_service(query)
         .add_service(analytics);
     Ok(routes.add_service(lake).add_service(cluster))

@@ -129,6 +129,7 @@ pub async fn serve(
         lake,
     };
     let (health, health_service) = tonic_health::server::health_reporter();
+    grpc::set_health(&health, ServingStatus::Serving).await;
     let grpc = grpc::routes(&grpc)?.add_service(health_service);
     let grpc = grpc.add_service(auth.key_service()).into_axum_router();
     server.route(Port::Grpc, auth.guard(Port::Grpc, grpc));
@@ -147,9 +148,7 @@ pub async fn serve(
     };
     tracing::info!("draining");
     drain.begin();
-    health
-        .set_service_status("", ServingStatus::NotServing)
-        .await;
+    grpc::set_health(&health, ServingStatus::NotServing).await;
     lifecycle::shut_down(
         &node,
         server,

@@ -3,6 +3,11 @@
 use std::process::Command;
 
 use serde_json::{Value, json};
+use tonic_health::pb::health_client::HealthClient;
+use tonic_reflection::pb::v1alpha::ServerReflectionRequest;
+use tonic_reflection::pb::v1alpha::server_reflection_client::ServerReflectionClient;
+use tonic_reflection::pb::v1alpha::server_reflection_request::MessageRequest;
+use tonic_reflection::pb::v1alpha::server_reflection_response::MessageResponse;
 use watershed_chaos::misuse::node::Node;
 use watershed_tests::otlp::{Exporter, spans};
 use watershed_tests::{curl, until};
@@ -117,5 +122,44 @@ async fn log_in_json_has_only_escaped_json_lines() {
             serde_json::from_str::<Value>(line).is_ok() && !line.contains(UNSAFE),
             "{line:?}"
         );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn services_of_reflection_v1alpha_report_their_health() {
+    let (_dir, node) = start(&[]).await;
+    let channel = crate::channel(&node).await;
+    let request = ServerReflectionRequest {
+        host: String::new(),
+        message_request: Some(MessageRequest::ListServices(String::new())),
+    };
+    let mut reflection = ServerReflectionClient::new(channel.clone());
+    let responses = reflection
+        .server_reflection_info(futures::stream::iter([request]))
+        .await;
+    let response = responses
+        .unwrap()
+        .into_inner()
+        .message()
+        .await
+        .unwrap()
+        .unwrap();
+    let Some(MessageResponse::ListServicesResponse(list)) = response.message_response else {
+        panic!("no list")
+    };
+    assert!(list.service.len() > 9, "{list:?}");
+    for service in list
+        .service
+        .into_iter()
+        .filter(|service| !service.name.contains("reflection"))
+    {
+        let request = tonic_health::pb::HealthCheckRequest {
+            service: service.name,
+        };
+        let health = HealthClient::new(channel.clone())
+            .check(request)
+            .await
+            .unwrap();
+        assert_eq!(health.get_ref().status().as_str_name(), "SERVING");
     }
 }

@@ -33,7 +33,7 @@ pub(super) async fn watch(node: &Node, reporter: &HealthReporter) -> Infallible 
             } else {
                 ServingStatus::NotServing
             };
-            reporter.set_service_status("", status).await;
+            crate::grpc::set_health(reporter, status).await;
         }
     }
 }

@@ -72,9 +72,7 @@ fn http(presence: Presence, gauges: Arc<Gauges>, metrics: PrometheusHandle) -> R
 
 async fn grpc(presence: Presence) -> Router {
     let (health, service) = tonic_health::server::health_reporter();
-    health
-        .set_service_status("", ServingStatus::NotServing)
-        .await;
+    crate::grpc::set_health(&health, ServingStatus::NotServing).await;
     tonic::service::Routes::new(service)
         .into_axum_router()
         .fallback(|| async move {
