@@ -84,7 +84,7 @@ pub async fn serve(
     };
     let (node, lake) = tokio::select! {
         opened = Box::pin(opening) => opened?,
-        never = waiting::answer(&server, &presence, Arc::clone(&gauges), metrics.clone()) => match never {},
+        never = waiting::answer(&server, &presence, Arc::clone(&gauges), config.metrics_public.then(|| metrics.clone())) => match never {},
         () = presence.removed() => anyhow::bail!(cluster::mark_removed(&config.data_dir)?),
         () = &mut shutdown => return Ok(()),
     };

@@ -3,6 +3,7 @@
 mod alerts;
 mod availability;
 mod fleet;
+mod keys;
 mod lifecycle;
 mod load;
 mod removal;

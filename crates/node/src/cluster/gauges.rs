@@ -13,7 +13,7 @@ use crate::Config;
 pub(crate) struct Gauges {
     presence: Presence,
     data_dir: PathBuf,
-    certificates: [(&'static str, PathBuf); 2],
+    certificates: [(&'static str, PathBuf); 3],
 }
 
 impl Gauges {
@@ -22,6 +22,7 @@ impl Gauges {
             presence,
             data_dir: config.data_dir.clone(),
             certificates: [
+                ("server", config.tls_cert_file.clone()),
                 ("cluster", config.cluster_tls_cert_file.clone()),
                 ("cluster_ca", config.cluster_tls_ca_file.clone()),
             ],

@@ -26,7 +26,7 @@ pub(super) async fn answer(
     server: &Server,
     presence: &Presence,
     gauges: Arc<Gauges>,
-    metrics: PrometheusHandle,
+    metrics: Option<PrometheusHandle>,
 ) -> Infallible {
     sleep(HOLD).await;
     server.route(Port::Http, http(presence.clone(), gauges, metrics));
@@ -46,7 +46,7 @@ pub(super) async fn answer(
     }
 }
 
-fn http(presence: Presence, gauges: Arc<Gauges>, metrics: PrometheusHandle) -> Router {
+fn http(presence: Presence, gauges: Arc<Gauges>, metrics: Option<PrometheusHandle>) -> Router {
     let ready = get({
         let presence = presence.clone();
         || async move {
@@ -58,7 +58,10 @@ fn http(presence: Presence, gauges: Arc<Gauges>, metrics: PrometheusHandle) -> R
     });
     let metrics = get(|| async move {
         gauges.update(false);
-        metrics.render()
+        // Keys cannot be checked yet, so metrics that need one are unavailable.
+        metrics
+            .map(|metrics| metrics.render())
+            .ok_or(StatusCode::SERVICE_UNAVAILABLE)
     });
     Router::new()
         .route("/livez", get(|| async { "ok\n" }))
