@@ -3,6 +3,7 @@
 mod access;
 mod explain;
 mod connections;
+mod file;
 mod http;
 mod lake;
 mod layers;
@@ -335,7 +336,7 @@ fn read(path: &Path) -> Result<Table, ConfigError> {
         path: path.to_owned(),
         error,
     })?;
-    text.parse().map_err(|error| ConfigError::Toml {
+    file::parse(&text).map_err(|error| ConfigError::Toml {
         path: path.to_owned(),
         error,
     })
