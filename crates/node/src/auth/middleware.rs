@@ -50,7 +50,11 @@ pub(super) async fn handle(
             response.headers_mut().remove(CONTENT_LENGTH);
             response.map(|_| Body::empty())
         }
-        None => StatusCode::METHOD_NOT_ALLOWED.into_response(),
+        None => {
+            let methods: Vec<_> = entries.iter().map(|entry| entry.method).collect();
+            let allow = [(http::header::ALLOW, methods.join(", "))];
+            (StatusCode::METHOD_NOT_ALLOWED, allow).into_response()
+        }
     }
 }
 
