@@ -183,7 +183,7 @@ async fn check(nodes: &Nodes, mut set: Set) -> Coverage {
                 answered(async || client.track("").with_request(request.clone()).await).await;
             let coverage = answer.coverage.clone().expect("coverage");
             let expected = track::expected(&events, &request, micros(&coverage.complete_to));
-            assert_eq!(track::told(answer), expected, "{}", about(&request));
+            assert_eq!(track::reported(answer), expected, "{}", about(&request));
             Some(coverage)
         }
         Kind::Cohort => {
@@ -204,7 +204,7 @@ async fn check(nodes: &Nodes, mut set: Set) -> Coverage {
                 .cloned()
                 .collect();
             assert_eq!(
-                cohort::told(&answer),
+                cohort::reported(&answer),
                 cohort::expected(&inside, &request, to),
                 "{}",
                 about(&request)

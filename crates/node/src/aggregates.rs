@@ -1,4 +1,4 @@
-//! What other nodes have aggregated here, filled in with the query engine.
+//! Serves other nodes' requests for partial aggregates with the query engine.
 
 use async_trait::async_trait;
 use tokio::sync::Semaphore;

@@ -1,6 +1,6 @@
-//! Questions of analytics, whichever it is, for the faces that spell them: the answer alone, or with how far it is.
+//! Runs analytics requests for HTTP and gRPC, with or without progress reports.
 //!
-//! Who drops what comes of it ends the work, on this node and on those that it reads from.
+//! Dropping the future or stream cancels the work, on this node and on those that it reads from.
 
 use std::pin::Pin;
 use std::time::Duration;
@@ -15,7 +15,7 @@ pub(crate) use watershed_schema::proto::analytics_response::Said;
 use crate::clock::now_us;
 use crate::refusal::Refusal;
 
-/// How often it is said how far an answer is.
+/// The interval between progress reports.
 const NEWS: Duration = Duration::from_millis(500);
 
 /// The answer.
@@ -52,7 +52,7 @@ struct Asked {
     news: Interval,
 }
 
-/// How far it is, again and again, then the answer.
+/// Progress reports, then the result.
 pub(crate) fn watched(
     engine: &Engine,
     tenant: TenantId,

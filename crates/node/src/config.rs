@@ -1,8 +1,8 @@
 //! The settings: defaults, then a TOML file, then `WATERSHED_*`, then flags. The one place that reads the environment.
 
 mod access;
-mod explain;
 mod connections;
+mod explain;
 mod file;
 mod http;
 mod lake;
@@ -117,6 +117,8 @@ pub struct Config {
     pub query_memory: Bytes,
     /// Rows a query may return.
     pub query_rows: u64,
+    /// Queries that run at once; others wait up to 5 s and are then refused. 0 = four for each core, at least 8.
+    pub query_concurrency: u16,
     /// Longest time to finish what is in flight at SIGTERM.
     pub drain_timeout: Span,
     /// Folder to serve the web console from, for work on the console. Empty: the copy in the binary.
@@ -176,6 +178,7 @@ impl Default for Config {
             query_deadline: Span::from_secs(30),
             query_memory: Bytes(128 << 20),
             query_rows: 1_000_000,
+            query_concurrency: 0,
             drain_timeout: Span::from_secs(20),
             console_dir: PathBuf::new(),
             log: "info".to_owned(),

@@ -8,6 +8,7 @@ mod lake;
 mod lake_contents;
 mod letters;
 mod live;
+mod lookup;
 mod otlp;
 mod publish;
 mod query;
@@ -50,7 +51,9 @@ pub(crate) fn routes(context: &Context) -> anyhow::Result<Routes> {
     let router = otlp::routes(context)
         .merge(publish::routes(context))
         .merge(subscribe::routes(context));
-    let router = router.merge(follow::routes(context));
+    let router = router
+        .merge(follow::routes(context))
+        .merge(lookup::routes(context));
     let query = QueryServiceServer::new(query::Query(context.clone()))
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
     let lake = LakeServiceServer::new(lake::Keeper(context.node.clone(), context.lake.clone()));

@@ -17,6 +17,7 @@ mod listen;
 mod rate;
 mod refusal;
 mod serve;
+mod sql;
 mod telemetry;
 mod tenant;
 mod tls;

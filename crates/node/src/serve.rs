@@ -125,7 +125,7 @@ pub async fn serve(
         intake,
         drain: drain.clone(),
         streams,
-        engine,
+        engine: engine.clone(),
         lake,
     };
     let (health, health_service) = tonic_health::server::health_reporter();
@@ -148,6 +148,7 @@ pub async fn serve(
     };
     tracing::info!("draining");
     drain.begin();
+    engine.shut_down();
     grpc::set_health(&health, ServingStatus::NotServing).await;
     lifecycle::shut_down(
         &node,
@@ -167,6 +168,7 @@ fn engine(config: &Config, node: &Node, lake: Option<Arc<Lake>>) -> Engine {
         rows_max: config.query_rows,
     };
     Engine::new(Arc::new(ClusterShards(node.clone())), lake, limits)
+        .with_concurrency(config.query_concurrency)
 }
 
 async fn start(

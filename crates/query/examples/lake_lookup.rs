@@ -1,5 +1,5 @@
-//! What a lookup reads of a lake of many files, as JSON: files that were opened, requests, milliseconds, and what the bloom
-//! filters weigh. `first_ever` is by a node that has none of the filters, `first_after_restart` by one that starts anew over
+//! Measures a lookup in a lake of many files, as JSON: files opened, requests, milliseconds, and the size of the bloom
+//! filters. `first_ever` is by a node that has none of the filters, `first_after_restart` by one that starts again over
 //! the folder in which they were kept, once for each of the lookups.
 //!
 //! `cargo run --release -p watershed-query --example lake_lookup -- FILES ROWS_OF_A_FILE [LOOKUPS]`. A lake of 100 million
@@ -112,9 +112,9 @@ async fn main() -> std::io::Result<()> {
         rest.push(lookup(&cold, &engine, trace).await);
         restarted.push(lookup(&cold, &cold.restarted_keeping().await, trace).await);
     }
-    let said = json!({
+    let reply = json!({
         "bench": "lake-lookup", "build": if cfg!(debug_assertions) { "dev" } else { "release" }, "files": files, "rows_of_a_file": rows,
         "first_ever": of(&[first]), "after_that": of(&rest), "first_after_restart": of(&restarted), "weight": weight(&cold).await,
     });
-    writeln!(std::io::stdout(), "{said:#}")
+    writeln!(std::io::stdout(), "{reply:#}")
 }

@@ -1,6 +1,6 @@
 //! Counts, funnels, cohorts and ratios as plans over `events`.
 //!
-//! What is asked comes as the messages of `analytics.proto`; a text of the caller becomes a literal or, for conditions, an
+//! Requests are the messages of `analytics.proto`. A client's text becomes a literal or, for conditions, an
 //! expression, never a part of SQL.
 
 pub(crate) mod attempt;
@@ -18,10 +18,11 @@ pub(crate) mod source;
 mod step;
 pub(crate) mod track;
 
+use futures::future::BoxFuture;
 use watershed_schema::proto::analytics_request::Question;
 use watershed_schema::{TenantId, proto};
 
-use self::run::Asked;
+use self::run::Invocation;
 use crate::{Engine, QueryError};
 
 /// Longest name of an event, bytes.
@@ -40,20 +41,21 @@ impl Engine {
     ///
     /// # Errors
     /// [`QueryError`]; [`QueryError::InvalidSpec`] names the field.
-    pub fn track<'a>(
-        &'a self,
-        tenant: &'a TenantId,
-        request: &'a proto::TrackRequest,
+    pub fn track(
+        &self,
+        tenant: &TenantId,
+        request: &proto::TrackRequest,
         now_us: i64,
-    ) -> futures::future::BoxFuture<'a, Result<proto::TrackResponse, QueryError>> {
-        Box::pin(async move {
-            let track = track::Track::of(request, now_us)?;
-            let asked = Asked {
-                tenant,
-                question: Question::Track(request.clone()),
+    ) -> BoxFuture<'static, Result<proto::TrackResponse, QueryError>> {
+        let (tenant, request) = (tenant.clone(), request.clone());
+        self.run_query(|engine| async move {
+            let track = track::Track::of(&request, now_us)?;
+            let asked = Invocation {
+                tenant: &tenant,
+                question: Question::Track(request),
                 now_us,
             };
-            let (points, coverage) = self.analyse(&asked, &track, &track.range).await?;
+            let (points, coverage) = engine.analyse(&asked, &track, &track.range).await?;
             Ok(proto::TrackResponse {
                 points: track.answer(points, now_us)?,
                 coverage: Some(coverage),
@@ -61,24 +63,25 @@ impl Engine {
         })
     }
 
-    /// How far actors get.
+    /// The number of actors that reach each step of a funnel.
     ///
     /// # Errors
     /// As [`Engine::track`].
-    pub fn funnel<'a>(
-        &'a self,
-        tenant: &'a TenantId,
-        request: &'a proto::FunnelRequest,
+    pub fn funnel(
+        &self,
+        tenant: &TenantId,
+        request: &proto::FunnelRequest,
         now_us: i64,
-    ) -> futures::future::BoxFuture<'a, Result<proto::FunnelResponse, QueryError>> {
-        Box::pin(async move {
-            let funnel = funnel::Funnel::of(request, now_us)?;
-            let asked = Asked {
-                tenant,
-                question: Question::Funnel(request.clone()),
+    ) -> BoxFuture<'static, Result<proto::FunnelResponse, QueryError>> {
+        let (tenant, request) = (tenant.clone(), request.clone());
+        self.run_query(|engine| async move {
+            let funnel = funnel::Funnel::of(&request, now_us)?;
+            let asked = Invocation {
+                tenant: &tenant,
+                question: Question::Funnel(request),
                 now_us,
             };
-            let (groups, coverage) = self.analyse(&asked, &funnel, &funnel.range).await?;
+            let (groups, coverage) = engine.analyse(&asked, &funnel, &funnel.range).await?;
             Ok(proto::FunnelResponse {
                 groups: funnel.answer(groups),
                 coverage: Some(coverage),
@@ -86,24 +89,25 @@ impl Engine {
         })
     }
 
-    /// Who comes back.
+    /// The retention of cohorts.
     ///
     /// # Errors
     /// As [`Engine::track`].
-    pub fn cohort<'a>(
-        &'a self,
-        tenant: &'a TenantId,
-        request: &'a proto::CohortRequest,
+    pub fn cohort(
+        &self,
+        tenant: &TenantId,
+        request: &proto::CohortRequest,
         now_us: i64,
-    ) -> futures::future::BoxFuture<'a, Result<proto::CohortResponse, QueryError>> {
-        Box::pin(async move {
-            let cohort = cohort::CohortSpec::of(request, now_us)?;
-            let asked = Asked {
-                tenant,
-                question: Question::Cohort(request.clone()),
+    ) -> BoxFuture<'static, Result<proto::CohortResponse, QueryError>> {
+        let (tenant, request) = (tenant.clone(), request.clone());
+        self.run_query(|engine| async move {
+            let cohort = cohort::CohortSpec::of(&request, now_us)?;
+            let asked = Invocation {
+                tenant: &tenant,
+                question: Question::Cohort(request),
                 now_us,
             };
-            let (cohorts, coverage) = self.analyse(&asked, &cohort, &cohort.range).await?;
+            let (cohorts, coverage) = engine.analyse(&asked, &cohort, &cohort.range).await?;
             Ok(proto::CohortResponse {
                 cohorts: cohort.answer(cohorts, now_us),
                 coverage: Some(coverage),
@@ -115,20 +119,21 @@ impl Engine {
     ///
     /// # Errors
     /// As [`Engine::track`].
-    pub fn ratio<'a>(
-        &'a self,
-        tenant: &'a TenantId,
-        request: &'a proto::RatioRequest,
+    pub fn ratio(
+        &self,
+        tenant: &TenantId,
+        request: &proto::RatioRequest,
         now_us: i64,
-    ) -> futures::future::BoxFuture<'a, Result<proto::RatioResponse, QueryError>> {
-        Box::pin(async move {
-            let ratio = ratio::Ratio::of(request, now_us)?;
-            let asked = Asked {
-                tenant,
-                question: Question::Ratio(request.clone()),
+    ) -> BoxFuture<'static, Result<proto::RatioResponse, QueryError>> {
+        let (tenant, request) = (tenant.clone(), request.clone());
+        self.run_query(|engine| async move {
+            let ratio = ratio::Ratio::of(&request, now_us)?;
+            let asked = Invocation {
+                tenant: &tenant,
+                question: Question::Ratio(request),
                 now_us,
             };
-            let ((a, b), coverage) = self.analyse(&asked, &ratio, &ratio.range).await?;
+            let ((a, b), coverage) = engine.analyse(&asked, &ratio, &ratio.range).await?;
             let value = if b == 0 { 0.0 } else { a as f64 / b as f64 };
             Ok(proto::RatioResponse {
                 a,

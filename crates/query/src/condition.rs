@@ -1,4 +1,4 @@
-//! A condition over one event, as it stands behind SQL's `WHERE`: compiled once, held against rows as they come.
+//! A `WHERE` condition over one event: compiled once, evaluated on rows as they arrive.
 
 mod needs;
 
@@ -8,18 +8,26 @@ use std::sync::Arc;
 use arrow::array::{AsArray as _, BooleanArray, RecordBatch};
 use arrow::datatypes::DataType;
 use datafusion::common::DFSchema;
-use datafusion::common::tree_node::TreeNode as _;
+use datafusion::common::tree_node::{Transformed, TreeNode as _, TreeNodeRecursion};
 use datafusion::error::DataFusionError;
-use datafusion::logical_expr::{Expr, ExprSchemable as _};
+use datafusion::logical_expr::{
+    EmptyRelation, Expr, ExprSchemable as _, Filter, LogicalPlan, Operator,
+};
 use datafusion::physical_expr::PhysicalExpr;
-use datafusion::prelude::{SessionConfig, SessionContext};
+use datafusion::prelude::SessionContext;
+use watershed_memory::Reservation;
 use watershed_schema::arrow::{ColumnsBuilder, schema_of};
 use watershed_schema::{Column, Row, Seq, ShardId};
 
-use crate::{QueryError, functions, guard};
+use crate::isolation::{Scope, batch_size, check_cancelled};
+use crate::{QueryError, guard, rewrite, session};
 
 /// Longest text of a condition, bytes.
 const TEXT_BYTES_MAX: usize = 8 << 10;
+/// The most terms of a condition that is cheap.
+const CHEAP_TERMS_MAX: usize = 64;
+/// An estimate of the memory of a compiled expression, for each byte of its text.
+pub(crate) const COMPILED_BYTES: usize = 64;
 
 /// A compiled condition.
 #[derive(Clone, Debug)]
@@ -27,6 +35,9 @@ pub struct Condition {
     columns: Vec<Column>,
     expression: Arc<dyn PhysicalExpr>,
     needs: Vec<(Column, BTreeSet<String>)>,
+    is_cheap: bool,
+    batch_rows: usize,
+    _memory: Arc<Reservation>,
 }
 
 impl Condition {
@@ -42,32 +53,60 @@ impl Condition {
                 text.len()
             )));
         }
-        let context = context();
+        let memory = Scope::current()
+            .reserve(COMPILED_BYTES * text.len())
+            .map_err(|error| located(&error))?;
+        let context = session::for_streams();
         let expression = planned(text, &context, &described(Column::ALL)?)?;
         let columns: Vec<_> = Column::ALL
             .iter()
             .copied()
             .filter(|column| names(&expression, *column))
             .collect();
-        let needs = needs::of(&expression);
-        let compiled = context
-            .create_physical_expr(expression, &described(&columns)?)
-            .map_err(|error| located(&error))?;
-        let condition = Self {
-            columns,
-            expression: compiled,
-            needs,
+        let compile = || {
+            let with_ids = expression.clone().transform_up(|mut part| {
+                rewrite::ids::ignore_case(&mut part);
+                Ok(Transformed::yes(part))
+            })?;
+            let schema = Arc::new(DFSchema::try_from(schema_of(&columns))?);
+            let rows = LogicalPlan::EmptyRelation(EmptyRelation {
+                produce_one_row: false,
+                schema: Arc::clone(&schema),
+            });
+            let filter = LogicalPlan::Filter(Filter::try_new(expression, Arc::new(rows))?);
+            rewrite::expanded_nodes(&filter)?;
+            let state = context.state();
+            let filter =
+                state
+                    .analyzer()
+                    .execute_and_check(filter, state.config_options(), |_, _| {})?;
+            Ok(Self {
+                columns,
+                expression: state.create_physical_expr(filter.expressions().remove(0), &schema)?,
+                needs: needs::of(&with_ids.data),
+                is_cheap: is_cheap(&with_ids.data)?,
+                batch_rows: batch_size::of(&filter)?.min(batch_size::WIDE_ROWS),
+                _memory: Arc::new(memory),
+            })
         };
-        // What cannot be computed row by row shows here, and not in the middle of a stream.
+        let condition = compile().map_err(|error| QueryError::in_text(&error, text))?;
+        // An expression that cannot be evaluated row by row fails here, not in the middle of a stream.
         condition.evaluate(&RecordBatch::new_empty(schema_of(&condition.columns)))?;
         Ok(condition)
     }
 
-    /// Columns of which an event must have one of these texts to meet it, as far as that can be told before: who holds events
-    /// against many conditions finds those by it that an event may meet. Of no texts: none does.
+    /// Columns that must have one of these values for an event to match, as an index over many
+    /// conditions needs them. An empty set matches no event.
     #[must_use]
     pub fn needs(&self) -> &[(Column, BTreeSet<String>)] {
         &self.needs
+    }
+
+    /// Whether it is a few comparisons, which take less time than a change of threads. Others, and
+    /// [`Condition::compile`], belong in [`crate::Engine::run_stream_step`].
+    #[must_use]
+    pub fn is_cheap(&self) -> bool {
+        self.is_cheap
     }
 
     /// Which of these events meet it; one that makes it neither true nor false does not.
@@ -78,12 +117,12 @@ impl Condition {
         &self,
         rows: impl IntoIterator<Item = (ShardId, Seq, Row<'a>)>,
     ) -> Result<Vec<bool>, QueryError> {
-        let mut columns = ColumnsBuilder::new(&self.columns);
-        columns
-            .extend(rows)
-            .map_err(|error| QueryError::Internal(format!("row in the log: {error}")))?;
-        let truth = self.evaluate(&columns.finish())?;
-        Ok(truth.iter().map(|one| one == Some(true)).collect())
+        let (mut rows, mut matches) = (rows.into_iter().peekable(), Vec::new());
+        while rows.peek().is_some() {
+            let batch = next_batch(&self.columns, rows.by_ref().take(self.batch_rows))?;
+            matches.extend(self.evaluate(&batch)?.iter().map(|one| one == Some(true)));
+        }
+        Ok(matches)
     }
 
     fn evaluate(&self, batch: &RecordBatch) -> Result<BooleanArray, QueryError> {
@@ -98,7 +137,7 @@ impl Condition {
     }
 }
 
-/// What a caller wrote, as an expression over one row of `schema`.
+/// Plans a client's text as an expression over one row of `schema`.
 ///
 /// # Errors
 /// As [`Condition::compile`].
@@ -111,7 +150,7 @@ pub(crate) fn planned(
     let expression = session
         .state()
         .create_logical_expr_from_sql_expr(parsed, schema)
-        .map_err(|error| located(&error))?;
+        .map_err(|error| QueryError::in_text(&error, text))?;
     if folds(&expression).map_err(|error| located(&error))? {
         return Err(invalid(
             "an aggregate inside a condition is not allowed".to_owned(),
@@ -119,7 +158,7 @@ pub(crate) fn planned(
     }
     match expression
         .get_type(schema)
-        .map_err(|error| located(&error))?
+        .map_err(|error| QueryError::in_text(&error, text))?
     {
         DataType::Boolean => Ok(expression),
         kind => Err(invalid(format!("{text:?} is {kind}, not true or false"))),
@@ -136,12 +175,40 @@ fn folds(expression: &Expr) -> datafusion::error::Result<bool> {
     })
 }
 
-pub(crate) fn context() -> SessionContext {
-    let mut config = SessionConfig::new();
-    config.options_mut().sql_parser.collect_spans = true;
-    let context = SessionContext::new_with_config(config);
-    functions::register(&context);
-    context
+fn is_cheap(expression: &Expr) -> datafusion::error::Result<bool> {
+    use Operator::{And, Eq, Gt, GtEq, Lt, LtEq, NotEq, Or};
+    let mut terms = 0;
+    expression.apply(|part| {
+        terms += match part {
+            Expr::BinaryExpr(binary)
+                if matches!(binary.op, And | Or | Eq | NotEq | Lt | LtEq | Gt | GtEq) =>
+            {
+                1
+            }
+            Expr::Column(_)
+            | Expr::Literal(..)
+            | Expr::InList(_)
+            | Expr::Not(_)
+            | Expr::IsNull(_)
+            | Expr::IsNotNull(_) => 1,
+            _ => CHEAP_TERMS_MAX + 1,
+        };
+        Ok(TreeNodeRecursion::Continue)
+    })?;
+    Ok(terms <= CHEAP_TERMS_MAX)
+}
+
+/// Turns the next events of a stream into columns, unless the stream is cancelled.
+pub(crate) fn next_batch<'a>(
+    columns: &[Column],
+    rows: impl Iterator<Item = (ShardId, Seq, Row<'a>)>,
+) -> Result<RecordBatch, QueryError> {
+    check_cancelled().map_err(QueryError::internal)?;
+    let mut builder = ColumnsBuilder::new(columns);
+    builder
+        .extend(rows)
+        .map_err(|error| QueryError::Internal(format!("row in the log: {error}")))?;
+    Ok(builder.finish())
 }
 
 fn described(columns: &[Column]) -> Result<DFSchema, QueryError> {
@@ -169,15 +236,7 @@ fn invalid(message: String) -> QueryError {
 
 /// The same with its place, where DataFusion knows it.
 pub(crate) fn located(error: &DataFusionError) -> QueryError {
-    let message = error.strip_backtrace();
-    let span = error.diagnostic().and_then(|diagnostic| diagnostic.span);
-    match span {
-        Some(span) => invalid(format!(
-            "{message} at Line: {}, Column: {}",
-            span.start.line, span.start.column
-        )),
-        None => invalid(message),
-    }
+    QueryError::in_text(error, "")
 }
 
 #[cfg(test)]
@@ -246,8 +305,8 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_said_with_its_place() {
-        for (text, said) in [
+    fn errors_have_a_position() {
+        for (text, reply) in [
             ("duration_ms >", "Line: 1, Column: 14"),
             ("id = 'a' AND )", "Line: 1, Column: 14"),
             ("nothing > 1", "Line: 1, Column: 1"),
@@ -268,7 +327,7 @@ mod tests {
                 refused
                     .to_string()
                     .to_lowercase()
-                    .contains(&said.to_lowercase()),
+                    .contains(&reply.to_lowercase()),
                 "{text}: {refused}"
             );
         }

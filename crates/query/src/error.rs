@@ -1,17 +1,20 @@
 //! Why a query is refused or fails.
 
+pub(crate) mod messages;
+
 use datafusion::error::DataFusionError;
 use watershed_lake::LakeError;
+use watershed_memory::Exhausted;
 
 use crate::HotTierError;
 
-/// Everything a caller can be told about a failed query.
+/// The reason why a query failed.
 #[derive(Debug, thiserror::Error)]
 pub enum QueryError {
     /// Not SQL, or SQL that names what does not exist.
     #[error("invalid SQL: {message}")]
     InvalidSql {
-        /// What is wrong.
+        /// The mistake.
         message: String,
     },
     /// SQL that is understood and not allowed.
@@ -20,16 +23,18 @@ pub enum QueryError {
         /// The offending part.
         what: &'static str,
     },
-    /// A question of analytics that cannot be asked like this.
+    /// An invalid field of a request.
     #[error("{field}: {message}")]
     InvalidSpec {
         /// The field of the request.
         field: String,
-        /// What is wrong, with the limit.
+        /// The mistake, with the limit.
         message: String,
     },
     /// It took too long.
-    #[error("the query took longer than {ms} ms")]
+    #[error(
+        "the query took longer than {ms} ms: narrow its time range, or raise the deadline (setting query_deadline)"
+    )]
     Deadline {
         /// The limit.
         ms: u128,
@@ -41,11 +46,13 @@ pub enum QueryError {
         limit: u64,
     },
     /// It needs too much memory.
-    #[error("the query needs more memory than {limit} bytes: {message}")]
+    #[error(
+        "the query needs more memory than {limit} bytes: {message}; read fewer rows or columns, or raise the setting query_memory"
+    )]
     Memory {
         /// The limit.
         limit: usize,
-        /// Who wanted it.
+        /// The part of the query that needed it.
         message: String,
     },
     /// A live query's open windows hold too much.
@@ -58,6 +65,20 @@ pub enum QueryError {
         /// The limit.
         limit: usize,
     },
+    /// The node's memory budget is used up.
+    #[error(transparent)]
+    Budget(#[from] Exhausted),
+    /// Too many queries are running.
+    #[error(
+        "{limit} queries are already running: retry later, or raise the setting query_concurrency"
+    )]
+    Busy {
+        /// The limit.
+        limit: usize,
+    },
+    /// The node is shutting down.
+    #[error("the node is shutting down: retry the query on another node")]
+    ShuttingDown,
     /// The hot tier.
     #[error(transparent)]
     Hot(#[from] HotTierError),
@@ -69,7 +90,7 @@ pub enum QueryError {
     Internal(String),
 }
 
-/// What a face makes of an error.
+/// The class of an error, which decides the status of the response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ErrorKind {
     /// The query is wrong.
@@ -85,18 +106,20 @@ pub enum ErrorKind {
 }
 
 impl QueryError {
-    /// What a face makes of it.
+    /// The class of this error.
     #[must_use]
     pub fn kind(&self) -> ErrorKind {
         match self {
             Self::InvalidSql { .. } | Self::Refused { .. } | Self::InvalidSpec { .. } => {
                 ErrorKind::InvalidArgument
             }
-            Self::TooManyRows { .. } | Self::Memory { .. } | Self::LiveLimit { .. } => {
-                ErrorKind::ResourceExhausted
-            }
+            Self::TooManyRows { .. }
+            | Self::Memory { .. }
+            | Self::LiveLimit { .. }
+            | Self::Budget(_)
+            | Self::Busy { .. } => ErrorKind::ResourceExhausted,
             Self::Deadline { .. } => ErrorKind::DeadlineExceeded,
-            Self::Hot(_) | Self::Lake(_) => ErrorKind::Unavailable,
+            Self::Hot(_) | Self::Lake(_) | Self::ShuttingDown => ErrorKind::Unavailable,
             Self::Internal(_) => ErrorKind::Internal,
         }
     }
@@ -113,16 +136,45 @@ impl QueryError {
         matches!(self, Self::Hot(HotTierError::Trimmed { .. }))
     }
 
+    pub(crate) fn sql(message: impl Into<String>) -> Self {
+        Self::InvalidSql {
+            message: message.into(),
+        }
+    }
+
+    pub(crate) fn internal(cause: impl std::fmt::Display) -> Self {
+        Self::Internal(cause.to_string())
+    }
+
+    /// An error that the client's `text` caused, with its position if that is known.
+    pub(crate) fn in_text(error: &DataFusionError, text: &str) -> Self {
+        let message = messages::of(error, text);
+        let span = error.diagnostic().and_then(|diagnostic| diagnostic.span);
+        match span.filter(|_| !message.contains(" at Line: ")) {
+            Some(span) => Self::sql(format!(
+                "{message} (at Line: {}, Column: {})",
+                span.start.line, span.start.column
+            )),
+            None => Self::sql(message),
+        }
+    }
+
     pub(crate) fn of(error: DataFusionError, memory_bytes: usize) -> Self {
-        let message = error.strip_backtrace();
+        Self::classify(&error, memory_bytes, "")
+    }
+
+    /// Decides whether the statement `sql` or the node is at fault.
+    pub(crate) fn classify(error: &DataFusionError, memory_bytes: usize, sql: &str) -> Self {
+        let message = messages::of(error, sql);
         match error.find_root() {
-            DataFusionError::External(inner) => match inner.downcast_ref::<HotTierError>() {
-                Some(hot) => Self::Hot(hot.clone()),
-                None => Self::Internal(message),
-            },
+            DataFusionError::External(inner)
+                if let Some(hot) = inner.downcast_ref::<HotTierError>() =>
+            {
+                Self::Hot(hot.clone())
+            }
             DataFusionError::ResourcesExhausted(_) => Self::Memory {
                 limit: memory_bytes,
-                message,
+                message: "sorting, joining or grouping holds too much".to_owned(),
             },
             DataFusionError::SQL(..)
             | DataFusionError::Plan(_)
@@ -130,8 +182,22 @@ impl QueryError {
             | DataFusionError::NotImplemented(_)
             | DataFusionError::Configuration(_)
             | DataFusionError::Execution(_)
-            | DataFusionError::ArrowError(..) => Self::InvalidSql { message },
+            | DataFusionError::ArrowError(..) => Self::sql(message),
+            _ if is_caused_by_sql(error) => Self::sql(message),
             _ => Self::Internal(message),
         }
     }
+}
+
+/// Recognizes mistakes in SQL that DataFusion reports as internal, external or Parquet errors.
+fn is_caused_by_sql(error: &DataFusionError) -> bool {
+    let text = error.to_string();
+    let marks = [
+        "regex parse error",
+        "Compiled regex exceeds",
+        "Regular expression did not compile",
+        "Error evaluating filter predicate",
+        "type_coercion\n",
+    ];
+    marks.iter().any(|mark| text.contains(mark))
 }

@@ -4,13 +4,21 @@ use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
 use arrow::datatypes::{Float64Type, Int32Type, Int64Type, TimestampMicrosecondType};
+use bytes::Bytes;
 use prost::Message as _;
-use watershed_schema::{BatchBuilder, Column, EventWriter, Kind, TenantId, proto};
+use watershed_schema::{BatchBuilder, Column, EventWriter, Kind, TenantId};
 
 use crate::QueryError;
 
-/// Every row with all its columns; payload columns as JSON.
-pub(crate) fn of(tenant: &TenantId, rows: &RecordBatch) -> Result<Vec<proto::Event>, QueryError> {
+/// An `EventBatch` whose events stay encoded.
+#[derive(prost::Message)]
+struct Encoded {
+    #[prost(bytes = "bytes", repeated, tag = "2")]
+    events: Vec<Bytes>,
+}
+
+/// Encodes each row as an `Event` with all its columns; payload columns as JSON.
+pub(crate) fn of(tenant: &TenantId, rows: &RecordBatch) -> Result<Vec<Bytes>, QueryError> {
     if rows.num_rows() == 0 {
         return Ok(Vec::new());
     }
@@ -21,7 +29,7 @@ pub(crate) fn of(tenant: &TenantId, rows: &RecordBatch) -> Result<Vec<proto::Eve
         add(&mut builder, &columns, row);
     }
     let batch = builder.finish().map_err(|error| internal(&error))?;
-    Ok(proto::EventBatch::decode(batch.body().clone())
+    Ok(Encoded::decode(&batch.body()[..])
         .map_err(|error| internal(&error))?
         .events)
 }

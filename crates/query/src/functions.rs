@@ -1,9 +1,14 @@
 //! SQL functions of our own, in every session of the engine.
 
 mod arena;
+pub(crate) mod bounded;
+mod checked_sum;
 mod cohort_retention;
+pub(crate) mod dates;
 mod exact_sum;
+mod internal;
 mod json_get;
+mod json_syntax;
 pub(crate) mod percentile;
 mod single;
 mod time_bucket;
@@ -13,10 +18,13 @@ mod words;
 
 use std::sync::{Arc, LazyLock};
 
+use datafusion::functions::math::signum;
 use datafusion::logical_expr::{AggregateUDF, ScalarUDF};
 use datafusion::prelude::SessionContext;
 
 pub(crate) use cohort_retention::{CohortRetention, CohortRule};
+pub(crate) use internal::Internal;
+pub(crate) use json_syntax::JsonOperators;
 pub(crate) use window_funnel::WindowFunnel;
 
 /// Text of a value inside a JSON text.
@@ -24,12 +32,16 @@ pub(crate) static JSON_GET: LazyLock<Arc<ScalarUDF>> = LazyLock::new(|| Arc::new
 /// A number inside a JSON text; null for everything that is none.
 pub(crate) static JSON_NUMBER: LazyLock<Arc<ScalarUDF>> =
     LazyLock::new(|| Arc::new(json_get::number()));
-/// Beginning of the calendar period that a time lies in.
+/// The start of the calendar period that contains a time.
 pub(crate) static TIME_BUCKET: LazyLock<Arc<ScalarUDF>> =
     LazyLock::new(|| Arc::new(time_bucket::function()));
 /// Sum of doubles that does not depend on their order.
 pub(crate) static EXACT_SUM: LazyLock<Arc<AggregateUDF>> =
     LazyLock::new(|| Arc::new(exact_sum::function()));
+
+/// Replaces `sum` of integers.
+pub(crate) static CHECKED_SUM: LazyLock<Arc<AggregateUDF>> =
+    LazyLock::new(|| Arc::new(checked_sum::CheckedSum::default().into()));
 
 static WINDOW_FUNNEL: LazyLock<Arc<AggregateUDF>> =
     LazyLock::new(|| Arc::new(WindowFunnel::for_sql().into()));
@@ -38,10 +50,16 @@ static COHORT_RETENTION: LazyLock<Arc<AggregateUDF>> =
 
 /// Makes them known to a session.
 pub(crate) fn register(session: &SessionContext) {
-    for function in [&JSON_GET, &JSON_NUMBER, &TIME_BUCKET] {
+    for function in [
+        &JSON_GET,
+        &JSON_NUMBER,
+        &json_syntax::JSON_EXTRACT,
+        &TIME_BUCKET,
+    ] {
         session.register_udf(function.as_ref().clone());
     }
     session.register_udaf(value_counts::function());
+    session.register_udf(signum().as_ref().clone().with_aliases(["sign"]));
     for function in [&EXACT_SUM, &WINDOW_FUNNEL, &COHORT_RETENTION] {
         session.register_udaf(function.as_ref().clone());
     }
@@ -51,7 +69,7 @@ pub(crate) fn register(session: &SessionContext) {
 #[must_use]
 pub fn function_names() -> &'static [String] {
     static NAMES: LazyLock<Vec<String>> = LazyLock::new(|| {
-        let state = crate::condition::context().state();
+        let state = crate::session::for_streams().state();
         let names = state
             .scalar_functions()
             .keys()

@@ -2,25 +2,21 @@
 
 use std::ops::ControlFlow;
 
-use datafusion::error::DataFusionError;
-use datafusion::sql::parser::{DFParser, Statement as Parsed};
+use datafusion::sql::parser::Statement as Parsed;
 use datafusion::sql::sqlparser::ast::{
     ExprWithAlias, ObjectName, ObjectNamePart, Query, SetExpr, Statement, TableFactor, Visit,
     Visitor,
 };
 
-use crate::QueryError;
 use crate::time_travel::EVENTS_AT;
+use crate::{QueryError, syntax};
 
 /// Checks that `sql` is exactly one statement that only reads and calls no table function but `events_at`.
 ///
 /// # Errors
 /// [`QueryError::InvalidSql`] when it does not parse, [`QueryError::Refused`] for everything that is not a plain read.
-pub(crate) fn check(sql: &str) -> Result<(), QueryError> {
-    let parsed = DFParser::parse_sql(sql).map_err(|error| QueryError::InvalidSql {
-        message: error.to_string(),
-    })?;
-    let mut statements = parsed.iter();
+pub(crate) fn check(sql: &str) -> Result<Parsed, QueryError> {
+    let mut statements = syntax::statements(sql)?.into_iter();
     match (statements.next(), statements.next()) {
         (None, _) => Err(QueryError::InvalidSql {
             message: "no statement".into(),
@@ -28,19 +24,16 @@ pub(crate) fn check(sql: &str) -> Result<(), QueryError> {
         (Some(_), Some(_)) => Err(QueryError::Refused {
             what: "more than one statement",
         }),
-        (Some(only), None) => check_parsed(only),
+        (Some(only), None) => check_parsed(&only).map(|()| only),
     }
 }
 
-/// A condition as it may stand behind WHERE: one expression, no query inside.
+/// Parses a `WHERE` condition: one expression without subqueries.
 ///
 /// # Errors
 /// As [`check`]; what does not parse is named with its line and column.
 pub(crate) fn condition(text: &str) -> Result<ExprWithAlias, QueryError> {
-    let invalid = |error: DataFusionError| QueryError::InvalidSql {
-        message: with_end(error.to_string(), text),
-    };
-    let parsed = DFParser::parse_sql_into_expr(text).map_err(invalid)?;
+    let parsed = syntax::expression(text)?;
     if parsed.alias.is_some() {
         return Err(QueryError::Refused {
             what: "name for a condition",
@@ -50,18 +43,6 @@ pub(crate) fn condition(text: &str) -> Result<ExprWithAlias, QueryError> {
         ControlFlow::Break(what) => Err(QueryError::Refused { what }),
         ControlFlow::Continue(()) => Ok(parsed),
     }
-}
-
-/// The parser says where by itself, unless it is at the end.
-fn with_end(message: String, text: &str) -> String {
-    if !message.contains("found: EOF") {
-        return message;
-    }
-    let (line, column) = (
-        text.lines().count().max(1),
-        text.lines().last().unwrap_or_default().chars().count() + 1,
-    );
-    format!("{message} at Line: {line}, Column: {column}")
 }
 
 struct Condition;
@@ -92,6 +73,15 @@ fn check_statement(statement: &Statement) -> Result<(), QueryError> {
     match statement {
         Statement::Query(_) | Statement::ExplainTable { .. } => check_parts(statement),
         Statement::Explain { statement, .. } => check_statement(statement),
+        Statement::ShowTables { .. }
+        | Statement::ShowColumns { .. }
+        | Statement::ShowDatabases { .. }
+        | Statement::ShowSchemas { .. }
+        | Statement::ShowViews { .. }
+        | Statement::ShowCreate { .. }
+        | Statement::ShowVariable { .. } => Err(QueryError::Refused {
+            what: "SHOW (the only table is events, and DESCRIBE events lists its columns)",
+        }),
         _ => Err(QueryError::Refused {
             what: "statement that does not read",
         }),
@@ -129,7 +119,7 @@ impl Visitor for Parts {
     }
 }
 
-/// The one table function that reads what `events` reads: the tenant's rows. DataFusion knows functions by their letters' case.
+/// Whether this is `events_at`, which reads only the tenant's rows. DataFusion matches the name case-sensitively.
 fn is_ours(name: &ObjectName) -> bool {
     let [ObjectNamePart::Identifier(name)] = name.0.as_slice() else {
         return false;

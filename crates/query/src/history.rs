@@ -1,13 +1,18 @@
-//! What a shard's hot tier has no longer, in the order of its numbers: out of the lake, page by page.
+//! Reads a shard from the lake in sequence order, for streams that are behind the hot tier.
 //!
-//! Files are sorted by other keys. What has the lowest numbers of all that is left is kept, as much as fits compressed into a
-//! stream's room, and told from there in pages; then the files that have more are read again.
+//! Files are sorted by other keys. So a pass reads the files that may hold the lowest remaining
+//! numbers, chosen by the bounds in the manifests, and keeps as many events as fit compressed into
+//! the stream's buffer. They are delivered in pages, and only then are the files read again: once
+//! or twice for a compacted file of a million rows.
+//!
+//! A snapshot is held for half a minute; if its files are gone, the rest is read from a newer one.
+//! Events that are deleted meanwhile may still be delivered from the buffer.
 
+mod allowance;
 mod files;
 mod gather;
 mod kept;
 mod page;
-mod room;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,18 +28,18 @@ use gather::Gather;
 use kept::Kept;
 use page::Page;
 
+pub(crate) use allowance::Allowances;
 pub use page::HistoryStep;
-pub(crate) use room::Rooms;
 
-/// How long a snapshot is held: what is deleted or merged meanwhile is seen afterwards.
+/// The time for which a snapshot is held; deletions and compactions are seen afterwards.
 const HELD_MAX: Duration = Duration::from_secs(30);
 
 /// Events of one tenant in one shard, in order.
 #[derive(Debug)]
 pub struct History {
     lake: Arc<Lake>,
-    rooms: Rooms,
-    /// What is left.
+    allowances: Allowances,
+    /// The remaining range.
     wanted: ShardRows,
     /// For each of these columns, one of the values.
     any_of: Vec<(Column, Vec<String>)>,
@@ -73,7 +78,7 @@ impl Engine {
         };
         let mut history = History {
             lake,
-            rooms: self.rooms.clone(),
+            allowances: self.allowances.clone(),
             wanted,
             any_of,
             held: None,
@@ -117,7 +122,7 @@ impl Engine {
     }
 }
 
-/// How far the snapshots go.
+/// The end of the snapshots.
 fn within(pinned: &View, wanted: &ShardRows) -> Seq {
     let watermark = pinned
         .watermark
@@ -128,7 +133,7 @@ fn within(pinned: &View, wanted: &ShardRows) -> Seq {
 }
 
 impl History {
-    /// Behind the last event that it will tell of: the lake has no more yet.
+    /// The position after the last event that the lake has so far.
     #[must_use]
     pub fn end(&self) -> Seq {
         self.wanted.to
@@ -162,7 +167,7 @@ impl History {
         if let Some(kept) = self.kept.as_mut().filter(|kept| from < kept.to()) {
             return kept.page(from);
         }
-        // Its room is free for what is read.
+        // Frees the buffer for the next pass.
         self.kept = None;
         let kept = self.read().await?;
         self.kept.insert(kept).page(from)
@@ -183,9 +188,9 @@ impl History {
 
     async fn gathered(&mut self) -> Result<Kept, QueryError> {
         let held = self.held().await?;
-        let room = self.rooms.take();
-        let _turn = self.rooms.turn().await;
-        let mut found = Gather::new(&self.wanted, room.kept_bytes());
+        let allowance = self.allowances.take();
+        let _turn = self.allowances.turn().await;
+        let mut found = Gather::new(&self.wanted, allowance.kept_bytes());
         for FileOfView { table, of_shard } in held
             .files
             .iter()
@@ -203,7 +208,7 @@ impl History {
                 found.add(&batch.map_err(|error| QueryError::of(error, 0))?)?;
             }
         }
-        Ok(found.kept(room))
+        Ok(found.kept(allowance))
     }
 
     async fn held(&mut self) -> Result<Arc<Held>, QueryError> {

@@ -10,7 +10,7 @@ use watershed_schema::{EventBatch, Seq, ShardId, TenantId};
 /// Committed events of the hot tier.
 #[async_trait]
 pub trait HotTier: Send + Sync + Debug {
-    /// Where each shard stands that may hold rows of `tenant` (of one trace, if named), after a read index: everything
+    /// The range of each shard that may hold rows of `tenant` (of one trace, if named), after a read index: everything
     /// acknowledged before this call is below `to`.
     async fn tails(
         &self,
@@ -22,7 +22,7 @@ pub trait HotTier: Send + Sync + Debug {
     /// and hold rows that do not match.
     async fn page(&self, shard: ShardId, request: &HotRequest) -> Result<HotPage, HotTierError>;
 
-    /// What the headers of those batches say, all at once and without opening one.
+    /// The headers of those batches, all at once and without opening a batch.
     async fn heads(
         &self,
         shard: ShardId,
@@ -37,15 +37,15 @@ pub trait HotTier: Send + Sync + Debug {
     /// Whether a shard's events are read on this node.
     fn is_here(&self, shard: ShardId) -> bool;
 
-    /// What [`crate::Engine::states`] says on the node that has the events.
+    /// Calls [`crate::Engine::states`] on the node that has the events.
     async fn states(&self, shard: ShardId, asked: &PeerPartial)
     -> Result<PeerStates, HotTierError>;
 }
 
-/// What is known of a batch without opening it.
+/// The header of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HotHead {
-    /// Number of its first event; may lie before what was asked for.
+    /// The number of its first event, which may be before the requested range.
     pub first_seq: Seq,
     /// Its events.
     pub rows: u32,
@@ -53,7 +53,7 @@ pub struct HotHead {
     pub event_types: u32,
 }
 
-/// What a shard has in its hot tier.
+/// The range of a shard that is in the hot tier.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HotRange {
     /// The shard.
@@ -64,7 +64,7 @@ pub struct HotRange {
     pub to: Seq,
 }
 
-/// What is wanted of a shard; conditions other than tenant and sequence may be ignored.
+/// A read of a shard; conditions other than tenant and sequence may be ignored.
 #[derive(Clone, Debug)]
 pub struct HotRequest {
     /// Owner.

@@ -1,4 +1,5 @@
-//! Counts without opening a batch: what only asks for type, owner and place of events is in the headers.
+//! Answers scans that need only type, tenant and position from the batch headers. Only batches
+//! with several event types are opened.
 
 use std::sync::Arc;
 

@@ -1,6 +1,12 @@
-//! SQL over hot and lake as one table.
+//! SQL over the hot tier and the lake as one table.
 //!
-//! Must not know where hot rows come from.
+//! A statement passes through `syntax` (parser, complexity), `guard` (read-only), `rewrite`
+//! (corrections of DataFusion) and `session` (planning), and runs in `isolation`. Hot rows come
+//! through the [`HotTier`] trait; this crate does not know where they are stored.
+//!
+//! **Invariant:** the tails of the hot tier are read before the lake's snapshots are pinned. Rows
+//! below the watermark come from the lake, all others from the hot tier. The tenant is a condition
+//! of both scans, below the SQL.
 
 mod analytics;
 mod condition;
@@ -13,6 +19,7 @@ mod history;
 mod hot;
 mod hot_counts;
 mod hot_scan;
+mod isolation;
 mod lake_files;
 mod lake_scan;
 mod live;
@@ -22,17 +29,23 @@ mod parquet_writer;
 mod predicates;
 mod progress;
 mod remote;
+mod rewrite;
+mod session;
+mod sql;
+mod syntax;
 mod table;
 mod time_travel;
 
 pub use analytics::facets::{FacetsRequest, FacetsResponse};
 pub use condition::Condition;
-pub use engine::{Engine, Limits, Rows};
+pub use engine::{Engine, Limits};
 pub use error::{ErrorKind, QueryError};
 pub use functions::function_names;
 pub use history::{History, HistoryStep};
 pub use hot::{HotHead, HotPage, HotRange, HotRequest, HotTier, HotTierError};
 pub use live::{LiveLimits, LiveQuery, Windows};
+pub use lookup::Lookup;
 pub use params::Param;
 pub use parquet_writer::ParquetWriter;
 pub use progress::Progress;
+pub use sql::{Encoder, Rows, SqlQuery};

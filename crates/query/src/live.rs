@@ -1,4 +1,7 @@
-//! Aggregates over events as they come: tumbling windows of the events' own time, each told once when it closes.
+//! Live queries: aggregates over tumbling windows of event time, each sent once when it closes.
+//!
+//! A query is planned once, and the parts of its plan are then applied to events as they arrive.
+//! DataFusion's `AggregateExec` is not used, because it cannot emit one window before its input ends.
 //!
 //! A window's state is one accumulator for each aggregate, DataFusion's own, over its groups: events are added to it and not
 //! kept. Must not know where events come from, or what time it is.
@@ -13,16 +16,17 @@ use std::sync::Arc;
 use arrow::array::{AsArray as _, RecordBatch, UInt32Array};
 use arrow::compute::filter_record_batch;
 use arrow::datatypes::{SchemaRef, TimestampMicrosecondType};
-use watershed_schema::arrow::ColumnsBuilder;
+use watershed_memory::Reservation;
 use watershed_schema::{Column, Row, Seq, ShardId};
 
-use crate::QueryError;
+use crate::isolation::Scope;
+use crate::{QueryError, condition};
 use compile::internal;
 use window::Window;
 
 pub use compile::LiveQuery;
 
-/// What the open windows of a live query may hold.
+/// Limits on the open windows of a live query.
 #[derive(Clone, Copy, Debug)]
 pub struct LiveLimits {
     /// Windows.
@@ -54,6 +58,8 @@ pub struct Windows {
     /// Windows that begin before are closed.
     closed_us: i64,
     late: u64,
+    /// From the budget of the stream step in which the windows were created.
+    memory: Reservation,
 }
 
 impl Windows {
@@ -65,6 +71,8 @@ impl Windows {
     #[must_use]
     pub fn new(query: LiveQuery, every_us: i64, limits: LiveLimits) -> Self {
         assert!(every_us > 0, "a window has a length");
+        let mut memory = Scope::current().reservation();
+        memory.force_grow(query.bytes);
         Self {
             query: Arc::new(query),
             every_us,
@@ -72,6 +80,7 @@ impl Windows {
             open: BTreeMap::new(),
             closed_us: i64::MIN,
             late: 0,
+            memory,
         }
     }
 
@@ -121,11 +130,15 @@ impl Windows {
         &mut self,
         rows: impl IntoIterator<Item = (ShardId, Seq, Row<'a>)>,
     ) -> Result<(), QueryError> {
-        let mut columns = ColumnsBuilder::new(self.query.columns());
-        columns
-            .extend(rows)
-            .map_err(|error| QueryError::Internal(format!("row in the log: {error}")))?;
-        let rows = columns.finish();
+        let mut rows = rows.into_iter().peekable();
+        while rows.peek().is_some() {
+            let some = rows.by_ref().take(self.query.batch_rows);
+            self.add_batch(condition::next_batch(self.query.columns(), some)?)?;
+        }
+        Ok(())
+    }
+
+    fn add_batch(&mut self, rows: RecordBatch) -> Result<(), QueryError> {
         let rows = filter_record_batch(&rows, &self.query.condition(&rows)?).map_err(internal)?;
         for (start, rows) in self.by_window(&rows)? {
             let window = match self.open.get_mut(&start) {
@@ -160,7 +173,7 @@ impl Windows {
         places.into_iter().map(part).collect()
     }
 
-    fn check(&self) -> Result<(), QueryError> {
+    fn check(&mut self) -> Result<(), QueryError> {
         let LiveLimits {
             windows,
             groups,
@@ -178,13 +191,23 @@ impl Windows {
                 limit: groups,
             });
         }
-        if self.open.values().map(Window::bytes).sum::<usize>() > bytes {
+        let used: usize = self.open.values().map(Window::bytes).sum();
+        if used > bytes {
             return Err(QueryError::Memory {
                 limit: bytes,
                 message: "state of the open windows".to_owned(),
             });
         }
-        Ok(())
+        Ok(self.memory.try_resize(self.query.bytes + used)?)
+    }
+
+    /// Whether [`Windows::close`] would compute rows.
+    #[must_use]
+    pub fn has_due(&self, until_us: i64) -> bool {
+        self.open
+            .keys()
+            .next()
+            .is_some_and(|start| start + self.every_us <= until_us)
     }
 
     /// Closes the windows that end at or before a time; their rows, in the order of windows and groups.
@@ -197,9 +220,10 @@ impl Windows {
             .max(until_us - until_us.rem_euclid(self.every_us));
         let open = self.open.split_off(&self.closed_us);
         let closed = std::mem::replace(&mut self.open, open);
+        self.memory.shrink(closed.values().map(Window::bytes).sum());
         closed
             .into_iter()
-            .map(|(start, window)| window.rows(&self.query, (start, start + self.every_us)))
+            .map(|(start, window)| window.rows(&self.query, start..start + self.every_us))
             .collect()
     }
 }

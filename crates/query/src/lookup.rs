@@ -1,25 +1,42 @@
 //! Whole traces and sessions: every row with one id.
 //!
-//! No SQL is planned: planning 178 columns takes several times as long as reading a trace.
+//! No SQL is planned: planning 178 columns takes several times as long as reading a trace. Events
+//! stay encoded, because a decoded `Event` takes some 9 KB whatever it holds.
 
-use std::time::Duration;
+use std::sync::Arc;
 
 use arrow::array::{AsArray as _, BooleanArray, RecordBatch};
-use arrow::compute::filter_record_batch;
-use datafusion::physical_plan::{ExecutionPlan, execute_stream};
+use arrow::compute::{cast, filter_record_batch};
+use arrow::datatypes::{DataType, Int64Type};
+use bytes::Bytes;
+use datafusion::physical_plan::ExecutionPlan;
 use datafusion::prelude::{col, lit};
 use futures::StreamExt as _;
-use std::sync::Arc;
-use tokio::time::Instant;
+use futures::future::BoxFuture;
+use prost::Message as _;
+use watershed_memory::{Purpose, Reservation};
 use watershed_schema::arrow::{ColumnsBuilder, schema_of};
-use watershed_schema::{Column, Row, Seq, TenantId, Value, key_hash, proto};
+use watershed_schema::{Column, Row, Seq, TenantId, Value, key_hash, proto, wire};
 
-use crate::engine::ATTEMPTS;
+use crate::isolation::{Attempts, Scope, batch_size};
 use crate::predicates::Predicates;
+use crate::session::Executable;
 use crate::table::Events;
 use crate::{Engine, HotRange, HotRequest, Limits, QueryError, events, lake_scan};
 
-/// Which rows.
+/// The field number of `GetTraceResponse.events`.
+const EVENTS_FIELD: u32 = 1;
+
+/// The kind of id to look up.
+#[derive(Clone, Copy, Debug)]
+pub enum Lookup {
+    /// A `trace_id`.
+    Trace,
+    /// A `session_id`.
+    Session,
+}
+
+/// The rows to find.
 #[derive(Clone, Copy)]
 struct Wanted<'a> {
     tenant: &'a TenantId,
@@ -27,15 +44,21 @@ struct Wanted<'a> {
     id: &'a str,
 }
 
-/// Rows so far, within limits.
+struct Event {
+    /// Timestamp, shard and sequence number.
+    order: [i64; 3],
+    encoded: Bytes,
+}
+
+/// The events found so far.
 struct Found {
-    events: Vec<proto::Event>,
-    bytes: usize,
+    events: Vec<Event>,
+    memory: Reservation,
     limits: Limits,
 }
 
 impl Engine {
-    /// All events of a trace, ordered by time.
+    /// All events of a trace, ordered by time and decoded.
     ///
     /// # Errors
     /// [`QueryError`].
@@ -43,18 +66,11 @@ impl Engine {
         &'a self,
         tenant: &'a TenantId,
         trace_id: &'a str,
-    ) -> futures::future::BoxFuture<'a, Result<Vec<proto::Event>, QueryError>> {
-        Box::pin(async move {
-            self.lookup(Wanted {
-                tenant,
-                column: Column::TraceId,
-                id: trace_id,
-            })
-            .await
-        })
+    ) -> BoxFuture<'a, Result<Vec<proto::Event>, QueryError>> {
+        Box::pin(async move { decode(self.lookup(tenant, Lookup::Trace, trace_id).await?) })
     }
 
-    /// All events of a session, ordered by time.
+    /// All events of a session, ordered by time and decoded.
     ///
     /// # Errors
     /// [`QueryError`].
@@ -62,46 +78,56 @@ impl Engine {
         &'a self,
         tenant: &'a TenantId,
         session_id: &'a str,
-    ) -> futures::future::BoxFuture<'a, Result<Vec<proto::Event>, QueryError>> {
-        Box::pin(async move {
-            self.lookup(Wanted {
-                tenant,
-                column: Column::SessionId,
-                id: session_id,
-            })
-            .await
+    ) -> BoxFuture<'a, Result<Vec<proto::Event>, QueryError>> {
+        Box::pin(async move { decode(self.lookup(tenant, Lookup::Session, session_id).await?) })
+    }
+
+    /// All events with an id, ordered by time, as an encoded `GetTraceResponse`. It counts against
+    /// the memory budget until it is dropped.
+    ///
+    /// # Errors
+    /// [`QueryError`].
+    pub fn lookup(
+        &self,
+        tenant: &TenantId,
+        kind: Lookup,
+        id: &str,
+    ) -> BoxFuture<'static, Result<Bytes, QueryError>> {
+        let column = match kind {
+            Lookup::Trace => Column::TraceId,
+            Lookup::Session => Column::SessionId,
+        };
+        let (tenant, id) = (tenant.clone(), id.to_owned());
+        self.run_query(|engine| async move {
+            let wanted = Wanted {
+                tenant: &tenant,
+                column,
+                id: &id,
+            };
+            Scope::current().limit_batch_rows(batch_size::WIDE_ROWS);
+            let mut attempts = Attempts::begin();
+            loop {
+                match Box::pin(engine.find(wanted)).await {
+                    Err(error) if attempts.should_retry(&error) => {}
+                    done => return done,
+                }
+            }
         })
     }
 
-    /// Rows that were trimmed under the lookup are in a newer snapshot: it starts again.
-    async fn lookup(&self, wanted: Wanted<'_>) -> Result<Vec<proto::Event>, QueryError> {
-        let deadline: Duration = self.limits.deadline;
-        let end = Instant::now() + deadline;
-        for attempt in 1.. {
-            let found = tokio::time::timeout_at(end, self.find(wanted)).await;
-            match found.map_err(|_elapsed| QueryError::Deadline {
-                ms: deadline.as_millis(),
-            })? {
-                Err(error) if error.is_trimmed() && attempt < ATTEMPTS => {}
-                done => return done,
-            }
-        }
-        unreachable!("the last attempt returns")
-    }
-
-    async fn find(&self, wanted: Wanted<'_>) -> Result<Vec<proto::Event>, QueryError> {
+    async fn find(&self, wanted: Wanted<'_>) -> Result<Bytes, QueryError> {
         let trace = (wanted.column == Column::TraceId).then_some(wanted.id);
         let events = Events::pin(wanted.tenant, trace, &self.hot, self.lake.as_deref()).await?;
         let mut found = Found {
             events: Vec::new(),
-            bytes: 0,
+            memory: self.memory.empty(Purpose::Query),
             limits: self.limits,
         };
         for range in &events.ranges {
             hot(&events, *range, wanted, &mut found).await?;
         }
         self.lake(&events, wanted, &mut found).await?;
-        Ok(found.in_order())
+        found.response().await
     }
 
     async fn lake(
@@ -128,9 +154,14 @@ impl Engine {
         let plan: Option<Arc<dyn ExecutionPlan>> =
             lake_scan::plan(&pinned.tables, scan, (&session.state(), &filter)).await?;
         let Some(plan) = plan else { return Ok(()) };
-        let mut rows = execute_stream(plan, session.task_ctx()).map_err(of)?;
+        let mut rows = Executable {
+            plan,
+            context: session.task_ctx(),
+        }
+        .execute()
+        .map_err(of)?;
         while let Some(batch) = rows.next().await {
-            found.add(wanted, &wanted.of(&batch.map_err(of)?)?)?;
+            found.add(wanted, &wanted.of(&batch.map_err(of)?)?).await?;
         }
         Ok(())
     }
@@ -151,14 +182,26 @@ async fn hot(
         let page = events.hot.page(range.shard, &request).await?;
         let inside = request.from_seq..request.to_seq_exclusive;
         for (first, batch) in &page.blocks {
-            let keep = |index: usize, row: &Row<'_>| {
-                inside.contains(&Seq(first.0 + index as u64)) && wanted.is(row)
-            };
-            let appended = columns.append(range.shard, *first, batch, keep);
-            appended.map_err(|error| QueryError::Internal(format!("row in the log: {error}")))?;
+            let numbered = batch
+                .rows()
+                .zip(first.0..)
+                .map(|(row, seq)| (range.shard, Seq(seq), row));
+            let rows: Vec<_> = numbered
+                .filter(|(_, seq, row)| inside.contains(seq) && wanted.is(row))
+                .collect();
+            // One stored batch may hold a whole large trace.
+            for some in rows.chunks(batch_size::WIDE_ROWS) {
+                let appended = columns.extend(some.iter().copied());
+                appended
+                    .map_err(|error| QueryError::Internal(format!("row in the log: {error}")))?;
+                if some.len() == batch_size::WIDE_ROWS {
+                    found.add(wanted, &columns.finish()).await?;
+                    tokio::task::yield_now().await;
+                }
+            }
         }
         if !columns.is_empty() {
-            found.add(wanted, &columns.finish())?;
+            found.add(wanted, &columns.finish()).await?;
         }
         request.from_seq = page.next;
     }
@@ -186,33 +229,62 @@ impl Wanted<'_> {
 }
 
 impl Found {
-    fn add(&mut self, wanted: Wanted<'_>, rows: &RecordBatch) -> Result<(), QueryError> {
-        let Limits {
-            memory_bytes: limit,
-            rows_max,
-            ..
-        } = self.limits;
-        self.bytes += rows.get_array_memory_size();
-        if self.bytes > limit {
-            let message = format!(
-                "{} of {} is {} bytes so far",
-                wanted.column.name(),
-                wanted.id,
-                self.bytes
-            );
-            return Err(QueryError::Memory { limit, message });
+    async fn add(&mut self, wanted: Wanted<'_>, rows: &RecordBatch) -> Result<(), QueryError> {
+        let encoded = events::of(wanted.tenant, rows)?;
+        let bytes: usize = encoded
+            .iter()
+            .map(|event| event.len() + size_of::<Event>())
+            .sum();
+        let count = self.events.len() + encoded.len();
+        if self.memory.bytes() + bytes > self.limits.memory_bytes {
+            return Err(QueryError::Memory {
+                limit: self.limits.memory_bytes,
+                message: format!(
+                    "{} {} has {count} events or more, which SQL can return in parts",
+                    wanted.column.name(),
+                    wanted.id
+                ),
+            });
         }
-        self.events.extend(events::of(wanted.tenant, rows)?);
-        if self.events.len() as u64 > rows_max {
-            Err(QueryError::TooManyRows { limit: rows_max })
-        } else {
-            Ok(())
+        if count as u64 > self.limits.rows_max {
+            return Err(QueryError::TooManyRows {
+                limit: self.limits.rows_max,
+            });
         }
+        self.memory.grow(bytes).await?;
+        let numbers = |column: Column| {
+            cast(&rows[column.name()], &DataType::Int64).map_err(QueryError::internal)
+        };
+        let keys = [
+            numbers(Column::Timestamp)?,
+            numbers(Column::Shard)?,
+            numbers(Column::Sequence)?,
+        ];
+        for (row, encoded) in encoded.into_iter().enumerate() {
+            let order = keys
+                .each_ref()
+                .map(|key| key.as_primitive::<Int64Type>().value(row));
+            self.events.push(Event { order, encoded });
+        }
+        Ok(())
     }
 
-    fn in_order(mut self) -> Vec<proto::Event> {
-        self.events
-            .sort_by_key(|event| (event.timestamp, event.shard, event.seq));
-        self.events
+    async fn response(mut self) -> Result<Bytes, QueryError> {
+        self.events.sort_by_key(|event| event.order);
+        let framed = |event: &Event| {
+            1 + prost::length_delimiter_len(event.encoded.len()) + event.encoded.len()
+        };
+        let bytes = self.events.iter().map(framed).sum();
+        self.memory.grow(bytes).await?;
+        let mut response = Vec::with_capacity(bytes);
+        for event in self.events {
+            wire::put_bytes(&mut response, EVENTS_FIELD, &event.encoded);
+        }
+        Ok(self.memory.split(bytes).attach(response))
     }
+}
+
+fn decode(response: Bytes) -> Result<Vec<proto::Event>, QueryError> {
+    let response = proto::GetTraceResponse::decode(response);
+    Ok(response.map_err(QueryError::internal)?.events)
 }

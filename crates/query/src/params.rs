@@ -1,9 +1,12 @@
 //! Values for `$1`, `$2`, … in a statement: what comes from a form or a variable need not be written into SQL.
 
+use datafusion::common::tree_node::{TreeNode as _, TreeNodeRecursion};
 use datafusion::common::{ParamValues, ScalarValue};
-use datafusion::prelude::DataFrame;
+use datafusion::prelude::{DataFrame, Expr};
 
-use crate::QueryError;
+use crate::{QueryError, syntax};
+
+const BOUND_BYTES_MAX: usize = 8 << 20;
 
 /// A value; it takes the type that the statement wants in its place, if it can.
 #[derive(Clone, Debug, PartialEq)]
@@ -32,6 +35,15 @@ impl From<&Param> for ScalarValue {
     }
 }
 
+/// The memory that values take.
+pub(crate) fn bytes(params: &[Param]) -> usize {
+    let text_bytes = |param: &Param| match param {
+        Param::Text(text) => text.len(),
+        _ => 0,
+    };
+    size_of_val(params) + params.iter().map(text_bytes).sum::<usize>()
+}
+
 /// Puts the values in; there must be one for each place, and none left over.
 pub(crate) fn bind(planned: DataFrame, params: &[Param]) -> Result<DataFrame, QueryError> {
     let of = |error| QueryError::of(error, 0);
@@ -58,6 +70,24 @@ pub(crate) fn bind(planned: DataFrame, params: &[Param]) -> Result<DataFrame, Qu
     if params.is_empty() {
         return Ok(planned);
     }
+    let mut bound_bytes = 0;
+    let mut count = |expr: &Expr| {
+        if let Expr::Placeholder(place) = expr
+            && let Some(number) = given(&place.id)
+        {
+            bound_bytes += bytes(&params[number - 1..number]);
+        }
+        Ok(TreeNodeRecursion::Continue)
+    };
+    planned
+        .logical_plan()
+        .apply_with_subqueries(|node| node.apply_expressions(|expr| expr.apply(&mut count)))
+        .map_err(of)?;
+    syntax::within(
+        bound_bytes,
+        BOUND_BYTES_MAX,
+        "bytes of parameters, counting each use",
+    )?;
     planned
         .with_param_values(ParamValues::from(
             params.iter().map(ScalarValue::from).collect::<Vec<_>>(),

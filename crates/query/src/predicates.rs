@@ -1,4 +1,6 @@
-//! What of a WHERE clause can be said to the tiers before rows are read. Everything is checked again above the scan.
+//! The parts of a WHERE clause that narrow what the tiers read. Every row is checked again above the scan.
+//!
+//! A short `IN (…)` reaches a scan as `OR`. Both are understood, or a funnel would open every batch.
 
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::{BinaryExpr, Expr, Operator, expr::InList};

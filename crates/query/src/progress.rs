@@ -1,4 +1,4 @@
-//! How far a query is: what it has read of what it means to read. Only counts; nobody waits for it.
+//! The progress of a query: counters of planned and completed reads.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -23,7 +23,7 @@ struct Part {
 }
 
 impl Progress {
-    /// What was read so far. Positions of the hot tier count, also those of other tenants, and what is left out unread.
+    /// The progress so far. In the hot tier it counts positions, including skipped ones and those of other tenants.
     #[must_use]
     pub fn so_far(&self) -> proto::Progress {
         let Counts {
@@ -46,7 +46,7 @@ impl Progress {
         }
     }
 
-    /// The query begins, or begins anew.
+    /// Resets the counters for a new attempt.
     pub(crate) fn begin(&self) {
         let Counts {
             hot_events,

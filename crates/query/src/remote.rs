@@ -1,5 +1,12 @@
-//! Shards whose events are on other nodes. What is asked of them is read in pages; questions of analytics are aggregated
-//! where the events are, so that states of a partial aggregate travel instead of events.
+//! Shards whose events are on other nodes.
+//!
+//! Analytics are aggregated where the events are: that node plans the same request, with the same
+//! clock, over a slice of the shard, and returns the states of the lowest partial aggregate. The
+//! request travels, not a plan, so nothing of DataFusion is a format between versions. If a node
+//! refuses, or its states have another schema, its events are read in pages.
+//!
+//! SQL always reads pages: a statement may use the clock, joins and subqueries, so two nodes might
+//! not plan it alike.
 //!
 //! ```text
 //! asking node                                             node with the events

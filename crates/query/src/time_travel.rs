@@ -50,7 +50,7 @@ fn moment(arguments: &[Expr]) -> Result<Moment> {
                 Ok(at_ns) => Ok(Moment::Time {
                     at_ms: at_ns.div_euclid(NANOS_OF_MILLI),
                 }),
-                Err(error) => plan_err!("{EVENTS_AT}: '{text}' is no time: {error}"),
+                Err(error) => plan_err!("{EVENTS_AT}: '{text}' is not a time: {error}"),
             }
         }
         _ => plan_err!(

@@ -1,4 +1,4 @@
-//! How little of a lake of hundreds of files a lookup reads.
+//! A lookup reads little of a lake with hundreds of files.
 
 #[path = "support/cold.rs"]
 mod cold;
@@ -85,7 +85,7 @@ async fn sql_opens_as_few(cold: &Cold, engine: &Engine) {
     }
 }
 
-/// The same lookup by who may keep nothing asks the files again: it is the filters that were kept which save that.
+/// Without a cache, the same lookup reads the files again.
 async fn nothing_is_known_without_memory(cold: &Cold) {
     let forgetful = cold.restarted(0).await;
     for _ in 0..2 {

@@ -492,13 +492,13 @@ async fn another_tenants_rows_are_out_of_reach_in_every_form() {
         }
     }
     assert_eq!(
-        world.count("nobody", "SELECT count(*) FROM events").await,
+        world.count("unknown", "SELECT count(*) FROM events").await,
         0
     );
     assert!(
         world
             .engine
-            .trace(&tenant("nobody"), "trace-3")
+            .trace(&tenant("unknown"), "trace-3")
             .await
             .expect("reads")
             .is_empty()
@@ -537,7 +537,7 @@ async fn a_trace_is_whole_and_in_order() {
     );
 }
 
-/// What a tenant sees of the events `0..200` that were pushed for it: SQL, lookups and history tell each once.
+/// SQL, lookups and history each return the tenant's events `0..200` once.
 async fn expect_each_once(world: &World, owner: &str) {
     let expected: Vec<String> = (0..200).map(|n| format!("{owner}-{n}")).collect();
     assert_eq!(
@@ -617,7 +617,7 @@ async fn world_with_an_own_table() -> (World, Lake) {
 async fn a_tenant_with_a_table_of_its_own_has_the_same_seam() {
     let _alone = fail::FailScenario::setup();
     let (world, listing) = world_with_an_own_table().await;
-    // Listed, not listed, listed: the engine's lake lists nobody, it finds the table all the same.
+    // Listed, not listed, listed: the engine's lake lists no tenant, and still finds the table.
     let stages = [
         (&world.lake, 31),
         (&listing, 61),
@@ -692,7 +692,7 @@ async fn a_commit_that_stands_between_two_tables_is_seen_once() {
     for owner in ["a", "b"] {
         expect_each_once(&world, owner).await;
     }
-    // What was staged is committed again, then what came after it.
+    // The staged range is committed again, then the next one.
     for to in [351, 401] {
         archive(&world.hot, &listing, Seq(to)).await;
     }

@@ -1,4 +1,4 @@
-//! Readers nobody here wrote agree with our SQL on counts, sums and rows in all columns: while the files are small and of two
+//! Third-party readers agree with our SQL on counts, sums and rows in all columns: while the files are small and of two
 //! partitionings, and after they were joined.
 
 #[path = "support/cold.rs"]
@@ -94,7 +94,7 @@ fn rows((from, to): (u64, u64), hour: i64) -> Rows {
     }
 }
 
-/// What our SQL says, as a file.
+/// Writes the result of our SQL to a file.
 async fn ours(engine: &Engine, path: &Path) {
     let columns = Column::ALL
         .iter()
@@ -146,18 +146,18 @@ async fn expect_agreement(cold: &Cold, what: &str) {
         "{what}: {}",
         String::from_utf8_lossy(&compared.stderr)
     );
-    let said: serde_json::Value = serde_json::from_slice(&compared.stdout).expect("JSON");
+    let reply: serde_json::Value = serde_json::from_slice(&compared.stdout).expect("JSON");
     assert_eq!(
-        (&said["rows"], &said["compared"]),
+        (&reply["rows"], &reply["compared"]),
         (&(FILES * ROWS).into(), &COMPARED.into()),
         "{what}"
     );
     assert_eq!(
-        said["filled"],
+        reply["filled"],
         Column::ALL.len(),
-        "every column has values: {said}"
+        "every column has values: {reply}"
     );
-    let differences = said["differences"].as_object().expect("readers");
+    let differences = reply["differences"].as_object().expect("readers");
     assert_eq!(differences.len(), 4);
     assert!(
         differences

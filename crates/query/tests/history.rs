@@ -41,7 +41,7 @@ async fn history(engine: &Engine, wanted: ShardRows) -> History {
 }
 
 /// The numbers and ids of what comes; that steps follow each other is checked.
-async fn told(history: &mut History, from: Seq) -> Vec<(u64, String)> {
+async fn reported(history: &mut History, from: Seq) -> Vec<(u64, String)> {
     let (mut events, mut at) = (Vec::new(), from);
     while let Some(step) = history.next().await.expect("reads") {
         assert_eq!(step.from, at, "without a hole");
@@ -99,7 +99,7 @@ async fn events_come_in_order_each_once_before_and_after_compaction() {
     fill_one_hour(&cold).await;
     let engine = cold.engine();
     assert_eq!(
-        told(&mut history(&engine, all()).await, Seq::FIRST).await,
+        reported(&mut history(&engine, all()).await, Seq::FIRST).await,
         expected(1..END)
     );
     let some = ShardRows {
@@ -108,7 +108,7 @@ async fn events_come_in_order_each_once_before_and_after_compaction() {
         ..all()
     };
     assert_eq!(
-        told(&mut history(&engine, some.clone()).await, Seq(321)).await,
+        reported(&mut history(&engine, some.clone()).await, Seq(321)).await,
         expected(321..1_234)
     );
     let beyond = ShardRows {
@@ -119,7 +119,7 @@ async fn events_come_in_order_each_once_before_and_after_compaction() {
     let mut to_the_watermark = history(&engine, beyond).await;
     assert_eq!(to_the_watermark.end(), Seq(END), "the lake has no more");
     assert_eq!(
-        told(&mut to_the_watermark, Seq(END - 2)).await,
+        reported(&mut to_the_watermark, Seq(END - 2)).await,
         expected(END - 2..END)
     );
 
@@ -131,7 +131,7 @@ async fn events_come_in_order_each_once_before_and_after_compaction() {
         .expect("there is something to do");
     assert_eq!(compacted.files_after, 1, "{compacted:?}");
     assert_eq!(
-        told(&mut history(&engine, some).await, Seq(321)).await,
+        reported(&mut history(&engine, some).await, Seq(321)).await,
         expected(321..1_234)
     );
 }
@@ -148,7 +148,7 @@ async fn a_page_opens_the_files_that_may_hold_it_and_no_others() {
         ..all()
     };
     assert_eq!(
-        told(&mut history(&engine, third.clone()).await, third.from).await,
+        reported(&mut history(&engine, third.clone()).await, third.from).await,
         expected(third.from.0..third.to.0)
     );
     assert_eq!(cold.store.take(".parquet").len(), 1);
@@ -166,7 +166,7 @@ async fn a_page_opens_the_files_that_may_hold_it_and_no_others() {
         ..all()
     };
     assert_eq!(
-        told(&mut history(&engine, of_others).await, Seq::FIRST).await,
+        reported(&mut history(&engine, of_others).await, Seq::FIRST).await,
         []
     );
     assert_eq!(cold.store.take(".parquet").len(), 0);
@@ -217,7 +217,7 @@ async fn a_file_is_read_once_for_all_pages_that_are_cut_from_it() {
         ..all()
     };
     assert_eq!(
-        told(&mut history(&engine, first).await, Seq::FIRST).await,
+        reported(&mut history(&engine, first).await, Seq::FIRST).await,
         expected(1..2)
     );
     cold.store.take(".parquet");
@@ -244,13 +244,13 @@ async fn a_file_is_read_once_for_all_pages_that_are_cut_from_it() {
         "asked {once} times at first, and never again"
     );
     assert_eq!(
-        told(&mut history(&engine, whole).await, Seq::FIRST).await,
+        reported(&mut history(&engine, whole).await, Seq::FIRST).await,
         expected(1..=LONG)
     );
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_another_tenants_lies_between_and_is_not_told() {
+async fn other_tenants_events_are_skipped() {
     let cold = Cold::new().await;
     let mut blocks = Vec::new();
     for first in (1..ROWS).step_by(10) {
@@ -285,9 +285,9 @@ async fn what_is_another_tenants_lies_between_and_is_not_told() {
         tenant: tenant("a"),
         ..all()
     };
-    let told = told(&mut history(&cold.engine(), mine).await, Seq::FIRST).await;
+    let reported = reported(&mut history(&cold.engine(), mine).await, Seq::FIRST).await;
     assert_eq!(
-        told,
+        reported,
         expected((1..=ROWS).filter(|seq| (seq - 1) / 10 % 2 == 0))
     );
 }
@@ -315,7 +315,7 @@ async fn it_reads_on_when_the_files_it_knew_are_merged_and_gone() {
         .expect("expires")
         .expect("there is something to do");
     assert!(expired.files as u64 > FILES, "{expired:?}");
-    assert_eq!(told(&mut reading, Seq::FIRST).await, expected(1..END));
+    assert_eq!(reported(&mut reading, Seq::FIRST).await, expected(1..END));
 }
 
 #[tokio::test(flavor = "multi_thread")]

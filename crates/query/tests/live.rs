@@ -92,7 +92,7 @@ fn texts(rows: &[RecordBatch]) -> Vec<String> {
     all
 }
 
-/// What DataFusion says of the same events, with the window as a group.
+/// DataFusion's result for the same events, with the window as a group.
 async fn after_the_fact(
     events: &EventBatch,
     selected: &str,
@@ -206,7 +206,7 @@ async fn functions_of_ours_are_there_too() {
 }
 
 #[tokio::test]
-async fn a_window_is_told_once_and_who_comes_after_that_is_counted() {
+async fn a_window_is_sent_once_and_late_events_are_counted() {
     let mut batch = BatchBuilder::new(TenantId::default(), 0);
     for (id, at_us) in [
         ("a", 100_000),

@@ -32,13 +32,13 @@ async fn append(cold: &Cold, (from, to): (u64, u64)) {
 async fn two_snapshots() -> (Cold, Vec<SnapshotInfo>) {
     let cold = Cold::new().await;
     append(&cold, (1, 17)).await;
-    let first = cold.lake.snapshots().await.expect("told")[0].at_ms;
-    // Snapshots are told apart by milliseconds.
+    let first = cold.lake.snapshots().await.expect("snapshots")[0].at_ms;
+    // Snapshot times have a resolution of milliseconds.
     while chrono::Utc::now().timestamp_millis() <= first + 1 {
         tokio::task::yield_now().await;
     }
     append(&cold, (17, 41)).await;
-    let mut snapshots = cold.lake.snapshots().await.expect("told");
+    let mut snapshots = cold.lake.snapshots().await.expect("snapshots");
     snapshots.reverse();
     (cold, snapshots)
 }
@@ -79,7 +79,7 @@ async fn rows_are_those_of_the_snapshot_that_was_asked_for() {
         16
     );
     assert_eq!(count("events_at('2199-01-01')".to_owned()).await, 40);
-    // What has come since, and an id of the past.
+    // The events added since, and an earlier snapshot id.
     let new = format!(
         "(SELECT id FROM events EXCEPT SELECT id FROM events_at({})) AS new",
         first.id

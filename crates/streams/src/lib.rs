@@ -74,7 +74,8 @@ pub struct Streams {
 pub struct Stream {
     subscriber: Subscriber,
     history: LakeReader,
-    wanted: Wanted,
+    wanted: Arc<Wanted>,
+    engine: Engine,
     filter_hash: u64,
     tokens: Tokens,
     /// The positions after the last message.
@@ -156,7 +157,7 @@ impl Streams {
         let memory = self.memory().reserve(Purpose::Stream, bytes).await?;
         let filter =
             Filter::new(&wanted).map_err(|error| StreamError::Invalid(error.to_string()))?;
-        let condition = condition(&wanted.where_sql)?;
+        let condition = condition(&self.engine, wanted.where_sql.clone()).await?;
         let needs = condition
             .iter()
             .flat_map(|condition| condition.needs().iter().cloned());
@@ -175,9 +176,10 @@ impl Streams {
             self.node
                 .subscribe(&self.pages, tenant, Arc::clone(&filter), on_lag, &cursors);
         let pace = self.limits().pace();
-        let wanted = Wanted { filter, condition };
+        let wanted = Arc::new(Wanted { filter, condition });
         let tokens = self.tokens.clone();
         Ok(Stream {
+            engine: self.engine.clone(),
             subscriber,
             history,
             wanted,
@@ -194,13 +196,12 @@ impl Streams {
     }
 }
 
-fn condition(text: &str) -> Result<Option<Condition>, StreamError> {
+async fn condition(engine: &Engine, text: String) -> Result<Option<Condition>, StreamError> {
     if text.is_empty() {
         return Ok(None);
     }
-    Condition::compile(text)
-        .map(Some)
-        .map_err(|error| StreamError::Invalid(format!("filter.where_sql: {error}")))
+    let compiled = engine.run_stream_step(async move { Condition::compile(&text) });
+    compiled.await.map(Some).map_err(matching::refusal)
 }
 
 /// Binds a resume token to its tenant and request.
@@ -279,7 +280,10 @@ impl Stream {
                     to,
                     blocks,
                 } => {
-                    let found = self.wanted.found(shard, from..to, blocks)?;
+                    let found = self
+                        .wanted
+                        .select(&self.engine, shard, from..to, blocks)
+                        .await?;
                     if !found.is_empty() || to.0 - self.at(shard).0 >= PASSED_OVER_MAX {
                         return self.deliver(Unsent { shard, to, found }).await;
                     }
@@ -341,7 +345,9 @@ impl Stream {
                     blocks,
                 } => (
                     shard,
-                    self.wanted.found(shard, from..to, blocks)?,
+                    self.wanted
+                        .select(&self.engine, shard, from..to, blocks)
+                        .await?,
                     to..to,
                     to,
                 ),

@@ -14,15 +14,17 @@ mod start;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::pin::Pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use arrow::array::{AsArray as _, RecordBatch};
 use arrow::datatypes::{SchemaRef, TimestampMicrosecondType};
 use futures::StreamExt as _;
 use futures::stream::{BoxStream, Stream as FuturesStream};
+use parking_lot::Mutex;
 use tokio::time::{Instant, Interval};
 use watershed_memory::Reservation;
-use watershed_query::Windows;
+use watershed_query::{Engine, Windows};
 use watershed_schema::{Column, Row, Seq, ShardId, Value, proto};
 
 use crate::draining::{Source, until_drained};
@@ -63,7 +65,9 @@ pub struct LiveUpdate {
 /// A live query that runs.
 pub struct Live {
     steps: Pin<Box<dyn FuturesStream<Item = Result<Progress, StreamError>> + Send>>,
-    windows: Windows,
+    /// Shared with one step at a time on the query threads.
+    windows: Arc<Mutex<Windows>>,
+    engine: Engine,
     every: Duration,
     lateness_us: i64,
     time: EventTime,
@@ -118,7 +122,7 @@ impl Source<LiveUpdate> for Live {
 
 impl Live {
     pub fn schema(&self) -> SchemaRef {
-        self.windows.schema()
+        self.windows.lock().schema()
     }
 
     /// A token that resumes after the last update.
@@ -133,8 +137,10 @@ impl Live {
         let closed_us = self
             .closed
             .front()
-            .map_or(self.windows.closed_us(), start_us);
-        let place = self.places.token(closed_us, self.windows.late(), self.lost);
+            .map_or(self.windows.lock().closed_us(), start_us);
+        let place = self
+            .places
+            .token(closed_us, self.windows.lock().late(), self.lost);
         self.tokens.write_live(&place, self.query_hash)
     }
 
@@ -146,10 +152,10 @@ impl Live {
     async fn rows(&mut self) -> Result<LiveUpdate, StreamError> {
         while self.closed.is_empty() {
             let closed = tokio::select! {
-                step = self.steps.next() => self.folded(step.expect("invariant: a subscription ends with a refusal")?)?,
-                _ = self.ticks.tick() => self.ticked()?,
+                step = self.steps.next() => self.folded(step.expect("invariant: a subscription ends with a refusal")?).await?,
+                _ = self.ticks.tick() => self.ticked().await?,
             };
-            let (late, lost) = (self.windows.late(), self.lost);
+            let (late, lost) = (self.windows.lock().late(), self.lost);
             let positions = self.places.positions();
             if !closed.is_empty()
                 || self.reported != (late, lost)
@@ -175,19 +181,20 @@ impl Live {
             rows.push(window);
         }
         self.closed_memory.shrink(bytes);
+        let late = self.windows.lock().late();
         Ok(LiveUpdate {
             rows,
-            late: self.windows.late(),
+            late,
             lost: self.lost,
             token: self.token(),
         })
     }
 
-    fn folded(
+    async fn folded(
         &mut self,
         Progress {
             shard,
-            found,
+            mut found,
             lost,
             to,
             behind,
@@ -196,7 +203,7 @@ impl Live {
         self.lost += self.places.lost(shard, lost);
         self.is_resuming &= !behind.is_empty();
         self.time.behind = behind;
-        for one in &found {
+        for one in &mut found {
             self.came = Instant::now();
             let mut counts = Vec::new();
             for (_, seq, row) in one.rows(shard) {
@@ -204,34 +211,50 @@ impl Live {
                 self.time.saw(shard, at);
                 counts.push(self.places.saw(shard, seq, at));
             }
-            let rows = one
-                .rows(shard)
-                .zip(counts)
-                .filter(|(_, counts)| *counts)
-                .map(|(row, _)| row);
-            self.windows.add(rows)?;
+            let mut counts = counts.into_iter();
+            one.wanted.retain(|_| counts.next() == Some(true));
+        }
+        if !found.is_empty() {
+            let windows = Arc::clone(&self.windows);
+            let add = async move {
+                found
+                    .iter()
+                    .try_for_each(|one| windows.lock().add(one.rows(shard)))
+            };
+            self.engine.run_stream_step(add).await?;
         }
         self.places.read(shard, to);
-        self.close_by_events()
+        self.close_by_events().await
     }
 
-    fn ticked(&mut self) -> Result<Vec<RecordBatch>, StreamError> {
+    async fn ticked(&mut self) -> Result<Vec<RecordBatch>, StreamError> {
         let is_idle = self.time.behind.is_empty()
             && self.came.elapsed()
                 >= self.every + Duration::from_micros(self.lateness_us.cast_unsigned());
-        match self.windows.end_us() {
-            Some(end) if is_idle => Ok(self.windows.close(end.min(now_us()))?),
-            _ => self.close_by_events(),
+        let end_us = self.windows.lock().end_us();
+        match end_us {
+            Some(end) if is_idle => self.close(end.min(now_us())).await,
+            _ => self.close_by_events().await,
         }
     }
 
-    fn close_by_events(&mut self) -> Result<Vec<RecordBatch>, StreamError> {
+    async fn close_by_events(&mut self) -> Result<Vec<RecordBatch>, StreamError> {
         let Some(newest) = self.time.newest().filter(|_| !self.is_resuming) else {
             return Ok(Vec::new());
         };
-        Ok(self
-            .windows
-            .close(newest.min(now_us()).saturating_sub(self.lateness_us))?)
+        self.close(newest.min(now_us()).saturating_sub(self.lateness_us))
+            .await
+    }
+
+    async fn close(&mut self, until_us: i64) -> Result<Vec<RecordBatch>, StreamError> {
+        let windows = Arc::clone(&self.windows);
+        let is_due = windows.lock().has_due(until_us);
+        let close = async move { windows.lock().close(until_us) };
+        Ok(if is_due {
+            self.engine.run_stream_step(close).await?
+        } else {
+            close.await?
+        })
     }
 }
 

@@ -4,7 +4,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use watershed_actors::Filter;
-use watershed_query::Condition;
+use watershed_query::{Condition, Engine, QueryError};
+use watershed_schema::wire::Malformed;
 use watershed_schema::{EventBatch, Row, Seq, ShardId};
 
 use crate::error::StreamError;
@@ -48,22 +49,45 @@ pub(super) struct Wanted {
     pub(super) condition: Option<Condition>,
 }
 
+/// The refusal for an error of a subscription's condition.
+pub(super) fn refusal(error: QueryError) -> StreamError {
+    match error {
+        // Resuming would fail on the same events again.
+        QueryError::InvalidSql { .. } | QueryError::Memory { .. } | QueryError::Deadline { .. } => {
+            StreamError::Invalid(format!("filter.where_sql: {error}"))
+        }
+        other => other.into(),
+    }
+}
+
 impl Wanted {
-    /// Events of `[from, to)` that match.
-    pub(super) fn found(
-        &self,
+    /// The matching events in `range`. An expensive condition runs on the query threads.
+    pub(super) async fn select(
+        self: &Arc<Self>,
+        engine: &Engine,
         shard: ShardId,
-        Range {
-            start: from,
-            end: to,
-        }: Range<Seq>,
+        range: Range<Seq>,
         blocks: Vec<(Seq, Arc<EventBatch>)>,
     ) -> Result<Vec<Found>, StreamError> {
+        if blocks.is_empty() || self.condition.as_ref().is_none_or(Condition::is_cheap) {
+            return self.found(shard, range, blocks).map_err(refusal);
+        }
+        let wanted = Arc::clone(self);
+        let step = engine.run_stream_step(async move { wanted.found(shard, range, blocks) });
+        Box::pin(step).await.map_err(refusal)
+    }
+
+    fn found(
+        &self,
+        shard: ShardId,
+        range: Range<Seq>,
+        blocks: Vec<(Seq, Arc<EventBatch>)>,
+    ) -> Result<Vec<Found>, QueryError> {
         let mut all = Vec::new();
         for (first, batch) in blocks {
             let wanted = self.filtered(
-                from.0.saturating_sub(first.0),
-                to.0.saturating_sub(first.0),
+                range.start.0.saturating_sub(first.0),
+                range.end.0.saturating_sub(first.0),
                 &batch,
             )?;
             let mut found = Found {
@@ -79,11 +103,14 @@ impl Wanted {
         Ok(all)
     }
 
-    fn filtered(&self, from: u64, to: u64, batch: &EventBatch) -> Result<Vec<usize>, StreamError> {
+    fn filtered(&self, from: u64, to: u64, batch: &EventBatch) -> Result<Vec<usize>, QueryError> {
+        let damaged = |error: Malformed| QueryError::Internal(format!("row in the log: {error}"));
         let inside = |index: &usize| (from..to).contains(&(*index as u64));
         let mut wanted = Vec::new();
         for index in (0..batch.len()).filter(inside) {
-            if self.filter.is_everything() || self.filter.wants(batch.texts(index)?) {
+            if self.filter.is_everything()
+                || self.filter.wants(batch.texts(index).map_err(damaged)?)
+            {
                 wanted.push(index);
             }
         }
@@ -91,14 +118,11 @@ impl Wanted {
     }
 
     /// Keeps what meets the condition.
-    fn meet(&self, shard: ShardId, found: &mut Found) -> Result<(), StreamError> {
+    fn meet(&self, shard: ShardId, found: &mut Found) -> Result<(), QueryError> {
         let Some(condition) = self.condition.as_ref().filter(|_| !found.wanted.is_empty()) else {
             return Ok(());
         };
-        let truth = condition.matches(found.rows(shard));
-        let mut truth = truth
-            .map_err(|error| StreamError::Invalid(format!("filter.where_sql: {error}")))?
-            .into_iter();
+        let mut truth = condition.matches(found.rows(shard))?.into_iter();
         found.wanted.retain(|_| truth.next() == Some(true));
         Ok(())
     }

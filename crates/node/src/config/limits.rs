@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use watershed_schema::TenantId;
-use watershed_sources::RecordLimits;
 use watershed_schema::limits::MESSAGE_BYTES_MAX;
+use watershed_sources::RecordLimits;
 
 use super::{Bytes, Config, ConfigError, Span, range};
 use crate::rate::{Rate, Rates};

@@ -1,4 +1,4 @@
-//! `AnalyticsService`. A caller who hangs up drops the call, and with it the work.
+//! `AnalyticsService`. Cancelling a call cancels its work.
 
 use futures::StreamExt as _;
 use futures::stream::BoxStream;

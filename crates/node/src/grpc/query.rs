@@ -1,18 +1,18 @@
-//! `QueryService`: SQL as a stream of Arrow IPC, whole traces and sessions, status.
+//! `QueryService`: SQL as a stream of Arrow IPC, live queries, status.
 
 use std::time::Duration;
 
 use arrow::ipc::writer::StreamWriter;
 use bytes::Bytes;
-use futures::stream::{self, BoxStream, StreamExt as _};
+use futures::stream::{BoxStream, StreamExt as _, TryStreamExt as _};
 use tonic::{Request, Response, Status};
 use watershed_client::services::query_service_server::QueryService;
-use watershed_query::{ErrorKind, QueryError, Rows};
+use watershed_query::{ErrorKind, QueryError, SqlQuery};
 use watershed_schema::proto;
 
 use super::{Context, live};
 use crate::refusal::Refusal;
-use crate::tenant;
+use crate::{sql, tenant};
 
 /// Longest a caller whose query was too big should wait before the next.
 const TOO_BIG_RETRY: Duration = Duration::from_secs(1);
@@ -22,16 +22,22 @@ pub(super) struct Query(pub(super) Context);
 impl From<QueryError> for Refusal {
     fn from(error: QueryError) -> Self {
         let reason = error.to_string();
-        match error.kind() {
+        let refusal = match error.kind() {
             ErrorKind::InvalidArgument => Self::Invalid(reason),
             ErrorKind::ResourceExhausted => Self::Overloaded {
                 reason,
-                retry_after: TOO_BIG_RETRY,
+                retry_after: match error {
+                    QueryError::Budget(exhausted) => exhausted.retry_after,
+                    _ => TOO_BIG_RETRY,
+                },
             },
             ErrorKind::DeadlineExceeded => Self::Deadline(reason),
             ErrorKind::Unavailable => Self::Unavailable(reason),
             ErrorKind::Internal => Self::Internal(reason),
-        }
+        };
+        metrics::counter!("watershed_queries_failed_total", "reason" => refusal.word())
+            .increment(1);
+        refusal
     }
 }
 
@@ -48,16 +54,21 @@ impl QueryService for Query {
         request: Request<proto::SqlRequest>,
     ) -> Result<Response<Self::SqlStream>, Status> {
         let tenant = tenant::of(&request.metadata().clone().into_headers())?;
-        let asked = request.into_inner();
-        let deadline =
-            (asked.deadline_ms > 0).then(|| Duration::from_millis(u64::from(asked.deadline_ms)));
-        let rows = self
+        let request = request.into_inner();
+        let query = SqlQuery {
+            tenant,
+            params: sql::params(request.params_json.iter().map(String::as_str))?,
+            sql: request.sql,
+            deadline: sql::deadline(request.deadline_ms),
+        };
+        let pieces = self
             .0
             .engine
-            .sql(&tenant, &asked.sql, deadline)
+            .sql_encoded(query, Box::<sql::ArrowStream>::default())
             .await
             .map_err(status)?;
-        Ok(Response::new(ipc(rows)?))
+        let messages = pieces.map_ok(|arrow_ipc| proto::SqlResponse { arrow_ipc });
+        Ok(Response::new(messages.map_err(status).boxed()))
     }
 
     type LiveStream = BoxStream<'static, Result<proto::LiveResponse, Status>>;
@@ -78,32 +89,16 @@ impl QueryService for Query {
 
     async fn get_trace(
         &self,
-        request: Request<proto::GetTraceRequest>,
+        _: Request<proto::GetTraceRequest>,
     ) -> Result<Response<proto::GetTraceResponse>, Status> {
-        let tenant = tenant::of(&request.metadata().clone().into_headers())?;
-        let trace_id = required("trace_id", request.into_inner().trace_id)?;
-        let events = self
-            .0
-            .engine
-            .trace(&tenant, &trace_id.to_ascii_lowercase())
-            .await
-            .map_err(status)?;
-        Ok(Response::new(proto::GetTraceResponse { events }))
+        unreachable!("the route in `lookup` takes precedence")
     }
 
     async fn get_session(
         &self,
-        request: Request<proto::GetSessionRequest>,
+        _: Request<proto::GetSessionRequest>,
     ) -> Result<Response<proto::GetTraceResponse>, Status> {
-        let tenant = tenant::of(&request.metadata().clone().into_headers())?;
-        let session_id = required("session_id", request.into_inner().session_id)?;
-        let events = self
-            .0
-            .engine
-            .session(&tenant, &session_id)
-            .await
-            .map_err(status)?;
-        Ok(Response::new(proto::GetTraceResponse { events }))
+        unreachable!("the route in `lookup` takes precedence")
     }
 
     async fn status(
@@ -150,43 +145,7 @@ pub(crate) fn shard_status(replica: &watershed_actors::Replica) -> proto::ShardS
     }
 }
 
-fn required(field: &str, value: String) -> Result<String, Refusal> {
-    if value.is_empty() {
-        Err(Refusal::Invalid(format!("{field} is missing")))
-    } else {
-        Ok(value)
-    }
-}
-
-/// An IPC stream in pieces: the schema with the first, each batch as it comes, the end marker last.
-fn ipc(rows: Rows) -> Result<BoxStream<'static, Result<proto::SqlResponse, Status>>, Status> {
-    let internal =
-        |error: arrow::error::ArrowError| Status::from(Refusal::Internal(error.to_string()));
-    let mut writer = StreamWriter::try_new(Vec::new(), &rows.schema).map_err(internal)?;
-    let head = piece(&mut writer);
-    let state = Some((writer, rows.batches));
-    let rest = stream::unfold(state, move |state| async move {
-        let (mut writer, mut batches) = state?;
-        let (written, state) = match batches.next().await {
-            Some(Ok(batch)) => (writer.write(&batch), true),
-            Some(Err(error)) => return Some((Err(status(error)), None)),
-            None => (writer.finish(), false),
-        };
-        match written {
-            Ok(()) => Some((Ok(piece(&mut writer)), state.then_some((writer, batches)))),
-            Err(error) => Some((Err(internal(error)), None)),
-        }
-    });
-    Ok(stream::once(async move { Ok(head) }).chain(rest).boxed())
-}
-
-fn piece(writer: &mut StreamWriter<Vec<u8>>) -> proto::SqlResponse {
-    proto::SqlResponse {
-        arrow_ipc: written(writer),
-    }
-}
-
-/// What was written since the last time.
+/// Takes the bytes written since the last call.
 pub(super) fn written(writer: &mut StreamWriter<Vec<u8>>) -> Bytes {
     Bytes::from(std::mem::take(writer.get_mut()))
 }

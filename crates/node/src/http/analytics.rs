@@ -1,5 +1,5 @@
-//! Analytics as JSON: the messages of `analytics.proto`, fields by their names; who accepts server-sent events is told how far
-//! the answer is. A caller who hangs up drops the work.
+//! Analytics over HTTP: the messages of `analytics.proto` as JSON. A client that accepts server-sent
+//! events gets progress reports. Closing the connection cancels the request.
 
 use std::convert::Infallible;
 
@@ -21,7 +21,7 @@ use crate::analytics::{self, Question, Said};
 use crate::refusal::Refusal;
 use crate::tenant;
 
-/// Longest question, bytes.
+/// The largest request body, in bytes.
 const BODY_BYTES_MAX: usize = 1 << 20;
 const EVENTS: &str = "text/event-stream";
 
@@ -64,12 +64,12 @@ async fn asked(
     match read(request, of).await {
         Err(refusal) => answer::refusal_json(&refusal),
         Ok((tenant, question)) if is_watched => {
-            let said = analytics::watched(&context.engine, tenant, question);
-            Sse::new(said.map(|said| Ok::<_, Infallible>(event(said.as_ref())))).into_response()
+            let reply = analytics::watched(&context.engine, tenant, question);
+            Sse::new(reply.map(|reply| Ok::<_, Infallible>(event(reply.as_ref())))).into_response()
         }
         Ok((tenant, question)) => {
             let answered = analytics::answered(&context.engine, &tenant, &question).await;
-            match answered.and_then(|said| spelled(&said)) {
+            match answered.and_then(|reply| to_json(&reply)) {
                 Ok(answer) => answer::json(StatusCode::OK, &answer),
                 Err(refusal) => answer::refusal_json(&refusal),
             }
@@ -96,11 +96,11 @@ async fn read(
     Ok((tenant, question))
 }
 
-fn event(said: Result<&Said, &Refusal>) -> Event {
-    let spelled = said
+fn event(reply: Result<&Said, &Refusal>) -> Event {
+    let encoded = reply
         .map_err(Clone::clone)
-        .and_then(|said| Ok((word(said), spelled(said)?)));
-    let (word, data) = spelled.unwrap_or_else(|refusal| {
+        .and_then(|reply| Ok((word(reply), to_json(reply)?)));
+    let (word, data) = encoded.unwrap_or_else(|refusal| {
         (
             "error",
             json!({ "code": refusal.code() as i32, "message": refusal.to_string() }),
@@ -109,19 +109,19 @@ fn event(said: Result<&Said, &Refusal>) -> Event {
     Event::default().event(word).data(data.to_string())
 }
 
-fn word(said: &Said) -> &'static str {
-    if matches!(said, Said::Progress(_)) {
+fn word(reply: &Said) -> &'static str {
+    if matches!(reply, Said::Progress(_)) {
         "progress"
     } else {
         "answer"
     }
 }
 
-fn spelled(said: &Said) -> Result<Value, Refusal> {
+fn to_json(reply: &Said) -> Result<Value, Refusal> {
     fn of(message: &impl Serialize) -> Result<Value, Refusal> {
         serde_json::to_value(message).map_err(|error| Refusal::Internal(error.to_string()))
     }
-    match said {
+    match reply {
         Said::Progress(progress) => of(progress),
         Said::Track(answer) => of(answer),
         Said::Funnel(answer) => of(answer),

@@ -1,5 +1,7 @@
-//! `POST /v1/sql`: rows as they come. A caller who hangs up drops the work; an error behind the first row breaks the body off,
-//! so that half an answer is never taken for a whole one.
+//! `POST /v1/sql`. Closing the connection cancels the query.
+//!
+//! The start of a result is held back briefly, so that most errors get a status and a message. A
+//! later error aborts the body, so that a partial result is never taken for a whole one.
 
 mod write;
 
@@ -10,33 +12,34 @@ use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::response::Response;
 use axum::routing::post;
-use bytes::Bytes;
-use futures::Stream;
-use futures::stream::{self, StreamExt as _};
+use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use http::StatusCode;
 use serde::Deserialize;
-use serde_json::Value;
-use watershed_query::{Param, QueryError, Rows};
-use watershed_schema::TenantId;
+use serde_json::value::RawValue;
+use tokio::time::{Instant, timeout_at};
+use watershed_query::{Encoder, Engine, ParquetWriter, SqlQuery};
 
 use super::{Context, answer, body};
 use crate::refusal::Refusal;
+use crate::sql::{self, ArrowStream};
 use crate::tenant;
 pub(super) use write::Format;
-use write::Writer;
+use write::{Csv, JsonArray, JsonLines};
 
-/// Longest question, bytes.
 const BODY_BYTES_MAX: usize = 1 << 20;
+/// The response starts when this much of the result is ready, or this long after its first row.
+const HELD_BYTES: usize = 256 << 10;
+const HELD_TIME: Duration = Duration::from_millis(200);
+const CSV: &str = "text/csv; charset=utf-8";
 
-/// What is asked.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Question {
+struct SqlRequest<'a> {
     /// One statement that reads the table `events`.
     sql: String,
     /// Values for `$1`, `$2`, …
-    #[serde(default)]
-    params: Vec<Value>,
+    #[serde(default, borrow)]
+    params: Vec<&'a RawValue>,
     #[serde(default)]
     format: Format,
     /// 0 = the server's default.
@@ -45,85 +48,65 @@ struct Question {
 }
 
 pub(super) fn routes() -> Router<Context> {
-    Router::new().route("/v1/sql", post(sql))
+    Router::new().route("/v1/sql", post(handle))
 }
 
-async fn sql(State(context): State<Context>, request: Request) -> Response {
-    let rows = async {
-        let (tenant, question) = read(request).await?;
-        let rows = context
-            .engine
-            .sql_with(
-                &tenant,
-                (&question.sql, &params(&question.params)?),
-                question.deadline(),
-            )
-            .await?;
-        respond(question.format, rows)
-    };
-    rows.await
+async fn handle(State(context): State<Context>, request: Request) -> Response {
+    run(&context, request)
+        .await
         .unwrap_or_else(|refusal| answer::refusal_json(&refusal))
 }
 
-/// Streams rows as the body of a response.
-pub(super) fn respond(format: Format, rows: Rows) -> Result<Response, Refusal> {
-    let writer = Writer::new(format, &rows.schema)?;
-    Ok(answer::respond(
-        StatusCode::OK,
-        writer.content_type(),
-        Body::from_stream(pieces(writer, rows)),
-    ))
-}
-
-impl Question {
-    fn deadline(&self) -> Option<Duration> {
-        (self.deadline_ms > 0).then(|| Duration::from_millis(u64::from(self.deadline_ms)))
-    }
-}
-
-async fn read(request: Request) -> Result<(TenantId, Question), Refusal> {
+async fn run(context: &Context, request: Request) -> Result<Response, Refusal> {
     let (parts, body) = request.into_parts();
     let tenant = tenant::of(&parts.headers)?;
     let body = body::plain(&parts, body, BODY_BYTES_MAX).await?;
-    Ok((
+    let request: SqlRequest<'_> = serde_json::from_slice(&body)
+        .map_err(|error| Refusal::Invalid(format!("body: {error}")))?;
+    let query = SqlQuery {
         tenant,
-        serde_json::from_slice(&body)
-            .map_err(|error| Refusal::Invalid(format!("body: {error}")))?,
-    ))
-}
-
-fn params(values: &[Value]) -> Result<Vec<Param>, Refusal> {
-    let param = |(index, value): (usize, &Value)| match value {
-        Value::Null => Ok(Param::Null),
-        Value::Bool(value) => Ok(Param::Bool(*value)),
-        Value::String(text) => Ok(Param::Text(text.clone())),
-        Value::Number(number) => {
-            let whole = number.as_i64().map(Param::Int);
-            let wrong =
-                || Refusal::Invalid(format!("params[{index}]: {number} is no number that fits"));
-            whole
-                .or_else(|| number.as_f64().map(Param::Float))
-                .ok_or_else(wrong)
-        }
-        Value::Array(_) | Value::Object(_) => Err(Refusal::Invalid(format!(
-            "params[{index}]: a text, a number, true, false or null is wanted"
-        ))),
+        sql: request.sql,
+        params: sql::params(request.params.into_iter().map(RawValue::get))?,
+        deadline: sql::deadline(request.deadline_ms),
     };
-    values.iter().enumerate().map(param).collect()
+    respond(&context.engine, query, request.format).await
 }
 
-fn pieces(writer: Writer, rows: Rows) -> impl Stream<Item = Result<Bytes, QueryError>> {
-    stream::unfold(Some((writer, rows.batches)), |state| async move {
-        let (mut writer, mut batches) = state?;
-        match batches.next().await {
-            Some(batch) => match batch.and_then(|batch| writer.batch(&batch)) {
-                Ok(piece) => Some((Ok(piece), Some((writer, batches)))),
-                Err(error) => {
-                    tracing::warn!(%error, "a query ended behind its first rows");
-                    Some((Err(error), None))
-                }
-            },
-            None => Some((writer.end(), None)),
-        }
-    })
+/// Runs a query and streams its rows as the body of a response.
+pub(super) async fn respond(
+    engine: &Engine,
+    query: SqlQuery,
+    format: Format,
+) -> Result<Response, Refusal> {
+    let (content_type, encoder): (_, Box<dyn Encoder>) = match format {
+        Format::Json => (answer::JSON, Box::<JsonArray>::default()),
+        Format::Ndjson => ("application/x-ndjson", Box::new(JsonLines)),
+        Format::Csv => (CSV, Box::new(Csv::Exact)),
+        Format::CsvSpreadsheet => (CSV, Box::new(Csv::Spreadsheet)),
+        Format::Parquet => (
+            "application/vnd.apache.parquet",
+            Box::<ParquetWriter>::default(),
+        ),
+        Format::Arrow => (
+            "application/vnd.apache.arrow.stream",
+            Box::<ArrowStream>::default(),
+        ),
+    };
+    let mut pieces = engine.sql_encoded(query, encoder).await?.fuse();
+    let (mut held, mut held_bytes, end) = (Vec::new(), 0, Instant::now() + HELD_TIME);
+    while held_bytes < HELD_BYTES
+        && let Ok(Some(piece)) = timeout_at(end, pieces.next()).await
+    {
+        let piece = piece?;
+        held_bytes += piece.len();
+        held.push(Ok(piece));
+    }
+    let rest = pieces.or_else(|error| async {
+        tracing::warn!(%error, "a query failed after its first rows");
+        // Lets the server send the status and the rows so far before it aborts.
+        tokio::task::yield_now().await;
+        Err(Refusal::from(error))
+    });
+    let body = Body::from_stream(stream::iter(held).chain(rest));
+    Ok(answer::respond(StatusCode::OK, content_type, body))
 }

@@ -1,4 +1,4 @@
-//! How far one actor gets in a funnel: the most steps that any attempt reaches, and when that attempt took them.
+//! One actor's progress in a funnel: the most steps that any attempt reaches, and the times of that attempt.
 //!
 //! One pass over the events in order. For each step the one attempt is kept that can still get furthest: with a window from
 //! the first step that is the attempt which began last, with a window from step to step the one whose last step is newest.
@@ -7,10 +7,10 @@
 /// Most steps of a funnel: their conditions are bits of an event's mask.
 pub(crate) const STEPS_MAX: usize = 32;
 
-/// What may lie between two steps.
+/// The events that may occur between two steps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Default)]
 pub(crate) enum Mode {
-    /// Other events may lie between.
+    /// Any other events.
     #[default]
     Ordered,
     /// A step is the very next event of the actor.
@@ -61,7 +61,7 @@ const NONE: Attempt = Attempt {
     times: [0; STEPS_MAX],
 };
 
-/// Room to work in, reused from actor to actor.
+/// Scratch space, reused from actor to actor.
 #[derive(Debug)]
 pub(crate) struct Search {
     rules: Rules,
@@ -100,8 +100,7 @@ impl Search {
         for (index, moment) in moments.iter().enumerate() {
             // From the last step down: an event satisfies one step of an attempt.
             for step in (0..self.rules.steps).rev() {
-                if moment.steps & (1 << step) != 0
-                    && self.arrives(step, moment.at_us, (index, index))
+                if moment.steps & (1 << step) != 0 && self.arrives(step, moment.at_us, index, index)
                 {
                     continue;
                 }
@@ -126,7 +125,7 @@ impl Search {
                     .position(fits)
                     .zip(together.iter().rposition(fits))
                 {
-                    self.arrives(step, together[0].at_us, (begin + first, begin + last));
+                    self.arrives(step, together[0].at_us, begin + first, begin + last);
                 }
             }
             if self.reached == self.rules.steps {
@@ -136,9 +135,9 @@ impl Search {
         }
     }
 
-    /// An event satisfies `step`: whether some attempt takes it. The first and the last of events of one time that do are told
+    /// Whether some attempt takes an event that satisfies `step`. The first and last such events of one time are kept
     /// apart where an attempt begins: the first is the first to get there, the last has the most time left.
-    fn arrives(&mut self, step: usize, at_us: i64, (first, last): (usize, usize)) -> bool {
+    fn arrives(&mut self, step: usize, at_us: i64, first: usize, last: usize) -> bool {
         let start = if step == 0 {
             last
         } else {

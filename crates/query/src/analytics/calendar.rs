@@ -40,7 +40,7 @@ impl Grain {
         }
     }
 
-    /// Number of the period that a time (microseconds) lies in.
+    /// The number of the period that contains a time (microseconds).
     pub(crate) fn index(self, at_us: i64) -> i64 {
         match self {
             Self::Minute => at_us.div_euclid(60_000_000),
@@ -63,7 +63,7 @@ impl Grain {
         }
     }
 
-    /// How long it is when it is measured from an actor's own anchor: 1, 7 or 30 days.
+    /// The length when measured from an actor's own anchor: 1, 7 or 30 days.
     pub(crate) fn rolling_us(self) -> i64 {
         match self {
             Self::Minute => 60_000_000,

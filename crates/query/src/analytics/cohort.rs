@@ -1,4 +1,4 @@
-//! Who comes back: cohorts by the period of the first anchor, and their activity afterwards.
+//! Retention: cohorts by the period of the first anchor event, and their activity afterwards.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -50,7 +50,7 @@ impl CohortSpec {
             word => CohortRule::grain(word).ok_or_else(|| {
                 QueryError::invalid(
                     "granularity",
-                    format!("{word:?} is none of {}", CohortRule::GRAINS),
+                    format!("{word:?} is not one of {}", CohortRule::GRAINS),
                 )
             })?,
         };
@@ -79,7 +79,7 @@ impl CohortSpec {
     }
 
     pub(crate) fn answer(&self, cohorts: Cohorts, now_us: i64) -> Vec<proto::Cohort> {
-        let told = |(start_us, counts): (i64, Counts)| {
+        let reported = |(start_us, counts): (i64, Counts)| {
             let entry = |(period, active): (usize, &u64)| proto::CohortEntry {
                 actors: *active,
                 share: *active as f64 / counts.actors as f64,
@@ -93,7 +93,7 @@ impl CohortSpec {
                 entries,
             }
         };
-        cohorts.0.into_iter().map(told).collect()
+        cohorts.0.into_iter().map(reported).collect()
     }
 
     /// Behind the last moment whose events are all there.
@@ -103,7 +103,7 @@ impl CohortSpec {
             .map_or(now_us, |to_us| now_us.min(to_us.saturating_add(1)))
     }
 
-    /// When a period is over for everybody in the cohort.
+    /// The time at which a period has ended for all actors of the cohort.
     fn end_us(&self, start_us: i64, newest_us: i64, period: usize) -> i64 {
         let (grain, after) = (
             self.rule.grain,

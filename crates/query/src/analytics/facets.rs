@@ -29,7 +29,7 @@ const _: () = assert!(
 );
 
 /// The events and fields to count.
-#[derive(Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct FacetsRequest {
     fields: Vec<String>,
@@ -88,7 +88,11 @@ impl Engine {
             .bucket_ms
             .map(|width| Histogram::new(width, range.from_us, *range.to_us.get_or_insert(now_us)))
             .transpose()?;
-        let sql = statement(request, range, histogram)?;
+        // This parses the filters, which needs the stack of a query thread.
+        let owned = request.clone();
+        let sql = self
+            .run_query(|_| async move { statement(&owned, range, histogram) })
+            .await?;
         let rows = self.sql(tenant, &sql, None).await?;
         let batches: Vec<RecordBatch> = rows.batches.try_collect().await?;
         let row = batches.iter().find(|batch| batch.num_rows() > 0);

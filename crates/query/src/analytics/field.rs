@@ -6,6 +6,7 @@ use datafusion::prelude::{coalesce, col, lit};
 use watershed_schema::{Column, Kind};
 
 use super::FIELD_BYTES_MAX;
+use crate::error::messages::closest;
 use crate::functions::{JSON_GET, JSON_NUMBER};
 use crate::{QueryError, table};
 
@@ -43,11 +44,15 @@ impl Field {
         });
         path.ok_or_else(|| {
             let known = PAYLOADS.map(Column::name).join(", ");
+            let columns = Column::ALL.iter().map(|column| column.name());
+            let hint = match closest(text, columns).filter(|similar| *similar != text) {
+                Some(similar) => format!("did you mean {similar}?"),
+                None if text.contains('.') => "a path looks like properties.plan".to_owned(),
+                None => format!("perhaps properties.{text}"),
+            };
             QueryError::invalid(
                 what,
-                format!(
-                    "{text:?} is neither a column nor a path into {known}, like properties.plan"
-                ),
+                format!("{text:?} is neither a column nor a path into {known}; {hint}"),
             )
         })
     }
@@ -97,7 +102,7 @@ fn finite(value: Expr) -> Result<Expr, QueryError> {
         .map_err(|error| QueryError::of(error, 0))
 }
 
-/// Whose events they are.
+/// The expression that identifies an actor.
 pub(crate) fn actor(text: &str) -> Result<Expr, QueryError> {
     Ok(match text {
         "" => coalesce(vec![

@@ -1,4 +1,4 @@
-//! How far actors get through steps.
+//! Funnels: the number of actors that reach each step.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -39,7 +39,7 @@ pub(crate) struct Groups {
 
 #[derive(Clone, Debug, Default)]
 struct Group {
-    /// Who got to each step, and not further.
+    /// The actors that reached each step and no further one.
     ended: Vec<u64>,
     /// Microseconds from the step before to each step.
     took_us: Vec<Vec<i64>>,
@@ -56,7 +56,7 @@ fn word<T: Default>(
     if word.is_empty() {
         return Ok(T::default());
     }
-    of(word).ok_or_else(|| QueryError::invalid(what, format!("{word:?} is none of {words}")))
+    of(word).ok_or_else(|| QueryError::invalid(what, format!("{word:?} is not one of {words}")))
 }
 
 impl Funnel {
@@ -77,7 +77,7 @@ impl Funnel {
         let within_us = duration::parse(&request.within).ok_or_else(|| {
             QueryError::invalid(
                 "within",
-                format!("{:?} is no duration: {}", request.within, duration::FORM),
+                format!("{:?} is not a duration: {}", request.within, duration::FORM),
             )
         })?;
         let window = word("window", &request.window, Window::from_word, Window::WORDS)?;
@@ -103,7 +103,7 @@ impl Funnel {
 
     fn conditions(&self, source: &Source) -> Result<Expr, QueryError> {
         let known = self.actor.clone().is_not_null();
-        // Where nothing may lie between two steps, everything counts.
+        // If no event may occur between two steps, all events count.
         let named = (self.rules.mode != Mode::StrictOrder).then(|| any_name(&self.steps));
         let filters = filter::all_of("filters", &self.filters, source)?;
         Ok(named
@@ -118,22 +118,22 @@ impl Funnel {
         if self.by.is_none() {
             groups
                 .entry((true, String::new()))
-                .or_insert_with(|| self.nobody());
+                .or_insert_with(|| self.empty_group());
         }
         groups
             .into_iter()
-            .map(|((is_none, text), group)| self.told((!is_none).then_some(text), group))
+            .map(|((is_none, text), group)| self.reported((!is_none).then_some(text), group))
             .collect()
     }
 
-    fn nobody(&self) -> Group {
+    fn empty_group(&self) -> Group {
         Group {
             ended: vec![0; self.steps.len()],
             took_us: vec![Vec::new(); self.steps.len()],
         }
     }
 
-    fn told(&self, group: Option<String>, mut counts: Group) -> proto::FunnelGroup {
+    fn reported(&self, group: Option<String>, mut counts: Group) -> proto::FunnelGroup {
         let reached = |step: usize| counts.ended[step..].iter().sum::<u64>();
         let share = |part: u64, all: u64| {
             if all == 0 {
@@ -144,7 +144,7 @@ impl Funnel {
         };
         let first = reached(0);
         let actors: Vec<u64> = (0..self.steps.len()).map(reached).collect();
-        let told = |(step, name): (usize, &Step)| {
+        let reported = |(step, name): (usize, &Step)| {
             let mut took: Vec<f64> = std::mem::take(&mut counts.took_us[step])
                 .into_iter()
                 .map(|us| us as f64 / 1_000.0)
@@ -164,7 +164,7 @@ impl Funnel {
         };
         proto::FunnelGroup {
             group,
-            steps: self.steps.iter().enumerate().map(told).collect(),
+            steps: self.steps.iter().enumerate().map(reported).collect(),
         }
     }
 }
@@ -229,7 +229,7 @@ impl Analysis for Funnel {
             groups.bytes += 8 * last;
             let group = groups.groups.entry(key).or_insert_with(|| {
                 groups.bytes += 512 + self.steps.len() * 64;
-                self.nobody()
+                self.empty_group()
             });
             group.ended[last] += 1;
             times

@@ -42,7 +42,7 @@ impl Range {
         let long = duration::parse(since).ok_or_else(|| {
             QueryError::invalid(
                 "since",
-                format!("{since:?} is no duration: {}", duration::FORM),
+                format!("{since:?} is not a duration: {}", duration::FORM),
             )
         })?;
         Ok(Self {
@@ -74,7 +74,7 @@ fn time(field: &str, text: &str) -> Result<Option<i64>, QueryError> {
     let wrong = |_error| {
         QueryError::invalid(
             field,
-            format!("{text:?} is no RFC 3339 time, for example 2026-03-01T00:00:00Z"),
+            format!("{text:?} is not an RFC 3339 time, for example 2026-03-01T00:00:00Z"),
         )
     };
     DateTime::parse_from_rfc3339(text)

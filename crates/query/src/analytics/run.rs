@@ -3,29 +3,30 @@
 use arrow::array::{AsArray as _, RecordBatch};
 use arrow::datatypes::Int64Type;
 use datafusion::execution::memory_pool::MemoryConsumer;
-use datafusion::physical_plan::{ExecutionPlan, execute_stream};
+
 use datafusion::prelude::DataFrame;
 use futures::StreamExt as _;
 use std::sync::Arc;
-use tokio::time::Instant;
+
 use watershed_schema::proto::analytics_request::Question;
 use watershed_schema::{TenantId, proto};
 
 use super::range::Range;
 use super::source::{EVENTS, HOT, Source};
-use crate::engine::ATTEMPTS;
+use crate::isolation::Attempts;
+use crate::session::Executable;
 use crate::{Engine, QueryError, remote};
 
-/// What somebody asks, and when.
-pub(crate) struct Asked<'a> {
+/// A request with its tenant and time.
+pub(crate) struct Invocation<'a> {
     pub(crate) tenant: &'a TenantId,
     pub(crate) question: Question,
     pub(crate) now_us: i64,
 }
 
-/// A question: a plan, and what is made of its rows.
+/// A plan, and the way its rows are folded into a result.
 pub(crate) trait Analysis: Sync {
-    /// What the rows add up to.
+    /// The accumulated result.
     type Fold: Default + Send;
 
     /// Rows must have the columns of [`Source::tallies`].
@@ -38,33 +39,28 @@ pub(crate) trait Analysis: Sync {
 }
 
 impl Engine {
-    /// The answer is given out whole, so it may be made anew as long as there is time. Dropping the future ends all work.
+    /// The result is returned in one piece, so the analysis can start again at any point.
     pub(crate) async fn analyse<A: Analysis>(
         &self,
-        asked: &Asked<'_>,
+        asked: &Invocation<'_>,
         analysis: &A,
         range: &Range,
     ) -> Result<(A::Fold, proto::Coverage), QueryError> {
-        let limit = self.limits.deadline;
-        let end = Instant::now() + limit;
-        for attempt in 1.. {
-            let done = tokio::time::timeout_at(end, self.once(asked, analysis)).await;
-            match done.map_err(|_elapsed| QueryError::Deadline {
-                ms: limit.as_millis(),
-            })? {
-                Err(error) if error.is_trimmed() && attempt < ATTEMPTS => {}
+        let mut attempts = Attempts::begin();
+        loop {
+            match Box::pin(self.once(asked, analysis)).await {
+                Err(error) if attempts.should_retry(&error) => {}
                 Err(error) => return Err(error),
-                Ok((fold, source, counts)) => {
-                    return Ok((fold, source.coverage(range, asked.now_us, counts)));
+                Ok((fold, source, (events, hot))) => {
+                    return Ok((fold, source.coverage(range, asked.now_us, events, hot)));
                 }
             }
         }
-        unreachable!("the last attempt returns")
     }
 
     async fn once<A: Analysis>(
         &self,
-        asked: &Asked<'_>,
+        asked: &Invocation<'_>,
         analysis: &A,
     ) -> Result<(A::Fold, Source, (u64, u64)), QueryError> {
         let memory_bytes = self.limits.memory_bytes;
@@ -73,7 +69,7 @@ impl Engine {
         let held =
             MemoryConsumer::new("answer").register(&source.session.runtime_env().memory_pool);
         let plan = asked.planned(&source, analysis).await?;
-        let mut rows = execute_stream(plan, source.session.task_ctx()).map_err(of)?;
+        let mut rows = plan.execute().map_err(of)?;
         let (mut fold, mut events, mut hot) = (A::Fold::default(), 0, 0);
         while let Some(batch) = rows.next().await {
             let batch = batch.map_err(of)?;
@@ -86,13 +82,13 @@ impl Engine {
     }
 }
 
-impl Asked<'_> {
+impl Invocation<'_> {
     /// With what other nodes do of it.
     async fn planned(
         &self,
         source: &Source,
         analysis: &impl Analysis,
-    ) -> Result<Arc<dyn ExecutionPlan>, QueryError> {
+    ) -> Result<Executable, QueryError> {
         let of = |error| QueryError::of(error, 0);
         let question = proto::PeerPartial {
             tenant: self.tenant.as_str().to_owned(),
@@ -103,12 +99,10 @@ impl Asked<'_> {
             counts_hot: source.counts_hot(),
             ..proto::PeerPartial::default()
         };
-        let plan = analysis
-            .plan(source)?
-            .create_physical_plan()
-            .await
-            .map_err(of)?;
-        remote::push(plan, &Arc::new(question)).map_err(of)
+        let Executable { plan, context } =
+            Executable::of(analysis.plan(source)?).await.map_err(of)?;
+        let plan = remote::push(plan, &Arc::new(question)).map_err(of)?;
+        Ok(Executable { plan, context })
     }
 }
 

@@ -60,7 +60,7 @@ impl Source {
         })
     }
 
-    /// The beginning of a range that is here, for a node that has it in question.
+    /// The start of a local range, for a request from another node.
     pub(crate) fn slice(
         engine: &Engine,
         tenant: &TenantId,
@@ -94,7 +94,7 @@ impl Source {
         self.tiers == Tiers::Both
     }
 
-    /// Aggregates that count the rows, and those of the hot tier where that is a question.
+    /// Aggregates that count all rows and, if both tiers are read, those of the hot tier.
     pub(crate) fn tallies(&self) -> Vec<Expr> {
         let count = datafusion::functions_aggregate::expr_fn::count;
         let all = count(lit(1_i64)).alias(EVENTS);
@@ -112,7 +112,8 @@ impl Source {
         &self,
         range: &Range,
         now_us: i64,
-        (events, hot): (u64, u64),
+        events: u64,
+        hot: u64,
     ) -> proto::Coverage {
         let hot_events = match self.tiers {
             Tiers::Hot => events,

@@ -49,7 +49,7 @@ pub(crate) fn check_name(what: &str, name: &str) -> Result<(), QueryError> {
     ))
 }
 
-/// Events that have one of the names, whatever else is asked of them.
+/// Events that have one of the names, regardless of the steps' filters.
 pub(crate) fn any_name<'a>(steps: impl IntoIterator<Item = &'a Step>) -> Expr {
     let mut names: Vec<&str> = steps.into_iter().map(|step| step.event.as_str()).collect();
     names.sort_unstable();

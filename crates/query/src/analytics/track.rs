@@ -29,7 +29,7 @@ pub(crate) struct Track {
     pub(crate) range: Range,
 }
 
-/// A value before it is told.
+/// One value of the result.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Point {
     group: Option<String>,
@@ -52,7 +52,7 @@ impl Track {
         let every = match request.every.as_str() {
             "" => None,
             word => Some(Grain::from_word(word).ok_or_else(|| {
-                QueryError::invalid("every", format!("{word:?} is none of {}", Grain::WORDS))
+                QueryError::invalid("every", format!("{word:?} is not one of {}", Grain::WORDS))
             })?),
         };
         let by = if request.by.is_empty() {
@@ -99,17 +99,18 @@ impl Track {
             let empty = self.measure.of_nothing();
             points = buckets::filled(
                 points,
-                (grain, self.by.is_some()),
+                grain,
+                self.by.is_some(),
                 buckets::Ends::of(&self.range, now_us),
                 empty,
             )?;
         }
-        let told = |point: Point| proto::TrackPoint {
+        let reported = |point: Point| proto::TrackPoint {
             group: point.group,
             bucket: point.bucket.map(range::text),
             value: point.value,
         };
-        Ok(points.into_iter().map(told).collect())
+        Ok(points.into_iter().map(reported).collect())
     }
 }
 

@@ -1,6 +1,6 @@
-//! What a condition asks of single columns: texts of which an event must have one to meet it.
+//! The values that a condition requires of single columns.
 //!
-//! Only what can be told from `=`, `IN`, `AND` and `OR` over the columns that filters of streams look at ([`FILTERED`]); the
+//! They are derived from `=`, `IN`, `AND` and `OR` over the columns that stream filters use ([`FILTERED`]); the
 //! condition itself is held against the event all the same.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,7 +14,7 @@ use watershed_schema::batch::FILTERED;
 /// By column; a column that is not there may have any value. Of no texts: nothing meets the condition.
 type Needs = BTreeMap<Column, BTreeSet<String>>;
 
-/// What an event must have in order to meet a condition.
+/// The values that an event must have to match.
 pub(super) fn of(condition: &Expr) -> Vec<(Column, BTreeSet<String>)> {
     needs(condition).into_iter().collect()
 }
@@ -85,7 +85,7 @@ fn both(mut left: Needs, right: Needs) -> Needs {
     left
 }
 
-/// What one side does not ask for, the other may not ask for, either.
+/// A column is required only if both sides require it.
 fn either(mut left: Needs, right: &Needs) -> Needs {
     left.retain(|column, _| right.contains_key(column));
     for (column, texts) in &mut left {
@@ -98,9 +98,9 @@ fn either(mut left: Needs, right: &Needs) -> Needs {
 mod tests {
     use super::super::Condition;
 
-    fn told(text: &str) -> Vec<String> {
+    fn reported(text: &str) -> Vec<String> {
         let condition = Condition::compile(text).unwrap();
-        let told =
+        let reported =
             |(column, texts): &(watershed_schema::Column, std::collections::BTreeSet<String>)| {
                 format!(
                     "{}: {}",
@@ -108,34 +108,37 @@ mod tests {
                     texts.iter().cloned().collect::<Vec<_>>().join(",")
                 )
             };
-        condition.needs().iter().map(told).collect()
+        condition.needs().iter().map(reported).collect()
     }
 
     #[test]
     fn what_must_be_there_is_found() {
         assert_eq!(
-            told("event_type = 'log' AND duration_ms > 1"),
+            reported("event_type = 'log' AND duration_ms > 1"),
             ["event_type: log"]
         );
         assert_eq!(
-            told("'x' = event_name AND service_name IN ('b', 'a')"),
+            reported("'x' = event_name AND service_name IN ('b', 'a')"),
             ["event_name: x", "service_name: a,b"]
         );
-        assert_eq!(told("trace_id = 'a' OR trace_id = 'b'"), ["trace_id: a,b"]);
         assert_eq!(
-            told("(session_id = 'a' AND service_name = 's') OR session_id IN ('b')"),
+            reported("trace_id = 'a' OR trace_id = 'b'"),
+            ["trace_id: a,b"]
+        );
+        assert_eq!(
+            reported("(session_id = 'a' AND service_name = 's') OR session_id IN ('b')"),
             ["session_id: a,b"]
         );
         assert_eq!(
-            told("event_name = 'a' AND event_name = 'b'"),
+            reported("event_name = 'a' AND event_name = 'b'"),
             ["event_name: "],
             "nothing is both"
         );
-        assert_eq!(told("event_name IN ('a', NULL)"), ["event_name: a"]);
+        assert_eq!(reported("event_name IN ('a', NULL)"), ["event_name: a"]);
     }
 
     #[test]
-    fn what_cannot_be_told_asks_for_nothing() {
+    fn other_conditions_require_nothing() {
         for text in [
             "true",
             "duration_ms > 1",
@@ -150,7 +153,7 @@ mod tests {
             "duration_ms = 1",
             "id = 'a'",
         ] {
-            assert_eq!(told(text), [""; 0], "{text}");
+            assert_eq!(reported(text), [""; 0], "{text}");
         }
     }
 }

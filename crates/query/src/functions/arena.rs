@@ -1,4 +1,8 @@
-//! What aggregates keep of all groups: flat columns beside the number of the group, put in order once at the end.
+//! The state of `window_funnel` and `cohort_retention`: every relevant event, in flat columns next
+//! to its group number.
+//!
+//! Partitions arrive in any order, so the events are sorted once at the end. The result is exact,
+//! or refused by the memory pool.
 
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -21,7 +21,7 @@ use super::words;
 use crate::analytics::calendar::Grain;
 use groups::CohortGroups;
 
-/// How cohorts and their periods are measured.
+/// The definition of cohorts and their periods.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct CohortRule {
     /// Day, week or month.

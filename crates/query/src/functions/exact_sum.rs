@@ -106,7 +106,7 @@ impl Sum {
                 break;
             }
         }
-        // Half-way between two doubles, the next part says which way to round.
+        // Half-way between two doubles, the next part decides the rounding.
         if parts
             .next()
             .is_some_and(|next| (low < 0.0 && next < 0.0) || (low > 0.0 && next > 0.0))

@@ -70,8 +70,8 @@ impl ScalarUDFImpl for JsonGet {
 
 fn texts(json: &StringArray, path: &StringArray) -> ArrayRef {
     let mut out = StringBuilder::with_capacity(json.len(), json.len() * 8);
-    for pair in json.iter().zip(path) {
-        match found(pair) {
+    for (json, path) in json.iter().zip(path) {
+        match found(json, path) {
             Some(raw) => out.append_option(as_text(raw)),
             None => out.append_null(),
         }
@@ -81,13 +81,13 @@ fn texts(json: &StringArray, path: &StringArray) -> ArrayRef {
 
 fn numbers(json: &StringArray, path: &StringArray) -> ArrayRef {
     let mut out = Float64Builder::with_capacity(json.len());
-    for pair in json.iter().zip(path) {
-        out.append_option(found(pair).and_then(as_number));
+    for (json, path) in json.iter().zip(path) {
+        out.append_option(found(json, path).and_then(as_number));
     }
     Arc::new(out.finish())
 }
 
-fn found<'j>((json, path): (Option<&'j str>, Option<&str>)) -> Option<&'j str> {
+fn found<'j>(json: Option<&'j str>, path: Option<&str>) -> Option<&'j str> {
     let mut reader = serde_json::Deserializer::from_str(json?);
     Find(path?).deserialize(&mut reader).ok().flatten()
 }
@@ -131,22 +131,20 @@ impl<'de> Visitor<'de> for Find<'_> {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
-        let (mut longest, mut found) = (0, None);
+        // The values below keys that the path starts with, by key length. Of equal keys the last counts.
+        let (mut whole, mut inner) = (None, Vec::new());
         while let Some(fits) = map.next_key_seed(Key(self.0))? {
             match fits {
                 Fits::Not => drop(map.next_value::<IgnoredAny>()?),
-                Fits::Whole => {
-                    (longest, found) = (self.0.len(), Some(map.next_value::<&RawValue>()?.get()));
-                }
+                Fits::Whole => whole = Some(map.next_value::<&RawValue>()?.get()),
                 Fits::Part(length) => {
-                    let inside = map.next_value_seed(Find(&self.0[length + 1..]))?;
-                    if inside.is_some() && length >= longest {
-                        (longest, found) = (length, inside);
-                    }
+                    let value = map.next_value_seed(Find(&self.0[length + 1..]))?;
+                    inner.retain(|(other, _)| *other != length);
+                    inner.extend(value.map(|value| (length, value)));
                 }
             }
         }
-        Ok(found)
+        Ok(whole.or_else(|| inner.into_iter().max().map(|(_, value)| value)))
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut values: A) -> Result<Self::Value, A::Error> {
@@ -197,7 +195,7 @@ impl<'de> Visitor<'de> for Find<'_> {
     }
 }
 
-/// How a key and a path go together.
+/// The relation of a key to a path.
 enum Fits {
     Not,
     Whole,
@@ -236,7 +234,7 @@ mod tests {
     use super::*;
 
     fn get(json: &str, path: &str) -> Option<String> {
-        found((Some(json), Some(path)))
+        found(Some(json), Some(path))
             .and_then(as_text)
             .map(std::borrow::Cow::into_owned)
     }
@@ -291,7 +289,7 @@ mod tests {
 
     #[test]
     fn only_numbers_are_numbers() {
-        let number = |json: &str| found((Some(json), Some("a"))).and_then(as_number);
+        let number = |json: &str| found(Some(json), Some("a")).and_then(as_number);
         assert_eq!(
             (number(r#"{"a":-1.5e3}"#), number(r#"{"a":"12"}"#)),
             (Some(-1500.0), None)

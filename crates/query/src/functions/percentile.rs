@@ -1,4 +1,4 @@
-//! `exact_percentile`: the value below which a part of all lies, interpolated between the two nearest as `percentile_cont`
+//! `exact_percentile`: a quantile, interpolated between the two nearest values like `percentile_cont`
 //! of the SQL standard, in doubles (DataFusion's rounds the place between them).
 
 use std::sync::Arc;
@@ -79,7 +79,7 @@ impl AggregateUDFImpl for Percentile {
     }
 }
 
-/// Where `part` of the sorted values lie below; `None` of none.
+/// The quantile `part` of the values; `None` if there are none.
 pub(crate) fn percentile(sorted: &[f64], part: f64) -> Option<f64> {
     let last = sorted.len().checked_sub(1)?;
     let place = part.clamp(0.0, 1.0) * last as f64;

@@ -1,6 +1,6 @@
 //! `window_funnel('1h', timestamp, _shard, _seq, step1, step2, …)`: how many steps the rows of a group reach in order.
 //!
-//! Behind the duration may stand a mode (`strict_order`, `strict_increase`) and `step`, for a window from step to step.
+//! The duration may be followed by a mode (`strict_order`, `strict_increase`) and by `step`, for a window from step to step.
 
 mod groups;
 
@@ -86,8 +86,11 @@ pub(super) fn attempt_fields() -> Fields {
 }
 
 fn rules(words: &str, steps: usize) -> Result<Rules> {
-    let mut words = words.split_whitespace();
-    let Some(within_us) = words.next().and_then(duration::parse) else {
+    let words: Vec<_> = words.split_whitespace().collect();
+    // The duration may have several words: `1 hour 30 min strict_order`.
+    let with_duration =
+        |count: usize| Some((duration::parse(&words[..count].join(" "))?, &words[count..]));
+    let Some((within_us, words)) = (1..=words.len().min(16)).rev().find_map(with_duration) else {
         return exec_err!(
             "window_funnel: the first word is a duration, {}",
             duration::FORM

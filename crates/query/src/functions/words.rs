@@ -7,7 +7,7 @@ use datafusion::logical_expr::function::AccumulatorArgs;
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::Literal;
 
-/// The constant text that stands first.
+/// The constant text in the first argument.
 pub(super) fn first(function: &str, args: &AccumulatorArgs<'_>) -> Result<String> {
     let text = args.exprs.first().and_then(constant);
     match text {

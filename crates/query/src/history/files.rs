@@ -36,7 +36,7 @@ impl Reader<'_> {
         self.rows(file, wanted, &schema_of(Column::ALL))
     }
 
-    /// What [`lowest`] looks at.
+    /// The columns that [`lowest`] needs.
     pub(super) fn numbers(
         &self,
         file: &FileOfShard,
@@ -79,7 +79,7 @@ impl Reader<'_> {
         execute_stream(plan, session.task_ctx()).map_err(|error| QueryError::of(error, 0))
     }
 
-    /// What Parquet's reader checks before it decodes the other columns.
+    /// The filter that the Parquet reader applies before it decodes the other columns.
     fn filters(&self, wanted: &ShardRows) -> Vec<Expr> {
         let seq = || col(Column::Sequence.name());
         let mut filters = vec![

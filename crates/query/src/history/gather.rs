@@ -1,21 +1,21 @@
-//! Events with the lowest numbers of all that are seen, as many as fit into a stream's room.
+//! Collects the events with the lowest sequence numbers, as many as fit into a stream's buffer.
 
 use arrow::array::RecordBatch;
 use watershed_lake::ShardRows;
 use watershed_schema::{BatchBuilder, Column, Seq};
 
+use super::allowance::Allowance;
 use super::files;
 use super::kept::{Kept, Sealed};
-use super::room::Room;
 use crate::{QueryError, events};
 
 /// Bytes that are encoded together. Events take a third of what they take as columns, most of which are empty.
 const SLICE_BYTES: usize = 1 << 20;
 
-/// What is kept, as it comes together.
+/// The events collected so far.
 #[derive(Debug)]
 pub(super) struct Gather {
-    /// What is still wanted: its end moves down whenever the room is full.
+    /// The range still needed; its end moves down whenever the buffer is full.
     wanted: ShardRows,
     slices: Vec<Sealed>,
     bytes_max: usize,
@@ -45,7 +45,7 @@ impl Gather {
     pub(super) fn add(&mut self, rows: &RecordBatch) -> Result<(), QueryError> {
         let rows = files::exactly(rows, &self.wanted)?;
         let seqs: Vec<_> = files::numbers(&rows)?.collect();
-        // Where events stand is not a part of them: the hot tier's rows have no such columns.
+        // The position is not part of an event: rows of the hot tier have no such columns.
         let columns = events::columns(&rows, |column| {
             !matches!(column, Column::Shard | Column::Sequence)
         });
@@ -100,9 +100,9 @@ impl Gather {
         Ok(())
     }
 
-    /// What came together.
-    pub(super) fn kept(self, room: Room) -> Kept {
-        Kept::new(self.slices, self.wanted.to, room)
+    /// The collected events.
+    pub(super) fn kept(self, allowance: Allowance) -> Kept {
+        Kept::new(self.slices, self.wanted.to, allowance)
     }
 }
 
@@ -111,7 +111,7 @@ mod tests {
     use watershed_schema::arrow::ColumnsBuilder;
     use watershed_schema::{ShardId, TenantId};
 
-    use super::super::room::Rooms;
+    use super::super::allowance::Allowances;
     use super::*;
 
     /// Ten kilobytes that are kept as long as they are.
@@ -163,9 +163,9 @@ mod tests {
         }
     }
 
-    /// Numbers as their events say them, and the end.
-    fn told(gather: Gather) -> (Vec<u64>, u64) {
-        let mut kept = gather.kept(Rooms::default().take());
+    /// The sequence numbers of the events, and the end.
+    fn reported(gather: Gather) -> (Vec<u64>, u64) {
+        let mut kept = gather.kept(Allowances::default().take());
         let (mut seqs, mut at) = (Vec::new(), Seq(0));
         let mut page = kept.page(at).unwrap();
         while !page.is_over() || at < kept.to() {
@@ -205,7 +205,7 @@ mod tests {
             assert!(gather.bytes() <= 4 << 20);
         }
         gather.add(&rows(&[3, 20_000])).unwrap();
-        let (seqs, to) = told(gather);
+        let (seqs, to) = reported(gather);
         assert!(seqs.len() > 100 && seqs.len() < 500, "{}", seqs.len());
         assert_eq!(
             seqs,
@@ -223,15 +223,15 @@ mod tests {
     fn it_ends_where_the_next_file_begins_once_it_is_full_enough() {
         let mut gather = Gather::new(&wanted(1, 100), 1 << 20);
         gather.add(&rows(&[5, 2, 9, 200])).unwrap();
-        assert!(!gather.ends_before(Seq(6)).unwrap(), "there is room");
+        assert!(!gather.ends_before(Seq(6)).unwrap(), "it fits");
         gather.bytes_max = 50_000;
         assert!(gather.ends_before(Seq(6)).unwrap());
-        assert_eq!(told(gather), (vec![2, 5], 6));
+        assert_eq!(reported(gather), (vec![2, 5], 6));
         let empty = Gather::new(&wanted(1, 100), 1);
         assert_eq!(
-            told(empty),
+            reported(empty),
             (vec![], 100),
-            "nothing is there, and that is said of all of it"
+            "nothing is there, and the whole range is covered"
         );
     }
 
@@ -241,7 +241,7 @@ mod tests {
         gather.add(&rows(&[5, 2])).unwrap();
         gather.add(&rows(&[3])).unwrap();
         assert_eq!(
-            told(gather),
+            reported(gather),
             (vec![2], 3),
             "what is left begins with the next"
         );

@@ -1,14 +1,14 @@
-//! Events that were read of files and are not told yet, compressed: pages are cut from them, so that a file is read once for
+//! Compressed events that were read but not yet delivered. Pages are cut from them, so that a file is read once for
 //! all that fits, and not once for each page.
 
 use watershed_schema::proto::SealedBatch;
 use watershed_schema::{EventBatch, Seq};
 
+use super::allowance::Allowance;
 use super::page::{Page, Slice};
-use super::room::Room;
 use crate::QueryError;
 
-/// What is kept of an event besides its bytes.
+/// The metadata of a buffered event.
 const PLACE_BYTES: usize = size_of::<Seq>();
 
 /// Events with their numbers, in any order, all of which there are below an end.
@@ -16,7 +16,7 @@ const PLACE_BYTES: usize = size_of::<Seq>();
 pub(super) struct Kept {
     slices: Vec<Sealed>,
     to: Seq,
-    room: Room,
+    allowance: Allowance,
 }
 
 /// Some events.
@@ -77,8 +77,12 @@ impl Sealed {
 }
 
 impl Kept {
-    pub(super) fn new(slices: Vec<Sealed>, to: Seq, room: Room) -> Self {
-        Self { slices, to, room }
+    pub(super) fn new(slices: Vec<Sealed>, to: Seq, allowance: Allowance) -> Self {
+        Self {
+            slices,
+            to,
+            allowance,
+        }
     }
 
     /// Behind the last number that is known of.
@@ -86,7 +90,7 @@ impl Kept {
         self.to
     }
 
-    /// What has the lowest numbers from `from` on, about as much as a page holds and at least one event.
+    /// The next events from `from` on: about one page, and at least one event.
     pub(super) fn page(&mut self, from: Seq) -> Result<Page, QueryError> {
         self.slices
             .retain(|slice| slice.seqs.iter().any(|seq| *seq >= from));
@@ -115,7 +119,7 @@ impl Kept {
                 bytes + slice.opened_bytes(),
             )
         });
-        let fit = self.room.page_bytes() as u64 * events / bytes.max(1);
+        let fit = self.allowance.page_bytes() as u64 * events / bytes.max(1);
         let fit = usize::try_from(fit.max(1)).unwrap_or(usize::MAX);
         if fit >= seqs.len() {
             return self.to;

@@ -1,4 +1,4 @@
-//! Events that came together, told in order.
+//! A page of collected events, delivered in order.
 
 use std::sync::Arc;
 
@@ -6,7 +6,7 @@ use watershed_schema::{EventBatch, Seq, TenantId};
 
 use crate::QueryError;
 
-/// Bytes of events that are told at once, like a page of the hot tier.
+/// The bytes of events that are delivered at once, like a page of the hot tier.
 const STEP_BYTES: usize = 1 << 20;
 
 /// Events `[from, to)` of a shard that the lake has.
@@ -27,7 +27,7 @@ pub(super) struct Slice {
     pub(super) seqs: Vec<Seq>,
 }
 
-/// Where an event stands among the slices.
+/// The position of an event among the slices.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Place {
     seq: Seq,
@@ -69,7 +69,7 @@ impl Page {
         }
     }
 
-    /// Whether everything was told.
+    /// Whether all events were delivered.
     pub(super) fn is_over(&self) -> bool {
         self.is_over
     }

@@ -13,11 +13,13 @@ use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan, Projection};
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::aggregate::{LoweredAggregate, LoweredAggregateBuilder};
 use datafusion::prelude::SessionContext;
+use futures::future::BoxFuture;
 use watershed_schema::arrow::{data_type, schema_of};
 use watershed_schema::{Column, Kind};
 
 use super::shape;
-use crate::{QueryError, condition};
+use crate::isolation::batch_size;
+use crate::{QueryError, condition, rewrite, session};
 
 /// Longest text of a live query, bytes.
 const TEXT_BYTES_MAX: usize = 16 << 10;
@@ -27,17 +29,20 @@ const WINDOW: [&str; 2] = ["window_start", "window_end"];
 /// A compiled live query.
 #[derive(Debug)]
 pub struct LiveQuery {
-    /// What it reads of an event.
+    /// The columns that it reads.
     columns: Vec<Column>,
     condition: Option<Arc<dyn PhysicalExpr>>,
     groups: Vec<Arc<dyn PhysicalExpr>>,
     pub(super) aggregates: Vec<LoweredAggregate>,
     /// Groups, then aggregates.
     folded: SchemaRef,
-    /// What is selected of those.
+    /// The SELECT list over those.
     selected: Vec<Arc<dyn PhysicalExpr>>,
     schema: SchemaRef,
     pub(super) keys: RowConverter,
+    pub(super) batch_rows: usize,
+    /// An estimate of its own memory.
+    pub(super) bytes: usize,
 }
 
 impl LiveQuery {
@@ -45,7 +50,7 @@ impl LiveQuery {
     ///
     /// # Errors
     /// [`QueryError::InvalidSql`]: no SQL, a clause that has no meaning here, a column that does not exist.
-    pub fn compile(sql: &str) -> futures::future::BoxFuture<'_, Result<Self, QueryError>> {
+    pub fn compile(sql: &str) -> BoxFuture<'_, Result<Self, QueryError>> {
         Box::pin(async move {
             if sql.len() > TEXT_BYTES_MAX {
                 return Err(invalid(format!(
@@ -53,8 +58,7 @@ impl LiveQuery {
                     sql.len()
                 )));
             }
-            shape::check(sql)?;
-            let session = condition::context();
+            let session = session::for_streams();
             let planned = planned(sql, &session).await?;
             let LogicalPlan::Projection(Projection {
                 expr,
@@ -77,6 +81,8 @@ impl LiveQuery {
                 aggregate,
                 filter,
                 source,
+                batch_rows: batch_size::of(&planned).map_err(QueryError::internal)?,
+                text_bytes: sql.len(),
             };
             parts.compiled(expr, schema)
         })
@@ -98,7 +104,7 @@ impl LiveQuery {
         }
     }
 
-    /// The values that say which group a row is of; without GROUP BY one that is always the same.
+    /// The group keys of the rows; without GROUP BY, one constant.
     pub(super) fn groups(&self, rows: &RecordBatch) -> Result<Vec<ArrayRef>, QueryError> {
         if self.groups.is_empty() {
             return Ok(vec![Arc::new(BooleanArray::from(vec![
@@ -112,22 +118,22 @@ impl LiveQuery {
             .collect()
     }
 
-    /// How many of them are columns of the result.
+    /// The number of keys that are result columns.
     pub(super) fn group_columns(&self) -> usize {
         self.groups.len()
     }
 
-    /// What is selected of groups and their aggregates, in front of it the window.
+    /// The result rows: the window, then the SELECT list.
     pub(super) fn selected(
         &self,
         folded: Vec<ArrayRef>,
-        (start, end): (i64, i64),
+        window: std::ops::Range<i64>,
         rows: usize,
     ) -> Result<RecordBatch, QueryError> {
         let options = RecordBatchOptions::new().with_row_count(Some(rows));
         let folded = RecordBatch::try_new_with_options(Arc::clone(&self.folded), folded, &options)
             .map_err(internal)?;
-        let times = [start, end].map(|at| {
+        let times = [window.start, window.end].map(|at| {
             let times = arrow::array::TimestampMicrosecondArray::from_value(at, rows);
             Arc::new(times.with_timezone(watershed_schema::arrow::UTC)) as ArrayRef
         });
@@ -155,13 +161,15 @@ pub(super) fn evaluated(
     values.map_err(|error| condition::located(&error))
 }
 
-/// Types agreed on, nothing rewritten: the parts stand where the SQL has them.
+/// The analyzed plan. It is not optimized, so it keeps the shape of the SQL.
 async fn planned(sql: &str, session: &SessionContext) -> Result<LogicalPlan, QueryError> {
-    let located = |error: DataFusionError| condition::located(&error);
+    let located = |error: DataFusionError| QueryError::in_text(&error, sql);
+    let statement = shape::check(sql)?;
     let events = Arc::new(EmptyTable::new(schema_of(Column::ALL)));
     session.register_table("events", events).map_err(located)?;
     let state = session.state();
-    let plan = state.create_logical_plan(sql).await.map_err(located)?;
+    let plan = state.statement_to_plan(statement).await.map_err(located)?;
+    rewrite::expanded_nodes(&plan).map_err(located)?;
     state
         .analyzer()
         .execute_and_check(plan, state.config_options(), |_, _| {})
@@ -174,6 +182,8 @@ struct Parts<'a> {
     aggregate: &'a Aggregate,
     filter: Option<&'a Expr>,
     source: &'a LogicalPlan,
+    batch_rows: usize,
+    text_bytes: usize,
 }
 
 impl Parts<'_> {
@@ -219,12 +229,14 @@ impl Parts<'_> {
                 .map(|expr| self.physical(expr, folded))
                 .collect::<Result<_, _>>()?,
             schema: with_window(schema)?,
+            batch_rows: self.batch_rows.min(batch_size::WIDE_ROWS),
+            bytes: condition::COMPILED_BYTES * self.text_bytes,
             columns,
             groups,
         })
     }
 
-    /// What is named anywhere, and the time.
+    /// The referenced columns and the timestamp.
     fn columns(&self) -> Vec<Column> {
         let Aggregate {
             group_expr,
@@ -285,7 +297,7 @@ fn with_window(selected: &DFSchema) -> Result<SchemaRef, QueryError> {
         .find(|name| selected.fields().iter().any(|field| field.name() == **name))
     {
         return Err(invalid(format!(
-            "{name} is a column of every live query: another name is wanted"
+            "{name} is a column of every live query: choose another name"
         )));
     }
     let times = WINDOW.map(|name| Arc::new(Field::new(name, data_type(Kind::Time), false)));

@@ -1,35 +1,33 @@
-//! What a live query may say: aggregates over events, and which of them in which groups. Nothing else has a meaning there.
+//! The allowed form of a live query: aggregates, WHERE and GROUP BY. Other clauses are refused by name before planning.
 
 use std::ops::ControlFlow;
 
-use datafusion::sql::parser::{DFParser, Statement as Parsed};
+use datafusion::sql::parser::Statement as Parsed;
 use datafusion::sql::sqlparser::ast::{
     Expr, GroupByExpr, ObjectNamePart, Query, Select, SetExpr, Statement, TableFactor,
     TableWithJoins, Visit, Visitor,
 };
 
-use crate::QueryError;
+use crate::{QueryError, syntax};
 
 /// Checks that `sql` is one `SELECT … FROM events [WHERE …] [GROUP BY …]`.
 ///
 /// # Errors
 /// [`QueryError::InvalidSql`] that names the clause.
-pub(super) fn check(sql: &str) -> Result<(), QueryError> {
-    let parsed = DFParser::parse_sql(sql).map_err(|error| QueryError::InvalidSql {
-        message: error.to_string(),
-    })?;
-    let only = match (parsed.len(), parsed.front()) {
+pub(super) fn check(sql: &str) -> Result<Parsed, QueryError> {
+    let mut parsed = Vec::from(syntax::statements(sql)?);
+    let only = match (parsed.len(), parsed.first()) {
         (1, Some(Parsed::Statement(statement))) => statement,
         (0, _) => return Err(refused("an empty statement")),
-        (1, _) => return Err(refused("a statement that is no SELECT")),
+        (1, _) => return Err(refused("a statement that is not a SELECT")),
         _ => return Err(refused("more than one statement")),
     };
     let Statement::Query(query) = only.as_ref() else {
-        return Err(refused("a statement that is no SELECT"));
+        return Err(refused("a statement that is not a SELECT"));
     };
     query_clause(query)
         .or_else(|| inner_clause(query))
-        .map_or(Ok(()), |clause| Err(refused(clause)))
+        .map_or_else(|| Ok(parsed.remove(0)), |clause| Err(refused(clause)))
 }
 
 pub(super) fn refused(clause: &str) -> QueryError {
@@ -178,7 +176,7 @@ mod tests {
             ("SELECT count(*) FROM events GROUP BY ROLLUP (ns)", "ROLLUP"),
             ("SELECT count(*) FROM events GROUP BY CUBE (ns)", "CUBE"),
             ("SELECT count(*) FROM events GROUP BY ALL", "GROUP BY ALL"),
-            ("DELETE FROM events", "no SELECT"),
+            ("DELETE FROM events", "not a SELECT"),
             (
                 "SELECT count(*) FROM events; SELECT 1",
                 "more than one statement",

@@ -99,7 +99,7 @@ impl Window {
     pub(super) fn rows(
         mut self,
         query: &LiveQuery,
-        window: (i64, i64),
+        window: std::ops::Range<i64>,
     ) -> Result<RecordBatch, QueryError> {
         let mut columns = query
             .keys

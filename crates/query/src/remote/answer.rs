@@ -1,13 +1,13 @@
-//! What another node asks of the events that are here.
-
-use std::sync::Arc;
+//! Aggregates local events for another node.
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::Schema;
 use arrow::error::ArrowError;
 use arrow::ipc::writer::StreamWriter;
 use datafusion::error::DataFusionError;
-use datafusion::physical_plan::collect;
+use futures::TryStreamExt as _;
+use futures::future::BoxFuture;
+use watershed_memory::Purpose;
 use watershed_schema::proto::analytics_request::Question;
 use watershed_schema::proto::{PeerPartial, PeerStates};
 use watershed_schema::{Seq, ShardId, TenantId};
@@ -16,10 +16,11 @@ use super::push::lowest_partial;
 use crate::analytics::run::Analysis;
 use crate::analytics::source::Source;
 use crate::analytics::{cohort::CohortSpec, funnel::Funnel, ratio::Ratio, track::Track};
+use crate::session::Executable;
 use crate::{Engine, HotRange, QueryError};
 
 impl Engine {
-    /// States of the question's partial aggregate over the next events of a shard, as far as a slice goes.
+    /// The states of the request's partial aggregate over the next slice of a shard.
     ///
     /// # Errors
     /// [`QueryError`].
@@ -27,31 +28,44 @@ impl Engine {
         &'a self,
         shard: ShardId,
         asked: &'a PeerPartial,
-    ) -> futures::future::BoxFuture<'a, Result<PeerStates, QueryError>> {
+    ) -> BoxFuture<'a, Result<PeerStates, QueryError>> {
         Box::pin(async move {
-            let question = asked
-                .question
-                .as_ref()
-                .and_then(|request| request.question.as_ref());
-            match question.ok_or_else(|| QueryError::invalid("question", "is missing"))? {
-                Question::Track(track) => {
-                    self.states_of(shard, asked, &Track::of(track, asked.now_us)?)
-                        .await
-                }
-                Question::Funnel(funnel) => {
-                    self.states_of(shard, asked, &Funnel::of(funnel, asked.now_us)?)
-                        .await
-                }
-                Question::Cohort(cohort) => {
-                    self.states_of(shard, asked, &CohortSpec::of(cohort, asked.now_us)?)
-                        .await
-                }
-                Question::Ratio(ratio) => {
-                    self.states_of(shard, asked, &Ratio::of(ratio, asked.now_us)?)
-                        .await
-                }
-            }
+            // This takes no query slot: two busy nodes would wait for each other.
+            let (engine, asked) = (self.clone(), asked.clone());
+            let work = async move { Box::pin(engine.compute_states(shard, &asked)).await };
+            self.spawn(Purpose::Query, self.limits.deadline, work)
+                .result()
+                .await
         })
+    }
+
+    async fn compute_states(
+        &self,
+        shard: ShardId,
+        asked: &PeerPartial,
+    ) -> Result<PeerStates, QueryError> {
+        let question = asked
+            .question
+            .as_ref()
+            .and_then(|request| request.question.as_ref());
+        match question.ok_or_else(|| QueryError::invalid("question", "is missing"))? {
+            Question::Track(track) => {
+                self.states_of(shard, asked, &Track::of(track, asked.now_us)?)
+                    .await
+            }
+            Question::Funnel(funnel) => {
+                self.states_of(shard, asked, &Funnel::of(funnel, asked.now_us)?)
+                    .await
+            }
+            Question::Cohort(cohort) => {
+                self.states_of(shard, asked, &CohortSpec::of(cohort, asked.now_us)?)
+                    .await
+            }
+            Question::Ratio(ratio) => {
+                self.states_of(shard, asked, &Ratio::of(ratio, asked.now_us)?)
+                    .await
+            }
+        }
     }
 
     async fn states_of(
@@ -69,19 +83,22 @@ impl Engine {
             to: Seq(asked.to_seq_exclusive),
         };
         let (source, slice) = Source::slice(self, &tenant, range, asked.counts_hot)?;
-        let plan = analysis
-            .plan(&source)?
-            .create_physical_plan()
+        let Executable { plan, context } = Box::pin(Executable::of(analysis.plan(&source)?))
             .await
             .map_err(of)?;
         let partial = lowest_partial(&plan)
             .map_err(of)?
             .ok_or_else(|| QueryError::Internal("no partial aggregate".to_owned()))?;
-        let states = collect(Arc::clone(&partial), source.session.task_ctx())
-            .await
-            .map_err(of)?;
-        let arrow = ipc(&partial.schema(), &states)
-            .map_err(|error| QueryError::Internal(error.to_string()))?;
+        let schema = partial.schema();
+        let states = Executable {
+            plan: partial,
+            context,
+        }
+        .execute()
+        .map_err(of)?;
+        let states: Vec<_> = states.try_collect().await.map_err(of)?;
+        let arrow =
+            ipc(&schema, &states).map_err(|error| QueryError::Internal(error.to_string()))?;
         Ok(PeerStates {
             arrow: arrow.into(),
             next_seq: slice.next().0,

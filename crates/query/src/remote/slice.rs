@@ -1,4 +1,4 @@
-//! How much of a shard is aggregated for one call of another node.
+//! The part of a shard that is aggregated for one call from another node. Calls leave no state behind.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -8,7 +8,7 @@ use watershed_schema::Seq;
 
 /// Columns of a slice: what its states may come to.
 const BYTES_MAX: usize = 8 << 20;
-/// Who hangs up is not noticed before the slice is done.
+/// A cancelled request costs at most one slice.
 const TIME_MAX: Duration = Duration::from_millis(250);
 
 /// Ends behind the page with which it is full, so it holds one page at least.

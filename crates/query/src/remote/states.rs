@@ -22,6 +22,7 @@ use super::push::replaced;
 use super::scan::RemoteScan;
 use crate::HotTierError;
 use crate::hot_scan::ShardScan;
+use crate::isolation::checkpoint;
 
 /// A partition for each shard, of a partial aggregate whose only rows are those of a [`RemoteScan`].
 pub(super) fn plan(
@@ -64,7 +65,7 @@ pub(super) fn plan(
 /// A shard whose events are aggregated slice by slice.
 #[derive(Clone, Debug)]
 struct RemoteStates {
-    /// What is left.
+    /// The remaining range.
     scan: ShardScan,
     /// The same of events that are read in pages, for nodes that do not aggregate.
     by_pages: Arc<dyn ExecutionPlan>,
@@ -143,15 +144,15 @@ impl RemoteStates {
         ))
     }
 
-    /// What is left, in pages.
+    /// Reads the remaining range in pages.
     fn rest(&self, context: &Arc<TaskContext>) -> Result<Batches> {
         let scan = Arc::new(RemoteScan::new(vec![self.scan.clone()], &self.scan.schema));
         let by_pages = replaced(Arc::clone(&self.by_pages), |leaf| {
             leaf.is::<RemoteScan>()
                 .then(|| Arc::clone(&scan) as Arc<dyn ExecutionPlan>)
         })?;
-        // What a plan's nodes keep is shared with the plan that it was made of, which runs.
-        let by_pages = reset_plan_states(by_pages)?;
+        // Operators share their state with the running plan that they were copied from.
+        let by_pages = checkpoint::insert(reset_plan_states(by_pages)?)?;
         Ok(CoalescePartitionsExec::new(by_pages)
             .execute(0, Arc::clone(context))?
             .boxed())

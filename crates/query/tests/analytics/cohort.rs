@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use watershed_schema::proto;
 
-use crate::sets::cohort::{expected, random_events, random_request, step, told};
+use crate::sets::cohort::{expected, random_events, random_request, reported, step};
 use crate::sets::random::Random;
 use crate::world::{DAY_US, DAY0_US, Event, HOUR_US, LIMITS, World, event, tenant, world};
 
-/// What the random sets held: active or not, incomplete or not.
+/// The cases that the random sets covered: active or not, incomplete or not.
 type Seen = BTreeSet<(bool, bool)>;
 
 async fn check(world: &World, owner: &str, events: &[Event], random: &mut Random, seen: &mut Seen) {
@@ -20,7 +20,11 @@ async fn check(world: &World, owner: &str, events: &[Event], random: &mut Random
         .await
         .expect("an answer");
     let wanted = expected(events, &request, now_us);
-    assert_eq!(told(&answer), wanted, "{owner}, {request:?}, {events:#?}");
+    assert_eq!(
+        reported(&answer),
+        wanted,
+        "{owner}, {request:?}, {events:#?}"
+    );
     seen.extend(
         wanted
             .iter()
@@ -88,7 +92,7 @@ async fn a_range_cuts_periods_short_and_says_so() {
         .await
         .expect("an answer");
     assert_eq!(
-        told(&answer),
+        reported(&answer),
         [(DAY0_US, 1, vec![(0, false), (1, true), (0, true)])]
     );
 }

@@ -181,10 +181,10 @@ async fn times_bound_the_funnel_and_actors_can_be_anything() {
         ..of.clone()
     };
     assert_eq!(reached(&world, "shop", &by_name).await, [1, 0]);
-    let nobody = proto::FunnelRequest {
+    let unknown = proto::FunnelRequest {
         actor: "session".to_owned(),
         ..of.clone()
     };
-    assert_eq!(reached(&world, "shop", &nobody).await, [0, 0]);
+    assert_eq!(reached(&world, "shop", &unknown).await, [0, 0]);
     assert_eq!(reached(&world, "another", &of).await, [0, 0]);
 }

@@ -1,4 +1,4 @@
-//! Refusals name the field, too much is refused and not cut, nobody works for a caller who left.
+//! Refusals name the field, results are never truncated, and cancelled requests stop.
 
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -110,7 +110,7 @@ async fn a_refused_count_names_field_and_limit() {
         "month",
     );
     says(
-        &refused_track(&world, |track| track.since = "7 days".into()).await,
+        &refused_track(&world, |track| track.since = "7 fortnights".into()).await,
         "since",
         "7d",
     );
@@ -243,7 +243,7 @@ async fn refused_funnels_cohorts_and_ratios_name_the_field() {
         ),
         (
             proto::FunnelRequest {
-                actor: "nobody".into(),
+                actor: "unknown".into(),
                 ..funnel()
             },
             "actor",
@@ -395,20 +395,20 @@ async fn what_was_planned_is_read_in_the_end() {
             .await
             .expect("an answer");
         assert_eq!(answer.points[0].value, Some(500.0));
-        let told = progress.so_far();
+        let reported = progress.so_far();
         assert_eq!(
-            (told.hot_events, told.hot_events_planned),
+            (reported.hot_events, reported.hot_events_planned),
             (600, 600),
-            "{told:?}"
+            "{reported:?}"
         );
         assert_eq!(
-            (told.lake_events, told.lake_events_planned),
+            (reported.lake_events, reported.lake_events_planned),
             (400, 400),
-            "{told:?}"
+            "{reported:?}"
         );
         assert!(
-            told.lake_files > 0 && told.lake_files == told.lake_files_planned,
-            "{told:?}"
+            reported.lake_files > 0 && reported.lake_files == reported.lake_files_planned,
+            "{reported:?}"
         );
     }
 }
@@ -427,7 +427,7 @@ async fn a_caller_who_left_is_not_worked_for() {
     }
     asked.abort();
     assert!(asked.await.expect_err("was dropped").is_cancelled());
-    // What was under way ends; then nothing moves any more.
+    // Reads in progress end, and no new ones start.
     let mut before = world.hot.pages.load(Ordering::Relaxed);
     let mut quiet = Instant::now();
     while quiet.elapsed() < Duration::from_millis(300) {
@@ -440,6 +440,6 @@ async fn a_caller_who_left_is_not_worked_for() {
     }
     assert!(
         before < 800,
-        "{before} of 800 pages were read although nobody waits"
+        "{before} of 800 pages were read after the cancellation"
     );
 }

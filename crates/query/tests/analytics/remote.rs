@@ -1,4 +1,4 @@
-//! What is on other nodes is aggregated there, and read in pages where that cannot be; the answer is the same.
+//! Events on other nodes are aggregated there or read in pages, with the same result.
 
 use std::sync::atomic::Ordering;
 
@@ -33,7 +33,7 @@ fn step(event: &str) -> proto::EventStep {
     }
 }
 
-/// Answers to every kind of question, as text.
+/// Responses to every kind of request, as text.
 async fn answers(world: &World) -> Result<Vec<String>, QueryError> {
     let (shop, now_us) = (tenant("shop"), DAY0_US + 100 * HOUR_US);
     let track = |aggregate: &str, field: &str, by: &str| proto::TrackRequest {
@@ -89,7 +89,7 @@ async fn answers(world: &World) -> Result<Vec<String>, QueryError> {
     Ok(answers)
 }
 
-/// What the node with the other shards does of it, if they are not here.
+/// The behaviour of the node with the other shards.
 #[derive(Clone, Copy)]
 struct Way {
     are_here: bool,

@@ -119,7 +119,7 @@ async fn aggregates() {
             asked(
                 &world,
                 &format!(
-                    "SELECT {} f FROM events WHERE actor_id = 'nobody'",
+                    "SELECT {} f FROM events WHERE actor_id = 'unknown'",
                     funnel("2d")
                 )
             )

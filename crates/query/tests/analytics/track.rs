@@ -4,7 +4,7 @@ use watershed_schema::proto;
 
 use crate::sets::random::Random;
 use crate::sets::ratio;
-use crate::sets::track::{expected, random_events, random_request, told};
+use crate::sets::track::{expected, random_events, random_request, reported};
 use crate::world::{DAY_US, DAY0_US, Event, HOUR_US, LIMITS, World, event, tenant, world};
 
 async fn check(world: &World, owner: &str, events: &[Event], random: &mut Random) {
@@ -12,7 +12,11 @@ async fn check(world: &World, owner: &str, events: &[Event], random: &mut Random
     let about = format!("{owner}, {request:?}, {events:#?}");
     let answer = world.engine.track(&tenant(owner), &request, now_us).await;
     let answer = answer.unwrap_or_else(|error| panic!("{error}: {about}"));
-    assert_eq!(told(answer), expected(events, &request, now_us), "{about}");
+    assert_eq!(
+        reported(answer),
+        expected(events, &request, now_us),
+        "{about}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -191,7 +191,7 @@ pub(crate) async fn world(limits: Limits) -> World {
         slice: AtomicU64::new(1_000),
         ..Hot::default()
     });
-    // What is in the lake is not its own to aggregate.
+    // It aggregates only hot events.
     let other = Engine::new(Arc::clone(&hot) as Arc<dyn HotTier>, None, limits);
     hot.other.set(other).expect("once");
     let engine = Engine::new(

@@ -1,4 +1,4 @@
-//! Random cohorts, and who comes back by another calendar.
+//! Random cohorts, and their retention by an independent calendar.
 
 use std::collections::BTreeMap;
 
@@ -116,7 +116,7 @@ pub(crate) fn expected(events: &[Event], request: &proto::CohortRequest, now_us:
     cohorts.into_iter().map(cohort).collect()
 }
 
-pub(crate) fn told(answer: &proto::CohortResponse) -> Expected {
+pub(crate) fn reported(answer: &proto::CohortResponse) -> Expected {
     let one = |cohort: &proto::Cohort| {
         let start = DateTime::parse_from_rfc3339(&cohort.start)
             .expect("a time")

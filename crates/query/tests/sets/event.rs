@@ -1,4 +1,4 @@
-//! An event as tests of analytics say it.
+//! The events of analytics tests.
 
 use watershed_schema::{Column, EventWriter};
 
@@ -9,7 +9,7 @@ pub(crate) const DAY_US: i64 = 24 * HOUR_US;
 /// 2026-03-04 00:00, a Wednesday.
 pub(crate) const DAY0_US: i64 = 1_772_582_400_000_000;
 
-/// What a test says of an event.
+/// The fields that a test sets.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Event {
     pub(crate) at_us: i64,
@@ -21,7 +21,7 @@ pub(crate) struct Event {
 }
 
 impl Event {
-    /// What it says, without id and owner.
+    /// Writes the fields, without id and tenant.
     pub(crate) fn write(&self, row: &mut EventWriter<'_>) {
         row.str(Column::EventType, "track");
         row.str(Column::EventName, &self.name);

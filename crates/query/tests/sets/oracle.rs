@@ -9,7 +9,7 @@ use std::cmp::Reverse;
 
 use super::event::Event;
 
-/// What an event satisfies: one flag a step.
+/// The steps that an event satisfies, one flag each.
 pub(crate) type Satisfies<'a> = &'a dyn Fn(&Event) -> Vec<bool>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,4 +1,4 @@
-//! Random sets of events, questions about them, and what the semantics say; for the tests of an engine and of a cluster.
+//! Random sets of events, requests and expected results, for the tests of an engine and of a cluster.
 
 pub(crate) mod cohort;
 pub(crate) mod event;

@@ -222,7 +222,7 @@ pub(crate) fn expected(
 }
 
 /// An answer as [`expected`] spells it.
-pub(crate) fn told(answer: proto::TrackResponse) -> Vec<(Key, Option<f64>)> {
+pub(crate) fn reported(answer: proto::TrackResponse) -> Vec<(Key, Option<f64>)> {
     let time = |text: String| {
         chrono::DateTime::parse_from_rfc3339(&text)
             .expect("a time")

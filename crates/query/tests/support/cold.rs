@@ -118,7 +118,7 @@ impl Cold {
         .await
     }
 
-    /// What a process that has just started has: the same files, and nothing read of them yet.
+    /// An engine as after a restart: the same files, and empty caches.
     pub(crate) async fn restarted(&self, bytes_max: usize) -> Engine {
         Engine::new(
             Arc::new(Nothing),

@@ -1,8 +1,10 @@
 //! Starts a live query at the requested events or from a token.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 use watershed_actors::Cursor;
 use watershed_memory::Purpose;
@@ -39,7 +41,11 @@ impl Streams {
         } = live;
         within("every", every, EVERY_MIN, EVERY_MAX)?;
         within("lateness", lateness, Duration::ZERO, LATENESS_MAX)?;
-        let query = LiveQuery::compile(&sql).await?;
+        let compile = Box::pin(async move {
+            let query = LiveQuery::compile(&sql).await?;
+            Ok(Windows::new(query, micros(every), LiveLimits::default()))
+        });
+        let windows = self.engine.run_stream_step(compile).await?;
         let mut resumed = LivePlace {
             closed_us: i64::MIN,
             ..LivePlace::default()
@@ -67,8 +73,8 @@ impl Streams {
                 newest: BTreeMap::new(),
                 behind: behind.iter().map(|cursor| cursor.shard).collect(),
             },
-            windows: Windows::new(query, micros(every), LiveLimits::default())
-                .resumed(resumed.closed_us, resumed.late),
+            windows: Arc::new(Mutex::new(windows.resumed(resumed.closed_us, resumed.late))),
+            engine: self.engine.clone(),
             every,
             lateness_us: micros(lateness),
             ticks,

@@ -4,6 +4,7 @@ use axum::extract::{Path, Query, State};
 use axum::response::Response;
 use http::{HeaderMap, Uri};
 use serde::Deserialize;
+use watershed_query::SqlQuery;
 use watershed_schema::Column;
 
 use super::ApiError;
@@ -73,8 +74,13 @@ async fn select(
         Order::None => "",
     };
     let statement = format!("SELECT {columns} FROM events WHERE {condition}{order}");
-    let rows = context.engine.sql(&tenant, &statement, None).await?;
-    Ok(sql::respond(options.format, rows)?)
+    let query = SqlQuery {
+        tenant,
+        sql: statement,
+        params: Vec::new(),
+        deadline: None,
+    };
+    Ok(sql::respond(&context.engine, query, options.format).await?)
 }
 
 fn projection(names: &str) -> Result<String, Refusal> {

@@ -1,149 +1,141 @@
-//! Rows as text, or as an Arrow stream.
+//! The text formats of SQL results.
 
-use arrow::array::RecordBatch;
-use arrow::datatypes::Schema;
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, AsArray as _, RecordBatch, StringArray};
+use arrow::datatypes::{DataType, Field, Schema};
 use arrow::error::ArrowError;
-use arrow::ipc::writer::StreamWriter;
-use bytes::Bytes;
 use serde::Deserialize;
-use watershed_query::{ParquetWriter, QueryError};
+use watershed_query::Encoder;
 
-use crate::http::answer;
+type Encoded = Result<Vec<u8>, ArrowError>;
 
-/// How rows are written.
 #[derive(Clone, Copy, Default, Deserialize)]
-#[serde(rename_all = "lowercase")]
+#[serde(rename_all = "kebab-case")]
 pub(in crate::http) enum Format {
-    /// An array of objects; columns without a value are left out.
+    /// An array of objects; NULL values are left out.
     #[default]
     Json,
-    /// An object a line.
+    /// One object per line.
     Ndjson,
-    /// With a line of names.
+    /// CSV with a header line.
     Csv,
-    /// Arrow IPC, the streaming format.
+    /// CSV in which a spreadsheet takes no text for a formula.
+    CsvSpreadsheet,
+    /// The Arrow IPC streaming format.
     Arrow,
     /// A Parquet file.
     Parquet,
 }
 
-/// Writes batch by batch.
-pub(super) enum Writer {
-    Json { is_first: bool },
-    Ndjson,
-    Csv { has_names: bool, names: Vec<u8> },
-    Arrow(StreamWriter<Vec<u8>>),
-    Parquet(ParquetWriter),
-}
+pub(super) struct JsonLines;
 
-fn broken(error: ArrowError) -> QueryError {
-    QueryError::Internal(error.to_string())
-}
-
-impl Writer {
-    pub(super) fn new(format: Format, schema: &Schema) -> Result<Self, QueryError> {
-        Ok(match format {
-            Format::Json => Self::Json { is_first: true },
-            Format::Ndjson => Self::Ndjson,
-            Format::Csv => {
-                let empty = RecordBatch::new_empty(schema.clone().into());
-                Self::Csv {
-                    has_names: false,
-                    names: csv(&empty, true)?,
-                }
-            }
-            Format::Parquet => Self::Parquet(ParquetWriter::new(schema.clone().into())?),
-            Format::Arrow => {
-                Self::Arrow(StreamWriter::try_new(Vec::new(), schema).map_err(broken)?)
-            }
-        })
+impl Encoder for JsonLines {
+    fn rows(&mut self, batch: &RecordBatch) -> Encoded {
+        let mut writer = arrow::json::LineDelimitedWriter::new(Vec::new());
+        writer.write(batch)?;
+        writer.finish()?;
+        Ok(writer.into_inner())
     }
+}
 
-    pub(super) fn content_type(&self) -> &'static str {
-        match self {
-            Self::Json { .. } => answer::JSON,
-            Self::Ndjson => "application/x-ndjson",
-            Self::Csv { .. } => "text/csv; charset=utf-8",
-            Self::Parquet(_) => "application/vnd.apache.parquet",
-            Self::Arrow(_) => "application/vnd.apache.arrow.stream",
+#[derive(Default)]
+pub(super) struct JsonArray {
+    has_rows: bool,
+}
+
+impl Encoder for JsonArray {
+    fn rows(&mut self, batch: &RecordBatch) -> Encoded {
+        let lines = JsonLines.rows(batch)?;
+        let mut text = Vec::with_capacity(lines.len() + batch.num_rows());
+        for line in lines
+            .split(|byte| *byte == b'\n')
+            .filter(|line| !line.is_empty())
+        {
+            text.extend_from_slice(if self.has_rows { b",\n" } else { b"[\n" });
+            text.extend_from_slice(line);
+            self.has_rows = true;
         }
+        Ok(text)
     }
 
-    pub(super) fn batch(&mut self, batch: &RecordBatch) -> Result<Bytes, QueryError> {
-        Ok(Bytes::from(match self {
-            Self::Json { is_first } => array(&lines(batch)?, is_first),
-            Self::Parquet(writer) => writer.write(batch)?,
-            Self::Ndjson => lines(batch)?,
-            Self::Csv { has_names, names } => {
-                let mut text = if std::mem::replace(has_names, true) {
-                    Vec::new()
-                } else {
-                    std::mem::take(names)
-                };
-                text.extend(csv(batch, false)?);
-                text
-            }
-            Self::Arrow(writer) => {
-                writer.write(batch).map_err(broken)?;
-                std::mem::take(writer.get_mut())
-            }
-        }))
-    }
-
-    /// What stands behind the last row.
-    pub(super) fn end(&mut self) -> Result<Bytes, QueryError> {
-        Ok(Bytes::from(match self {
-            Self::Parquet(writer) => writer.finish()?,
-            Self::Json { is_first: true } => b"[]\n".to_vec(),
-            Self::Json { is_first: false } => b"\n]\n".to_vec(),
-            Self::Ndjson
-            | Self::Csv {
-                has_names: true, ..
-            } => Vec::new(),
-            Self::Csv {
-                has_names: false,
-                names,
-            } => std::mem::take(names),
-            Self::Arrow(writer) => {
-                writer.finish().map_err(broken)?;
-                std::mem::take(writer.get_mut())
-            }
-        }))
+    fn end(&mut self) -> Encoded {
+        Ok(if self.has_rows { b"\n]\n" } else { b"[]\n" }.to_vec())
     }
 }
 
-fn csv(batch: &RecordBatch, with_names: bool) -> Result<Vec<u8>, QueryError> {
-    let mut text = Vec::new();
-    let mut writer = arrow::csv::WriterBuilder::new()
-        .with_header(with_names)
-        .build(&mut text);
-    writer.write(batch).map_err(broken)?;
-    drop(writer);
-    Ok(text)
+pub(super) enum Csv {
+    Exact,
+    Spreadsheet,
 }
 
-fn lines(batch: &RecordBatch) -> Result<Vec<u8>, QueryError> {
-    let mut writer = arrow::json::LineDelimitedWriter::new(Vec::new());
-    writer
-        .write(batch)
-        .and_then(|()| writer.finish())
-        .map_err(broken)?;
-    Ok(writer.into_inner())
+impl Csv {
+    fn write(&self, batch: &RecordBatch, has_header: bool) -> Encoded {
+        let mut writer = arrow::csv::WriterBuilder::new()
+            .with_header(has_header)
+            .build(Vec::new());
+        match self {
+            Self::Spreadsheet if batch.num_columns() > 0 => {
+                writer.write(&without_formulas(batch)?)?
+            }
+            _ => writer.write(batch)?,
+        }
+        Ok(writer.into_inner())
+    }
 }
 
-/// Lines as elements of an array that was begun or is begun here.
-fn array(lines: &[u8], is_first: &mut bool) -> Vec<u8> {
-    let mut text = Vec::with_capacity(lines.len() + 64);
-    for line in lines
-        .split(|byte| *byte == b'\n')
-        .filter(|line| !line.is_empty())
-    {
-        text.extend_from_slice(if std::mem::replace(is_first, false) {
-            b"[\n"
+impl Encoder for Csv {
+    fn begin(&mut self, schema: &Schema) -> Encoded {
+        self.write(&RecordBatch::new_empty(schema.clone().into()), true)
+    }
+
+    fn rows(&mut self, batch: &RecordBatch) -> Encoded {
+        self.write(batch, false)
+    }
+}
+
+/// Neutralizes column names and texts. Numbers keep their sign.
+fn without_formulas(batch: &RecordBatch) -> Result<RecordBatch, ArrowError> {
+    let (mut fields, mut columns) = (Vec::new(), Vec::new());
+    for (field, values) in batch.schema_ref().fields().iter().zip(batch.columns()) {
+        let values: ArrayRef = if is_text(field.data_type()) {
+            let texts = arrow::compute::cast(values, &DataType::Utf8)?;
+            let texts = texts.as_string::<i32>().iter();
+            Arc::new(
+                texts
+                    .map(|text| text.map(neutralize))
+                    .collect::<StringArray>(),
+            )
         } else {
-            b",\n"
-        });
-        text.extend_from_slice(line);
+            Arc::clone(values)
+        };
+        fields.push(Field::new(
+            neutralize(field.name()),
+            values.data_type().clone(),
+            true,
+        ));
+        columns.push(values);
     }
-    text
+    RecordBatch::try_new(Schema::new(fields).into(), columns)
+}
+
+fn is_text(data_type: &DataType) -> bool {
+    match data_type {
+        DataType::Dictionary(_, values) => is_text(values),
+        other => matches!(
+            other,
+            DataType::Utf8 | DataType::Utf8View | DataType::LargeUtf8
+        ),
+    }
+}
+
+/// Puts an apostrophe before a text that a spreadsheet would evaluate.
+fn neutralize(text: &str) -> Cow<'_, str> {
+    const FORMULA: [char; 8] = ['=', '+', '-', '@', '＝', '＋', '－', '＠'];
+    if text.starts_with(['\t', '\r', '\n']) || text.trim_start().starts_with(FORMULA) {
+        format!("'{text}").into()
+    } else {
+        text.into()
+    }
 }

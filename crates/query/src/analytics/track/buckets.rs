@@ -27,7 +27,8 @@ impl Ends {
 /// Every bucket of every group; `points` are in order, and each has a bucket.
 pub(super) fn filled(
     points: Vec<Point>,
-    (grain, is_split): (Grain, bool),
+    grain: Grain,
+    is_split: bool,
     ends: Ends,
     empty: Option<f64>,
 ) -> Result<Vec<Point>, QueryError> {

@@ -1,4 +1,4 @@
-//! What is summed up, and what becomes of its columns.
+//! The aggregate of a track request, and the conversion of its columns into values.
 
 use std::sync::Arc;
 
@@ -34,7 +34,7 @@ impl Measure {
         let field = || match request.field.as_str() {
             "" => Err(QueryError::invalid(
                 "field",
-                format!("is missing: {word} wants one"),
+                format!("is missing: {word} needs one"),
             )),
             field => Field::of("field", field),
         };
@@ -55,7 +55,7 @@ impl Measure {
             _ => {
                 return Err(QueryError::invalid(
                     "aggregate",
-                    format!("{word:?} is none of {WORDS}"),
+                    format!("{word:?} is not one of {WORDS}"),
                 ));
             }
         };
@@ -93,7 +93,7 @@ impl Measure {
         })
     }
 
-    /// What it is of no events.
+    /// The value for no events.
     pub(super) fn of_nothing(&self) -> Option<f64> {
         matches!(self, Self::Count | Self::Sum(_) | Self::CountDistinct(_)).then_some(0.0)
     }

@@ -57,7 +57,7 @@ impl CohortGroups {
         }
     }
 
-    /// Which period of an actor a value lies in.
+    /// The period of an actor that contains a value.
     fn period(&self, anchor_us: i64, value: i64) -> Option<usize> {
         let CohortRule {
             grain,

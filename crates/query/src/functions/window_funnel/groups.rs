@@ -110,7 +110,7 @@ impl FunnelGroups {
                     0
                 },
                 steps,
-                // Only an event of the first step says what its attempt is split by.
+                // The event of the first step decides the group of its attempt.
                 split: splits.map_or(0, |splits| {
                     if steps & 1 == 0 {
                         0

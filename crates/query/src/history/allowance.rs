@@ -1,4 +1,4 @@
-//! How much of a node's memory reading from the lake in order may take.
+//! Memory allowances for streams that read the lake in order.
 
 use std::sync::Arc;
 
@@ -10,26 +10,26 @@ const LARGE_BYTES: usize = 32 << 20;
 const SMALL_BYTES: usize = 1 << 20;
 /// Part of it that is opened at a time; the rest is compressed, to some seventh of its length.
 const PAGE_PART: usize = 4;
-/// Large rooms of a node, also of streams whose clients are slow.
+/// The number of large allowances of a node, including those of slow clients.
 const LARGE_MAX: usize = 4;
-/// Rooms of a node that are filled at a time: each takes up to twice its bytes meanwhile.
+/// The number of buffers that are filled at once; each takes up to twice its size meanwhile.
 const TURNS: usize = 2;
 
-/// Room for the pages of all streams. Cheap to clone.
+/// The allowances of all streams. Cheap to clone.
 #[derive(Clone, Debug)]
-pub(crate) struct Rooms {
+pub(crate) struct Allowances {
     large: Arc<Semaphore>,
     turns: Arc<Semaphore>,
 }
 
-/// Room for what one stream holds.
+/// The allowance of one stream.
 #[derive(Debug)]
-pub(super) struct Room {
+pub(super) struct Allowance {
     bytes: usize,
     _large: Option<OwnedSemaphorePermit>,
 }
 
-impl Default for Rooms {
+impl Default for Allowances {
     fn default() -> Self {
         Self {
             large: Arc::new(Semaphore::new(LARGE_MAX)),
@@ -38,11 +38,11 @@ impl Default for Rooms {
     }
 }
 
-impl Rooms {
-    /// Room, smaller when many are there: nobody waits for a slow client.
-    pub(super) fn take(&self) -> Room {
+impl Allowances {
+    /// Takes an allowance, a small one if the large ones are in use: no stream waits for a slow client.
+    pub(super) fn take(&self) -> Allowance {
         let large = Arc::clone(&self.large).try_acquire_owned().ok();
-        Room {
+        Allowance {
             bytes: if large.is_some() {
                 LARGE_BYTES
             } else {
@@ -61,13 +61,13 @@ impl Rooms {
     }
 }
 
-impl Room {
+impl Allowance {
     /// For events that are kept compressed.
     pub(super) fn kept_bytes(&self) -> usize {
         self.bytes - self.page_bytes()
     }
 
-    /// For those that are told next.
+    /// The size of the page that is delivered next.
     pub(super) fn page_bytes(&self) -> usize {
         self.bytes / PAGE_PART
     }
@@ -79,11 +79,11 @@ mod tests {
 
     #[test]
     fn large_pages_are_few_and_come_back() {
-        let rooms = Rooms::default();
-        let taken: Vec<_> = (0..LARGE_MAX).map(|_| rooms.take()).collect();
-        assert!(taken.iter().all(|room| room.bytes == LARGE_BYTES));
-        assert_eq!(rooms.take().bytes, SMALL_BYTES);
+        let allowances = Allowances::default();
+        let taken: Vec<_> = (0..LARGE_MAX).map(|_| allowances.take()).collect();
+        assert!(taken.iter().all(|allowance| allowance.bytes == LARGE_BYTES));
+        assert_eq!(allowances.take().bytes, SMALL_BYTES);
         drop(taken);
-        assert_eq!(rooms.take().bytes, LARGE_BYTES);
+        assert_eq!(allowances.take().bytes, LARGE_BYTES);
     }
 }

@@ -1,0 +1,220 @@
+//! Turns DataFusion's errors into short messages that name the next step.
+
+use datafusion::common::{Column as ColumnName, DataFusionError, SchemaError};
+use datafusion::sql::sqlparser::parser::ParserError;
+use watershed_schema::Column;
+use watershed_schema::arrow::data_type;
+
+use crate::session;
+
+/// Messages quote values and expressions, which can be huge.
+const MESSAGE_BYTES_MAX: usize = 1_000;
+
+const ONLY_TABLE: &str = "the only table is events, and DESCRIBE events lists its columns";
+
+/// The message for an error in `sql`, which is empty if the text is not known.
+pub(super) fn of(error: &DataFusionError, sql: &str) -> String {
+    let root = error.find_root();
+    let mut message = match root {
+        DataFusionError::SchemaError(cause, _) => match cause.as_ref() {
+            SchemaError::FieldNotFound {
+                field,
+                valid_fields,
+            } => unknown_column(field, valid_fields, sql),
+            other => other.to_string(),
+        },
+        DataFusionError::SQL(cause, _) => syntax(cause, sql),
+        DataFusionError::NotImplemented(what) => format!("not supported: {what}"),
+        _ => {
+            let text = root.message();
+            unknown_function(&text)
+                .or_else(|| unknown_table(&text))
+                .or_else(|| wrong_arguments(&text, sql))
+                .unwrap_or_else(|| without_bug_report(&text))
+        }
+    };
+    if message.len() > MESSAGE_BYTES_MAX {
+        let start = message.floor_char_boundary(MESSAGE_BYTES_MAX / 2);
+        let end = message.floor_char_boundary(message.len() - MESSAGE_BYTES_MAX / 2);
+        message.replace_range(start..end, " … ");
+    }
+    message
+}
+
+fn between<'a>(text: &'a str, start: &str, end: &str) -> Option<&'a str> {
+    Some(text.split_once(start)?.1.split_once(end)?.0)
+}
+
+fn without_bug_report(text: &str) -> String {
+    let lines = text
+        .lines()
+        .filter(|line| !line.contains("bug in DataFusion"));
+    lines
+        .map(str::trim)
+        .collect::<Vec<_>>()
+        .join(" ")
+        .replace("Internal error: ", "")
+        .replace("\"?table?\".", "")
+}
+
+fn syntax(error: &ParserError, sql: &str) -> String {
+    match error {
+        ParserError::RecursionLimitExceeded => {
+            "too complex: expressions or subqueries are nested too deeply (limit 50 levels)"
+                .to_owned()
+        }
+        // The parser reports the position, except at the end of the text.
+        ParserError::ParserError(message) if message.ends_with("found: EOF") => {
+            let column = sql.lines().last().unwrap_or_default().chars().count() + 1;
+            format!(
+                "{message} at Line: {}, Column: {column}",
+                sql.lines().count().max(1)
+            )
+        }
+        ParserError::ParserError(message) | ParserError::TokenizerError(message) => message.clone(),
+    }
+}
+
+/// The candidate that `name` is most likely a misspelling or a part of.
+pub(crate) fn closest<'a>(
+    name: &str,
+    candidates: impl Iterator<Item = &'a str>,
+) -> Option<&'a str> {
+    if name.len() > 64 {
+        return None;
+    }
+    let name = name.to_lowercase();
+    let rank = |candidate: &'a str| {
+        let distance = strsim::osa_distance(&name, &candidate.to_lowercase());
+        let is_close = distance <= name.len().div_ceil(4)
+            || candidate.split('_').any(|part| part == name)
+            || (name.len() > 3 && candidate.starts_with(&name));
+        is_close.then_some((distance, candidate.len().abs_diff(name.len()), candidate))
+    };
+    candidates
+        .filter_map(rank)
+        .min()
+        .map(|(.., candidate)| candidate)
+}
+
+fn unknown_column(column: &ColumnName, known: &[ColumnName], sql: &str) -> String {
+    let name = &column.name;
+    let has = |name: &str| known.iter().any(|column| column.name == name);
+
+    let mut hints = Vec::new();
+    if sql.contains(&format!("\"{name}\"")) {
+        hints.push(format!(
+            "double quotes name a column, write text in single quotes: '{name}'"
+        ));
+    }
+    if let Some(same) = known.iter().find(|column| column.name == *name) {
+        hints.push(format!(
+            "did you mean {}?",
+            same.flat_name().replace("?table?.", "")
+        ));
+    } else if let Some(similar) = closest(name, known.iter().map(|column| column.name.as_str())) {
+        let quote = if similar.contains(char::is_uppercase) {
+            "\""
+        } else {
+            ""
+        };
+        hints.push(format!("did you mean {quote}{similar}{quote}?"));
+    } else if has(Column::Properties.name()) {
+        hints.push(format!(
+            "perhaps json_get(properties, '{name}') or json_get(attributes, '{name}')"
+        ));
+        hints.push("DESCRIBE events lists the columns".to_owned());
+    } else if known.is_empty() {
+        hints.push("is FROM events missing?".to_owned());
+    } else {
+        let names: Vec<_> = known
+            .iter()
+            .take(20)
+            .map(|column| column.name.as_str())
+            .collect();
+        hints.push(format!("the columns here include {}", names.join(", ")));
+    }
+    format!("no column {}; {}", column.flat_name(), hints.join("; "))
+}
+
+fn unknown_function(message: &str) -> Option<String> {
+    let name = between(message, "Invalid function '", "'")?;
+    let state = session::for_streams().state();
+    let known = state
+        .scalar_functions()
+        .keys()
+        .chain(state.aggregate_functions().keys())
+        .chain(state.window_functions().keys());
+    Some(match closest(name, known.map(String::as_str)) {
+        _ if name.contains("json") => format!(
+            "no function {name}; read JSON with json_get(column, 'a.b') or json_number(column, 'a.b')"
+        ),
+        Some(similar) => format!("no function {name}; did you mean {similar}?"),
+        None => format!("no function {name}"),
+    })
+}
+
+fn unknown_table(message: &str) -> Option<String> {
+    let name = between(message, "table '", "' not found")?;
+    let name = name
+        .trim_start_matches("datafusion.")
+        .trim_start_matches("public.");
+    Some(format!("no table {name}; {ONLY_TABLE}"))
+}
+
+fn wrong_arguments(message: &str, sql: &str) -> Option<String> {
+    let (function, types) =
+        between(message, "given name and argument types '", ")'")?.split_once('(')?;
+    let candidates = message.split_once("Candidate functions:")?.1;
+    let mentions = |names: &[&str]| names.iter().any(|name| candidates.contains(name));
+    let is_numeric = mentions(&["Int", "Float", "Decimal", "Numeric"])
+        && !mentions(&["String", "Utf8", "Timestamp", "Date", "array", "Any"]);
+    if is_numeric && matches!(types, "Utf8" | "Utf8View" | "Boolean") {
+        let sql = sql.to_lowercase();
+        let call = format!("{function}(");
+        let mut arguments = sql
+            .split(&call)
+            .skip(1)
+            .filter_map(|rest| Column::from_name(rest.split_once(')')?.0.trim()));
+        let column = arguments.find(|column| data_type(column.kind()).to_string() == types);
+        return Some(format!(
+            "{function} needs a number, but {} is {}; use CAST(… AS DOUBLE), or json_number for a value in JSON",
+            column.map_or("its argument", Column::name),
+            type_names(types)
+        ));
+    }
+    let mut forms: Vec<_> = candidates
+        .lines()
+        .map(str::trim)
+        .filter(|form| !form.is_empty())
+        .map(type_names)
+        .collect();
+    forms.dedup();
+    forms.truncate(3);
+    forms.retain(|form| !form.contains("UserDefined"));
+    let expected = if forms.is_empty() {
+        String::new()
+    } else {
+        format!("; it accepts for example {}", forms.join(" or "))
+    };
+    Some(format!(
+        "{function} does not accept the arguments ({}){expected}",
+        type_names(types)
+    ))
+}
+
+fn type_names(types: &str) -> String {
+    let names = [
+        ("LargeUtf8", "text"),
+        ("Utf8View", "text"),
+        ("Utf8", "text"),
+        ("String", "text"),
+        ("UInt64", "integer"),
+        ("Int64", "integer"),
+        ("Float64", "double"),
+        ("Boolean", "boolean"),
+    ];
+    names.iter().fold(types.to_owned(), |text, (arrow, plain)| {
+        text.replace(arrow, plain)
+    })
+}

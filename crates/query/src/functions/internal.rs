@@ -1,0 +1,197 @@
+//! Functions that `rewrite` puts into plans. SQL cannot call them, and column names hide them.
+
+use std::sync::{Arc, LazyLock};
+
+use arrow::array::{ArrayRef, AsArray as _, Decimal128Array, Float64Array, StringArray};
+use arrow::compute::kernels::numeric;
+use arrow::datatypes::{
+    DataType, Field, FieldRef, Float64Type, Int64Type, IntervalMonthDayNanoType,
+};
+use datafusion::common::{Result, ScalarValue};
+use datafusion::logical_expr::{
+    ColumnarValue, Expr, Operator, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl,
+    Signature, Volatility,
+};
+use datafusion::physical_expr_common::datum::apply;
+
+const NANOSECONDS: DataType = DataType::Decimal128(38, 0);
+
+static SIGNATURE: LazyLock<Signature> =
+    LazyLock::new(|| Signature::variadic_any(Volatility::Immutable));
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum Internal {
+    /// Its argument, which the optimizer cannot combine with the expression around it.
+    Opaque,
+    /// Its argument, the result of `||`, whose size is to be checked.
+    Concatenation,
+    /// A double with only one zero and one NaN.
+    Canonical,
+    /// The same in `count(DISTINCT …)`, which is optimized only if it keeps its name.
+    DistinctValue,
+    /// The nanoseconds of a duration or an interval, with months of 30 days.
+    IntervalLength,
+    /// A double, or NULL for NaN and infinity.
+    Finite,
+    /// `+`, `-` or `*` of integers that fails on overflow.
+    Checked(Operator),
+    /// The regular expression for a `SIMILAR TO` pattern with this escape character.
+    SimilarPattern(char),
+}
+
+impl Internal {
+    pub(crate) fn call(self, args: Vec<Expr>) -> Expr {
+        ScalarUDF::from(self).call(args)
+    }
+
+    pub(crate) fn of(self, argument: Expr) -> Expr {
+        self.call(vec![argument])
+    }
+}
+
+impl ScalarUDFImpl for Internal {
+    fn name(&self) -> &'static str {
+        match self {
+            Self::Opaque => "opaque",
+            Self::Concatenation => "concatenation",
+            Self::Canonical | Self::DistinctValue => "canonical",
+            Self::Finite => "finite",
+            Self::IntervalLength => "interval_length",
+            Self::Checked(Operator::Plus) => "checked_add",
+            Self::Checked(Operator::Minus) => "checked_subtract",
+            Self::Checked(_) => "checked_multiply",
+            Self::SimilarPattern(_) => "similar_pattern",
+        }
+    }
+
+    fn schema_name(&self, args: &[Expr]) -> Result<String> {
+        Ok(match self {
+            Self::Checked(operator) => format!(
+                "{} {operator} {}",
+                args[0].schema_name(),
+                args[1].schema_name()
+            ),
+            // As join keys, these are projected next to their argument.
+            Self::Canonical | Self::IntervalLength => {
+                format!("{}({})", self.name(), args[0].schema_name())
+            }
+            _ => args[0].schema_name().to_string(),
+        })
+    }
+
+    fn signature(&self) -> &Signature {
+        &SIGNATURE
+    }
+
+    fn return_type(&self, types: &[DataType]) -> Result<DataType> {
+        Ok(match self {
+            Self::SimilarPattern(_) => DataType::Utf8,
+            Self::IntervalLength => NANOSECONDS,
+            _ => types[0].clone(),
+        })
+    }
+
+    fn return_field_from_args(&self, args: ReturnFieldArgs) -> Result<FieldRef> {
+        let data_type = self.return_type(std::slice::from_ref(args.arg_fields[0].data_type()))?;
+        let is_nullable =
+            *self == Self::Finite || args.arg_fields.iter().any(|field| field.is_nullable());
+        Ok(Arc::new(Field::new(self.name(), data_type, is_nullable)))
+    }
+
+    fn invoke_with_args(&self, call: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        let first = &call.args[0];
+        match self {
+            Self::Opaque | Self::Concatenation => Ok(first.clone()),
+            Self::Checked(Operator::Plus) => apply(first, &call.args[1], numeric::add),
+            Self::Checked(Operator::Minus) => apply(first, &call.args[1], numeric::sub),
+            Self::Checked(_) => apply(first, &call.args[1], numeric::mul),
+            Self::Canonical | Self::DistinctValue => map_values(first, |values| {
+                let canonical = |value: f64| {
+                    if value.is_nan() {
+                        f64::NAN
+                    } else {
+                        value + 0.0
+                    }
+                };
+                let values: Float64Array = values.as_primitive::<Float64Type>().unary(canonical);
+                Ok(Arc::new(values))
+            }),
+            Self::IntervalLength => map_values(first, interval_lengths),
+            Self::Finite => map_values(first, |values| {
+                let doubles = values.as_primitive::<Float64Type>();
+                if doubles
+                    .values()
+                    .iter()
+                    .fold(true, |all, value| all & value.is_finite())
+                {
+                    return Ok(Arc::clone(values));
+                }
+                let finite: Float64Array =
+                    doubles.unary_opt(|value| value.is_finite().then_some(value));
+                Ok(Arc::new(finite))
+            }),
+            Self::SimilarPattern(escape) => {
+                map_values(&first.cast_to(&DataType::Utf8, None)?, |patterns| {
+                    let patterns = patterns.as_string::<i32>().iter();
+                    let regexes: StringArray = patterns
+                        .map(|pattern| Some(similar_regex(pattern?, *escape)))
+                        .collect();
+                    Ok(Arc::new(regexes))
+                })
+            }
+        }
+    }
+}
+
+/// Applies a function of arrays; a constant stays a constant.
+pub(super) fn map_values(
+    values: &ColumnarValue,
+    function: impl FnOnce(&ArrayRef) -> Result<ArrayRef>,
+) -> Result<ColumnarValue> {
+    Ok(match values {
+        ColumnarValue::Array(array) => function(array)?.into(),
+        ColumnarValue::Scalar(value) => {
+            ScalarValue::try_from_array(&function(&value.to_array()?)?, 0)?.into()
+        }
+    })
+}
+
+fn interval_lengths(values: &ArrayRef) -> Result<ArrayRef> {
+    let lengths: Decimal128Array = if let DataType::Duration(unit) = values.data_type() {
+        let unit_ns = 1_000_000_000 / 1_000_i128.pow(*unit as u32);
+        let counts = arrow::compute::cast(values, &DataType::Int64)?;
+        counts
+            .as_primitive::<Int64Type>()
+            .unary(|count| i128::from(count) * unit_ns)
+    } else {
+        values
+            .as_primitive::<IntervalMonthDayNanoType>()
+            .unary(|interval| {
+                let days = 30 * i128::from(interval.months) + i128::from(interval.days);
+                days * 86_400_000_000_000 + i128::from(interval.nanoseconds)
+            })
+    };
+    Ok(Arc::new(lengths.with_data_type(NANOSECONDS)))
+}
+
+/// As in the SQL standard: the whole text must match, `%` and `_` are wildcards, `.` is not.
+fn similar_regex(pattern: &str, escape: char) -> String {
+    let (mut regex, mut is_in_class) = (String::new(), false);
+    let mut characters = pattern.chars();
+    while let Some(character) = characters.next() {
+        match character {
+            _ if character == escape => regex.extend(['\\', characters.next().unwrap_or(escape)]),
+            '\\' => regex.push_str(r"\\"),
+            '[' | ']' => {
+                is_in_class = character == '[';
+                regex.push(character);
+            }
+            _ if is_in_class => regex.push(character),
+            '%' => regex.push_str(".*"),
+            '_' => regex.push('.'),
+            '.' | '^' | '$' => regex.extend(['\\', character]),
+            _ => regex.push(character),
+        }
+    }
+    format!("(?s)^(?:{regex})$")
+}

@@ -1,0 +1,68 @@
+//! The memory of sorts, joins and aggregates: limited per query, and drawn from the node's budget.
+
+use std::fmt;
+use std::sync::Arc;
+
+use datafusion::common::{Result, resources_err};
+use datafusion::execution::memory_pool::{MemoryLimit, MemoryPool, MemoryReservation};
+use parking_lot::Mutex;
+use watershed_memory::Reservation;
+
+use super::Scope;
+
+#[derive(Debug)]
+pub(crate) struct QueryPool {
+    scope: Arc<Scope>,
+    limit_bytes: usize,
+    reserved: Mutex<Reservation>,
+}
+
+impl QueryPool {
+    pub(crate) fn new(limit_bytes: usize) -> Self {
+        let scope = Scope::current();
+        Self {
+            reserved: Mutex::new(scope.reservation()),
+            scope,
+            limit_bytes,
+        }
+    }
+}
+
+impl fmt::Display for QueryPool {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "query pool of {} bytes", self.limit_bytes)
+    }
+}
+
+impl MemoryPool for QueryPool {
+    fn name(&self) -> &'static str {
+        "query"
+    }
+
+    fn grow(&self, _: &MemoryReservation, bytes: usize) {
+        self.reserved.lock().force_grow(bytes);
+    }
+
+    fn shrink(&self, _: &MemoryReservation, bytes: usize) {
+        self.reserved.lock().shrink(bytes);
+    }
+
+    fn try_grow(&self, operator: &MemoryReservation, bytes: usize) -> Result<()> {
+        let mut reserved = self.reserved.lock();
+        let is_allowed = reserved.bytes().saturating_add(bytes) <= self.limit_bytes;
+        *self.scope.exhausted.lock() = match is_allowed.then(|| reserved.try_grow(bytes)) {
+            Some(Ok(())) => return Ok(()),
+            Some(Err(exhausted)) => Some(exhausted),
+            None => None,
+        };
+        resources_err!("{} needs {bytes} more bytes", operator.consumer().name())
+    }
+
+    fn reserved(&self) -> usize {
+        self.reserved.lock().bytes()
+    }
+
+    fn memory_limit(&self) -> MemoryLimit {
+        MemoryLimit::Finite(self.limit_bytes)
+    }
+}

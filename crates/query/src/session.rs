@@ -1,0 +1,146 @@
+//! DataFusion sessions with our options, rules and functions, and the planning of queries in them.
+
+use std::sync::Arc;
+
+use datafusion::common::Result;
+use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
+use datafusion::execution::disk_manager::{DiskManagerBuilder, DiskManagerMode};
+use datafusion::execution::runtime_env::RuntimeEnvBuilder;
+use datafusion::execution::{SendableRecordBatchStream, SessionStateBuilder, TaskContext};
+use datafusion::logical_expr::LogicalPlan;
+use datafusion::optimizer::{Optimizer, OptimizerConfig, OptimizerRule};
+use datafusion::physical_optimizer::PhysicalOptimizerRule as _;
+use datafusion::physical_optimizer::combine_partial_final_agg::CombinePartialFinalAggregate;
+use datafusion::physical_optimizer::optimizer::PhysicalOptimizer;
+use datafusion::physical_plan::{ExecutionPlan, execute_stream};
+use datafusion::prelude::{DataFrame, SessionConfig, SessionContext};
+
+use crate::engine::cores;
+use crate::functions::{self, JsonOperators};
+use crate::isolation::pool::QueryPool;
+use crate::isolation::{Scope, batch_size, check_cancelled, checkpoint, threads};
+use crate::{Engine, rewrite};
+
+/// The largest `LIMIT` for which a grouped top-n is used: it allocates for all n at once.
+const TOP_GROUPS_MAX: usize = 10_000;
+/// Optimizing a larger plan keeps a thread busy for a noticeable time.
+const LARGE_NODES: usize = 1_000;
+/// The memory of one node of a plan, with the copies that the optimizer holds.
+const NODE_BYTES: usize = 512;
+
+impl Engine {
+    pub(crate) fn session_context(&self) -> Result<SessionContext> {
+        Ok(finish(self.session_state(cores())?))
+    }
+
+    /// A session that keeps partial aggregates even over one partition, so that other nodes can
+    /// compute them.
+    pub(crate) fn split_session(&self, partitions: usize) -> Result<SessionContext> {
+        let mut rules = PhysicalOptimizer::new().rules;
+        rules.retain(|rule| rule.name() != CombinePartialFinalAggregate::new().name());
+        Ok(finish(
+            self.session_state(partitions)?
+                .with_physical_optimizer_rules(rules),
+        ))
+    }
+
+    fn session_state(&self, partitions: usize) -> Result<SessionStateBuilder> {
+        let runtime = RuntimeEnvBuilder::new()
+            .with_memory_pool(Arc::new(QueryPool::new(self.limits.memory_bytes)))
+            .with_disk_manager_builder(
+                DiskManagerBuilder::default().with_mode(DiskManagerMode::Disabled),
+            )
+            .build_arc()?;
+        let mut config = SessionConfig::new()
+            .with_target_partitions(partitions)
+            .with_batch_size(Scope::current().limit_batch_rows(batch_size::BATCH_ROWS_MAX))
+            .with_information_schema(false);
+        let options = config.options_mut();
+        // Drops rows that a second min or max needs (apache/datafusion#24816, #25147).
+        options.optimizer.enable_aggregate_dynamic_filter_pushdown = false;
+        // Drops the NULLs that NOT IN, INTERSECT, EXCEPT and IS NOT DISTINCT FROM need
+        // (apache/datafusion#23103, #23126, #22964).
+        options.optimizer.enable_join_dynamic_filter_pushdown = false;
+        // `x IS TRUE` is nullable in the physical plan only, which this check takes for a bug.
+        options.execution.skip_physical_aggregate_schema_check = true;
+        Ok(SessionStateBuilder::new()
+            .with_config(config)
+            .with_runtime_env(runtime))
+    }
+}
+
+/// A session that compiles conditions and live queries. Its errors have a line and a column.
+pub(crate) fn for_streams() -> SessionContext {
+    let mut config = SessionConfig::new();
+    config.options_mut().sql_parser.collect_spans = true;
+    finish(SessionStateBuilder::new().with_config(config))
+}
+
+fn finish(state: SessionStateBuilder) -> SessionContext {
+    let mut rules = Vec::new();
+    for some in Optimizer::new().rules.chunks(4) {
+        rules.extend_from_slice(some);
+        rules.push(Arc::new(StopIfCancelled));
+    }
+    let state = state
+        .with_expr_planners(vec![Arc::new(JsonOperators)])
+        .with_default_features()
+        .with_analyzer_rules(rewrite::rules())
+        .with_optimizer_rules(rules);
+    let session = SessionContext::new_with_state(state.build());
+    functions::register(&session);
+    session
+}
+
+#[derive(Debug)]
+struct StopIfCancelled;
+
+impl OptimizerRule for StopIfCancelled {
+    fn name(&self) -> &'static str {
+        "stop_if_cancelled"
+    }
+
+    fn rewrite(
+        &self,
+        plan: LogicalPlan,
+        _: &dyn OptimizerConfig,
+    ) -> Result<Transformed<LogicalPlan>> {
+        check_cancelled().map(|()| Transformed::no(plan))
+    }
+}
+
+/// A physical plan and the context to run it in.
+pub(crate) struct Executable {
+    pub(crate) plan: Arc<dyn ExecutionPlan>,
+    pub(crate) context: Arc<TaskContext>,
+}
+
+impl Executable {
+    /// Optimizes a query and chooses its batch size.
+    pub(crate) async fn of(query: DataFrame) -> Result<Self> {
+        let (mut state, plan) = query.into_parts();
+        let scope = Scope::current();
+        let nodes = rewrite::expanded_nodes(&plan)?;
+        let _memory = scope.reserve(nodes * NODE_BYTES)?;
+        let is_large = nodes > LARGE_NODES;
+        let plan = threads::compute(is_large, || scope.while_folding(|| state.optimize(&plan)))?;
+        let options = state.config_mut().options_mut();
+        options.execution.batch_size = scope.limit_batch_rows(batch_size::of(&plan)?);
+        plan.apply_with_subqueries(|node| {
+            if matches!(node, LogicalPlan::Sort(sort) if sort.fetch > Some(TOP_GROUPS_MAX)) {
+                options.optimizer.enable_topk_aggregation = false;
+            }
+            Ok(TreeNodeRecursion::Continue)
+        })?;
+        let planning = state.query_planner().create_physical_plan(&plan, &state);
+        let plan = threads::compute_async(is_large, planning).await?;
+        Ok(Self {
+            plan,
+            context: state.task_ctx(),
+        })
+    }
+
+    pub(crate) fn execute(self) -> Result<SendableRecordBatchStream> {
+        execute_stream(checkpoint::insert(self.plan)?, self.context)
+    }
+}

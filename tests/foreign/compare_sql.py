@@ -1,0 +1,228 @@
+"""Runs seeded random SQL over the same rows in the hot tier, in the lake and in DuckDB.
+
+Usage: compare_sql.py HOT_URL LAKE_URL SEED COUNT. The first node must not archive, the second must.
+
+Known differences of dialect, which the grammar avoids:
+* `/` of integers is an integer here and a double in DuckDB; a division by zero is an error here.
+* CAST of a double to an integer truncates here and rounds in DuckDB; round(x.xx5, 2) may differ.
+* Descending order puts NULL first here and last in DuckDB.
+* SIMILAR TO has the standard's wildcards here and takes a regular expression in DuckDB.
+* `~` searches here and matches the whole text in DuckDB.
+* Aggregates skip NaN and infinity here; a sum of integers is 64 bits here and 128 in DuckDB.
+* Sums of doubles depend on the order of rows, so the doubles below are multiples of 1/4.
+* IN (SELECT ...) and EXISTS are supported in WHERE and HAVING only.
+"""
+
+import json
+import random
+import sys
+import time
+import urllib.error
+import urllib.request
+from typing import Any, Callable
+
+import duckdb
+import pyarrow as pa
+
+Row = tuple[Any, ...]
+
+TEXTS = {
+    "event_name": ["Signup", "Signup ", "Login", "Purchase", "View"],
+    "actor_id": ["a1", "a2", "a3", "a4", "a5", "ü", "z" * 90, None],
+    "outcome": ["success", "error", None, None],
+    "http_path": ["/", "/a_b", "/a%b", "/a\\b", "/cart/7", None],
+}
+INTEGERS = {"http_status": [200, 404, 500, None], "bot_score": [0, 1, 5, 50, 99, None]}
+DOUBLES = {"duration_ms": [0.0, 0.25, 1.0, 20.5, 39.0, None], "metric_value": [-0.0, 0.0, -1.5, 1.0, 1e6, None]}
+VALUES: dict[str, list[Any]] = {**TEXTS, **INTEGERS, **DOUBLES, "bot_verified": [True, False, None]}
+TIMES = ["0001-01-01T00:00:00Z", "1969-11-30T23:59:59.500000Z", "2024-02-29T12:00:00Z", "2025-12-31T23:59:59.999999Z"]
+MACROS = """
+SET TimeZone = 'UTC';
+CREATE MACRO regexp_like(text, pattern) AS regexp_matches(text, pattern);
+CREATE MACRO json_get(json, path) AS json_extract_string(json, '$.' || path);
+CREATE MACRO json_number(json, path) AS json_get(json, path)::DOUBLE;
+CREATE MACRO date_bin(stride, source) AS time_bucket(stride, source, TIMESTAMPTZ '1970-01-01 00:00:00Z');
+"""
+
+
+def make_events(rng: random.Random) -> list[dict[str, Any]]:
+    events = []
+    for number in range(160):
+        event = {column: rng.choice(values) for column, values in VALUES.items()}
+        if number < 80:  # Whole files without a value.
+            event["duration_ms"] = None
+        event["properties"] = {"plan": rng.choice(["free", "pro", None]), "price": number // 4}
+        events.append(event | {"id": f"e{number:03}", "event_type": "track", "timestamp": TIMES[number // 40]})
+    return events
+
+
+class Grammar:
+    def __init__(self, rng: random.Random) -> None:
+        self.rng = rng
+
+    def pick(self, *choices: str) -> str:
+        return self.rng.choice(choices)
+
+    def one_of(self, *rules: Callable[[], str]) -> str:
+        return self.rng.choice(rules)()
+
+    def literal(self, column: str) -> str:
+        value = self.rng.choice(VALUES[column])
+        return "NULL" if value is None else f"'{value}'" if isinstance(value, str) else str(value)
+
+    def number(self) -> str:
+        a, b = (self.pick(*INTEGERS, *DOUBLES) for _ in range(2))
+        operator = self.pick("+", "-", "*")
+        return self.pick(a, a, f"{a} {operator} {b}", f"-{a}", f"coalesce({a}, {b}, 0)", "json_number(properties, 'price')")
+
+    def text(self) -> str:
+        a = self.pick(*TEXTS)
+        return self.pick(a, a, f"upper({a})", f"{a} || outcome", f"substr({a}, 2, 2)", "(properties->>'plan')")
+
+    def time(self) -> str:
+        unit = self.pick("second", "hour", "day", "week", "month", "quarter", "year")
+        stride = self.pick("15 minutes", "1 day", "1 month", "3 months")
+        return self.pick("timestamp", f"date_trunc('{unit}', timestamp)", f"date_bin(INTERVAL '{stride}', timestamp)")
+
+    def value(self) -> str:
+        return self.one_of(self.number, self.text, self.time, lambda: self.pick(*VALUES))
+
+    def test(self, column: str) -> str:
+        no, compare = self.pick("", "NOT "), self.pick("=", "<>", "<", "<=", ">", ">=")
+        values = ", ".join(self.literal(column) for _ in range(self.rng.randint(1, 5)))
+        return self.pick(
+            f"{column} {compare} {self.literal(column)}",
+            f"{column} = {self.literal(column)}",
+            f"{column} {no}IN ({values})",
+            f"{column} {no}IN ({values})",
+            f"{column} IS {no}NULL",
+            f"{column} IS {no}DISTINCT FROM {self.literal(column)}",
+            f"{column} {no}BETWEEN {self.literal(column)} AND {self.literal(column)}",
+            f"{self.number()} {compare} {self.number()}",
+            f"{self.time()} {compare} {self.pick('', 'TIMESTAMP ')}'{self.pick(*TIMES)}'",
+            f"bot_verified IS {no}{self.pick('TRUE', 'FALSE')}",
+            f"{self.text()} {no}{self.pick('LIKE', 'ILIKE')} '{self.pick('%', 's%', '%a_b', '_1')}'",
+            f"{no}regexp_like({self.text()}, '" + self.pick(".*", "^/a", "up$|in$", "^(a1|a2)$", r"a\\b") + "')",
+            f"event_name {no}SIMILAR TO '(Sign|Log)(up|in)'",
+        )
+
+    def condition(self, depth: int = 2, column: str = "") -> str:
+        # Conditions on the same column are what optimizers combine.
+        column = column if column and self.rng.random() < 0.7 else self.pick(*VALUES)
+        if depth == 0 or self.rng.random() < 0.2:
+            return self.test(column)
+        both = self.pick(" AND ", " OR ").join(self.condition(depth - 1, column) for _ in range(2))
+        return self.pick(both, f"({both})", f"NOT ({both})")
+
+    def subquery(self) -> str:
+        column, key, no = self.pick(*VALUES), self.pick(*TEXTS), self.pick("", "NOT ", "NOT ")
+        where = f"({self.condition(1, column)})" + self.pick("", "", f" AND i.{key} = o.{key}")
+        test = self.pick(
+            f"{column} {no}IN (SELECT {column} FROM events i WHERE {where})",
+            f"{column} {no}IN (SELECT {column} FROM events i WHERE {where} AND {column} IS NOT NULL)",
+            f"5 {no}IN (SELECT bot_score FROM events i WHERE {where})",
+            f"{no}EXISTS (SELECT 1 FROM events i WHERE {where} AND i.{column} = o.{column})",
+            f"bot_score >= (SELECT avg(bot_score) FROM events i WHERE {where})",
+        )
+        other = self.test(column)
+        return "SELECT id FROM events o WHERE " + self.pick(test, f"{test} OR {other}", f"NOT ({test} AND {other})", f"{test} AND {other}")
+
+    def aggregate(self) -> str:
+        return self.pick(
+            "count(*)",
+            f"count(DISTINCT {self.value()})",
+            f"{self.pick('min', 'max')}({self.value()})",
+            f"{self.pick('sum', 'avg')}({self.pick('', '', 'DISTINCT ')}{self.number()})",
+            f"sum(CASE WHEN {self.condition(1)} THEN 1 ELSE 0 END)",
+        )
+
+    def statement(self) -> str:
+        rows, other = (f"FROM events WHERE {self.condition(depth)}" for depth in (2, 1))
+        a, b = self.rng.sample(list(VALUES), 2)
+        order = f"{self.pick('ASC', 'DESC')} NULLS {self.pick('FIRST', 'LAST')}"
+        extreme = self.pick("min", "max")
+        window = self.pick("rank()", "count(*)", f"sum({self.number()})", f"max({self.value()})")
+        join, equals = self.pick("", "LEFT", "FULL"), self.pick("=", "IS NOT DISTINCT FROM")
+        return self.pick(
+            f"SELECT id {rows}",
+            f"SELECT id, {self.condition()} AS x, {self.value()} AS y FROM events",
+            f"SELECT {extreme}({self.value()}) AS x, max({self.number()}) + 0 AS y {self.pick(other, 'FROM events')}",
+            f"SELECT {self.value()} AS k, {self.aggregate()} AS x, {self.aggregate()} AS y {other} GROUP BY 1",
+            f"SELECT {a}, count(*) AS n FROM events GROUP BY {a} HAVING {a} <> {self.literal(a)}",
+            f"SELECT DISTINCT {a}, {b} {rows}",
+            f"SELECT id {other} ORDER BY {self.value()} {order}, id LIMIT 7",
+            f"SELECT {self.pick('', 'DISTINCT ')}{a} {other} ORDER BY 1 {order} LIMIT 3",
+            f"SELECT x FROM (SELECT {a}, {extreme}({self.number()}) AS x {other} GROUP BY 1 ORDER BY 2 {order} LIMIT 3) t",
+            f"SELECT id, {window} OVER (PARTITION BY {a} ORDER BY {b} {order}) AS x {other}",
+            f"SELECT {a}, {b} {rows} {self.pick('INTERSECT', 'EXCEPT', 'UNION')} {self.pick('', 'ALL')} SELECT {a}, {b} {other}",
+            f"WITH l AS (SELECT id, {a} {rows}), r AS (SELECT id, {a} {other})"
+            f" SELECT count(l.id) AS x, count(r.id) AS y FROM l {join} JOIN r ON l.{a} {equals} r.{a}",
+            self.subquery(),
+            self.subquery(),
+            self.subquery(),
+        )
+
+
+def post(url: str, body: Any) -> bytes:
+    request = urllib.request.Request(url, json.dumps(body).encode(), {"Content-Type": "application/json"})
+    with urllib.request.urlopen(request, timeout=60) as response:
+        return response.read()
+
+
+def rows_of(table: pa.Table) -> list[Row]:
+    def values(column: pa.ChunkedArray) -> list[Any]:
+        if pa.types.is_timestamp(column.type):
+            return column.cast(pa.timestamp("us")).cast(pa.int64()).to_pylist()
+        return [v if v is None or isinstance(v, (str, bool)) else float(f"{v:.13g}") + 0.0 for v in column.to_pylist()]
+
+    return sorted(zip(*map(values, table.columns)), key=repr)
+
+
+def query(url: str, sql: str) -> list[Row]:
+    try:
+        return rows_of(pa.ipc.open_stream(post(f"{url}/v1/sql", {"sql": sql, "format": "arrow"})).read_all())
+    except urllib.error.HTTPError as error:
+        return [("failed", error.read().decode())]
+    except ConnectionError as error:
+        return [("failed", str(error))]
+
+
+def load(url: str, tier: str, events: list[dict[str, Any]]) -> None:
+    post(f"{url}/v1/native", [{name: value for name, value in event.items() if value is not None} for event in events])
+    deadline = time.monotonic() + 60
+    while (found := query(url, "SELECT _tier, count(*) FROM events GROUP BY 1")) != [(tier, len(events))]:
+        assert time.monotonic() < deadline, found
+        time.sleep(0.2)
+
+
+def reference(events: list[dict[str, Any]]) -> duckdb.DuckDBPyConnection:
+    duck = duckdb.connect(config={"threads": 1})
+    duck.execute(MACROS)
+    duck.register("sent", pa.Table.from_pylist([e | {"properties": json.dumps(e["properties"])} for e in events]))
+    duck.execute("CREATE TABLE events AS SELECT * REPLACE (timestamp::TIMESTAMPTZ AS timestamp) FROM sent")
+    duck.execute("PRAGMA disable_optimizer")
+    return duck
+
+
+def main(hot: str, lake: str, seed: int, count: int) -> int:
+    events, tiers = make_events(random.Random(0)), {"hot": hot, "lake": lake}
+    for tier, url in tiers.items():
+        load(url, tier, events)
+    duck, grammar = reference(events), Grammar(random.Random(seed))
+    different = with_rows = 0
+    for _ in range(count):
+        sql = grammar.statement()
+        expected = rows_of(duck.execute(sql).to_arrow_table())
+        with_rows += bool(expected)
+        for tier, url in tiers.items():
+            if (rows := query(url, sql)) != expected:
+                different += 1
+                print(f"{tier}: {sql}\n  {len(rows)} rows, expected {len(expected)}")
+                print(f"  extra {[r for r in rows if r not in expected][:3]}, missing {[r for r in expected if r not in rows][:3]}")
+                break
+    print(f"seed {seed}: {different} of {count} statements differ; {with_rows} have rows")
+    return int(different > 0 or with_rows < count / 2)
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1], sys.argv[2], int(sys.argv[3]), int(sys.argv[4])))

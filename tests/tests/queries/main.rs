@@ -1,0 +1,6 @@
+//! SQL against a real node: correct answers in both tiers, limits, and error messages.
+
+mod answers;
+mod isolation;
+mod messages;
+mod node;
