@@ -36,10 +36,13 @@ async function route() {
   if (!signal.aborted) page.ariaBusy = "false";
 }
 
+/** @param {string} name */
+const load = (name) => Promise.all([import(`./views/${name}/view.js`), loadStyle(`views/${name}/style.css`)]);
+
 /** @param {string} name @param {AbortSignal} signal */
 async function open(name, signal) {
   if (!tabs.has(name)) throw new Error(`There is no view "${name}".`);
-  const [view] = await Promise.all([import(`./views/${name}/view.js`), loadStyle(`views/${name}/style.css`)]);
+  const [view] = await load(name);
   signal.throwIfAborted();
   document.title = [tabs.get(name)?.textContent, param("tenant"), "Watershed"].filter(Boolean).join(" · ");
   shown.update = view.default(page, signal);
@@ -48,7 +51,8 @@ async function open(name, signal) {
 
 /** @param {AbortSignal} signal */
 async function openFirstView(signal) {
-  const stored = await sql("SELECT event_type FROM events LIMIT 1", signal);
+  const [stored] = await Promise.all([sql("SELECT event_type FROM events LIMIT 1", signal), load("explore")]);
+  signal.throwIfAborted();
   navigate(link(stored.length > 0 ? "explore" : "start"), { replace: true });
 }
 

@@ -98,13 +98,18 @@ export class VirtualList extends HTMLElement {
         this.#rows.set(item, row);
         this.#content.insertBefore(row, this.#content.children[offset]);
       }
-      fill(row, {
-        id: `row-${index}`,
-        style: { top: `${index * ROW_HEIGHT}px` },
-        "aria-selected": item === this.selected,
-        "aria-posinset": index + 1,
-        "aria-setsize": this.items.length,
-      });
+      const isCurrent =
+        row.id === `row-${index}` &&
+        row.ariaSelected === `${item === this.selected}` &&
+        row.ariaSetSize === `${this.items.length}`;
+      if (!isCurrent)
+        fill(row, {
+          id: `row-${index}`,
+          style: { top: `${index * ROW_HEIGHT}px` },
+          "aria-selected": item === this.selected,
+          "aria-posinset": index + 1,
+          "aria-setsize": this.items.length,
+        });
       if (item === this.selected) this.setAttribute("aria-activedescendant", row.id);
     }
     if (first > 0 && end >= this.items.length) this.#options.onEnd?.();
