@@ -5,7 +5,9 @@ use std::time::Duration;
 use async_trait::async_trait;
 use watershed_actors::{Node, ReadError, ShardHandle};
 use watershed_hot::ScanRequest;
-use watershed_query::{HotHead, HotPage, HotRange, HotRequest, HotTier, HotTierError};
+use watershed_query::{
+    HotHead, HotPage, HotRange, HotRequest, HotTier, HotTierError, HotTimeBounds,
+};
 use watershed_schema::proto::{BatchHeader, PeerPartial, PeerStates};
 use watershed_schema::{Seq, ShardId, TenantId};
 
@@ -79,6 +81,22 @@ impl HotTier for ClusterShards {
             event_types: header.event_types,
         };
         Ok(heads.into_iter().map(head).collect())
+    }
+
+    async fn time_bounds(
+        &self,
+        shard: ShardId,
+        request: &HotRequest,
+    ) -> Result<Vec<HotTimeBounds>, HotTierError> {
+        let heads = self
+            .shard(shard)?
+            .heads(scan(request))
+            .await
+            .map_err(|error| unreadable(shard, error))?;
+        Ok(heads
+            .iter()
+            .map(|(first_seq, header)| HotTimeBounds::of(*first_seq, header))
+            .collect())
     }
 
     async fn has_all_events(&self, shard: ShardId) -> bool {

@@ -6,7 +6,7 @@ use datafusion::error::DataFusionError;
 use watershed_lake::LakeError;
 use watershed_memory::Exhausted;
 
-use crate::HotTierError;
+use crate::{HotTierError, SearchIncomplete};
 
 /// The reason why a query failed.
 #[derive(Debug, thiserror::Error)]
@@ -39,6 +39,9 @@ pub enum QueryError {
         /// The limit.
         ms: u128,
     },
+    /// A search reached its deadline after a part of the time range.
+    #[error(transparent)]
+    SearchIncomplete(SearchIncomplete),
     /// The result is too long; ask for less.
     #[error("the result has more than {limit} rows: add a LIMIT or an aggregate")]
     TooManyRows {
@@ -118,7 +121,7 @@ impl QueryError {
             | Self::LiveLimit { .. }
             | Self::Budget(_)
             | Self::Busy { .. } => ErrorKind::ResourceExhausted,
-            Self::Deadline { .. } => ErrorKind::DeadlineExceeded,
+            Self::Deadline { .. } | Self::SearchIncomplete(_) => ErrorKind::DeadlineExceeded,
             Self::Hot(_) | Self::Lake(_) | Self::ShuttingDown => ErrorKind::Unavailable,
             Self::Internal(_) => ErrorKind::Internal,
         }
@@ -171,6 +174,11 @@ impl QueryError {
                 if let Some(hot) = inner.downcast_ref::<HotTierError>() =>
             {
                 Self::Hot(hot.clone())
+            }
+            DataFusionError::External(inner)
+                if let Some(search) = inner.downcast_ref::<SearchIncomplete>() =>
+            {
+                Self::SearchIncomplete(search.clone())
             }
             DataFusionError::ResourcesExhausted(_) => Self::Memory {
                 limit: memory_bytes,

@@ -1,10 +1,11 @@
 //! The port to the hot tier; `node` fills it in.
 
 use std::fmt::Debug;
+use std::ops::Range;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use watershed_schema::proto::{PeerPartial, PeerStates};
+use watershed_schema::proto::{BatchHeader, PeerPartial, PeerStates};
 use watershed_schema::{EventBatch, Seq, ShardId, TenantId};
 
 /// Committed events of the hot tier.
@@ -28,6 +29,19 @@ pub trait HotTier: Send + Sync + Debug {
         shard: ShardId,
         request: &HotRequest,
     ) -> Result<Vec<HotHead>, HotTierError>;
+
+    /// The time bounds of the batches that may match, in log order. The default knows no bounds.
+    async fn time_bounds(
+        &self,
+        _shard: ShardId,
+        request: &HotRequest,
+    ) -> Result<Vec<HotTimeBounds>, HotTierError> {
+        Ok(vec![HotTimeBounds {
+            seqs: request.from_seq..request.to_seq_exclusive,
+            min_us: i64::MIN,
+            max_us: i64::MAX,
+        }])
+    }
 
     /// True only if no event of the shard has been archived, so that a query does not need the lake.
     async fn has_all_events(&self, _shard: ShardId) -> bool {
@@ -98,6 +112,26 @@ impl HotRequest {
             event_types: 0,
             keys: Vec::new(),
             names: Vec::new(),
+        }
+    }
+}
+
+/// Inclusive bounds of the timestamps of consecutive events.
+#[derive(Clone, Debug)]
+pub struct HotTimeBounds {
+    pub(crate) seqs: Range<Seq>,
+    pub(crate) min_us: i64,
+    pub(crate) max_us: i64,
+}
+
+impl HotTimeBounds {
+    /// The bounds of the batch that starts at `first_seq`.
+    #[must_use]
+    pub fn of(first_seq: Seq, header: &BatchHeader) -> Self {
+        Self {
+            seqs: first_seq..first_seq.advanced_by(header.rows),
+            min_us: header.min_timestamp_us,
+            max_us: header.max_timestamp_us,
         }
     }
 }

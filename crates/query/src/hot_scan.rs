@@ -65,14 +65,7 @@ impl Scan<'_> {
     }
 
     fn of(&self, range: &HotRange) -> ShardScan {
-        let request = HotRequest {
-            from_us: self.predicates.from_us,
-            to_us: self.predicates.to_us,
-            event_types: self.predicates.type_mask(),
-            keys: self.predicates.keys.clone(),
-            names: self.predicates.names.clone(),
-            ..HotRequest::all(self.tenant, range.trimmed, range.to)
-        };
+        let request = request(self.tenant, self.predicates, range);
         self.progress.plan_hot(range.to.0 - range.trimmed.0);
         let (hot, schema, progress) = (
             Arc::clone(self.hot),
@@ -87,6 +80,18 @@ impl Scan<'_> {
             progress,
             slice: self.slice.cloned(),
         }
+    }
+}
+
+/// The request for the batches of a range that may satisfy the predicates.
+pub(crate) fn request(tenant: &TenantId, predicates: &Predicates, range: &HotRange) -> HotRequest {
+    HotRequest {
+        from_us: predicates.from_us,
+        to_us: predicates.to_us,
+        event_types: predicates.type_mask(),
+        keys: predicates.keys.clone(),
+        names: predicates.names.clone(),
+        ..HotRequest::all(tenant, range.trimmed, range.to)
     }
 }
 
@@ -178,14 +183,30 @@ impl ShardScan {
         let mut builder = ColumnsBuilder::new(&columns);
         let range = self.request.from_seq..self.request.to_seq_exclusive;
         for (first, batch) in &page.blocks {
+            let header = batch.header();
+            let is_all_in_time = self.is_in_time(header.min_timestamp_us)
+                && self.is_in_time(header.max_timestamp_us);
+            let time = |row: &Row<'_>| {
+                row.get(Column::Timestamp)
+                    .ok()
+                    .flatten()
+                    .and_then(Value::as_int)
+            };
             let wanted = |index: usize, row: &Row<'_>| {
-                range.contains(&Seq(first.0 + index as u64)) && self.may_match(row)
+                range.contains(&Seq(first.0 + index as u64))
+                    && (is_all_in_time || time(row).is_none_or(|us| self.is_in_time(us)))
+                    && self.may_match(row)
             };
             let appended = builder.append(self.shard, *first, batch, wanted);
             appended
                 .map_err(|error| DataFusionError::Internal(format!("row in the log: {error}")))?;
         }
         self.with_tier(&builder.finish())
+    }
+
+    fn is_in_time(&self, us: i64) -> bool {
+        self.request.from_us.is_none_or(|from| from <= us)
+            && self.request.to_us.is_none_or(|to| us < to)
     }
 
     /// Ids and names are selective: rows that lack them need not become columns.

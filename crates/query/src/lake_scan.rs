@@ -1,10 +1,14 @@
-//! The lake side of a scan: Iceberg plans the files, DataFusion's Parquet source reads them.
+//! The lake side of a scan: the lake selects the files, DataFusion's Parquet source reads them.
+//!
+//! The tenant is a condition below the SQL. It is checked row by row, unless a file's statistics
+//! prove that all rows are the tenant's.
 
 use std::sync::Arc;
 
 use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::catalog::Session;
-use datafusion::common::{DFSchema, ScalarValue};
+use datafusion::common::stats::Precision;
+use datafusion::common::{ColumnStatistics, DFSchema, ScalarValue, Statistics};
 use datafusion::datasource::listing::PartitionedFile;
 use datafusion::datasource::physical_plan::{FileGroup, FileScanConfigBuilder, ParquetSource};
 use datafusion::datasource::source::DataSourceExec;
@@ -24,13 +28,17 @@ use watershed_schema::{Column, TenantId};
 use crate::lake_files::{LakeFiles, Location};
 use crate::predicates::Predicates;
 use crate::table::TIER;
-use crate::{Progress, QueryError};
+use crate::{Progress, QueryError, lake_counts};
 
-/// Whose rows are in a file.
+/// DataFusion's statistics take about 50 kB per file, so only wide scans of few files get them.
+const STATISTICS_FILES_MAX: usize = 64;
+const STATISTICS_COLUMNS_MIN: usize = 16;
+
+/// The tenants in a file.
 #[derive(Clone, Copy)]
-enum Whose {
-    /// The tenant's alone: reading and comparing who they belong to is a fifth of what counting them costs.
-    Mine,
+enum Tenancy {
+    /// Only the querying tenant, so `ns` is neither decoded nor compared.
+    Single,
     /// Perhaps others', too.
     Mixed,
 }
@@ -39,7 +47,8 @@ enum Whose {
 pub(crate) async fn plan<'a>(
     tables: &'a [Pinned],
     scan: impl Fn(&'a Pinned) -> Scan<'a>,
-    (state, filters): (&dyn Session, &[Expr]),
+    state: &dyn Session,
+    filters: &[Expr],
 ) -> Result<Option<Arc<dyn ExecutionPlan>>, QueryError> {
     let mut parts = Vec::new();
     for pinned in tables {
@@ -70,12 +79,15 @@ pub(crate) struct Scan<'a> {
 
 impl Scan<'_> {
     /// `None` when no file can hold a wanted row.
-    async fn plan(
+    pub(crate) async fn plan(
         &self,
         state: &dyn Session,
         filters: &[Expr],
     ) -> Result<Option<Arc<dyn ExecutionPlan>>, QueryError> {
-        let files = self.pinned.files(&self.file_filter()).await?;
+        let files = self
+            .pinned
+            .files(&file_filter(self.tenant, self.predicates))
+            .await?;
         self.plan_files(state, files, filters)
     }
 
@@ -90,17 +102,23 @@ impl Scan<'_> {
             return Ok(None);
         }
         let store = self.store(state, &files[0].path)?;
-        let (mine, mixed): (Vec<_>, Vec<_>) = files
+        let with_statistics = files.len() <= STATISTICS_FILES_MAX
+            && self.schema.fields().len() >= STATISTICS_COLUMNS_MIN;
+        let (mut mine, mixed): (Vec<_>, Vec<_>) = files
             .into_iter()
             .partition(|file| file.owner.as_deref() == Some(self.tenant.as_str()));
         let mut parts = Vec::new();
-        for (files, whose) in [(mine, Whose::Mine), (mixed, Whose::Mixed)] {
+        if self.schema.fields().is_empty() && filters.is_empty() && !mine.is_empty() {
+            let counted = lake_counts::plan(self.schema, &std::mem::take(&mut mine), self.progress);
+            parts.push(counted.map_err(|error| QueryError::of(error, 0))?);
+        }
+        for (files, tenancy) in [(mine, Tenancy::Single), (mixed, Tenancy::Mixed)] {
             let files = files
                 .into_iter()
-                .map(|file| self.partitioned(file))
+                .map(|file| self.partitioned(file, with_statistics))
                 .collect::<Result<Vec<_>, QueryError>>()?;
             if !files.is_empty() {
-                let planned = self.part(state, (store.clone(), files), filters, whose);
+                let planned = self.part(state, store.clone(), files, filters, tenancy);
                 parts.push(planned.map_err(|error| QueryError::of(error, 0))?);
             }
         }
@@ -110,14 +128,15 @@ impl Scan<'_> {
     fn part(
         &self,
         state: &dyn Session,
-        files: (Store, Vec<PartitionedFile>),
+        store: Store,
+        files: Vec<PartitionedFile>,
         filters: &[Expr],
-        whose: Whose,
+        tenancy: Tenancy,
     ) -> Result<Arc<dyn ExecutionPlan>> {
-        let rows = self.read(state, files, filters, whose)?;
-        self.project(match whose {
-            Whose::Mine => rows,
-            Whose::Mixed => self.of_tenant(rows)?,
+        let rows = self.read(state, store, files, filters, tenancy)?;
+        self.project(match tenancy {
+            Tenancy::Single => rows,
+            Tenancy::Mixed => self.of_tenant(rows)?,
         })
     }
 
@@ -132,10 +151,17 @@ impl Scan<'_> {
         state
             .runtime_env()
             .register_object_store(url.as_ref(), Arc::clone(&place.store));
-        Ok((url, place.store))
+        Ok(Store {
+            url,
+            store: place.store,
+        })
     }
 
-    fn partitioned(&self, file: FileToRead) -> Result<PartitionedFile, QueryError> {
+    fn partitioned(
+        &self,
+        file: FileToRead,
+        with_statistics: bool,
+    ) -> Result<PartitionedFile, QueryError> {
         let location = self.pinned.place(&file.path)?.key;
         let meta = ObjectMeta {
             location,
@@ -145,40 +171,20 @@ impl Scan<'_> {
             version: None,
         };
         let mut partitioned = PartitionedFile::from(meta);
+        partitioned.statistics = with_statistics.then(|| Arc::new(null_counts(&file)));
         self.progress.plan_file(file.rows);
         partitioned.extensions.insert(Location::new(file));
         Ok(partitioned)
-    }
-
-    fn file_filter(&self) -> FileFilter {
-        let Predicates {
-            from_us,
-            to_us,
-            event_types,
-            ids,
-            ..
-        } = self.predicates;
-        let event_types = event_types
-            .iter()
-            .map(|kind| kind.as_str().to_owned())
-            .collect();
-        let tenant = Some(self.tenant.as_str().to_owned());
-        FileFilter {
-            from_us: *from_us,
-            to_us: *to_us,
-            event_types,
-            tenant,
-            ids: ids.clone(),
-        }
     }
 
     /// Wanted columns, and `ns` where it has to be looked at.
     fn read(
         &self,
         state: &dyn Session,
-        ((url, store), files): (Store, Vec<PartitionedFile>),
+        Store { url, store }: Store,
+        files: Vec<PartitionedFile>,
         filters: &[Expr],
-        whose: Whose,
+        tenancy: Tenancy,
     ) -> Result<Arc<dyn ExecutionPlan>> {
         let all = schema_of(Column::ALL);
         let opened = LakeFiles {
@@ -198,12 +204,12 @@ impl Scan<'_> {
         let groups = grouped(files, state.config().target_partitions());
         let config = FileScanConfigBuilder::new(url, Arc::new(source))
             .with_file_groups(groups)
-            .with_projection_indices(Some(self.indices(&all, whose)?))?
+            .with_projection_indices(Some(self.indices(&all, tenancy)?))?
             .build();
         Ok(DataSourceExec::from_data_source(config))
     }
 
-    fn indices(&self, all: &Schema, whose: Whose) -> Result<Vec<usize>> {
+    fn indices(&self, all: &Schema, tenancy: Tenancy) -> Result<Vec<usize>> {
         let wanted = self
             .schema
             .fields()
@@ -214,7 +220,7 @@ impl Scan<'_> {
             .map(|name| all.index_of(name))
             .collect::<Result<Vec<_>, _>>()?;
         let ns = all.index_of(Column::Ns.name())?;
-        if matches!(whose, Whose::Mixed) && !indices.contains(&ns) {
+        if matches!(tenancy, Tenancy::Mixed) && !indices.contains(&ns) {
             indices.push(ns);
         }
         Ok(indices)
@@ -253,6 +259,47 @@ impl Scan<'_> {
     }
 }
 
+/// The conditions that manifests and Bloom filters can check.
+pub(crate) fn file_filter(tenant: &TenantId, predicates: &Predicates) -> FileFilter {
+    let Predicates {
+        from_us,
+        to_us,
+        event_types,
+        ids,
+        ..
+    } = predicates;
+    let event_types = event_types
+        .iter()
+        .map(|kind| kind.as_str().to_owned())
+        .collect();
+    let tenant = Some(tenant.as_str().to_owned());
+    FileFilter {
+        from_us: *from_us,
+        to_us: *to_us,
+        event_types,
+        tenant,
+        ids: ids.clone(),
+    }
+}
+
+/// Marks the columns that are null in the whole file, which the reader then does not decode.
+fn null_counts(file: &FileToRead) -> Statistics {
+    let rows = usize::try_from(file.rows).map_or(Precision::Absent, Precision::Exact);
+    let column = |column: &Column| {
+        let unknown = ColumnStatistics::new_unknown();
+        if file.statistics.is_all_null(*column) {
+            unknown.with_null_count(rows)
+        } else {
+            unknown
+        }
+    };
+    Statistics {
+        num_rows: rows,
+        total_byte_size: Precision::Absent,
+        column_statistics: Column::ALL.iter().map(column).collect(),
+    }
+}
+
 /// Filters that Parquet can check: those that do not ask for `_tier`.
 fn physical(
     state: &dyn Session,
@@ -282,7 +329,11 @@ fn physical(
         .map(Some)
 }
 
-type Store = (ObjectStoreUrl, Arc<dyn ObjectStore>);
+#[derive(Clone)]
+struct Store {
+    url: ObjectStoreUrl,
+    store: Arc<dyn ObjectStore>,
+}
 
 fn grouped(files: Vec<PartitionedFile>, groups: usize) -> Vec<FileGroup> {
     let mut out = vec![Vec::new(); groups.clamp(1, files.len())];

@@ -152,7 +152,7 @@ impl Engine {
         };
         let session = self.session_context().map_err(of)?;
         let plan: Option<Arc<dyn ExecutionPlan>> =
-            lake_scan::plan(&pinned.tables, scan, (&session.state(), &filter)).await?;
+            lake_scan::plan(&pinned.tables, scan, &session.state(), &filter).await?;
         let Some(plan) = plan else { return Ok(()) };
         let mut rows = Executable {
             plan,

@@ -6,7 +6,9 @@ use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::execution::disk_manager::{DiskManagerBuilder, DiskManagerMode};
 use datafusion::execution::runtime_env::RuntimeEnvBuilder;
-use datafusion::execution::{SendableRecordBatchStream, SessionStateBuilder, TaskContext};
+use datafusion::execution::{
+    SendableRecordBatchStream, SessionState, SessionStateBuilder, TaskContext,
+};
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::optimizer::{Optimizer, OptimizerConfig, OptimizerRule};
 use datafusion::physical_optimizer::PhysicalOptimizerRule as _;
@@ -14,6 +16,7 @@ use datafusion::physical_optimizer::combine_partial_final_agg::CombinePartialFin
 use datafusion::physical_optimizer::optimizer::PhysicalOptimizer;
 use datafusion::physical_plan::{ExecutionPlan, execute_stream};
 use datafusion::prelude::{DataFrame, SessionConfig, SessionContext};
+use watershed_memory::Reservation;
 
 use crate::engine::cores;
 use crate::functions::{self, JsonOperators};
@@ -118,6 +121,24 @@ pub(crate) struct Executable {
 impl Executable {
     /// Optimizes a query and chooses its batch size.
     pub(crate) async fn of(query: DataFrame) -> Result<Self> {
+        let (planner, plan) = Planner::optimize(query)?;
+        planner.physical(&plan).await
+    }
+
+    pub(crate) fn execute(self) -> Result<SendableRecordBatchStream> {
+        execute_stream(checkpoint::insert(self.plan)?, self.context)
+    }
+}
+
+/// Creates physical plans for an optimized query, or for variants of it.
+pub(crate) struct Planner {
+    pub(crate) state: Box<SessionState>,
+    is_large: bool,
+    _memory: Reservation,
+}
+
+impl Planner {
+    pub(crate) fn optimize(query: DataFrame) -> Result<(Self, LogicalPlan)> {
         let (mut state, plan) = query.into_parts();
         let scope = Scope::current();
         let nodes = rewrite::expanded_nodes(&plan)?;
@@ -132,15 +153,24 @@ impl Executable {
             }
             Ok(TreeNodeRecursion::Continue)
         })?;
-        let planning = state.query_planner().create_physical_plan(&plan, &state);
-        let plan = threads::compute_async(is_large, planning).await?;
-        Ok(Self {
+        Ok((
+            Self {
+                state: Box::new(state),
+                is_large,
+                _memory,
+            },
             plan,
-            context: state.task_ctx(),
-        })
+        ))
     }
 
-    pub(crate) fn execute(self) -> Result<SendableRecordBatchStream> {
-        execute_stream(checkpoint::insert(self.plan)?, self.context)
+    pub(crate) async fn physical(&self, plan: &LogicalPlan) -> Result<Executable> {
+        let planning = self
+            .state
+            .query_planner()
+            .create_physical_plan(plan, &self.state);
+        Ok(Executable {
+            plan: threads::compute_async(self.is_large, planning).await?,
+            context: self.state.task_ctx(),
+        })
     }
 }

@@ -18,11 +18,12 @@ use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream, StreamExt as _, TryStreamExt as _};
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
+use tokio::time::Instant;
 use watershed_memory::{Purpose, Reservation};
 use watershed_schema::TenantId;
 
 use crate::isolation::{Attempts, Scope, threads, width};
-use crate::session::Executable;
+use crate::search;
 use crate::table::Events;
 use crate::time_travel::{EVENTS_AT, EventsAt};
 use crate::{Engine, Param, QueryError, guard, params, syntax};
@@ -160,7 +161,11 @@ impl Engine {
             encode: Box::new(encode),
             slot: None,
         };
-        let running = self.spawn(Purpose::Query, deadline, producer.run(query));
+        let running = self.spawn(
+            Purpose::Query,
+            deadline,
+            producer.run(query, Instant::now() + deadline),
+        );
         let state = (pieces, Some(Box::pin(running.result())));
         let pieces = stream::try_unfold(state, |(mut pieces, mut running)| async move {
             if let Some(result) = &mut running {
@@ -179,6 +184,7 @@ impl Engine {
     async fn start(
         &self,
         query: &SqlQuery,
+        end: Instant,
     ) -> Result<(Option<RecordBatch>, SendableRecordBatchStream), QueryError> {
         let failed = |error| self.failure(error, query);
         let is_long = query.sql.len() > LONG_TEXT_BYTES;
@@ -217,10 +223,7 @@ impl Engine {
             .with_allow_statements(false);
         read_only.verify_plan(&plan).map_err(failed)?;
         let bound = params::bind(DataFrame::new(*state, plan), &query.params)?;
-        let mut rows = Executable::of(bound)
-            .await
-            .and_then(Executable::execute)
-            .map_err(failed)?;
+        let mut rows = search::execute(bound, end).await.map_err(failed)?;
         loop {
             match rows.try_next().await.map_err(failed)? {
                 Some(batch) if batch.num_rows() == 0 => {}
@@ -243,7 +246,7 @@ struct Producer<T> {
 }
 
 impl<T> Producer<T> {
-    async fn run(mut self, query: SqlQuery) -> Result<(), QueryError> {
+    async fn run(mut self, query: SqlQuery, end: Instant) -> Result<(), QueryError> {
         let mut memory = self
             .engine
             .memory
@@ -258,7 +261,7 @@ impl<T> Producer<T> {
             .await?;
         let mut attempts = Attempts::begin();
         let (mut next, mut rows) = loop {
-            match Box::pin(self.engine.start(&query)).await {
+            match Box::pin(self.engine.start(&query, end)).await {
                 Err(error) if attempts.should_retry(&error) => {}
                 started => break started?,
             }

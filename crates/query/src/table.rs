@@ -10,7 +10,7 @@ use datafusion::error::{DataFusionError, Result};
 use datafusion::logical_expr::{Expr, TableProviderFilterPushDown, TableType};
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::union::UnionExec;
-use watershed_lake::{Lake, View};
+use watershed_lake::{FileToRead, Lake, Pinned, View};
 use watershed_schema::arrow::schema_of;
 use watershed_schema::{Column, Seq, TenantId};
 
@@ -21,8 +21,8 @@ use crate::{HotRange, HotTier, Progress, QueryError, hot_scan, lake_scan};
 /// Name of the pseudo-column that says where a row was read: `hot` or `lake`.
 pub(crate) const TIER: &str = "_tier";
 
-/// What a query sees.
-#[derive(Debug)]
+/// The events that a query sees.
+#[derive(Clone, Debug)]
 pub(crate) struct Events {
     pub(crate) tenant: TenantId,
     pub(crate) hot: Arc<dyn HotTier>,
@@ -30,16 +30,59 @@ pub(crate) struct Events {
     /// Where the hot tier stood when it was asked.
     pub(crate) tails: Vec<HotRange>,
     pub(crate) pinned: Option<View>,
-    /// What was read of it.
+    /// The amount read so far.
     pub(crate) progress: Progress,
     /// Whether other nodes are to aggregate what they have; else it is read in pages as if it were here.
     pub(crate) is_split: bool,
     /// Only as much as this takes.
     pub(crate) slice: Option<Arc<Slice>>,
+    /// Restricts the scan to these files of each table.
+    files: Option<Vec<Vec<FileToRead>>>,
     schema: SchemaRef,
 }
 
 impl Events {
+    /// The pinned tables of the lake.
+    pub(crate) fn tables(&self) -> &[Pinned] {
+        self.pinned.as_ref().map_or(&[], |view| &view.tables)
+    }
+
+    /// The part of these events that is in the given hot ranges and files.
+    pub(crate) fn restricted(&self, ranges: Vec<HotRange>, files: Vec<Vec<FileToRead>>) -> Self {
+        Self {
+            ranges,
+            files: Some(files),
+            ..self.clone()
+        }
+    }
+
+    /// Scans both tiers. The result may contain rows that do not satisfy the conditions.
+    pub(crate) async fn plan(
+        &self,
+        state: &dyn Session,
+        schema: &SchemaRef,
+        predicates: &Predicates,
+        parquet_filters: &[Expr],
+    ) -> Result<Arc<dyn ExecutionPlan>> {
+        let mut parts = Vec::new();
+        for (table, pinned) in self.tables().iter().enumerate() {
+            let scan = lake_scan::Scan {
+                pinned,
+                tenant: &self.tenant,
+                predicates,
+                schema,
+                progress: &self.progress,
+            };
+            let part = match &self.files {
+                Some(files) => scan.plan_files(state, files[table].clone(), parquet_filters),
+                None => scan.plan(state, parquet_filters).await,
+            };
+            parts.extend(part.map_err(|error| DataFusionError::External(Box::new(error)))?);
+        }
+        parts.push(self.plan_hot(predicates, schema)?);
+        UnionExec::try_new(parts)
+    }
+
     fn plan_hot(
         &self,
         predicates: &Predicates,
@@ -100,6 +143,7 @@ impl Events {
             progress: Progress::default(),
             is_split: false,
             slice: None,
+            files: None,
             schema: full_schema(),
         })
     }
@@ -122,6 +166,7 @@ impl Events {
             progress,
             is_split: false,
             slice,
+            files: None,
             schema: full_schema(),
         }
     }
@@ -139,6 +184,7 @@ impl Events {
             progress,
             is_split: false,
             slice: None,
+            files: None,
             schema: full_schema(),
         }
     }
@@ -212,25 +258,8 @@ impl TableProvider for Events {
         let wanted: Vec<usize> =
             projection.map_or_else(|| (0..self.schema.fields().len()).collect(), Clone::clone);
         let schema = Arc::new(self.schema.project(&wanted)?);
-        let predicates = Predicates::of(filters);
-        let (tenant, progress) = (&self.tenant, &self.progress);
-        let hot = self.plan_hot(&predicates, &schema)?;
-        let Some(pinned) = &self.pinned else {
-            return Ok(hot);
-        };
-        let scan = |pinned| lake_scan::Scan {
-            pinned,
-            tenant,
-            predicates: &predicates,
-            schema: &schema,
-            progress,
-        };
-        match lake_scan::plan(&pinned.tables, scan, (state, filters))
+        // The optimizer pushes the filters into the Parquet reader; passing them here would run them twice.
+        self.plan(state, &schema, &Predicates::of(filters), &[])
             .await
-            .map_err(|error| DataFusionError::External(Box::new(error)))?
-        {
-            Some(lake) => UnionExec::try_new(vec![lake, hot]),
-            None => Ok(hot),
-        }
     }
 }

@@ -4,7 +4,9 @@
 mod commits;
 #[path = "../../../crates/lake/tests/support/proxy.rs"]
 mod proxy;
+mod repair;
 mod rest;
+mod search;
 #[path = "../../../crates/lake/tests/support/servers.rs"]
 mod servers;
 #[path = "../lake/world.rs"]

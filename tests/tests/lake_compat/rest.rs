@@ -153,7 +153,7 @@ fn keys(id: &str) -> Value {
 
 /// Archives small files that are joined and then deleted. Returns the requests to the bucket.
 async fn archive_with_vended_credentials(edit: fn(&mut Value)) -> Vec<Asked> {
-    let (world, dir) = (World::start().await, tempfile::tempdir().unwrap());
+    let (world, dir) = (World::start().await, tempfile::tempdir().expect("a folder"));
     // A client without credentials turns to the instance metadata service: this mock.
     let metadata = Proxy::start(world.s3.address, |_| Some(Fault::Refused(404))).await;
     let endpoint = format!("http://{}", metadata.address);

@@ -15,9 +15,10 @@ use axum::routing::post;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use http::StatusCode;
 use serde::Deserialize;
+use serde_json::json;
 use serde_json::value::RawValue;
 use tokio::time::{Instant, timeout_at};
-use watershed_query::{Encoder, Engine, ParquetWriter, SqlQuery};
+use watershed_query::{Encoder, Engine, ParquetWriter, QueryError, SqlQuery};
 
 use super::{Context, answer, body};
 use crate::refusal::Refusal;
@@ -94,13 +95,30 @@ pub(super) async fn respond(
     };
     let mut pieces = engine.sql_encoded(query, encoder).await?.fuse();
     let (mut held, mut held_bytes, end) = (Vec::new(), 0, Instant::now() + HELD_TIME);
-    while held_bytes < HELD_BYTES
-        && let Ok(Some(piece)) = timeout_at(end, pieces.next()).await
-    {
+    // Clients read JSON and CSV as a whole, and a slow search should end with its message.
+    let is_incremental = matches!(format, Format::Ndjson | Format::Arrow);
+    while held_bytes < HELD_BYTES {
+        let next = if is_incremental {
+            timeout_at(end, pieces.next()).await
+        } else {
+            Ok(pieces.next().await)
+        };
+        let Ok(Some(piece)) = next else { break };
         let piece = piece?;
         held_bytes += piece.len();
         held.push(Ok(piece));
     }
+    let pieces = pieces.flat_map(move |piece| {
+        let last_line = match (&piece, format) {
+            (Err(QueryError::SearchIncomplete(error)), Format::Ndjson) => {
+                Some(Ok(
+                    format!("{}\n", json!({"_error": error.to_string()})).into()
+                ))
+            }
+            _ => None,
+        };
+        stream::iter(last_line.into_iter().chain([piece]))
+    });
     let rest = pieces.or_else(|error| async {
         tracing::warn!(%error, "a query failed after its first rows");
         // Lets the server send the status and the rows so far before it aborts.

@@ -4,7 +4,9 @@
 mod cold;
 #[path = "../support/counting.rs"]
 mod counting;
+mod hot;
 mod model;
 #[path = "../support/nothing.rs"]
 mod nothing;
+mod search;
 mod statistics;

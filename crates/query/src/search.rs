@@ -1,0 +1,237 @@
+//! `ORDER BY timestamp LIMIT n` in two steps that read only the newest (or oldest) data.
+//!
+//! 1. Lake files and runs of hot batches are examined in the order of their time bounds, reading
+//!    only the timestamp and the filtered columns, until no remaining one can be among the first n.
+//! 2. The original plan runs over those that had a match, with the time found as an extra filter.
+//!
+//! The extra filter is inclusive, so the second step always yields a prefix of the full result. A
+//! slow search runs it several times and sends only the new rows. Both steps use one snapshot. Only
+//! time bounds decide what is read, never the tier, so late events are found.
+
+mod candidates;
+mod shape;
+mod source;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use arrow::array::RecordBatch;
+use chrono::{DateTime, SecondsFormat};
+use datafusion::common::runtime::SpawnedTask;
+use datafusion::error::{DataFusionError, Result};
+use datafusion::execution::SendableRecordBatchStream;
+use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
+use datafusion::prelude::DataFrame;
+use futures::stream::{self, FuturesOrdered, StreamExt as _, TryStreamExt as _};
+use parking_lot::Mutex;
+use tokio::time::{Instant, timeout_at};
+
+use crate::engine::cores;
+use crate::session::Planner;
+use candidates::Candidates;
+use shape::{Rank, Shape};
+use source::Sources;
+
+/// The time until the rows found so far are sent. It doubles whenever there are new ones.
+const FIRST_FLUSH: Duration = Duration::from_millis(250);
+/// A search stops a fifth of its time before the deadline, at most this, to send its last rows.
+const DEADLINE_MARGIN_MAX: Duration = Duration::from_secs(2);
+/// If `HAVING` rejects too many of this many candidates, the original plan runs over all data.
+const CANDIDATES_MAX: usize = 100_000;
+
+/// A search reached its deadline after it had covered a part of the time range.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "the search reached its deadline: it searched {direction} to {time}, and {rows} rows match timestamp {covered} '{time}'; to continue, add the condition timestamp {operator} '{time}'",
+    direction = if self.is_descending { "back" } else { "forward" },
+    covered = if self.is_descending { ">=" } else { "<=" },
+    operator = if self.is_descending { '<' } else { '>' },
+    time = rfc3339(self.searched_to_us)
+)]
+pub struct SearchIncomplete {
+    /// The result is complete up to and including this time, in microseconds since the epoch.
+    pub searched_to_us: i64,
+    /// Whether the search went from new to old.
+    pub is_descending: bool,
+    /// Rows returned before this error.
+    pub rows: usize,
+}
+
+fn rfc3339(us: i64) -> String {
+    let time = DateTime::from_timestamp_micros(us);
+    time.map_or_else(
+        || us.to_string(),
+        |time| time.to_rfc3339_opts(SecondsFormat::Micros, true),
+    )
+}
+
+/// Runs a query: as a search if it has that shape, otherwise as it is.
+pub(crate) async fn execute(
+    query: DataFrame,
+    deadline: Instant,
+) -> Result<SendableRecordBatchStream> {
+    let (planner, plan) = Planner::optimize(query)?;
+    let Some(shape) = Shape::of(&plan) else {
+        return planner.physical(&plan).await?.execute();
+    };
+    let sources = Arc::new(Sources::list(planner, shape).await?);
+    let now = Instant::now();
+    let search = Search {
+        candidates: Arc::new(Mutex::new(Candidates::new(sources.shape.candidates))),
+        sources,
+        running: FuturesOrdered::new(),
+        examined: Vec::new(),
+        output: None,
+        rows_to_skip: 0,
+        rows_sent: 0,
+        sent_to: None,
+        flush_interval: FIRST_FLUSH,
+        stop_at: deadline - (deadline.saturating_duration_since(now) / 5).min(DEADLINE_MARGIN_MAX),
+        state: State::Searching,
+    };
+    let batches = stream::try_unfold(Box::new(search), |mut search| async move {
+        Ok(Box::pin(search.next()).await?.map(|batch| (batch, search)))
+    });
+    Ok(Box::pin(RecordBatchStreamAdapter::new(
+        Arc::clone(plan.schema().inner()),
+        batches.fuse(),
+    )))
+}
+
+#[derive(Clone, Copy)]
+enum State {
+    Searching,
+    /// The requested number of candidates was found.
+    Found,
+    /// All data was examined.
+    Exhausted,
+    OutOfTime(Rank),
+}
+
+struct Search {
+    sources: Arc<Sources>,
+    candidates: Arc<Mutex<Candidates>>,
+    running: FuturesOrdered<SpawnedTask<Result<Option<Rank>>>>,
+    /// The best match of each source that was examined.
+    examined: Vec<Option<Rank>>,
+    /// The running second step.
+    output: Option<SendableRecordBatchStream>,
+    rows_to_skip: usize,
+    rows_sent: usize,
+    /// Rows of this rank and above have been sent once `output` ends.
+    sent_to: Option<Rank>,
+    flush_interval: Duration,
+    stop_at: Instant,
+    state: State,
+}
+
+impl Search {
+    async fn next(&mut self) -> Result<Option<RecordBatch>> {
+        while self.rows_sent < self.sources.shape.rows {
+            if let Some(output) = &mut self.output {
+                if let Some(batch) = output.try_next().await? {
+                    let skipped = self.rows_to_skip.min(batch.num_rows());
+                    self.rows_to_skip -= skipped;
+                    self.rows_sent += batch.num_rows() - skipped;
+                    return Ok(Some(batch.slice(skipped, batch.num_rows() - skipped)));
+                }
+                self.output = None;
+            }
+            match self.state {
+                State::Searching => self.advance().await?,
+                State::Found => self.widen().await?,
+                State::Exhausted => break,
+                State::OutOfTime(rank) => {
+                    return Err(DataFusionError::External(Box::new(SearchIncomplete {
+                        searched_to_us: self.sources.shape.time_us(rank),
+                        is_descending: self.sources.shape.is_descending,
+                        rows: self.rows_sent,
+                    })));
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    /// Examines sources until the search is complete or a flush is due.
+    async fn advance(&mut self) -> Result<()> {
+        let now = Instant::now();
+        let mut flush_at = now + self.flush_interval;
+        if now < self.stop_at {
+            flush_at = flush_at.min(self.stop_at);
+        }
+        loop {
+            let threshold = self.candidates.lock().threshold();
+            let next = self.sources.best_possible(self.examined.len());
+            let Some(frontier) = next.filter(|_| next >= threshold) else {
+                self.running = FuturesOrdered::new();
+                self.state = threshold.map_or(State::Exhausted, |_| State::Found);
+                return self.flush(threshold.unwrap_or(Rank::LAST)).await;
+            };
+            if Instant::now() >= flush_at {
+                if next < self.sources.best_possible(0) {
+                    self.flush(frontier.next_better()).await?;
+                }
+                if let Some(rank) = self.sent_to.filter(|_| flush_at >= self.stop_at) {
+                    self.running = FuturesOrdered::new();
+                    self.state = State::OutOfTime(rank);
+                }
+                return Ok(());
+            }
+            self.spawn(threshold);
+            if let Ok(Some(joined)) = timeout_at(flush_at, self.running.next()).await {
+                let best =
+                    joined.map_err(|error| DataFusionError::ExecutionJoin(Box::new(error)))?;
+                self.examined.push(best?);
+            }
+        }
+    }
+
+    /// The first source often suffices, so concurrency starts at one.
+    fn spawn(&mut self, threshold: Option<Rank>) {
+        while self.running.len() < (1 + self.examined.len() / 2).min(2 * cores()) {
+            let index = self.examined.len() + self.running.len();
+            if self
+                .sources
+                .best_possible(index)
+                .is_none_or(|best| Some(best) < threshold)
+            {
+                return;
+            }
+            let (sources, candidates) = (Arc::clone(&self.sources), Arc::clone(&self.candidates));
+            self.running.push_back(SpawnedTask::spawn(async move {
+                sources.examine(index, &candidates).await
+            }));
+        }
+    }
+
+    /// Starts the second step for the rows of rank `to` and above, unless all of them were sent.
+    async fn flush(&mut self, to: Rank) -> Result<()> {
+        if self.candidates.lock().has_any(to, self.sent_to) {
+            let matching =
+                (0..self.examined.len()).filter(|index| self.examined[*index] >= Some(to));
+            let plan = self.sources.shape.over(self.sources.select(matching), to)?;
+            self.output = Some(self.sources.planner.physical(&plan).await?.execute()?);
+            self.rows_to_skip = self.rows_sent;
+            self.flush_interval *= 2;
+        }
+        self.sent_to = Some(self.sent_to.map_or(to, |before| before.min(to)));
+        Ok(())
+    }
+
+    /// Starts again with more candidates, because the plan has rejected some.
+    async fn widen(&mut self) -> Result<()> {
+        let capacity = self.candidates.lock().capacity() * 8;
+        if capacity > CANDIDATES_MAX {
+            let Sources { planner, shape, .. } = self.sources.as_ref();
+            self.output = Some(planner.physical(&shape.plan).await?.execute()?);
+            self.rows_to_skip = self.rows_sent;
+            self.state = State::Exhausted;
+        } else {
+            self.candidates = Arc::new(Mutex::new(Candidates::new(capacity)));
+            self.examined.clear();
+            self.state = State::Searching;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,260 @@
+//! The units that a search examines, best first: lake files and runs of hot batches.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher as _, RandomState};
+use std::sync::Arc;
+
+use arrow::array::{Array as _, AsArray as _, BooleanArray, RecordBatch};
+use arrow::compute::filter_record_batch;
+use arrow::datatypes::{SchemaRef, TimestampMicrosecondType};
+use datafusion::catalog::TableProvider as _;
+use datafusion::common::DFSchema;
+use datafusion::error::{DataFusionError, Result};
+use datafusion::execution::TaskContext;
+use datafusion::logical_expr::Expr;
+use datafusion::logical_expr::utils::conjunction;
+use datafusion::physical_plan::PhysicalExpr;
+use datafusion::physical_plan::filter::batch_filter;
+use futures::TryStreamExt as _;
+use futures::future::try_join_all;
+use parking_lot::Mutex;
+use watershed_lake::FileToRead;
+use watershed_schema::{Column, Seq};
+
+use super::candidates::Candidates;
+use super::shape::{Rank, Shape};
+use crate::predicates::Predicates;
+use crate::session::{Executable, Planner};
+use crate::table::Events;
+use crate::{HotRange, hot_scan, lake_scan};
+
+/// Hot batches are combined into one source until it has this many events.
+const RUN_EVENTS_MIN: u64 = 2_048;
+/// Events whose batch headers are requested at once.
+const HEADER_EVENTS_MAX: u64 = 1 << 17;
+
+struct Source {
+    /// No event in it has a greater rank.
+    best_possible: Rank,
+    data: Data,
+}
+
+enum Data {
+    Hot(HotRange),
+    Lake { table: usize, file: FileToRead },
+}
+
+/// The sources of one search, and the means to read them.
+pub(super) struct Sources {
+    pub(super) planner: Planner,
+    pub(super) shape: Shape,
+    sorted: Vec<Source>,
+    /// The columns of the first step.
+    schema: SchemaRef,
+    time_index: usize,
+    predicate: Option<Arc<dyn PhysicalExpr>>,
+    context: Arc<TaskContext>,
+    hasher: RandomState,
+}
+
+impl Sources {
+    pub(super) async fn list(planner: Planner, shape: Shape) -> Result<Self> {
+        let (events, predicates) = (&shape.events, Predicates::of(&shape.filters));
+        let hot = events
+            .ranges
+            .iter()
+            .map(|range| hot_runs(&shape, &predicates, *range));
+        let mut sorted: Vec<_> = try_join_all(hot).await?.into_iter().flatten().collect();
+        let filter = lake_scan::file_filter(&events.tenant, &predicates);
+        for (table, pinned) in events.tables().iter().enumerate() {
+            for file in pinned
+                .files(&filter)
+                .await
+                .map_err(|error| external(crate::QueryError::from(error)))?
+            {
+                let (min_us, max_us) = file
+                    .statistics
+                    .range(Column::Timestamp)
+                    .unwrap_or((i64::MIN, i64::MAX));
+                let best_possible = best_possible(&shape, &predicates, min_us, max_us);
+                sorted.push(Source {
+                    best_possible,
+                    data: Data::Lake { table, file },
+                });
+            }
+        }
+        sorted.sort_by_key(|source| Reverse(source.best_possible));
+
+        let all = events.schema();
+        let filtered = shape
+            .filters
+            .iter()
+            .flat_map(Expr::column_refs)
+            .map(|column| column.name());
+        let names = filtered
+            .chain(shape.group.as_deref())
+            .chain([Column::Timestamp.name()]);
+        let indices = names
+            .map(|name| all.index_of(name))
+            .collect::<Result<BTreeSet<_>, _>>()?;
+        let schema = Arc::new(all.project(&Vec::from_iter(indices))?);
+        let logical = DFSchema::try_from(Arc::clone(&schema))?;
+        let predicate = conjunction(shape.filters.iter().cloned())
+            .map(|filter| planner.state.create_physical_expr(filter, &logical))
+            .transpose()?;
+        Ok(Self {
+            context: planner.state.task_ctx(),
+            time_index: schema.index_of(Column::Timestamp.name())?,
+            hasher: RandomState::new(),
+            planner,
+            shape,
+            sorted,
+            schema,
+            predicate,
+        })
+    }
+
+    /// The best rank that this source or a later one can have; `None` after the last.
+    pub(super) fn best_possible(&self, index: usize) -> Option<Rank> {
+        Some(self.sorted.get(index)?.best_possible)
+    }
+
+    /// A table with these sources, and with the hot events between them.
+    pub(super) fn select(&self, indices: impl Iterator<Item = usize>) -> Events {
+        let mut files = vec![Vec::new(); self.shape.events.tables().len()];
+        let mut ranges = BTreeMap::new();
+        for index in indices {
+            match &self.sorted[index].data {
+                Data::Lake { table, file } => files[*table].push(file.clone()),
+                Data::Hot(run) => {
+                    let range = ranges.entry(run.shard).or_insert(*run);
+                    (range.trimmed, range.to) =
+                        (range.trimmed.min(run.trimmed), range.to.max(run.to));
+                }
+            }
+        }
+        self.shape
+            .events
+            .restricted(ranges.into_values().collect(), files)
+    }
+
+    /// Adds a source's matches to the candidates. Returns the best one that reached the threshold.
+    pub(super) async fn examine(
+        &self,
+        index: usize,
+        candidates: &Mutex<Candidates>,
+    ) -> Result<Option<Rank>> {
+        let threshold = || candidates.lock().threshold().unwrap_or(Rank::LAST);
+        let mut filters = Vec::from_iter(self.shape.at_least(threshold()));
+        filters.extend_from_slice(&self.shape.filters);
+        let (events, predicates) = (self.select([index].into_iter()), Predicates::of(&filters));
+        let plan = events
+            .plan(
+                self.planner.state.as_ref(),
+                &self.schema,
+                &predicates,
+                &filters,
+            )
+            .await?;
+        let mut batches = Executable {
+            plan,
+            context: Arc::clone(&self.context),
+        }
+        .execute()?;
+        let mut best = None;
+        while let Some(batch) = batches.try_next().await? {
+            let batch = self.matches(&batch, threshold())?;
+            let times = batch
+                .column(self.time_index)
+                .as_primitive::<TimestampMicrosecondType>();
+            let groups = self
+                .shape
+                .group
+                .as_ref()
+                .and_then(|name| batch.column_by_name(name));
+            let groups = groups.map(|groups| groups.as_string::<i32>());
+            let mut candidates = candidates.lock();
+            for step in 0..times.len() {
+                // Rows are often in time order; starting at the better end rejects the rest cheaply.
+                let row = if self.shape.is_descending {
+                    times.len() - 1 - step
+                } else {
+                    step
+                };
+                let rank = self.shape.rank(times.value(row));
+                let group = groups.map(|groups| groups.is_valid(row).then(|| groups.value(row)));
+                candidates.add(rank, group.map(|group| self.hasher.hash_one(group)));
+                best = best.max(Some(rank));
+            }
+        }
+        Ok(best)
+    }
+
+    fn matches(&self, batch: &RecordBatch, threshold: Rank) -> Result<RecordBatch> {
+        let times = batch
+            .column(self.time_index)
+            .as_primitive::<TimestampMicrosecondType>();
+        let needed = BooleanArray::from_unary(times, |time| self.shape.rank(time) >= threshold);
+        let batch = filter_record_batch(batch, &needed)?;
+        match &self.predicate {
+            Some(predicate) if batch.num_rows() > 0 => batch_filter(&batch, predicate),
+            _ => Ok(batch),
+        }
+    }
+}
+
+fn best_possible(shape: &Shape, predicates: &Predicates, min_us: i64, max_us: i64) -> Rank {
+    shape.rank(if shape.is_descending {
+        predicates
+            .to_us
+            .map_or(max_us, |to| max_us.min(to.saturating_sub(1)))
+    } else {
+        predicates.from_us.map_or(min_us, |from| min_us.max(from))
+    })
+}
+
+async fn hot_runs(shape: &Shape, predicates: &Predicates, range: HotRange) -> Result<Vec<Source>> {
+    let (mut runs, mut run_events) = (Vec::new(), 0);
+    let mut request = hot_scan::request(&shape.events.tenant, predicates, &range);
+    while request.from_seq < range.to {
+        request.to_seq_exclusive = range.to.min(Seq(request.from_seq.0 + HEADER_EVENTS_MAX));
+        for batch in shape
+            .events
+            .hot
+            .time_bounds(range.shard, &request)
+            .await
+            .map_err(external)?
+        {
+            let from = batch.seqs.start.max(request.from_seq);
+            let to = batch.seqs.end.min(request.to_seq_exclusive);
+            let best = best_possible(shape, predicates, batch.min_us, batch.max_us);
+            match runs.last_mut() {
+                Some(Source {
+                    best_possible,
+                    data: Data::Hot(run),
+                }) if run_events < RUN_EVENTS_MIN => {
+                    (*best_possible, run.to) = (best.max(*best_possible), to);
+                }
+                _ => {
+                    runs.push(Source {
+                        best_possible: best,
+                        data: Data::Hot(HotRange {
+                            trimmed: from,
+                            to,
+                            ..range
+                        }),
+                    });
+                    run_events = 0;
+                }
+            }
+            run_events += to.0 - from.0;
+        }
+        request.from_seq = request.to_seq_exclusive;
+    }
+    Ok(runs)
+}
+
+fn external(error: impl std::error::Error + Send + Sync + 'static) -> DataFusionError {
+    DataFusionError::External(Box::new(error))
+}
