@@ -135,7 +135,10 @@ fn walk_request(
             _ => work.unknown_field("the request", Some(field)),
         }
     }
-    work.finish(signal)
+    if walk::repeated(request, 1).next().is_none() {
+        work.refuse_unknown_fields(signal)?;
+    }
+    work.finish()
 }
 
 /// Reads a `ResourceSpans`, `ResourceMetrics` or `ResourceLogs`.

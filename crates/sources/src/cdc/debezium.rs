@@ -106,7 +106,7 @@ fn read<'a>(
         Some(key) => key_of(key, is_document, schemas),
         None => new_row
             .or_else(|| Object::parse(before.as_deref()?))
-            .and_then(|row| id_of(&row)),
+            .and_then(|row| id_of(&row, is_document)),
     };
     let transaction = fields.object("transaction")?.unwrap_or_default();
     let position = source::position(source, fields)?;
@@ -170,8 +170,8 @@ fn key_of(sent: &RawValue, is_document: bool, schemas: &mut Schemas) -> Option<S
     inner.flatten().or(Some(key))
 }
 
-fn id_of(row: &Object<'_>) -> Option<String> {
-    ["_id", "id", "ID", "Id"]
+fn id_of(row: &Object<'_>, is_document: bool) -> Option<String> {
+    [if is_document { "_id" } else { "id" }, "ID", "Id", "_id"]
         .into_iter()
         .find_map(|name| row.raw(name))
         .and_then(key::of_raw)

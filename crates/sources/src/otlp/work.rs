@@ -80,8 +80,9 @@ impl<'c> Work<'c> {
         }
     }
 
-    pub(super) fn finish(self, signal: Signal) -> Result<Transformed, InvalidRequest> {
-        if self.records + self.rejects.count == 0
+    /// For a request without resources: unknown fields then mean that it is not OTLP.
+    pub(super) fn refuse_unknown_fields(&self, signal: Signal) -> Result<(), InvalidRequest> {
+        if self.rejects.count == 0
             && let Some(unknown) = self.warnings.examples(Warning::UnknownField)
         {
             return Err(InvalidRequest::Undecodable(format!(
@@ -90,6 +91,10 @@ impl<'c> Work<'c> {
                 signal.descriptor().fields[0].name,
             )));
         }
+        Ok(())
+    }
+
+    pub(super) fn finish(self) -> Result<Transformed, InvalidRequest> {
         Ok(Transformed::new(
             self.batches.finish()?,
             self.rejects,
