@@ -27,7 +27,7 @@ static STREAMS: LazyLock<Runtime> = LazyLock::new(|| start("stream-sql"));
 pub(super) fn runtime(purpose: Purpose) -> &'static Runtime {
     match purpose {
         Purpose::Stream => &STREAMS,
-        Purpose::Query | Purpose::Ingest => &QUERIES,
+        _ => &QUERIES,
     }
 }
 
