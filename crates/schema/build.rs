@@ -34,6 +34,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "peer",
         "ingest",
         "subscribe",
+        "backup",
         "query",
         "lake",
         "analytics",

@@ -3,56 +3,47 @@
 //! Steps, each of which may be the last before a crash: rows to Parquet, `Staged` through the shard's log, the
 //! Iceberg commit, `Archived` through the shard's log. What a step leaves behind is enough to go on from there.
 
+mod check;
 mod commit;
 mod committer;
+mod error;
 mod letters;
 mod maintenance;
+mod read_back;
 mod read_letters;
+mod reconcile;
 mod stage;
 
 use std::collections::BTreeMap;
-use std::io;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use ractor::rpc::CallResult;
 use ractor::{Actor, ActorCell, ActorProcessingErr, ActorRef, RpcReplyPort};
 use tokio::sync::mpsc;
-use watershed_lake::{Lake, LakeError};
+use tokio::task::JoinSet;
+use watershed_lake::Lake;
 use watershed_schema::proto::{PeerDeleteFilter, Purged, Replayed, UpkeepStep};
 use watershed_schema::{Epoch, Seq, ShardId};
 
 use crate::control::ControlHandle;
-use crate::shard::{ReadError, ShardHandle};
+use crate::shard::ShardHandle;
 use crate::{Settings, StartError};
 
-pub(crate) use committer::MaintenanceError;
+pub use committer::MaintenanceError;
+pub use error::ArchiveError;
 pub use maintenance::Maintenance;
+pub(crate) use reconcile::replace_lost_shards;
 
+use check::LakeCheck;
 use maintenance::{Job, Rounds, STEPS_MAX, Steps};
 
 const TICK: Duration = Duration::from_secs(1);
 const WAIT_MAX_TICKS: u32 = 60;
+/// The lake is checked before every commit, and at least this often.
+const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 const STOPPING: &str = "the archiver is stopping";
-
-/// Why a round of archiving did not come to its end; the next one goes on from there.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum ArchiveError {
-    #[error("reading the log: {0}")]
-    Read(#[from] ReadError),
-    #[error("writing to the log: {0}")]
-    Propose(#[from] watershed_cluster::GroupError),
-    #[error("lake: {0}")]
-    Lake(#[from] LakeError),
-    #[error("letter {0} has changed meanwhile: look again")]
-    LetterChanged(String),
-    #[error("encoder thread: {0}")]
-    Thread(#[source] io::Error),
-    #[error(
-        "shard {0}: the lake is ahead of this data folder: it belongs to another cluster, or the folder was lost"
-    )]
-    LakeAhead(ShardId),
-}
 
 pub(crate) enum Message {
     /// Time to look whether something is due.
@@ -60,9 +51,12 @@ pub(crate) enum Message {
     /// Archive all that is committed now.
     Flush(RpcReplyPort<bool>),
     /// Write dead letters into the lake after all; empty = all of them.
-    Replay(Vec<String>, RpcReplyPort<Result<Vec<Replayed>, String>>),
+    Replay(
+        Vec<String>,
+        RpcReplyPort<Result<Vec<Replayed>, ArchiveError>>,
+    ),
     /// Give dead letters up.
-    Purge(Vec<String>, RpcReplyPort<Result<Vec<Purged>, String>>),
+    Purge(Vec<String>, RpcReplyPort<Result<Vec<Purged>, ArchiveError>>),
     /// Take rows out of the dead letters: after a replay that runs, so that none comes back.
     Forget(PeerDeleteFilter, RpcReplyPort<Vec<UpkeepStep>>),
     /// Do these, one after the other; the answer is whether this node does.
@@ -85,6 +79,8 @@ pub(crate) struct Archiver {
     shards: Vec<ShardHandle>,
     control: ControlHandle,
     lake: Arc<Lake>,
+    check: LakeCheck,
+    checked_at: Instant,
     due: Due,
     /// Where a shard's next run was refused, and how often.
     refused: BTreeMap<ShardId, (Seq, u32)>,
@@ -126,23 +122,10 @@ impl Actor for ArchiverActor {
                 drop(reply.send(done));
             }
             Message::Replay(names, reply) => {
-                drop(
-                    reply.send(
-                        Box::pin(archiver.replay(&names))
-                            .await
-                            .map_err(|error| error.to_string()),
-                    ),
-                );
+                drop(reply.send(Box::pin(archiver.replay(&names)).await));
             }
             Message::Purge(names, reply) => {
-                drop(
-                    reply.send(
-                        archiver
-                            .purge(&names)
-                            .await
-                            .map_err(|error| error.to_string()),
-                    ),
-                );
+                drop(reply.send(archiver.purge(&names).await));
             }
             Message::Forget(delete_filter, reply) => {
                 drop(reply.send(Box::pin(archiver.forget(&delete_filter)).await))
@@ -173,29 +156,57 @@ impl Archiver {
         }
     }
 
-    /// Whether it came to its end.
+    /// Returns whether the round finished.
     async fn round(&mut self, everything: bool) -> bool {
-        match Box::pin(self.try_round(everything)).await {
-            Ok(()) => {
-                self.failures = 0;
-                self.control.route().local.backlog().worked();
+        let result = Box::pin(self.try_round(everything)).await;
+        let backlog = self.control.route().local.backlog();
+        let Err(error) = result else {
+            if std::mem::take(&mut self.failures) > 0 {
+                tracing::info!("archiving works again");
             }
-            Err(error) => {
-                self.failures += 1;
-                self.wait = (1 << self.failures.min(6)).min(WAIT_MAX_TICKS) + jitter(self.failures);
-                metrics::counter!("watershed_archive_failures_total").increment(1);
-                self.control
-                    .route()
-                    .local
-                    .backlog()
-                    .failed(error.to_string());
-                tracing::warn!(%error, again_in_seconds = self.wait, "archiving failed, it is tried again");
+            backlog.worked();
+            return true;
+        };
+        self.failures += 1;
+        metrics::counter!("watershed_archive_failures_total").increment(1);
+        backlog.failed(error.to_string());
+        if self.lake.check_folder().is_err() || matches!(error, ArchiveError::Folder(_)) {
+            // Looking for the folder costs nothing, so there is no backoff.
+            if self.failures % WAIT_MAX_TICKS == 1 {
+                tracing::warn!(%error, "archiving waits for the lake");
             }
+            return false;
         }
-        self.failures == 0
+        let doublings_max = if self.check.storage.space().is_low() {
+            2
+        } else {
+            6
+        };
+        let wait = (1 << self.failures.min(doublings_max)).min(WAIT_MAX_TICKS);
+        self.wait = wait + fastrand::u32(..=wait / 4);
+        tracing::warn!(%error, again_in_seconds = self.wait, "archiving failed and will be retried");
+        false
+    }
+
+    async fn check_lake(&mut self) -> Result<(), ArchiveError> {
+        let is_current =
+            self.check.storage.is_lake_verified() && self.checked_at.elapsed() < CHECK_INTERVAL;
+        if is_current && self.lake.check_folder().is_ok() {
+            return Ok(());
+        }
+        self.checked_at = Instant::now();
+        let Err(error) = self.check.run().await else {
+            return Ok(());
+        };
+        if !matches!(error, ArchiveError::Lake(_)) {
+            self.maintenance.end().await;
+            self.maintenance.refuse_requested(&error.to_string());
+        }
+        Err(error)
     }
 
     async fn try_round(&mut self, everything: bool) -> Result<(), ArchiveError> {
+        self.check_lake().await?;
         let commits = self.control.is_leader();
         if commits && !self.recovered {
             commit::recover(&self.shards, &self.lake).await?;
@@ -213,12 +224,13 @@ impl Archiver {
             self.maintenance.end().await;
         }
         if !commits {
-            self.maintenance.forget_asked();
+            self.maintenance
+                .refuse_requested("this node is no longer the committer");
         }
         if !commits || self.maintenance.hold_commits().await {
             return staged;
         }
-        staged.and(commit::commit(&self.shards, &self.lake, self.epoch()).await)?;
+        staged.and(commit::commit(&self.check, self.epoch()).await)?;
         self.maintenance.begin_if_due(self.epoch());
         Ok(())
     }
@@ -244,17 +256,11 @@ impl Archiver {
     }
 }
 
-/// Up to a quarter more, so that nodes do not come back together.
-fn jitter(failures: u32) -> u32 {
-    let nanos = std::time::SystemTime::now()
-        .duration_since(std::time::UNIX_EPOCH)
-        .map_or(0, |now| now.subsec_nanos());
-    nanos % (1 + (1 << failures.min(6)) / 4)
-}
-
 /// The archiver of a node.
 pub(crate) struct ArchiverHandle {
     actor: ActorRef<Message>,
+    /// Trimming and the audit of the lake.
+    tasks: Mutex<JoinSet<()>>,
     shards: Vec<ShardHandle>,
     control: ControlHandle,
     lake: Arc<Lake>,
@@ -281,7 +287,15 @@ impl ArchiverHandle {
             shards.clone(),
             settings.maintenance.clone(),
         );
+        let check = LakeCheck {
+            lake: Arc::clone(&lake),
+            shards: shards.clone(),
+            storage: settings.storage.clone(),
+            claimant: check::claimant(&settings.storage, &control.view().cluster_id),
+        };
         let archiver = Archiver {
+            check: check.clone(),
+            checked_at: Instant::now(),
             shards: shards.clone(),
             control: control.clone(),
             lake: Arc::clone(&lake),
@@ -298,10 +312,18 @@ impl ArchiverHandle {
             wait: 0,
             recovered: false,
         };
+        check
+            .at_start(archiver.due, control.epoch())
+            .await
+            .map_err(StartError::storage)?;
+        let mut tasks = JoinSet::new();
+        tasks.spawn(check.clone().trim(settings.hot_retention));
+        tasks.spawn(check.audit());
         let (actor, _joined) =
             ArchiverActor::spawn_linked(None, ArchiverActor, archiver, supervisor.clone()).await?;
         Ok(Self {
             actor,
+            tasks: Mutex::new(tasks),
             shards,
             control,
             lake,
@@ -311,13 +333,13 @@ impl ArchiverHandle {
     async fn replay_here(&self, names: Vec<String>) -> Result<Vec<Replayed>, MaintenanceError> {
         self.called(|reply| Message::Replay(names, reply))
             .await?
-            .map_err(MaintenanceError::Not)
+            .map_err(|error| MaintenanceError::Not(error.to_string()))
     }
 
     async fn purge_here(&self, names: Vec<String>) -> Result<Vec<Purged>, MaintenanceError> {
         self.called(|reply| Message::Purge(names, reply))
             .await?
-            .map_err(MaintenanceError::Not)
+            .map_err(|error| MaintenanceError::Not(error.to_string()))
     }
 
     async fn forget_letters(
@@ -360,6 +382,8 @@ impl ArchiverHandle {
     }
 
     pub(crate) async fn stop(&self) {
+        let mut tasks = std::mem::take(&mut *self.tasks.lock());
+        tasks.shutdown().await;
         crate::supervisor::join(&self.actor).await;
     }
 }

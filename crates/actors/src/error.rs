@@ -17,6 +17,9 @@ pub enum StartError {
     /// The control group.
     #[error("control group: {0}")]
     Control(String),
+    /// The data folder and the lake do not belong together.
+    #[error(transparent)]
+    Storage(Box<dyn std::error::Error + Send + Sync>),
     /// The data folder.
     #[error("data folder: {0}")]
     DataDir(#[from] std::io::Error),
@@ -25,12 +28,21 @@ pub enum StartError {
     Actor(#[from] ractor::SpawnErr),
 }
 
+impl StartError {
+    pub(crate) fn storage(error: impl std::error::Error + Send + Sync + 'static) -> Self {
+        Self::Storage(Box::new(error))
+    }
+}
+
 /// The reason why another node's call gets no response.
 #[derive(Debug, thiserror::Error)]
 pub enum GatewayError {
     /// This node has no replica of the group.
     #[error("group {0} is not here")]
     NoReplica(GroupId),
+    /// The replica has lost its log.
+    #[error("the replica of group {0} is empty and does not vote")]
+    EmptyReplica(GroupId),
     /// The call is of a later release.
     #[error("call {0} is not known")]
     UnknownCall(u8),

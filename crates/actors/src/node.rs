@@ -20,9 +20,7 @@ use crate::ingest::{Ingest, Ingested};
 use crate::keeper::Keeper;
 use crate::operator::Operator;
 use crate::peers::Alone;
-use crate::shard::{
-    AppendError, Appended, Opening, ReadError, Replica, ShardHandle, ShardSettings,
-};
+use crate::shard::{AppendError, Appended, Opening, ReadError, Replica, ShardHandle};
 use crate::shards::Shards;
 use crate::subscriber::{Cursor, Filter, Hub, OnLag, Pages, Subscriber};
 use crate::supervisor::{self, Supervisor};
@@ -89,6 +87,7 @@ struct Inner {
     shards: Arc<Shards>,
     ingest: Ingest,
     hub: Hub,
+    storage: crate::Storage,
     archiver: Option<Arc<ArchiverHandle>>,
     supervisor: ActorRef<supervisor::Message>,
     failed: watch::Receiver<Option<String>>,
@@ -118,9 +117,7 @@ impl Node {
         let opening = Opening {
             me,
             data_dir: settings.data_dir.clone().into(),
-            settings: ShardSettings {
-                hot_retention: settings.hot_retention,
-            },
+            storage: settings.storage.clone(),
             peers,
             local: gateway.local.clone(),
             supervisor: supervisor.get_cell(),
@@ -128,6 +125,9 @@ impl Node {
         };
         let control = join(&opening, &gateway, founding).await?;
         control.tell_move(me, who);
+        crate::archive::replace_lost_shards(&settings, &control, lake.as_deref())
+            .await
+            .map_err(StartError::storage)?;
         let keeper = Keeper::new(opening.clone(), control.clone());
         keeper.open().await?;
         let keeper = keeper.start(supervisor.get_cell()).await?;
@@ -161,6 +161,7 @@ impl Node {
             shards,
             ingest,
             hub,
+            storage: settings.storage,
             archiver,
             supervisor,
             failed,

@@ -5,13 +5,15 @@ use std::time::Duration;
 
 use watershed_schema::TenantId;
 
-use crate::Maintenance;
+use crate::{Maintenance, Storage};
 
 /// The settings of a node.
 #[derive(Clone, Debug)]
 pub struct Settings {
     /// Folder of the shards' files.
     pub data_dir: PathBuf,
+    /// The state of the disk and the lake.
+    pub storage: Storage,
     /// Shards of the cluster.
     pub shards: u16,
     /// Tenants that are spread over all shards by trace.

@@ -10,13 +10,12 @@ mod mirror;
 mod recent;
 mod replica;
 mod stale;
-mod trim;
+pub(crate) mod trim;
 mod types;
 pub(crate) mod wire;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 
 use ractor::{Actor as _, ActorCell};
 use watershed_cluster::{
@@ -30,21 +29,19 @@ pub use error::{AppendError, ReadError};
 pub use handle::ShardHandle;
 pub use replica::Replica;
 pub use stale::StaleReplica;
+pub(crate) use types::StagedFiles;
 pub use types::{Appended, Page};
-pub(crate) use types::{ShardSettings, StagedFiles};
 
 use crate::local::Local;
 use crate::store::{Disk, GroupStore};
-use crate::{Peers, StartError};
-
-const TRIM_INTERVAL: Duration = Duration::from_secs(1);
+use crate::{Peers, StartError, Storage};
 
 /// Where replicas are opened, and for whom. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Opening {
     pub(crate) me: NodeId,
     pub(crate) data_dir: Arc<Path>,
-    pub(crate) settings: ShardSettings,
+    pub(crate) storage: Storage,
     pub(crate) peers: Arc<dyn Peers>,
     pub(crate) local: Local,
     pub(crate) supervisor: ActorCell,
@@ -53,12 +50,19 @@ pub(crate) struct Opening {
 
 impl Opening {
     fn file(&self, id: ShardId) -> PathBuf {
-        self.data_dir.join(format!("shard-{id}.db"))
+        crate::seed::shard_file(&self.data_dir, id)
     }
 
     /// Opens a shard's file, joins its Raft group and starts its actor. `is_founder`: this node holds it alone.
     pub(crate) async fn shard(&self, id: ShardId, is_founder: bool) -> Result<(), StartError> {
-        let failed = |reason: String| StartError::Shard { shard: id, reason };
+        let failed = |reason: String| StartError::Shard {
+            shard: id,
+            reason: format!(
+                "{}: {reason}; {}",
+                self.file(id).display(),
+                crate::seed::DAMAGED_SHARD_ADVICE
+            ),
+        };
         let store = Store::open(&self.file(id), watershed_hot::Options::default())
             .map_err(|error| failed(error.to_string()))?;
         let (disk, committed) = (
@@ -78,7 +82,6 @@ impl Opening {
             me: self.me,
             group: group.clone(),
             committed: Arc::clone(&committed),
-            settings: self.settings,
         };
         let (actor, _joined) = actor::ShardActor::spawn_linked(
             None,
@@ -87,7 +90,6 @@ impl Opening {
             self.supervisor.clone(),
         )
         .await?;
-        drop(actor.send_interval(TRIM_INTERVAL, || actor::Message::Trim));
         let backlog = self.local.backlog().clone();
         self.local.open_replica(Replica {
             id,
@@ -98,6 +100,7 @@ impl Opening {
             disk,
             committed,
             backlog,
+            storage: self.storage.clone(),
         });
         Ok(())
     }

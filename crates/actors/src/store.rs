@@ -16,6 +16,23 @@ use watershed_hot::{HotError, Store};
 use watershed_schema::{LogRecord, Lsn, Seq, Term};
 
 const RETRY: Duration = Duration::from_millis(200);
+/// Key of the id hashes of recent events that are not in the log.
+pub(crate) const SAVED_IDS: &str = "shard.saved_ids";
+
+/// Reads the id hashes under [`SAVED_IDS`].
+pub(crate) fn saved_ids(store: &Store) -> io::Result<Vec<u128>> {
+    let saved = store
+        .meta(SAVED_IDS)
+        .map_err(io::Error::other)?
+        .unwrap_or_default();
+    Ok(saved
+        .as_chunks()
+        .0
+        .iter()
+        .copied()
+        .map(u128::from_le_bytes)
+        .collect())
+}
 
 /// Whether the disk has space, and the writes in order.
 pub(crate) struct Disk {
@@ -34,6 +51,7 @@ struct Queue {
 enum Write {
     Append(Vec<LogRecord>),
     Truncate(Lsn),
+    Purge(Lsn),
     Meta(String, Bytes),
     Install(Base, Vec<(String, Bytes)>),
 }
@@ -93,6 +111,7 @@ impl Disk {
         match write {
             Write::Append(records) => self.store.append(records, finish),
             Write::Truncate(from) => self.store.truncate_from(from, finish),
+            Write::Purge(upto) => self.store.purge(upto, finish),
             Write::Meta(key, value) => self.store.put_meta(&key, value, finish),
             Write::Install(Base { lsn, next_seq }, values) => {
                 self.store
@@ -131,10 +150,15 @@ impl ReplicaStore for GroupStore {
     }
 
     fn purge_upto(&self, lsn_inclusive: Lsn) -> io::Result<()> {
-        self.0
-            .store
-            .purge_upto_inclusive(lsn_inclusive)
-            .map_err(io::Error::other)
+        match self.0.store.purge_upto_inclusive(lsn_inclusive) {
+            // The purge point is saved already, so the entries can be deleted later. Any other
+            // failure of that write poisons the store, which the next append reports.
+            Err(HotError::DiskFull) => {
+                self.0.enqueue(Write::Purge(lsn_inclusive), Box::new(drop));
+                Ok(())
+            }
+            done => done.map_err(io::Error::other),
+        }
     }
 
     fn records(

@@ -30,6 +30,7 @@ async fn catalog(dir: &Path) -> Arc<SqliteCatalog> {
 async fn start(dir: &Path, lake: Lake, maintenance: Maintenance) -> Node {
     let settings = Settings {
         data_dir: dir.join("shards"),
+        storage: watershed_actors::Storage::default(),
         shards: 1,
         high_volume: Vec::new(),
         ingest_actors: 1,

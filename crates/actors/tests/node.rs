@@ -16,6 +16,7 @@ use watershed_schema::{BatchBuilder, Column, EventBatch, Seq, TenantId, proto};
 fn settings(dir: &Path) -> Settings {
     Settings {
         data_dir: dir.join("shards"),
+        storage: watershed_actors::Storage::default(),
         shards: 2,
         high_volume: vec![tenant("big")],
         ingest_actors: 2,

@@ -16,7 +16,7 @@ use iceberg::{
 use parking_lot::Mutex;
 use rusqlite::params;
 
-use crate::db::{Db, all, execute, first};
+use crate::db::{Db, Guard, all, execute, first};
 
 /// PyIceberg's mark of a namespace without properties.
 const EXISTS: &str = "exists";
@@ -40,16 +40,59 @@ impl SqliteCatalog {
     /// # Errors
     /// When the file cannot be opened or is no such catalog.
     pub async fn open(path: &Path, name: &str, warehouse: &str, io: FileIO) -> Result<Self> {
-        let db = Db::open(path).await?;
+        let catalog = Self::new(name, warehouse, io)?;
+        catalog.connect(path).await?;
+        Ok(catalog)
+    }
+
+    /// Creates a catalog whose operations fail until [`SqliteCatalog::connect`] is called.
+    ///
+    /// # Errors
+    /// Outside a tokio runtime.
+    pub fn new(name: &str, warehouse: &str, io: FileIO) -> Result<Self> {
         let warehouse = warehouse.trim_end_matches('/').to_owned();
         Ok(Self {
-            db,
+            db: Db::default(),
             name: name.to_owned(),
             warehouse,
             io,
             runtime: Runtime::try_current()?,
             newest: Arc::default(),
         })
+    }
+
+    /// Opens or creates the file for this catalog and all its clones, replacing an earlier one.
+    ///
+    /// # Errors
+    /// When the file cannot be opened or is not a catalog.
+    pub async fn connect(&self, path: &Path) -> Result<()> {
+        self.newest.lock().clear();
+        self.db.connect(path).await
+    }
+
+    /// Returns a clone whose operations fail while `guard` does.
+    #[must_use]
+    pub fn guarded(&self, guard: Guard) -> Self {
+        let mut guarded = self.clone();
+        guarded.db.guard = Some(guard);
+        guarded
+    }
+
+    /// Points a table at a metadata file unconditionally, adding the table if necessary.
+    ///
+    /// # Errors
+    /// When the catalog file cannot be written.
+    pub async fn set_location(&self, namespace: &str, table: &str, location: &str) -> Result<()> {
+        let values = [&self.name, namespace, table, location].map(str::to_owned);
+        self.db
+            .write(move |db| {
+                let sql = "INSERT OR IGNORE INTO iceberg_namespace_properties VALUES (?1, ?2, ?3, 'true')";
+                execute(db, sql, params![values[0], values[1], EXISTS])?;
+                let sql = "INSERT OR REPLACE INTO iceberg_tables (catalog_name, table_namespace, table_name, metadata_location)
+                           VALUES (?1, ?2, ?3, ?4)";
+                execute(db, sql, values).map(drop)
+            })
+            .await
     }
 
     async fn location_of(&self, table: &TableIdent) -> Result<Option<String>> {

@@ -11,8 +11,10 @@ use rusqlite::{Connection, ErrorCode, OptionalExtension, Params, Row};
 const BUSY: Duration = Duration::from_secs(10);
 const BUSY_AGAIN: Duration = Duration::from_millis(10);
 
+/// A checkpoint after each commit keeps the main file current even if its write-ahead log is lost.
 const LAYOUT: &str = "
 PRAGMA synchronous = FULL;
+PRAGMA wal_autocheckpoint = 1;
 CREATE TABLE IF NOT EXISTS iceberg_tables (
     catalog_name VARCHAR(255) NOT NULL,
     table_namespace VARCHAR(255) NOT NULL,
@@ -28,20 +30,36 @@ CREATE TABLE IF NOT EXISTS iceberg_namespace_properties (
     property_value VARCHAR(1000) NOT NULL,
     PRIMARY KEY (catalog_name, namespace, property_key));";
 
-/// The one connection to the file.
-#[derive(Clone, Debug)]
-pub(crate) struct Db(Arc<Mutex<Connection>>);
+/// A check that runs before each use of the catalog file, for example that it is still mounted.
+pub type Guard = Arc<dyn Fn() -> std::io::Result<()> + Send + Sync>;
+
+/// The connection to the file, shared by all clones.
+#[derive(Clone, Default)]
+pub(crate) struct Db {
+    connection: Arc<Mutex<Option<Connection>>>,
+    pub(crate) guard: Option<Guard>,
+}
+
+impl std::fmt::Debug for Db {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Db").finish_non_exhaustive()
+    }
+}
 
 impl Db {
-    pub(crate) async fn open(path: &Path) -> Result<Self> {
-        let path = path.to_owned();
+    /// Opens or creates the file, replacing any earlier connection.
+    pub(crate) async fn connect(&self, path: &Path) -> Result<()> {
+        let (path, shared) = (path.to_owned(), Arc::clone(&self.connection));
         off_thread(move || {
+            let mut shared = shared.lock();
+            *shared = None;
             let connection = Connection::open(path).map_err(|e| broken(&e))?;
             connection.busy_timeout(BUSY).map_err(|e| broken(&e))?;
             refuse_foreign(&connection)?;
             begin_wal(&connection)?;
             connection.execute_batch(LAYOUT).map_err(|e| broken(&e))?;
-            Ok(Self(Arc::new(Mutex::new(connection))))
+            *shared = Some(connection);
+            Ok(())
         })
         .await
     }
@@ -51,12 +69,9 @@ impl Db {
         &self,
         work: impl FnOnce(&Connection) -> Result<T> + Send + 'static,
     ) -> Result<T> {
-        let db = Arc::clone(&self.0);
-        off_thread(move || {
-            let mut connection = db.lock();
+        self.read(|connection| {
             let behavior = rusqlite::TransactionBehavior::Immediate;
-            let transaction = connection
-                .transaction_with_behavior(behavior)
+            let transaction = rusqlite::Transaction::new_unchecked(connection, behavior)
                 .map_err(|e| broken(&e))?;
             let done = work(&transaction)?;
             transaction.commit().map_err(|e| broken(&e))?;
@@ -70,8 +85,18 @@ impl Db {
         &self,
         work: impl FnOnce(&Connection) -> Result<T> + Send + 'static,
     ) -> Result<T> {
-        let db = Arc::clone(&self.0);
-        off_thread(move || work(&db.lock())).await
+        let db = self.clone();
+        off_thread(move || {
+            let refused = |reason: String| Error::new(ErrorKind::PreconditionFailed, reason);
+            if let Some(guard) = &db.guard {
+                guard().map_err(|error| refused(error.to_string()))?;
+            }
+            match &*db.connection.lock() {
+                Some(connection) => work(connection),
+                None => Err(refused("the catalog file is not open".to_owned())),
+            }
+        })
+        .await
     }
 }
 
@@ -93,7 +118,7 @@ fn begin_wal(connection: &Connection) -> Result<()> {
 }
 
 /// Somebody else's database gets no tables of ours. Either table will do: who made it may have died before the second.
-fn refuse_foreign(connection: &Connection) -> Result<()> {
+pub(crate) fn refuse_foreign(connection: &Connection) -> Result<()> {
     let sql = "SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT GLOB 'sqlite_*'";
     let tables: Vec<String> = all(connection, sql, [], |row| row.get(0))?;
     let ours = |name: &String| {
@@ -152,6 +177,6 @@ pub(crate) fn all<T>(
         .map_err(|e| broken(&e))
 }
 
-fn broken(error: &rusqlite::Error) -> Error {
+pub(crate) fn broken(error: &rusqlite::Error) -> Error {
     Error::new(ErrorKind::Unexpected, format!("catalog file: {error}"))
 }

@@ -4,5 +4,8 @@
 
 mod catalog;
 mod db;
+mod inspect;
 
 pub use catalog::SqliteCatalog;
+pub use db::Guard;
+pub use inspect::inspect;

@@ -1,6 +1,7 @@
 //! One file for each command.
 
 pub(crate) mod analytics;
+pub(crate) mod backup;
 pub(crate) mod cdc;
 pub(crate) mod cluster;
 pub(crate) mod demo;

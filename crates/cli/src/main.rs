@@ -113,6 +113,12 @@ enum Command {
     /// Manage API keys.
     #[command(after_help = keys::EXAMPLES)]
     Keys(keys::Flags),
+    /// Back up a running node or cluster, incrementally.
+    #[command(after_help = commands::backup::BACKUP_EXAMPLES)]
+    Backup(commands::backup::BackupFlags),
+    /// Restore a backup into a new data folder.
+    #[command(after_help = commands::backup::RESTORE_EXAMPLES)]
+    Restore(commands::backup::RestoreFlags),
     /// Check disk, clock, ports and catalog.
     #[command(after_help = doctor::EXAMPLES)]
     Doctor(settings::Flags),
@@ -150,7 +156,9 @@ fn run(command: Command) -> Result<(), Failure> {
         Command::Man { folder } => manual::man(Cli::command(), &folder),
         Command::Serve(flags) => serve::run(&flags),
         Command::Config(flags) => settings::print(&flags),
-        Command::Doctor(flags) => doctor::run(&flags),
+        Command::Backup(flags) => block_on(commands::backup::backup(flags)),
+        Command::Restore(flags) => block_on(commands::backup::restore(flags)),
+        Command::Doctor(flags) => block_on(doctor::run(&flags)),
         Command::Demo(flags) => block_on(demo::run(flags)),
         Command::Sources(flags) => sources::run(&flags),
         Command::Query(flags) => block_on(query::run(flags)),

@@ -15,6 +15,7 @@ mod network;
 pub mod offline;
 mod pulse;
 mod receive;
+mod seed;
 mod status;
 mod storage;
 #[cfg(test)]
@@ -35,6 +36,7 @@ use openraft::{Config, Raft, ReadPolicy, SnapshotPolicy};
 use watershed_schema::{EntryKind, GroupId, Lsn, NodeId, Term};
 
 pub use pulse::Pulse;
+pub use seed::Seed;
 pub use status::{LeaderWatch, Leadership, Role, Status};
 pub use storage::{Applied, Base, Done, ReplicaStore, StateMachine};
 

@@ -15,7 +15,7 @@ pub use control::{
 pub use group::offline;
 pub use group::{
     Applied, Base, Done, Group, GroupError, LeaderWatch, Leadership, Pulse, Replica, ReplicaStore,
-    Role, StateMachine, Status,
+    Role, Seed, StateMachine, Status,
 };
 pub use placement::{Member, place};
 pub use ring::Ring;

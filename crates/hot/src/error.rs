@@ -42,6 +42,9 @@ pub enum HotError {
         /// What is wrong.
         reason: String,
     },
+    /// The path no longer leads to the open file.
+    #[error("{} was deleted, moved or replaced while it was in use", .0.display())]
+    Gone(std::path::PathBuf),
     /// The writer thread is gone.
     #[error("the store is closed")]
     Closed,

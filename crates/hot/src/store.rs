@@ -1,6 +1,6 @@
 //! The file: opened, checked, written through one thread, read through a few connections.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
 
@@ -10,13 +10,17 @@ use rusqlite::Connection;
 use watershed_schema::proto::BatchHeader;
 use watershed_schema::{LogRecord, Lsn, Seq};
 
+use crate::file::Files;
+use crate::space::Space;
 use crate::writer::{Done, Queue, Write};
 use crate::{HotError, reader, writer};
 
 /// "WSHD": marks the file as ours.
 const APPLICATION_ID: i32 = 0x5753_4844;
 const VERSION: i32 = 3;
-const PAGE_BYTES: i32 = 16 * 1024;
+pub(crate) const PAGE_BYTES: u32 = 16 * 1024;
+/// A write-ahead log that has grown beyond this is cut back when it is reused.
+const WAL_BYTES_MAX: u32 = 32 << 20;
 
 /// Name in `meta` of the first number that is still here.
 pub(crate) const FIRST_SEQ: &str = "hot.first_seq";
@@ -73,7 +77,7 @@ pub struct Store {
 }
 
 struct Inner {
-    path: PathBuf,
+    files: Files,
     queue: Arc<Queue>,
     readers: Mutex<Vec<Connection>>,
     writer: Mutex<Option<JoinHandle<()>>>,
@@ -89,15 +93,17 @@ impl Store {
         prepare(&connection)?;
         let next_seq = reader::next_seq(&connection)?;
         let queue = Arc::new(Queue::new(options.queue_bytes_max));
+        let files = Files::of(path);
+        let space = Space::new(files.clone());
         let of_thread = Arc::clone(&queue);
         let writer = std::thread::Builder::new()
             .name("hot-writer".to_owned())
-            .spawn(move || writer::run(connection, next_seq, &of_thread))
+            .spawn(move || writer::run(connection, space, next_seq, &of_thread))
             .map_err(|error| HotError::Sqlite(error.to_string()))?;
         let writer = Mutex::new(Some(writer));
         Ok(Self {
             inner: Arc::new(Inner {
-                path: path.to_owned(),
+                files,
                 queue,
                 readers: Mutex::default(),
                 writer,
@@ -127,10 +133,14 @@ impl Store {
     /// # Errors
     /// What the disk says.
     pub fn purge_upto_inclusive(&self, lsn: Lsn) -> Result<(), HotError> {
-        let (tell, told) = mpsc::sync_channel(1);
-        let done = Box::new(move |result| drop(tell.send(result)));
+        let (sender, receiver) = mpsc::sync_channel(1);
+        self.purge(lsn, Box::new(move |result| drop(sender.send(result))));
+        receiver.recv().map_err(|_gone| HotError::Closed)?
+    }
+
+    /// Like [`Store::purge_upto_inclusive`], without waiting.
+    pub fn purge(&self, lsn: Lsn, done: Done) {
         self.inner.queue.push(Write::PurgeUpto(lsn), done);
-        told.recv().map_err(|_gone| HotError::Closed)?
     }
 
     /// Starts the log again behind a snapshot, in one transaction: entries up to and with `base.lsn` are gone, the next
@@ -214,12 +224,15 @@ impl Store {
     /// Bytes of the files; asks the file system only.
     #[must_use]
     pub fn bytes(&self) -> u64 {
-        let size = |suffix: &str| {
-            let mut path = self.inner.path.clone().into_os_string();
-            path.push(suffix);
-            std::fs::metadata(path).map_or(0, |file| file.len())
-        };
-        size("") + size("-wal")
+        self.inner.files.main_bytes() + self.inner.files.wal_bytes()
+    }
+
+    /// Checks that the store's path still leads to the files that it has open.
+    ///
+    /// # Errors
+    /// [`HotError::Gone`].
+    pub fn check_files(&self) -> Result<(), HotError> {
+        self.inner.files.check()
     }
 
     fn read<T>(
@@ -227,7 +240,7 @@ impl Store {
         with: impl FnOnce(&Connection) -> Result<T, HotError>,
     ) -> Result<T, HotError> {
         let pooled = self.readers().pop();
-        let connection = pooled.map_or_else(|| reader::open(&self.inner.path), Ok)?;
+        let connection = pooled.map_or_else(|| reader::open(&self.inner.files.main), Ok)?;
         let result = with(&connection);
         self.readers().push(connection);
         result
@@ -250,7 +263,8 @@ impl Drop for Inner {
     }
 }
 
-fn prepare(connection: &Connection) -> Result<(), HotError> {
+/// Whether the database is empty; an error if it is neither empty nor a shard file.
+pub(crate) fn is_new(connection: &Connection) -> Result<bool, HotError> {
     let number = |name| connection.pragma_query_value(None, name, |row| row.get::<_, i32>(0));
     let foreign = |error: rusqlite::Error| HotError::Foreign(error.to_string());
     let (id, version) = (
@@ -266,11 +280,25 @@ fn prepare(connection: &Connection) -> Result<(), HotError> {
             "application id {id:#x}, version {version}"
         )));
     }
-    connection.pragma_update(None, "page_size", PAGE_BYTES)?;
+    Ok(new)
+}
+
+/// Writes nothing to an existing file, so that it opens on a full disk.
+fn prepare(connection: &Connection) -> Result<(), HotError> {
+    let is_new = is_new(connection)?;
+    if is_new {
+        connection.pragma_update(None, "page_size", PAGE_BYTES)?;
+        connection.pragma_update(None, "auto_vacuum", "INCREMENTAL")?;
+    }
     connection.pragma_update(None, "journal_mode", "WAL")?;
     connection.pragma_update(None, "synchronous", "FULL")?;
-    connection.execute_batch(TABLES)?;
-    connection.pragma_update(None, "application_id", APPLICATION_ID)?;
-    connection.pragma_update(None, "user_version", VERSION)?;
+    connection.pragma_update(None, "journal_size_limit", WAL_BYTES_MAX)?;
+    if is_new {
+        let transaction = connection.unchecked_transaction()?;
+        transaction.execute_batch(TABLES)?;
+        transaction.pragma_update(None, "application_id", APPLICATION_ID)?;
+        transaction.pragma_update(None, "user_version", VERSION)?;
+        transaction.commit()?;
+    }
     Ok(())
 }

@@ -1,13 +1,15 @@
 //! The one thread that writes: everything that waits goes into one transaction, then each is told.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use rusqlite::{Connection, params};
 use watershed_schema::{LogRecord, Lsn, Seq};
 
 use crate::entry::{Head, checksum};
+use crate::space::Space;
 use crate::store::Base;
 use crate::{HotError, reader};
 
@@ -61,7 +63,7 @@ impl Queue {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Queues a write; `done` is always called, at once when it is refused.
@@ -95,16 +97,14 @@ impl Queue {
         self.wake.notify_one();
     }
 
-    /// Everything that waits; `None` when closed and empty.
-    fn take(&self) -> Option<Vec<(Write, Done)>> {
-        let idle = |state: &mut State| state.waiting.is_empty() && !state.closed;
-        let mut state = self
-            .wake
-            .wait_while(self.state(), idle)
-            .unwrap_or_else(PoisonError::into_inner);
+    /// Takes all queued writes; `None` when the queue is closed and empty.
+    fn take(&self, wait: bool) -> Option<Vec<(Write, Done)>> {
+        let mut state = self.state();
+        let idle = |state: &mut State| wait && state.waiting.is_empty() && !state.closed;
+        self.wake.wait_while(&mut state, idle);
         state.bytes = 0;
         let taken: Vec<_> = state.waiting.drain(..).collect();
-        (!taken.is_empty()).then_some(taken)
+        (!taken.is_empty() || !state.closed).then_some(taken)
     }
 
     fn poison(&self, error: &HotError) {
@@ -113,10 +113,17 @@ impl Queue {
 }
 
 /// Runs until the queue is closed and empty.
-pub(crate) fn run(mut connection: Connection, mut next_seq: Seq, queue: &Arc<Queue>) {
-    while let Some(group) = queue.take() {
+pub(crate) fn run(
+    mut connection: Connection,
+    mut space: Space,
+    mut next_seq: Seq,
+    queue: &Arc<Queue>,
+) {
+    space.step(&connection, true);
+    while let Some(group) = queue.take(!space.is_shrinking()) {
         let (writes, dones): (Vec<_>, Vec<_>) = group.into_iter().unzip();
-        let result = commit(&mut connection, &writes, next_seq);
+        let result = commit(&mut connection, &writes, next_seq)
+            .and_then(|reached| space.files.check().map(|()| reached));
         if let Err(error) = &result
             && !matches!(error, HotError::DiskFull | HotError::Invalid { .. })
         {
@@ -128,6 +135,8 @@ pub(crate) fn run(mut connection: Connection, mut next_seq: Seq, queue: &Arc<Que
         dones
             .into_iter()
             .for_each(|done| done(result.clone().map(drop)));
+        let purges = |write: &Write| matches!(write, Write::PurgeUpto(_) | Write::Install(..));
+        space.step(&connection, writes.iter().any(purges));
     }
 }
 

@@ -2,6 +2,9 @@
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+#[path = "store/files.rs"]
+mod files;
+
 use std::io::{BufRead as _, BufReader};
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -19,11 +22,12 @@ use watershed_schema::{
 
 /// A batch of `rows` events of one kind, time and trace.
 fn batch(tenant: &str, event_type: EventType, time: i64, trace: &str, rows: u32) -> EventBatch {
-    named((tenant, "n"), event_type, time, trace, rows)
+    named(tenant, "n", event_type, time, trace, rows)
 }
 
 fn named(
-    (tenant, name): (&str, &str),
+    tenant: &str,
+    name: &str,
     event_type: EventType,
     time: i64,
     trace: &str,
@@ -232,53 +236,6 @@ fn a_snapshot_that_contradicts_the_entries_behind_it_changes_nothing() {
 }
 
 #[test]
-fn a_flipped_bit_is_noticed() {
-    let folder = tempfile::tempdir().unwrap();
-    let store = open(folder.path());
-    write(&store, vec![simple(1)]).unwrap();
-    drop(store);
-    let path = folder.path().join("shard.db");
-    let connection = rusqlite::Connection::open(&path).unwrap();
-    let mut payload: Vec<u8> = connection
-        .query_row("SELECT payload FROM log", [], |row| row.get(0))
-        .unwrap();
-    let last = payload.len() - 1;
-    payload[last] ^= 1;
-    connection
-        .execute("UPDATE log SET payload = ?1", [payload])
-        .unwrap();
-    drop(connection);
-    let store = open(folder.path());
-    assert_eq!(
-        store.records(Lsn(1), Lsn(2), 1),
-        Err(HotError::Corrupt { lsn: Lsn(1) })
-    );
-    assert_eq!(
-        store.scan(&ScanRequest::from(Seq(1))),
-        Err(HotError::Corrupt { lsn: Lsn(1) })
-    );
-}
-
-#[test]
-fn somebody_elses_file_is_refused() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("shard.db");
-    rusqlite::Connection::open(&path)
-        .unwrap()
-        .execute_batch("CREATE TABLE mine (x)")
-        .unwrap();
-    assert!(matches!(
-        Store::open(&path, Options::default()),
-        Err(HotError::Foreign(_))
-    ));
-    std::fs::write(&path, [b'x'; 4096]).unwrap();
-    assert!(matches!(
-        Store::open(&path, Options::default()),
-        Err(HotError::Foreign(_))
-    ));
-}
-
-#[test]
 fn the_queue_is_bounded_by_bytes() {
     let folder = tempfile::tempdir().unwrap();
     let store = Store::open(
@@ -314,41 +271,6 @@ fn an_entry_without_header_is_refused_and_the_store_goes_on() {
         Err(HotError::Invalid { .. })
     ));
     write(&store, vec![simple(1)]).unwrap();
-}
-
-#[test]
-fn a_full_disk_loses_nothing_and_recovers() {
-    let folder = tempfile::tempdir().unwrap();
-    let mount = |words: &[&str]| {
-        Command::new(words[0])
-            .args(&words[1..])
-            .arg(folder.path())
-            .status()
-            .is_ok_and(|s| s.success())
-    };
-    if !mount(&["mount", "-t", "tmpfs", "-o", "size=2m", "tmpfs"]) {
-        eprintln!("skipped: no right to mount a tmpfs here");
-        return;
-    }
-    let store = open(folder.path());
-    let ballast = folder.path().join("ballast");
-    std::fs::write(&ballast, vec![1u8; 1 << 20]).unwrap();
-    let big = |lsn| append(lsn, &[batch("t", EventType::Log, 1, &"x".repeat(200), 500)]);
-    let mut lsn = 1;
-    while write(&store, vec![big(lsn)]).is_ok() {
-        lsn += 1;
-        assert!(lsn < 100_000, "the disk never filled up");
-    }
-    assert_eq!(write(&store, vec![big(lsn)]), Err(HotError::DiskFull));
-    assert_eq!(
-        store.records(Lsn(1), Lsn(lsn), usize::MAX).unwrap().len() as u64,
-        lsn - 1
-    );
-    std::fs::remove_file(&ballast).unwrap();
-    write(&store, vec![big(lsn)]).unwrap();
-    assert_eq!(store.last().unwrap().unwrap().0, Lsn(lsn));
-    drop(store);
-    assert!(mount(&["umount"]));
 }
 
 const CHILD_FOLDER: &str = "WATERSHED_TEST_CHILD_FOLDER";
@@ -502,7 +424,7 @@ proptest! {
     ) {
         let folder = tempfile::tempdir().unwrap();
         let store = open(folder.path());
-        let to_batch = |spec: &Spec| named((spec.tenant, spec.name), spec.event_type, spec.time, spec.trace, spec.rows);
+        let to_batch = |spec: &Spec| named(spec.tenant, spec.name, spec.event_type, spec.time, spec.trace, spec.rows);
         let to_record = |(lsn, specs): (u64, &Vec<Spec>)| append(lsn, &specs.iter().map(to_batch).collect::<Vec<_>>());
         write(&store, (1..).zip(&entries).map(to_record).collect()).unwrap();
         for mut request in requests {

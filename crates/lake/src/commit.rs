@@ -125,7 +125,7 @@ impl Lake {
 }
 
 impl EventTable {
-    async fn append<'a>(
+    pub(crate) async fn append<'a>(
         &self,
         table: Table,
         files: impl Iterator<Item = &'a StagedFile>,

@@ -2,8 +2,10 @@
 //!
 //! Must not know SQLite, actors or gRPC.
 
+pub mod backup;
 mod commit;
 mod error;
+pub mod integrity;
 mod maintenance;
 mod read;
 mod statistics;

@@ -36,7 +36,7 @@ use iceberg::{Error, ErrorKind, Result};
 use object_store::{ObjectStore, ObjectStoreExt};
 use serde::{Deserialize, Serialize};
 
-pub use places::Place;
+pub use places::{Guard, Place};
 pub use s3::{Keys, S3};
 
 use crate::read::cache::Cache;
@@ -105,6 +105,17 @@ impl Files {
             places: self.places.with_local(store),
             ..self
         }
+    }
+
+    /// The same files; they are written and deleted only while `guard` passes.
+    #[must_use]
+    pub fn with_guard(mut self, guard: Arc<dyn Guard>) -> Self {
+        self.places.guard = Some(guard);
+        self
+    }
+
+    pub(crate) fn guard(&self) -> Option<&dyn Guard> {
+        self.places.guard.as_deref()
     }
 
     pub(crate) fn cache(&self) -> &Cache {
@@ -249,10 +260,14 @@ impl Storage for ObjectStorage {
     }
 
     async fn writer(&self, path: &str) -> Result<Box<dyn FileWrite>> {
-        Ok(Box::new(writing::Writer::new(self.places.find(path)?)))
+        Ok(Box::new(writing::Writer::new(
+            self.places.find(path)?,
+            self.places.guard.clone(),
+        )))
     }
 
     async fn delete(&self, path: &str) -> Result<()> {
+        places::check(self.places.guard.clone()).await?;
         self.cache.metadata.invalidate(path).await;
         if let Some(disk) = &self.cache.disk {
             disk.forget(path).await;

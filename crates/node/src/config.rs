@@ -51,6 +51,14 @@ const ENV_OF_CLIENT: [&str; 9] = [
 pub struct Config {
     /// Folder of everything that must survive.
     pub data_dir: PathBuf,
+    /// Disk space that is set aside in the data folder, so that a node can start and archive on a full
+    /// disk; at most an eighth of the disk. Writes are refused when less than half as much is free. 0 turns both off.
+    pub disk_reserve: Bytes,
+    /// Permission bits that data files and backups do not get, in octal. `027` lets the group read the lake.
+    pub umask: String,
+    /// For one start after a loss: take the lake over as it is, rebuild a lost catalog file, and give up
+    /// events whose files are missing. Never set it while another owner uses the lake.
+    pub adopt_lake: bool,
     /// gRPC: OTLP and `watershed.v1`.
     pub grpc_addr: SocketAddr,
     /// HTTP: OTLP, health, metrics.
@@ -145,6 +153,9 @@ impl Default for Config {
     fn default() -> Self {
         Self {
             data_dir: PathBuf::from("./watershed-data"),
+            disk_reserve: Bytes(64 << 20),
+            umask: "077".to_owned(),
+            adopt_lake: false,
             grpc_addr: SocketAddr::from(([127, 0, 0, 1], 4317)),
             http_addr: SocketAddr::from(([127, 0, 0, 1], 4318)),
             auth: AuthMode::Auto,

@@ -60,6 +60,11 @@ pub(crate) fn routes(context: &Context) -> anyhow::Result<Routes> {
     let analytics = AnalyticsServiceServer::new(analytics::Analytics(context.engine.clone()));
     let cluster = ClusterServiceServer::new(cluster::Cluster(context.node.clone()));
     let routes = discovery::with_reflection(Routes::from(router))?
+        .add_service(crate::backup::export::service(
+            context.node.clone(),
+            context.lake.clone(),
+            context.drain.clone(),
+        ))
         .add_service(query)
         .add_service(analytics);
     Ok(routes.add_service(lake).add_service(cluster))

@@ -2,7 +2,7 @@
 
 pub(crate) mod cluster_id;
 mod data_dir;
-mod lake;
+pub(crate) mod lake;
 pub(crate) mod lake_start;
 mod lifecycle;
 mod waiting;
@@ -30,6 +30,7 @@ use crate::drain::Drain;
 use crate::hot_tier::ClusterShards;
 use crate::ingest::Intake;
 use crate::listen::{Port, Server};
+use crate::storage::DataFolder;
 use crate::{auth, grpc, http, telemetry};
 
 /// Where a node that started can be reached.
@@ -69,7 +70,7 @@ pub async fn serve(
     let redactions = Arc::new(Redactions::new(&config.redaction).context("redaction")?);
     let rates = config.limits.rates()?;
     let access = auth::Settings::load(&config)?;
-    let _lock = data_dir::lock(&config.data_dir)?;
+    let folder = DataFolder::open(&config)?;
     cluster::check_folder(&config.data_dir)?;
     let metrics = telemetry::recorder()?;
     let memory = MemoryBudget::new(config.memory_budget_bytes());
@@ -79,8 +80,11 @@ pub async fn serve(
     let mut shutdown = std::pin::pin!(shutdown);
     let opening = async {
         presence.enter("opening the lake");
-        let lake = lake::open(&config).await.context("lake")?;
-        anyhow::Ok((start(&config, lake.clone(), &presence).await?, lake))
+        let lake = lake::open(&config, &folder).await.context("lake")?;
+        anyhow::Ok((
+            start(&config, &folder, lake.clone(), &presence).await?,
+            lake,
+        ))
     };
     let (node, lake) = tokio::select! {
         opened = Box::pin(opening) => opened?,
@@ -126,7 +130,7 @@ pub async fn serve(
         drain: drain.clone(),
         streams,
         engine: engine.clone(),
-        lake,
+        lake: lake.clone(),
     };
     let (health, health_service) = tonic_health::server::health_reporter();
     grpc::set_health(&health, ServingStatus::Serving).await;
@@ -144,6 +148,7 @@ pub async fn serve(
         () = shutdown => Ok(()),
         removed = lifecycle::removed(&node, &presence, &config.data_dir) => removed,
         never = lifecycle::watch(&node, &health) => match never {},
+        gone = folder.watch(&node, lake.as_deref()) => Err(gone),
         reason = node.failed() => Err(anyhow::anyhow!("an actor failed: {reason}")),
     };
     tracing::info!("draining");
@@ -173,11 +178,13 @@ fn engine(config: &Config, node: &Node, lake: Option<Arc<Lake>>) -> Engine {
 
 async fn start(
     config: &Config,
+    folder: &DataFolder,
     lake: Option<Arc<Lake>>,
     presence: &Presence,
 ) -> anyhow::Result<Node> {
     let settings = Settings {
         data_dir: config.data_dir.join("shards"),
+        storage: folder.storage.clone(),
         shards: data_dir::shards(&config.data_dir, config.shards)?,
         high_volume: data_dir::spread(&config.data_dir, config.tenants()?)?,
         ingest_actors: std::thread::available_parallelism().map_or(1, usize::from),

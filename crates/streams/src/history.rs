@@ -71,7 +71,7 @@ impl LakeReader {
     ) -> Result<(), StreamError> {
         let mut memory = self.engine.memory().empty(Purpose::Stream);
         Box::pin(memory.grow_within(READING_BYTES, MEMORY_WAIT)).await?;
-        let unreadable = |error: String| {
+        let unreadable = |error| {
             StreamError::Unavailable(format!("dead letters of shard {shard}: {error}"))
         };
         let dead_ranges = Box::pin(self.node.lettered(&self.tenant, shard, (from, to)))

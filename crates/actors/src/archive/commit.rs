@@ -1,45 +1,43 @@
-//! The committer: staged ranges of all shards into one snapshot, then the word of it into the logs.
+//! Commits the staged ranges of all shards as one snapshot, then records that in the shards' logs.
 
 use uuid::Uuid;
-use watershed_lake::{CommitRequest, Committed, Lake, Staged, StagedRange, Watermark, steps};
-use watershed_schema::{Epoch, Seq, ShardId};
+use watershed_lake::integrity::archived_below;
+use watershed_lake::{
+    CommitRequest, Committed, Lake, Pinned, Staged, StagedRange, Watermark, steps,
+};
+use watershed_schema::Epoch;
 
-use super::ArchiveError;
+use super::check::LakeCheck;
+use super::{ArchiveError, stage};
 use crate::background;
 use crate::shard::{ShardHandle, StagedFiles};
 
-/// After a start: tells the logs what snapshots hold that were committed before a crash could be told.
+/// Records commits in the logs that the previous committer made just before it stopped.
 pub(super) async fn recover(shards: &[ShardHandle], lake: &Lake) -> Result<(), ArchiveError> {
-    let watermark = known(lake).await?;
+    let watermark = known(&lake.pin().await?);
     for shard in shards {
-        let (at, now) = (below(&watermark, shard.id()), shard.read_index().await?);
-        if at > now.staged() {
-            return Err(ArchiveError::LakeAhead(shard.id()));
-        }
-        if at > now.archived() {
-            shard.archived(at, 0).await?;
-        }
+        record_archived(shard, &watermark).await?;
     }
     Ok(())
 }
 
-/// Commits every staged range; nothing to do is no snapshot. It is one commit, unless a setting has changed in between.
-pub(super) async fn commit(
-    shards: &[ShardHandle],
-    lake: &Lake,
-    epoch: Epoch,
-) -> Result<(), ArchiveError> {
+/// Commits every staged range: in one commit, unless `lake.own_tables` changed between two ranges.
+pub(super) async fn commit(check: &LakeCheck, epoch: Epoch) -> Result<(), ArchiveError> {
     let mut staged = Vec::new();
-    for shard in shards {
-        let (_, files) = shard.staged().await?;
-        staged.extend(files.into_iter().map(|files| (shard.id(), files)));
+    for shard in &check.shards {
+        let (_, ranges) = shard.staged().await?;
+        staged.extend(ranges.into_iter().map(|range| (shard, range)));
     }
     if staged.is_empty() {
         return Ok(());
     }
-    let watermark = known(lake).await?;
-    let is_new = |(shard, files): &(ShardId, StagedFiles)| files.to_seq > below(&watermark, *shard);
-    let ranges: Vec<StagedRange> = staged.into_iter().filter(is_new).map(range).collect();
+    let pinned = check.run().await?;
+    let (watermark, mut ranges) = (known(&pinned), Vec::new());
+    for (shard, range) in staged {
+        if range.to_seq > archived_below(&watermark, shard.id()) {
+            ranges.push(with_files(check, &pinned, shard, &range, epoch).await?);
+        }
+    }
     for ranges in steps(ranges) {
         let request = CommitRequest {
             ranges,
@@ -48,18 +46,50 @@ pub(super) async fn commit(
             commit_id: Uuid::now_v7(),
         };
         let ranges = request.ranges.len();
-        let snapshot = committed(lake, request)
+        let snapshot = committed(&check.lake, request)
             .await?
             .snapshot_id
             .unwrap_or_default();
         fail::fail_point!("archive::before_archived");
         tracing::debug!(snapshot, ranges, "committed");
     }
-    tell(shards, lake).await
+    let watermark = check.lake.watermark().await?;
+    for shard in &check.shards {
+        if record_archived(shard, &watermark).await? {
+            fail::fail_point!("archive::after_archived");
+        }
+    }
+    Ok(())
 }
 
-/// Small files are joined on the way, which is work for a thread of its own.
-async fn committed(lake: &Lake, request: CommitRequest) -> Result<Committed, ArchiveError> {
+/// A staged range with files that are in the lake: its own, or new ones if those are not.
+async fn with_files(
+    check: &LakeCheck,
+    pinned: &Pinned,
+    shard: &ShardHandle,
+    range: &StagedFiles,
+    epoch: Epoch,
+) -> Result<StagedRange, ArchiveError> {
+    let (from_seq, to_seq) = (range.from_seq, range.to_seq);
+    let files = if check.lake.holds_staged(pinned, &range.files).await? {
+        Staged::clone(&range.files)
+    } else {
+        tracing::warn!(shard = %shard.id(), %from_seq, %to_seq, "staged files are not in the lake, writing them again");
+        Box::pin(stage::write_again(&check.lake, shard, range, epoch)).await?
+    };
+    Ok(StagedRange {
+        shard: shard.id(),
+        from_seq,
+        to_seq,
+        files,
+    })
+}
+
+/// Runs on a background thread, because a commit merges small files.
+pub(super) async fn committed(
+    lake: &Lake,
+    request: CommitRequest,
+) -> Result<Committed, ArchiveError> {
     let (lake, runtime) = (lake.clone(), tokio::runtime::Handle::current());
     let done = background::run("commit", move || {
         runtime.block_on(Box::pin(lake.commit(&request)))
@@ -68,39 +98,18 @@ async fn committed(lake: &Lake, request: CommitRequest) -> Result<Committed, Arc
     Ok(done.map_err(ArchiveError::Thread)??)
 }
 
-async fn tell(shards: &[ShardHandle], lake: &Lake) -> Result<(), ArchiveError> {
-    let watermark = lake.watermark().await?;
-    for shard in shards {
-        let at = below(&watermark, shard.id());
-        if at > shard.read_index().await?.archived() {
-            shard.archived(at, 0).await?;
-            fail::fail_point!("archive::after_archived");
-        }
+/// Returns whether the shard's log was behind the watermark.
+async fn record_archived(shard: &ShardHandle, watermark: &Watermark) -> Result<bool, ArchiveError> {
+    let at = archived_below(watermark, shard.id());
+    let is_behind = at > shard.read_index().await?.archived();
+    if is_behind {
+        shard.archived(at, 0).await?;
     }
-    Ok(())
+    Ok(is_behind)
 }
 
-/// What the lake has, by its own word: what a crash left behind is decided by it.
-async fn known(lake: &Lake) -> Result<Watermark, ArchiveError> {
-    fail::fail_point!("lake::skip_watermark", |_| Ok(Watermark::new()));
-    Ok(lake.watermark().await?)
-}
-
-fn below(watermark: &Watermark, shard: ShardId) -> Seq {
-    watermark.get(&shard).copied().unwrap_or(Seq::FIRST)
-}
-
-fn range((shard, staged): (ShardId, StagedFiles)) -> StagedRange {
-    let StagedFiles {
-        from_seq,
-        to_seq,
-        files,
-        letter: _,
-    } = staged;
-    StagedRange {
-        shard,
-        from_seq,
-        to_seq,
-        files: files.as_ref().clone(),
-    }
+/// The watermark, which decides whether a commit before a crash took place.
+fn known(pinned: &Pinned) -> Watermark {
+    fail::fail_point!("lake::skip_watermark", |_| Watermark::new());
+    pinned.watermark.clone()
 }

@@ -28,7 +28,7 @@ const STAGE_DEADLINE: Duration = Duration::from_secs(120);
 
 /// Why maintenance was not done as it was asked for.
 #[derive(Clone, Debug, thiserror::Error)]
-pub(crate) enum MaintenanceError {
+pub enum MaintenanceError {
     /// Nothing happened.
     #[error("maintenance is the committer's, which is {}", committer.map_or_else(|| "nobody now".to_owned(), |node| format!("node {node}")))]
     NotCommitter {

@@ -28,7 +28,8 @@ impl Archiver {
     /// the bad ones are.
     pub(super) async fn refused(
         &mut self,
-        (here, term): (&Replica, Term),
+        here: &Replica,
+        term: Term,
         rows: Rows,
         error: LakeError,
     ) -> Result<(Staged, Option<DeadLetter>), ArchiveError> {
@@ -42,8 +43,8 @@ impl Archiver {
         if attempts < self.due.attempts || here.dead_letters().len() >= LETTERS_MAX {
             return Err(error.into());
         }
-        let (good, bad) = parted(rows);
-        let files = stage::write_apart(&self.lake, (good, term)).await?;
+        let (good, bad) = stage::split_refused(rows);
+        let files = stage::write_apart(&self.lake, good, term).await?;
         let reason = error.to_string();
         let letter = self
             .lake
@@ -68,7 +69,7 @@ impl Archiver {
             .await?;
         self.maintenance.end().await;
         // A letter is there once its run is staged; replayed it can be once that is in a snapshot.
-        commit::commit(&self.shards, &self.lake, self.epoch()).await?;
+        commit::commit(&self.check, self.epoch()).await?;
         let mut replayed = Vec::new();
         for (shard, letter) in found {
             let refused = self
@@ -240,7 +241,7 @@ async fn change(
     now: Option<DeadLetter>,
 ) -> Result<(), ArchiveError> {
     if !shard.change_letter(&letter.file, now).await? {
-        return Err(ArchiveError::LetterChanged(letter.name.clone()));
+        return Err(ArchiveError::DeadLetterChanged(letter.name.clone()));
     }
     if let Err(error) = lake.remove_letter(letter).await {
         tracing::warn!(letter = letter.name, %error, "its file stays for now");
@@ -258,16 +259,6 @@ fn goes(row: &Row<'_>, delete_filter: &PeerDeleteFilter) -> bool {
         is(Column::ActorId, &delete_filter.actor) || is(Column::AnonymousId, &delete_filter.actor)
     };
     is(Column::Ns, &delete_filter.tenant) && (delete_filter.actor.is_empty() || is_actor())
-}
-
-/// Rows that are fine and rows that are not; where no single one is to blame, all.
-fn parted(rows: Rows) -> (Rows, Rows) {
-    let (good, bad) = rows.sift();
-    if bad.is_empty() {
-        (bad, good)
-    } else {
-        (good, bad)
-    }
 }
 
 fn no_such() -> String {

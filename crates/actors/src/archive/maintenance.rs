@@ -87,10 +87,10 @@ impl Rounds {
         self.asked.push_back((job, steps));
     }
 
-    /// A node that does not commit does nothing of what it was asked for.
-    pub(super) fn forget_asked(&mut self) {
+    /// Fails all requested jobs that have not started.
+    pub(super) fn refuse_requested(&mut self, reason: &str) {
         for (job, steps) in self.asked.drain(..) {
-            tell_failed(&job, &steps, "this node is no longer the committer");
+            tell_failed(&job, &steps, reason);
         }
     }
 

@@ -1,6 +1,7 @@
 //! Committed rows to data files, and the word of it into the shard's log.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use watershed_hot::ScanRequest;
 use watershed_lake::{Lake, LakeError, Rows, Staged};
@@ -24,14 +25,31 @@ impl Archiver {
         let end = here.positions().tail();
         while let Some(from_seq) = self.next_run(here, end, everything) {
             let turn = self.lake.turn().await;
-            let rows = collect(here, from_seq, end, self.due).await?;
-            let range = self.write((here, term), rows).await?;
+            let rows = collect(shard, from_seq, end, self.limits()).await?;
+            let range = self.write(here, term, rows).await?;
             drop(turn);
             fail::fail_point!("archive::before_staged");
             shard.stage(&range).await?;
             fail::fail_point!("archive::after_staged");
         }
         Ok(())
+    }
+
+    /// The limits of a run. The lake may be on this node's disk, and space comes back only after a
+    /// commit: on a full disk each shard stages one run at a time, in a part of the free space.
+    fn limits(&self) -> Due {
+        let space = self.check.storage.space();
+        if !space.is_low() {
+            return self.due;
+        }
+        let is_waiting =
+            |shard: &&ShardHandle| shard.positions().archived() < shard.positions().tail();
+        let shards = self.shards.iter().filter(is_waiting).count().max(1);
+        let free = usize::try_from(space.available_bytes()).unwrap_or(usize::MAX);
+        Due {
+            bytes: (free / 3 / shards).min(self.due.bytes).max(1),
+            ..self.due
+        }
     }
 
     /// Where the next run begins, when one is due.
@@ -42,19 +60,23 @@ impl Archiver {
             here.unstaged_since()
                 .is_some_and(|since| since.elapsed() >= self.due.interval)
         };
+        if self.check.storage.space().is_low() {
+            return (waiting > 0 && staged == here.positions().archived()).then_some(staged);
+        }
         (waiting > 0 && (everything || waiting >= self.due.rows || old())).then_some(staged)
     }
 
     /// Files of a run; rows that were refused for good often enough become a dead letter.
     async fn write(
         &mut self,
-        (here, term): (&Replica, Term),
+        here: &Replica,
+        term: Term,
         rows: Rows,
     ) -> Result<StagedFiles, ArchiveError> {
         let (shard, from_seq, to_seq) = (rows.shard, rows.from_seq, rows.to_seq);
-        let (files, letter) = match write(&self.lake, (rows.clone(), term)).await {
+        let (files, letter) = match write(&self.lake, rows.clone(), term).await {
             Err(ArchiveError::Lake(error)) if error.is_permanent() => {
-                self.refused((here, term), rows, error).await?
+                self.refused(here, term, rows, error).await?
             }
             done => (done?, None),
         };
@@ -69,21 +91,24 @@ impl Archiver {
 }
 
 /// A run of rows that becomes one file set.
-async fn collect(here: &Replica, from_seq: Seq, end: Seq, due: Due) -> Result<Rows, ArchiveError> {
+pub(super) async fn collect(
+    shard: &ShardHandle,
+    from_seq: Seq,
+    end: Seq,
+    due: Due,
+) -> Result<Rows, ArchiveError> {
     let mut rows = Rows {
-        shard: here.id(),
+        shard: shard.id(),
         from_seq,
         to_seq: from_seq,
         blocks: Vec::new(),
     };
     let mut bytes = 0;
     while rows.to_seq < end && rows.to_seq.0 - from_seq.0 < due.rows && bytes < due.bytes {
-        let page = here
-            .read(ScanRequest {
-                to_seq_exclusive: end,
-                ..ScanRequest::from(rows.to_seq)
-            })
-            .await?;
+        let mut request = ScanRequest::from(rows.to_seq);
+        request.to_seq_exclusive = end;
+        request.bytes_max = request.bytes_max.min(due.bytes - bytes);
+        let page = shard.read(request).await?;
         bytes += page
             .blocks
             .iter()
@@ -96,17 +121,53 @@ async fn collect(here: &Replica, from_seq: Seq, end: Seq, due: Due) -> Result<Ro
 }
 
 /// Files are named after the term of who leads the shard: one that was deposed may be writing the same run still.
-async fn write(lake: &Arc<Lake>, (rows, term): (Rows, Term)) -> Result<Staged, ArchiveError> {
+async fn write(lake: &Arc<Lake>, rows: Rows, term: Term) -> Result<Staged, ArchiveError> {
     on_thread(lake, async move |lake: &Lake| {
         lake.write(&rows, Epoch(term.0)).await
     })
     .await
 }
 
-/// The same for a part of a run.
+/// Splits a refused run into good and bad rows; if no single row is at fault, all are bad.
+pub(super) fn split_refused(rows: Rows) -> (Rows, Rows) {
+    let (good, bad) = rows.sift();
+    if bad.is_empty() {
+        (bad, good)
+    } else {
+        (good, bad)
+    }
+}
+
+/// Writes the files of a staged range again, without the rows of its dead letter.
+pub(super) async fn write_again(
+    lake: &Arc<Lake>,
+    shard: &ShardHandle,
+    range: &StagedFiles,
+    epoch: Epoch,
+) -> Result<Staged, ArchiveError> {
+    let whole = Due {
+        interval: Duration::ZERO,
+        rows: u64::MAX,
+        bytes: usize::MAX,
+        attempts: 0,
+    };
+    let _turn = lake.turn().await;
+    let mut rows = collect(shard, range.from_seq, range.to_seq, whole).await?;
+    if range.letter.is_some() {
+        rows = split_refused(rows).0;
+    }
+    let lost = Arc::clone(&range.files);
+    on_thread(lake, async move |lake: &Lake| {
+        lake.restage(&rows, &lost, epoch).await
+    })
+    .await
+}
+
+/// Writes a part of a run, under unique file names.
 pub(super) async fn write_apart(
     lake: &Arc<Lake>,
-    (rows, term): (Rows, Term),
+    rows: Rows,
+    term: Term,
 ) -> Result<Staged, ArchiveError> {
     on_thread(lake, async move |lake: &Lake| {
         lake.write_apart(&rows, Epoch(term.0)).await

@@ -18,8 +18,7 @@ use watershed_schema::{EntryKind, EventBatch, NodeId, ShardId, Term, proto};
 use super::dedupe::Dedupe;
 use super::error::AppendError;
 use super::machine::{Committed, Hashed, hashed};
-use super::trim;
-use super::types::{Appended, ShardSettings};
+use super::types::Appended;
 use crate::Permit;
 
 type Reply = RpcReplyPort<Result<Appended, AppendError>>;
@@ -42,8 +41,6 @@ pub(crate) enum Message {
         waiting: Vec<Waiting>,
         result: Result<(), GroupError>,
     },
-    /// Time to let go of old entries.
-    Trim,
 }
 
 impl ractor::Message for Message {}
@@ -69,7 +66,6 @@ pub(crate) struct ShardState {
     me: NodeId,
     group: Group,
     committed: Arc<Committed>,
-    settings: ShardSettings,
     phase: Phase,
     /// The last in which leadership was confirmed. In a later one, what is applied here may lack what others committed
     /// between: a retry of that would not be recognised.
@@ -82,7 +78,6 @@ pub(crate) struct ShardArguments {
     pub(crate) me: NodeId,
     pub(crate) group: Group,
     pub(crate) committed: Arc<Committed>,
-    pub(crate) settings: ShardSettings,
 }
 
 impl Actor for ShardActor {
@@ -100,14 +95,12 @@ impl Actor for ShardActor {
             me,
             group,
             committed,
-            settings,
         } = arguments;
         let state = ShardState {
             id,
             me,
             group,
             committed,
-            settings,
             phase: Phase::Confirming,
             term: Term(0),
             pending: Vec::new(),
@@ -135,9 +128,6 @@ impl Actor for ShardActor {
                 state.confirm(myself.clone());
             }
             Message::Proposed { waiting, result } => state.answer(waiting, result, &myself),
-            Message::Trim => {
-                trim::run(&state.group, &state.committed, state.settings.hot_retention)
-            }
         }
         state.propose_next(myself);
         Ok(())

@@ -10,7 +10,7 @@ use watershed_schema::{Lsn, Seq};
 /// Entries that were applied within that time share an age ...
 const TOGETHER: Duration = Duration::from_millis(250);
 /// ... while they are not longer than that: one that is archived in part counts whole.
-const BYTES_MAX: u64 = 4 << 20;
+const BYTES_MAX: u64 = 1 << 20;
 
 /// Entries of about one time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,10 +71,16 @@ impl Ages {
 
     /// Forgets entries that are all older than `kept` and end at or before `archived`: the last of them.
     pub(crate) fn forget(&mut self, kept: Duration, archived: Seq) -> Option<Age> {
-        // The last entry of an age is younger than the first.
-        let may_go = |age: &Age| age.applied.elapsed() >= kept + TOGETHER && age.tail <= archived;
-        let count = self.0.iter().take_while(|age| may_go(age)).count();
+        let count = self.expired(kept, archived).count();
         self.0.drain(..count).next_back()
+    }
+
+    /// The entries that [`Ages::forget`] would forget.
+    pub(crate) fn expired(&self, kept: Duration, archived: Seq) -> impl Iterator<Item = &Age> {
+        // The last entry of an age is younger than the first.
+        self.0
+            .iter()
+            .take_while(move |age| age.applied.elapsed() >= kept + TOGETHER && age.tail <= archived)
     }
 }
 

@@ -229,6 +229,9 @@ impl StateMachine for Machine {
             .collect();
         state.letters = Arc::new(snapshot.dead_letters);
         state.mark(Lsn(0));
+        for id in crate::store::saved_ids(&self.store)? {
+            state.dedupe.insert(id);
+        }
         self.recollect(&mut state, first)?;
         state.weigh_backlog();
         *self.committed.state() = state;

@@ -30,6 +30,15 @@ impl Recent {
         }
     }
 
+    /// The batches whose first event is in `range`, oldest first.
+    pub(crate) fn starting_in(&self, range: std::ops::Range<Seq>) -> Vec<Arc<EventBatch>> {
+        let inside = self
+            .blocks
+            .iter()
+            .filter(|(first, _)| range.contains(first));
+        inside.map(|(_, batch)| Arc::clone(batch)).collect()
+    }
+
     /// A page, when everything from `request.from_seq` on is here; else it must come from the disk.
     pub(crate) fn read(&self, request: &ScanRequest) -> Option<Page> {
         let start = self

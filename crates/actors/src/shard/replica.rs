@@ -18,7 +18,7 @@ use super::error::{AppendError, ReadError};
 use super::machine::Committed;
 use super::types::{Appended, Page, StagedFiles};
 use crate::store::Disk;
-use crate::{Backlog, Permit};
+use crate::{Backlog, Permit, Storage};
 
 /// Longest wait of an append for its commit; the outcome is unknown after it.
 pub(crate) const APPEND_DEADLINE: Duration = Duration::from_secs(10);
@@ -40,6 +40,7 @@ pub struct Replica {
     pub(super) disk: Arc<Disk>,
     pub(super) committed: Arc<Committed>,
     pub(super) backlog: Backlog,
+    pub(super) storage: Storage,
 }
 
 impl Replica {
@@ -58,7 +59,15 @@ impl Replica {
     /// Whether its disk is full, so that appends are refused.
     #[must_use]
     pub fn is_full(&self) -> bool {
-        self.disk.is_full()
+        self.disk.is_full() || self.storage.space().is_low()
+    }
+
+    /// Checks that its files are still in the data folder.
+    ///
+    /// # Errors
+    /// When one was deleted, moved or replaced.
+    pub fn check_files(&self) -> Result<(), watershed_hot::HotError> {
+        self.store.check_files()
     }
 
     /// Bytes of its files.
@@ -188,7 +197,14 @@ impl Replica {
         permit: Arc<Permit>,
     ) -> Result<Appended, AppendError> {
         let shard = self.id;
-        if self.disk.is_full() {
+        if let Some(reason) = self.storage.refusal() {
+            return Err(AppendError::ArchiveBehind {
+                shard,
+                reason,
+                retry_after: APPEND_DEADLINE,
+            });
+        }
+        if self.disk.is_full() || !self.storage.space().admit(batch.body().len()) {
             return Err(AppendError::DiskFull {
                 shard,
                 retry_after: DISK_FULL_RETRY,
@@ -214,10 +230,9 @@ impl Replica {
         };
         match self.actor.call(message, Some(APPEND_DEADLINE)).await {
             Ok(CallResult::Success(result)) => result,
-            Ok(CallResult::Timeout) if self.disk.is_full() => Err(AppendError::DiskFull {
-                shard,
-                retry_after: DISK_FULL_RETRY,
-            }),
+            Ok(CallResult::Timeout) if self.disk.is_full() => {
+                unknown("the disk is full, the events are written when there is space")
+            }
             Ok(CallResult::Timeout) => unknown("no commit within the deadline"),
             Ok(CallResult::SenderError) => unknown("the shard stopped before it answered"),
             Err(_not_sent) => Err(AppendError::Stopped { shard }),

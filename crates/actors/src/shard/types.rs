@@ -1,17 +1,10 @@
 //! Types that the files of a shard share.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use watershed_lake::{Staged, StagedFile};
 use watershed_schema::proto::DeadLetter;
 use watershed_schema::{EventBatch, Seq, proto};
-
-/// How a shard behaves.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct ShardSettings {
-    pub(crate) hot_retention: Duration,
-}
 
 /// A range whose rows stand in data files that no snapshot names yet.
 #[derive(Clone, Debug, PartialEq, Eq)]

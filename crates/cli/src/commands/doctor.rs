@@ -1,12 +1,11 @@
 //! `watershed doctor`: what would keep a node from running well here.
 
-use std::fs;
 use std::io::Write as _;
 use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use watershed_node::Config;
+use watershed_node::{Severity, check_storage};
 
 use super::settings::Flags;
 use crate::out::{self, Failure};
@@ -25,17 +24,17 @@ enum Finding {
     Fail(String),
 }
 
-pub(crate) fn run(flags: &Flags) -> Result<(), Failure> {
+pub(crate) async fn run(flags: &Flags) -> Result<(), Failure> {
     let config = flags.load()?;
     let findings = [
         disk(&config.data_dir),
         clock(),
         port("grpc_addr", config.grpc_addr),
         port("http_addr", config.http_addr),
-        catalog(&config),
     ];
     let mut failed = 0;
-    for finding in findings {
+    let storage = check_storage(&config).await.into_iter().map(of_storage);
+    for finding in findings.into_iter().chain(storage) {
         let (word, text) = match finding {
             Finding::Ok(text) => ("OK  ", text),
             Finding::Warn(text) => ("WARN", text),
@@ -53,19 +52,17 @@ pub(crate) fn run(flags: &Flags) -> Result<(), Failure> {
     }
 }
 
-/// Writes and fsyncs a file where the shards will be.
+/// Writes and fsyncs an unnamed file on the disk of the data folder.
 fn disk(folder: &Path) -> Finding {
     let shown = folder.display();
     let write = || -> std::io::Result<Duration> {
-        fs::create_dir_all(folder)?;
-        let path = folder.join("doctor.tmp");
-        let mut file = fs::File::create(&path)?;
+        let folder = std::path::absolute(folder)?;
+        let existing = folder.ancestors().find(|path| path.exists());
+        let mut file = tempfile::tempfile_in(existing.unwrap_or(&folder))?;
         let began = Instant::now();
         file.write_all(&[0; 16 * 1024])?;
         file.sync_all()?;
-        let took = began.elapsed();
-        fs::remove_file(path)?;
-        Ok(took)
+        Ok(began.elapsed())
     };
     match write() {
         Ok(took) if took > FSYNC_SLOW => Finding::Warn(format!(
@@ -101,17 +98,11 @@ fn port(key: &str, address: SocketAddr) -> Finding {
     }
 }
 
-/// A catalog file begins as SQLite says.
-fn catalog(config: &Config) -> Finding {
-    let path = config.data_dir.join("lake/catalog.db");
-    match fs::read(&path) {
-        Ok(bytes) if bytes.starts_with(b"SQLite format 3\0") => {
-            Finding::Ok(format!("catalog: {}", path.display()))
-        }
-        Ok(_) => Finding::Fail(format!("catalog: {} is no SQLite file", path.display())),
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-            Finding::Ok("catalog: will be made at the first start".to_owned())
-        }
-        Err(error) => Finding::Fail(format!("catalog: {}: {error}", path.display())),
+fn of_storage(finding: watershed_node::Finding) -> Finding {
+    let text = format!("{}: {}", finding.subject, finding.message);
+    match finding.severity {
+        Severity::Ok => Finding::Ok(text),
+        Severity::Warn => Finding::Warn(text),
+        Severity::Fail => Finding::Fail(text),
     }
 }

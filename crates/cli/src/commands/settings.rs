@@ -40,6 +40,15 @@ pub(crate) struct Flags {
 }
 
 impl Flags {
+    /// Flags of a command that takes only `--config` and `--set`.
+    pub(crate) fn of(config: Option<PathBuf>, set: Vec<String>) -> Self {
+        Self {
+            config,
+            set,
+            ..Self::default()
+        }
+    }
+
     /// The effective settings.
     pub(crate) fn load(&self) -> Result<Config, Failure> {
         let named = [

@@ -161,7 +161,9 @@ impl ControlView {
         }
     }
 
-    fn to_proto(&self) -> ControlState {
+    /// The form that snapshots and backups store.
+    #[must_use]
+    pub fn to_proto(&self) -> ControlState {
         let node = |(id, node): (&NodeId, &Node)| ControlNode {
             node: id.0,
             join_id: node.join_id.clone(),

@@ -22,18 +22,18 @@ use super::types::{Answer, Membership, Position, Types, json, kind_of, position}
 type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<Types>;
 type Snapshot = openraft::Snapshot<super::types::CommittedLeader, u64, openraft::EmptyNode, Bytes>;
 
-const SNAPSHOT: &str = "raft.snapshot";
+pub(super) const SNAPSHOT: &str = "raft.snapshot";
 const SEQ_BYTES: usize = 8;
 
 /// A snapshot as it is kept.
 #[derive(Clone, Serialize, Deserialize)]
-struct Kept {
-    last: Option<Position>,
-    membership: Membership,
+pub(super) struct Kept {
+    pub(super) last: Option<Position>,
+    pub(super) membership: Membership,
     /// Number of the first event behind `last`. Nodes that were alone did not keep it.
     #[serde(default)]
-    next_seq: Option<Seq>,
-    state: Bytes,
+    pub(super) next_seq: Option<Seq>,
+    pub(super) state: Bytes,
 }
 
 impl Kept {

@@ -25,6 +25,31 @@ pub struct Place {
     pub bucket: Option<String>,
 }
 
+/// Detects that the folder of a lake is missing or was replaced. Without it, a write would create
+/// the folder again below an empty mount point.
+pub trait Guard: std::fmt::Debug + Send + Sync {
+    /// Checks the folder. Blocks for as long as a network mount hangs.
+    ///
+    /// # Errors
+    /// The reason why the lake must not be used now.
+    fn check(&self) -> std::io::Result<()>;
+
+    /// The result of the last check, without I/O.
+    ///
+    /// # Errors
+    /// As [`Guard::check`].
+    fn status(&self) -> std::io::Result<()>;
+}
+
+pub(super) async fn check(guard: Option<Arc<dyn Guard>>) -> Result<()> {
+    let Some(guard) = guard else { return Ok(()) };
+    let checked = tokio::task::spawn_blocking(move || guard.check()).await;
+    checked
+        .map_err(std::io::Error::other)
+        .flatten()
+        .map_err(|error| Error::new(ErrorKind::PreconditionFailed, error.to_string()))
+}
+
 type Open = VecDeque<((String, S3), Arc<dyn ObjectStore>)>;
 
 /// This machine's files and all buckets. Clones share what is open.
@@ -33,6 +58,7 @@ pub(super) struct Places {
     s3: S3,
     local: Arc<dyn ObjectStore>,
     open: Arc<Mutex<Open>>,
+    pub(super) guard: Option<Arc<dyn Guard>>,
 }
 
 impl Default for Places {
@@ -47,6 +73,7 @@ impl Places {
             s3,
             local: Arc::new(LocalFileSystem::new()),
             open: Arc::default(),
+            guard: None,
         }
     }
 

@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::io;
 use std::path::{Path as FilePath, PathBuf};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -12,7 +13,8 @@ use object_store::buffered::BufWriter;
 use object_store::path::Path;
 use tokio::io::AsyncWriteExt;
 
-use super::{Place, failed};
+use super::places::check;
+use super::{Guard, Place, failed};
 
 /// Smaller files are one request, bigger ones parts of this size.
 const PART_BYTES: usize = 8 * 1024 * 1024;
@@ -25,16 +27,18 @@ pub(super) struct Writer {
     key: Path,
     is_local: bool,
     upload: BufWriter,
+    guard: Option<Arc<dyn Guard>>,
 }
 
 impl Writer {
-    pub(super) fn new(Place { store, key, bucket }: Place) -> Self {
+    pub(super) fn new(Place { store, key, bucket }: Place, guard: Option<Arc<dyn Guard>>) -> Self {
         let upload = BufWriter::with_capacity(store, key.clone(), PART_BYTES)
             .with_max_concurrency(PARTS_IN_FLIGHT);
         Self {
             upload,
             key,
             is_local: bucket.is_none(),
+            guard,
         }
     }
 }
@@ -42,6 +46,7 @@ impl Writer {
 #[async_trait]
 impl FileWrite for Writer {
     async fn write(&mut self, bytes: Bytes) -> Result<()> {
+        check(self.guard.clone()).await?;
         self.upload
             .put(bytes)
             .await
@@ -49,6 +54,7 @@ impl FileWrite for Writer {
     }
 
     async fn close(&mut self) -> Result<()> {
+        check(self.guard.clone()).await?;
         self.upload
             .shutdown()
             .await
@@ -56,6 +62,7 @@ impl FileWrite for Writer {
         if !self.is_local {
             return Ok(());
         }
+        check(self.guard.clone()).await?;
         let path = PathBuf::from(format!("/{}", self.key));
         let synced = tokio::task::spawn_blocking(move || sync(&path)).await;
         synced
@@ -71,7 +78,11 @@ fn sync(path: &FilePath) -> io::Result<()> {
     path.ancestors()
         .skip(1)
         .take(FOLDERS_SYNCED)
-        .try_for_each(|folder| File::open(folder)?.sync_all())
+        .try_for_each(|folder| match File::open(folder) {
+            // A folder that cannot be read was not created for this file.
+            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Ok(()),
+            folder => folder?.sync_all(),
+        })
 }
 
 #[cfg(test)]

@@ -51,7 +51,7 @@ impl LakeService for Keeper {
             .0
             .replay_dead_letters(request.into_inner().names)
             .await
-            .map_err(Refusal::Unavailable)?;
+            .map_err(|error| Refusal::Unavailable(error.to_string()))?;
         auth::audit_failure(replayed.iter().map(|one| &one.refused));
         Ok(Response::new(proto::ReplayDeadLettersResponse { replayed }))
     }
@@ -65,7 +65,7 @@ impl LakeService for Keeper {
             .0
             .maintain(request.into_inner().dry_run)
             .await
-            .map_err(Refusal::Unavailable)?;
+            .map_err(|error| Refusal::Unavailable(error.to_string()))?;
         auth::audit_failure(steps.iter().map(|step| &step.failed));
         Ok(Response::new(proto::MaintainResponse { steps }))
     }
@@ -81,7 +81,7 @@ impl LakeService for Keeper {
             .0
             .delete(&tenant, actor)
             .await
-            .map_err(Refusal::Unavailable)?;
+            .map_err(|error| Refusal::Unavailable(error.to_string()))?;
         auth::audit_detail(
             "rows",
             steps.iter().map(|step| step.rows_removed).sum::<u64>(),

@@ -13,7 +13,10 @@ const ROWS_MAX: u32 = 10_000;
 
 pub(super) async fn list(node: &Node) -> Result<proto::ListDeadLettersResponse, Status> {
     Ok(proto::ListDeadLettersResponse {
-        letters: node.dead_letters().await.map_err(Refusal::Unavailable)?,
+        letters: node
+            .dead_letters()
+            .await
+            .map_err(|error| Refusal::Unavailable(error.to_string()))?,
     })
 }
 
@@ -31,7 +34,7 @@ pub(super) async fn get(
     let found = node
         .dead_letter(&request.name)
         .await
-        .map_err(Refusal::Unavailable)?;
+        .map_err(|error| Refusal::Unavailable(error.to_string()))?;
     let (letter, rows) = found
         .ok_or_else(|| Status::not_found(format!("name: there is no letter {}", request.name)))?;
     let rows = shown(&rows, usize::try_from(limit).unwrap_or(usize::MAX));
@@ -52,7 +55,7 @@ pub(super) async fn purge(
         purged: node
             .purge_dead_letters(names)
             .await
-            .map_err(Refusal::Unavailable)?,
+            .map_err(|error| Refusal::Unavailable(error.to_string()))?,
     })
 }
 

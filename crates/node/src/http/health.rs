@@ -35,6 +35,16 @@ fn readiness(context: &Context) -> (StatusCode, String) {
             "a disk is full\n".to_owned(),
         );
     }
+    if let Some(reason) = context.node.storage().refusal() {
+        return (StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n"));
+    }
+    let warnings: String = context
+        .node
+        .storage()
+        .warnings()
+        .into_iter()
+        .map(|warning| warning + "\n")
+        .collect();
     let health = context.node.operator().health();
     let cluster: String = health
         .outages()
@@ -68,7 +78,7 @@ fn readiness(context: &Context) -> (StatusCode, String) {
         .map_or_else(String::new, |line| line + "\n");
     (
         StatusCode::OK,
-        format!("ok\n{cluster}{failing}{letters}{access}"),
+        format!("ok\n{cluster}{failing}{letters}{warnings}{access}"),
     )
 }
 

@@ -1,60 +1,28 @@
-//! The folder: one process at a time, and what was fixed when it was made.
+//! Settings that the data folder records, because changing them would hide events.
 
 use std::collections::BTreeSet;
-use std::fs::{File, OpenOptions};
 use std::path::Path;
 
 use anyhow::Context as _;
 use watershed_schema::TenantId;
 
-/// Holds the folder until it is dropped.
-pub(super) fn lock(folder: &Path) -> anyhow::Result<File> {
-    std::fs::create_dir_all(folder).with_context(|| format!("data_dir {}", folder.display()))?;
-    let path = folder.join("lock");
-    let file = OpenOptions::new()
-        .create(true)
-        .truncate(false)
-        .write(true)
-        .open(&path);
-    let file = file.with_context(|| format!("data_dir {}", folder.display()))?;
-    file.try_lock().map_err(|_held| {
-        anyhow::anyhow!("data_dir {}: another process uses it", folder.display())
-    })?;
-    Ok(file)
-}
-
-/// The number of shards that this folder was made with; changing it would move events away from their readers.
-pub(super) fn shards(folder: &Path, wanted: u16) -> anyhow::Result<u16> {
+/// Records the number of shards of a new folder. [`crate::storage`] refuses any other number later.
+pub(super) fn shards(folder: &Path, shards: u16) -> anyhow::Result<u16> {
     let path = folder.join("shards.count");
-    match std::fs::read_to_string(&path) {
-        Ok(text) => {
-            let made = text
-                .trim()
-                .parse()
-                .with_context(|| path.display().to_string())?;
-            anyhow::ensure!(
-                made == wanted,
-                "shards: {} was made with {made}, the settings say {wanted}",
-                folder.display()
-            );
-            Ok(made)
-        }
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-            super::cluster_id::write_durably(&path, &wanted.to_string())?;
-            Ok(wanted)
-        }
-        Err(error) => Err(error).with_context(|| path.display().to_string()),
+    if !path.exists() {
+        super::cluster_id::write_durably(&path, &shards.to_string())?;
     }
+    Ok(shards)
 }
 
-/// Tenants that are spread over all shards: those of the settings and whoever was once, for their events lie there still.
-/// The folder knows a tenant before its first event is spread.
+/// Returns the tenants that are spread over all shards: the configured ones, and those that ever were,
+/// because their events still are. A tenant is recorded before its first event is spread.
 pub(super) fn spread(folder: &Path, wanted: Vec<TenantId>) -> anyhow::Result<Vec<TenantId>> {
     let path = folder.join("tenants.spread");
     let known = names(&path).with_context(|| path.display().to_string())?;
     let wanted: BTreeSet<TenantId> = wanted.into_iter().collect();
     for tenant in known.difference(&wanted) {
-        tracing::info!(%tenant, "stays spread over all shards: its events are, though high_volume_tenants does not name it");
+        tracing::info!(%tenant, "the tenant stays spread over all shards, although high_volume_tenants no longer lists it");
     }
     if !wanted.is_subset(&known) {
         let lines: String = known
@@ -66,7 +34,7 @@ pub(super) fn spread(folder: &Path, wanted: Vec<TenantId>) -> anyhow::Result<Vec
     Ok(known.union(&wanted).cloned().collect())
 }
 
-/// One a line; none without a file.
+/// Reads one name per line; a missing file has none.
 fn names(path: &Path) -> anyhow::Result<BTreeSet<TenantId>> {
     match std::fs::read_to_string(path) {
         Ok(text) => text.lines().map(|name| Ok(TenantId::new(name)?)).collect(),

@@ -1,0 +1,116 @@
+//! Two background tasks of every node that read the lake back: one trims the hot tier, the other
+//! reports lost files.
+//!
+//! A replica trims events only just after its own node has found their files in the lake.
+
+use std::time::{Duration, Instant};
+
+use tokio::time::sleep;
+use watershed_lake::Watermark;
+use watershed_lake::integrity::{archived_below, describe_missing};
+
+use super::check::LakeCheck;
+use crate::shard::{Replica, ShardHandle, trim};
+use crate::storage::Topic;
+
+const TICK: Duration = Duration::from_secs(1);
+/// The time for which a successful read-back allows trimming.
+const VALID_FOR: Duration = Duration::from_secs(15);
+const RETRY: Duration = Duration::from_secs(5);
+/// The shortest pause between audits.
+const AUDIT_PAUSE: Duration = Duration::from_secs(10);
+/// Every file costs a request in a bucket.
+const BUCKET_AUDIT_PAUSE: Duration = Duration::from_secs(6 * 3_600);
+/// The pause as a multiple of the time that the audit took: of a healthy lake, and of any other.
+const HEALTHY_PAUSE_FACTOR: u32 = 200;
+const UNHEALTHY_PAUSE_FACTOR: u32 = 10;
+
+impl LakeCheck {
+    /// Trims this node's replicas until the task is cancelled.
+    pub(super) async fn trim(self, hot_retention: Duration) {
+        let (mut readable, mut read_at) = (Watermark::new(), Instant::now());
+        loop {
+            sleep(TICK).await;
+            let is_usable = self.storage.is_lake_verified() && self.lake.check_folder().is_ok();
+            if !is_usable || read_at.elapsed() > VALID_FOR {
+                readable.clear();
+            }
+            let retention = if self.storage.space().is_low() {
+                Duration::ZERO
+            } else {
+                trim::retention(hot_retention)
+            };
+            let is_uncovered = |replica: Replica| {
+                replica.trimmable(retention) > Some(archived_below(&readable, replica.id()))
+            };
+            if is_usable && self.replicas().any(is_uncovered) {
+                let Some(watermark) = self.readable().await else {
+                    readable.clear();
+                    sleep(RETRY).await;
+                    continue;
+                };
+                (readable, read_at) = (watermark, Instant::now());
+            }
+            for replica in self.replicas() {
+                replica.trim(retention, archived_below(&readable, replica.id()));
+            }
+        }
+    }
+
+    fn replicas(&self) -> impl Iterator<Item = Replica> {
+        self.shards.iter().filter_map(ShardHandle::replica)
+    }
+
+    /// The lake's watermark, if the files of all events that are still hot here are in place.
+    async fn readable(&self) -> Option<Watermark> {
+        let hot: Watermark = self
+            .replicas()
+            .map(|replica| (replica.id(), replica.positions().trimmed()))
+            .collect();
+        let result = Box::pin(self.lake.read_back(Some(&hot))).await;
+        let problem = result.as_ref().map_or_else(
+            |error| Some(error.to_string()),
+            |found| describe_missing(&found.missing),
+        );
+        let watermark = result
+            .ok()
+            .filter(|_| problem.is_none())
+            .map(|found| found.watermark);
+        let warning = problem.map(|problem| {
+            format!("events stay in the hot tier until the lake can be read back: {problem}")
+        });
+        self.storage.warn(Topic::Trimming, warning);
+        watermark
+    }
+
+    /// Looks for lost files in the whole lake until the task is cancelled.
+    pub(super) async fn audit(self) {
+        loop {
+            while !self.storage.is_lake_verified() {
+                sleep(TICK).await;
+            }
+            let started = Instant::now();
+            let result = Box::pin(self.lake.read_back(None)).await;
+            let mut pause = started.elapsed() * UNHEALTHY_PAUSE_FACTOR;
+            let warning = match result {
+                Ok(found) => {
+                    metrics::gauge!("watershed_lake_missing_files").set(found.missing.len() as f64);
+                    if found.missing.is_empty() {
+                        let shortest = if found.is_local {
+                            AUDIT_PAUSE
+                        } else {
+                            BUCKET_AUDIT_PAUSE
+                        };
+                        pause = shortest.max(started.elapsed() * HEALTHY_PAUSE_FACTOR);
+                    }
+                    describe_missing(&found.missing)
+                }
+                // The archiver reports a missing folder.
+                Err(_) if self.lake.check_folder().is_err() => None,
+                Err(error) => Some(format!("the lake cannot be read back: {error}")),
+            };
+            self.storage.warn(Topic::MissingFiles, warning);
+            sleep(pause.max(AUDIT_PAUSE)).await;
+        }
+    }
+}

@@ -1,0 +1,153 @@
+//! `watershed backup` and `watershed restore`.
+
+use std::num::NonZeroUsize;
+
+use bytesize::ByteSize;
+use clap::Args;
+use watershed_node::backup::{self, RestoreOptions, Summary};
+
+use super::settings;
+use crate::Target;
+use crate::out::{self, Failure};
+
+pub(crate) const BACKUP_EXAMPLES: &str = "Examples:
+  watershed backup /mnt/backups/watershed
+  watershed backup s3://backups/watershed --keep 7 --endpoint http://node-1:4317
+
+A bucket is reached with the lake.s3 settings, or else with the AWS_* variables.";
+
+pub(crate) const RESTORE_EXAMPLES: &str = "Examples:
+  watershed restore /mnt/backups/watershed --data-dir /var/lib/watershed
+  watershed restore s3://backups/watershed --list
+  watershed restore s3://backups/watershed --config watershed.toml --keep-lake
+
+For a cluster, restore one node; the others join it with empty data folders.";
+
+#[derive(Args)]
+pub(crate) struct BackupFlags {
+    /// A folder on this machine, or s3://bucket/prefix. Files of earlier backups there are reused.
+    #[arg(value_name = "DIR|URL")]
+    destination: String,
+    /// After a successful backup, delete all but the newest N backups in the destination.
+    #[arg(long, value_name = "N")]
+    keep: Option<NonZeroUsize>,
+    /// Print the result as JSON.
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    target: Target,
+    /// TOML file with the lake.s3 settings for the destination.
+    #[arg(long, value_name = "FILE")]
+    config: Option<std::path::PathBuf>,
+    /// A setting for the destination, for example lake_s3_endpoint=URL.
+    #[arg(long = "set", value_name = "KEY=VALUE")]
+    set: Vec<String>,
+}
+
+#[derive(Args)]
+pub(crate) struct RestoreFlags {
+    /// The destination of `watershed backup`.
+    #[arg(value_name = "DIR|URL")]
+    source: String,
+    /// List the backups instead of restoring one.
+    #[arg(long, conflicts_with_all = ["backup", "keep_lake"])]
+    list: bool,
+    /// The backup to restore [default: the newest].
+    #[arg(long, value_name = "ID")]
+    backup: Option<String>,
+    /// Keep the configured lake, which survived, with the events archived since the backup.
+    #[arg(long)]
+    keep_lake: bool,
+    /// Print the result as JSON.
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    settings: settings::Flags,
+}
+
+pub(crate) async fn backup(flags: BackupFlags) -> Result<(), Failure> {
+    let config = settings::Flags::of(flags.config, flags.set).load()?;
+    let client = flags.target.connect().await?;
+    let created = Box::pin(backup::create(
+        &client,
+        &config,
+        &flags.destination,
+        flags.keep,
+    ))
+    .await;
+    let created = created.map_err(|error| {
+        error
+            .downcast::<watershed_client::Error>()
+            .map_or_else(Failure::from, Failure::from)
+    })?;
+    if flags.json {
+        return print_json(&created);
+    }
+    if created.backups_deleted > 0 {
+        out::say(&format!(
+            "deleted {} older backups",
+            created.backups_deleted
+        ));
+    }
+    Ok(out::data(&format!(
+        "{}; copied {} new files, {}\n",
+        describe(&created.backup),
+        created.files_copied,
+        ByteSize(created.bytes_copied)
+    ))?)
+}
+
+pub(crate) async fn restore(flags: RestoreFlags) -> Result<(), Failure> {
+    let config = flags.settings.load()?;
+    if flags.list {
+        let backups = Box::pin(backup::list(&config, &flags.source)).await?;
+        if flags.json {
+            return print_json(&backups);
+        }
+        if backups.is_empty() {
+            out::say(&format!("{} has no backup", flags.source));
+        }
+        return Ok(backups
+            .iter()
+            .try_for_each(|backup| out::data(&format!("{}\n", describe(backup))))?);
+    }
+    let options = RestoreOptions {
+        backup: flags.backup,
+        keep_lake: flags.keep_lake,
+    };
+    let data_dir = config.data_dir.clone();
+    let restored = Box::pin(backup::restore(config, &flags.source, &options)).await?;
+    if flags.json {
+        return print_json(&restored);
+    }
+    out::data(&format!("restored {}\n", describe(&restored)))?;
+    out::say(&format!(
+        "start it with the same settings: watershed serve --data-dir {} --shards {}",
+        data_dir.display(),
+        restored.shards
+    ));
+    Ok(())
+}
+
+fn describe(backup: &Summary) -> String {
+    let Summary {
+        id,
+        events,
+        shards,
+        files,
+        ..
+    } = backup;
+    let text = format!(
+        "backup {id}: {events} events, {shards} shards, {files} files, {}",
+        ByteSize(backup.bytes)
+    );
+    match backup.files_missing {
+        0 => text,
+        missing => format!("{text}; INCOMPLETE: {missing} files are missing"),
+    }
+}
+
+fn print_json(value: &impl serde::Serialize) -> Result<(), Failure> {
+    let json = serde_json::to_string(value).map_err(anyhow::Error::from)?;
+    Ok(out::data(&format!("{json}\n"))?)
+}

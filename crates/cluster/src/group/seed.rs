@@ -1,0 +1,47 @@
+//! The stored form of a new single-voter group that starts from a given state instead of an empty log.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use watershed_schema::{Lsn, NodeId, Seq, Term};
+
+use super::log::{PURGED, VOTE};
+use super::machine::{Kept, SNAPSHOT};
+use super::storage::Base;
+use super::types::{Membership, Vote, json, position};
+
+/// The arguments of [`super::ReplicaStore::install`] for an empty store.
+#[derive(Clone, Debug)]
+pub struct Seed {
+    /// The position after which the log starts.
+    pub base: Base,
+    /// The snapshot, the purge point and the vote.
+    pub values: Vec<(String, Bytes)>,
+}
+
+impl Seed {
+    /// The term of the snapshot, and of entries appended before the group is first opened.
+    pub const TERM: Term = Term(1);
+
+    /// Seeds a group of `node` alone; `state` is a snapshot of its state machine.
+    #[must_use]
+    pub fn new(node: NodeId, next_seq: Seq, state: Bytes) -> Self {
+        let lsn = Lsn(1);
+        let last = position(lsn, Self::TERM);
+        let voters = openraft::Membership::new_with_defaults(vec![BTreeSet::from([node.0])], []);
+        let snapshot = Kept {
+            last: Some(last),
+            membership: Membership::new(Some(last), voters),
+            next_seq: Some(next_seq),
+            state,
+        };
+        Self {
+            base: Base { lsn, next_seq },
+            values: vec![
+                (SNAPSHOT.to_owned(), json(&snapshot)),
+                (PURGED.to_owned(), json(&last)),
+                (VOTE.to_owned(), json(&Vote::new(Self::TERM.0, node.0))),
+            ],
+        }
+    }
+}

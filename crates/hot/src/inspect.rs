@@ -1,0 +1,95 @@
+//! Reads a shard file without changing anything on disk, also while a node has it open.
+
+use std::path::Path;
+
+use prost::Message as _;
+use rusqlite::config::DbConfig;
+use rusqlite::{Connection, OpenFlags, OptionalExtension as _};
+use watershed_schema::proto::Archived;
+use watershed_schema::{EntryKind, Lsn, Seq};
+
+use crate::{HotError, reader, store};
+
+/// Bytes of entries that [`verify`] holds in memory.
+const STEP_BYTES: usize = 4 << 20;
+
+/// The state of a shard file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Summary {
+    /// The sequence number of the next event.
+    pub next_seq: Seq,
+    /// The position below which events were committed to a lake.
+    pub archived: Seq,
+}
+
+/// Summarises a shard file; `None` if it is missing or has never held an entry.
+///
+/// # Errors
+/// When the file is damaged or is not a shard file.
+pub fn inspect(path: &Path) -> Result<Option<Summary>, HotError> {
+    let Some(connection) = open(path)? else {
+        return Ok(None);
+    };
+    if reader::last(&connection)?.is_none()
+        && reader::meta(&connection, store::FIRST_SEQ)?.is_none()
+    {
+        return Ok(None);
+    }
+    let last = "SELECT payload FROM heads CROSS JOIN log USING (lsn)
+                WHERE rows = 0 AND kind = ?1 ORDER BY heads.lsn DESC LIMIT 1";
+    let last: Option<Vec<u8>> = connection
+        .query_row(last, [EntryKind::Archived as u8], |row| row.get(0))
+        .optional()?;
+    let last = last
+        .and_then(|payload| Archived::decode(&*payload).ok())
+        .unwrap_or_default();
+    Ok(Some(Summary {
+        next_seq: reader::next_seq(&connection)?,
+        archived: reader::first_seq(&connection)?.max(Seq(last.to_seq_exclusive)),
+    }))
+}
+
+/// Checks the checksum of every entry.
+///
+/// # Errors
+/// When the file is damaged or is not a shard file.
+pub fn verify(path: &Path) -> Result<(), HotError> {
+    let Some(connection) = open(path)? else {
+        return Ok(());
+    };
+    let end = Lsn(reader::last(&connection)?.map_or(0, |(lsn, _)| lsn.0 + 1));
+    let mut next = Lsn(0);
+    while let Some(last) = reader::records(&connection, next, end, STEP_BYTES)?.last() {
+        next = Lsn(last.lsn.0 + 1);
+    }
+    Ok(())
+}
+
+fn open(path: &Path) -> Result<Option<Connection>, HotError> {
+    match std::fs::metadata(path) {
+        Ok(file) if file.len() == 0 => return Ok(None),
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
+        _ => {}
+    }
+    let connection = open_untouched(path)?;
+    Ok((!store::is_new(&connection)?).then_some(connection))
+}
+
+/// Opens a database without creating or changing any file, which a plain read-only connection does
+/// in WAL mode: <https://sqlite.org/wal.html#read_only_databases>.
+fn open_untouched(path: &Path) -> rusqlite::Result<Connection> {
+    let name = path.to_string_lossy();
+    let has =
+        |suffix| std::fs::metadata(format!("{name}{suffix}")).is_ok_and(|file| file.len() > 0);
+    let (parameter, locking) = match (has("-wal"), has("-shm")) {
+        (false, _) => ("immutable=1", "NORMAL"),
+        (true, true) => ("readonly_shm=1", "NORMAL"),
+        (true, false) => ("vfs=unix-none", "EXCLUSIVE"),
+    };
+    let escaped: String = name.bytes().map(|byte| format!("%{byte:02X}")).collect();
+    let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_URI;
+    let connection = Connection::open_with_flags(format!("file:{escaped}?{parameter}"), flags)?;
+    connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true)?;
+    connection.pragma_update(None, "locking_mode", locking)?;
+    Ok(connection)
+}

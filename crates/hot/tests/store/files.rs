@@ -1,0 +1,133 @@
+//! Files that are damaged, foreign, full or mostly empty.
+
+use std::time::{Duration, Instant};
+
+use super::*;
+
+#[test]
+fn a_flipped_bit_is_noticed() {
+    let folder = tempfile::tempdir().unwrap();
+    let store = open(folder.path());
+    write(&store, vec![simple(1)]).unwrap();
+    drop(store);
+    let path = folder.path().join("shard.db");
+    let connection = rusqlite::Connection::open(&path).unwrap();
+    let mut payload: Vec<u8> = connection
+        .query_row("SELECT payload FROM log", [], |row| row.get(0))
+        .unwrap();
+    let last = payload.len() - 1;
+    payload[last] ^= 1;
+    connection
+        .execute("UPDATE log SET payload = ?1", [payload])
+        .unwrap();
+    drop(connection);
+    let store = open(folder.path());
+    assert_eq!(
+        store.records(Lsn(1), Lsn(2), 1),
+        Err(HotError::Corrupt { lsn: Lsn(1) })
+    );
+    assert_eq!(
+        store.scan(&ScanRequest::from(Seq(1))),
+        Err(HotError::Corrupt { lsn: Lsn(1) })
+    );
+}
+
+#[test]
+fn a_foreign_file_is_refused() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("shard.db");
+    rusqlite::Connection::open(&path)
+        .unwrap()
+        .execute_batch("CREATE TABLE mine (x)")
+        .unwrap();
+    assert!(matches!(
+        Store::open(&path, Options::default()),
+        Err(HotError::Foreign(_))
+    ));
+    std::fs::write(&path, [b'x'; 4096]).unwrap();
+    assert!(matches!(
+        Store::open(&path, Options::default()),
+        Err(HotError::Foreign(_))
+    ));
+}
+
+#[test]
+fn a_full_disk_loses_nothing_and_recovers() {
+    let folder = tempfile::tempdir().unwrap();
+    let mount = |words: &[&str]| {
+        Command::new(words[0])
+            .args(&words[1..])
+            .arg(folder.path())
+            .status()
+            .is_ok_and(|s| s.success())
+    };
+    if !mount(&["mount", "-t", "tmpfs", "-o", "size=2m", "tmpfs"]) {
+        eprintln!("skipped: no right to mount a tmpfs here");
+        return;
+    }
+    let store = open(folder.path());
+    let ballast = folder.path().join("ballast");
+    std::fs::write(&ballast, vec![1u8; 1 << 20]).unwrap();
+    let big = |lsn| append(lsn, &[batch("t", EventType::Log, 1, &"x".repeat(200), 500)]);
+    let mut lsn = 1;
+    while write(&store, vec![big(lsn)]).is_ok() {
+        lsn += 1;
+        assert!(lsn < 100_000, "the disk never filled up");
+    }
+    assert_eq!(write(&store, vec![big(lsn)]), Err(HotError::DiskFull));
+    assert_eq!(
+        store.records(Lsn(1), Lsn(lsn), usize::MAX).unwrap().len() as u64,
+        lsn - 1
+    );
+    std::fs::remove_file(&ballast).unwrap();
+    write(&store, vec![big(lsn)]).unwrap();
+    assert_eq!(store.last().unwrap().unwrap().0, Lsn(lsn));
+    drop(store);
+    assert!(mount(&["umount"]));
+}
+
+fn filler(lsn: u64) -> LogRecord {
+    LogRecord {
+        lsn: Lsn(lsn),
+        term: Term(1),
+        kind: EntryKind::Blank,
+        payload: lsn.to_le_bytes().repeat(12_500).into(),
+    }
+}
+
+#[test]
+fn purge_shrinks_new_files_and_those_of_earlier_releases() {
+    for is_old in [false, true] {
+        let folder = tempfile::tempdir().unwrap();
+        write(&open(folder.path()), (1..=100).map(filler).collect()).unwrap();
+        if is_old {
+            let file = rusqlite::Connection::open(folder.path().join("shard.db")).unwrap();
+            file.execute_batch("PRAGMA auto_vacuum = NONE; VACUUM")
+                .unwrap();
+        }
+        let store = open(folder.path());
+        assert!(store.bytes() > 10_000_000);
+        store.purge_upto_inclusive(Lsn(90)).unwrap();
+        let deadline = Instant::now() + Duration::from_secs(30);
+        while store.bytes() > 1_500_000 {
+            assert!(Instant::now() < deadline, "{} bytes", store.bytes());
+            std::thread::sleep(Duration::from_millis(10));
+        }
+        write(&store, vec![filler(101)]).unwrap();
+        let records = store.records(Lsn(0), Lsn(200), usize::MAX).unwrap();
+        assert!(records.into_iter().eq((91..=101).map(filler)));
+    }
+}
+
+#[test]
+fn inspect_reads_a_write_ahead_log_without_its_index() {
+    let (folder, copy) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let store = open(folder.path());
+    write(&store, vec![simple(1)]).unwrap();
+    for name in ["shard.db", "shard.db-wal"] {
+        std::fs::copy(folder.path().join(name), copy.path().join(name)).unwrap();
+    }
+    let summary = watershed_hot::inspect(&copy.path().join("shard.db"));
+    assert_eq!(summary.unwrap().unwrap().next_seq, Seq(3));
+    assert_eq!(copy.path().read_dir().unwrap().count(), 2);
+}

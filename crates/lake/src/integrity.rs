@@ -1,0 +1,101 @@
+//! Checks that the lake is in place, complete and ours, and the repairs for when it is not.
+
+mod owner;
+mod read_back;
+mod relocate;
+mod restage;
+
+pub use owner::{Claimant, OWNER_FILE, OtherOwner, Owner};
+pub use read_back::{ReadBack, describe_missing};
+pub use relocate::{RelocateError, is_relocating, local_path, relocate};
+
+use std::sync::Arc;
+
+use iceberg::spec::{ManifestFile, Snapshot};
+use iceberg::table::Table;
+use iceberg::{Catalog, ErrorKind, TableIdent};
+use watershed_schema::{Seq, ShardId};
+
+use crate::storage::{Files, Guard};
+use crate::table::{WATERMARK, watermark_of};
+use crate::{Lake, LakeError, Pinned, Watermark};
+
+/// The first sequence number of a shard that is not in the lake.
+#[must_use]
+pub fn archived_below(watermark: &Watermark, shard: ShardId) -> Seq {
+    watermark.get(&shard).copied().unwrap_or(Seq::FIRST)
+}
+
+/// Pins the shared table if it exists, without creating or changing anything.
+///
+/// # Errors
+/// When the catalog or the storage fails.
+pub async fn peek(catalog: Arc<dyn Catalog>, files: &Files) -> Result<Option<Pinned>, LakeError> {
+    let ident = TableIdent::from_strs(["watershed", "events"])?;
+    match catalog.load_table(&ident).await {
+        Ok(table) => pinned(table, files).map(Some),
+        Err(error)
+            if matches!(
+                error.kind(),
+                ErrorKind::TableNotFound | ErrorKind::NamespaceNotFound
+            ) =>
+        {
+            Ok(None)
+        }
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Pins the table that a metadata file describes, without a catalog.
+///
+/// # Errors
+/// When the file cannot be read.
+pub async fn peek_file(location: &str, files: &Files) -> Result<Pinned, LakeError> {
+    let ident = TableIdent::from_strs(["watershed", "events"])?;
+    let table =
+        iceberg::table::StaticTable::from_metadata_file(location, ident, files.io()).await?;
+    pinned(table.into_table(), files)
+}
+
+fn pinned(table: Table, files: &Files) -> Result<Pinned, LakeError> {
+    Ok(Pinned {
+        snapshot_id: table.metadata().current_snapshot_id(),
+        watermark: watermark_of(&table)?,
+        table,
+        files: files.clone(),
+    })
+}
+
+impl Lake {
+    /// Fails if the lake has a folder that was not in place at the last check.
+    ///
+    /// # Errors
+    /// The reason why the lake must not be used now.
+    pub fn check_folder(&self) -> std::io::Result<()> {
+        self.shared.files.guard().map_or(Ok(()), Guard::status)
+    }
+
+    /// The highest watermark of any table. It exceeds [`Lake::watermark`] while a commit has reached
+    /// a tenant's table but not the shared one.
+    ///
+    /// # Errors
+    /// When the catalog or the storage fails.
+    pub async fn highest_watermark(&self) -> Result<Watermark, LakeError> {
+        let mut highest = Watermark::new();
+        for table in self.tables().await? {
+            for (shard, seq) in table.watermark().await? {
+                highest.insert(shard, seq.max(archived_below(&highest, shard)));
+            }
+        }
+        Ok(highest)
+    }
+}
+
+/// The watermark in a snapshot's summary; snapshots of other engines have none.
+pub(crate) fn watermark_at(snapshot: &Snapshot) -> Option<Watermark> {
+    serde_json::from_str(snapshot.summary().additional_properties.get(WATERMARK)?).ok()
+}
+
+pub(crate) fn has_live_files(manifest: &ManifestFile) -> bool {
+    manifest.has_added_files() || manifest.has_existing_files()
+}

@@ -1,0 +1,124 @@
+//! The owner of a lake: the one cluster, or the one data folder of a single node, that may write to it.
+//!
+//! The owner is stored in a file in the shared table's location and not in the catalog, because a
+//! catalog file is copied with a data folder while the bucket that it points to is not.
+
+use object_store::ObjectStoreExt as _;
+use serde::{Deserialize, Serialize};
+
+use crate::table::{EPOCH, epoch_of};
+use crate::{Lake, LakeError, Pinned};
+
+/// The file's name. Other engines do not treat names that start with `_` as orphans.
+pub const OWNER_FILE: &str = "_owner.json";
+
+/// The content of the owner file.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Owner {
+    /// The cluster's id.
+    pub cluster_id: String,
+    /// The id of a single node's data folder; empty if any member of the cluster may write.
+    pub folder_id: String,
+    /// The data folder of the node that wrote this file, for messages.
+    pub data_dir: String,
+}
+
+/// A node that wants to write to a lake.
+#[derive(Clone, Debug, Default)]
+pub struct Claimant {
+    /// The node as an owner.
+    pub owner: Owner,
+    /// The ids that its data folder had before it was moved.
+    pub former_folder_ids: Vec<String>,
+}
+
+/// The lake has another owner.
+#[derive(Clone, Debug, thiserror::Error)]
+#[error(
+    "the lake belongs to another owner (cluster {}, data folder {}): give this node its own lake \
+     (lake.dir, lake.warehouse), or, if that owner is permanently gone, start once with --set adopt_lake=true",
+    .0.cluster_id, .0.data_dir
+)]
+pub struct OtherOwner(pub Owner);
+
+impl Claimant {
+    /// Returns whether the owner file must be written before this node uses the lake.
+    ///
+    /// # Errors
+    /// When this node must not use the lake.
+    pub fn must_claim(&self, stored: Option<&Owner>) -> Result<bool, OtherOwner> {
+        let Some(stored) = stored else {
+            return Ok(true);
+        };
+        if stored.cluster_id == self.owner.cluster_id {
+            if self.owner.folder_id.is_empty() || stored.folder_id == self.owner.folder_id {
+                return Ok(false);
+            }
+            if stored.folder_id.is_empty() || self.former_folder_ids.contains(&stored.folder_id) {
+                return Ok(true);
+            }
+        }
+        Err(OtherOwner(stored.clone()))
+    }
+}
+
+impl Pinned {
+    /// Reads the owner file of the shared table.
+    ///
+    /// # Errors
+    /// When the storage fails or the file is damaged.
+    pub async fn lake_owner(&self) -> Result<Option<Owner>, LakeError> {
+        let path = self.owner_path();
+        let place = self.place(&path)?;
+        let read = async { place.store.get(&place.key).await?.bytes().await };
+        match read.await {
+            Ok(bytes) => serde_json::from_slice(&bytes).map_err(|error| {
+                LakeError::Foreign(format!("{path} is damaged, delete it: {error}"))
+            }),
+            Err(object_store::Error::NotFound { .. }) => Ok(None),
+            Err(error) => Err(crate::storage::failed(&path, error).into()),
+        }
+    }
+
+    /// Writes the owner file of the shared table.
+    ///
+    /// # Errors
+    /// When the storage fails.
+    pub async fn claim(&self, owner: &Owner) -> Result<(), LakeError> {
+        let file = self.table.file_io().new_output(self.owner_path())?;
+        Ok(file.write(serde_json::to_vec(owner)?.into()).await?)
+    }
+
+    fn owner_path(&self) -> String {
+        let location = self.table.metadata().location().trim_end_matches('/');
+        format!("{location}/{OWNER_FILE}")
+    }
+}
+
+impl Lake {
+    /// Reads the owner without creating or changing anything.
+    ///
+    /// # Errors
+    /// When the catalog or the storage fails.
+    pub async fn owner(&self) -> Result<Option<Owner>, LakeError> {
+        match super::peek(self.shared.catalog.clone(), &self.shared.files).await? {
+            Some(shared) => shared.lake_owner().await,
+            None => Ok(None),
+        }
+    }
+
+    /// Replaces the owner. Epochs start again, because they are terms of the owner's control group.
+    ///
+    /// # Errors
+    /// When the catalog or the storage fails.
+    pub async fn take_over(&self, owner: &Owner) -> Result<(), LakeError> {
+        self.pin().await?.claim(owner).await?;
+        for table in self.tables().await? {
+            let loaded = table.load().await?;
+            if epoch_of(&loaded)?.0 > 0 {
+                table.set(loaded, &[(EPOCH, "0")]).await?;
+            }
+        }
+        Ok(())
+    }
+}

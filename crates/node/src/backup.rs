@@ -1,0 +1,121 @@
+//! Backup and restore.
+//!
+//! A backup is logical: the control state, one snapshot of the lake, and each shard's events from
+//! that snapshot's watermark to the shard's end. Every event is therefore in it exactly once, and it
+//! depends neither on Raft positions nor on the number of nodes. Any node streams it; the client
+//! stores it. Files are immutable and named by a key, so later backups send only new ones.
+
+pub(crate) mod export;
+mod manifest;
+mod repository;
+mod restore;
+
+use std::collections::BTreeMap;
+use std::num::NonZeroUsize;
+
+use anyhow::Context as _;
+use watershed_client::Client;
+use watershed_client::services::backup_service_client::BackupServiceClient;
+use watershed_schema::proto::BackupRequest;
+
+pub use manifest::Summary;
+pub use restore::{RestoreOptions, restore};
+
+use crate::Config;
+use manifest::{MANIFEST, MANIFEST_BYTES_MAX, Manifest, key_of};
+use repository::Repository;
+
+/// The result of [`create`].
+#[derive(Clone, Debug, serde::Serialize)]
+pub struct Created {
+    /// The new backup.
+    #[serde(flatten)]
+    pub backup: Summary,
+    /// Files that no earlier backup had.
+    pub files_copied: usize,
+    /// Their bytes.
+    pub bytes_copied: u64,
+    /// Older backups that were deleted.
+    pub backups_deleted: usize,
+}
+
+/// Backs up the cluster of `client` to a folder or an `s3://` address, then deletes all but the
+/// newest `keep` backups there. `config` supplies the S3 settings and the umask.
+///
+/// # Errors
+/// When the node or the destination fails. Files that were copied are reused by the next attempt.
+pub async fn create(
+    client: &Client,
+    config: &Config,
+    destination: &str,
+    keep: Option<NonZeroUsize>,
+) -> anyhow::Result<Created> {
+    crate::storage::apply_umask(config)?;
+    let mut repository = Repository::open(config, destination).await?;
+    let known_keys = repository
+        .names()
+        .filter_map(key_of)
+        .flat_map(u128::to_be_bytes)
+        .collect();
+    let mut service = BackupServiceClient::new(client.transport());
+    let response = service.backup(BackupRequest { known_keys }).await;
+    if response
+        .as_ref()
+        .is_err_and(|status| status.code() == tonic::Code::Unimplemented)
+    {
+        anyhow::bail!("this node's version has no backups: use --endpoint with an upgraded node");
+    }
+    let mut chunks = response
+        .map_err(watershed_client::Error::from)?
+        .into_inner();
+    let mut next = async || {
+        let chunk = chunks
+            .message()
+            .await
+            .map_err(watershed_client::Error::from)?;
+        chunk.context("the node ended the backup early; run it again to continue")
+    };
+    let (mut copied, mut manifest) = (BTreeMap::new(), Vec::new());
+    loop {
+        let chunk = next().await?;
+        if chunk.name != MANIFEST {
+            copied.insert(
+                chunk.name.clone(),
+                repository.store(chunk, &mut next).await?,
+            );
+            continue;
+        }
+        manifest.extend_from_slice(&chunk.data);
+        anyhow::ensure!(
+            manifest.len() <= MANIFEST_BYTES_MAX,
+            "the manifest exceeds {MANIFEST_BYTES_MAX} bytes"
+        );
+        if chunk.last {
+            break;
+        }
+    }
+    let backup = repository.commit(&Manifest::parse(&manifest)?).await?;
+    let backups_deleted = match keep {
+        Some(keep) => repository.prune(keep.get(), &backup.id).await?,
+        None => 0,
+    };
+    Ok(Created {
+        backup,
+        files_copied: copied.len(),
+        bytes_copied: copied.values().sum(),
+        backups_deleted,
+    })
+}
+
+/// Lists the backups at a location, oldest first.
+///
+/// # Errors
+/// When the location cannot be read.
+pub async fn list(config: &Config, location: &str) -> anyhow::Result<Vec<Summary>> {
+    let repository = Repository::open(config, location).await?;
+    let mut backups = Vec::new();
+    for id in repository.backups().await? {
+        backups.push(repository.summary(&id, &repository.manifest(&id).await?));
+    }
+    Ok(backups)
+}

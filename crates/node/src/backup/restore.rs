@@ -1,0 +1,299 @@
+//! Restores a backup as the data folder of a new cluster's first node, and fills its lake.
+//!
+//! The cluster gets a new id: nodes of the old one cannot join it, and old resume tokens, whose
+//! positions may be used again for other events, are refused.
+
+use std::fs;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use anyhow::Context as _;
+use prost::Message as _;
+use uuid::Uuid;
+use watershed_actors::seed::{SeededLog, control_file, shard_file};
+use watershed_lake::integrity::{Owner, archived_below};
+use watershed_lake::{Lake, Watermark};
+use watershed_schema::proto::{ControlNode, ControlState, DeadLetter, LogAppend};
+use watershed_schema::{NodeId, Seq, ShardId, TenantId};
+
+use super::manifest::{Manifest, Summary};
+use super::repository::Repository;
+use crate::Config;
+use crate::serve::write_durably;
+use crate::storage::{DataFolder, RESTORING_FILE};
+
+const NODE: NodeId = NodeId(1);
+const NOT_EMPTY: &str = "the configured lake is not empty: restore into an empty one (lake.dir, lake.warehouse), \
+     or use --keep-lake if it is the backup's own lake and the old cluster is gone";
+/// A table is loaded again after this time, because vended credentials expire.
+const PIN_LIFETIME: Duration = Duration::from_secs(60);
+
+/// Options of [`restore`].
+#[derive(Clone, Debug, Default)]
+pub struct RestoreOptions {
+    /// The id of the backup; none for the newest.
+    pub backup: Option<String>,
+    /// Whether the configured lake is the backup's own, which survived and is kept as it is.
+    pub keep_lake: bool,
+}
+
+/// Restores a backup from a folder or an `s3://` address into the data folder and lake of `config`.
+///
+/// # Errors
+/// When the backup is damaged, or the data folder or the lake is not empty. The data folder is then
+/// left as it was.
+pub async fn restore(
+    mut config: Config,
+    source: &str,
+    options: &RestoreOptions,
+) -> anyhow::Result<Summary> {
+    let repository = Repository::open(&config, source).await?;
+    let mut ids = repository.backups().await?;
+    let id = match &options.backup {
+        Some(id) => ids
+            .into_iter()
+            .find(|known| known == id)
+            .with_context(|| format!("{source} has no backup {id}; --list shows the ids"))?,
+        None => ids
+            .pop()
+            .with_context(|| format!("{source} has no backup"))?,
+    };
+    let manifest = repository.manifest(&id).await?;
+    repository.check(&manifest)?;
+    anyhow::ensure!(
+        entries(&config.data_dir).next().is_none(),
+        "data_dir {} is not empty: restore into a new folder",
+        config.data_dir.display()
+    );
+    config.shards = u16::try_from(manifest.shards.len())?;
+    config.adopt_lake = options.keep_lake;
+    let folder = DataFolder::open(&config)?;
+    let job = Job {
+        config: &config,
+        repository: &repository,
+        manifest: &manifest,
+        cluster_id: Uuid::new_v4().to_string(),
+    };
+    if let Err(error) = Box::pin(job.run(&folder, options.keep_lake)).await {
+        // The marker goes last.
+        let marker = config.data_dir.join(RESTORING_FILE);
+        for path in entries(&config.data_dir)
+            .filter(|path| *path != marker)
+            .chain([marker.clone()])
+        {
+            drop(fs::remove_file(&path).or_else(|_| fs::remove_dir_all(&path)));
+        }
+        return Err(error);
+    }
+    Ok(repository.summary(&id, &manifest))
+}
+
+fn entries(folder: &Path) -> impl Iterator<Item = std::path::PathBuf> {
+    let paths = folder
+        .read_dir()
+        .into_iter()
+        .flatten()
+        .flatten()
+        .map(|entry| entry.path());
+    paths.filter(|path| !path.ends_with("lost+found"))
+}
+
+struct Job<'a> {
+    config: &'a Config,
+    repository: &'a Repository,
+    manifest: &'a Manifest,
+    cluster_id: String,
+}
+
+impl Job<'_> {
+    async fn run(&self, folder: &DataFolder, keep_lake: bool) -> anyhow::Result<()> {
+        let (data_dir, marker) = (
+            &self.config.data_dir,
+            self.config.data_dir.join(RESTORING_FILE),
+        );
+        write_durably(&marker, "")?;
+        let lake = match crate::serve::lake::connect(self.config, folder).await {
+            Err(error)
+                if matches!(
+                    error.downcast_ref(),
+                    Some(crate::storage::StorageError::Owner(_))
+                ) =>
+            {
+                anyhow::bail!(NOT_EMPTY)
+            }
+            lake => lake?,
+        };
+        let owner = Owner {
+            cluster_id: self.cluster_id.clone(),
+            folder_id: String::new(),
+            data_dir: crate::storage::absolute(data_dir).display().to_string(),
+        };
+        let (mut watermark, mut highest, mut dead_letters) =
+            (Watermark::new(), Watermark::new(), Vec::new());
+        if let Some(lake) = &lake {
+            lake.prepare().await?;
+            let shared = lake.pin().await?;
+            if keep_lake {
+                let uuid = shared.table.metadata().uuid().to_string();
+                anyhow::ensure!(
+                    self.manifest.table_uuid == Some(uuid),
+                    "--keep-lake: the configured lake is not the one that was backed up"
+                );
+            } else {
+                anyhow::ensure!(
+                    shared.snapshot_id.is_none() && shared.lake_owner().await?.is_none(),
+                    NOT_EMPTY
+                );
+                shared.claim(&owner).await?;
+                self.tables(lake).await?;
+            }
+            (watermark, highest) = (lake.watermark().await?, lake.highest_watermark().await?);
+            dead_letters = self.dead_letters(lake, keep_lake).await?;
+        }
+        fs::create_dir_all(data_dir.join("shards"))?;
+        for shard in (0..self.config.shards).map(ShardId) {
+            let own = dead_letters
+                .iter()
+                .filter(|one| one.shard == u32::from(shard.0))
+                .cloned()
+                .collect();
+            self.shard(
+                shard,
+                archived_below(&watermark, shard),
+                archived_below(&highest, shard),
+                own,
+            )
+            .await
+            .with_context(|| format!("shard {shard}"))?;
+        }
+        self.control().await?;
+        if let Some(lake) = lake.filter(|_| keep_lake) {
+            lake.take_over(&owner).await?;
+        }
+        fs::remove_file(marker)?;
+        Ok(fs::File::open(data_dir)?.sync_all()?)
+    }
+
+    async fn tables(&self, lake: &Lake) -> anyhow::Result<()> {
+        let shards = (0..).map(ShardId).zip(&self.manifest.shards);
+        let watermark = shards
+            .map(|(id, shard)| (id, Seq(shard.from_seq)))
+            .collect();
+        for table in &self.manifest.tables {
+            let mut import = lake
+                .import(
+                    table.tenant.as_deref().map(TenantId::new).transpose()?,
+                    &watermark,
+                )
+                .await?;
+            let (mut pinned, mut pinned_at) = (import.table().pin().await?, Instant::now());
+            for manifest in &table.manifests {
+                let paths = import
+                    .add(&self.repository.read(&manifest.file).await?)
+                    .await?;
+                anyhow::ensure!(
+                    paths.len() == manifest.data_files.len(),
+                    "{} does not match the backup's manifest",
+                    manifest.file
+                );
+                for (name, path) in manifest.data_files.iter().zip(paths) {
+                    if pinned_at.elapsed() > PIN_LIFETIME {
+                        (pinned, pinned_at) = (import.table().pin().await?, Instant::now());
+                    }
+                    self.repository.copy(name, &pinned, &path).await?;
+                }
+            }
+            import.finish().await?;
+        }
+        Ok(())
+    }
+
+    async fn dead_letters(&self, lake: &Lake, keep_lake: bool) -> anyhow::Result<Vec<DeadLetter>> {
+        let (shared, mut restored) = (lake.pin().await?, Vec::new());
+        for stored in &self.manifest.dead_letters {
+            let dead_letter = DeadLetter::decode(self.repository.read(&stored.record).await?)?;
+            let path = shared.dead_letter_path(&dead_letter);
+            if !keep_lake {
+                self.repository.copy(&stored.rows, &shared, &path).await?;
+            }
+            // In a lake that is kept, it may have been replayed or purged since.
+            if shared.table.file_io().exists(&path).await? {
+                restored.push(dead_letter);
+            }
+        }
+        Ok(restored)
+    }
+
+    /// Writes the log of a shard: the backup's events that the lake does not have.
+    async fn shard(
+        &self,
+        id: ShardId,
+        archived: Seq,
+        start: Seq,
+        dead_letters: Vec<DeadLetter>,
+    ) -> anyhow::Result<()> {
+        let shard = &self.manifest.shards[usize::from(id.0)];
+        anyhow::ensure!(
+            shard.from_seq <= archived.0,
+            "the backup has archived events that the configured lake lacks: restore into an empty lake"
+        );
+        anyhow::ensure!(
+            archived == start || shard.to_seq_exclusive <= archived.0,
+            "the lake has an unfinished commit of events in the backup: restore into an empty lake"
+        );
+        let mut log = SeededLog::shard(
+            &shard_file(&self.config.data_dir.join("shards"), id),
+            NODE,
+            archived,
+            start,
+            dead_letters,
+        )?;
+        log.remember_ids(self.repository.read(&shard.ids).await?)?;
+        let mut next = Seq(shard.from_seq);
+        for segment in &shard.segments {
+            let mut batches = Vec::new();
+            for batch in LogAppend::decode(self.repository.read(segment).await?)?.batches {
+                let first = next;
+                next = first.advanced_by(watershed_schema::EventBatch::open(&batch)?.header().rows);
+                anyhow::ensure!(
+                    first >= start || next <= start,
+                    "the lake ends inside a batch: restore into an empty lake"
+                );
+                batches.extend((first >= start).then_some(batch));
+            }
+            if !batches.is_empty() {
+                log.append(batches)?;
+            }
+        }
+        anyhow::ensure!(
+            next.0 == shard.to_seq_exclusive,
+            "the backup's events end at {next}, not at {}",
+            shard.to_seq_exclusive
+        );
+        Ok(())
+    }
+
+    /// Keeps the control state except for the members: this node holds every shard until others join.
+    async fn control(&self) -> anyhow::Result<()> {
+        let (config, join_id) = (self.config, Uuid::new_v4().simple().to_string());
+        let mut state = ControlState::decode(self.repository.read(&self.manifest.control).await?)?;
+        state.cluster_id.clone_from(&self.cluster_id);
+        state.nodes = vec![ControlNode {
+            node: NODE.0,
+            join_id: join_id.clone(),
+            address: config.advertise_addr.clone(),
+            zone: config.zone.clone(),
+            ..ControlNode::default()
+        }];
+        for shard in &mut state.shards {
+            shard.nodes = vec![NODE.0];
+        }
+        SeededLog::control(&control_file(&config.data_dir.join("shards")), NODE, &state)?;
+        write_durably(
+            &config.data_dir.join("shards.count"),
+            &config.shards.to_string(),
+        )?;
+        let identity = serde_json::json!({ "join_id": join_id, "node": NODE.0, "cluster_id": self.cluster_id });
+        write_durably(&config.data_dir.join("node.json"), &identity.to_string())
+    }
+}
