@@ -120,7 +120,10 @@ async fn refused_rows_are_kept_and_come_back_once() {
         .replay_dead_letters(vec!["9-1-2".to_owned()])
         .await
         .expect("answers");
-    assert!(unknown[0].refused.contains("no such letter"), "{unknown:?}");
+    assert!(
+        unknown[0].refused.contains("no such dead letter"),
+        "{unknown:?}"
+    );
     assert_eq!(number(&client, COUNT).await, 150);
     assert_eq!(
         number(&client, "SELECT count(DISTINCT id) FROM events").await,

@@ -1,16 +1,17 @@
 //! The archiver actor: committed events become data files, data files become a snapshot, exactly once.
 //!
-//! Steps, each of which may be the last before a crash: rows to Parquet, `Staged` through the shard's log, the
-//! Iceberg commit, `Archived` through the shard's log. What a step leaves behind is enough to go on from there.
+//! The steps are: rows to Parquet, a `Staged` entry in the shard's log, the Iceberg commit, an `Archived`
+//! entry. The lake's watermark shows what it has, so a crash between any two steps needs no repair. Each
+//! shard's leader stages; the control group's leader is the only committer, and its term is the epoch.
 
 mod check;
 mod commit;
 mod committer;
+mod dead_letters;
 mod error;
-mod letters;
 mod maintenance;
 mod read_back;
-mod read_letters;
+mod read_dead_letters;
 mod reconcile;
 mod stage;
 
@@ -46,32 +47,32 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 const STOPPING: &str = "the archiver is stopping";
 
 pub(crate) enum Message {
-    /// Time to look whether something is due.
+    /// Check whether anything is due.
     Tick,
     /// Archive all that is committed now.
     Flush(RpcReplyPort<bool>),
-    /// Write dead letters into the lake after all; empty = all of them.
+    /// Replay these dead letters; all if empty.
     Replay(
         Vec<String>,
         RpcReplyPort<Result<Vec<Replayed>, ArchiveError>>,
     ),
-    /// Give dead letters up.
+    /// Delete these dead letters.
     Purge(Vec<String>, RpcReplyPort<Result<Vec<Purged>, ArchiveError>>),
-    /// Take rows out of the dead letters: after a replay that runs, so that none comes back.
+    /// Remove rows from dead letters. It runs after any replay in progress, so no row returns.
     Forget(PeerDeleteFilter, RpcReplyPort<Vec<UpkeepStep>>),
-    /// Do these, one after the other; the answer is whether this node does.
+    /// Run these jobs in order; the reply says whether this node accepts them.
     Maintenance(Vec<Job>, Steps, RpcReplyPort<Result<(), MaintenanceError>>),
 }
 
 impl ractor::Message for Message {}
 
-/// When a file set is closed.
+/// The thresholds that close a file set.
 #[derive(Clone, Copy)]
 struct Due {
     interval: Duration,
     rows: u64,
     bytes: usize,
-    /// Attempts after which rows that the lake refuses for good become a dead letter.
+    /// Attempts after which permanently refused rows become a dead letter.
     attempts: u32,
 }
 
@@ -82,12 +83,12 @@ pub(crate) struct Archiver {
     check: LakeCheck,
     checked_at: Instant,
     due: Due,
-    /// Where a shard's next run was refused, and how often.
+    /// For each shard, the start of the refused run and the number of attempts.
     refused: BTreeMap<ShardId, (Seq, u32)>,
     maintenance: Rounds,
-    /// Rounds that failed, one after another.
+    /// Consecutive failed rounds.
     failures: u32,
-    /// Ticks to sit out after a failure.
+    /// Ticks to skip after a failure.
     wait: u32,
     /// Whether the logs were brought up to the lake's watermark since this node commits.
     recovered: bool,
@@ -131,7 +132,7 @@ impl Actor for ArchiverActor {
                 drop(reply.send(Box::pin(archiver.forget(&delete_filter)).await))
             }
             Message::Maintenance(jobs, steps, reply) => {
-                drop(reply.send(archiver.ask_for_maintenance(jobs, &steps)))
+                drop(reply.send(archiver.request_maintenance(jobs, &steps)))
             }
         }
         Ok(())
@@ -210,7 +211,7 @@ impl Archiver {
         let commits = self.control.is_leader();
         if commits && !self.recovered {
             commit::recover(&self.shards, &self.lake).await?;
-            letters::recover(&self.shards, &self.lake).await?;
+            dead_letters::recover(&self.shards, &self.lake).await?;
         }
         self.recovered = commits;
         // A shard that cannot go on does not hold up the others.
@@ -235,7 +236,7 @@ impl Archiver {
         Ok(())
     }
 
-    fn ask_for_maintenance(
+    fn request_maintenance(
         &mut self,
         jobs: Vec<Job>,
         steps: &Steps,
@@ -281,7 +282,7 @@ impl ArchiverHandle {
             archive_attempts: attempts,
             ..
         } = *settings;
-        letters::tell_of_former(&settings.data_dir);
+        dead_letters::report_legacy_folder(&settings.data_dir);
         let maintenance = Rounds::new(
             Arc::clone(&lake),
             shards.clone(),
@@ -299,7 +300,7 @@ impl ArchiverHandle {
             shards: shards.clone(),
             control: control.clone(),
             lake: Arc::clone(&lake),
-            // It ends with the snapshot: files are begun before.
+            // The interval ends at the commit, so files are started earlier.
             due: Due {
                 interval: interval - interval / 12,
                 rows,
@@ -333,16 +334,16 @@ impl ArchiverHandle {
     async fn replay_here(&self, names: Vec<String>) -> Result<Vec<Replayed>, MaintenanceError> {
         self.called(|reply| Message::Replay(names, reply))
             .await?
-            .map_err(|error| MaintenanceError::Not(error.to_string()))
+            .map_err(|error| MaintenanceError::Failed(error.to_string()))
     }
 
     async fn purge_here(&self, names: Vec<String>) -> Result<Vec<Purged>, MaintenanceError> {
         self.called(|reply| Message::Purge(names, reply))
             .await?
-            .map_err(|error| MaintenanceError::Not(error.to_string()))
+            .map_err(|error| MaintenanceError::Failed(error.to_string()))
     }
 
-    async fn forget_letters(
+    async fn delete_from_dead_letters(
         &self,
         delete_filter: PeerDeleteFilter,
     ) -> Result<Vec<UpkeepStep>, MaintenanceError> {
@@ -357,18 +358,18 @@ impl ArchiverHandle {
         match self.actor.call(message, None).await {
             Ok(CallResult::Success(done)) => Ok(done),
             Ok(CallResult::Timeout | CallResult::SenderError) | Err(_) => {
-                Err(MaintenanceError::Not(STOPPING.to_owned()))
+                Err(MaintenanceError::Failed(STOPPING.to_owned()))
             }
         }
     }
 
-    /// Has this node's archiver do these.
+    /// Runs jobs on this node's archiver.
     async fn jobs(&self, jobs: Vec<Job>) -> Result<Vec<UpkeepStep>, MaintenanceError> {
-        let (steps, mut told) = mpsc::channel(STEPS_MAX);
+        let (steps, mut receiver) = mpsc::channel(STEPS_MAX);
         self.called(|reply| Message::Maintenance(jobs, steps, reply))
             .await??;
         let mut done = Vec::new();
-        while let Some(step) = told.recv().await {
+        while let Some(step) = receiver.recv().await {
             done.push(step);
         }
         Ok(done)

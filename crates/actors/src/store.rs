@@ -1,7 +1,7 @@
-//! The hot store as consensus sees it, and a disk that may fill up without killing the shard.
+//! Adapts the hot store to Raft, so that a full disk does not stop the shard.
 //!
-//! A full disk is no error of the log: the write waits and is tried again until there is space, while
-//! new appends are refused at the door. Every other error reaches consensus, which stops the replica.
+//! openraft stops a replica on any storage error. A write to a full disk is therefore retried until there is
+//! space, while new appends are refused. Every other error is passed on.
 
 use std::collections::VecDeque;
 use std::io;
@@ -34,7 +34,7 @@ pub(crate) fn saved_ids(store: &Store) -> io::Result<Vec<u128>> {
         .collect())
 }
 
-/// Whether the disk has space, and the writes in order.
+/// A store with its queue of writes, which are retried in order.
 pub(crate) struct Disk {
     store: Store,
     full: AtomicBool,

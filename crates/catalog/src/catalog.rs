@@ -1,4 +1,4 @@
-//! The catalog over the SQL.
+//! The implementation of [`Catalog`].
 
 use std::collections::{BTreeSet, HashMap};
 use std::path::Path;
@@ -29,7 +29,7 @@ pub struct SqliteCatalog {
     warehouse: String,
     io: FileIO,
     runtime: Runtime,
-    /// Of each table the metadata file that was read last: such a file never changes, and it is read for every query.
+    /// The last metadata file read for each table. Every query needs it, and it never changes.
     newest: Arc<Mutex<HashMap<TableIdent, (String, TableMetadataRef)>>>,
 }
 
@@ -139,7 +139,7 @@ impl SqliteCatalog {
 
     async fn insert(&self, ident: &TableIdent, location: String) -> Result<()> {
         let (name, ns, table) = self.key(ident);
-        // The columns that both layouts of PyIceberg have; without an `iceberg_type` it is a table to all who read it.
+        // Only the columns that both of PyIceberg's layouts have; a null `iceberg_type` means a table.
         let sql = "INSERT OR IGNORE INTO iceberg_tables (catalog_name, table_namespace, table_name, metadata_location)
                    VALUES (?1, ?2, ?3, ?4)";
         let rows = self
@@ -185,11 +185,11 @@ impl SqliteCatalog {
         self.table(ident, metadata, next.to_string())
     }
 
-    /// Metadata files that the table's log no longer names. The commit stands, whatever becomes of them.
+    /// Deletes metadata files that left the table's log. A failure does not affect the commit.
     async fn delete(&self, expired: &[MetadataLog]) {
         for MetadataLog { metadata_file, .. } in expired {
             if let Err(error) = self.io.delete(metadata_file).await {
-                tracing::warn!(file = metadata_file, %error, "an old metadata file stays");
+                tracing::warn!(file = metadata_file, %error, "cannot delete an old metadata file");
             }
         }
     }

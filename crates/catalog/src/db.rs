@@ -1,4 +1,4 @@
-//! The SQL: two tables, blocking calls moved off the async threads.
+//! The SQLite connection and schema. Blocking calls run off the async threads.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -117,7 +117,8 @@ fn begin_wal(connection: &Connection) -> Result<()> {
     }
 }
 
-/// Somebody else's database gets no tables of ours. Either table will do: who made it may have died before the second.
+/// Refuses another program's database. One of our two tables is enough: its creator may have crashed before
+/// the second.
 pub(crate) fn refuse_foreign(connection: &Connection) -> Result<()> {
     let sql = "SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT GLOB 'sqlite_*'";
     let tables: Vec<String> = all(connection, sql, [], |row| row.get(0))?;

@@ -1,6 +1,7 @@
 //! An `iceberg::Catalog` in one SQLite file, with the table layout of PyIceberg's `SqlCatalog`, so that it opens the same file.
 //!
-//! Must not know shards, watermarks or columns. The compare-and-swap is one `UPDATE … WHERE metadata_location = previous`.
+//! It is a separate crate so that the lake does not depend on SQLite, and it knows nothing of shards,
+//! watermarks or columns. The compare-and-swap is one `UPDATE … WHERE metadata_location = previous`.
 
 mod catalog;
 mod db;

@@ -42,7 +42,7 @@ fn append(criterion: &mut Criterion) {
         |bench| {
             bench.iter(|| {
                 lsn += 1;
-                let (tell, told) = mpsc::sync_channel(1);
+                let (sender, receiver) = mpsc::sync_channel(1);
                 let record = LogRecord {
                     lsn: Lsn(lsn),
                     term: Term(1),
@@ -51,9 +51,9 @@ fn append(criterion: &mut Criterion) {
                 };
                 store.append(
                     vec![record],
-                    Box::new(move |result| drop(tell.send(result))),
+                    Box::new(move |result| drop(sender.send(result))),
                 );
-                told.recv().unwrap().unwrap();
+                receiver.recv().unwrap().unwrap();
             });
         },
     );

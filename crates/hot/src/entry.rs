@@ -8,7 +8,7 @@ use crate::HotError;
 
 const CRC_BYTES: usize = 4;
 
-/// What scans need of an entry without its payload.
+/// The part of an entry that scans read instead of its payload.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Head {
     pub(crate) rows: u64,
@@ -64,7 +64,7 @@ impl Head {
         }
     }
 
-    /// The headers alone with a checksum in front, as they stand in the column `head`.
+    /// Encodes the column `head`: a checksum, then the headers.
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut out = vec![0; CRC_BYTES];
         for header in &self.headers {
@@ -77,7 +77,7 @@ impl Head {
         out
     }
 
-    /// `None` when it is not what was written: a flipped bit would hide the entry from lookups.
+    /// Returns `None` for a wrong checksum: a flipped bit would hide the entry from lookups.
     pub(crate) fn decode(bytes: &[u8]) -> Option<Vec<BatchHeader>> {
         let (crc, mut rest) = bytes.split_first_chunk::<CRC_BYTES>()?;
         if crc32fast::hash(rest) != u32::from_le_bytes(*crc) {
@@ -91,7 +91,7 @@ impl Head {
     }
 }
 
-/// Checksum over everything that an entry means: SQLite does not notice a flipped bit.
+/// The checksum of a whole entry. SQLite does not detect flipped bits.
 pub(crate) fn checksum(lsn: Lsn, term: Term, kind: u8, payload: &[u8]) -> u32 {
     let mut crc = crc32fast::Hasher::new();
     crc.update(&lsn.0.to_le_bytes());

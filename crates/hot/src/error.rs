@@ -1,14 +1,14 @@
-//! What can go wrong on the disk.
+//! Errors of the store.
 
 use watershed_schema::{Lsn, Seq};
 
 /// An operating error of the store.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HotError {
-    /// No space: the transaction was rolled back, nothing was written, the store goes on.
+    /// The transaction was rolled back for lack of space; the store remains usable.
     #[error("the disk is full")]
     DiskFull,
-    /// More bytes wait for the disk than the queue may hold; nothing was taken.
+    /// The write queue is full; the write was not accepted.
     #[error("{waiting} bytes wait for the disk, limit {limit}")]
     Busy {
         /// Bytes in the queue.
@@ -17,21 +17,21 @@ pub enum HotError {
         limit: usize,
     },
     /// An earlier write failed: what is on disk is unknown, so nothing more is written.
-    #[error("an earlier write failed, the store takes no more: {0}")]
+    #[error("an earlier write failed, the store accepts no more writes: {0}")]
     Poisoned(String),
-    /// An entry is not what was written.
+    /// An entry has a wrong checksum.
     #[error("checksum of entry {lsn} is wrong")]
     Corrupt {
         /// The entry.
         lsn: Lsn,
     },
-    /// These events are no longer here.
+    /// The requested events were trimmed.
     #[error("events below {first} are trimmed")]
     Trimmed {
-        /// The first that is.
+        /// The first event that is still stored.
         first: Seq,
     },
-    /// The file belongs to somebody else, or to another version.
+    /// The file belongs to another program or format version.
     #[error("not a shard file of this version: {0}")]
     Foreign(String),
     /// An entry that cannot be stored.
@@ -39,7 +39,7 @@ pub enum HotError {
     Invalid {
         /// The entry.
         lsn: Lsn,
-        /// What is wrong.
+        /// The defect.
         reason: String,
     },
     /// The path no longer leads to the open file.
@@ -48,7 +48,7 @@ pub enum HotError {
     /// The writer thread is gone.
     #[error("the store is closed")]
     Closed,
-    /// Anything else that SQLite says.
+    /// Any other SQLite error.
     #[error("sqlite: {0}")]
     Sqlite(String),
 }

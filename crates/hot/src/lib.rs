@@ -1,6 +1,9 @@
-//! One shard replica on one disk: its log, scans over it, trim. One SQLite file.
+//! The hot tier of one shard replica: its log in one SQLite file, with scans and trimming.
 //!
-//! Must not know other shards, the network, actors or tokio.
+//! A write that was reported as done is on disk, and an event's sequence number depends only on the log
+//! before it.
+//!
+//! This crate does not depend on other shards, the network, actors or tokio.
 
 mod entry;
 mod error;

@@ -1,4 +1,4 @@
-//! Reading the file; every payload is held against its checksum.
+//! Reads of the file. Every payload is verified against its checksum.
 
 use std::path::Path;
 use std::time::Duration;
@@ -42,7 +42,7 @@ pub(crate) fn last(connection: &Connection) -> Result<Option<(Lsn, Term)>, HotEr
     Ok(last.optional()?)
 }
 
-/// The first number that is here, or would be.
+/// The first sequence number that has not been trimmed.
 pub(crate) fn first_seq(connection: &Connection) -> Result<Seq, HotError> {
     let kept = meta(connection, crate::store::FIRST_SEQ)?;
     let kept = kept.and_then(|bytes| Some(u64::from_le_bytes(bytes.as_ref().try_into().ok()?)));
@@ -86,7 +86,7 @@ pub(crate) fn records(
     Ok(records)
 }
 
-/// A row `lsn, term, kind, crc, payload` that is what was written.
+/// Decodes and verifies a row `lsn, term, kind, crc, payload`.
 fn checked(row: &Row<'_>) -> Result<LogRecord, HotError> {
     let lsn = Lsn(row.get::<_, i64>(0)?.cast_unsigned());
     let term = Term(row.get::<_, i64>(1)?.cast_unsigned());
@@ -128,7 +128,7 @@ pub(crate) fn scan(connection: &Connection, request: &ScanRequest) -> Result<Sca
     Ok(page)
 }
 
-/// What is asked of `HEADS`; an error when its beginning is gone.
+/// The parameters of `HEADS`; an error if the start of the range was trimmed.
 fn range(connection: &Connection, request: &ScanRequest) -> Result<[i64; 2], HotError> {
     let first = first_seq(connection)?;
     if request.from_seq < first {
@@ -162,7 +162,7 @@ pub(crate) fn heads(
     Ok(heads)
 }
 
-/// A row of `HEADS`: entry, first event, behind the last, headers.
+/// Decodes a row of `HEADS`: entry, first event, exclusive end, headers.
 fn entry(row: &Row<'_>) -> Result<(Lsn, Seq, Seq, Vec<BatchHeader>), HotError> {
     let lsn = Lsn(row.get::<_, i64>(0)?.cast_unsigned());
     let first = Seq(row.get::<_, i64>(1)?.cast_unsigned());

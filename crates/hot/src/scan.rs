@@ -1,9 +1,9 @@
-//! Which batches of the log a reader wants.
+//! Requests and results of scans over the log.
 
 use watershed_schema::proto::{BatchHeader, SealedBatch};
 use watershed_schema::{KeyFilter, Seq, TenantId};
 
-/// What to read. Batches that cannot match are left out; those that are returned may hold rows that do not.
+/// A scan. Batches that cannot match are skipped; returned batches may still contain rows that do not match.
 #[derive(Clone, Debug)]
 pub struct ScanRequest {
     /// First event wanted.
@@ -85,6 +85,6 @@ pub struct Block {
 pub struct ScanPage {
     /// Batches that may match, in order.
     pub blocks: Vec<Block>,
-    /// Where to go on; nothing wanted lies between the last block and here.
+    /// The position to continue at; there is no matching event between the last block and it.
     pub next_seq: Seq,
 }

@@ -1,4 +1,4 @@
-//! The file: opened, checked, written through one thread, read through a few connections.
+//! A shard file with its writer thread and a pool of read connections.
 
 use std::path::Path;
 use std::sync::{Arc, mpsc};
@@ -25,7 +25,8 @@ const WAL_BYTES_MAX: u32 = 32 << 20;
 /// Name in `meta` of the first number that is still here.
 pub(crate) const FIRST_SEQ: &str = "hot.first_seq";
 
-/// Heads have a table of their own: a lookup walks all of them, and beside a payload each would cost a page or two.
+/// Heads have their own table: a lookup reads all of them (1.4 MB for a million events), and next to its
+/// payload each would cost a page or two.
 const TABLES: &str = "
     CREATE TABLE IF NOT EXISTS log (
         lsn INTEGER PRIMARY KEY, term INTEGER NOT NULL, kind INTEGER NOT NULL, crc INTEGER NOT NULL, payload BLOB NOT NULL);
@@ -35,7 +36,7 @@ const TABLES: &str = "
     CREATE INDEX IF NOT EXISTS heads_first_seq ON heads (first_seq);
     CREATE TABLE IF NOT EXISTS meta (key TEXT PRIMARY KEY, value BLOB NOT NULL) WITHOUT ROWID;";
 
-/// How a store behaves.
+/// Options of a store.
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
     /// Bytes that may wait for the disk.
@@ -50,16 +51,16 @@ impl Default for Options {
     }
 }
 
-/// Where a log begins that starts with a snapshot.
+/// The start of a log that follows a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Base {
     /// The last entry that the snapshot holds.
     pub lsn: Lsn,
-    /// Number of the first event behind it.
+    /// The sequence number of the first event after it.
     pub next_seq: Seq,
 }
 
-/// What the store holds.
+/// The extent and size of the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stats {
     /// First event still here.
@@ -87,7 +88,7 @@ impl Store {
     /// Opens or creates the file.
     ///
     /// # Errors
-    /// [`HotError::Foreign`] for a file that is not ours, else what SQLite says.
+    /// [`HotError::Foreign`] if it is not a shard file, or a SQLite error.
     pub fn open(path: &Path, options: Options) -> Result<Self, HotError> {
         let connection = Connection::open(path)?;
         prepare(&connection)?;
@@ -116,7 +117,7 @@ impl Store {
         self.inner.queue.push(Write::Append(records), done);
     }
 
-    /// Removes entries from `lsn` on: they lost against another leader's.
+    /// Removes entries from `lsn` on, which conflict with a new leader's.
     pub fn truncate_from(&self, lsn: Lsn, done: Done) {
         self.inner.queue.push(Write::TruncateFrom(lsn), done);
     }
@@ -128,10 +129,10 @@ impl Store {
             .push(Write::PutMeta(key.to_owned(), value), done);
     }
 
-    /// Removes entries up to and with `lsn`; returns when that is durable.
+    /// Removes entries up to and including `lsn`; returns when that is durable.
     ///
     /// # Errors
-    /// What the disk says.
+    /// When the write fails.
     pub fn purge_upto_inclusive(&self, lsn: Lsn) -> Result<(), HotError> {
         let (sender, receiver) = mpsc::sync_channel(1);
         self.purge(lsn, Box::new(move |result| drop(sender.send(result))));
@@ -143,17 +144,18 @@ impl Store {
         self.inner.queue.push(Write::PurgeUpto(lsn), done);
     }
 
-    /// Starts the log again behind a snapshot, in one transaction: entries up to and with `base.lsn` are gone, the next
-    /// event's number is `base.next_seq`, `values` are kept. Entries behind it stay when their numbers fit, else
-    /// [`HotError::Invalid`].
+    /// Installs a snapshot in one transaction: removes entries up to and including `base.lsn`, continues
+    /// numbering at `base.next_seq` and stores `values`. Later entries stay if their numbers fit; otherwise
+    /// the result is [`HotError::Invalid`].
     pub fn install(&self, base: Base, values: Vec<(String, Bytes)>, done: Done) {
         self.inner.queue.push(Write::Install(base, values), done);
     }
 
-    /// Number of the first event behind the entry `lsn`, which is here or was the last one purged.
+    /// The sequence number of the first event after the entry `lsn`, which is stored or was the last one
+    /// purged.
     ///
     /// # Errors
-    /// What SQLite says.
+    /// When the file cannot be read.
     pub fn next_seq_after(&self, lsn: Lsn) -> Result<Seq, HotError> {
         self.read(|connection| reader::next_seq_after(connection, lsn))
     }
@@ -161,7 +163,7 @@ impl Store {
     /// A value kept beside the log.
     ///
     /// # Errors
-    /// What SQLite says.
+    /// When the file cannot be read.
     pub fn meta(&self, key: &str) -> Result<Option<Bytes>, HotError> {
         self.read(|connection| reader::meta(connection, key))
     }
@@ -182,7 +184,7 @@ impl Store {
     /// Position of the last entry.
     ///
     /// # Errors
-    /// What SQLite says.
+    /// When the file cannot be read.
     pub fn last(&self) -> Result<Option<(Lsn, watershed_schema::Term)>, HotError> {
         self.read(reader::last)
     }
@@ -203,10 +205,10 @@ impl Store {
         self.read(|connection| reader::heads(connection, request))
     }
 
-    /// What the store holds.
+    /// The extent and size of the store.
     ///
     /// # Errors
-    /// What SQLite says.
+    /// When the file cannot be read.
     pub fn stats(&self) -> Result<Stats, HotError> {
         let (first_seq, next_seq) = self.read(|connection| {
             Ok((
@@ -221,7 +223,7 @@ impl Store {
         })
     }
 
-    /// Bytes of the files; asks the file system only.
+    /// The size of the file and its write-ahead log.
     #[must_use]
     pub fn bytes(&self) -> u64 {
         self.inner.files.main_bytes() + self.inner.files.wal_bytes()

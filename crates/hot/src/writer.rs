@@ -1,4 +1,10 @@
-//! The one thread that writes: everything that waits goes into one transaction, then each is told.
+//! The writer thread: commits all queued writes in one transaction, then calls their callbacks.
+//!
+//! An entry's `first_seq` is the sum of the rows before it. Truncation frees its numbers; a purge records
+//! the first remaining number, so numbering survives an empty log.
+//!
+//! A full disk rolls the transaction back and the store continues. Any other I/O failure poisons the store,
+//! because the state on disk is then unknown.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -46,7 +52,7 @@ struct State {
     poisoned: Option<String>,
 }
 
-/// The bounded way to the writer thread.
+/// The writer's queue, bounded by bytes.
 pub(crate) struct Queue {
     state: Mutex<State>,
     wake: Condvar,
@@ -216,7 +222,7 @@ fn purge(connection: &Connection, lsn: Lsn, next_seq: Seq) -> Result<(), HotErro
     put_meta(connection, crate::store::FIRST_SEQ, &first.to_le_bytes())
 }
 
-/// The log begins again behind `base`. What stays must have the numbers that the snapshot says.
+/// Restarts the log after `base`. Remaining entries must continue the snapshot's numbering.
 fn install(
     connection: &Connection,
     base: Base,

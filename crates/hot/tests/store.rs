@@ -68,9 +68,9 @@ fn open(folder: &Path) -> Store {
 
 /// Calls and waits for `done`.
 fn wait(call: impl FnOnce(watershed_hot::Done)) -> Result<(), HotError> {
-    let (tell, told) = mpsc::channel();
-    call(Box::new(move |result| tell.send(result).unwrap()));
-    told.recv().unwrap()
+    let (sender, receiver) = mpsc::channel();
+    call(Box::new(move |result| sender.send(result).unwrap()));
+    receiver.recv().unwrap()
 }
 
 fn write(store: &Store, records: Vec<LogRecord>) -> Result<(), HotError> {
@@ -99,15 +99,15 @@ fn what_was_appended_is_there_after_a_reopen() {
 fn every_append_is_answered_in_order() {
     let folder = tempfile::tempdir().unwrap();
     let store = open(folder.path());
-    let (tell, told) = mpsc::channel();
+    let (sender, receiver) = mpsc::channel();
     for lsn in 1..=200 {
-        let tell = tell.clone();
+        let sender = sender.clone();
         store.append(
             vec![simple(lsn)],
-            Box::new(move |result| tell.send((lsn, result)).unwrap()),
+            Box::new(move |result| sender.send((lsn, result)).unwrap()),
         );
     }
-    let answers: Vec<_> = told.iter().take(200).collect();
+    let answers: Vec<_> = receiver.iter().take(200).collect();
     assert!(
         answers
             .iter()
@@ -243,15 +243,15 @@ fn the_queue_is_bounded_by_bytes() {
         Options { queue_bytes_max: 1 },
     )
     .unwrap();
-    let (tell, told) = mpsc::channel();
+    let (sender, receiver) = mpsc::channel();
     for lsn in 1..=500 {
-        let tell = tell.clone();
+        let sender = sender.clone();
         store.append(
             vec![simple(lsn)],
-            Box::new(move |result| tell.send(result).unwrap()),
+            Box::new(move |result| sender.send(result).unwrap()),
         );
     }
-    let answers: Vec<_> = told.iter().take(500).collect();
+    let answers: Vec<_> = receiver.iter().take(500).collect();
     assert!(answers.iter().any(Result::is_ok));
     assert!(
         answers

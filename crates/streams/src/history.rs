@@ -71,10 +71,9 @@ impl LakeReader {
     ) -> Result<(), StreamError> {
         let mut memory = self.engine.memory().empty(Purpose::Stream);
         Box::pin(memory.grow_within(READING_BYTES, MEMORY_WAIT)).await?;
-        let unreadable = |error| {
-            StreamError::Unavailable(format!("dead letters of shard {shard}: {error}"))
-        };
-        let dead_ranges = Box::pin(self.node.lettered(&self.tenant, shard, (from, to)))
+        let unreadable =
+            |error| StreamError::Unavailable(format!("dead letters of shard {shard}: {error}"));
+        let dead_ranges = Box::pin(self.node.dead_letter_ranges(&self.tenant, shard, from, to))
             .await
             .map_err(unreadable)?
             .into();

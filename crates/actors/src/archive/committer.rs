@@ -1,4 +1,9 @@
-//! Maintenance from any node: the question goes to the committer, and what is to be deleted is brought together first.
+//! Forwards maintenance and deletion requests from any node to the committer, in one long call.
+//!
+//! A deletion makes every node stage, checks that the lake has everything that was committed at the time of
+//! the request, removes the rows from dead letters, and then from the lake. Replays run in the committer's
+//! actor, too, so a concurrent one is in the lake by then. A deposed committer changes no dead letter,
+//! because the log compares file names, and its replay either precedes the deletion or is fenced.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -23,20 +28,20 @@ use crate::route::Unanswered;
 const MAINTENANCE_DEADLINE: Duration = Duration::from_secs(1_800);
 /// The committer may be about to change.
 const LOOK_DEADLINE: Duration = Duration::from_secs(5);
-/// Parquet of all that a node has not staged.
+/// Time for a node to write all its unstaged events.
 const STAGE_DEADLINE: Duration = Duration::from_secs(120);
 
-/// Why maintenance was not done as it was asked for.
+/// A maintenance request failed.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum MaintenanceError {
-    /// Nothing happened.
-    #[error("maintenance is the committer's, which is {}", committer.map_or_else(|| "nobody now".to_owned(), |node| format!("node {node}")))]
+    /// This node is not the committer; nothing was done.
+    #[error("maintenance runs on the committer, which is {}", committer.map_or_else(|| "not elected yet".to_owned(), |node| format!("node {node}")))]
     NotCommitter {
-        /// Who is, as far as is known here.
+        /// The committer, if this node knows it.
         committer: Option<NodeId>,
     },
     #[error("{0}")]
-    Not(String),
+    Failed(String),
     #[error("node {node}: {reason}")]
     Elsewhere { node: NodeId, reason: String },
 }
@@ -48,7 +53,7 @@ impl MaintenanceError {
 }
 
 impl ArchiverHandle {
-    /// Keeps the lake in shape now; what was done.
+    /// Runs maintenance now and returns its steps.
     pub(crate) async fn maintain(
         &self,
         dry_run: bool,
@@ -62,7 +67,7 @@ impl ArchiverHandle {
             .steps)
     }
 
-    /// Takes a tenant's rows out of the lake, or one of its actors', with all that is committed now.
+    /// Deletes the rows of a tenant or one of its actors, including all that are committed now.
     pub(crate) async fn delete(
         &self,
         tenant: String,
@@ -81,7 +86,7 @@ impl ArchiverHandle {
             .steps)
     }
 
-    /// Writes dead letters into the lake after all; no names: all of them.
+    /// Replays dead letters; all if `names` is empty.
     pub(crate) async fn replay(
         &self,
         names: Vec<String>,
@@ -96,7 +101,7 @@ impl ArchiverHandle {
             .replayed)
     }
 
-    /// Gives dead letters up.
+    /// Deletes dead letters.
     pub(crate) async fn purge(&self, names: Vec<String>) -> Result<Vec<Purged>, MaintenanceError> {
         let purge = Some(PurgeDeadLettersRequest { names });
         Ok(self
@@ -108,34 +113,34 @@ impl ArchiverHandle {
             .purged)
     }
 
-    async fn at_committer(&self, asked: PeerMaintenance) -> Result<PeerAnswer, MaintenanceError> {
-        let nobody = || MaintenanceError::NotCommitter { committer: None };
-        let attempt = |leader, _left| self.asked(leader, asked.clone());
+    async fn at_committer(&self, request: PeerMaintenance) -> Result<PeerAnswer, MaintenanceError> {
+        let no_committer = || MaintenanceError::NotCommitter { committer: None };
+        let attempt = |leader, _left| self.send_to(leader, request.clone());
         self.control
             .route()
             .until_led(
                 LOOK_DEADLINE,
-                nobody,
+                no_committer,
                 attempt,
                 MaintenanceError::may_be_elsewhere,
             )
             .await
     }
 
-    async fn asked(
+    async fn send_to(
         &self,
         leader: NodeId,
-        asked: PeerMaintenance,
+        request: PeerMaintenance,
     ) -> Result<PeerAnswer, MaintenanceError> {
         let route = self.control.route();
         if leader == route.me {
-            return self.maintenance_here(asked).await;
+            return self.maintenance_here(request).await;
         }
         let answer = route
             .ask(
                 leader,
                 Ask::Maintenance,
-                asked.encode_to_vec().into(),
+                request.encode_to_vec().into(),
                 MAINTENANCE_DEADLINE,
             )
             .await;
@@ -143,7 +148,7 @@ impl ArchiverHandle {
             error if error.is_elsewhere() => MaintenanceError::NotCommitter { committer: None },
             Unanswered::Unknown(reason) => MaintenanceError::Elsewhere {
                 node: leader,
-                reason: format!("{reason}; what it has done is unknown"),
+                reason: format!("{reason}; the outcome is unknown"),
             },
             error => MaintenanceError::Elsewhere {
                 node: leader,
@@ -152,22 +157,22 @@ impl ArchiverHandle {
         })
     }
 
-    /// What the committer does of it.
+    /// Handles a request as the committer.
     pub(crate) fn maintenance_here(
         &self,
-        asked: PeerMaintenance,
+        request: PeerMaintenance,
     ) -> BoxFuture<'_, Result<PeerAnswer, MaintenanceError>> {
-        self.do_here(asked).boxed()
+        self.do_here(request).boxed()
     }
 
-    async fn do_here(&self, asked: PeerMaintenance) -> Result<PeerAnswer, MaintenanceError> {
+    async fn do_here(&self, request: PeerMaintenance) -> Result<PeerAnswer, MaintenanceError> {
         if !self.control.is_leader() {
             return Err(MaintenanceError::NotCommitter {
                 committer: self.control.me_and_leader().1,
             });
         }
         let mut done = PeerAnswer::default();
-        match asked {
+        match request {
             PeerMaintenance {
                 delete: Some(delete_filter),
                 ..
@@ -195,8 +200,8 @@ impl ArchiverHandle {
         Ok(done)
     }
 
-    /// All that is committed now goes into the lake first, from whichever node. Dead letters before the lake: what is being
-    /// replayed is in the lake by then, and nothing is left to be replayed afterwards.
+    /// Archives everything first. Dead letters are cleaned before the lake, so that no later replay brings
+    /// rows back.
     async fn delete_here(
         &self,
         delete_filter: PeerDeleteFilter,
@@ -204,29 +209,31 @@ impl ArchiverHandle {
         let wanted = self.tails().await?;
         let refused = self.stage_elsewhere().await;
         if !self.flush().await {
-            return Err(MaintenanceError::Not(
-                "what is committed could not be archived, so not all would be deleted: nothing is"
-                    .to_owned(),
+            return Err(MaintenanceError::Failed(
+                "committed events could not be archived first, so nothing is deleted".to_owned(),
             ));
         }
         self.all_archived(&wanted, &refused).await?;
         let ns = delete_filter.tenant.clone();
         let actor = Some(delete_filter.actor.clone()).filter(|actor| !actor.is_empty());
-        let letters = self.forget_letters(delete_filter).await?;
+        let dead_letters = self.delete_from_dead_letters(delete_filter).await?;
         let mut steps = self
             .jobs(vec![Job::Deletion(DeleteFilter::Tenant { ns, actor })])
             .await?;
-        steps.extend(letters);
+        steps.extend(dead_letters);
         Ok(steps)
     }
 
-    /// Where each shard ends now.
+    /// The current end of each shard.
     async fn tails(&self) -> Result<BTreeMap<ShardId, Seq>, MaintenanceError> {
         let mut tails = BTreeMap::new();
         for shard in &self.shards {
             let now = shard.read_index().await;
             let now = now.map_err(|error| {
-                MaintenanceError::Not(format!("shard {}: {error}: nothing is deleted", shard.id()))
+                MaintenanceError::Failed(format!(
+                    "shard {}: {error}: nothing is deleted",
+                    shard.id()
+                ))
             })?;
             tails.insert(shard.id(), now.tail());
         }
@@ -242,7 +249,7 @@ impl ArchiverHandle {
             .collect()
     }
 
-    /// Has every other node stage what it leads; who did not, and why.
+    /// Makes every other node stage the shards that it leads; returns the failures.
     async fn stage_elsewhere(&self) -> Vec<String> {
         let route = self.control.route();
         let ask = async |node: NodeId| {
@@ -268,8 +275,8 @@ impl ArchiverHandle {
             let now = handle.read_index().await.map(|now| now.archived()).ok();
             if now.is_none_or(|archived| archived < *tail) {
                 let at = now.map_or_else(|| "unknown".to_owned(), |seq| seq.to_string());
-                return Err(MaintenanceError::Not(format!(
-                    "shard {shard}: rows from {at} to {tail} are not in the lake, so not all would be deleted: nothing is; {}",
+                return Err(MaintenanceError::Failed(format!(
+                    "shard {shard}: rows from {at} to {tail} are not in the lake, so nothing is deleted; {}",
                     if refused.is_empty() {
                         "its leader has changed: try again".to_owned()
                     } else {

@@ -1,5 +1,6 @@
-//! Maintenance of the lake by the one committer: between commits, on a thread of its own, so that the archiver answers and
-//! stages meanwhile.
+//! Schedules the committer's maintenance of the lake: one round at a time, between commits, on its own
+//! thread, so that the archiver keeps staging. A flush, a replay or a shutdown stops the round. A round
+//! covers all tables in turn; one that fails does not hold up the others.
 //!
 //! Commits wait for a round that writes files, but not longer than its deadline: then it is ended, and what it has written
 //! is left to the removal of orphans. The catalog's compare-and-swap guards the table in any case.
@@ -26,9 +27,9 @@ pub use settings::Maintenance;
 
 use job::Work;
 
-/// Where somebody who asked for maintenance hears what was done; closed when all is.
+/// Receives the steps of requested maintenance; closed when all are done.
 pub(crate) type Steps = mpsc::Sender<UpkeepStep>;
-/// Steps that wait to be heard.
+/// Capacity of [`Steps`].
 pub(super) const STEPS_MAX: usize = 64;
 
 /// The rounds of a node, one at a time.
@@ -37,8 +38,8 @@ pub(super) struct Rounds {
     shards: Vec<ShardHandle>,
     maintenance: Arc<Maintenance>,
     due: Vec<(Job, Instant)>,
-    /// What people asked for comes first.
-    asked: VecDeque<(Job, Steps)>,
+    /// Requested jobs, which run first.
+    requested: VecDeque<(Job, Steps)>,
     running: Option<Round>,
 }
 
@@ -51,7 +52,7 @@ struct Round {
     done: JoinHandle<io::Result<Next>>,
 }
 
-/// When there is something to do again.
+/// The time of a job's next round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Next {
     /// There is more.
@@ -77,20 +78,20 @@ impl Rounds {
             shards,
             maintenance: Arc::new(maintenance),
             due,
-            asked: VecDeque::new(),
+            requested: VecDeque::new(),
             running: None,
         }
     }
 
-    /// Somebody asked for it: it is done before what is due.
+    /// Queues a requested job, which runs before scheduled ones.
     pub(super) fn ask(&mut self, job: Job, steps: Steps) {
-        self.asked.push_back((job, steps));
+        self.requested.push_back((job, steps));
     }
 
     /// Fails all requested jobs that have not started.
     pub(super) fn refuse_requested(&mut self, reason: &str) {
-        for (job, steps) in self.asked.drain(..) {
-            tell_failed(&job, &steps, reason);
+        for (job, steps) in self.requested.drain(..) {
+            report_failure(&job, &steps, reason);
         }
     }
 
@@ -110,8 +111,8 @@ impl Rounds {
             return true;
         }
         let job = round.job.clone();
-        metrics::counter!("watershed_upkeep_failures_total", "job" => job.word()).increment(1);
-        tracing::warn!(job = job.word(), deadline = ?self.maintenance.deadline, "maintenance takes too long, it is ended");
+        metrics::counter!("watershed_upkeep_failures_total", "job" => job.as_str()).increment(1);
+        tracing::warn!(job = job.as_str(), deadline = ?self.maintenance.deadline, "maintenance exceeded its deadline and was stopped");
         self.stop(Next::Retry).await;
         false
     }
@@ -138,7 +139,7 @@ impl Rounds {
             .map_err(io::Error::other)
             .flatten()
             .unwrap_or_else(|error| {
-                tracing::error!(job = job.word(), %error, "maintenance died");
+                tracing::error!(job = job.as_str(), %error, "the maintenance thread failed");
                 Next::Retry
             });
         let next = if next == Next::Again {
@@ -148,16 +149,16 @@ impl Rounds {
         };
         match steps {
             Some(steps) if matches!(next, Next::Now | Next::Again) => {
-                self.asked.push_front((job, steps))
+                self.requested.push_front((job, steps))
             }
             Some(steps) if next == Next::Retry && unless_done == Next::Retry => {
-                tell_failed(
+                report_failure(
                     &job,
                     &steps,
                     "it did not end, or took longer than upkeep_deadline",
                 );
             }
-            Some(_told) => {}
+            Some(_reported) => {}
             None => self.postpone(&job, next),
         }
     }
@@ -175,7 +176,7 @@ impl Rounds {
             .for_each(|(_, at)| *at = due);
     }
 
-    /// Begins what was asked for, else what has been due for longest, if anything.
+    /// Starts a requested job, or else the one that has been due for longest.
     pub(super) fn begin_if_due(&mut self, epoch: Epoch) {
         if self.running.is_some() {
             return;
@@ -188,11 +189,11 @@ impl Rounds {
                 .min_by_key(|(_, at)| *at)
                 .map(|(job, _)| job.clone())
         };
-        let asked = self
-            .asked
+        let requested = self
+            .requested
             .pop_front()
             .map(|(job, steps)| (job, Some(steps)));
-        let Some((job, steps)) = asked.or_else(|| Some((due()?, None))) else {
+        let Some((job, steps)) = requested.or_else(|| Some((due()?, None))) else {
             return;
         };
         let work = Work {
@@ -207,7 +208,7 @@ impl Rounds {
             tokio::runtime::Handle::current(),
             job.clone(),
         );
-        // Decoding and encoding Parquet is CPU work that nobody waits for.
+        // Decoding and encoding Parquet is CPU work that no client waits for.
         let done = tokio::spawn(background::run("maintenance", move || {
             runtime.block_on(Box::pin(work.run(&of, stopped)))
         }));
@@ -221,16 +222,16 @@ impl Rounds {
     }
 }
 
-/// Who asked may be gone.
-fn tell_failed(job: &Job, steps: &Steps, why: &str) {
+/// The client may have disconnected.
+fn report_failure(job: &Job, steps: &Steps, why: &str) {
     drop(steps.try_send(UpkeepStep {
-        job: job.word().to_owned(),
+        job: job.as_str().to_owned(),
         failed: why.to_owned(),
         ..UpkeepStep::default()
     }));
 }
 
-/// After the start.
+/// The longest time from the start to a job's first round.
 const FIRST_MAX: Duration = Duration::from_secs(600);
-/// What failed is tried again after this, if its interval is not shorter.
+/// The longest time until a failed job is retried.
 const RETRY_MAX: Duration = Duration::from_secs(300);

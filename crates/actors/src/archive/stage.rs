@@ -1,4 +1,4 @@
-//! Committed rows to data files, and the word of it into the shard's log.
+//! Writes committed rows to data files and records them in the shard's log.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -52,7 +52,7 @@ impl Archiver {
         }
     }
 
-    /// Where the next run begins, when one is due.
+    /// The start of the next run, if one is due.
     fn next_run(&self, here: &Replica, end: Seq, everything: bool) -> Option<Seq> {
         let staged = here.positions().staged();
         let waiting = end.0.saturating_sub(staged.0);
@@ -66,7 +66,7 @@ impl Archiver {
         (waiting > 0 && (everything || waiting >= self.due.rows || old())).then_some(staged)
     }
 
-    /// Files of a run; rows that were refused for good often enough become a dead letter.
+    /// Writes the files of a run. Rows that are permanently refused often enough become a dead letter.
     async fn write(
         &mut self,
         here: &Replica,
@@ -120,7 +120,7 @@ pub(super) async fn collect(
     Ok(rows)
 }
 
-/// Files are named after the term of who leads the shard: one that was deposed may be writing the same run still.
+/// File names contain the shard leader's term: a deposed leader may still be writing the same run.
 async fn write(lake: &Arc<Lake>, rows: Rows, term: Term) -> Result<Staged, ArchiveError> {
     on_thread(lake, async move |lake: &Lake| {
         lake.write(&rows, Epoch(term.0)).await

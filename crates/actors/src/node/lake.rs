@@ -33,10 +33,10 @@ impl Node {
         archiver.dead_letters().await
     }
 
-    /// A dead letter and its rows; `None` if it does not exist.
+    /// A dead letter and its rows, if it exists.
     ///
     /// # Errors
-    /// When a shard does not answer, or the letter cannot be read.
+    /// When a shard does not respond or the file cannot be read.
     pub async fn dead_letter(
         &self,
         name: &str,
@@ -51,19 +51,20 @@ impl Node {
     ///
     /// # Errors
     /// When the dead letters cannot be read.
-    pub async fn lettered(
+    pub async fn dead_letter_ranges(
         &self,
         tenant: &TenantId,
         shard: ShardId,
-        within: (Seq, Seq),
+        from: Seq,
+        to: Seq,
     ) -> Result<Vec<(Seq, Seq)>, ArchiveError> {
         let Some(archiver) = &self.inner.archiver else {
             return Ok(Vec::new());
         };
-        archiver.lettered(tenant, shard, within).await
+        archiver.dead_letter_ranges(tenant, shard, from, to).await
     }
 
-    /// The number of dead letters in the shards of which this node has a replica.
+    /// The number of dead letters in this node's replicas.
     #[must_use]
     pub fn dead_letter_count(&self) -> usize {
         self.inner
@@ -72,10 +73,10 @@ impl Node {
             .map_or(0, |archiver| archiver.dead_letter_count())
     }
 
-    /// Has the committer write dead letters into the lake after all; no names: all of them.
+    /// Makes the committer replay dead letters; all if `names` is empty.
     ///
     /// # Errors
-    /// Why none could be tried; why a single one was refused stands in its answer.
+    /// When none could be tried. The failure of a single one is in its result.
     pub async fn replay_dead_letters(
         &self,
         names: Vec<String>,
@@ -83,10 +84,10 @@ impl Node {
         self.archiver()?.replay(names).await
     }
 
-    /// Deletes dead letters permanently. `*` selects all of them.
+    /// Makes the committer delete dead letters and their rows; `*` selects all.
     ///
     /// # Errors
-    /// Why none could be tried; why a single one was not stands in its answer.
+    /// When none could be tried. The failure of a single one is in its result.
     pub async fn purge_dead_letters(
         &self,
         names: Vec<String>,
@@ -94,19 +95,20 @@ impl Node {
         self.archiver()?.purge(names).await
     }
 
-    /// Has the committer keep the lake in shape now: what was done, round by round. `dry_run`: only looks for orphans.
+    /// Makes the committer run maintenance now, and returns its steps. `dry_run` only lists orphans.
     ///
     /// # Errors
-    /// When this node has no lake, nobody commits now, or the committer went while it was at it.
+    /// When there is no lake or no committer, or the committer fails.
     pub async fn maintain(&self, dry_run: bool) -> Result<Vec<UpkeepStep>, MaintenanceError> {
         self.archiver()?.maintain(dry_run).await
     }
 
-    /// Has the committer take a tenant's rows out of the lake, or those of one of its actors, with all that is committed
-    /// now on any node: what was done, round by round. Rows in dead letters go, too; where they may remain is a failed step.
+    /// Makes the committer delete the rows of a tenant or one of its actors, including all that are
+    /// committed now and those in dead letters. Failed steps show where rows may remain.
     ///
     /// # Errors
-    /// When this node has no lake, there is no committer, or archiving fails; nothing is deleted then.
+    /// When there is no lake or no committer, or committed events cannot be archived. Nothing is deleted
+    /// then.
     pub async fn delete(
         &self,
         tenant: &TenantId,
@@ -121,6 +123,6 @@ impl Node {
         self.inner
             .archiver
             .as_deref()
-            .ok_or_else(|| MaintenanceError::Not("this node has no lake".to_owned()))
+            .ok_or_else(|| MaintenanceError::Failed("this node has no lake".to_owned()))
     }
 }

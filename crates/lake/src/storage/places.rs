@@ -1,4 +1,7 @@
-//! From a location to the store that has it and the key in it.
+//! Resolves a location to its object store and key.
+//!
+//! A catalog builds a storage for each table that it loads. They all share the open stores, by bucket and
+//! credentials, so that a load opens no new connections.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -11,7 +14,7 @@ use parking_lot::Mutex;
 
 use super::{S3, failed};
 
-/// Stores that stay open. A bucket with its credentials is one; credentials that a catalog lends change by the hour.
+/// Open stores, one per bucket and credentials. Vended credentials change about hourly.
 const OPEN_STORES_MAX: usize = 16;
 
 /// A file's store and its name there.
@@ -77,12 +80,12 @@ impl Places {
         }
     }
 
-    /// The same places, but this machine's files by way of another store.
+    /// Accesses local files through another store.
     pub(super) fn with_local(self, local: Arc<dyn ObjectStore>) -> Self {
         Self { local, ..self }
     }
 
-    /// The same places with what a catalog said about a table's storage.
+    /// Applies the storage properties that a catalog returned for a table.
     pub(super) fn vended(&self, properties: &HashMap<String, String>) -> Self {
         Self {
             s3: self.s3.vended(properties),

@@ -1,4 +1,4 @@
-//! A file on its way into the store; durable when it is closed.
+//! Writes a file to its store. It is durable when it is closed.
 
 use std::fs::File;
 use std::io;
@@ -18,7 +18,7 @@ use super::{Guard, Place, failed};
 
 /// Smaller files are one request, bigger ones parts of this size.
 const PART_BYTES: usize = 8 * 1024 * 1024;
-/// Parts of one file that are on their way at once: what a file holds in memory is this many parts.
+/// Concurrent part uploads of one file, which bound its memory.
 const PARTS_IN_FLIGHT: usize = 4;
 /// `event_type=…`, `hour=…`, `data`, the table, the namespace: folders that a new file may have brought with it.
 const FOLDERS_SYNCED: usize = 5;
@@ -72,7 +72,7 @@ impl FileWrite for Writer {
     }
 }
 
-/// The bytes first, then the names that lead to them.
+/// Syncs the file, then the folders above it.
 fn sync(path: &FilePath) -> io::Result<()> {
     File::open(path)?.sync_all()?;
     path.ancestors()

@@ -1,4 +1,4 @@
-//! One round of one kind of maintenance: what it does and what is told of it.
+//! Runs one round of a maintenance job and reports its result.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -11,7 +11,7 @@ use watershed_schema::proto::UpkeepStep;
 use super::{Maintenance, Next, Steps};
 use crate::shard::{ReadError, ShardHandle};
 
-/// For what nobody wants to be done by itself; a clock can count so far.
+/// The interval of a job that is not scheduled; small enough to add to an `Instant`.
 const NEVER: Duration = Duration::from_secs(365 * 24 * 3_600);
 
 /// Kinds of maintenance.
@@ -22,14 +22,14 @@ pub(crate) enum Job {
     Orphans {
         dry_run: bool,
     },
-    /// What tenants keep no longer.
+    /// Deletes rows that are past their retention.
     Retention,
-    /// What somebody wants to be gone.
+    /// Deletes requested rows.
     Deletion(DeleteFilter),
 }
 
 impl Job {
-    /// What is done without being asked for, the most urgent first.
+    /// The scheduled jobs, most urgent first.
     pub(super) fn of(maintenance: &Maintenance) -> Vec<Self> {
         let all = [
             Self::Compaction,
@@ -42,7 +42,7 @@ impl Job {
             .collect()
     }
 
-    pub(super) fn word(&self) -> &'static str {
+    pub(super) fn as_str(&self) -> &'static str {
         match self {
             Self::Compaction => "compaction",
             Self::Expiry => "expiry",
@@ -66,7 +66,7 @@ impl Job {
         self.every(maintenance).unwrap_or(NEVER).min(NEVER)
     }
 
-    /// Whether a commit meanwhile would be its end.
+    /// Whether a concurrent commit would make the round fail.
     pub(super) fn writes_files(&self) -> bool {
         match self {
             Self::Compaction | Self::Retention | Self::Deletion(_) => true,
@@ -79,11 +79,11 @@ impl Job {
 enum Failed {
     #[error(transparent)]
     Lake(#[from] LakeError),
-    #[error("what the logs name: {0}")]
+    #[error("reading the staged files: {0}")]
     Logs(#[from] ReadError),
 }
 
-/// What a round works with.
+/// The context of a round.
 pub(super) struct Work {
     pub(super) lake: Arc<Lake>,
     pub(super) shards: Vec<ShardHandle>,
@@ -101,7 +101,7 @@ impl Work {
             _ = stopped => return Next::Again,
         };
         let took = since.elapsed();
-        metrics::histogram!("watershed_upkeep_seconds", "job" => job.word()).record(took);
+        metrics::histogram!("watershed_upkeep_seconds", "job" => job.as_str()).record(took);
         let (next, step) = match done {
             Ok(Some(step)) => {
                 log(job, &step, took);
@@ -116,9 +116,9 @@ impl Work {
             }
             Ok(None) => (Next::Later, UpkeepStep::default()),
             Err(error) => {
-                metrics::counter!("watershed_upkeep_failures_total", "job" => job.word())
+                metrics::counter!("watershed_upkeep_failures_total", "job" => job.as_str())
                     .increment(1);
-                tracing::warn!(job = job.word(), %error, "maintenance failed, it is tried again");
+                tracing::warn!(job = job.as_str(), %error, "maintenance failed and will be retried");
                 (
                     Next::Retry,
                     UpkeepStep {
@@ -130,9 +130,9 @@ impl Work {
         };
         if let Some(steps) = &self.steps {
             let micros = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
-            // Who asked may be gone, or hears no more than so many steps.
+            // The client may have disconnected, or its queue may be full.
             drop(steps.try_send(UpkeepStep {
-                job: job.word().to_owned(),
+                job: job.as_str().to_owned(),
                 micros,
                 ..step
             }));
@@ -258,7 +258,7 @@ fn log(job: &Job, step: &UpkeepStep, took: Duration) {
         return;
     }
     tracing::info!(
-        job = job.word(),
+        job = job.as_str(),
         files_removed = step.files_removed,
         files_added = step.files_added,
         bytes_removed = step.bytes_removed,

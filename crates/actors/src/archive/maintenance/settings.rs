@@ -1,37 +1,37 @@
-//! How a node keeps the lake in shape.
+//! Settings of lake maintenance.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use watershed_lake::{CompactionLimits, DeleteFilter, OrphanRule, SnapshotRetention};
 
-/// What the committer does to keep the lake in shape, and how often.
+/// The committer's maintenance jobs and their intervals.
 #[derive(Clone, Debug)]
 pub struct Maintenance {
-    /// How much a round of compaction may do.
+    /// Limits of a round of compaction.
     pub compaction: CompactionLimits,
-    /// From the end of a round that found nothing to do to the next; none: small files stay unless somebody asks.
+    /// The pause after a round without work; none: only on request.
     pub compaction_interval: Option<Duration>,
-    /// Which snapshots stay.
+    /// The snapshots to keep.
     pub snapshots: SnapshotRetention,
-    /// Between two looks for old snapshots; none: they stay unless somebody asks.
+    /// The interval of snapshot expiry; none: only on request.
     pub expiry_interval: Option<Duration>,
-    /// What counts as an orphan.
+    /// The rule for orphaned files.
     pub orphans: OrphanRule,
-    /// Between two looks for orphans; none: they stay unless somebody asks.
+    /// The interval of orphan removal; none: only on request.
     pub orphan_interval: Option<Duration>,
-    /// How long rows stay; none: for ever.
+    /// The retention of rows; none: unlimited.
     pub retention: Option<Duration>,
     /// The same for single tenants.
     pub tenant_retention: BTreeMap<String, Option<Duration>>,
-    /// Between two looks for rows that are too old; none: they stay.
+    /// The interval at which retention is applied; none: never.
     pub retention_interval: Option<Duration>,
     /// Longest time of a round that writes files: commits wait for it.
     pub deadline: Duration,
 }
 
 impl Default for Maintenance {
-    /// Nothing is done by itself.
+    /// No job is scheduled.
     fn default() -> Self {
         let day = Duration::from_secs(24 * 3_600);
         Self {
@@ -57,7 +57,7 @@ impl Default for Maintenance {
 }
 
 impl Maintenance {
-    /// What is too old now.
+    /// The filter for rows that are past their retention.
     pub(super) fn too_old(&self, now_us: i64) -> DeleteFilter {
         let end = |kept: Duration| {
             now_us.saturating_sub(i64::try_from(kept.as_micros()).unwrap_or(i64::MAX))

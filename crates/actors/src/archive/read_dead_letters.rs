@@ -1,4 +1,4 @@
-//! Dead letters for who reads: any node sees those of every shard, and opens them where the lake lies.
+//! Reads dead letters. Any node can list those of all shards and open their files in the lake.
 
 use std::sync::Arc;
 
@@ -6,36 +6,36 @@ use watershed_lake::Rows;
 use watershed_schema::proto::DeadLetter;
 use watershed_schema::{Seq, ShardId, TenantId};
 
-use super::{ArchiveError, ArchiverHandle, letters};
+use super::{ArchiveError, ArchiverHandle, dead_letters};
 use crate::shard::ShardHandle;
 
 impl ArchiverHandle {
-    /// What the lake refused, of all shards.
+    /// The dead letters of all shards.
     pub(crate) async fn dead_letters(&self) -> Result<Vec<DeadLetter>, ArchiveError> {
-        Ok(letters::of_all(&self.shards)
+        Ok(dead_letters::of_all(&self.shards)
             .await?
             .into_iter()
-            .map(|(_, letter)| letter)
+            .map(|(_, dead_letter)| dead_letter)
             .collect())
     }
 
-    /// A letter and its rows; `None`: there is no such letter.
+    /// A dead letter and its rows, if it exists.
     pub(crate) async fn dead_letter(
         &self,
         name: &str,
     ) -> Result<Option<(DeadLetter, Rows)>, ArchiveError> {
-        let Some((_, letter)) = letters::of_all(&self.shards)
+        let Some((_, dead_letter)) = dead_letters::of_all(&self.shards)
             .await?
             .into_iter()
-            .find(|(_, letter)| letter.name == name)
+            .find(|(_, dead_letter)| dead_letter.name == name)
         else {
             return Ok(None);
         };
-        let rows = self.lake.letter(&letter).await?;
-        Ok(Some((letter, rows)))
+        let rows = self.lake.letter(&dead_letter).await?;
+        Ok(Some((dead_letter, rows)))
     }
 
-    /// How many there are in the shards of which this node has a replica.
+    /// The number of dead letters in this node's replicas.
     pub(crate) fn dead_letter_count(&self) -> usize {
         self.shards
             .iter()
@@ -44,23 +44,24 @@ impl ArchiverHandle {
             .sum()
     }
 
-    /// Runs of a tenant's events within `[from, to)` of a shard that are in letters; in order.
-    pub(crate) async fn lettered(
+    /// The ranges of a tenant's events within `[from, to)` of a shard that are in dead letters, in order.
+    pub(crate) async fn dead_letter_ranges(
         &self,
         tenant: &TenantId,
         shard: ShardId,
-        (from, to): (Seq, Seq),
+        from: Seq,
+        to: Seq,
     ) -> Result<Vec<(Seq, Seq)>, ArchiveError> {
         let shard = &self.shards[usize::from(shard.0)];
         let mut runs = Vec::new();
-        for letter in known(shard)
+        for dead_letter in known(shard)
             .await?
             .iter()
-            .filter(|letter| is_within(letter, (from, to)))
+            .filter(|dead_letter| is_within(dead_letter, from, to))
         {
-            match self.lake.letter(letter).await {
+            match self.lake.letter(dead_letter).await {
                 Ok(rows) => runs.extend(rows.runs_of(tenant, (from, to))),
-                Err(error) if known(shard).await?.contains(letter) => return Err(error.into()),
+                Err(error) if known(shard).await?.contains(dead_letter) => return Err(error.into()),
                 Err(_it_was_replayed_or_purged_in_between) => {}
             }
         }
@@ -68,7 +69,7 @@ impl ArchiverHandle {
     }
 }
 
-/// What a replica here knows is enough: what it has trimmed is staged by its own word.
+/// A local replica is current enough: it has applied the staging of everything that it has trimmed.
 async fn known(shard: &ShardHandle) -> Result<Arc<Vec<DeadLetter>>, ArchiveError> {
     match shard.here() {
         Some(replica) => Ok(replica.dead_letters()),
@@ -76,6 +77,6 @@ async fn known(shard: &ShardHandle) -> Result<Arc<Vec<DeadLetter>>, ArchiveError
     }
 }
 
-fn is_within(letter: &DeadLetter, (from, to): (Seq, Seq)) -> bool {
-    letter.from_seq_inclusive < to.0 && letter.to_seq_exclusive > from.0
+fn is_within(dead_letter: &DeadLetter, from: Seq, to: Seq) -> bool {
+    dead_letter.from_seq_inclusive < to.0 && dead_letter.to_seq_exclusive > from.0
 }

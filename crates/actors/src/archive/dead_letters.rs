@@ -1,6 +1,7 @@
-//! What the lake refuses for good becomes a dead letter, so that the rows behind it can be archived; and back again.
+//! Turns permanently refused rows into dead letters, so that later rows can be archived, and replays them.
 //!
-//! The rows lie beside the lake, the shard's log names them: a letter is there on every replica, or on none.
+//! The rows are stored next to the lake and listed in the shard's log, so a dead letter exists on all
+//! replicas or on none.
 
 use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -13,19 +14,20 @@ use watershed_schema::{Column, Row, Term, Value};
 use super::{ArchiveError, Archiver, commit, stage};
 use crate::shard::{Replica, ShardHandle};
 
-/// So many refusals of a shard are no matter of single rows: the rest waits in the hot tier, where it can be read.
-const LETTERS_MAX: usize = 32;
-/// Instead of a name.
+/// More refusals in one shard indicate a general problem: further rows wait in the hot tier, where they can
+/// be queried.
+const DEAD_LETTERS_MAX: usize = 32;
+/// The name that selects all dead letters.
 const ALL: &str = "*";
-/// The word for it among the steps of maintenance.
+/// The job's name in maintenance steps.
 const JOB: &str = "dead-letters";
 
-/// A letter and the shard whose log names it.
+/// A dead letter and its shard.
 type Found = (ShardHandle, DeadLetter);
 
 impl Archiver {
-    /// Counts a refusal of a run. After the last attempt its bad rows are put aside: the files of the good ones, and where
-    /// the bad ones are.
+    /// Counts a refusal of a run. After the last attempt, returns the files of its good rows and a dead
+    /// letter with the others.
     pub(super) async fn refused(
         &mut self,
         here: &Replica,
@@ -40,13 +42,13 @@ impl Archiver {
             .map_or(0, |(_, attempts)| *attempts);
         let attempts = before + 1;
         self.refused.insert(rows.shard, (rows.from_seq, attempts));
-        if attempts < self.due.attempts || here.dead_letters().len() >= LETTERS_MAX {
+        if attempts < self.due.attempts || here.dead_letters().len() >= DEAD_LETTERS_MAX {
             return Err(error.into());
         }
         let (good, bad) = stage::split_refused(rows);
         let files = stage::write_apart(&self.lake, good, term).await?;
         let reason = error.to_string();
-        let letter = self
+        let dead_letter = self
             .lake
             .put_letter(
                 &bad,
@@ -58,27 +60,27 @@ impl Archiver {
             )
             .await?;
         metrics::counter!("watershed_dead_letters_total").increment(1);
-        tracing::error!(letter = letter.name, rows = letter.rows, %error, "the lake refuses these rows: kept as a dead letter");
-        Ok((files, Some(letter)))
+        tracing::error!(dead_letter = dead_letter.name, rows = dead_letter.rows, %error, "the lake refuses these rows: kept as a dead letter");
+        Ok((files, Some(dead_letter)))
     }
 
-    /// Writes letters into the lake after all; what is refused again stays. No names: all.
+    /// Replays dead letters; all if `names` is empty. Those that are refused again stay.
     pub(super) async fn replay(&mut self, names: &[String]) -> Result<Vec<Replayed>, ArchiveError> {
         let (found, unknown) = self
             .named(if names.is_empty() { None } else { Some(names) })
             .await?;
         self.maintenance.end().await;
-        // A letter is there once its run is staged; replayed it can be once that is in a snapshot.
+        // A dead letter exists once its run is staged, but can be replayed only after that run is committed.
         commit::commit(&self.check, self.epoch()).await?;
         let mut replayed = Vec::new();
-        for (shard, letter) in found {
+        for (shard, dead_letter) in found {
             let refused = self
-                .replay_one(&shard, &letter)
+                .replay_one(&shard, &dead_letter)
                 .await
                 .err()
                 .map(|error| error.to_string());
             replayed.push(Replayed {
-                name: letter.name,
+                name: dead_letter.name,
                 refused: refused.unwrap_or_default(),
             });
         }
@@ -92,37 +94,37 @@ impl Archiver {
     async fn replay_one(
         &self,
         shard: &ShardHandle,
-        letter: &DeadLetter,
+        dead_letter: &DeadLetter,
     ) -> Result<(), ArchiveError> {
-        let rows = self.lake.letter(letter).await?;
+        let rows = self.lake.letter(dead_letter).await?;
         self.lake.replay(&rows, self.epoch()).await?;
         fail::fail_point!("archive::after_replay");
-        change(shard, &self.lake, letter, None).await
+        change(shard, &self.lake, dead_letter, None).await
     }
 
-    /// Gives letters up.
+    /// Deletes dead letters.
     pub(super) async fn purge(&self, names: &[String]) -> Result<Vec<Purged>, ArchiveError> {
         let (found, unknown) = self
             .named((!names.iter().any(|name| name == ALL)).then_some(names))
             .await?;
         let mut purged = Vec::new();
-        for (shard, letter) in found {
-            let refused = change(&shard, &self.lake, &letter, None)
+        for (shard, dead_letter) in found {
+            let refused = change(&shard, &self.lake, &dead_letter, None)
                 .await
                 .err()
                 .map(|error| error.to_string());
             if refused.is_none() {
                 metrics::counter!("watershed_dead_letters_purged_rows_total")
-                    .increment(letter.rows);
+                    .increment(dead_letter.rows);
                 tracing::warn!(
-                    letter = letter.name,
-                    rows = letter.rows,
-                    "purged: these rows are nowhere any longer"
+                    dead_letter = dead_letter.name,
+                    rows = dead_letter.rows,
+                    "purged a dead letter: its rows are permanently deleted"
                 );
             }
             purged.push(Purged {
-                rows: letter.rows,
-                name: letter.name,
+                rows: dead_letter.rows,
+                name: dead_letter.name,
                 refused: refused.unwrap_or_default(),
             });
         }
@@ -134,7 +136,7 @@ impl Archiver {
         Ok(purged)
     }
 
-    /// Takes a tenant's rows out of the letters, or those of one of its actors; what was done, if anything, and where rows
+    /// Removes the rows of a tenant or one of its actors from all dead letters. Failed steps show where rows
     /// may remain.
     pub(super) async fn forget(&self, delete_filter: &PeerDeleteFilter) -> Vec<UpkeepStep> {
         let mut done = UpkeepStep {
@@ -165,21 +167,21 @@ impl Archiver {
         delete_filter: &PeerDeleteFilter,
         done: &mut UpkeepStep,
     ) -> Result<(), ArchiveError> {
-        for letter in shard.dead_letters().await?.iter() {
+        for dead_letter in shard.dead_letters().await?.iter() {
             let struck = self
                 .lake
-                .strike(letter, |row| goes(row, delete_filter))
+                .strike(dead_letter, |row| matches_filter(row, delete_filter))
                 .await?;
             if struck.rows > 0 {
                 done.files_removed += u64::from(struck.left.is_none());
-                change(shard, &self.lake, letter, struck.left).await?;
+                change(shard, &self.lake, dead_letter, struck.left).await?;
                 done.rows_removed += struck.rows;
             }
         }
         Ok(())
     }
 
-    /// The letters with these names, and the names of none; no names: all.
+    /// The dead letters with these names (all for `None`), and the unknown names.
     async fn named(
         &self,
         names: Option<&[String]>,
@@ -188,69 +190,74 @@ impl Archiver {
         let Some(names) = names else {
             return Ok((found, Vec::new()));
         };
-        found.retain(|(_, letter)| names.contains(&letter.name));
+        found.retain(|(_, dead_letter)| names.contains(&dead_letter.name));
         let unknown = names
             .iter()
-            .filter(|name| !found.iter().any(|(_, letter)| letter.name == **name))
+            .filter(|name| {
+                !found
+                    .iter()
+                    .any(|(_, dead_letter)| dead_letter.name == **name)
+            })
             .cloned()
             .collect();
         Ok((found, unknown))
     }
 }
 
-/// Letters of every shard.
+/// The dead letters of all shards.
 pub(super) async fn of_all(shards: &[ShardHandle]) -> Result<Vec<Found>, ArchiveError> {
     let of_shard = async |shard: &ShardHandle| {
-        let letters = shard.dead_letters().await?;
+        let dead_letters = shard.dead_letters().await?;
         Ok::<_, ArchiveError>(
-            letters
+            dead_letters
                 .iter()
-                .map(|letter| (shard.clone(), letter.clone()))
+                .map(|dead_letter| (shard.clone(), dead_letter.clone()))
                 .collect::<Vec<_>>(),
         )
     };
     Ok(try_join_all(shards.iter().map(of_shard)).await?.concat())
 }
 
-/// After a start: ends what was replayed before a crash could be told, for a snapshot that says so may expire.
+/// Finishes replays that a crash interrupted, before the snapshots that record them expire.
 pub(super) async fn recover(shards: &[ShardHandle], lake: &Lake) -> Result<(), ArchiveError> {
-    for (shard, letter) in of_all(shards).await? {
-        if lake.has_replayed(&letter).await? {
-            change(&shard, lake, &letter, None).await?;
+    for (shard, dead_letter) in of_all(shards).await? {
+        if lake.has_replayed(&dead_letter).await? {
+            change(&shard, lake, &dead_letter, None).await?;
         }
     }
     Ok(())
 }
 
-/// Before letters lay beside the lake they lay here.
-pub(super) fn tell_of_former(data_dir: &Path) {
+/// Reports dead letters in the data folder, where early versions kept them.
+pub(super) fn report_legacy_folder(data_dir: &Path) {
     let folder = data_dir.join("dead-letters");
     if folder
         .read_dir()
         .is_ok_and(|mut files| files.next().is_some())
     {
-        tracing::error!(folder = %folder.display(), "dead letters of an older version are here, which this one does not read");
+        tracing::error!(folder = %folder.display(), "found dead letters of an older version, which this version cannot read");
     }
 }
 
-/// The log first: it must never name a file that is gone. A file that stays is an orphan, and goes as such.
+/// Changes the log first, so that it never lists a deleted file. A file that remains is removed as an
+/// orphan.
 async fn change(
     shard: &ShardHandle,
     lake: &Lake,
-    letter: &DeadLetter,
+    dead_letter: &DeadLetter,
     now: Option<DeadLetter>,
 ) -> Result<(), ArchiveError> {
-    if !shard.change_letter(&letter.file, now).await? {
-        return Err(ArchiveError::DeadLetterChanged(letter.name.clone()));
+    if !shard.change_letter(&dead_letter.file, now).await? {
+        return Err(ArchiveError::DeadLetterChanged(dead_letter.name.clone()));
     }
-    if let Err(error) = lake.remove_letter(letter).await {
-        tracing::warn!(letter = letter.name, %error, "its file stays for now");
+    if let Err(error) = lake.remove_letter(dead_letter).await {
+        tracing::warn!(dead_letter = dead_letter.name, %error, "cannot delete the file of a dead letter, it remains as an orphan");
     }
     Ok(())
 }
 
-/// A row that cannot be read goes with its tenant's, which its batch names.
-fn goes(row: &Row<'_>, delete_filter: &PeerDeleteFilter) -> bool {
+/// Whether a row matches. An unreadable column counts as a match.
+fn matches_filter(row: &Row<'_>, delete_filter: &PeerDeleteFilter) -> bool {
     let is = |column, wanted: &str| match row.get(column) {
         Ok(value) => value.and_then(Value::as_str) == Some(wanted),
         Err(_) => true,
@@ -262,7 +269,7 @@ fn goes(row: &Row<'_>, delete_filter: &PeerDeleteFilter) -> bool {
 }
 
 fn no_such() -> String {
-    "there is no such letter".to_owned()
+    "there is no such dead letter".to_owned()
 }
 
 fn now_us() -> i64 {
