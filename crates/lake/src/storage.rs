@@ -262,12 +262,12 @@ impl Storage for ObjectStorage {
     async fn writer(&self, path: &str) -> Result<Box<dyn FileWrite>> {
         Ok(Box::new(writing::Writer::new(
             self.places.find(path)?,
-            self.places.guard.clone(),
+            self.places.fallback.guard.clone(),
         )))
     }
 
     async fn delete(&self, path: &str) -> Result<()> {
-        places::check(self.places.guard.clone()).await?;
+        places::check(self.places.fallback.guard.clone()).await?;
         self.cache.metadata.invalidate(path).await;
         if let Some(disk) = &self.cache.disk {
             disk.forget(path).await;

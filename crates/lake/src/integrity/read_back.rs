@@ -83,7 +83,7 @@ impl Lake {
                 Replacement::new(&pinned.table, missing.clone(), Vec::new(), &written);
             let next = replacement.snapshot(Operation::Delete).await?;
             table
-                .publish(table.way_in()?, &next, epoch, &written)
+                .publish(table.updates()?, &next, Some(epoch), &written)
                 .await?;
             for file in missing {
                 tracing::error!(

@@ -19,7 +19,7 @@ pub(super) const CREDENTIALS: &str = "watershed.storage-credentials";
 pub(super) struct TableStores {
     /// Longest prefix first.
     by_prefix: Vec<(String, Places)>,
-    fallback: Places,
+    pub(super) fallback: Places,
 }
 
 impl TableStores {

@@ -250,7 +250,7 @@ impl Work {
 fn log(job: &Job, step: &UpkeepStep, took: Duration) {
     if matches!(job, Job::Orphans { dry_run: true }) {
         tracing::info!(
-            job = job.word(),
+            job = job.as_str(),
             files_found = step.files_removed,
             bytes_found = step.bytes_removed,
             "maintenance dry run, no file was deleted"
