@@ -78,6 +78,7 @@ impl Doctor<'_> {
 
     async fn run(&mut self) -> anyhow::Result<()> {
         self.folder()?;
+        crate::cluster::check_folder(&self.config.data_dir)?;
         let layout = Layout::of(self.config)?;
         let survey = Survey::take(self.config, layout.as_ref())?;
         if survey.has_run {
