@@ -5,7 +5,7 @@ mod ages;
 mod dedupe;
 mod error;
 mod handle;
-mod machine;
+pub(crate) mod machine;
 mod mirror;
 mod recent;
 mod replica;

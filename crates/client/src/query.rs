@@ -62,6 +62,27 @@ impl Client {
         sql: &str,
         params: impl Serialize,
     ) -> Result<QueryStream, Error> {
+        self.start_query(sql, params, false).await
+    }
+
+    /// Like [`Self::query_stream_with`], but needs no quorum: recent events may be missing.
+    ///
+    /// # Errors
+    /// [`Error::Status`] when the statement or a parameter is invalid.
+    pub async fn query_stream_stale(
+        &self,
+        sql: &str,
+        params: impl Serialize,
+    ) -> Result<QueryStream, Error> {
+        self.start_query(sql, params, true).await
+    }
+
+    async fn start_query(
+        &self,
+        sql: &str,
+        params: impl Serialize,
+        allow_stale: bool,
+    ) -> Result<QueryStream, Error> {
         let invalid =
             |error| Error::local(tonic::Status::invalid_argument(format!("params: {error}")));
         let params_json = match serde_json::to_value(params).map_err(invalid)? {
@@ -72,6 +93,7 @@ impl Client {
         let request = proto::SqlRequest {
             sql: sql.to_owned(),
             params_json,
+            allow_stale,
             ..Default::default()
         };
         Ok(QueryStream::new(

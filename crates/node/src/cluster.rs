@@ -2,7 +2,7 @@
 
 mod beats;
 mod gauges;
-mod identity;
+pub(crate) mod identity;
 mod join;
 pub(crate) mod monitor;
 mod peers;

@@ -1,5 +1,7 @@
 //! The query's port to the hot tier, filled in with the shards of the cluster.
 
+pub(crate) mod stale;
+
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -75,38 +77,10 @@ impl HotTier for ClusterShards {
             .heads(scan(request))
             .await
             .map_err(|error| unreadable(shard, error))?;
-        let head = |(first_seq, header): (Seq, BatchHeader)| HotHead {
-            first_seq,
-            rows: header.rows,
-            event_types: header.event_types,
-        };
-        Ok(heads.into_iter().map(head).collect())
-    }
-
-    async fn time_bounds(
-        &self,
-        shard: ShardId,
-        request: &HotRequest,
-    ) -> Result<Vec<HotTimeBounds>, HotTierError> {
-        let heads = self
-            .shard(shard)?
-            .heads(scan(request))
-            .await
-            .map_err(|error| unreadable(shard, error))?;
         Ok(heads
             .iter()
-            .map(|(first_seq, header)| HotTimeBounds::of(*first_seq, header))
+            .map(|(first_seq, header)| head(*first_seq, header))
             .collect())
-    }
-
-    async fn has_all_events(&self, shard: ShardId) -> bool {
-        let Ok(shard) = self.shard(shard) else {
-            return false;
-        };
-        shard
-            .read_index()
-            .await
-            .is_ok_and(|now| now.archived() == Seq::FIRST)
     }
 
     fn is_here(&self, shard: ShardId) -> bool {
@@ -138,6 +112,14 @@ fn pause() -> Duration {
         ms.and_then(|ms| ms.parse().ok()).unwrap_or_default()
     ));
     Duration::ZERO
+}
+
+fn head(first_seq: Seq, header: &BatchHeader) -> HotHead {
+    HotHead {
+        first_seq,
+        rows: header.rows,
+        event_types: header.event_types,
+    }
 }
 
 fn scan(request: &HotRequest) -> ScanRequest {

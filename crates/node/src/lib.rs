@@ -16,6 +16,7 @@ mod inbound;
 mod ingest;
 mod listen;
 mod rate;
+mod recovery;
 mod refusal;
 mod serve;
 mod sql;
@@ -26,6 +27,7 @@ mod tls;
 
 pub use auth::check_access;
 pub use config::{Config, ConfigError, LakeConfig, S3Config};
+pub use recovery::Recovery;
 pub use serve::{Started, serve};
 pub use storage::{Finding, Severity, check_storage};
 pub use telemetry::init as init_telemetry;

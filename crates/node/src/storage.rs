@@ -173,7 +173,7 @@ impl DataFolder {
     }
 }
 
-fn lock(folder: &Path) -> Result<File, StorageError> {
+pub(crate) fn lock(folder: &Path) -> Result<File, StorageError> {
     let unusable = |cause| StorageError::Unusable {
         folder: folder.to_owned(),
         cause,

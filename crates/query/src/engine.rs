@@ -84,6 +84,12 @@ impl Engine {
         &self.memory
     }
 
+    /// The same engine over another hot tier.
+    #[must_use]
+    pub fn with_hot_tier(self, hot: Arc<dyn HotTier>) -> Self {
+        Self { hot, ..self }
+    }
+
     /// The same engine, for one analytics request that counts what it reads in `progress`.
     #[must_use]
     pub fn watched(&self, progress: Progress) -> Self {

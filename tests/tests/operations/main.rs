@@ -6,5 +6,6 @@ mod fleet;
 mod keys;
 mod lifecycle;
 mod load;
+mod quorum;
 mod removal;
 mod rolling;

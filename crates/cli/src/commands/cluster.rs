@@ -1,6 +1,7 @@
 //! `watershed cluster`: nodes and replicas, and changes of them.
 
 mod node;
+mod recover;
 mod table;
 
 use clap::{Args, Subcommand};
@@ -48,6 +49,9 @@ enum Command {
     },
     /// Remove a drained or dead node permanently; its replicas are recreated elsewhere.
     Remove(Node),
+    /// Continue from the surviving data folders after a majority of the nodes is lost.
+    #[command(after_help = recover::HELP)]
+    Recover(recover::Flags),
     /// Wait until replicas and leaders are balanced. Balancing itself is automatic.
     Rebalance {
         #[command(flatten)]
@@ -79,6 +83,7 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
         Command::Add(node) => node.add().await,
         Command::Drain { node, no_wait } => node.drain(!no_wait).await,
         Command::Remove(node) => node.remove().await,
+        Command::Recover(flags) => Box::pin(recover::run(flags)).await,
         Command::Rebalance { target } => {
             let cluster = target.connect().await?.cluster();
             until(&cluster, |now| {

@@ -1,5 +1,7 @@
 //! `watershed doctor`: what would keep a node from running well here.
 
+mod cluster;
+
 use std::io::Write as _;
 use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
@@ -34,7 +36,11 @@ pub(crate) async fn run(flags: &Flags) -> Result<(), Failure> {
     ];
     let mut failed = 0;
     let storage = check_storage(&config).await.into_iter().map(of_storage);
-    for finding in findings.into_iter().chain(storage) {
+    for finding in findings
+        .into_iter()
+        .chain(storage)
+        .chain(cluster::check(&config))
+    {
         let (word, text) = match finding {
             Finding::Ok(text) => ("OK  ", text),
             Finding::Warn(text) => ("WARN", text),

@@ -38,6 +38,9 @@ pub(crate) struct Flags {
     /// Value for $1, then $2, and so on: JSON, or else text.
     #[arg(long = "param", value_name = "VALUE", allow_negative_numbers = true)]
     params: Vec<String>,
+    /// Read the lake and the reachable replicas even without a quorum. Recent events may be missing.
+    #[arg(long)]
+    allow_stale: bool,
     #[command(flatten)]
     pub(super) layout: Layout,
 }
@@ -99,7 +102,12 @@ impl Flags {
             serde_json::from_str(text).unwrap_or_else(|_| Value::from(text.as_str()))
         };
         let params: Vec<Value> = self.params.iter().map(value).collect();
-        let mut batches = client.query_stream_with(sql, params).await?;
+        let mut batches = if self.allow_stale {
+            out::say("stale read: recent events may be missing");
+            client.query_stream_stale(sql, params).await?
+        } else {
+            client.query_stream_with(sql, params).await?
+        };
         let mut printer = Printer::new(self.layout.clone());
         while !printer.is_closed()
             && let Some(batch) = batches.try_next().await?

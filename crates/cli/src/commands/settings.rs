@@ -34,6 +34,9 @@ pub(crate) struct Flags {
     /// Maximum time until an event is archived [default: 1m].
     #[arg(long, value_name = "DURATION")]
     flush_interval: Option<String>,
+    /// Cluster addresses of the founders, or of running members, separated by commas.
+    #[arg(long, value_name = "HOST:PORT,...")]
+    join: Option<String>,
     /// Any other setting.
     #[arg(long = "set", value_name = "KEY=VALUE")]
     set: Vec<String>,
@@ -56,6 +59,7 @@ impl Flags {
             ("grpc_addr", &self.grpc_addr),
             ("http_addr", &self.http_addr),
             ("shards", &self.shards),
+            ("join", &self.join),
             ("hot_retention", &self.hot_retention),
             ("flush_interval", &self.flush_interval),
         ];

@@ -10,25 +10,25 @@ use crate::serve::write_durably;
 const FILE: &str = "node.json";
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct Identity {
+pub(crate) struct Identity {
     /// The folder's random name.
-    pub(super) join_id: String,
+    pub(crate) join_id: String,
     /// Its number in the cluster; 0 while it joins.
-    pub(super) node: u64,
+    pub(crate) node: u64,
     /// The cluster's random name; empty while it joins.
-    pub(super) cluster_id: String,
+    pub(crate) cluster_id: String,
     /// Whether the folder may be started.
     #[serde(default)]
-    pub(super) state: FolderState,
+    pub(crate) state: FolderState,
     /// Nodes that `cluster recover` left out. They are refused before any log is open, because
     /// they still consider themselves voters.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(super) fenced: Vec<u64>,
+    pub(crate) fenced: Vec<u64>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum FolderState {
+pub(crate) enum FolderState {
     #[default]
     Member,
     Removed,
@@ -37,7 +37,7 @@ pub(super) enum FolderState {
 
 impl Identity {
     /// Of a folder that belongs to no cluster yet.
-    pub(super) fn draw() -> Self {
+    pub(crate) fn draw() -> Self {
         Self {
             join_id: uuid::Uuid::new_v4().simple().to_string(),
             node: 0,
@@ -48,7 +48,7 @@ impl Identity {
     }
 
     /// The explanation for a removed node.
-    pub(super) fn removal(&self, folder: &Path) -> String {
+    pub(crate) fn removal(&self, folder: &Path) -> String {
         format!(
             "node {} was removed from the cluster, and its data folder {} cannot be used again; \
              to rejoin as a new node, start with an empty folder",
@@ -57,11 +57,11 @@ impl Identity {
         )
     }
 
-    pub(super) fn has_joined(&self) -> bool {
+    pub(crate) fn has_joined(&self) -> bool {
         self.node > 0
     }
 
-    pub(super) fn read(folder: &Path) -> anyhow::Result<Option<Self>> {
+    pub(crate) fn read(folder: &Path) -> anyhow::Result<Option<Self>> {
         let path = folder.join(FILE);
         match std::fs::read(&path) {
             Ok(text) => Ok(Some(
@@ -72,7 +72,7 @@ impl Identity {
         }
     }
 
-    pub(super) fn write(&self, folder: &Path) -> anyhow::Result<()> {
+    pub(crate) fn write(&self, folder: &Path) -> anyhow::Result<()> {
         write_durably(&folder.join(FILE), &serde_json::to_string(self)?)
     }
 }

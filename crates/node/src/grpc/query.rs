@@ -11,6 +11,7 @@ use watershed_query::{ErrorKind, QueryError, SqlQuery};
 use watershed_schema::proto;
 
 use super::{Context, live};
+use crate::hot_tier::stale;
 use crate::refusal::Refusal;
 use crate::{sql, tenant};
 
@@ -61,14 +62,19 @@ impl QueryService for Query {
             sql: request.sql,
             deadline: sql::deadline(request.deadline_ms),
         };
-        let pieces = self
-            .0
-            .engine
+        let pieces = stale::engine(&self.0.engine, &self.0.node, request.allow_stale)
             .sql_encoded(query, Box::<sql::ArrowStream>::default())
             .await
             .map_err(status)?;
         let messages = pieces.map_ok(|arrow_ipc| proto::SqlResponse { arrow_ipc });
-        Ok(Response::new(messages.map_err(status).boxed()))
+        let mut response = Response::new(messages.map_err(status).boxed());
+        if request.allow_stale {
+            response.metadata_mut().insert(
+                stale::HEADER,
+                tonic::metadata::MetadataValue::from_static("true"),
+            );
+        }
+        Ok(response)
     }
 
     type LiveStream = BoxStream<'static, Result<proto::LiveResponse, Status>>;

@@ -21,6 +21,7 @@ use tokio::time::{Instant, timeout_at};
 use watershed_query::{Encoder, Engine, ParquetWriter, QueryError, SqlQuery};
 
 use super::{Context, answer, body};
+use crate::hot_tier::stale;
 use crate::refusal::Refusal;
 use crate::sql::{self, ArrowStream};
 use crate::tenant;
@@ -46,6 +47,9 @@ struct SqlRequest<'a> {
     /// 0 = the server's default.
     #[serde(default)]
     deadline_ms: u32,
+    /// Read without a quorum; recent events may be missing.
+    #[serde(default)]
+    allow_stale: bool,
 }
 
 pub(super) fn routes() -> Router<Context> {
@@ -70,7 +74,14 @@ async fn run(context: &Context, request: Request) -> Result<Response, Refusal> {
         params: sql::params(request.params.into_iter().map(RawValue::get))?,
         deadline: sql::deadline(request.deadline_ms),
     };
-    respond(&context.engine, query, request.format).await
+    let engine = stale::engine(&context.engine, &context.node, request.allow_stale);
+    let mut response = respond(&engine, query, request.format).await?;
+    if request.allow_stale {
+        response
+            .headers_mut()
+            .insert(stale::HEADER, http::HeaderValue::from_static("true"));
+    }
+    Ok(response)
 }
 
 /// Runs a query and streams its rows as the body of a response.
