@@ -7,7 +7,7 @@ use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use watershed_node::{Severity, check_storage};
+use watershed_node::{Severity, check_access, check_storage};
 
 use super::settings::Flags;
 use crate::out::{self, Failure};
