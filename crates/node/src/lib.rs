@@ -15,6 +15,7 @@ mod http;
 mod inbound;
 mod ingest;
 mod listen;
+mod metric_descriptions;
 mod rate;
 mod recovery;
 mod refusal;

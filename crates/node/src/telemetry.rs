@@ -51,6 +51,7 @@ pub(crate) fn recorder() -> anyhow::Result<PrometheusHandle> {
     let builder = PrometheusBuilder::new()
         .set_buckets_for_metric(Matcher::Suffix("_seconds".to_owned()), &SECONDS)?;
     let installed = builder.install_recorder()?;
+    crate::metric_descriptions::register();
     Ok(handle.insert(installed).clone())
 }
 

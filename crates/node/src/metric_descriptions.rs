@@ -1,0 +1,149 @@
+//! All metrics of a node. The doc comments become the `HELP` lines and `docs/metrics.md`.
+
+use metrics::{
+    describe_counter as counter, describe_gauge as gauge, describe_histogram as histogram,
+};
+
+macro_rules! describe {
+    ($($(#[doc = $doc:literal])+ $name:ident: $kind:ident $(by $($label:ident),+)?;)+) => {
+        /// Registers the descriptions with the installed recorder.
+        pub(crate) fn register() {
+            $($kind!(stringify!($name), concat!($($doc),+).trim());)+
+        }
+    };
+}
+
+describe! {
+    /// Time from a complete request to its acknowledgement.
+    watershed_ack_seconds: histogram by signal;
+    /// Bytes of committed events that wait for the lake.
+    watershed_archive_backlog_bytes: gauge;
+    /// The setting `archive_backlog`.
+    watershed_archive_backlog_max_bytes: gauge;
+    /// Writes refused because the archive backlog was full.
+    watershed_archive_backlog_refusals_total: counter;
+    /// Time for which archiving has been failing.
+    watershed_archive_failing_seconds: gauge;
+    /// Failed attempts to archive.
+    watershed_archive_failures_total: counter;
+    /// Committed events that are not in the lake yet.
+    watershed_archive_lag_events: gauge by shard;
+    /// Age of the oldest event that is not in the lake yet.
+    watershed_archive_lag_seconds: gauge by shard;
+    /// Attributes beyond the limit of a record.
+    watershed_attributes_dropped_total: counter by signal;
+    /// Audit events that were logged but could not be stored.
+    watershed_audit_dropped_total: counter;
+    /// Requests refused by access control; `unavailable` means that the key could not be checked.
+    watershed_auth_denied_total: counter by reason;
+    /// 1 when requests need an API key, 0 when the node is open.
+    watershed_auth_required: gauge;
+    /// Backups that this node streamed to a client; `result` is `sent` or `failed`.
+    watershed_backups_total: counter by result;
+    /// The setting `budget`.
+    watershed_budget_max_bytes: gauge;
+    /// Bytes of requests that wait for their commit.
+    watershed_budget_used_bytes: gauge;
+    /// End of validity, Unix time; 0 if the file cannot be read.
+    watershed_certificate_expiry_timestamp_seconds: gauge by certificate;
+    /// Nodes that are active, draining or removed.
+    watershed_cluster_nodes: gauge by state;
+    /// Members that this node is not connected to.
+    watershed_cluster_nodes_unreachable: gauge;
+    /// Connections that still use cluster_previous_secret_file.
+    watershed_cluster_previous_secret_sessions: gauge;
+    /// Input bytes of compactions.
+    watershed_compaction_bytes_replaced_total: counter;
+    /// Output bytes of compactions.
+    watershed_compaction_bytes_written_total: counter;
+    /// Input files of compactions.
+    watershed_compaction_files_replaced_total: counter;
+    /// Output files of compactions.
+    watershed_compaction_files_written_total: counter;
+    /// Committed compactions.
+    watershed_compaction_rounds_total: counter;
+    /// Client connections that the node closed. `reason`: idle, header_timeout, not_reading, limit.
+    watershed_connections_closed_total: counter by reason;
+    /// The effective connection limit.
+    watershed_connections_max: gauge;
+    /// Open client connections on both ports.
+    watershed_connections_open: gauge;
+    /// 1 if this node reaches a majority of the control group.
+    watershed_control_has_quorum: gauge;
+    /// Number of the node that leads the control group; 0 if none.
+    watershed_control_leader: gauge;
+    /// Rows of purged dead letters.
+    watershed_dead_letters_purged_rows_total: counter;
+    /// Dead letters that were created.
+    watershed_dead_letters_total: counter;
+    /// Dead letters that wait to be replayed or purged.
+    watershed_dead_letters: gauge;
+    /// Free space on the file system of data_dir.
+    watershed_disk_free_bytes: gauge;
+    /// 1 while writes are refused because the disk is full.
+    watershed_disk_full: gauge by shard;
+    /// Size of the file system of data_dir.
+    watershed_disk_size_bytes: gauge;
+    /// Time for which log writes have waited without one completing.
+    watershed_disk_stalled_seconds: gauge;
+    /// Events that were stored.
+    watershed_events_accepted_total: counter by signal;
+    /// Events that were recognised as retries.
+    watershed_events_duplicate_total: counter by signal;
+    /// Invalid records in requests that were otherwise accepted.
+    watershed_events_rejected_total: counter by signal;
+    /// Files that were deleted with expired snapshots.
+    watershed_expired_files_deleted_total: counter;
+    /// Size of the hot tier.
+    watershed_hot_bytes: gauge by shard;
+    /// Events in the hot tier.
+    watershed_hot_events: gauge by shard;
+    /// Input that was accepted with a warning. kind: dropped_attribute, truncated_value,
+    /// clamped_timestamp, epoch_timestamp, unknown_field, base64_id, unknown_table.
+    watershed_ingest_warnings_total: counter by signal, kind;
+    /// Files of the lake's current snapshots that were missing or truncated at this node's last
+    /// check.
+    watershed_lake_missing_files: gauge;
+    /// Rows that deletion or retention removed.
+    watershed_lake_rows_deleted_total: counter;
+    /// The effective `memory_budget`.
+    watershed_memory_budget_bytes: gauge;
+    /// Memory that is reserved in the budget. `purpose`: ingest, connections, queries, streams.
+    watershed_memory_used_bytes: gauge by purpose;
+    /// Deleted orphan files.
+    watershed_orphans_deleted_total: counter;
+    /// Partial aggregates computed for other nodes.
+    watershed_peer_partials_total: counter;
+    /// Hot tier scans served for other nodes.
+    watershed_peer_scans_total: counter;
+    /// Queries that were refused or failed, also after their first rows. `reason`: invalid,
+    /// overloaded, deadline, unavailable, internal.
+    watershed_queries_failed_total: counter by reason;
+    /// Pages of the hot tier that queries read.
+    watershed_query_pages_total: counter;
+    /// 1 if /readyz answers 200.
+    watershed_ready: gauge;
+    /// Ingest requests that were refused.
+    watershed_requests_refused_total: counter by signal, reason;
+    /// 1 if the local replica is in contact with a leader (without a local replica: if there is a
+    /// quorum).
+    watershed_shard_has_leader: gauge by shard;
+    /// 1 if this node reaches a majority of the shard's voters.
+    watershed_shard_has_quorum: gauge by shard;
+    /// On the leader: log entries that the slowest replica lacks; 0 elsewhere.
+    watershed_shard_replica_lag_entries: gauge by shard;
+    /// Replicas that do not exist or are unreachable.
+    watershed_shard_replicas_missing: gauge by shard;
+    /// Expired snapshots.
+    watershed_snapshots_expired_total: counter;
+    /// Open subscriptions and live queries.
+    watershed_streams_open: gauge;
+    /// Failed TLS handshakes on the client ports.
+    watershed_tls_handshake_failures_total: counter;
+    /// 1 while replaced TLS files are unusable and the previous ones stay in effect.
+    watershed_tls_reload_failing: gauge;
+    /// Failed lake maintenance jobs.
+    watershed_upkeep_failures_total: counter by job;
+    /// Duration of lake maintenance jobs.
+    watershed_upkeep_seconds: histogram by job;
+}
