@@ -1,34 +1,36 @@
-//! The rules of the house that no lint knows: who may use whom, who owns which outside crate, how a file begins.
+//! Project rules that no linter knows: dependencies between crates, the shape of files, and prose.
+
+mod prose;
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// DESIGN §10: a room, the rooms it may use, the outside crates that it owns.
-struct Room {
+/// A crate, the workspace crates that it may use, and its restricted libraries.
+struct Layer {
     name: &'static str,
     may_use: &'static [&'static str],
     owns: &'static [&'static str],
 }
 
-const fn room(
+const fn layer(
     name: &'static str,
     may_use: &'static [&'static str],
     owns: &'static [&'static str],
-) -> Room {
-    Room {
+) -> Layer {
+    Layer {
         name,
         may_use,
         owns,
     }
 }
 
-const ROOMS: &[Room] = &[
-    room("schema", &[], &["arrow-array"]),
-    room("memory", &[], &[]),
-    room("sample", &[], &["opentelemetry-proto"]),
-    room("sources", &["schema", "sample"], &["opentelemetry-proto"]),
-    room("cluster", &["schema"], &["openraft", "hashring"]),
-    room(
+const LAYERS: &[Layer] = &[
+    layer("schema", &[], &["arrow-array"]),
+    layer("memory", &[], &[]),
+    layer("sample", &[], &["opentelemetry-proto"]),
+    layer("sources", &["schema", "sample"], &["opentelemetry-proto"]),
+    layer("cluster", &["schema"], &["openraft", "hashring"]),
+    layer(
         "peer",
         &["schema"],
         &[
@@ -40,35 +42,35 @@ const ROOMS: &[Room] = &[
             "rcgen",
         ],
     ),
-    room("hot", &["schema", "sample", "sources"], &["rusqlite"]),
-    room("catalog", &[], &["rusqlite", "iceberg"]),
-    room(
+    layer("hot", &["schema", "sample", "sources"], &["rusqlite"]),
+    layer("catalog", &[], &["rusqlite", "iceberg"]),
+    layer(
         "lake",
         &["schema", "catalog"],
         &["iceberg", "iceberg-catalog-rest", "parquet", "object_store"],
     ),
-    room(
+    layer(
         "query",
         &["schema", "memory", "lake", "catalog"],
         &["datafusion", "object_store", "parquet"],
     ),
-    room(
+    layer(
         "actors",
         &["schema", "memory", "cluster", "hot", "lake", "catalog"],
         &["ractor"],
     ),
-    room(
+    layer(
         "streams",
         &["schema", "memory", "hot", "lake", "query", "actors"],
         &[],
     ),
-    room("client", &["schema"], &["tonic"]),
-    room(
+    layer("client", &["schema"], &["tonic"]),
+    layer(
         "pump",
         &[],
         &["postgres-protocol", "rustls", "tokio-rustls"],
     ),
-    room(
+    layer(
         "node",
         &[
             "schema", "sample", "sources", "cluster", "hot", "catalog", "lake", "query", "actors",
@@ -84,14 +86,14 @@ const ROOMS: &[Room] = &[
             "object_store",
         ],
     ),
-    room(
+    layer(
         "cli",
         &[
             "schema", "sources", "node", "client", "pump", "sample", "bench",
         ],
         &["clap", "tonic", "opentelemetry-proto"],
     ),
-    room(
+    layer(
         "bench",
         &["schema", "sources", "client", "sample"],
         &["clap", "rcgen", "tonic", "opentelemetry-proto"],
@@ -121,33 +123,42 @@ const OWNED: &[&str] = &[
     "clap",
 ];
 
-/// What only the tests of a room may use: (room, crate).
+/// Dependencies that only tests may have: (crate, dependency).
 const FOR_TESTS: &[(&str, &str)] = &[("cluster", "hot"), ("lake", "sample"), ("lake", "sources")];
 
-/// Pure rooms: no disk, no network in their manifests, no clock in their code.
+/// Pure crates: no disk, no network in their manifests, no clock in their code.
 const PURE: &[&str] = &["schema", "sources"];
 const IMPURE: &[&str] = &["tokio", "rusqlite", "tonic", "object_store"];
 const CLOCKS: &[&str] = &["Utc::now", "Local::now", "SystemTime", "Instant"];
 
+const EXTENSIONS: &[&str] = &["rs", "md", "proto", "toml", "yaml", "js", "mjs", "py", "sh"];
+/// Names the terms that it refuses.
+const TERMS_FILE: &str = "xtask/src/tidy/prose.rs";
 const FILE_LINES_MAX: usize = 500;
-/// Folders of others, and of what is made.
+/// Generated folders.
 const NOT_OURS: &[&str] = &["target", "node_modules"];
 
 /// Everything that breaks a rule, one line each.
 pub(crate) fn faults(root: &Path) -> anyhow::Result<Vec<String>> {
     let mut faults = Vec::new();
-    for room in ROOMS {
-        let manifest = fs::read_to_string(root.join("crates").join(room.name).join("Cargo.toml"))?;
-        faults.extend(manifest_faults(room, &manifest));
+    for layer in LAYERS {
+        let manifest = fs::read_to_string(root.join("crates").join(layer.name).join("Cargo.toml"))?;
+        faults.extend(manifest_faults(layer, &manifest));
     }
-    for file in rust_files(root)? {
+    for file in text_files(root)? {
         let name = file.strip_prefix(root)?.display().to_string();
-        faults.extend(file_faults(&name, &fs::read_to_string(&file)?));
+        let text = fs::read_to_string(&file)?;
+        if name.ends_with(".rs") {
+            faults.extend(file_faults(&name, &text));
+        }
+        if name != TERMS_FILE {
+            faults.extend(prose::violations(root, &name, &text));
+        }
     }
     Ok(faults)
 }
 
-fn manifest_faults(room: &Room, manifest: &str) -> Vec<String> {
+fn manifest_faults(layer: &Layer, manifest: &str) -> Vec<String> {
     let named: Vec<&str> = manifest
         .lines()
         .filter_map(|line| line.split_once(".workspace").map(|(name, _)| name))
@@ -156,26 +167,26 @@ fn manifest_faults(room: &Room, manifest: &str) -> Vec<String> {
         .split_once("[dev-dependencies]")
         .map_or("", |(_, tests)| tests);
     let for_tests = |inside: &str| {
-        FOR_TESTS.contains(&(room.name, inside))
+        FOR_TESTS.contains(&(layer.name, inside))
             && manifest.matches(&format!("watershed-{inside}")).count()
                 == of_tests.matches(&format!("watershed-{inside}")).count()
     };
     let mut faults = Vec::new();
     for name in named {
         let inside = name.strip_prefix("watershed-");
-        if inside.is_some_and(|inside| !room.may_use.contains(&inside) && !for_tests(inside)) {
-            faults.push(format!("crates/{}: may not use {name}", room.name));
+        if inside.is_some_and(|inside| !layer.may_use.contains(&inside) && !for_tests(inside)) {
+            faults.push(format!("crates/{}: may not use {name}", layer.name));
         }
-        if OWNED.contains(&name) && !room.owns.contains(&name) {
+        if OWNED.contains(&name) && !layer.owns.contains(&name) {
             faults.push(format!(
-                "crates/{}: {name} belongs to other rooms",
-                room.name
+                "crates/{}: {name} belongs to other crates",
+                layer.name
             ));
         }
-        if PURE.contains(&room.name) && IMPURE.contains(&name) {
+        if PURE.contains(&layer.name) && IMPURE.contains(&name) {
             faults.push(format!(
                 "crates/{}: is pure and may not use {name}",
-                room.name
+                layer.name
             ));
         }
     }
@@ -191,13 +202,13 @@ fn file_faults(name: &str, text: &str) -> Vec<String> {
     }
     let is_pure = PURE
         .iter()
-        .any(|room| name.starts_with(&format!("crates/{room}/src/")));
+        .any(|layer| name.starts_with(&format!("crates/{layer}/src/")));
     for clock in CLOCKS
         .iter()
         .filter(|clock| is_pure && text.contains(**clock))
     {
         faults.push(format!(
-            "{name}: a pure room has no clock, not {clock} either"
+            "{name}: a pure crate has no clock, not {clock} either"
         ));
     }
     let lines = text.lines().count();
@@ -210,16 +221,23 @@ fn file_faults(name: &str, text: &str) -> Vec<String> {
     faults
 }
 
-fn rust_files(folder: &Path) -> anyhow::Result<Vec<PathBuf>> {
+fn text_files(folder: &Path) -> anyhow::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     for entry in fs::read_dir(folder)? {
         let path = entry?.path();
         let hidden = path
             .file_name()
             .is_some_and(|name| name.as_encoded_bytes().starts_with(b"."));
-        if path.is_dir() && !hidden && !NOT_OURS.iter().any(|name| path.ends_with(name)) {
-            files.extend(rust_files(&path)?);
-        } else if path.extension().is_some_and(|extension| extension == "rs") {
+        if path.is_dir()
+            && !path.is_symlink()
+            && !hidden
+            && !NOT_OURS.iter().any(|name| path.ends_with(name))
+        {
+            files.extend(text_files(&path)?);
+        } else if path
+            .extension()
+            .is_some_and(|extension| EXTENSIONS.iter().any(|known| extension == *known))
+        {
             files.push(path);
         }
     }
@@ -231,7 +249,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_house_is_tidy() {
+    fn the_project_is_tidy() {
         let root = Path::new(env!("CARGO_MANIFEST_DIR"))
             .parent()
             .expect("in the workspace");
@@ -241,9 +259,9 @@ mod tests {
 
     #[test]
     fn a_wrong_neighbour_is_found() {
-        let room = room("schema", &[], &[]);
+        let layer = layer("schema", &[], &[]);
         let faults = manifest_faults(
-            &room,
+            &layer,
             "watershed-hot.workspace = true\nrusqlite.workspace = true\nbytes.workspace = true\n",
         );
         assert_eq!(faults.len(), 3, "{faults:?}");

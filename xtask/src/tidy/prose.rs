@@ -21,25 +21,49 @@ const TERMS: &[(&str, &str)] = &[
     ("for ever", "indefinitely"),
 ];
 /// Released names that must stay.
-const RELEASED: &[&str] = &["UpkeepStep", "upkeep_deadline", "watershed_upkeep_", "Said::Told", "Said::"];
+const RELEASED: &[&str] = &[
+    "UpkeepStep",
+    "upkeep_deadline",
+    "watershed_upkeep_",
+    "Said::Told",
+    "Said::",
+];
 /// Ends a line that has to use a released name or another program's term.
 const EXEMPT: &str = "tidy: allow";
 const VAGUE_OPENINGS: &[&str] = &["Who ", "What ", "How "];
-const DIARY: &[&str] = &["used to be", "since then", "last session", "tonight", "the day before"];
+const DIARY: &[&str] = &[
+    "used to be",
+    "since then",
+    "last session",
+    "tonight",
+    "the day before",
+];
 
 /// Returns one line for each violation in a file.
 pub(super) fn violations(root: &Path, name: &str, text: &str) -> Vec<String> {
     let mut found = Vec::new();
     let (mut in_comment, mut in_fence) = (false, false);
-    for (number, line) in (1..).zip(text.lines()).filter(|(_, line)| !line.contains(EXEMPT)) {
+    for (number, line) in (1..)
+        .zip(text.lines())
+        .filter(|(_, line)| !line.contains(EXEMPT))
+    {
         let mut report = |problem: String| found.push(format!("{name}:{number}: {problem}"));
-        let words = words(&RELEASED.iter().fold(line.to_owned(), |line, name| line.replace(name, " ")));
+        let words = words(
+            &RELEASED
+                .iter()
+                .fold(line.to_owned(), |line, name| line.replace(name, " ")),
+        );
         let has = |phrase: &str| words.contains(phrase) && words.contains(&format!(" {phrase} "));
         for (term, standard) in TERMS.iter().filter(|(term, _)| has(term)) {
             report(format!("instead of `{term}`, use: {standard}"));
         }
-        let comment = line.trim_start().strip_prefix("//").map(|rest| rest.trim_start_matches(['/', '!', ' ']));
-        if !in_comment && comment.is_some_and(|text| VAGUE_OPENINGS.iter().any(|word| text.starts_with(word))) {
+        let comment = line
+            .trim_start()
+            .strip_prefix("//")
+            .map(|rest| rest.trim_start_matches(['/', '!', ' ']));
+        if !in_comment
+            && comment.is_some_and(|text| VAGUE_OPENINGS.iter().any(|word| text.starts_with(word)))
+        {
             report("start the comment with its subject or a verb".to_owned());
         }
         in_comment = comment.is_some();
@@ -49,8 +73,13 @@ pub(super) fn violations(root: &Path, name: &str, text: &str) -> Vec<String> {
             if has_date(&prose) || DIARY.iter().any(|phrase| has(phrase)) {
                 report("docs describe the present; history belongs in git".to_owned());
             }
-            let links = prose.split("](").skip(1).filter_map(|rest| rest.split(')').next());
-            for link in links.filter(|link| !link.contains("://") && !resolves(&root.join(name), link)) {
+            let links = prose
+                .split("](")
+                .skip(1)
+                .filter_map(|rest| rest.split(')').next());
+            for link in
+                links.filter(|link| !link.contains("://") && !resolves(&root.join(name), link))
+            {
                 report(format!("dead link {link}"));
             }
         }
@@ -75,14 +104,23 @@ fn words(line: &str) -> String {
 
 fn has_date(prose: &str) -> bool {
     let shape = prose.replace(|character: char| character.is_ascii_digit(), "0");
-    shape.match_indices("0000-00-00").any(|(at, _)| prose[at..].starts_with("20"))
+    shape
+        .match_indices("0000-00-00")
+        .any(|(at, _)| prose[at..].starts_with("20"))
 }
 
 fn resolves(page: &Path, link: &str) -> bool {
     let (path, anchor) = link.split_once('#').unwrap_or((link, ""));
-    let target = if path.is_empty() { page.to_owned() } else { page.with_file_name(path) };
+    let target = if path.is_empty() {
+        page.to_owned()
+    } else {
+        page.with_file_name(path)
+    };
     let is_anchor = |heading: &str| {
-        let kept = heading.replace(|character: char| !character.is_alphanumeric() && !" -_".contains(character), "");
+        let kept = heading.replace(
+            |character: char| !character.is_alphanumeric() && !" -_".contains(character),
+            "",
+        );
         heading.starts_with('#') && kept.trim().replace(' ', "-").to_lowercase() == anchor
     };
     match anchor {
@@ -102,10 +140,18 @@ mod tests {
             ("a.rs", "let interface = UpkeepStep::default();", 0),
             ("a.rs", "/// What a node needs.", 1),
             ("a.md", "Measured on 2026-11-27.", 1),
-            ("a.md", "Use `--from 2026-11-27`; see [this](README.md#watershed).", 0),
+            (
+                "a.md",
+                "Use `--from 2026-11-27`; see [this](README.md#watershed).",
+                0,
+            ),
             ("a.md", "[a](missing.md) and [b](README.md#missing)", 2),
         ] {
-            assert_eq!(violations(&crate::root(), name, text).len(), expected, "{text}");
+            assert_eq!(
+                violations(&crate::root(), name, text).len(),
+                expected,
+                "{text}"
+            );
         }
     }
 }
