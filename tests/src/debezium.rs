@@ -176,7 +176,7 @@ impl Engine {
         assert!(
             self.child.try_wait().expect("it can be asked").is_none(),
             "the engine ended: {}",
-            self.said()
+            self.message()
         );
     }
 
@@ -193,11 +193,11 @@ impl Engine {
             assert!(
                 Instant::now() < end,
                 "the engine waits for more: {}",
-                self.said()
+                self.message()
             );
             std::thread::sleep(Duration::from_millis(50));
         };
-        assert!(status.success(), "{}", self.said());
+        assert!(status.success(), "{}", self.message());
     }
 
     /// What all runs in its folder sent, a line for each record.
@@ -210,7 +210,7 @@ impl Engine {
     }
 
     /// On stderr, and the end of its log.
-    fn said(&self) -> String {
+    fn message(&self) -> String {
         let text = |name| fs::read_to_string(self.folder.join(name)).unwrap_or_default();
         let log = text("logs/pydbzengine.log");
         let end: Vec<&str> = log.lines().rev().take(LOG_LINES).collect();

@@ -50,16 +50,16 @@ pub async fn until(what: &str, mut done: impl AsyncFnMut() -> bool) {
 /// # Panics
 /// When it says something else, or always that.
 pub async fn answered<T>(ask: impl AsyncFn() -> Result<T, Error>) -> T {
-    let mut told = None;
+    let mut reported = None;
     until("a node answers", async || match ask().await {
         Err(error) if error.is_retryable() => false,
         answer => {
-            told = Some(answer.unwrap_or_else(|error| panic!("{error}")));
+            reported = Some(answer.unwrap_or_else(|error| panic!("{error}")));
             true
         }
     })
     .await;
-    told.expect("was waited for")
+    reported.expect("was waited for")
 }
 
 /// The first column of the first row, a number.

@@ -57,14 +57,14 @@ impl Pump {
     /// When it cannot be waited for.
     #[must_use]
     pub fn ended(mut self) -> (ExitStatus, String) {
-        let mut said = String::new();
+        let mut message = String::new();
         self.0
             .stderr
             .take()
             .expect("piped")
-            .read_to_string(&mut said)
+            .read_to_string(&mut message)
             .expect("UTF-8");
-        (self.0.wait().expect("it ends"), said)
+        (self.0.wait().expect("it ends"), message)
     }
 }
 

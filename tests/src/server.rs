@@ -64,11 +64,11 @@ impl Server {
             .stdout(Stdio::null());
         let mut child = command.spawn().expect("the binary runs");
         let lines = BufReader::new(child.stderr.take().expect("piped"));
-        let (tell, told) = mpsc::channel();
+        let (sender, reported) = mpsc::channel();
         std::thread::spawn(move || {
             for line in lines.lines().map_while(Result::ok) {
                 if let Some(address) = line.split("OTEL_EXPORTER_OTLP_ENDPOINT=").nth(1) {
-                    drop(tell.send(address.split(' ').next().unwrap_or_default().to_owned()));
+                    drop(sender.send(address.split(' ').next().unwrap_or_default().to_owned()));
                 }
                 eprintln!("server: {line}");
             }
@@ -78,8 +78,8 @@ impl Server {
             grpc: String::new(),
             http: String::new(),
         };
-        server.grpc = told.recv_timeout(START_DEADLINE).ok()?;
-        server.http = told.recv_timeout(START_DEADLINE).ok()?;
+        server.grpc = reported.recv_timeout(START_DEADLINE).ok()?;
+        server.http = reported.recv_timeout(START_DEADLINE).ok()?;
         Some(server)
     }
 

@@ -42,11 +42,11 @@ impl Workerd {
         let mut child = spawned
             .unwrap_or_else(|error| panic!("{command:?}: {error}: run `cargo xtask prepare`"));
         let lines = BufReader::new(child.stdout.take().expect("piped")).lines();
-        let (tell, told) = mpsc::channel();
+        let (sender, reported) = mpsc::channel();
         std::thread::spawn(move || {
             for line in lines.map_while(Result::ok) {
                 if let Some(port) = port(&line) {
-                    drop(tell.send(port));
+                    drop(sender.send(port));
                 }
                 eprintln!("workerd: {line}");
             }
@@ -55,7 +55,9 @@ impl Workerd {
             child,
             url: String::new(),
         };
-        let port = told.recv_timeout(START_DEADLINE).expect("workerd listens");
+        let port = reported
+            .recv_timeout(START_DEADLINE)
+            .expect("workerd listens");
         workerd.url = format!("http://127.0.0.1:{port}");
         workerd
     }

@@ -318,17 +318,17 @@ async fn a_refusal_names_the_field_at_every_face() {
         ("{", "body: "),
     ] {
         let answer = curl::post(&url, &[JSON], body.as_bytes());
-        let said: Value = serde_json::from_str(&answer.body).expect("JSON");
+        let printed: Value = serde_json::from_str(&answer.body).expect("JSON");
         assert_eq!(
-            (answer.status, &said["code"]),
+            (answer.status, &printed["code"]),
             (400, &json!(3)),
-            "{body}: {said}"
+            "{body}: {printed}"
         );
         assert!(
-            said["message"]
+            printed["message"]
                 .as_str()
                 .is_some_and(|message| message.contains(word)),
-            "{body}: {said}"
+            "{body}: {printed}"
         );
     }
     let refused = server

@@ -164,21 +164,21 @@ async fn it_is_told_how_far_an_answer_is() {
         Server::start_with(dir.path(), &["--flush-interval", "1h"], &[SLOW]).expect("starts");
     send(&server.grpc).await;
     let mut lines = watched(&server);
-    let mut told = Vec::new();
+    let mut reported = Vec::new();
     let answer = loop {
         match next(&mut lines) {
             (word, progress) if word == "progress" => {
-                told.push(progress["hot_events"].as_u64().expect("a number"))
+                reported.push(progress["hot_events"].as_u64().expect("a number"))
             }
             (word, answer) => break (word, answer),
         }
     };
     assert!(
-        told.len() > 2
-            && told.is_sorted()
-            && told[0] < REQUESTS * SPANS
-            && told[told.len() - 1] > 0,
-        "{told:?}"
+        reported.len() > 2
+            && reported.is_sorted()
+            && reported[0] < REQUESTS * SPANS
+            && reported[reported.len() - 1] > 0,
+        "{reported:?}"
     );
     let plain = curl::post(
         &format!("{}/v1/analytics/track", server.http),
@@ -191,11 +191,12 @@ async fn it_is_told_how_far_an_answer_is() {
         ("answer", &plain["points"])
     );
 
-    let (tell, heard) = std::sync::mpsc::channel::<Progress>();
-    let tell = std::sync::Mutex::new(tell);
+    let (sender, heard) = std::sync::mpsc::channel::<Progress>();
+    let sender = std::sync::Mutex::new(sender);
     let client = server.client().await;
     let watch = move |progress: &Progress| {
-        tell.lock()
+        sender
+            .lock()
             .expect("whole")
             .send(*progress)
             .expect("is heard")

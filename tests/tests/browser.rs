@@ -17,13 +17,13 @@ struct Visit {
 
 impl Visit {
     async fn of(server: &Server, options: &[&str]) -> Self {
-        let said = browser::run("browse.mjs", &[&[server.http.as_str()], options].concat());
-        let word = |name: &str| said[name].as_str().expect("a text").to_owned();
+        let message = browser::run("browse.mjs", &[&[server.http.as_str()], options].concat());
+        let word = |name: &str| message[name].as_str().expect("a text").to_owned();
         Self {
             client: server.client().await,
             session: word("sessionId"),
             trace: word("traceId"),
-            sent: said["sent"].clone(),
+            sent: message["sent"].clone(),
         }
     }
 

@@ -175,8 +175,8 @@ async fn a_letter_that_no_log_names_is_none() {
 async fn a_letter_is_shown_and_given_up_on_the_command_line() {
     let dir = tempfile::tempdir().expect("a folder");
     let (server, client) = given_up(dir.path(), (3, 40)).await;
-    let told = letters(&client).await;
-    let ours = told
+    let reported = letters(&client).await;
+    let ours = reported
         .iter()
         .find(|letter| letter.tenants.iter().any(|name| name == "default"))
         .expect("a letter");
@@ -184,11 +184,11 @@ async fn a_letter_is_shown_and_given_up_on_the_command_line() {
     let (list, _) = server.cli(&["lake", "dead-letters", "list"]);
     let names = |text: &str| {
         text.lines()
-            .filter(|line| told.iter().any(|letter| line.starts_with(&letter.name)))
+            .filter(|line| reported.iter().any(|letter| line.starts_with(&letter.name)))
             .count()
     };
     assert!(
-        names(&list) == told.len() && list.contains("refused by a fail point"),
+        names(&list) == reported.len() && list.contains("refused by a fail point"),
         "{list}"
     );
     let (shown, _) = server.cli(&["lake", "dead-letters", "show", &ours.name, "--limit", "2"]);
@@ -264,12 +264,12 @@ async fn what_is_deleted_does_not_come_back_from_a_dead_letter() {
         server.client().await.with_tenant("acme").expect("a name"),
     );
     let steps = theirs.delete_rows(None).await.expect("deletes");
-    let told: Vec<_> = steps
+    let reported: Vec<_> = steps
         .iter()
         .filter(|step| step.job == "dead-letters")
         .collect();
     assert_eq!(
-        told.iter().map(|step| step.rows_removed).sum::<u64>(),
+        reported.iter().map(|step| step.rows_removed).sum::<u64>(),
         40,
         "{steps:?}"
     );
@@ -286,7 +286,7 @@ async fn what_is_deleted_does_not_come_back_from_a_dead_letter() {
 }
 
 /// What a stream from the beginning tells: seqs that it does not get, and those of events.
-async fn told(client: &Client, until_told: usize) -> (Vec<u64>, Vec<u64>) {
+async fn reported(client: &Client, until_told: usize) -> (Vec<u64>, Vec<u64>) {
     let (mut lost, mut events) = (Vec::new(), Vec::new());
     let mut stream = client.subscribe(Filter::default(), Start::Earliest);
     while lost.len() + events.len() < until_told {
@@ -371,14 +371,14 @@ async fn a_stream_from_the_lake_is_told_what_the_lake_refused() {
         server.client().await,
         server.client().await.with_tenant("acme").expect("a name"),
     );
-    let (lost, events) = told(&ours, 70).await;
+    let (lost, events) = reported(&ours, 70).await;
     let letters: Vec<_> = (1..31).chain(71..91).collect();
     assert_eq!(
         (lost, events),
         (letters, (91..111).collect()),
         "each tenant's own"
     );
-    assert_eq!(told(&theirs, 40).await, ((31..71).collect(), vec![]));
+    assert_eq!(reported(&theirs, 40).await, ((31..71).collect(), vec![]));
 
     let mut lines = curl::Lines::open(&format!("{}/v1/stream?from=earliest", server.http));
     let gap = std::iter::from_fn(|| Some(lines.next_line()))

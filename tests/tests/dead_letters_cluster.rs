@@ -66,23 +66,23 @@ async fn letters_outlive_the_node_that_wrote_them() {
         rows(&letters(&cluster, 0).await) == all
     })
     .await;
-    let told = letters(&cluster, 0).await;
+    let reported = letters(&cluster, 0).await;
     for place in 1..3 {
         assert_eq!(
             letters(&cluster, place).await,
-            told,
+            reported,
             "every node tells of all shards"
         );
     }
 
-    let gone = leader_of(&cluster, told[0].shard).await;
+    let gone = leader_of(&cluster, reported[0].shard).await;
     cluster.kill(gone);
     std::fs::remove_dir_all(dir.path().join(format!("node-{gone}"))).expect("a folder");
     let left: Vec<usize> = (0..3).filter(|place| *place != gone).collect();
     for place in &left {
         assert_eq!(
             letters(&cluster, *place).await,
-            told,
+            reported,
             "its disk held nothing that the others lack"
         );
     }

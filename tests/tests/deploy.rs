@@ -64,7 +64,7 @@ fn the_node_takes_the_settings_of_its_manifests() {
             .arg(settings_file(&manifests, dir.path()))
             .envs(variables);
         let output = command.output().expect("the binary runs");
-        let said = String::from_utf8_lossy(&output.stdout);
+        let message = String::from_utf8_lossy(&output.stdout);
         assert!(
             output.status.success(),
             "{overlay}: {}",
@@ -76,7 +76,10 @@ fn the_node_takes_the_settings_of_its_manifests() {
             "grpc_addr = \"0.0.0.0:4317\"",
             "http_addr = \"0.0.0.0:4318\"",
         ] {
-            assert!(said.contains(line), "{overlay}: {line} is not in\n{said}");
+            assert!(
+                message.contains(line),
+                "{overlay}: {line} is not in\n{message}"
+            );
         }
     }
 }
@@ -111,9 +114,9 @@ fn play(overlay: &str, steps: impl Fn(&Client) -> Vec<String>) -> String {
         .args(steps(&Client(watershed)))
         .output()
         .expect("kubelet runs");
-    let said = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert!(output.status.success(), "{said}");
-    said
+    let message = String::from_utf8_lossy(&output.stderr).into_owned();
+    assert!(output.status.success(), "{message}");
+    message
 }
 
 /// The command line against the service, as steps.
@@ -156,7 +159,7 @@ impl Client {
 
     fn all_is_there(&self, dir: &Path) -> String {
         let dir = dir.display();
-        let told = format!(
+        let reported = format!(
             "touch {dir}/stop; until [ -e {dir}/sent ]; do sleep 0.1; done; read acked tried <{dir}/sent"
         );
         let stored = format!(
@@ -164,7 +167,7 @@ impl Client {
             self.stored()
         );
         format!(
-            "exec={told}; {stored}; [ $acked -gt 200 ] && [ $stored -ge $acked ] && [ $stored -le $tried ]"
+            "exec={reported}; {stored}; [ $acked -gt 200 ] && [ $stored -ge $acked ] && [ $stored -le $tried ]"
         )
     }
 }
@@ -181,10 +184,10 @@ fn a_pod_that_is_restarted_and_killed_keeps_what_it_acknowledged() {
             client.count(40),
         ]
     };
-    let said = play("single", steps);
+    let message = play("single", steps);
     assert!(
-        said.contains("is ready") && said.contains("ended with exit status: 0"),
-        "{said}"
+        message.contains("is ready") && message.contains("ended with exit status: 0"),
+        "{message}"
     );
 }
 

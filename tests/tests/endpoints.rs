@@ -121,11 +121,19 @@ async fn bad_requests_get_a_clear_error_and_nothing_is_written() {
         ),
     ];
     for (name, body, headers, status, word) in cases {
-        let (got, said) = post(&url, headers, &body);
-        assert_eq!((got, said.contains(word)), (status, true), "{name}: {said}");
+        let (got, message) = post(&url, headers, &body);
+        assert_eq!(
+            (got, message.contains(word)),
+            (status, true),
+            "{name}: {message}"
+        );
     }
-    let (got, said) = post(&url, &[PROTOBUF, "X-Scope-OrgID: a b"], &whole);
-    assert_eq!((got, said.contains("x-scope-orgid")), (400, true), "{said}");
+    let (got, message) = post(&url, &[PROTOBUF, "X-Scope-OrgID: a b"], &whole);
+    assert_eq!(
+        (got, message.contains("x-scope-orgid")),
+        (400, true),
+        "{message}"
+    );
     assert_eq!(number(&server.client().await, COUNT).await, 0);
     assert!(server.is_running());
     assert_eq!(

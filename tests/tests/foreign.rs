@@ -145,15 +145,15 @@ async fn python_columns(client: &Client, service: &str, sent: &Value) {
             + " AND event_type = 'log' AND log_level = 'info' AND trace_id IS NOT NULL"),
     )
     .await;
-    let mut said: Vec<_> = sent["logs"]
+    let mut message: Vec<_> = sent["logs"]
         .as_array()
         .expect("logs")
         .iter()
         .map(|body| body.as_str().expect("text").to_owned())
         .collect();
     bodies.sort_unstable();
-    said.sort_unstable();
-    assert_eq!(bodies, said);
+    message.sort_unstable();
+    assert_eq!(bodies, message);
     let orders = of("count(*)")
         + &format!(
             " AND metric_name = 'orders' AND metric_type = 'counter' AND metric_value = {}",

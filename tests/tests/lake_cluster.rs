@@ -42,7 +42,7 @@ async fn send(cluster: &Cluster, run: u64) {
 
 /// The place and the number of each node, the committer first.
 async fn nodes(cluster: &Cluster) -> Vec<(usize, u64)> {
-    let told = client(cluster, 0, "default")
+    let reported = client(cluster, 0, "default")
         .await
         .cluster()
         .describe()
@@ -56,7 +56,7 @@ async fn nodes(cluster: &Cluster) -> Vec<(usize, u64)> {
             .position(|other| other == address)
             .expect("one of ours")
     };
-    let mut nodes: Vec<_> = told
+    let mut nodes: Vec<_> = reported
         .iter()
         .map(|node| (!node.controller, place(&node.address), node.node))
         .collect();

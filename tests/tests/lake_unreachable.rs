@@ -94,10 +94,10 @@ async fn a_node_refuses_before_its_disk_is_full_and_goes_on_when_the_catalog_is_
     let now = client.status().await.expect("answers");
     assert!(now.archive_backlog_bytes >= LIMIT_BYTES, "{now:?}");
     assert_eq!(now.archive_backlog_max_bytes, LIMIT_BYTES);
-    let said = status(&node);
+    let message = status(&node);
     assert!(
-        said.contains("MiB wait for the lake, no more is taken; archiving fails for "),
-        "{said}"
+        message.contains("MiB wait for the lake, no more is taken; archiving fails for "),
+        "{message}"
     );
     assert!(node.metric("watershed_archive_backlog_bytes") >= LIMIT_BYTES as f64);
     assert!(node.metric("watershed_archive_backlog_refusals_total") >= 2.0);

@@ -280,22 +280,22 @@ async fn curl_reads_rows_as_server_sent_events() {
         let Some(data) = lines.next_line().strip_prefix("data: ").map(str::to_owned) else {
             continue;
         };
-        let told: serde_json::Value = serde_json::from_str(&data).expect("JSON");
+        let reported: serde_json::Value = serde_json::from_str(&data).expect("JSON");
         assert!(
-            told["token"]
+            reported["token"]
                 .as_str()
                 .is_some_and(|token| !token.is_empty()),
-            "{told}"
+            "{reported}"
         );
-        if told["type"] == "subscribed" {
+        if reported["type"] == "subscribed" {
             continue;
         }
         assert_eq!(
-            (&told["type"], &told["late"], &told["lost"]),
+            (&reported["type"], &reported["late"], &reported["lost"]),
             (&"rows".into(), &0.into(), &0.into())
         );
         counts.extend(
-            told["rows"]
+            reported["rows"]
                 .as_array()
                 .expect("rows")
                 .iter()

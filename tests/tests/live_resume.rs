@@ -36,17 +36,17 @@ impl Seen {
     }
 
     /// Whether there were rows.
-    fn take(&mut self, said: &Value) -> bool {
+    fn take(&mut self, message: &Value) -> bool {
         assert_eq!(
-            (&said["late"], &said["lost"]),
+            (&message["late"], &message["lost"]),
             (&json!(0), &json!(0)),
-            "{said}"
+            "{message}"
         );
-        said["token"]
+        message["token"]
             .as_str()
             .expect("a token")
             .clone_into(&mut self.token);
-        let rows = said["rows"].as_array().expect("rows");
+        let rows = message["rows"].as_array().expect("rows");
         for row in rows {
             let text = |key: &str| row[key].as_str().expect("a text").to_owned();
             let before = self.counts.insert(
@@ -80,13 +80,14 @@ impl Seen {
                 .expect("it says something")
                 .expect("open")
                 .expect("whole");
-            let said: Value = serde_json::from_str(frame.to_text().expect("text")).expect("JSON");
-            match said["type"].as_str().expect("a type") {
+            let message: Value =
+                serde_json::from_str(frame.to_text().expect("text")).expect("JSON");
+            match message["type"].as_str().expect("a type") {
                 "connected" => {}
-                "subscribed" => assert_eq!(said["id"], "q"),
-                "rows" if self.take(&said) => return,
+                "subscribed" => assert_eq!(message["id"], "q"),
+                "rows" if self.take(&message) => return,
                 "rows" => {}
-                _ => panic!("{said}"),
+                _ => panic!("{message}"),
             }
         }
     }
@@ -100,11 +101,11 @@ impl Seen {
             let Some(data) = line.strip_prefix("data: ") else {
                 continue;
             };
-            let said: Value = serde_json::from_str(data).expect("JSON");
-            if said["type"] == "rows" && self.take(&said) {
+            let message: Value = serde_json::from_str(data).expect("JSON");
+            if message["type"] == "rows" && self.take(&message) {
                 return;
             }
-            assert_ne!(said["type"], "error", "{said}");
+            assert_ne!(message["type"], "error", "{message}");
         }
     }
 
@@ -119,22 +120,23 @@ impl Seen {
         let client = server.client().await;
         let mut live = answered(async || client.live(query.clone()).await).await;
         loop {
-            let told = tokio::time::timeout(PATIENCE, live.try_next())
+            let reported = tokio::time::timeout(PATIENCE, live.try_next())
                 .await
                 .expect("something comes")
                 .expect("goes on");
-            let told = told.expect("does not end");
+            let reported = reported.expect("does not end");
             let mut rows = arrow::json::ArrayWriter::new(Vec::new());
-            told.windows
+            reported
+                .windows
                 .iter()
                 .try_for_each(|window| rows.write(window))
                 .and_then(|()| rows.finish())
                 .expect("JSON");
             let rows: Value =
                 serde_json::from_slice(&rows.into_inner()).unwrap_or_else(|_empty| json!([]));
-            let token = URL_SAFE_NO_PAD.encode(&told.resume_token);
+            let token = URL_SAFE_NO_PAD.encode(&reported.resume_token);
             if self.take(
-                &json!({ "rows": rows, "late": told.late, "lost": told.lost, "token": token }),
+                &json!({ "rows": rows, "late": reported.late, "lost": reported.lost, "token": token }),
             ) {
                 return;
             }
@@ -216,14 +218,14 @@ async fn another_node_goes_on_where_one_was_killed() {
     )
     .await;
     seen.by_socket(cluster.node(0)).await;
-    let told = seen.counts.len();
+    let reported = seen.counts.len();
     assert!(seen.events() < EVENTS, "windows are open");
     cluster.kill(0);
     while seen.events() < EVENTS {
         seen.by_grpc(cluster.node(1)).await;
     }
     assert!(
-        told < seen.counts.len() && seen.counts.values().all(|count| *count == 100),
+        reported < seen.counts.len() && seen.counts.values().all(|count| *count == 100),
         "{:?}",
         seen.counts
     );

@@ -67,7 +67,7 @@ fn seen(dir: &Path, table: &str) -> Value {
 }
 
 /// Ids that a stream from the beginning tells; none may come twice or be lost.
-async fn told(client: &Client, count: usize) -> BTreeSet<String> {
+async fn reported(client: &Client, count: usize) -> BTreeSet<String> {
     let (mut ids, mut stream) = (
         BTreeSet::new(),
         client.subscribe(Filter::default(), Start::Earliest),
@@ -185,7 +185,7 @@ async fn listed_and_unlisted_in_turn_sql_and_streams_tell_each_event_once() {
             let ids = texts(&client, IDS).await;
             assert_eq!(ids.len(), count, "stage {stage}, {tenant}");
             assert_eq!(
-                told(&client, count).await,
+                reported(&client, count).await,
                 ids.into_iter().collect(),
                 "stage {stage}, {tenant}"
             );

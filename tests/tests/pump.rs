@@ -67,8 +67,11 @@ async fn changes_become_rows_with_their_key_values_and_place() {
         .await,
         4
     );
-    let (status, said) = pump.terminate();
-    assert!(status.success() && said.contains("4 changes"), "{said}");
+    let (status, message) = pump.terminate();
+    assert!(
+        status.success() && message.contains("4 changes"),
+        "{message}"
+    );
 }
 
 /// The set checker of the pump: what PostgreSQL committed is there once, whoever died meanwhile.
@@ -125,8 +128,8 @@ async fn every_committed_row_is_there_once_whoever_is_killed() {
     let client = server.client().await;
     arrived(&client, "db_table = 'item'", ROWS).await;
     arrived(&client, "db_table = 'heap'", 200).await;
-    let (status, said) = pump.terminate();
-    assert!(status.success(), "{said}");
+    let (status, message) = pump.terminate();
+    assert!(status.success(), "{message}");
     let counted = async |sql: &str| number(&client, sql).await;
     assert_eq!(
         counted("SELECT count(*) FROM events WHERE db_table = 'item'").await,
@@ -155,15 +158,15 @@ async fn the_slot_goes_on_from_what_was_confirmed() {
     postgres.psql("INSERT INTO item SELECT FROM generate_series(1, 10)");
     let client = server.client().await;
     arrived(&client, "true", 10).await;
-    let (_, said) = pump.terminate();
-    assert!(said.contains("10 changes"), "{said}");
+    let (_, message) = pump.terminate();
+    assert!(message.contains("10 changes"), "{message}");
     postgres.psql("INSERT INTO item SELECT FROM generate_series(1, 3)");
     let pump = Pump::start(&postgres.url, SLOT, &server.http, &[]);
     arrived(&client, "true", 13).await;
-    let (_, said) = pump.terminate();
+    let (_, message) = pump.terminate();
     assert!(
-        said.contains("3 changes"),
-        "what was confirmed is not sent again: {said}"
+        message.contains("3 changes"),
+        "what was confirmed is not sent again: {message}"
     );
     let kept =
         "SELECT pg_current_wal_lsn() - confirmed_flush_lsn < 100000 FROM pg_replication_slots";
@@ -235,10 +238,10 @@ fn what_cannot_work_is_told_and_ends_it() {
             "it needs REPLICATION",
         ),
     ] {
-        let (status, said) = Pump::start(url, slot, to, flags).ended();
+        let (status, message) = Pump::start(url, slot, to, flags).ended();
         assert!(
-            status.code() == Some(code) && said.contains(words),
-            "{url} {slot}: {status} {said}"
+            status.code() == Some(code) && message.contains(words),
+            "{url} {slot}: {status} {message}"
         );
     }
 }

@@ -53,14 +53,14 @@ async fn examples_of_all_sources_are_rows_of_one_table_and_a_retry_adds_nothing(
                 example.as_bytes(),
             );
             assert_eq!(answer.status, 200, "{name}: {answer:?}");
-            let said: Value = serde_json::from_str(&answer.body).expect("JSON");
+            let printed: Value = serde_json::from_str(&answer.body).expect("JSON");
             assert_eq!(
                 (
-                    said["rejected"].as_i64(),
-                    said["accepted"].as_i64() > Some(0)
+                    printed["rejected"].as_i64(),
+                    printed["accepted"].as_i64() > Some(0)
                 ),
                 (Some(0), true),
-                "{name}: {said}"
+                "{name}: {printed}"
             );
             stored.push(number(&client, &count).await);
         }
@@ -78,18 +78,21 @@ async fn what_cannot_be_taken_is_named_and_the_rest_is_stored() {
     let client = server.client().await;
     let batch = br#"{"batch":[{"type":"track","userId":"u","event":"good"},{"type":"track","event":"nobody"}]}"#;
     let answer = curl::post(&format!("{}/v1/batch", server.http), &[], batch);
-    let said: Value = serde_json::from_str(&answer.body).expect("JSON");
+    let printed: Value = serde_json::from_str(&answer.body).expect("JSON");
     assert_eq!(
         (
             answer.status,
-            &said["success"],
-            &said["accepted"],
-            &said["rejected"]
+            &printed["success"],
+            &printed["accepted"],
+            &printed["rejected"]
         ),
         (200, &true.into(), &1.into(), &1.into())
     );
     assert_eq!(
-        (&said["rejects"][0]["record"], &said["rejects"][0]["field"]),
+        (
+            &printed["rejects"][0]["record"],
+            &printed["rejects"][0]["field"]
+        ),
         (&1.into(), &"userId".into())
     );
     for (path, body, reason) in [
@@ -408,15 +411,15 @@ async fn segments_own_library_for_node() {
         "{}",
         String::from_utf8_lossy(&output.stderr)
     );
-    let said: Value = serde_json::from_slice(&output.stdout).expect("JSON");
-    assert_eq!(said["failed"], serde_json::json!([]), "{said}");
-    let sent: BTreeSet<String> = said["sent"]
+    let printed: Value = serde_json::from_slice(&output.stdout).expect("JSON");
+    assert_eq!(printed["failed"], serde_json::json!([]), "{printed}");
+    let sent: BTreeSet<String> = printed["sent"]
         .as_array()
         .expect("a list")
         .iter()
         .map(|pair| word(&pair[1]))
         .collect();
-    assert_eq!(sent.len(), 6, "{said}");
+    assert_eq!(sent.len(), 6, "{printed}");
     let stored = texts(
         &client,
         "SELECT id FROM events WHERE event_source = 'segment'",

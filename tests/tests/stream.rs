@@ -62,21 +62,21 @@ fn each_once(seen: &Value, stored: &BTreeSet<String>) {
 async fn a_websocket_that_is_cut_again_and_again_misses_nothing() {
     let dir = tempfile::tempdir().expect("a folder");
     let server = Server::start(dir.path(), &[]);
-    let said = followed(&server, "node", "follow.mjs").await;
-    assert_eq!(said["cuts"], CUTS, "{}", said["connections"]);
-    each_once(&said["seen"], &stored(&server).await);
+    let printed = followed(&server, "node", "follow.mjs").await;
+    assert_eq!(printed["cuts"], CUTS, "{}", printed["connections"]);
+    each_once(&printed["seen"], &stored(&server).await);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_browser_that_loses_the_network_comes_back_and_misses_nothing() {
     let dir = tempfile::tempdir().expect("a folder");
     let server = Server::start(dir.path(), &[]);
-    let said = followed(&server, "browser", "browser/stream.mjs").await;
-    assert_eq!(said["cuts"], json!([CUTS, CUTS]));
-    assert_eq!(said["gaps"], 0);
+    let printed = followed(&server, "browser", "browser/stream.mjs").await;
+    assert_eq!(printed["cuts"], json!([CUTS, CUTS]));
+    assert_eq!(printed["gaps"], 0);
     let stored = stored(&server).await;
-    each_once(&said["socket"], &stored);
-    each_once(&said["events"], &stored);
+    each_once(&printed["socket"], &stored);
+    each_once(&printed["events"], &stored);
 }
 
 /// A WebSocket, and what is said on it.
@@ -185,7 +185,7 @@ async fn what_a_socket_says_wrong_is_named_and_it_stays_open() {
     let dir = tempfile::tempdir().expect("a folder");
     let server = Server::start(dir.path(), &["--shards", "1"]);
     let mut socket = Socket::open(&server, "").await;
-    for (said, named) in [
+    for (printed, named) in [
         (json!({ "type": "sing" }), "message: unknown variant `sing`"),
         (
             json!({ "type": "subscribe", "colour": 1 }),
@@ -220,7 +220,7 @@ async fn what_a_socket_says_wrong_is_named_and_it_stays_open() {
             "id: there is no subscription `x`",
         ),
     ] {
-        let message = socket.refused(said).await;
+        let message = socket.refused(printed).await;
         assert!(message.starts_with(named), "{message}");
     }
     socket.say(json!({ "type": "subscribe", "id": "x" })).await;

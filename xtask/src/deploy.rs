@@ -106,11 +106,11 @@ fn validate(root: &Path, file: &Path, yaml: &str) -> anyhow::Result<()> {
         .args(["-k", KUBERNETES, "--strict", "--quiet"])
         .arg(file)
         .output()?;
-    let said = String::from_utf8_lossy(&output.stdout).into_owned()
+    let message = String::from_utf8_lossy(&output.stdout).into_owned()
         + &String::from_utf8_lossy(&output.stderr);
     anyhow::ensure!(
         output.status.success(),
-        "kubernetes-validate {}:\n{said}",
+        "kubernetes-validate {}:\n{message}",
         file.display()
     );
     Ok(())

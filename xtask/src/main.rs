@@ -62,8 +62,9 @@ fn root() -> PathBuf {
 /// Cargo without what it told this program of its own package: `ring` and all that stands on it are built anew when that changes.
 fn as_from_a_shell() -> Command {
     let mut cargo = Command::new(env!("CARGO"));
-    let told = |name: &str| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_");
-    for (name, _) in std::env::vars().filter(|(name, _)| told(name)) {
+    let reported =
+        |name: &str| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_");
+    for (name, _) in std::env::vars().filter(|(name, _)| reported(name)) {
         cargo.env_remove(name);
     }
     cargo

@@ -94,8 +94,8 @@ pub(crate) fn launch(
     let mut lines = BufReader::new(process.child.stderr.take().context("stderr is piped")?)
         .lines()
         .map_while(Result::ok);
-    process.endpoint =
-        endpoint(&mut lines).map_err(|said| anyhow!("the node did not start; it said: {said}"))?;
+    process.endpoint = endpoint(&mut lines)
+        .map_err(|message| anyhow!("the node did not start; it said: {message}"))?;
     std::thread::spawn(move || lines.for_each(drop));
     Ok(process)
 }

@@ -236,8 +236,8 @@ async fn fan_out(
 /// The next message with an event.
 async fn next(stream: &mut Stream) -> anyhow::Result<()> {
     loop {
-        let told = stream.message().await.map_err(anyhow::Error::from)?;
-        match told.and_then(|told| told.message) {
+        let reported = stream.message().await.map_err(anyhow::Error::from)?;
+        match reported.and_then(|reported| reported.message) {
             Some(Message::Delivery(delivery)) if !delivery.seqs.is_empty() => return Ok(()),
             Some(_) => {}
             None => return Err(anyhow::anyhow!("a stream ended")),

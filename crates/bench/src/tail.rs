@@ -47,7 +47,7 @@ pub(super) async fn run(subject: &Subject, flags: &Flags) -> anyhow::Result<Valu
         flags.batch as f64 / flags.rate.max(1) as f64,
     ));
     let mut acknowledged = HashMap::new();
-    let (tell, mut told) = mpsc::channel(1024);
+    let (report, mut reported) = mpsc::channel(1024);
     for _ in 0..requests {
         pace.tick().await;
         let request = sample::traces(&mut random, flags.batch);
@@ -56,21 +56,21 @@ pub(super) async fn run(subject: &Subject, flags: &Flags) -> anyhow::Result<Valu
             .iter()
             .map(|byte| format!("{byte:02x}"))
             .collect::<String>();
-        let (sender, tell) = (sender.clone(), tell.clone());
+        let (sender, report) = (sender.clone(), report.clone());
         tokio::spawn(async move {
             let answer = sender
                 .send::<_, opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceResponse>(Method::Traces, request)
                 .await;
             if answer.is_ok() {
-                drop(tell.send((last, Instant::now())).await);
+                drop(report.send((last, Instant::now())).await);
             }
         });
-        while let Ok((last, at)) = told.try_recv() {
+        while let Ok((last, at)) = reported.try_recv() {
             acknowledged.insert(last, at);
         }
     }
-    drop(tell);
-    while let Some((last, at)) = told.recv().await {
+    drop(report);
+    while let Some((last, at)) = reported.recv().await {
         acknowledged.insert(last, at);
     }
     let mut latencies = latencies(seen, &acknowledged).await;
@@ -83,7 +83,7 @@ pub(super) async fn run(subject: &Subject, flags: &Flags) -> anyhow::Result<Valu
 
 /// Notes when each request's last span comes out.
 async fn follow(client: Client, batch: usize) -> anyhow::Result<Times> {
-    let (tell, told) = mpsc::channel(1 << 16);
+    let (report, reported) = mpsc::channel(1 << 16);
     let mut stream = client.subscribe(Filter::default(), Start::Earliest);
     tokio::spawn(async move {
         let mut count = 0;
@@ -92,12 +92,12 @@ async fn follow(client: Client, batch: usize) -> anyhow::Result<Times> {
             for (_, event) in item.events {
                 count += 1;
                 if count % batch == 0 {
-                    drop(tell.send((event.span_id.unwrap_or_default(), at)).await);
+                    drop(report.send((event.span_id.unwrap_or_default(), at)).await);
                 }
             }
         }
     });
-    Ok(told)
+    Ok(reported)
 }
 
 /// Subscriptions that share the sample's sessions; how many events they were given.

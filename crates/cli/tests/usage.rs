@@ -44,11 +44,11 @@ fn wrong_usage_is_2_and_names_what_is_wrong() {
     ];
     for (words, named) in cases {
         let output = watershed(words);
-        let said = String::from_utf8_lossy(&output.stderr).into_owned();
+        let message = String::from_utf8_lossy(&output.stderr).into_owned();
         assert_eq!(
-            (output.status.code(), said.contains(named)),
+            (output.status.code(), message.contains(named)),
             (Some(2), true),
-            "{words:?}: {said}"
+            "{words:?}: {message}"
         );
     }
 }
@@ -56,12 +56,12 @@ fn wrong_usage_is_2_and_names_what_is_wrong() {
 #[test]
 fn a_node_that_does_not_start_says_why() {
     let output = watershed(&["bench", "ingest", "--seconds", "1", "--set", "nonsense=1"]);
-    let said = String::from_utf8_lossy(&output.stderr).into_owned();
+    let message = String::from_utf8_lossy(&output.stderr).into_owned();
     assert!(
         !output.status.success()
-            && said.contains("did not start")
-            && said.contains("unknown field `nonsense`"),
-        "{said}"
+            && message.contains("did not start")
+            && message.contains("unknown field `nonsense`"),
+        "{message}"
     );
 }
 

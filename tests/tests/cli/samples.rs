@@ -7,12 +7,12 @@ fn sample_telemetry_is_sent_followed_queried_and_drawn() {
     let dir = tempfile::tempdir().expect("a folder");
     let server = Server::start(dir.path(), &[]);
     let (_, sent) = server.cli(&["send", "--count", "12"]);
-    let said = String::from_utf8_lossy(&sent.stderr).into_owned();
+    let message = String::from_utf8_lossy(&sent.stderr).into_owned();
     assert!(
-        sent.status.success() && said.contains("12 records are durable"),
-        "{said}"
+        sent.status.success() && message.contains("12 records are durable"),
+        "{message}"
     );
-    let trace = said
+    let trace = message
         .split("watershed trace ")
         .nth(1)
         .expect("a hint")
