@@ -1,7 +1,7 @@
-"""Readers that nobody here wrote see the lake as our SQL does: counts, sums of every number, and rows in all columns.
+"""Other readers see the lake as our SQL does: counts, sums of every number, and rows in all columns.
 
 PyIceberg, polars (`scan_iceberg`) and DuckDB (its iceberg extension, and its own Parquet reader over the files that
-PyIceberg's plan names) read the table; what our SQL said comes as an Arrow file. Prints for each reader what differs.
+PyIceberg's plan names) read the table; what our SQL returned comes as an Arrow file. Prints for each reader what differs.
 
 Usage: compare_lake.py CATALOG_DB WAREHOUSE OURS.arrow ROWS SEED
 """

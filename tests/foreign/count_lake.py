@@ -1,4 +1,4 @@
-"""PyIceberg, which nobody here wrote, reads a lake whatever its catalog and storage are; prints what it sees as JSON.
+"""PyIceberg reads a lake whatever its catalog and storage are; prints what it sees as JSON.
 
 Usage: count_lake.py PROPERTIES   (properties of the catalog, as JSON)
 """

@@ -46,5 +46,5 @@ def event(schema, number):
 
 schema = pa.ipc.open_stream(post("/v1/sql", {"sql": "SELECT * FROM events LIMIT 0", "format": "arrow"})).schema
 for begin in range(0, int(rows), 500):
-    said = json.loads(post("/v1/native", [event(schema, number) for number in range(begin, min(begin + 500, int(rows)))]) or "{}")
-    print(said)
+    summary = json.loads(post("/v1/native", [event(schema, number) for number in range(begin, min(begin + 500, int(rows)))]) or "{}")
+    print(summary)

@@ -1,4 +1,4 @@
-"""PyIceberg and pyarrow, which nobody here wrote, read the lake; prints what each sees as JSON.
+"""PyIceberg and pyarrow read the lake; prints what each sees as JSON.
 
 PyIceberg reads a table: it maps columns by field id and supplies what a file does not say. pyarrow is given the paths
 alone, so what it sees is in the Parquet files themselves.

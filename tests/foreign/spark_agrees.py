@@ -107,8 +107,8 @@ def sums(rows):
 
 
 def spark_sums(frame, names):
-    said = frame.agg(*(F.struct(F.sum(f"`{name}`"), F.count(f"`{name}`")).alias(name) for name in names)).first()
-    return {name: tuple(said[name]) for name in names}
+    summary = frame.agg(*(F.struct(F.sum(f"`{name}`"), F.count(f"`{name}`")).alias(name) for name in names)).first()
+    return {name: tuple(summary[name]) for name in names}
 
 
 def alike(ours, theirs):

@@ -1,4 +1,4 @@
-//! Who signs the certificates of a test's nodes.
+//! A certificate authority for tests.
 
 use std::path::Path;
 

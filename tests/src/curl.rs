@@ -6,7 +6,7 @@ use std::process::{Child, ChildStdout, Command, Stdio};
 /// `Content-Type` of OTLP as protobuf.
 pub const PROTOBUF: &str = "Content-Type: application/x-protobuf";
 
-/// What came back.
+/// An HTTP response.
 #[derive(Clone, Debug)]
 pub struct Answer {
     /// HTTP status.
@@ -105,7 +105,7 @@ pub fn get_with(url: &str, headers: &[&str]) -> Answer {
     answer(&mut curl)
 }
 
-/// What a browser asks before it sends.
+/// Sends a CORS preflight.
 ///
 /// # Panics
 /// When there is no curl or no answer.

@@ -18,7 +18,7 @@ const END_DEADLINE: Duration = Duration::from_secs(180);
 /// As much of the engine's log as a failure tells.
 const LOG_LINES: usize = 20;
 
-/// What the engine reads.
+/// The database that the engine reads.
 #[derive(Clone, Copy, Debug)]
 pub struct Database {
     /// Debezium's connector, as its messages name it.
@@ -69,10 +69,10 @@ pub const EVERYTHING: [(&str, &str); 3] = [
 ];
 
 /// All changes, as they say it, in the order of the database's log.
-pub const SAID: &str = "SELECT event_name || ' ' || coalesce(db_row_id, '-') || ' ' || coalesce(db_before, '-') || ' ' || \
-    coalesce(db_after, '-') AS said FROM events ORDER BY db_lsn, said";
+pub const SUMMARY: &str = "SELECT event_name || ' ' || coalesce(db_row_id, '-') || ' ' || coalesce(db_before, '-') || ' ' || \
+    coalesce(db_after, '-') AS summary FROM events ORDER BY db_lsn, summary";
 
-/// How many changes a node has.
+/// Counts a node's changes.
 pub async fn count(client: &Client) -> i64 {
     number(client, "SELECT count(*) FROM events").await
 }
@@ -200,7 +200,7 @@ impl Engine {
         assert!(status.success(), "{}", self.message());
     }
 
-    /// What all runs in its folder sent, a line for each record.
+    /// Returns one line for each record that the runs in its folder sent.
     ///
     /// # Panics
     /// When nothing was.

@@ -45,7 +45,7 @@ pub async fn until(what: &str, mut done: impl AsyncFnMut() -> bool) {
     }
 }
 
-/// What a node of a cluster answers, asked again while it says to come back: leaders change, are killed, are not elected yet.
+/// Repeats a request while its error is retryable, for example during an election.
 ///
 /// # Panics
 /// When it says something else, or always that.

@@ -14,7 +14,7 @@ use crate::ports::free_port;
 /// Where Debian keeps the server. Its package starts nothing; what its packages without `core` add is a service.
 const SERVER: &str = "/usr/sbin/mariadbd";
 const START_DEADLINE: Duration = Duration::from_secs(60);
-/// Somebody else may take the free port before it is bound.
+/// Another process may take the free port before it is bound.
 const PORTS_TRIED: u32 = 5;
 /// The database of the tests.
 pub const DATABASE: &str = "store";
@@ -118,7 +118,7 @@ impl Drop for Mariadb {
     }
 }
 
-/// One of the server's programs; it takes root for a mistake unless it is told.
+/// One of the server's programs; running as root needs an explicit flag.
 fn command(program: &str, home: &Path) -> Command {
     let mut command = Command::new(program);
     // A server that starts deletes the temporary tables that it finds, also those of another that is being installed.

@@ -14,7 +14,7 @@ use tonic::metadata::MetadataValue;
 use tonic::transport::Channel;
 use tonic::{Code, Request, Status};
 
-/// How long a leader is waited for, and how often it is asked.
+/// Time to wait for a leader, and the retry interval.
 const PATIENCE: Duration = Duration::from_secs(60);
 const AGAIN: Duration = Duration::from_millis(50);
 const TRACES: &str = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
@@ -32,7 +32,7 @@ impl Exporter {
     /// Connects.
     ///
     /// # Panics
-    /// When nobody answers.
+    /// When the node cannot be reached.
     pub async fn connect(endpoint: &str) -> Self {
         Self::over(
             Channel::from_shared(endpoint.to_owned())
@@ -90,7 +90,7 @@ impl Exporter {
             .into_inner())
     }
 
-    /// Sends spans, again while a shard has no leader, as an exporter does that is told when to come back. A retry adds nothing.
+    /// Sends spans, and retries like an exporter while a shard has no leader. A retry adds nothing.
     ///
     /// # Panics
     /// When they are refused for another reason.
@@ -118,7 +118,7 @@ pub fn text(key: &str, value: &str) -> KeyValue {
     }
 }
 
-/// Spans `first..first + count`; their numbers stand in their ids, so that each can be told.
+/// Spans `first..first + count`, with their numbers in their ids.
 #[must_use]
 pub fn spans(first: u64, count: u64) -> ExportTraceServiceRequest {
     const START: u64 = 1_760_000_000_000_000_000;

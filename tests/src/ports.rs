@@ -1,4 +1,4 @@
-//! Ports of 127.0.0.1 for servers that are told where to listen.
+//! Ports of 127.0.0.1 for servers that need a fixed address.
 
 use std::net::{Ipv4Addr, TcpListener};
 
@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 
 /// Below the ports that the system gives to outgoing connections, which would take one while a server is down.
 const PORTS: std::ops::Range<u16> = 10_000..32_000;
-/// Who listens here has the port of the same number: tests of other processes look here, too.
+/// Listening here reserves the same port number against tests in other processes.
 const RESERVED: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
 
 static MINE: Mutex<Vec<TcpListener>> = Mutex::new(Vec::new());

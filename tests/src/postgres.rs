@@ -15,14 +15,14 @@ use crate::ports::free_port;
 /// Where Debian keeps its programs.
 const PROGRAMS: &str = "/usr/lib/postgresql/15/bin";
 const START_DEADLINE: Duration = Duration::from_secs(60);
-/// Somebody else may take the free port before it is bound.
+/// Another process may take the free port before it is bound.
 const PORTS_TRIED: u32 = 5;
 /// Newest minor versions refuse every output plugin that is not named here; older ones refuse the setting.
 const PLUGINS: (&str, &str) = (
     "output_plugin_libraries",
     "pgoutput, test_decoding, wal2json",
 );
-/// What is in a cluster of a test need not survive the machine.
+/// Test data need not be durable.
 const ALWAYS: [(&str, &str); 4] = [
     ("listen_addresses", "127.0.0.1"),
     ("unix_socket_directories", ""),
@@ -144,7 +144,7 @@ impl Postgres {
             .to_owned()
     }
 
-    /// What the server wrote to its log.
+    /// Returns the server's log.
     #[must_use]
     pub fn log(&self) -> String {
         log(self.home.path())

@@ -51,7 +51,7 @@ impl Pump {
         self.ended()
     }
 
-    /// Waits for its end; what it said.
+    /// Waits for its end and returns its output.
     ///
     /// # Panics
     /// When it cannot be waited for.

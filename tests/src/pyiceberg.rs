@@ -1,9 +1,9 @@
-//! PyIceberg and pyarrow, which nobody here wrote, over the lake of a node's folder.
+//! Reads the lake in a node's folder with PyIceberg and pyarrow.
 
 use std::path::Path;
 use std::process::Command;
 
-/// What PyIceberg sees, and what pyarrow sees in the files alone.
+/// The table as PyIceberg reads it, and the files as pyarrow reads them.
 ///
 /// # Panics
 /// When they cannot read it.

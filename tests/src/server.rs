@@ -2,7 +2,7 @@
 
 #![expect(
     clippy::print_stderr,
-    reason = "a failed test shows what the server said"
+    reason = "a failed test shows what the server printed"
 )]
 
 use std::io::{BufRead, BufReader};

@@ -2,7 +2,7 @@
 
 #![expect(
     clippy::print_stderr,
-    reason = "a failed test shows what the workers said"
+    reason = "a failed test shows what the workers printed"
 )]
 
 use std::io::{BufRead as _, BufReader};

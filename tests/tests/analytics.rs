@@ -1,4 +1,4 @@
-//! Analytics of a real node: events come through Segment's door, and the same question has the same answer over HTTP, gRPC,
+//! Analytics of a real node: events come through Segment's endpoint, and a query has the same result over HTTP, gRPC,
 //! the client and the command line.
 
 use std::process::{Command, Output};
@@ -297,7 +297,7 @@ async fn cohorts_and_ratios_are_equal(server: &Server, client: &Client) {
 }
 
 #[tokio::test]
-async fn the_same_question_has_the_same_answer_at_every_face() {
+async fn the_same_question_has_the_same_answer_over_every_protocol() {
     let dir = tempfile::tempdir().expect("a folder");
     let server = Server::start(dir.path(), &[]);
     segment(&server);
@@ -308,7 +308,7 @@ async fn the_same_question_has_the_same_answer_at_every_face() {
 }
 
 #[tokio::test]
-async fn a_refusal_names_the_field_at_every_face() {
+async fn a_refusal_names_the_field_over_every_protocol() {
     let dir = tempfile::tempdir().expect("a folder");
     let server = Server::start(dir.path(), &[]);
     let url = format!("{}/v1/analytics/track", server.http);

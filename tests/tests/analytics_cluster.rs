@@ -29,7 +29,7 @@ const PART: usize = 5;
 /// Ends in the middle of a day, a week and a month.
 const TO: &str = "2026-03-20T12:30:00Z";
 /// One that has no events.
-const NOBODY: &str = "nobody";
+const ABSENT: &str = "absent";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
@@ -114,10 +114,10 @@ impl Nodes {
         }
     }
 
-    /// Everything that is committed goes into the lake: deleting what nobody has asks for that.
+    /// Archives everything: a deletion does that first, even if it matches nothing.
     async fn archive(&self) {
-        let nobody = self.of_owner(0, NOBODY);
-        let steps = answered(async || nobody.delete_rows(None).await).await;
+        let absent = self.of_owner(0, ABSENT);
+        let steps = answered(async || absent.delete_rows(None).await).await;
         assert!(steps.iter().all(|step| step.failed.is_empty()), "{steps:?}");
     }
 
@@ -191,7 +191,7 @@ async fn check(nodes: &Nodes, mut set: Set) -> Coverage {
             set.random.pick(&["", TO]).clone_into(&mut request.to);
             let answer =
                 answered(async || client.cohort("", "").with_request(request.clone()).await).await;
-            // A period that is not over yet is told as such, so it counts when it was asked.
+            // An unfinished period is marked, so the result depends on the time of the query.
             let asked_us = micros(&answer.coverage.as_ref().expect("coverage").complete_to);
             let to = if request.to.is_empty() {
                 asked_us
@@ -266,7 +266,7 @@ async fn check_all(nodes: usize, mut sets: Vec<Set>) -> f64 {
         .map(|place| sets[place].owner.as_str())
         .collect();
     let spread: &'static str = spread.join(",").leak();
-    // What is asked about is whether answers are right, not how soon they come.
+    // This tests the results, not their speed.
     let patient = ("WATERSHED_QUERY_DEADLINE", "10m");
     let settings = [
         ("WATERSHED_FLUSH_INTERVAL", "1h"),

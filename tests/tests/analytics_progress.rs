@@ -1,4 +1,4 @@
-//! Long questions of analytics: how far they are is told at every face, and who hangs up ends the work on all nodes.
+//! Long analytics queries report progress over every protocol, and cancelling ends them on all nodes.
 
 use std::time::Duration;
 
@@ -58,7 +58,7 @@ fn work(cluster: &Cluster) -> [f64; 3] {
     .map(count)
 }
 
-/// What was done since.
+/// Returns the work done since then.
 fn since(cluster: &Cluster, before: [f64; 3]) -> [f64; 3] {
     let now = work(cluster);
     std::array::from_fn(|kind| now[kind] - before[kind])
@@ -122,8 +122,8 @@ async fn who_hangs_up_ends_the_work_on_all_nodes() {
     ];
     // When all four are in, each lacks replicas of some shards: others aggregate these.
     let cluster = Cluster::start_with(dir.path(), 4, &settings);
-    let asker = cluster.node(lacking(&cluster).await);
-    let client = asker.client().await;
+    let coordinator = cluster.node(lacking(&cluster).await);
+    let client = coordinator.client().await;
     send(&cluster.node(0).grpc).await;
     until("it answers", async || {
         client.track("").by("event_name").await.is_ok()
@@ -139,7 +139,7 @@ async fn who_hangs_up_ends_the_work_on_all_nodes() {
     assert!(scans < 1.0, "no events travel, only what they amount to");
 
     let began = work(&cluster);
-    let mut lines = watched(asker);
+    let mut lines = watched(coordinator);
     let (word, progress) = next(&mut lines);
     assert_eq!(word, "progress");
     assert!(
@@ -158,7 +158,7 @@ async fn who_hangs_up_ends_the_work_on_all_nodes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn it_is_told_how_far_an_answer_is() {
+async fn progress_is_reported() {
     let dir = tempfile::tempdir().expect("a folder");
     let server =
         Server::start_with(dir.path(), &["--flush-interval", "1h"], &[SLOW]).expect("starts");
@@ -225,8 +225,8 @@ async fn it_is_told_how_far_an_answer_is() {
     );
 
     // In the lake: a file at least, all of whose rows are planned, and nothing of the hot tier.
-    let nobody = server.client().await.with_tenant("nobody").expect("a name");
-    nobody.delete_rows(None).await.expect("archives first");
+    let absent = server.client().await.with_tenant("absent").expect("a name");
+    absent.delete_rows(None).await.expect("archives first");
     let refused = client
         .funnel("1h")
         .on_progress(|_| {})

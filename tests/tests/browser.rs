@@ -11,7 +11,7 @@ struct Visit {
     client: Client,
     session: String,
     trace: String,
-    /// How many records the page sent to each path.
+    /// Counts the records that the page sent to each path.
     sent: Value,
 }
 
@@ -44,7 +44,7 @@ async fn a_visit_is_stored_under_its_session_and_trace_and_plays_back() {
     let dir = tempfile::tempdir().expect("a folder");
     let server = Server::start(dir.path(), &[]);
     let visit = Visit::of(&server, &[]).await;
-    // A beacon of a page that went away is answered to nobody: wait for what it carries.
+    // The beacon of a closed page gets no response, so wait for its events.
     until("both visits are recorded", async || {
         visit.count("replay_type = 'FullSnapshot'").await >= 2
     })

@@ -1,4 +1,4 @@
-//! What the lake refuses for good: put aside, told, replayed once, also when the process dies over it.
+//! Rows that the lake refuses are kept, reported and replayed once, also across crashes.
 
 use std::path::Path;
 use std::time::Duration;
@@ -214,7 +214,7 @@ async fn a_letter_is_shown_and_given_up_on_the_command_line() {
             .1
             .status
             .success(),
-        "nobody means all by saying nothing"
+        "no name does not mean all"
     );
     let nameless = client
         .purge_dead_letters(Vec::new())
@@ -285,14 +285,14 @@ async fn what_is_deleted_does_not_come_back_from_a_dead_letter() {
     );
 }
 
-/// What a stream from the beginning tells: seqs that it does not get, and those of events.
-async fn reported(client: &Client, until_told: usize) -> (Vec<u64>, Vec<u64>) {
+/// Returns the sequence numbers of the gaps and of the events in a stream from the beginning.
+async fn reported(client: &Client, count: usize) -> (Vec<u64>, Vec<u64>) {
     let (mut lost, mut events) = (Vec::new(), Vec::new());
     let mut stream = client.subscribe(Filter::default(), Start::Earliest);
-    while lost.len() + events.len() < until_told {
+    while lost.len() + events.len() < count {
         let item = tokio::time::timeout(Duration::from_secs(30), stream.next()).await;
-        let item =
-            item.unwrap_or_else(|_late| panic!("not told: {lost:?} are lost, {events:?} came"));
+        let item = item
+            .unwrap_or_else(|_late| panic!("not delivered: {lost:?} are lost, {events:?} came"));
         let item = item.expect("does not end").expect("without a hole");
         events.extend(item.events.iter().map(|(seq, _)| *seq));
         if let Some(gap) = item.lost {
@@ -303,7 +303,7 @@ async fn reported(client: &Client, until_told: usize) -> (Vec<u64>, Vec<u64>) {
     (lost, events)
 }
 
-/// A node whose file holds nothing below `seq`. Readers are told first that it is trimmed, its entries go from the file
+/// A node whose file holds nothing below `seq`. Readers learn first that it is trimmed, its entries go from the file
 /// after that and from memory with the process: so only a node that does not trim, and was started behind one, says it.
 async fn let_go(dir: &Path, flags: &[&str], seq: u64) -> Server {
     let shard = async |server: &Server| {
@@ -337,7 +337,7 @@ async fn let_go(dir: &Path, flags: &[&str], seq: u64) -> Server {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_stream_from_the_lake_is_told_what_the_lake_refused() {
+async fn a_stream_from_the_lake_reports_what_the_lake_refused() {
     let dir = tempfile::tempdir().expect("a folder");
     let flags = [&FLAGS[..], &["--shards", "1", "--hot-retention", "1s"]].concat();
     let refuses = format!("lake::refused=return;{TRIMS}");

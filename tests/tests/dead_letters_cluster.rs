@@ -1,4 +1,4 @@
-//! What the lake refuses of a shard is the shard's: every node tells of it, and it outlives the node that gave it up.
+//! Dead letters belong to their shard: every node lists them, and they outlive the node that wrote them.
 
 use std::collections::BTreeSet;
 
@@ -31,7 +31,7 @@ async fn leader_of(cluster: &Cluster, shard: u32) -> usize {
         .replicas
         .iter()
         .find(|one| one.leader == one.node && one.shard == Some(shard))
-        .expect("somebody leads");
+        .expect("a node leads");
     let node = now
         .nodes
         .iter()

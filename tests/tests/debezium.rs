@@ -2,7 +2,7 @@
 
 use watershed_client::Client;
 use watershed_tests::debezium::{
-    EVERYTHING, Engine, SAID, count, delivered_again_adds_nothing, schemas,
+    EVERYTHING, Engine, SUMMARY, count, delivered_again_adds_nothing, schemas,
     silk_and_bob_came_together,
 };
 use watershed_tests::postgres::Postgres;
@@ -155,6 +155,6 @@ async fn traffic_is_right(client: &Client) {
         r#"visits.DELETE - {"who":"bob"} -"#,
         "visits.TRUNCATE - - -",
     ];
-    assert_eq!(texts(client, SAID).await, expected);
+    assert_eq!(texts(client, SUMMARY).await, expected);
     silk_and_bob_came_together(client).await;
 }

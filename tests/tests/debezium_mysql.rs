@@ -4,7 +4,7 @@ use std::path::Path;
 
 use watershed_client::Client;
 use watershed_tests::debezium::{
-    EVERYTHING, Engine, SAID, count, delivered_again_adds_nothing, schemas,
+    EVERYTHING, Engine, SUMMARY, count, delivered_again_adds_nothing, schemas,
     silk_and_bob_came_together,
 };
 use watershed_tests::mariadb::Mariadb;
@@ -138,7 +138,7 @@ async fn an_engine_on_mariadb_that_forgets_where_it_was_sends_everything_again()
     traffic_is_right(&client).await;
 }
 
-/// What an engine knows of its place and of schemas there. To ask it for rare confirmations does not suffice: what comes
+/// The engine's offsets and schema history. To ask it for rare confirmations does not suffice: what comes
 /// first it confirms at once.
 fn restore(from: &Path, to: &Path) {
     for name in ["offsets", "history"] {
@@ -161,6 +161,6 @@ async fn traffic_is_right(client: &Client) {
         r#"visits.DELETE - {"who":"bob"} -"#,
         "visits.TRUNCATE - - -",
     ];
-    assert_eq!(texts(client, SAID).await, expected);
+    assert_eq!(texts(client, SUMMARY).await, expected);
     silk_and_bob_came_together(client).await;
 }

@@ -93,7 +93,7 @@ fn play_under_load(overlay: &str, steps: impl Fn(&Client) -> Vec<String>) {
     });
 }
 
-/// Plays `overlay` with flags and steps; what was said.
+/// Runs `overlay` with flags and steps, and returns the output.
 fn play(overlay: &str, steps: impl Fn(&Client) -> Vec<String>) -> String {
     let dir = tempfile::tempdir().expect("a folder");
     let (manifests, watershed) = (

@@ -1,4 +1,4 @@
-//! What a stranger learns at the gRPC port: health, and the names of all services.
+//! gRPC health and reflection.
 
 use std::collections::BTreeSet;
 

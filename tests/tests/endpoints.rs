@@ -1,4 +1,4 @@
-//! What the door says: retries, bad input, limits, a full disk, the drain.
+//! Ingest responses: retries, bad input, limits, a full disk, shutdown.
 
 use std::process::Command;
 

@@ -1,4 +1,4 @@
-//! Real exporters that nobody here wrote: every record they sent is found by SQL and by subscription.
+//! Real exporters: every record that they send is found by SQL and by subscription.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -122,7 +122,7 @@ async fn the_python_sdk_over_grpc_and_http() {
     }
 }
 
-/// What the sender said, column by column.
+/// Checks the sender's values, column by column.
 async fn python_columns(client: &Client, service: &str, sent: &Value) {
     let of = |what: &str| format!("SELECT {what} FROM events WHERE service_name = '{service}'");
     let parents = of("count(*)")

@@ -31,7 +31,7 @@ fn start(dir: &Path) -> Server {
     Server::start_with(dir, &FLAGS, &[TRIMS]).expect("starts")
 }
 
-/// What a stream has told: for each shard the numbers in the order they came, and every name with its number in it.
+/// A stream's deliveries: the sequence numbers of each shard in order, and every event name.
 #[derive(Debug, Default)]
 struct Seen {
     seqs: BTreeMap<u32, Vec<u64>>,
@@ -217,7 +217,7 @@ async fn every_filter_holds_for_the_lake_too() {
         }
         assert_eq!(seen, 40, "{filter:?}");
     }
-    // The tenant's events are all in one shard: whatever is told before the only log would be of another type.
+    // The tenant's events are all in one shard: anything delivered before the only log would be of another type.
     let logs = Filter {
         event_types: vec!["log".into()],
         ..Filter::default()

@@ -77,7 +77,7 @@ async fn archived(cluster: &Cluster) {
     }
 }
 
-/// None while it cannot be told.
+/// Returns `None` while the result is unavailable.
 async fn count(client: &Client, sql: &str) -> Option<i64> {
     let rows = client.query(sql).await.ok()?;
     let batch = rows.iter().find(|batch| batch.num_rows() > 0)?;
@@ -137,7 +137,7 @@ async fn any_node_takes_maintenance_to_the_committer_and_deletion_reaches_every_
     }
     assert!(files_removed > 0, "two runs became one");
 
-    // Not staged yet, and led by any node: it goes all the same, for everybody.
+    // Rows that are not staged yet are deleted too, whichever node leads their shard.
     send(&cluster, 2).await;
     let before = ids(&cluster, 0).await;
     let (other, _) = nodes[1];
@@ -164,7 +164,7 @@ async fn any_node_takes_maintenance_to_the_committer_and_deletion_reaches_every_
         assert_eq!(left, before, "the others' rows stay, place {place}");
     }
 
-    // What a node led that is down others lead; it holds nothing that they lack, dead letters neither.
+    // Other nodes take over from a node that is down, and have all its data and dead letters.
     let (gone, _) = nodes[2];
     cluster.kill(gone);
     let steps = answered(async || {

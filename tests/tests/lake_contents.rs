@@ -1,4 +1,4 @@
-//! What the lake says of itself on the command line: snapshots, files, sums; and the past in SQL.
+//! Snapshots, files and totals on the command line, and time travel in SQL.
 
 use serde_json::Value;
 use watershed_tests::otlp::{Exporter, spans};
@@ -27,7 +27,7 @@ fn json(server: &Server, words: &[&str]) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn snapshots_files_and_sums_are_told() {
+async fn snapshots_files_and_sums_are_reported() {
     let dir = tempfile::tempdir().expect("a folder");
     let server = Server::start(dir.path(), &FLAGS);
     let client = server.client().await;

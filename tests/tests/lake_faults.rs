@@ -84,7 +84,7 @@ impl Plan {
     }
 }
 
-/// A tenant's sender: batch after batch until it is told to end.
+/// A tenant's sender: sends batches until it is stopped.
 async fn send(endpoint: String, tenant: &'static str, history: Arc<History>, clock: Clock) {
     let exporter = Exporter::connect(&endpoint).await.with_tenant(tenant);
     let first = TENANTS

@@ -1,4 +1,4 @@
-//! What a node that was started again knows of the lake's files: a lookup opens those that may hold the trace, and no other.
+//! After a restart, a lookup opens only the files that may hold the trace.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -64,7 +64,7 @@ async fn a_restarted_node_opens_no_file_that_lacks_the_trace() {
     assert_eq!(client.get_trace(&there).await.expect("reads").len(), 4);
     ended(server);
 
-    // Who opens a file fails.
+    // Opening a file fails.
     let files = data_files(&dir.path().join("lake"));
     assert!(files.len() as u64 >= RUNS, "{files:?}");
     files

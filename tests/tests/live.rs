@@ -42,7 +42,7 @@ fn add(counts: &mut Counts, rows: &RecordBatch) {
         .zip(numbers)
     {
         let before = counts.insert((*start, name.expect("a name").to_owned()), *number);
-        assert_eq!(before, None, "each window is told once");
+        assert_eq!(before, None, "each window is delivered once");
     }
 }
 
@@ -119,7 +119,7 @@ async fn rows_are_those_of_the_same_sql_afterwards() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_comes_after_the_window_is_counted_and_told() {
+async fn a_late_event_is_counted_and_reported() {
     let dir = tempfile::tempdir().expect("a folder");
     let server = Server::start(dir.path(), &["--shards", "1"]);
     let (client, exporter) = (server.client().await, Exporter::connect(&server.grpc).await);

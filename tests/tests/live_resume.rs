@@ -1,4 +1,4 @@
-//! Live queries over connections that are cut: at every face, on another node, each window once with all its events.
+//! Live queries over broken connections deliver each window once, with every protocol and on another node.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -53,7 +53,7 @@ impl Seen {
                 (text("window_start"), text("event_name")),
                 row["n"].as_i64().expect("a number"),
             );
-            assert_eq!(before, None, "each window is told once: {row}");
+            assert_eq!(before, None, "each window is delivered once: {row}");
         }
         !rows.is_empty()
     }
@@ -149,7 +149,7 @@ fn url_encoded(text: &str) -> String {
 }
 
 /// Sends all batches, one after the other, through the nodes in turn. The second second of two comes before the first, so that
-/// events of a window stand behind those of the next: who resumes reads them again when their window was told.
+/// events of a window come after those of the next: a resumed query reads them again after their window was delivered.
 async fn send(endpoints: Vec<String>) {
     for batch in (0..BATCHES).map(|place| place / 20 * 20 + (place + 10) % 20) {
         let endpoint = &endpoints[usize::try_from(batch).expect("small") % endpoints.len()];
@@ -173,8 +173,8 @@ async fn a_connection_is_cut_after_each_window_and_no_event_is_lost_or_counted_t
         tokio::spawn(send(vec![server.grpc.clone()])),
         Seen::default(),
     );
-    for face in (0..3).cycle() {
-        match face {
+    for protocol in (0..3).cycle() {
+        match protocol {
             0 => seen.by_socket(&server).await,
             1 => tokio::task::block_in_place(|| seen.by_events(&server)),
             _ => seen.by_grpc(&server).await,

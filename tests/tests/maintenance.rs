@@ -119,7 +119,7 @@ fn data_files(folder: &Path) -> Vec<PathBuf> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn old_snapshots_and_orphans_go_when_somebody_asks() {
+async fn old_snapshots_and_orphans_go_on_request() {
     let dir = tempfile::tempdir().expect("a folder");
     let rows = fragmented(dir.path()).await;
     let (before, _) = without_files(read_lake(dir.path()));
@@ -198,7 +198,7 @@ async fn a_tenants_rows_go_from_both_tiers() {
         .expect("acknowledged");
     let rows = texts(&ours, ROWS).await;
     assert_eq!(number(&theirs, COUNT).await, 2 * OF_RUN);
-    let none = theirs.delete_rows(Some("nobody")).await.expect("looks");
+    let none = theirs.delete_rows(Some("absent")).await.expect("looks");
     assert!(
         none.iter()
             .all(|step| step.rows_removed == 0 && step.failed.is_empty()),

@@ -143,13 +143,13 @@ async fn a_listed_tenants_rows_are_in_its_own_table_alone() {
     );
     let unknown = ours
         .lake()
-        .table("events_nobody")
+        .table("events_absent")
         .files(0, "", 0)
         .await
         .expect_err("there is none")
         .to_string();
     assert!(
-        unknown.contains("no table events_nobody: there are events, events_acme, events_globex"),
+        unknown.contains("no table events_absent: there are events, events_acme, events_globex"),
         "{unknown}"
     );
     ended(server);

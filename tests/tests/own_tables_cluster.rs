@@ -46,7 +46,7 @@ async fn send(cluster: &Cluster, place: usize, run: u64) {
     }
 }
 
-/// None while it cannot be told.
+/// Returns `None` while the result is unavailable.
 async fn count(client: &Client, sql: &str) -> Option<i64> {
     let rows = client.query(sql).await.ok()?;
     let batch = rows.iter().find(|batch| batch.num_rows() > 0)?;

@@ -174,7 +174,7 @@ async fn the_slot_goes_on_from_what_was_confirmed() {
 }
 
 #[test]
-fn what_cannot_work_is_told_and_ends_it() {
+fn what_cannot_work_is_reported_and_ends_it() {
     let postgres = Postgres::start(&LOGICAL);
     postgres.psql("CREATE ROLE plain LOGIN; SELECT pg_create_logical_replication_slot('theirs', 'test_decoding');");
     let plain = postgres.url.replace("postgres@", "plain@");

@@ -1,4 +1,4 @@
-//! What the folder remembers when the settings forget it.
+//! The data folder remembers settings that cannot be undone.
 
 use watershed_client::Client;
 use watershed_tests::number;

@@ -16,14 +16,17 @@ async fn every_call_has_a_path_of_its_own() {
     let called = Called::on_a_page(&[]).await;
     let paths = ["/v1/p", "/v1/t", "/v1/i", "/v1/g", "/v1/s", "/v1/a"]
         .map(|path| json!([path, "text/plain", 200]));
-    assert_eq!(called.said["paths"], json!(paths));
+    assert_eq!(called.summary["paths"], json!(paths));
     called.rows_are_right().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn calls_may_come_in_batches() {
     let called = Called::on_a_page(&["--batching"]).await;
-    assert_eq!(called.said["paths"], json!([["/v1/b", "text/plain", 200]]));
+    assert_eq!(
+        called.summary["paths"],
+        json!([["/v1/b", "text/plain", 200]])
+    );
     called.rows_are_right().await;
 }
 
@@ -32,24 +35,24 @@ struct Called {
     _server: Server,
     _dir: tempfile::TempDir,
     client: Client,
-    said: Value,
+    summary: Value,
 }
 
 impl Called {
     async fn on_a_page(options: &[&str]) -> Self {
         let dir = tempfile::tempdir().expect("a folder");
         let server = Server::start(dir.path(), &[]);
-        let said = browser::run("segment.mjs", &[&[server.http.as_str()], options].concat());
+        let summary = browser::run("segment.mjs", &[&[server.http.as_str()], options].concat());
         Self {
             client: server.client().await,
             _server: server,
             _dir: dir,
-            said,
+            summary,
         }
     }
 
     async fn rows_are_right(&self) {
-        let sent: BTreeSet<String> = self.said["sent"]
+        let sent: BTreeSet<String> = self.summary["sent"]
             .as_array()
             .expect("a list")
             .iter()
@@ -67,7 +70,7 @@ impl Called {
 
     async fn what_is_in_every_row(&self) {
         let [anonymous, url, agent] =
-            ["anonymousId", "url", "userAgent"].map(|name| word(&self.said[name]));
+            ["anonymousId", "url", "userAgent"].map(|name| word(&self.summary[name]));
         let search = url.split_once('?').expect("a query").1;
         let every = format!(
             "SELECT count(*) FROM events WHERE event_source = 'segment' AND anonymous_id = '{anonymous}' \
@@ -77,11 +80,11 @@ impl Called {
              AND campaign_name = 'spring' AND campaign_source = 'news' AND campaign_medium = 'mail' \
              AND campaign_term = 'wool' AND campaign_content = 'top' AND geo_timezone <> '' AND timestamp <= ingested_at"
         );
-        assert_eq!(number(&self.client, &every).await, 6, "{:?}", self.said);
+        assert_eq!(number(&self.client, &every).await, 6, "{:?}", self.summary);
     }
 
     async fn what_each_call_says(&self) {
-        let said = "event_type || ' ' || event_name || ', ' || coalesce(actor_id, '-') || ', ' || page_title";
+        let summary = "event_type || ' ' || event_name || ', ' || coalesce(actor_id, '-') || ', ' || page_title";
         let expected = [
             "page Shop.page_view, -, Cart",
             "track Order Completed, -, Cart of wool",
@@ -90,7 +93,7 @@ impl Called {
             "page Home.screen_view, user-8, Start",
             "track alias, user-8, Cart of wool",
         ];
-        assert_eq!(self.all(said).await, expected);
+        assert_eq!(self.all(summary).await, expected);
         assert_eq!(
             self.of("Order Completed", "properties").await,
             r#"{"total":0,"currency":"EUR","vip":false,"note":""}"#,

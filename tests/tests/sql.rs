@@ -31,7 +31,7 @@ async fn filled(dir: &tempfile::TempDir) -> Server {
 async fn the_same_rows_come_in_every_form() {
     let dir = tempfile::tempdir().expect("a folder");
     let server = filled(&dir).await;
-    let sql = "SELECT event_name, count(*) AS n, max(actor_name) AS nobody FROM events GROUP BY 1 ORDER BY 1";
+    let sql = "SELECT event_name, count(*) AS n, max(actor_name) AS absent FROM events GROUP BY 1 ORDER BY 1";
     let of = |format: &str| ask(&server, &[], &json!({ "sql": sql, "format": format }));
     let rows: Vec<Value> = serde_json::from_str(&of("json").body).expect("an array");
     assert_eq!(
@@ -41,7 +41,7 @@ async fn the_same_rows_come_in_every_form() {
         50
     );
     assert!(
-        rows.iter().all(|row| row.get("nobody").is_none()),
+        rows.iter().all(|row| row.get("absent").is_none()),
         "no value, no field: {rows:?}"
     );
     let lines = of("ndjson").body;
@@ -65,7 +65,7 @@ async fn the_same_rows_come_in_every_form() {
         .collect();
     assert_eq!(
         csv.lines().collect::<Vec<_>>(),
-        [vec!["event_name,n,nobody".to_owned()], table].concat()
+        [vec!["event_name,n,absent".to_owned()], table].concat()
     );
     assert_eq!(
         of("csv").header("content-type"),
@@ -176,7 +176,7 @@ async fn what_cannot_be_answered_is_refused_with_the_reason() {
     ];
     for (question, status, word) in cases {
         let answer = ask(&server, &[], &question);
-        // Rows were told before the limit was reached: then the body breaks off.
+        // Rows were sent before the limit was reached, so the body breaks off.
         if status == 429 && answer.status == 200 {
             assert!(
                 serde_json::from_str::<Value>(&answer.body).is_err(),

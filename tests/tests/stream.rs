@@ -1,4 +1,4 @@
-//! `/v1/stream`: WebSocket and server-sent events, by clients that nobody here wrote, over connections that are cut.
+//! `/v1/stream`: WebSocket and server-sent events, with real clients and broken connections.
 
 use std::collections::BTreeSet;
 use std::io::{BufRead as _, BufReader};
@@ -17,7 +17,7 @@ use watershed_tests::{curl, target, texts};
 const COUNT: u64 = 2_000;
 const CUTS: u64 = 5;
 
-/// Runs a script that follows while `COUNT` spans are sent; what it said.
+/// Runs a script that follows while `COUNT` spans are sent, and returns its output.
 async fn followed(server: &Server, folder: &str, script: &str) -> Value {
     let path = Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("foreign")
@@ -79,7 +79,7 @@ async fn a_browser_that_loses_the_network_comes_back_and_misses_nothing() {
     each_once(&printed["events"], &stored);
 }
 
-/// A WebSocket, and what is said on it.
+/// A WebSocket and its messages.
 struct Socket(WebSocketStream<MaybeTlsStream<tokio::net::TcpStream>>);
 
 impl Socket {
@@ -166,7 +166,7 @@ async fn one_socket_carries_subscriptions_that_come_and_go() {
         socket.hear().await,
         json!({ "type": "unsubscribed", "id": "nine" })
     );
-    // What came meanwhile is there from the token on, under another name.
+    // The token resumes under another name, with the events that came meanwhile.
     exporter.traces(spans(20, 20)).await.expect("acknowledged");
     let same = json!({ "where": "event_name LIKE '%9' AND duration_ms > 0" });
     socket.say(json!({ "type": "subscribe", "topics": ["trace.*"], "filter": same, "from": heard["token"] })).await;

@@ -52,7 +52,7 @@ async fn next(changes: &mut Subscriptions) -> (String, Change) {
     change.expect("goes on").expect("does not end")
 }
 
-/// Reads until `id` has told of so many events; nothing of others may come, and none twice.
+/// Reads until `id` has delivered this many events; none may be another's, and none may repeat.
 async fn events(changes: &mut Subscriptions, id: &str, count: usize) -> BTreeSet<String> {
     let mut seen = BTreeSet::new();
     while seen.len() < count {
@@ -66,7 +66,7 @@ async fn events(changes: &mut Subscriptions, id: &str, count: usize) -> BTreeSet
                     .map(|(_, event)| event.id.expect("an id"));
                 ids.for_each(|id| assert!(seen.insert(id), "none twice"));
             }
-            // Said again after a connection was lost.
+            // Repeated after a lost connection.
             Change::Subscribed => {}
             other => panic!("{other:?}"),
         }
@@ -128,7 +128,7 @@ async fn one_grpc_stream_carries_subscriptions_that_come_and_go() {
         "{of}: {change:?}"
     );
     exporter.traces(spans(20, 20)).await.expect("acknowledged");
-    // What came meanwhile is of nobody; all of it is there for who asks from the beginning.
+    // Events that came without a subscriber are delivered to one that starts from the beginning.
     subscriber
         .subscribe("all", topics(&["trace.**"]), Start::Earliest)
         .await;

@@ -1,4 +1,4 @@
-//! Cloudflare's own runtime calls a worker in every way it can, and its tail worker sends what it is told to the node.
+//! Cloudflare's runtime invokes a worker in every way, and its tail worker forwards the events to the node.
 
 use watershed_client::Client;
 use watershed_tests::server::Server;
@@ -45,7 +45,7 @@ async fn kinds_and_outcomes_are_right(client: &Client) {
               || coalesce(' ' || rpc_method, '') || coalesce(' ' || msg_destination || ' ' || cast(msg_batch_size AS varchar), '')";
     let invocations = texts(
         client,
-        &format!("SELECT arrow_cast({of}, 'Utf8') AS said FROM events ORDER BY said"),
+        &format!("SELECT arrow_cast({of}, 'Utf8') AS summary FROM events ORDER BY summary"),
     )
     .await;
     let expected = [

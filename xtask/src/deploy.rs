@@ -12,7 +12,7 @@ use anyhow::Context as _;
 use watershed_kubelet::manifest::{Container, Manifests};
 
 const OVERLAYS: [&str; 3] = ["single", "three-nodes", "r2"];
-/// The oldest Kubernetes that the manifests are for: `preStop.sleep` is there for good since then.
+/// The oldest supported Kubernetes; `preStop.sleep` is stable from this version on.
 const KUBERNETES: &str = "1.34";
 /// Has no schema offline: it is a kind of the Prometheus operator.
 const MONITOR: &str = "service-monitor";

@@ -59,7 +59,7 @@ fn root() -> PathBuf {
         .to_owned()
 }
 
-/// Cargo without what it told this program of its own package: `ring` and all that stands on it are built anew when that changes.
+/// Cargo without this package's variables, which would rebuild `ring` and everything above it.
 fn as_from_a_shell() -> Command {
     let mut cargo = Command::new(env!("CARGO"));
     let reported =

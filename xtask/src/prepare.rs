@@ -1,4 +1,4 @@
-//! What tests with foreign programs need: pinned Python environments, an Iceberg REST catalog and node modules, in the target
+//! Installs the programs that tests need: pinned Python environments, an Iceberg REST catalog and node modules, in the target
 //! folder; and programs of Debian: a browser, PostgreSQL with wal2json, MariaDB, Java.
 
 use std::fs;

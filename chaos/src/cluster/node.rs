@@ -211,7 +211,7 @@ impl Node {
         self.process.exits()
     }
 
-    /// For good.
+    /// Takes effect permanently.
     pub(super) fn end(&self) {
         drop(self.kill());
         self.disk.unmount();

@@ -93,7 +93,7 @@ impl Ingest {
         decode: impl FnOnce() -> (T, Vec<EventBatch>) + Send + 'static,
         permit: Permit,
     ) -> Option<Ingested<T>> {
-        let (tell, told) = oneshot::channel();
+        let (sender, received) = oneshot::channel();
         let work: Work = Box::new(move |shards| {
             let (output, batches) = decode();
             tokio::spawn(async move {
@@ -112,7 +112,7 @@ impl Ingest {
                     }
                 }
                 drop(permit);
-                drop(tell.send(Ingested {
+                drop(sender.send(Ingested {
                     output,
                     appended,
                     error,
@@ -121,7 +121,7 @@ impl Ingest {
         });
         let turn = self.next.fetch_add(1, Ordering::Relaxed) % self.actors.len();
         self.actors[turn].cast(Job(work)).ok()?;
-        told.await.ok()
+        received.await.ok()
     }
 
     pub(crate) async fn stop(&self) {

@@ -280,7 +280,7 @@ async fn a_stream_sleeps_until_something_comes_that_it_wants() {
     };
     let (logs, nothing, gone) = (follow("log.n"), follow("trace.**"), follow("log.n"));
     gone.abort();
-    // Another tenant's events, on the same shard for all we know, wake nobody.
+    // Another tenant's events wake no subscriber, even on the same shard.
     append(&node, batch("b", 0..300)).await;
     append(&node, batch("a", 10..12)).await;
     let Step::Events {
@@ -300,7 +300,7 @@ async fn a_stream_sleeps_until_something_comes_that_it_wants() {
     node.stop().await;
     assert!(
         nothing.await.expect("runs").is_err(),
-        "who sleeps is told that the node stops"
+        "an idle subscriber learns that the node stops"
     );
 }
 

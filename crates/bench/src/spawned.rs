@@ -95,7 +95,7 @@ pub(crate) fn launch(
         .lines()
         .map_while(Result::ok);
     process.endpoint = endpoint(&mut lines)
-        .map_err(|message| anyhow!("the node did not start; it said: {message}"))?;
+        .map_err(|message| anyhow!("the node did not start; its last line: {message}"))?;
     std::thread::spawn(move || lines.for_each(drop));
     Ok(process)
 }

@@ -1,4 +1,4 @@
-//! What a catalog promises, against a real file: names, tables, one winner for each base.
+//! The catalog contract on a real file: names, tables, and one winner among concurrent commits.
 
 use std::collections::HashMap;
 use std::path::Path;

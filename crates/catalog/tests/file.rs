@@ -1,4 +1,4 @@
-//! The file: PyIceberg's is ours too, everybody else's is refused and left as it was.
+//! The catalog file has PyIceberg's layout; other databases are refused and left unchanged.
 
 use std::collections::HashMap;
 use std::path::Path;
@@ -42,7 +42,7 @@ async fn a_file_that_is_no_database_is_refused_and_untouched() {
 }
 
 #[tokio::test]
-async fn somebody_elses_database_is_refused_and_untouched() {
+async fn another_database_is_refused_and_untouched() {
     let dir = tempfile::tempdir().expect("a folder");
     let path = dir.path().join("catalog.db");
     let theirs = Connection::open(&path).expect("opens");
@@ -57,7 +57,7 @@ async fn somebody_elses_database_is_refused_and_untouched() {
     );
 }
 
-/// What `SqlCatalog` of PyIceberg before 0.12 creates (layout `v0`); later ones have the column `iceberg_type`, as ours.
+/// The layout `v0` of PyIceberg's `SqlCatalog` before 0.12; later ones have the column `iceberg_type`, as ours.
 const V0_OF_PYICEBERG: &str = "
 CREATE TABLE iceberg_namespace_properties (
     catalog_name VARCHAR(255) NOT NULL, namespace VARCHAR(255) NOT NULL,

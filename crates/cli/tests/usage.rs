@@ -66,7 +66,7 @@ fn a_node_that_does_not_start_says_why() {
 }
 
 #[test]
-fn nobody_there_is_3() {
+fn absent_node_is_3() {
     for words in [
         &["status", "--endpoint", "http://127.0.0.1:1"][..],
         &["send", "--endpoint", "http://127.0.0.1:1"],

@@ -22,7 +22,7 @@ use std::sync::Arc;
 
 use watershed_schema::proto;
 use watershed_schema::proto::analytics_request::Question;
-use watershed_schema::proto::analytics_response::Said;
+use watershed_schema::proto::analytics_response::Said as Reply;
 
 use crate::Error;
 use crate::services::analytics_service_client::AnalyticsServiceClient;
@@ -185,7 +185,7 @@ macro_rules! narrowed {
                         .answer(self.service, Question::$question(self.request))
                         .await?
                     {
-                        Said::$question(answer) => Ok(answer),
+                        Reply::$question(answer) => Ok(answer),
                         _ => Err(Error::Protocol("an answer to another question")),
                     }
                 })

@@ -50,7 +50,7 @@ impl ClusterAdmin {
         Ok(())
     }
 
-    /// Gives a node up for good: its replicas are made anew elsewhere, its number is not used again.
+    /// Removes a node permanently. Its replicas are recreated elsewhere, and its number is not reused.
     ///
     /// # Errors
     /// As [`Self::drain`]; and when the node answers and holds replicas.

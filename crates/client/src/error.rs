@@ -32,9 +32,9 @@ pub enum Error {
     Broken {
         /// Shard of the stream.
         shard: u32,
-        /// What should have come.
+        /// The expected sequence number.
         expected: u64,
-        /// What came.
+        /// The received sequence number.
         got: u64,
     },
     /// A message that the protocol does not know.

@@ -8,7 +8,7 @@ use futures::stream::{BoxStream, Stream};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use watershed_schema::proto::follow_request::Command as Wire;
-use watershed_schema::proto::follow_response::Said;
+use watershed_schema::proto::follow_response::Said as Reply;
 use watershed_schema::proto::{FollowRequest, FollowResponse, FollowSubscribe};
 
 use crate::backoff::Backoff;
@@ -91,10 +91,10 @@ impl Subscriber {
 }
 
 pub(crate) fn open(service: SubscribeServiceClient<Service>) -> (Subscriber, Subscriptions) {
-    let (commands, told) = mpsc::channel(COMMANDS_MAX);
+    let (commands, incoming) = mpsc::channel(COMMANDS_MAX);
     let follower = Follower {
         service,
-        commands: Some(told),
+        commands: Some(incoming),
         open: BTreeMap::new(),
         closing: BTreeSet::new(),
         connection: None,
@@ -178,7 +178,7 @@ impl Follower {
 
     /// Connects and resumes all open subscriptions.
     async fn connect(&mut self) -> Result<Connection, Error> {
-        let (requests, told) = mpsc::channel(self.open.len() + COMMANDS_MAX);
+        let (requests, incoming) = mpsc::channel(self.open.len() + COMMANDS_MAX);
         for (id, position) in &self.open {
             requests
                 .try_send(subscribe(id, position))
@@ -186,7 +186,7 @@ impl Follower {
         }
         let responses = self
             .service
-            .follow(ReceiverStream::new(told))
+            .follow(ReceiverStream::new(incoming))
             .await?
             .into_inner();
         Ok(Connection {
@@ -235,11 +235,11 @@ impl Follower {
         let id = response.id;
         Ok(
             match response.said.ok_or(Error::Protocol("an empty message"))? {
-                Said::Unsubscribed(_) => {
+                Reply::Unsubscribed(_) => {
                     self.closing.remove(&id);
                     Some((id, Change::Unsubscribed))
                 }
-                Said::Refused(refused) => {
+                Reply::Refused(refused) => {
                     let error = Error::from(tonic::Status::new(
                         tonic::Code::from_i32(refused.code),
                         refused.message,
@@ -254,13 +254,13 @@ impl Follower {
                     self.open.remove(&id);
                     Some((id, Change::Refused(error)))
                 }
-                Said::Told(told) => {
+                Reply::Told(incoming) => {
                     // The message was in flight when the subscription was closed.
                     let Some(position) = self.open.get_mut(&id) else {
                         return Ok(None);
                     };
                     let change = position
-                        .take(told)?
+                        .take(incoming)?
                         .map_or(Change::Subscribed, Change::Events);
                     self.backoff = Backoff::default();
                     Some((id, change))

@@ -246,7 +246,7 @@ async fn a_refusal_is_not_retried() {
 }
 
 #[tokio::test]
-async fn nobody_there_is_unreachable() {
+async fn absent_node_is_unreachable() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let endpoint = format!("http://{}", listener.local_addr().unwrap());
     drop(listener);

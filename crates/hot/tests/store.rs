@@ -360,7 +360,7 @@ fn spec() -> impl Strategy<Value = Spec> {
 }
 
 fn request() -> impl Strategy<Value = ScanRequest> {
-    let key = prop::option::of(prop::sample::select(vec!["t1", "t2", "nobody"]));
+    let key = prop::option::of(prop::sample::select(vec!["t1", "t2", "absent"]));
     let name = prop::option::of(prop::sample::select(vec!["paid", "sent", "nothing"]));
     let tenant = prop::option::of(prop::sample::select(vec!["a", "b"]));
     let time = || prop::option::of(0..20i64);
@@ -388,7 +388,7 @@ fn request() -> impl Strategy<Value = ScanRequest> {
         )
 }
 
-/// What a reader would say who looks at every batch.
+/// The result of a full scan.
 fn naive(entries: &[Vec<Spec>], request: &ScanRequest) -> Vec<Seq> {
     let mut next = Seq::FIRST;
     let mut found = Vec::new();

@@ -10,7 +10,7 @@ use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 use watershed_query::{Engine, Progress, QueryError};
 use watershed_schema::TenantId;
 pub(crate) use watershed_schema::proto::analytics_request::Question;
-pub(crate) use watershed_schema::proto::analytics_response::Said;
+pub(crate) use watershed_schema::proto::analytics_response::Said as Reply;
 
 use crate::clock::now_us;
 use crate::refusal::Refusal;
@@ -23,26 +23,26 @@ pub(crate) async fn answered(
     engine: &Engine,
     tenant: &TenantId,
     question: &Question,
-) -> Result<Said, Refusal> {
+) -> Result<Reply, Refusal> {
     let now_us = now_us();
-    let answer: Result<Said, QueryError> = match question {
+    let answer: Result<Reply, QueryError> = match question {
         Question::Track(track) => Box::pin(engine.track(tenant, track, now_us))
             .await
-            .map(Said::Track),
+            .map(Reply::Track),
         Question::Funnel(funnel) => Box::pin(engine.funnel(tenant, funnel, now_us))
             .await
-            .map(Said::Funnel),
+            .map(Reply::Funnel),
         Question::Cohort(cohort) => Box::pin(engine.cohort(tenant, cohort, now_us))
             .await
-            .map(Said::Cohort),
+            .map(Reply::Cohort),
         Question::Ratio(ratio) => Box::pin(engine.ratio(tenant, ratio, now_us))
             .await
-            .map(Said::Ratio),
+            .map(Reply::Ratio),
     };
     Ok(answer?)
 }
 
-type Answer = Pin<Box<dyn Future<Output = Result<Said, Refusal>> + Send>>;
+type Answer = Pin<Box<dyn Future<Output = Result<Reply, Refusal>> + Send>>;
 
 /// An answer on its way.
 struct Asked {
@@ -57,7 +57,7 @@ pub(crate) fn watched(
     engine: &Engine,
     tenant: TenantId,
     question: Question,
-) -> impl Stream<Item = Result<Said, Refusal>> + Send + 'static {
+) -> impl Stream<Item = Result<Reply, Refusal>> + Send + 'static {
     let (progress, began) = (Progress::default(), Instant::now());
     let engine = engine.watched(progress.clone());
     let answer: Answer = Box::pin(async move { answered(&engine, &tenant, &question).await });
@@ -82,9 +82,9 @@ pub(crate) fn watched(
 }
 
 impl Asked {
-    fn so_far(&self) -> Said {
+    fn so_far(&self) -> Reply {
         let elapsed_ms = u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX);
-        Said::Progress(watershed_schema::proto::Progress {
+        Reply::Progress(watershed_schema::proto::Progress {
             elapsed_ms,
             ..self.progress.so_far()
         })

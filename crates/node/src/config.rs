@@ -49,7 +49,7 @@ const ENV_OF_CLIENT: [&str; 9] = [
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Config {
-    /// Folder of everything that must survive.
+    /// The data folder: hot tier, node identity and embedded lake.
     pub data_dir: PathBuf,
     /// Disk space that is set aside in the data folder, so that a node can start and archive on a full
     /// disk; at most an eighth of the disk. Writes are refused when less than half as much is free. 0 turns both off.
@@ -59,9 +59,9 @@ pub struct Config {
     /// For one start after a loss: take the lake over as it is, rebuild a lost catalog file, and give up
     /// events whose files are missing. Never set it while another owner uses the lake.
     pub adopt_lake: bool,
-    /// gRPC: OTLP and `watershed.v1`.
+    /// Listen address for gRPC: OTLP and `watershed.v1`.
     pub grpc_addr: SocketAddr,
-    /// HTTP: OTLP, health, metrics.
+    /// Listen address for HTTP: sources, SQL, streams, console, health and metrics.
     pub http_addr: SocketAddr,
     /// Whether requests need an API key: `on`, `off`, or `auto` for as soon as a key or an admin key exists.
     pub auth: AuthMode,
@@ -79,11 +79,11 @@ pub struct Config {
     pub tls_key_file: PathBuf,
     /// PEM certificate authorities. If set, every client must present a certificate signed by one of them.
     pub tls_client_ca_file: PathBuf,
-    /// Where other nodes reach this one; listened at when `join` names some.
+    /// Listen address for other nodes; used only with `join`.
     pub cluster_addr: SocketAddr,
     /// `host:port` under which other nodes reach this one.
     pub advertise_addr: String,
-    /// Cluster addresses of the nodes that begin the cluster, the same list on each: the first founds it. Empty: alone.
+    /// Cluster addresses of the founding nodes, the same list on each; the first founds the cluster. Empty: a single node.
     pub join: Vec<String>,
     /// Name of the cluster; nodes of others are refused.
     pub cluster_name: String,
@@ -93,31 +93,31 @@ pub struct Config {
     pub cluster_previous_secret_file: PathBuf,
     /// This node's certificate chain, PEM, for the host of `advertise_addr`: nodes speak TLS 1.3 with each other.
     pub cluster_tls_cert_file: PathBuf,
-    /// Its private key, PEM.
+    /// PEM private key of `cluster_tls_cert_file`.
     pub cluster_tls_key_file: PathBuf,
-    /// Who signs the nodes' certificates, PEM.
+    /// PEM certificate authorities that sign the nodes' certificates.
     pub cluster_tls_ca_file: PathBuf,
-    /// Failure domain: replicas of a shard stand in different ones, if there are any.
+    /// Failure domain. Replicas of a shard are placed in different zones where possible.
     pub zone: String,
-    /// Shards; fixed when the data folder is made.
+    /// Number of shards, 1 to 1024; fixed when the data folder is created.
     pub shards: u16,
-    /// Tenants that are spread over all shards by trace. The data folder remembers them: who was spread once stays so.
+    /// Tenants that are spread over all shards by trace. A tenant stays spread after it is removed from the list.
     pub high_volume_tenants: Vec<String>,
     /// Memory for everything that clients cause: request bodies, queries and streams. `0B`: half of the container's memory limit, or of the machine's memory.
     pub memory_budget: Bytes,
     /// Bytes of requests in flight; more is refused with `RESOURCE_EXHAUSTED`.
     pub budget: Bytes,
-    /// How long archived events stay in the hot tier, at least (never less than the dedupe window of ten minutes).
+    /// Minimum time that archived events stay in the hot tier; at least the deduplication window of ten minutes.
     pub hot_retention: Span,
-    /// Longest time between a commit and the snapshot that holds it.
+    /// Maximum time until a committed event is in the lake.
     pub flush_interval: Span,
-    /// Rows that close a file set early.
+    /// Rows of a shard that start archiving before `flush_interval`.
     pub archive_rows: u64,
-    /// Bytes of rows that close a file set early.
+    /// Bytes of a shard that start archiving before `flush_interval`.
     pub archive_bytes: Bytes,
     /// Bytes of committed events that may wait for the lake on this node; more is refused until it is archived.
     pub archive_backlog: Bytes,
-    /// Attempts after which rows that the lake refuses for good are put aside as a dead letter.
+    /// Attempts after which rows that the lake refuses become a dead letter.
     pub archive_attempts: u32,
     /// Longest time a query may take.
     pub query_deadline: Span,
@@ -131,21 +131,21 @@ pub struct Config {
     pub drain_timeout: Span,
     /// Folder to serve the web console from, for work on the console. Empty: the copy in the binary.
     pub console_dir: PathBuf,
-    /// Filter of the log, as `tracing` spells it.
+    /// Log filter, such as `info` or `warn,watershed_lake=debug`.
     pub log: String,
     /// `text` or `json`.
     pub log_format: String,
-    /// What must not be stored: `[redaction]`, in the file only.
+    /// Data to remove before storing: `[redaction]`, in the file only.
     pub redaction: redact::Settings,
-    /// What tenants may send: `[limits]`.
+    /// Ingest limits: `[limits]`.
     pub limits: LimitsConfig,
     /// Limits and timeouts of client connections: `[connections]`.
     pub connections: ConnectionsConfig,
     /// Access from web pages: `[http]`.
     pub http: HttpConfig,
-    /// What subscriptions may use: `[streams]`.
+    /// Limits of subscriptions: `[streams]`.
     pub streams: StreamsConfig,
-    /// Where old events go: `[lake]`.
+    /// The Iceberg lake: `[lake]`.
     pub lake: LakeConfig,
 }
 
@@ -212,7 +212,7 @@ pub enum ConfigError {
     File {
         /// The file.
         path: PathBuf,
-        /// What the system says.
+        /// The cause.
         error: std::io::Error,
     },
     /// The file is no TOML.
@@ -231,7 +231,7 @@ pub enum ConfigError {
     Range {
         /// The setting.
         key: &'static str,
-        /// What is allowed.
+        /// The allowed values.
         reason: String,
     },
 }
@@ -357,154 +357,4 @@ fn read(path: &Path) -> Result<Table, ConfigError> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    pub(super) fn with(
-        environment: &[(&str, &str)],
-        flags: &[(&str, &str)],
-    ) -> Result<Config, ConfigError> {
-        let own = |pairs: &[(&str, &str)]| -> Vec<(String, String)> {
-            pairs
-                .iter()
-                .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
-                .collect()
-        };
-        Config::merge(None, own(environment), own(flags))
-    }
-
-    #[test]
-    fn flags_win_over_the_environment_and_that_over_the_file() {
-        let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().join("w.toml");
-        std::fs::write(
-            &path,
-            "shards = 2\nflush_interval = \"5m\"\nbudget = \"16MiB\"\n",
-        )
-        .unwrap();
-        let set = |key: &str, value: &str| vec![(key.to_owned(), value.to_owned())];
-        let config = Config::merge(Some(&path), set("shards", "3"), set("shards", "8")).unwrap();
-        assert_eq!(
-            (
-                config.shards,
-                config.budget.0,
-                config.flush_interval.0.as_secs()
-            ),
-            (8, 16 << 20, 300)
-        );
-        assert_eq!(
-            Config::merge(Some(&path), set("shards", "3"), [])
-                .unwrap()
-                .shards,
-            3
-        );
-        assert_eq!(Config::merge(Some(&path), [], []).unwrap().shards, 2);
-    }
-
-    #[test]
-    fn unknown_keys_and_wrong_values_are_refused_by_name() {
-        let message = |result: Result<Config, ConfigError>| result.unwrap_err().to_string();
-        assert!(message(with(&[("shard", "3")], &[])).contains("shard"));
-        assert!(message(with(&[], &[("budget", "much")])).contains("much"));
-        assert!(message(with(&[], &[("shards", "0")])).contains("shards: must be 1 to 1024"));
-        assert!(
-            message(with(&[], &[("high_volume_tenants", "a b")])).contains("high_volume_tenants")
-        );
-    }
-
-    #[test]
-    fn what_is_printed_can_be_read_again() {
-        let config = with(
-            &[],
-            &[("high_volume_tenants", "a,b"), ("hot_retention", "90s")],
-        )
-        .unwrap();
-        let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().join("w.toml");
-        std::fs::write(&path, config.to_toml()).unwrap();
-        assert_eq!(
-            Config::merge(Some(&path), [], []).unwrap().to_toml(),
-            config.to_toml()
-        );
-    }
-
-    #[test]
-    fn settings_of_a_table_are_variables_too_and_keep_those_of_the_file() {
-        let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().join("w.toml");
-        std::fs::write(
-            &path,
-            "[lake]\nwarehouse = \"s3://b/p\"\n[lake.s3]\nregion = \"eu\"\n",
-        )
-        .unwrap();
-        let set = |key: &str, value: &str| (key.to_owned(), value.to_owned());
-        let environment = [
-            set("lake_s3_path_style", "false"),
-            set("lake_s3_requests", "9"),
-            set("lake_s3_endpoint", "http://x"),
-        ];
-        let lake = Config::merge(Some(&path), environment, []).unwrap().lake;
-        assert_eq!(
-            (lake.warehouse.as_str(), lake.s3.region.as_str()),
-            ("s3://b/p", "eu")
-        );
-        let listed = with(&[("lake_own_tables", "acme,big")], &[])
-            .unwrap()
-            .lake
-            .own_tables;
-        assert_eq!(listed, ["acme", "big"]);
-        assert_eq!(
-            (
-                lake.s3.path_style,
-                lake.s3.requests,
-                lake.s3.endpoint.as_str()
-            ),
-            (false, 9, "http://x")
-        );
-        let unknown = with(&[("lake_s3_bukket", "x")], &[])
-            .unwrap_err()
-            .to_string();
-        assert!(unknown.contains("bukket"), "{unknown}");
-    }
-
-    #[test]
-    fn secrets_are_not_printed_and_what_is_printed_is_no_secret() {
-        let secret = |key: &'static str| (key, "do-not-tell");
-        let rest = [
-            ("lake_catalog", "rest"),
-            ("lake_uri", "https://x"),
-            ("lake_client_id", "me"),
-            ("lake_s3_access_key_id", "me"),
-        ];
-        let secrets = [
-            "lake_client_secret",
-            "lake_s3_secret_access_key",
-            "lake_s3_session_token",
-        ]
-        .map(secret);
-        let config = with(&[&rest[..], &secrets[..]].concat(), &[]).unwrap();
-        let printed = config.to_toml();
-        assert!(
-            !printed.contains("do-not-tell") && !format!("{config:?}").contains("do-not-tell"),
-            "{printed}"
-        );
-        let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().join("w.toml");
-        std::fs::write(&path, printed).unwrap();
-        let refused = Config::merge(Some(&path), [], []).unwrap_err().to_string();
-        assert!(refused.contains("hidden"), "{refused}");
-    }
-
-    #[test]
-    fn variables_of_kubernetes_and_of_the_client_are_not_settings() {
-        assert_eq!(
-            setting_of("WATERSHED_DATA_DIR").as_deref(),
-            Some("data_dir")
-        );
-        assert_eq!(setting_of("WATERSHED_PORT_4317_TCP"), None);
-        assert_eq!(
-            ["WATERSHED_ENDPOINT", "WATERSHED_POSTGRES_URL"].map(setting_of),
-            [None, None]
-        );
-    }
-}
+mod tests;

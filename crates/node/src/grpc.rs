@@ -1,4 +1,4 @@
-//! The gRPC face: OTLP, `watershed.v1`, health, reflection.
+//! The gRPC API: OTLP, `watershed.v1`, health, reflection.
 
 mod analytics;
 mod cluster;
@@ -35,7 +35,7 @@ pub(crate) use query::shard_status;
 use crate::drain::Drain;
 use crate::ingest::Intake;
 
-/// What the services share.
+/// State that the services share.
 #[derive(Clone)]
 pub(crate) struct Context {
     pub(crate) node: Node,
@@ -46,7 +46,7 @@ pub(crate) struct Context {
     pub(crate) lake: Option<Arc<Lake>>,
 }
 
-/// Every service of this face but health.
+/// Returns all services except health.
 pub(crate) fn routes(context: &Context) -> anyhow::Result<Routes> {
     let router = otlp::routes(context)
         .merge(publish::routes(context))

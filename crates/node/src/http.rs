@@ -1,4 +1,4 @@
-//! The HTTP face: every source, SQL, analytics, streams, health, metrics.
+//! The HTTP API: every source, SQL, analytics, streams, health, metrics.
 
 mod analytics;
 mod answer;
@@ -26,7 +26,7 @@ pub(crate) use answer::refusal_json;
 use crate::drain::Drain;
 use crate::ingest::Intake;
 
-/// What the handlers share.
+/// State that the handlers share.
 #[derive(Clone)]
 pub(crate) struct Context {
     pub(crate) auth: crate::auth::Auth,
@@ -42,7 +42,7 @@ pub(crate) struct Context {
     pub(crate) engine: Engine,
 }
 
-/// Every route of this face.
+/// Returns all routes.
 pub(crate) fn router(context: Context) -> Router {
     let auth = context.auth.clone();
     auth.guard(crate::listen::Port::Http, routes().with_state(context))

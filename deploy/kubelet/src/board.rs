@@ -9,7 +9,7 @@ use parking_lot::{Mutex, MutexGuard};
 
 use crate::hosts::{self, Entry, Name};
 
-/// How long a service goes on sending to a pod that is no longer ready: in a cluster the word travels too.
+/// Time for which a service still routes to an unready pod, as in a real cluster.
 pub const WORD_TRAVELS: Duration = Duration::from_secs(1);
 
 /// Shared by all pods and services.

@@ -8,7 +8,7 @@ use base64::prelude::BASE64_STANDARD;
 
 use crate::manifest::{EnvVar, Labels, Manifests, ValueFrom};
 
-/// What a pod is called, and where it is.
+/// A pod's name and address.
 #[derive(Clone, Debug, Default)]
 pub struct Identity {
     /// `watershed-0`.

@@ -1,4 +1,4 @@
-//! Everything is played in namespaces that nobody outside sees and that vanish, with all processes in them, when the player ends.
+//! Runs everything in private namespaces, which vanish with their processes when this program ends.
 
 use std::fs;
 use std::os::unix::process::CommandExt as _;

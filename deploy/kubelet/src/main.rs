@@ -23,7 +23,7 @@ use watershed_kubelet::{isolation, proxy};
 /// Steps: restart, scale=N, delete=N, signal=N:NAME, exec=COMMAND, wait=SECONDS.
 #[derive(Parser)]
 struct Flags {
-    /// What `kubectl kustomize` prints.
+    /// The output of `kubectl kustomize`.
     #[arg(long, value_name = "FILE")]
     manifests: PathBuf,
     /// Program that stands for the image.
@@ -41,7 +41,7 @@ struct Flags {
     /// Seconds that a pod may take to become ready.
     #[arg(long, default_value_t = 60)]
     patience: u64,
-    /// What is done, in order.
+    /// Steps to run, in order.
     steps: Vec<Step>,
 }
 

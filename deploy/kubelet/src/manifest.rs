@@ -18,7 +18,7 @@ pub use objects::{
 };
 pub use pod::{Item, PodSecurity, PodSpec, Source, Volume};
 
-/// What `kubectl kustomize` prints, sorted by kind.
+/// The output of `kubectl kustomize`, by kind.
 #[derive(Clone, Debug, Default)]
 pub struct Manifests {
     /// ConfigMaps.

@@ -21,16 +21,16 @@ use crate::process::Start;
 use crate::shell::say;
 use crate::volumes;
 
-/// What all pods share.
+/// State that all pods share.
 #[derive(Debug)]
 pub struct World {
-    /// What is played.
+    /// The manifests that are run.
     pub manifests: Manifests,
     /// The set in it.
     pub set: StatefulSet,
     /// Addresses.
     pub network: Network,
-    /// Who is there.
+    /// The pods that exist.
     pub board: Arc<Board>,
     /// Stands for the image.
     pub binary: PathBuf,
@@ -40,7 +40,7 @@ pub struct World {
     pub work: PathBuf,
 }
 
-/// What a pod is told.
+/// A command for a pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Order {
     /// preStop, SIGTERM, time, SIGKILL; then it is gone.
@@ -49,14 +49,14 @@ pub enum Order {
     Signal(String),
 }
 
-/// How a pod is.
+/// A pod's status.
 #[derive(Clone, Debug, Default)]
 pub struct Status {
     /// Since when it is ready.
     pub ready_since: Option<Instant>,
-    /// How often its container was started again.
+    /// Number of container restarts.
     pub restarts: u32,
-    /// It took longer to end than it was given when it was last told to.
+    /// Its last termination exceeded the grace period.
     pub was_killed: bool,
     /// Why it cannot be played at all.
     pub failure: Option<String>,
@@ -102,7 +102,7 @@ impl Pod {
         })
     }
 
-    /// How it is now.
+    /// Returns the current status.
     #[must_use]
     pub fn status(&self) -> Status {
         self.status.lock().clone()
@@ -113,7 +113,7 @@ impl Pod {
         drop(self.orders.try_send(order));
     }
 
-    /// Waits until it is gone; it must have been told to end.
+    /// Waits until a terminating pod is gone.
     #[must_use]
     pub fn gone(self) -> Status {
         drop(self.worker.join());
@@ -164,7 +164,7 @@ struct Worker {
     status: Arc<Mutex<Status>>,
 }
 
-/// How a container ended.
+/// The way a container ended.
 enum End {
     Terminated,
     Died(String),

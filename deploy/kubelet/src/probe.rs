@@ -16,7 +16,7 @@ pub struct Prober {
     failures: u64,
 }
 
-/// What a probe has come to.
+/// The state of a probe.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
     /// Enough successes in a row.
@@ -85,7 +85,7 @@ pub fn http_get(address: Ipv4Addr, port: u16, path: &str, limit: Duration) -> an
 /// A connection with deadlines.
 ///
 /// # Errors
-/// When nobody listens.
+/// When the connection is refused.
 pub fn connect(address: Ipv4Addr, port: u16, limit: Duration) -> anyhow::Result<TcpStream> {
     let stream = TcpStream::connect_timeout(&SocketAddr::from((address, port)), limit)?;
     stream.set_read_timeout(Some(limit))?;

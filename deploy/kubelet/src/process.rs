@@ -14,7 +14,7 @@ use crate::volumes::Mount;
 const SCRIPT: &str = include_str!("container.sh");
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
-/// What a container is started from.
+/// Everything needed to start a container.
 #[derive(Clone, Debug)]
 pub struct Start {
     /// Name of the pod, of its namespace and its host.
@@ -98,7 +98,7 @@ impl Start {
         Ok(command.spawn()?)
     }
 
-    /// What was written into the root is lost with the container.
+    /// Files written into the root are lost with the container.
     fn fresh_root(&self) -> anyhow::Result<()> {
         for name in ["upper", "work", "root"] {
             let folder = self.work.join(name);

@@ -51,7 +51,7 @@ fn join(client: &TcpStream, pod: Ipv4Addr, port: u16) -> io::Result<()> {
     Ok(())
 }
 
-/// When one side ends, the other is told so.
+/// Closes each side when the other ends.
 fn pump(mut from: TcpStream, mut to: TcpStream) {
     drop(io::copy(&mut from, &mut to));
     drop(to.shutdown(Shutdown::Both));

@@ -1,4 +1,4 @@
-//! What is done to the set, one step after the other.
+//! Steps that are applied to the StatefulSet, one after the other.
 
 use std::fmt;
 use std::str::FromStr;
@@ -84,7 +84,7 @@ impl Step {
     }
 }
 
-/// Signals after which a process is dead, so that the pod must be ready anew.
+/// Signals that end a process, so that the pod must become ready again.
 const DEADLY: [&str; 4] = ["KILL", "TERM", "ABRT", "SEGV"];
 
 fn signal(set: &Controller, ordinal: u32, name: &str) -> anyhow::Result<()> {

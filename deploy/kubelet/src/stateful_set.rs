@@ -101,7 +101,7 @@ impl Controller {
         }
     }
 
-    /// How a pod is.
+    /// Returns a pod's status.
     #[must_use]
     pub fn status(&self, ordinal: u32) -> Option<Status> {
         self.pods.get(&ordinal).map(Pod::status)

@@ -1,5 +1,5 @@
 // Segment's own library for browsers, as its package ships it, on a page of another origin: one of each call.
-// Prints what it sent as JSON; fails on any error of the page and on any request to somebody else (a CDN, Segment).
+// Prints what it sent as JSON; fails on any error of the page and on any request to another host (a CDN, Segment).
 // Usage: segment.mjs ENDPOINT [--batching] (run in the folder that holds node_modules)
 import { readdirSync } from "node:fs";
 import { errorsOf, packaged, serve, withBrowser } from "./shared.mjs";
@@ -14,7 +14,7 @@ const site = await serve({
   ...Object.fromEntries(scripts.map((name) => [`/umd/${name}`, ["text/javascript", packaged(UMD + name)]])),
 });
 
-/** Runs in the page. What Segment's CDN would answer is given, so that nobody asks it. */
+/** Runs in the page. What Segment's CDN would answer is given, so it is not contacted. */
 async function call({ apiHost, batching }) {
   const deliveryStrategy = batching ? { strategy: "batching", config: { size: 6, timeout: 60_000 } } : {};
   const analytics = AnalyticsNext.AnalyticsBrowser.load(
@@ -43,13 +43,13 @@ const done = await withBrowser(async (context) => {
   await page.goto(site.url + "/cart?q=1&utm_campaign=spring&utm_source=news&utm_medium=mail&utm_term=wool&utm_content=top", { waitUntil: "load" });
   const last = new URL(batching ? "/v1/b" : "/v1/a", endpoint).href;
   const answered = page.waitForResponse((response) => response.url() === last && response.request().method() === "POST");
-  const [said] = await Promise.all([page.evaluate(call, { apiHost: new URL(endpoint).host + "/v1", batching }), answered])
+  const [summary] = await Promise.all([page.evaluate(call, { apiHost: new URL(endpoint).host + "/v1", batching }), answered])
     .catch((error) => [{ failed: [String(error)] }]);
   const posts = requests.filter((request) => request.method() === "POST");
   const paths = await Promise.all(posts.map(async (request) =>
     [new URL(request.url()).pathname, (await request.allHeaders())["content-type"], (await request.response())?.status()]));
   const elsewhere = requests.map((request) => request.url()).filter((url) => !url.startsWith(endpoint) && !url.startsWith(site.url));
-  return { ...said, url: page.url(), paths, elsewhere, errors };
+  return { ...summary, url: page.url(), paths, elsewhere, errors };
 });
 site.close();
 console.log(JSON.stringify(done));

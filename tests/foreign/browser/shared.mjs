@@ -1,4 +1,4 @@
-// What the browser scripts share: a browser, a server of fixed answers, and the errors of a page.
+// Shared by the browser scripts: a browser, a server of fixed responses, and the errors of a page.
 import { createServer } from "node:http";
 import { createRequire } from "node:module";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
@@ -12,7 +12,7 @@ const FLAGS = ["--no-sandbox", "--disable-gpu", "--disable-quic", "--no-first-ru
 /** A file of an installed package. */
 export const packaged = (path) => readFileSync(join(process.cwd(), "node_modules", path));
 
-/** Runs `work` with a browser of an empty profile; a desktop in the way of nobody. */
+/** Runs `work` with a browser of an empty profile. */
 export async function withBrowser(work, flags = []) {
   const profile = mkdtempSync(join(tmpdir(), "watershed-browser-"));
   const executablePath = process.env.CHROMIUM ?? "/usr/bin/chromium";

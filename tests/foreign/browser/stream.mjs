@@ -29,7 +29,7 @@ function follow(ports) {
   for (const kind of ["events", "gap"]) source.addEventListener(kind, ({ data }) => take("events", JSON.parse(data)));
 }
 
-const told = await withBrowser(async (context) => {
+const received = await withBrowser(async (context) => {
   const page = await context.newPage();
   // The browser says of each connection that it was cut.
   errorsOf(page);
@@ -40,5 +40,5 @@ const told = await withBrowser(async (context) => {
   await page.waitForFunction(all, Number(count), { timeout: 120_000 });
   return page.evaluate(() => seen);
 });
-// Connections that nobody closed would keep the process.
-process.stdout.write(JSON.stringify({ ...told, cuts: [ways.socket.cut(), ways.events.cut()] }), () => process.exit(0));
+// Open connections would keep the process alive.
+process.stdout.write(JSON.stringify({ ...received, cuts: [ways.socket.cut(), ways.events.cut()] }), () => process.exit(0));

@@ -26,7 +26,7 @@ async function everything(env) {
   await env.PRICES.of("wool");
   await env.STOCK.getByName("main").reserve(2);
   const inner = await env.SELF.fetch("https://inner.example/cart?wool=2", { headers: { cookie: "session=hunter2" } });
-  // An answer that nobody reads has no status in the tail.
+  // A response that is not read has no status in the tail.
   await inner.text();
 }
 

@@ -1,4 +1,4 @@
-// The tail worker that somebody deploys to have their workers' invocations in Watershed: the items go on as they come.
+// A tail worker that forwards invocations to Watershed unchanged.
 export default {
   async tail(items, env) {
     const headers = { "content-type": "application/json" };

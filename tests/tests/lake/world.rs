@@ -71,7 +71,7 @@ impl World {
         self.rest.plan(fine);
     }
 
-    /// How often each fault was injected.
+    /// Counts the injections of each fault.
     pub(crate) fn injected(&self) -> BTreeMap<String, usize> {
         let named = |place: &'static str, proxy: &Proxy| {
             proxy
@@ -84,7 +84,7 @@ impl World {
             .collect()
     }
 
-    /// What PyIceberg, which does not go through the proxies, finds of each tenant; whose table a row is in is checked.
+    /// Reads each tenant's rows with PyIceberg, without the proxies, and checks which table they are in.
     pub(crate) fn in_iceberg(&self) -> Vec<Read> {
         let seen = pyiceberg(
             json!({"type": "rest", "uri": format!("http://{}", self.rustberg.address)}),

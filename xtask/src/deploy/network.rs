@@ -4,7 +4,7 @@ use watershed_kubelet::manifest::{
     Container, Labels, Manifests, NamedPort, PolicyRule, Selector, Service, StatefulSet,
 };
 
-/// What points at nothing, or lets in too much.
+/// Finds dangling references and policies that allow too much.
 pub(super) fn faults(
     manifests: &Manifests,
     set: &StatefulSet,
@@ -129,7 +129,7 @@ fn policy_faults(manifests: &Manifests, container: &Container, labels: &Labels) 
         });
         faults.extend(strange.map(|port| {
             format!(
-                "a policy opens port {:?}, which nobody listens at",
+                "a policy opens port {:?}, on which no container listens",
                 port.port
             )
         }));

@@ -56,7 +56,7 @@ impl Known {
     }
 }
 
-/// What a node would be told.
+/// The settings that a node would get.
 pub(super) struct Config {
     /// `WATERSHED_*`, by name of the setting, of pod 0.
     pub(super) variables: BTreeMap<String, String>,

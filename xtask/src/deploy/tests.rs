@@ -24,7 +24,7 @@ fn what_is_right_has_no_faults() {
     assert_eq!(found(&good()), "");
 }
 
-/// What is broken, and a word of the fault.
+/// A defect, and part of the message that reports it.
 const BROKEN: &[(&str, &str, &str)] = &[
     (
         "name: WATERSHED_SHARDS",

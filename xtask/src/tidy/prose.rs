@@ -25,8 +25,13 @@ const RELEASED: &[&str] = &[
     "UpkeepStep",
     "upkeep_deadline",
     "watershed_upkeep_",
-    "Said::Told",
+    "oneof said",
+    "Response told",
     "Said::",
+    "::Said",
+    "Told(",
+    "response.said",
+    "said: Some",
 ];
 /// Ends a line that has to use a released name or another program's term.
 const EXEMPT: &str = "tidy: allow";

@@ -170,7 +170,7 @@ mod tests {
             .prop_map(|(wanted, needs)| Filter::new(&wanted).unwrap().narrowed(needs))
     }
 
-    /// What a condition asks for, which may contradict the lists, and be nothing.
+    /// The values that a condition requires; they may contradict the lists, or be empty.
     fn needs() -> impl Strategy<Value = Vec<(Column, BTreeSet<String>)>> {
         let texts =
             some(&["log", "trace", "a", "b.c", "s1", "t1", "v1", ""]).prop_map(BTreeSet::from_iter);

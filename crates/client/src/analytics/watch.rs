@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use watershed_schema::proto;
 use watershed_schema::proto::analytics_request::Question;
-use watershed_schema::proto::analytics_response::Said;
+use watershed_schema::proto::analytics_response::Said as Reply;
 
 use super::Analytics;
 use crate::Error;
@@ -24,14 +24,14 @@ impl Watch {
         &self,
         mut service: Analytics,
         question: Question,
-    ) -> Result<Said, Error> {
+    ) -> Result<Reply, Error> {
         let request = proto::AnalyticsRequest {
             question: Some(question),
         };
-        let mut told = service.ask(request).await?.into_inner();
-        while let Some(response) = told.message().await? {
+        let mut incoming = service.ask(request).await?.into_inner();
+        while let Some(response) = incoming.message().await? {
             match response.said {
-                Some(Said::Progress(progress)) => (self.0)(&progress),
+                Some(Reply::Progress(progress)) => (self.0)(&progress),
                 Some(answer) => return Ok(answer),
                 None => return Err(Error::Protocol("an empty message")),
             }

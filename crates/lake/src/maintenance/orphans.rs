@@ -24,7 +24,7 @@ use crate::{EventTable, LakeError, StagedFile, commit::dead_letters, maintenance
 use listing::Listing;
 
 /// The maximum number of file names reported.
-const TOLD_MAX: usize = 100;
+const LISTED_MAX: usize = 100;
 
 /// The definition of an orphan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,7 +65,7 @@ impl Orphans {
         self.bytes += other.bytes;
         self.files_left += other.files_left;
         self.names.extend(other.names);
-        self.names.truncate(TOLD_MAX);
+        self.names.truncate(LISTED_MAX);
     }
 }
 
@@ -121,7 +121,7 @@ impl EventTable {
             files_left: 0,
             names: found
                 .iter()
-                .take(TOLD_MAX)
+                .take(LISTED_MAX)
                 .map(|(key, _)| shown(key))
                 .collect(),
         };

@@ -1,4 +1,4 @@
-//! What tenants may send.
+//! Ingest limits.
 
 use std::collections::BTreeMap;
 

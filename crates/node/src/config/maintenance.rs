@@ -1,4 +1,4 @@
-//! What keeps the lake in shape, from `[lake]`.
+//! Maintenance settings from `[lake]`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! How nodes know each other.
+//! Authentication between nodes.
 
 use std::path::PathBuf;
 

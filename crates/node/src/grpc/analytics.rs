@@ -54,10 +54,11 @@ impl AnalyticsService for Analytics {
             .into_inner()
             .question
             .ok_or_else(|| Refusal::Invalid("question is missing".to_owned()))?;
-        let said = analytics::watched(&self.0, tenant, question);
-        let response = |said| proto::AnalyticsResponse { said: Some(said) };
+        let reply = analytics::watched(&self.0, tenant, question);
+        let response = |reply| proto::AnalyticsResponse { said: Some(reply) };
         Ok(Response::new(
-            said.map(move |said| said.map(response).map_err(Status::from))
+            reply
+                .map(move |reply| reply.map(response).map_err(Status::from))
                 .boxed(),
         ))
     }

@@ -1,4 +1,4 @@
-//! What the lake says of itself, on the wire.
+//! Converts the lake's metadata to protobuf messages.
 
 use tonic::Status;
 use watershed_lake::{FileInfo, Lake, LakeError, Moment, PartitionInfo, Pinned, SnapshotInfo};

@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use watershed_schema::TenantId;
 
 use super::{Context, answer, body};
-use crate::analytics::{self, Question, Said};
+use crate::analytics::{self, Question, Reply};
 use crate::refusal::Refusal;
 use crate::tenant;
 
@@ -96,7 +96,7 @@ async fn read(
     Ok((tenant, question))
 }
 
-fn event(reply: Result<&Said, &Refusal>) -> Event {
+fn event(reply: Result<&Reply, &Refusal>) -> Event {
     let encoded = reply
         .map_err(Clone::clone)
         .and_then(|reply| Ok((word(reply), to_json(reply)?)));
@@ -109,23 +109,23 @@ fn event(reply: Result<&Said, &Refusal>) -> Event {
     Event::default().event(word).data(data.to_string())
 }
 
-fn word(reply: &Said) -> &'static str {
-    if matches!(reply, Said::Progress(_)) {
+fn word(reply: &Reply) -> &'static str {
+    if matches!(reply, Reply::Progress(_)) {
         "progress"
     } else {
         "answer"
     }
 }
 
-fn to_json(reply: &Said) -> Result<Value, Refusal> {
+fn to_json(reply: &Reply) -> Result<Value, Refusal> {
     fn of(message: &impl Serialize) -> Result<Value, Refusal> {
         serde_json::to_value(message).map_err(|error| Refusal::Internal(error.to_string()))
     }
     match reply {
-        Said::Progress(progress) => of(progress),
-        Said::Track(answer) => of(answer),
-        Said::Funnel(answer) => of(answer),
-        Said::Cohort(answer) => of(answer),
-        Said::Ratio(answer) => of(answer),
+        Reply::Progress(progress) => of(progress),
+        Reply::Track(answer) => of(answer),
+        Reply::Funnel(answer) => of(answer),
+        Reply::Cohort(answer) => of(answer),
+        Reply::Ratio(answer) => of(answer),
     }
 }

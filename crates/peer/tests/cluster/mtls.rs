@@ -177,7 +177,7 @@ async fn a_certificate_of_another_host_is_refused() {
 }
 
 #[tokio::test]
-async fn nobody_takes_the_number_of_a_node_at_another_host() {
+async fn no_node_takes_the_number_of_a_node_at_another_host() {
     let (folder, authority) = (tempfile::tempdir().expect("folder"), authority());
     let one = node(1, folder.path(), &authority);
     one.expect(&format!("set 2 {}:9", host(2)), "ok");

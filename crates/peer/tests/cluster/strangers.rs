@@ -80,7 +80,7 @@ fn another_version_is_stopping() {
 }
 
 #[test]
-fn silent_and_foreign_clients_hold_nobody_up() {
+fn silent_and_foreign_clients_delay_no_peer() {
     let (one, two) = (Node::start(1), Node::start(2));
     let mut silent: Vec<_> = (0..20)
         .map(|_| TcpStream::connect(two.address()).expect("connects"))

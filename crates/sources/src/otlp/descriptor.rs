@@ -1,6 +1,6 @@
 //! The OTLP messages as tables, for the JSON transcoder and for truncation.
 //!
-//! The tables follow `proto/otlp`. The `instrumentationLibrary…` fields are the names that
+//! The tables follow `proto/otlp-fields.txt`. The `instrumentationLibrary…` fields are the names that
 //! scopes had before OTLP 0.15.
 
 use watershed_schema::wire::{Fields, Raw};

@@ -9,7 +9,7 @@ use serde_json::Value;
 pub struct Container {
     /// Its name.
     pub name: String,
-    /// What is run; here the binary is given by hand.
+    /// The image; here the binary is given on the command line instead.
     pub image: String,
     /// Program; the manifests must say it, because there is no image to ask.
     #[serde(default)]
@@ -32,10 +32,10 @@ pub struct Container {
     pub readiness_probe: Option<Probe>,
     /// Whether it must be restarted.
     pub liveness_probe: Option<Probe>,
-    /// What is done before the end.
+    /// Lifecycle hooks.
     #[serde(default)]
     pub lifecycle: Lifecycle,
-    /// What it may do.
+    /// The container's security context.
     #[serde(default)]
     pub security_context: Security,
     /// Not played.
@@ -136,7 +136,7 @@ pub struct VolumeMount {
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Probe {
-    /// What is asked.
+    /// The probe's action.
     #[serde(flatten)]
     pub handler: Handler,
     /// Seconds before the first.
@@ -168,7 +168,7 @@ const fn ten() -> u64 {
     10
 }
 
-/// What is asked or done.
+/// The action of a probe or hook.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum Handler {
@@ -186,7 +186,7 @@ pub enum Handler {
     },
     /// Nothing, for some time.
     Sleep {
-        /// How long.
+        /// The duration.
         seconds: u64,
     },
 }
@@ -201,7 +201,7 @@ pub struct HttpGet {
     pub port: NamedPort,
 }
 
-/// What is done around a container.
+/// A container's lifecycle hooks.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct Lifecycle {
@@ -209,7 +209,7 @@ pub struct Lifecycle {
     pub pre_stop: Option<Handler>,
 }
 
-/// What a container may do.
+/// A container's privileges.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct Security {

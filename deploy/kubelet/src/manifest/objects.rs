@@ -65,11 +65,11 @@ pub struct Secret {
 pub struct Service {
     /// Its name.
     pub metadata: Meta,
-    /// What it says.
+    /// The object's `spec`.
     pub spec: ServiceSpec,
 }
 
-/// What a service says.
+/// A service's `spec`.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ServiceSpec {
@@ -114,15 +114,15 @@ pub struct ServicePort {
 pub struct StatefulSet {
     /// Its name.
     pub metadata: Meta,
-    /// What it says.
+    /// The object's `spec`.
     pub spec: StatefulSetSpec,
 }
 
-/// What a StatefulSet says.
+/// A StatefulSet's `spec`.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct StatefulSetSpec {
-    /// How many pods; absent means 1.
+    /// Number of pods; absent means 1.
     #[serde(default = "one")]
     pub replicas: u32,
     /// The headless service that names them.
@@ -132,7 +132,7 @@ pub struct StatefulSetSpec {
     /// `OrderedReady` (default) or `Parallel`.
     #[serde(default)]
     pub pod_management_policy: Option<String>,
-    /// How long a pod must have been ready before the next is restarted, in seconds.
+    /// Seconds that a pod must have been ready before the next is restarted.
     #[serde(default)]
     pub min_ready_seconds: u64,
     /// Only the default, `RollingUpdate`, is played.
@@ -158,7 +158,7 @@ pub struct Template {
     /// Labels.
     #[serde(default)]
     pub metadata: Meta,
-    /// What it says.
+    /// The object's `spec`.
     pub spec: PodSpec,
 }
 
@@ -174,17 +174,17 @@ pub struct ClaimTemplate {
 pub struct Budget {
     /// Its name.
     pub metadata: Meta,
-    /// What it says.
+    /// The object's `spec`.
     pub spec: BudgetSpec,
 }
 
-/// What a budget says.
+/// A disruption budget's `spec`.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct BudgetSpec {
     /// Its pods.
     pub selector: Selector,
-    /// How many may be away.
+    /// Number of pods that may be unavailable.
     pub max_unavailable: Option<Value>,
 }
 
@@ -193,11 +193,11 @@ pub struct BudgetSpec {
 pub struct Policy {
     /// Its name.
     pub metadata: Meta,
-    /// What it says.
+    /// The object's `spec`.
     pub spec: PolicySpec,
 }
 
-/// What a network policy says.
+/// A network policy's `spec`.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct PolicySpec {
@@ -205,10 +205,10 @@ pub struct PolicySpec {
     pub pod_selector: Selector,
     /// `Ingress`, `Egress`.
     pub policy_types: Vec<String>,
-    /// What may come in.
+    /// Allowed incoming traffic.
     #[serde(default)]
     pub ingress: Vec<PolicyRule>,
-    /// What may go out.
+    /// Allowed outgoing traffic.
     #[serde(default)]
     pub egress: Vec<PolicyRule>,
 }
@@ -217,7 +217,7 @@ pub struct PolicySpec {
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PolicyRule {
-    /// Who, or to whom; empty means everybody.
+    /// Sources or destinations; empty means all.
     #[serde(default, alias = "from", alias = "to")]
     pub peers: Vec<PolicyPeer>,
     /// Ports; empty means all.
@@ -248,16 +248,16 @@ pub struct PolicyPort {
 pub struct Monitor {
     /// Its name.
     pub metadata: Meta,
-    /// What it says.
+    /// The object's `spec`.
     pub spec: MonitorSpec,
 }
 
-/// What a ServiceMonitor says.
+/// A ServiceMonitor's `spec`.
 #[derive(Clone, Debug, Deserialize)]
 pub struct MonitorSpec {
     /// Services.
     pub selector: Selector,
-    /// What is asked.
+    /// Endpoints to scrape.
     pub endpoints: Vec<MonitorEndpoint>,
 }
 

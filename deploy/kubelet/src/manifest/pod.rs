@@ -1,11 +1,11 @@
-//! What runs together under one name and address.
+//! Pod templates and their volumes.
 
 use serde::Deserialize;
 use serde_json::Value;
 
 use super::Container;
 
-/// What a pod says.
+/// A pod's `spec`.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct PodSpec {
@@ -14,7 +14,7 @@ pub struct PodSpec {
     /// Folders.
     #[serde(default)]
     pub volumes: Vec<Volume>,
-    /// Who the process is.
+    /// The pod's security context.
     #[serde(default)]
     pub security_context: PodSecurity,
     /// From the order to end until SIGKILL, preStop included; in seconds.
@@ -40,7 +40,7 @@ const fn yes() -> bool {
     true
 }
 
-/// Who the process is.
+/// The user and group of a pod's processes.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct PodSecurity {
@@ -63,12 +63,12 @@ pub struct PodSecurity {
 pub struct Volume {
     /// Its name.
     pub name: String,
-    /// What is in it.
+    /// The volume's source.
     #[serde(flatten)]
     pub source: Source,
 }
 
-/// What is in a folder.
+/// The source of a volume.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub enum Source {

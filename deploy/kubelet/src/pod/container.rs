@@ -1,4 +1,4 @@
-//! One life of a container: until it dies by itself, is found dead by its liveness probe, or is told to end.
+//! One run of a container: until it exits, fails its liveness probe, or is terminated.
 
 use std::process::{Child, ExitStatus};
 use std::sync::mpsc::RecvTimeoutError;
@@ -163,7 +163,7 @@ impl Worker {
             Duration::from_secs(self.spec().termination_grace_period_seconds),
         );
         say(&format!(
-            "{name}: is told to end, within {} s",
+            "{name}: is asked to end, within {} s",
             grace.as_secs()
         ));
         self.set_ready(false)?;

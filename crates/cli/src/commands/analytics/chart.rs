@@ -60,7 +60,7 @@ pub(crate) fn ends(values: &[Option<f64>]) -> (String, String) {
     )
 }
 
-/// How dark a share (0 to 1) is.
+/// Returns the shade for a share from 0 to 1.
 pub(crate) fn shade(share: f64) -> char {
     SHADES[index((share.clamp(0.0, 1.0) * 4.0).ceil()).min(4)]
 }

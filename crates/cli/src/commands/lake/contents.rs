@@ -417,7 +417,7 @@ mod tests {
     }
 
     #[test]
-    fn files_beyond_the_limit_are_told() {
+    fn files_beyond_the_limit_are_reported() {
         let range = |from, to| Some(LakeRange { from, to });
         let file = LakeFile {
             path: "x.parquet".to_owned(),

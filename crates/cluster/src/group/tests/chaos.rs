@@ -28,13 +28,13 @@ impl Dice {
 
 /// The responses that the client received.
 #[derive(Default)]
-struct Told {
+struct Outcomes {
     next: u64,
     acknowledged: Vec<u64>,
     refused: Vec<u64>,
 }
 
-impl Told {
+impl Outcomes {
     /// Asks every node at once, as a user who does not know the leader.
     async fn burst(&mut self, cluster: &Cluster, entries: u64) {
         let numbers = self.next..self.next + entries * NODES;
@@ -87,7 +87,7 @@ async fn disturb(cluster: &mut Cluster, dice: &mut Dice) {
 
 async fn storm(seed: u64) -> usize {
     let (mut cluster, mut dice, mut reported) =
-        (Cluster::start(NODES).await, Dice(seed), Told::default());
+        (Cluster::start(NODES).await, Dice(seed), Outcomes::default());
     for _ in 0..STEPS {
         let bad = Weather {
             lost: dice.roll(3),

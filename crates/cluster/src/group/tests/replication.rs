@@ -52,7 +52,7 @@ async fn the_checker_sees_a_disk_that_lies() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_failed_disk_of_one_follower_stops_nobody_else() {
+async fn a_failed_disk_of_one_follower_stops_no_other_node() {
     let mut cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
     let follower = cluster.others(leader)[0];
