@@ -38,7 +38,7 @@ pub(crate) struct Context {
     pub(crate) drain: Drain,
     pub(crate) streams: Streams,
     pub(crate) metrics: PrometheusHandle,
-    pub(crate) gauges: std::sync::Arc<crate::cluster::Gauges>,
+    pub(crate) gauges: Arc<crate::cluster::Gauges>,
     pub(crate) engine: Engine,
 }
 

@@ -39,7 +39,7 @@ pub(crate) async fn run(flags: &Flags) -> Result<(), Failure> {
     for finding in findings
         .into_iter()
         .chain(storage)
-        .chain(cluster::check(&config))
+        .chain(cluster::check(&config).await)
     {
         let (word, text) = match finding {
             Finding::Ok(text) => ("OK  ", text),

@@ -29,6 +29,8 @@ pub(crate) fn run(flags: &Flags) -> Result<(), Failure> {
         }
     };
     let served = runtime.block_on(Box::pin(watershed_node::serve(config, shutdown, ready)));
+    // An abandoned archiving thread panics when it finds the timers gone; that is no failure.
+    std::panic::set_hook(Box::new(|_| {}));
     // Dropping the runtime would wait indefinitely for a blocked thread.
     runtime.shutdown_timeout(std::time::Duration::from_millis(500));
     Ok(served?)

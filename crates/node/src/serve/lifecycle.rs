@@ -17,6 +17,8 @@ use crate::listen::Server;
 
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 const QUORUM_CHECK: Duration = Duration::from_millis(250);
+/// Longest wait of a cluster's member for its actors, such as for a commit in progress.
+const MEMBER_STOP_DEADLINE: Duration = Duration::from_secs(1);
 const RESIGN_DEADLINE: Duration = Duration::from_secs(2);
 
 /// Keeps the log and the gRPC health service up to date, until the future is dropped.
@@ -64,10 +66,22 @@ pub(super) async fn shut_down(
     with_quorum(node, resign_end, node.operator().resign()).await;
     server.stop(after(0.7) - Instant::now()).await;
     with_quorum(node, after(0.8), audit).await;
-    if flush && with_quorum(node, after(0.85), node.flush()).await.is_none() {
+    // In a cluster, the new leaders continue the archiving.
+    let is_alone = node
+        .operator()
+        .health()
+        .groups
+        .iter()
+        .all(|group| group.voters.len() == 1);
+    if flush && is_alone && with_quorum(node, after(0.85), node.flush()).await.is_none() {
         tracing::info!("events that are not archived yet stay in the log");
     }
-    with_quorum(node, after(0.9), node.stop()).await;
+    let stop_end = if is_alone {
+        after(0.9)
+    } else {
+        after(0.9).min(Instant::now() + MEMBER_STOP_DEADLINE)
+    };
+    with_quorum(node, stop_end, node.stop()).await;
     tracing::info!("stopped");
 }
 

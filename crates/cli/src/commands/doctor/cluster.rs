@@ -20,7 +20,7 @@ struct Environment {
     target: Target,
 }
 
-pub(super) fn check(config: &Config) -> Vec<Finding> {
+pub(super) async fn check(config: &Config) -> Vec<Finding> {
     let is_running = std::fs::File::open(config.data_dir.join("lock"))
         .is_ok_and(|lock| lock.try_lock_shared().is_err());
     let is_addressed = config.grpc_addr != Config::default().grpc_addr
@@ -28,7 +28,7 @@ pub(super) fn check(config: &Config) -> Vec<Finding> {
     if !is_running && !is_addressed {
         return Vec::new();
     }
-    match status(config) {
+    match status(config).await {
         Ok(status) => findings(&status),
         Err(Failure::Refused(error))
             if error
@@ -45,7 +45,7 @@ pub(super) fn check(config: &Config) -> Vec<Finding> {
     }
 }
 
-fn status(config: &Config) -> Result<StatusResponse, Failure> {
+async fn status(config: &Config) -> Result<StatusResponse, Failure> {
     let mut target = Environment::try_parse_from(["doctor"])
         .map_err(anyhow::Error::from)?
         .target;
@@ -58,11 +58,8 @@ fn status(config: &Config) -> Result<StatusResponse, Failure> {
         target.node.endpoint = format!("{scheme}://{address}");
     }
     let request = Box::pin(async { Ok(target.connect().await?.status().await?) });
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()?;
-    runtime
-        .block_on(async { tokio::time::timeout(DEADLINE, request).await })
+    tokio::time::timeout(DEADLINE, request)
+        .await
         .unwrap_or_else(|_late| Err(Failure::refused("the node does not answer")))
 }
 
