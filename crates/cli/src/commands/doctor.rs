@@ -36,9 +36,14 @@ pub(crate) async fn run(flags: &Flags) -> Result<(), Failure> {
     ];
     let mut failed = 0;
     let storage = check_storage(&config).await.into_iter().map(of_storage);
+    let access = match check_access(&config) {
+        Ok(warnings) => warnings.into_iter().map(Finding::Warn).collect(),
+        Err(error) => vec![Finding::Fail(format!("{error:#}"))],
+    };
     for finding in findings
         .into_iter()
         .chain(storage)
+        .chain(access)
         .chain(cluster::check(&config).await)
     {
         let (word, text) = match finding {
