@@ -39,6 +39,7 @@ test("a live tail resumes on another node with every event once, and the dead no
   await page.getByRole("link", { name: "Cluster" }).click();
   await page.locator("tr", { hasText: "zone-a" }).getByText("unreachable").waitFor();
   await page.getByText(/node \d+ down/).waitFor();
+  await page.locator(".alert.warn").first().waitFor();
   await page.goto("about:blank");
 });
 

@@ -71,6 +71,7 @@ function status(node) {
 
 /** @param {Row} cluster */
 function topology(cluster) {
+  const { outages = [], warnings = [] } = cluster;
   /** @type {Row[]} */
   const nodes = cluster.nodes;
   /** @type {Row[]} */
@@ -88,6 +89,8 @@ function topology(cluster) {
       ? h("span", node.state === "active" ? "badge good" : "badge warn", node.state)
       : h("span", "badge bad", "unreachable");
   return [
+    ...outages.map(errorBox),
+    ...warnings.map((/** @type {string} */ text) => h("p", "alert warn", text)),
     card(
       heading("Nodes", cluster.next_step && h("span", "warn", `Next: ${cluster.next_step}`)),
       table(nodes, [

@@ -38,9 +38,12 @@ pub(super) async fn status(State(context): State<Context>) -> Json<Value> {
 pub(super) async fn cluster(State(context): State<Context>) -> Json<Value> {
     let operator = context.node.operator();
     let replicas = operator.replicas().await;
+    let health = operator.health();
     Json(json!({
         "cluster_id": context.node.cluster().cluster_id,
         "next_step": operator.next_step(&replicas).unwrap_or_default(),
+        "outages": health.outages(),
+        "warnings": health.warnings(),
         "nodes": objects!(operator.nodes().iter(); node, address, zone, state, reachable, controller, shards),
         "replicas": objects!(replicas.iter();
             node, shard, role, term, leader, voters, learners, trimmed_seq, archived_seq, tail_seq, hot_bytes),
