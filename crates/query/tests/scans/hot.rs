@@ -24,6 +24,8 @@ pub(crate) struct Hot {
     pub(crate) pages: watch::Sender<usize>,
     /// The one request that follows this many waits until this changes.
     pub(crate) stall_after: watch::Sender<Option<usize>>,
+    /// Requests for pages of this shard wait.
+    pub(crate) stalled_shard: watch::Sender<Option<ShardId>>,
     pub(crate) trimmed: Mutex<Option<Seq>>,
     pub(crate) batches_read: AtomicUsize,
 }
@@ -80,6 +82,11 @@ impl HotTier for Hot {
     }
 
     async fn page(&self, shard: ShardId, request: &HotRequest) -> Result<HotPage, HotTierError> {
+        let mut stalled = self.stalled_shard.subscribe();
+        stalled
+            .wait_for(|stalled| *stalled != Some(shard))
+            .await
+            .expect("is open");
         self.pages.send_modify(|pages| *pages += 1);
         let (number, mut stall) = (*self.pages.borrow(), self.stall_after.subscribe());
         stall

@@ -169,7 +169,7 @@ async fn results_equal_a_sorted_list() {
     }
     // These look like searches, but need older events too.
     for sql in [
-        "SELECT trace_id || '/' || count(*) FROM events GROUP BY trace_id ORDER BY max(timestamp) DESC, 1",
+        "SELECT trace_id || '/' || count(*) FROM events GROUP BY trace_id ORDER BY max(timestamp) DESC, trace_id",
         "SELECT trace_id FROM events GROUP BY 1 ORDER BY min(timestamp) DESC, 1",
         "SELECT id || count(*) OVER () FROM events ORDER BY timestamp DESC, id",
         "SELECT id, db_version AS timestamp FROM events ORDER BY 2 DESC, id",
@@ -316,11 +316,9 @@ async fn slow_search_streams_rows_and_reports_where_to_continue() {
     let newest = world.add(SHARD, TENANT, [30, 10]);
     let stalled = world.add(ShardId(1), TENANT, [20]);
     let rest = [stalled[0].id.clone(), newest[1].id.clone()];
-    for deadline in [None, Some(Duration::from_secs(6))] {
-        world
-            .hot
-            .stall_after
-            .send_replace(Some(*world.hot.pages.borrow() + 1));
+    for (seconds, resumes) in [(60, true), (8, false)] {
+        let deadline = Some(Duration::from_secs(seconds));
+        world.hot.stalled_shard.send_replace(Some(ShardId(1)));
         let mut rows = world
             .engine()
             .sql(&TenantId::default(), NEWEST, deadline)
@@ -331,8 +329,8 @@ async fn slow_search_streams_rows_and_reports_where_to_continue() {
             first_column(&rows.try_next().await.unwrap().unwrap()),
             [newest[0].id.as_str()]
         );
-        if deadline.is_none() {
-            world.hot.stall_after.send_replace(None);
+        if resumes {
+            world.hot.stalled_shard.send_replace(None);
             let batches: Vec<_> = rows.try_collect().await.unwrap();
             assert_eq!(
                 batches.iter().flat_map(first_column).collect::<Vec<_>>(),
@@ -342,6 +340,7 @@ async fn slow_search_streams_rows_and_reports_where_to_continue() {
         }
         let error = rows.try_next().await.unwrap_err();
         assert_eq!(error.kind(), ErrorKind::DeadlineExceeded);
+        world.hot.stalled_shard.send_replace(None);
         let message = error.to_string();
         assert!(
             message.contains("back to 1970-01-01T00:00:00.000021Z"),
