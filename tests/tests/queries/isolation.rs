@@ -22,7 +22,11 @@ fn nested(count: usize, pattern: &str, core: &str) -> String {
 }
 
 fn stream_url(node: &Node, parameter: &str, sql: &str) -> String {
-    let encoded = sql.replace('+', "%2B").replace(' ', "+");
+    let encoded = sql
+        .replace('+', "%2B")
+        .replace('<', "%3C")
+        .replace('>', "%3E")
+        .replace(' ', "+");
     let every = if parameter == "sql" {
         "&every=100ms&lateness=0s"
     } else {
