@@ -244,6 +244,11 @@ impl From<Malformed> for InvalidRequest {
 
 impl From<serde_json::Error> for InvalidRequest {
     fn from(error: serde_json::Error) -> Self {
-        Self::Undecodable(format!("JSON: {error}"))
+        let hint = if error.is_syntax() {
+            "; JSON allows no comments, code fences, trailing commas, or NaN and Infinity without quotes"
+        } else {
+            ""
+        };
+        Self::Undecodable(format!("JSON: {error}{hint}"))
     }
 }

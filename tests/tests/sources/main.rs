@@ -51,7 +51,7 @@ async fn examples_of_all_sources_are_rows_of_one_table_and_a_retry_adds_nothing(
         for _ in 0..2 {
             let answer = curl::post(
                 &format!("{}{path}", server.http),
-                &["Content-Type: application/json"],
+                &["Content-Type: application/json", "Idempotency-Key: example"],
                 example.as_bytes(),
             );
             assert_eq!(answer.status, 200, "{name}: {answer:?}");
@@ -165,21 +165,21 @@ async fn pages_of_any_origin_may_send_where_browsers_do() {
         preflight.header("access-control-allow-origin").is_some()
     };
     assert!(
-        ["/v1/vitals", "/v1/replay", "/v1/snippet", "/v1/batch"]
-            .into_iter()
-            .all(allowed),
+        [
+            "/v1/vitals",
+            "/v1/replay",
+            "/v1/snippet",
+            "/v1/batch",
+            "/v1/traces"
+        ]
+        .into_iter()
+        .all(allowed),
         "browsers send there"
     );
     assert!(
-        ![
-            "/v1/traces",
-            "/v1/cdc",
-            "/v1/tail",
-            "/v1/events",
-            "/v1/actions"
-        ]
-        .into_iter()
-        .any(allowed),
+        !["/v1/cdc", "/v1/tail", "/v1/events", "/v1/actions"]
+            .into_iter()
+            .any(allowed),
         "nor there"
     );
 }
