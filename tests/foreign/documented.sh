@@ -27,7 +27,9 @@ watershed() {
         kill -0 $node || { cat node.log >&2; return 1; }
         sleep 0.05
       done ;;
-    doctor* | restore*) stop_node; env watershed "$@" ;;
+    restore*)
+      [[ -e $2 ]] || env watershed backup "$2"
+      env watershed "$@" ;;
     tail*) timeout 1 watershed "$@" || [[ $? == 124 ]] ;;
     sql*) env watershed "$@" <<< 'SELECT 1' ;;
     cluster\ status*) timeout 60 bash -c 'until watershed "$@"; do sleep 0.5; done' - "$@" ;;
@@ -44,4 +46,4 @@ curl() {
 
 watershed serve --data-dir first-node
 watershed send
-watershed sources otel --example | curl -s --json @- http://127.0.0.1:4318/v1/traces
+watershed sources otel --example | tee traces.json | curl -s --json @- http://127.0.0.1:4318/v1/traces

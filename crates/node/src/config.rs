@@ -225,7 +225,7 @@ pub enum ConfigError {
     },
     /// A setting is unknown or has a wrong value.
     #[error("{}", explain::setting_error(.0))]
-    Setting(#[from] toml::de::Error),
+    Setting(toml::de::Error),
     /// A setting is out of its range.
     #[error("{key}: {reason}")]
     Range {
@@ -265,7 +265,10 @@ impl Config {
         for (key, text) in environment.into_iter().chain(flags) {
             layers::set(&mut settings, key.replace(['.', '-'], "_"), &text);
         }
-        settings.try_into::<Self>()?.checked()
+        settings
+            .try_into::<Self>()
+            .map_err(ConfigError::Setting)?
+            .checked()
     }
 
     fn checked(self) -> Result<Self, ConfigError> {
@@ -296,6 +299,9 @@ impl Config {
         }
         self.tenants()?;
         self.lake.catalog()?;
+        if let Err(error) = tracing_subscriber::EnvFilter::try_new(&self.log) {
+            return range("log", &format!("`{}`: {error}", self.log));
+        }
         self.lake.buckets()?;
         self.lake.partitioning()?;
         if let Err(error) = redact::Redactions::new(&self.redaction) {

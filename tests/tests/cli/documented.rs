@@ -30,13 +30,22 @@ const NEEDS_SETUP: &[(&str, &str)] = &[
     ("cluster transfer", "membership"),
     ("0-32769-65537", "dead_letters"),
     ("--table events_", "own_tables"),
+    ("s3://", "storage"),
+    ("3kTq9ZbX0aLm", "access"),
+    ("demo --shop", "console"),
     ("events_at(", "lake_contents"),
 ];
 
 /// Returns the standard output, or the end of the messages of a script that failed.
 fn run(script: &str) -> anyhow::Result<String> {
     let checked = |line: &str| match NEEDS_SETUP.iter().any(|(text, _)| line.contains(text)) {
-        true => format!("{} --help\n", line.split(" #").next().unwrap_or(line)),
+        true => format!(
+            "{} --help\n",
+            line.split(" #")
+                .next()
+                .unwrap_or(line)
+                .replace(" && ", " --help && ")
+        ),
         false => format!("{line}\n"),
     };
     let script: String = script.replace("\\\n", "").lines().map(checked).collect();
@@ -45,6 +54,7 @@ fn run(script: &str) -> anyhow::Result<String> {
         target(),
         std::env::var_os("PATH").unwrap_or_default(),
     );
+    write_named_files(dir.path())?;
     let output = Command::new("unshare")
         .args([
             "--net",
@@ -76,6 +86,20 @@ fn run(script: &str) -> anyhow::Result<String> {
         messages.rsplit("+ watershed").next().unwrap_or_default()
     );
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+}
+
+/// Writes the files that the docs expect a reader to have.
+fn write_named_files(dir: &Path) -> anyhow::Result<()> {
+    let tls = rcgen::generate_simple_self_signed(["localhost".to_owned()])?;
+    for (name, text) in [
+        ("cert.pem", tls.cert.pem()),
+        ("ca.pem", tls.cert.pem()),
+        ("key.pem", tls.signing_key.serialize_pem()),
+        ("w.toml", String::new()),
+    ] {
+        std::fs::write(dir.join(name), text)?;
+    }
+    Ok(())
 }
 
 fn script_of(page: &Path) -> String {

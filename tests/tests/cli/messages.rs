@@ -91,3 +91,36 @@ fn settings_are_read_as_people_write_them() {
         assert!(settings.contains(line), "{line}: {settings}");
     }
 }
+
+#[test]
+fn doctor_finds_what_serve_refuses() {
+    let shell = Shell::new();
+    shell.ok("printf short > short; printf 'a secret of at least 16 bytes' > secret");
+    let address = format!("127.0.0.1:{}", watershed_tests::ports::free_port());
+    let cluster =
+        format!("--set join={address} --set advertise_addr={address} --set lake.catalog=none");
+    let taken = shell.server.grpc.trim_start_matches("http://");
+    let tls = "--set cluster_tls_cert_file=short --set cluster_tls_key_file=short --set cluster_tls_ca_file=short";
+    let mut missed = Vec::new();
+    for flags in [
+        "--data-dir short".to_owned(),
+        "--set log=a=b=c".to_owned(),
+        "--set umask=9".to_owned(),
+        "--set admin_key_file=short".to_owned(),
+        "--set tls_cert_file=short --set tls_key_file=short".to_owned(),
+        format!("{cluster} --set cluster_addr={address} --set cluster_secret_file=short"),
+        format!("{cluster} --set cluster_addr={address} {tls}"),
+        format!("{cluster} --set cluster_addr={taken} --set cluster_secret_file=secret"),
+    ] {
+        for command in ["doctor", "serve"] {
+            let ports = "--grpc-addr 127.0.0.1:0 --http-addr 127.0.0.1:0";
+            let run = shell.run(&format!(
+                "rm -rf watershed-data; timeout 20 watershed {command} {ports} {flags}"
+            ));
+            if !matches!(run.code, Some(1 | 2)) && !run.stdout.contains("is in use") {
+                missed.push(format!("{command} {flags}"));
+            }
+        }
+    }
+    assert!(missed.is_empty(), "{missed:#?}");
+}

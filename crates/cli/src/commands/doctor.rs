@@ -43,6 +43,7 @@ pub(crate) async fn run(flags: &Flags) -> Result<(), Failure> {
     for finding in findings
         .into_iter()
         .chain(storage)
+        .chain((!config.join.is_empty()).then(|| port("cluster_addr", config.cluster_addr)))
         .chain(access)
         .chain(cluster::check(&config).await)
     {

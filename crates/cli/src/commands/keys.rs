@@ -15,6 +15,7 @@ use crate::target::NodeAddress;
 
 pub(crate) const EXAMPLES: &str = "Examples:
   watershed keys create --tenant '*' --scope admin --name operator > admin.key
+  export WATERSHED_KEY_FILE=admin.key
   watershed keys create --tenant acme --scope ingest --expires 90d
   watershed keys create --tenant acme --scope ingest --origin https://shop.example
   watershed keys list

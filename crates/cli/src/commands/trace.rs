@@ -10,8 +10,8 @@ use crate::out::{self, Failure};
 use crate::{Target, columns, text};
 
 pub(crate) const EXAMPLES: &str = "Examples:
-  watershed trace 4bf92f3577b34da6a3ce929d0e0e4736
-  watershed trace --json 4bf92f3577b34da6a3ce929d0e0e4736";
+  watershed trace 5b8efff798038103d269b633813fc60c
+  watershed trace --json 5b8efff798038103d269b633813fc60c";
 
 #[derive(Args)]
 pub(crate) struct Flags {

@@ -45,7 +45,7 @@ impl Serialize for Bytes {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let (unit, factor) = UNITS
             .into_iter()
-            .find(|(_, factor)| self.0.is_multiple_of(*factor))
+            .find(|(_, factor)| self.0 > 0 && self.0.is_multiple_of(*factor))
             .unwrap_or(("B", 1));
         serializer.collect_str(&format_args!("{}{unit}", self.0 / factor))
     }

@@ -35,11 +35,11 @@ pub struct Pattern {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Settings {
-    /// [`Rules::builtin`] of all other tenants.
+    /// Remove credentials, cookies and card numbers.
     pub builtin: bool,
-    /// [`Rules::keys`] of all other tenants.
+    /// Keys to remove, at any depth and in any letter case.
     pub keys: Vec<String>,
-    /// [`Rules::patterns`] of all other tenants.
+    /// Regular expressions to replace, each a `pattern` and a `replacement`.
     pub patterns: Vec<Pattern>,
     /// Rules by tenant.
     pub tenants: BTreeMap<String, Rules>,
