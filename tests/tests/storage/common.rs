@@ -19,7 +19,8 @@ pub(crate) const TRIM_AT_ONCE: [(&str, &str); 2] = [
     ("FAILPOINTS", "trim::without_dedupe_window=return"),
     ("WATERSHED_HOT_RETENTION", "1s"),
 ];
-const DEFAULTS: [(&str, &str); 5] = [
+const DEFAULTS: [(&str, &str); 6] = [
+    ("WATERSHED_DRAIN_TIMEOUT", "60s"),
     ("WATERSHED_SHARDS", "1"),
     ("WATERSHED_FLUSH_INTERVAL", "1s"),
     ("WATERSHED_GRPC_ADDR", "127.0.0.1:0"),

@@ -76,10 +76,14 @@ async fn node_killed_on_a_full_disk_starts_and_frees_space() {
     let server = start(&data, &[NO_ARCHIVING]);
     let exporter = Exporter::connect(&server.grpc).await;
     // The refused batch was not written, and a retry of the one before is recognised.
-    until("writes are accepted", async || {
-        exporter.traces(large(sent - BATCH)).await.is_ok()
-    })
-    .await;
+    let is_accepted = async || exporter.traces(spans(sent - BATCH, BATCH)).await.is_ok();
+    while !is_accepted().await {
+        let before = shards(&server).await[0].trimmed_seq;
+        until("more is trimmed", async || {
+            shards(&server).await[0].trimmed_seq > before || is_accepted().await
+        })
+        .await;
+    }
     assert_stored(&server, 0..sent).await;
     assert!(shards(&server).await[0].trimmed_seq > 1);
 }
