@@ -165,6 +165,17 @@ fn who(config: &Config, join_id: &str) -> JoinNode {
     }
 }
 
+/// Checks the secret or the certificates of a node that joins a cluster.
+///
+/// # Errors
+/// The error that `serve` would end with.
+pub fn check_peering(config: &Config) -> anyhow::Result<()> {
+    if !config.join.is_empty() {
+        Fabric::check(&peer_config(config, NodeId(1), String::new())?)?;
+    }
+    Ok(())
+}
+
 fn peer_config(config: &Config, me: NodeId, cluster_id: String) -> anyhow::Result<PeerConfig> {
     let previous = &config.cluster_previous_secret_file;
     Ok(PeerConfig {

@@ -27,6 +27,7 @@ mod tenant;
 mod tls;
 
 pub use auth::check_access;
+pub use cluster::check_peering;
 pub use config::{Config, ConfigError, LakeConfig, S3Config};
 pub use recovery::Recovery;
 pub use serve::{Started, serve};

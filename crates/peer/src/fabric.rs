@@ -46,6 +46,16 @@ pub struct Fabric {
 }
 
 impl Fabric {
+    /// Checks the settings and the certificate files without starting anything.
+    ///
+    /// # Errors
+    /// The error that starting would return for them.
+    pub fn check(config: &Config) -> Result<(), StartError> {
+        config.check()?;
+        read_identity(&config.advertised(config.listen), &config.security)?;
+        Ok(())
+    }
+
     /// Listens, and answers calls with `service`. Must run inside a tokio runtime.
     ///
     /// # Errors

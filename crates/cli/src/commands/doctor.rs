@@ -7,7 +7,7 @@ use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use watershed_node::{Severity, check_access, check_storage};
+use watershed_node::{Severity, check_access, check_peering, check_storage};
 
 use super::settings::Flags;
 use crate::out::{self, Failure};
@@ -44,6 +44,11 @@ pub(crate) async fn run(flags: &Flags) -> Result<(), Failure> {
         .into_iter()
         .chain(storage)
         .chain((!config.join.is_empty()).then(|| port("cluster_addr", config.cluster_addr)))
+        .chain(
+            check_peering(&config)
+                .err()
+                .map(|error| Finding::Fail(format!("cluster: {error:#}"))),
+        )
         .chain(access)
         .chain(cluster::check(&config).await)
     {
