@@ -158,7 +158,11 @@ test("session: an error links to its moment, events seek, and the replay plays",
   await visit(page, server, "explore", { q: "log_level:error" });
   await click(rows(page));
   await press(page, "Watch in session");
-  const step = () => page.frameLocator("iframe").locator("body").getAttribute("class");
+  const step = () =>
+    page
+      .frameLocator("iframe")
+      .locator("body")
+      .evaluate((body) => body.classList[0]);
   assert.equal(await step(), "paying");
   await page.locator("ws-list").press("Home");
   await click(rows(page).filter({ hasText: "AddItem" }));

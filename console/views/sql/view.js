@@ -108,6 +108,8 @@ async function runOnce(statement, signal) {
   const isCut = () => rows.length > ROWS_MAX || size > RESULT_CHARS_MAX;
   for await (const chunk of lines(await request("sql", { body: { sql: statement, format: "ndjson" }, signal }))) {
     for (const line of chunk.slice(0, ROWS_MAX + 1 - rows.length)) {
+      // A search that reaches its deadline sends the reason as its last line.
+      if (line.startsWith('{"_error":')) throw new Error(JSON.parse(line)._error);
       size += line.length;
       rows.push(parseExact(line));
     }
