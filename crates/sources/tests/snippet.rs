@@ -345,7 +345,7 @@ fn entries_that_break_a_rule_are_named() {
                 "start is a text",
                 &with(r#""startTime":"1""#),
                 "startTime",
-                "must be a number",
+                "must be a 64-bit number",
             ),
             (
                 "duration is endless",
@@ -357,7 +357,7 @@ fn entries_that_break_a_rule_are_named() {
                 "a time is a list",
                 &with(r#""startTime":0,"connectEnd":[]"#),
                 "connectEnd",
-                "must be a number",
+                "must be a 64-bit number",
             ),
             (
                 "a size is too big",

@@ -459,7 +459,7 @@ fn items_that_break_a_rule() {
                 "cpu is a text",
                 r#"{"outcome":"ok","cpuTime":"5"}"#,
                 "cpuTime",
-                "must be a number",
+                "must be a 64-bit number",
             ),
         ],
     );

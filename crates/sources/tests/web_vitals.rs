@@ -271,7 +271,7 @@ fn metrics_that_break_a_rule_are_named() {
                 "delta is a list",
                 r#"{"name":"LCP","value":1,"delta":[]}"#,
                 "delta",
-                "must be a number",
+                "must be a 64-bit number",
             ),
             (
                 "rating is a number",

@@ -61,13 +61,13 @@ fn native_events_of_wrong_types_are_named() {
                 "float column",
                 r#"{"event_type":"log","event_name":"n","duration_ms":"5"}"#,
                 "duration_ms",
-                "must be a number",
+                "must be a 64-bit number",
             ),
             (
                 "float too big",
                 r#"{"event_type":"log","event_name":"n","duration_ms":1e400}"#,
                 "duration_ms",
-                "must be a number",
+                "must be a 64-bit number",
             ),
             (
                 "boolean column",

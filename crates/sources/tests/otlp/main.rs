@@ -245,7 +245,7 @@ fn current_names_win_over_old_ones_in_any_order() {
         ("http.request.method", "http.method", "http_method"),
         ("url.full", "http.url", "http_url"),
         ("server.address", "net.host.name", "http_host"),
-        ("net.peer.name", "http.host", "http_host"),
+        ("http.host", "net.host.name", "http_host"),
         ("network.protocol.version", "http.flavor", "http_protocol"),
         (
             "http.response.status_code",
