@@ -75,6 +75,9 @@ pub(crate) async fn execute(
         return planner.physical(&plan).await?.execute();
     };
     let sources = Arc::new(Sources::list(planner, shape).await?);
+    if sources.may_have_null_times() {
+        return sources.planner.physical(&plan).await?.execute();
+    }
     let now = Instant::now();
     let search = Search {
         candidates: Arc::new(Mutex::new(Candidates::new(sources.shape.candidates))),

@@ -77,7 +77,6 @@ impl Shape {
             return None;
         };
         let field = scan.projected_schema.field(index);
-        // Every stored event has a timestamp, although the Arrow field is nullable.
         let is_time = field.name() == Column::Timestamp.name();
         if !is_time || scan.fetch.is_some() || !is_repeatable(plan) {
             return None;

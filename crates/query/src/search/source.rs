@@ -115,6 +115,15 @@ impl Sources {
         })
     }
 
+    /// Only another engine can write rows without a timestamp. They have a partition of their own,
+    /// so their files have no time bounds.
+    pub(super) fn may_have_null_times(&self) -> bool {
+        self.sorted.iter().any(|source| match &source.data {
+            Data::Lake { file, .. } => file.statistics.range(Column::Timestamp).is_none(),
+            Data::Hot(_) => false,
+        })
+    }
+
     /// The best rank that this source or a later one can have; `None` after the last.
     pub(super) fn best_possible(&self, index: usize) -> Option<Rank> {
         Some(self.sorted.get(index)?.best_possible)
