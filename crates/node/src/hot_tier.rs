@@ -83,6 +83,32 @@ impl HotTier for ClusterShards {
             .collect())
     }
 
+    async fn time_bounds(
+        &self,
+        shard: ShardId,
+        request: &HotRequest,
+    ) -> Result<Vec<HotTimeBounds>, HotTierError> {
+        let heads = self
+            .shard(shard)?
+            .heads(scan(request))
+            .await
+            .map_err(|error| unreadable(shard, error))?;
+        Ok(heads
+            .iter()
+            .map(|(first_seq, header)| HotTimeBounds::of(*first_seq, header))
+            .collect())
+    }
+
+    async fn has_all_events(&self, shard: ShardId) -> bool {
+        let Ok(shard) = self.shard(shard) else {
+            return false;
+        };
+        shard
+            .read_index()
+            .await
+            .is_ok_and(|now| now.archived() == Seq::FIRST)
+    }
+
     fn is_here(&self, shard: ShardId) -> bool {
         self.shard(shard).is_ok_and(ShardHandle::is_here)
     }
