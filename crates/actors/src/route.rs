@@ -303,7 +303,7 @@ pub(crate) async fn propose(
             .ok_or(GroupError::NotLeader { leader: None })?;
         return tokio::select! {
             applied = group.propose(kind, payload) => Ok(applied?.answer),
-            () = group.out_of_contact() => Err(GroupError::Unknown),
+            () = async { sleep(WITHOUT_QUORUM_MAX).await; group.out_of_contact().await } => Err(GroupError::Unknown),
         };
     }
     let asked = PeerPropose {

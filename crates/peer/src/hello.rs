@@ -13,7 +13,7 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use watershed_schema::NodeId;
 
 use crate::config::check_address;
-use crate::limits::{HANDSHAKE_BYTES_MAX, REASON_BYTES_MAX};
+use crate::limits::{GUEST_NODE_MIN, HANDSHAKE_BYTES_MAX, REASON_BYTES_MAX};
 use crate::{DialError, Refusal, RefusalCode};
 
 /// Version of this protocol: handshake, calls and the actor library's frames together.
@@ -106,8 +106,14 @@ impl Hello {
             return refuse(RefusalCode::Duplicate, reason);
         }
         if let Some(expected) = expected.filter(|expected| *expected != self.node()) {
+            // A joining node is dialled by its number before it has restarted under it.
+            let code = if self.node >= GUEST_NODE_MIN {
+                RefusalCode::Other
+            } else {
+                RefusalCode::OtherNode
+            };
             return refuse(
-                RefusalCode::OtherNode,
+                code,
                 format!("node {expected} was dialled, node {} answered", self.node),
             );
         }

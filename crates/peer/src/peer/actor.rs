@@ -168,7 +168,7 @@ impl State {
                 let wait = match &error {
                     // A node that restarted has to wait only until its former life is noticed to be gone.
                     DialError::Refused(refusal) | DialError::RefusedByPeer(refusal)
-                        if refusal.code != RefusalCode::Duplicate =>
+                        if refusal.code != RefusalCode::Duplicate && !error.is_routine() =>
                     {
                         Backoff::refused()
                     }
