@@ -319,24 +319,23 @@ async fn unread_results_and_traces_share_the_node_budget() {
             .len(),
         3_000
     );
+    // Each column fits into `query_memory`; together they exceed the budget.
+    let columns = chain(80, ", ", |n| format!("repeat('{n:02}' || id, 200000) c{n}"));
+    let wide = format!("SELECT {columns} FROM events WHERE id = 'e1000'");
+    node.expect_errors(429, &[(&wide, "memory_budget")]);
+    // At the limit the node refuses a new query, or closes connections that do not read.
+    let closed = "watershed_connections_closed_total{reason=\"not_reading\"}";
+    let sql = "SELECT repeat(a.trace_id, 16), b.id FROM events a, events b";
     let mut unread = Vec::new();
-    let refusal = loop {
-        assert!(unread.len() < 50, "no query was refused");
-        match node
-            .server
-            .client()
-            .await
-            .query_stream("SELECT repeat(a.trace_id, 16), b.id FROM events a, events b")
-            .await
-        {
+    while node.server.metric(closed) == 0.0 {
+        assert!(unread.len() < 50, "unread results are not counted");
+        match node.server.client().await.query_stream(sql).await {
             Ok(rows) => unread.push(rows),
-            Err(error) => break error,
+            Err(error) if error.to_string().contains("memory_budget") => break,
+            Err(error) => panic!("{error}"),
         }
-    };
-    assert!(
-        !unread.is_empty() && refusal.to_string().contains("memory_budget"),
-        "{refusal}"
-    );
+    }
+    assert!(!unread.is_empty());
     drop(unread);
     until("the memory is released", async || {
         client.query("SELECT * FROM events").await.is_ok()
