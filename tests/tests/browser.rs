@@ -58,7 +58,7 @@ async fn a_visit_is_stored_under_its_session_and_trace_and_plays_back() {
         ("vitals", "event_type = 'vital'", 4),
         (
             "a vital of the first paint",
-            "vital_name = 'FCP' AND vital_rating = 'good'",
+            "vital_name = 'FCP' AND (vital_rating = 'good') = (vital_value <= 1800)",
             1,
         ),
         ("resources", "event_type = 'snippet'", 5),

@@ -20,7 +20,8 @@ async fn flood(endpoint: String, sender: u64, acked: Arc<AtomicU64>) -> Vec<u64>
     let exporter = Exporter::connect(&endpoint).await;
     let mut mine = Vec::new();
     for step in 0.. {
-        let first = (sender << 32) + step * BATCH;
+        // The number is also the time in milliseconds, which must not reach the future.
+        let first = (sender << 24) + step * BATCH;
         match exporter.traces(spans(first, BATCH)).await {
             Ok(answer) => assert!(answer.partial_success.is_none()),
             Err(_gone) => break,
