@@ -27,6 +27,8 @@ pub struct Settings {
     pub server: PathBuf,
     /// Number of shards.
     pub shards: u32,
+    /// The setting `flush_interval`.
+    pub flush_interval: Duration,
     /// Tenants that are spread over all shards.
     pub high_volume: Vec<String>,
     /// Tenants with tables of their own. Each node leaves another of them out, as while an operator rolls a new list out.
@@ -102,7 +104,10 @@ impl Cluster {
                 ("SHARDS", settings.shards.to_string()),
                 ("HIGH_VOLUME_TENANTS", settings.high_volume.join(",")),
                 ("LAKE_OWN_TABLES", listed(&settings.own_tables, place)),
-                ("FLUSH_INTERVAL", "2s".to_owned()),
+                (
+                    "FLUSH_INTERVAL",
+                    humantime::format_duration(settings.flush_interval).to_string(),
+                ),
             ];
             let environment = environment
                 .into_iter()

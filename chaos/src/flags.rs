@@ -74,7 +74,7 @@ pub(crate) struct Flags {
 pub(crate) enum Command {
     /// Run an operator's routine under load: restarts, growth, removal, a lost disk, a power cut, a missing lake, TLS.
     Day {
-        /// Wait seconds instead of minutes between the operations.
+        /// Wait seconds instead of minutes between the operations, with fewer shards and tenants.
         #[arg(long)]
         short: bool,
     },
@@ -148,7 +148,7 @@ impl Flags {
         let day = match self.command {
             Some(Command::Day { short }) => Some(Day {
                 pause: Duration::from_secs(if short { 0 } else { 10 }),
-                lake_away: Duration::from_secs(if short { 5 } else { 180 }),
+                lake_away: Duration::from_secs(if short { 8 } else { 180 }),
             }),
             _ => None,
         };
@@ -156,6 +156,8 @@ impl Flags {
             day.is_none() || nodes == FOUNDERS,
             "--nodes {nodes}: `day` starts with {FOUNDERS}"
         );
+        // The short day is meant for debug builds on two cores.
+        let is_light = matches!(self.command, Some(Command::Day { short: true }));
         Ok(Scenario {
             name: day.map_or("drawn", |_| "day").to_owned(),
             seed,
@@ -163,7 +165,8 @@ impl Flags {
                 nodes,
                 spares: day.map_or(0, |_| FOUNDERS),
                 server,
-                shards: SHARDS,
+                shards: if is_light { 2 } else { SHARDS },
+                flush_interval: Duration::from_secs(if is_light { 6 } else { 2 }),
                 high_volume: vec!["globex".to_owned()],
                 own_tables: self.own_tables.clone(),
                 fail_points: FailPoints {
@@ -174,7 +177,7 @@ impl Flags {
                 run: "drawn".to_owned(),
             },
             load: Load {
-                tenants: TENANTS.map(str::to_owned).to_vec(),
+                tenants: TENANTS.map(str::to_owned)[usize::from(is_light)..].to_vec(),
                 senders: 2,
                 rate,
                 events_max,

@@ -182,6 +182,7 @@ fn scenario(proof: &Proof, is_broken: bool, run: String, tools: &Tools) -> Scena
             spares: 0,
             server: tools.server.clone(),
             shards: 2,
+            flush_interval: Duration::from_secs(2),
             high_volume: vec!["globex".to_owned()],
             own_tables: proof
                 .own_tables

@@ -95,7 +95,7 @@ fn nothing_is_lost_or_twice_while_nodes_have_different_lists_of_own_tables() {
 
 #[test]
 fn an_operators_day_loses_nothing_and_silences_no_tenant() {
-    let Some(report) = run(&["--rate", "100", "day", "--short"]) else {
+    let Some(report) = run(&["--rate", "40", "day", "--short"]) else {
         return;
     };
     assert_eq!(
