@@ -147,7 +147,7 @@ impl Report {
             longest_silence_ms,
         } = counts;
         let mut line = |words: String| {
-            writeln!(text, "  {words}").expect("invariant: a String takes every write")
+            writeln!(text, "  {words}").expect("invariant: a String takes every write");
         };
         line(format!(
             "{sent} events sent: {acknowledged} acknowledged, {unknown} unknown; {attempts_failed} attempts failed"

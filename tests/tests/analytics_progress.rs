@@ -168,7 +168,7 @@ async fn progress_is_reported() {
     let answer = loop {
         match next(&mut lines) {
             (word, progress) if word == "progress" => {
-                reported.push(progress["hot_events"].as_u64().expect("a number"))
+                reported.push(progress["hot_events"].as_u64().expect("a number"));
             }
             (word, answer) => break (word, answer),
         }
@@ -199,7 +199,7 @@ async fn progress_is_reported() {
             .lock()
             .expect("whole")
             .send(*progress)
-            .expect("is heard")
+            .expect("is heard");
     };
     let answer = client
         .track("")

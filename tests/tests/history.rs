@@ -224,7 +224,12 @@ async fn every_filter_holds_for_the_lake_too() {
     };
     let mut stream = client.subscribe(logs, Start::Earliest);
     send(&server.grpc, 400, 20).await;
-    client.publish(log()).await.expect("acknowledged");
+    client
+        .publish(log())
+        .await
+        .expect("acknowledged")
+        .check()
+        .expect("all are stored");
     let mut seen = Seen::default();
     seen.until(&mut stream, 1).await;
     assert_eq!(seen.ids, BTreeSet::from(["the log".to_owned()]));

@@ -151,7 +151,7 @@ async fn act_over_grpc(
     let channel = Channel::from_shared(url.to_owned())?.connect().await?;
     match action {
         Action::UnfinishedGrpc => {
-            drop(join_all((0..count).map(|_| unfinished_export(channel.clone(), 15 << 20))).await)
+            drop(join_all((0..count).map(|_| unfinished_export(channel.clone(), 15 << 20))).await);
         }
         Action::LargeTrace => {
             // Left unread: decoding it here would measure this process rather than the node.

@@ -129,10 +129,10 @@ impl Actor for ArchiverActor {
                 drop(reply.send(archiver.purge(&names).await));
             }
             Message::Forget(delete_filter, reply) => {
-                drop(reply.send(Box::pin(archiver.forget(&delete_filter)).await))
+                drop(reply.send(Box::pin(archiver.forget(&delete_filter)).await));
             }
             Message::Maintenance(jobs, steps, reply) => {
-                drop(reply.send(archiver.request_maintenance(jobs, &steps)))
+                drop(reply.send(archiver.request_maintenance(jobs, &steps)));
             }
         }
         Ok(())

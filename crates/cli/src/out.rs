@@ -82,7 +82,7 @@ fn print_message(prefix: &str, line: &str) {
             io::stderr().lock(),
             "{prefix}{}",
             text::plain_lines(line)
-        ))
+        ));
     });
 }
 

@@ -213,7 +213,7 @@ fn properties<T: DeserializeOwned>(event: &Event) -> Result<T, Error> {
     match &event.properties {
         Some(payload) => {
             watershed_schema::payload::to_json(&prost::Message::encode_to_vec(payload), &mut json)
-                .map_err(|error| invalid(error.to_string()))?
+                .map_err(|error| invalid(error.to_string()))?;
         }
         None => json.push_str("{}"),
     }

@@ -206,7 +206,7 @@ mod tests {
         let ring = spread(16);
         let mut counts = [0u32; 16];
         (0..160_000u32).for_each(|key| {
-            counts[usize::from(ring.shard(&tenant("big"), &key.to_le_bytes()).0)] += 1
+            counts[usize::from(ring.shard(&tenant("big"), &key.to_le_bytes()).0)] += 1;
         });
         let max = counts.iter().max().expect("16 shards");
         assert!(*max < 10_000 * 13 / 10, "{counts:?}");

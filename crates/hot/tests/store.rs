@@ -181,7 +181,7 @@ fn a_log_that_begins_with_a_snapshot_has_the_numbers_of_the_snapshot() {
             },
             values,
             done,
-        )
+        );
     })
     .unwrap();
     drop(store);
@@ -222,7 +222,7 @@ fn a_snapshot_that_contradicts_the_entries_behind_it_changes_nothing() {
                 },
                 Vec::new(),
                 done,
-            )
+            );
         })
     };
     assert!(matches!(

@@ -42,6 +42,7 @@ fn staged(request: &watershed_lake::CommitRequest) -> Vec<StagedFile> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[expect(clippy::too_many_lines, reason = "a table of cases")]
 async fn what_is_named_stays_and_the_rest_goes() {
     let world = World::new().await;
     for run in 0..3 {

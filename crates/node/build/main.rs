@@ -1,4 +1,8 @@
 //! Generates the files that the node embeds.
+#![expect(
+    clippy::print_stdout,
+    reason = "cargo reads the output of a build script"
+)]
 
 mod console;
 mod otlp;

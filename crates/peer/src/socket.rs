@@ -43,7 +43,7 @@ pub(crate) async fn connect(address: &str) -> Result<TcpStream, DialError> {
             Err(_) => {
                 last = DialError::Network(format!(
                     "{candidate}: no answer within {CONNECT_DEADLINE:?}"
-                ))
+                ));
             }
             Ok(Err(error)) => last = DialError::Network(format!("{candidate}: {error}")),
         }

@@ -72,7 +72,7 @@ fn place(url: &Url) -> Result<Place, PumpError> {
             "port" => {
                 port = value
                     .parse()
-                    .map_err(|error| wrong(format!("port: {error}")))?
+                    .map_err(|error| wrong(format!("port: {error}")))?;
             }
             "sslmode" | "sslrootcert" | "sslcert" | "sslkey" => {}
             "application_name" | "connect_timeout" => {}

@@ -132,7 +132,7 @@ impl Connection {
             match self.message().await? {
                 Message::ReadyForQuery(_) => return Ok(()),
                 Message::ParameterStatus(body) if body.name()? == "server_encoding" => {
-                    check_encoding(body.value()?)?
+                    check_encoding(body.value()?)?;
                 }
                 _ => {}
             }

@@ -121,14 +121,14 @@ impl Predicates {
         let above = if exact { floor } else { floor + 1 };
         match op {
             Operator::Gt | Operator::GtEq | Operator::Eq => {
-                self.from_us = Some(self.from_us.map_or(floor, |at| at.max(floor)))
+                self.from_us = Some(self.from_us.map_or(floor, |at| at.max(floor)));
             }
             _ => {}
         }
         match op {
             Operator::Lt => self.to_us = Some(self.to_us.map_or(above, |at| at.min(above))),
             Operator::LtEq | Operator::Eq => {
-                self.to_us = Some(self.to_us.map_or(floor + 1, |at| at.min(floor + 1)))
+                self.to_us = Some(self.to_us.map_or(floor + 1, |at| at.min(floor + 1)));
             }
             _ => {}
         }

@@ -198,7 +198,7 @@ async fn functions_of_ours_are_there_too() {
         let (plans, numbers) = (batch.column(2).as_string::<i32>(), batch.column(3));
         let numbers = numbers.as_primitive::<arrow::datatypes::Int64Type>();
         plans.iter().zip(numbers.iter()).for_each(|(plan, n)| {
-            *counts.entry(plan.expect("a plan").to_owned()).or_default() += n.expect("a number")
+            *counts.entry(plan.expect("a plan").to_owned()).or_default() += n.expect("a number");
         });
     }
     assert_eq!(counts.keys().collect::<Vec<_>>(), ["free", "pro"]);

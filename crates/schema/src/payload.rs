@@ -109,10 +109,10 @@ fn any_value(value: &[u8], out: &mut Vec<u8>, depth: usize) -> Result<(), Malfor
     match (field, raw) {
         (1, Raw::Bytes(bytes)) => quote_bytes(bytes, out),
         (2, Raw::Varint(number)) => {
-            out.extend_from_slice(if number == 0 { b"false" } else { b"true" })
+            out.extend_from_slice(if number == 0 { b"false" } else { b"true" });
         }
         (3, Raw::Varint(number)) => {
-            out.extend_from_slice(itoa::Buffer::new().format(number.cast_signed()).as_bytes())
+            out.extend_from_slice(itoa::Buffer::new().format(number.cast_signed()).as_bytes());
         }
         (4, Raw::Fixed64(bits)) => double(f64::from_bits(bits), out),
         (5, Raw::Bytes(list)) => array(list, out, depth + 1)?,

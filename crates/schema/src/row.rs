@@ -367,7 +367,7 @@ mod tests {
         for row in batch.rows() {
             let (mut walked, mut visited) = (Vec::new(), Vec::new());
             row.visit_next(&projection, &mut walk, |slot, value| {
-                walked.push((slot, value))
+                walked.push((slot, value));
             })
             .expect("whole");
             row.visit(&projection, |slot, value| visited.push((slot, value)))

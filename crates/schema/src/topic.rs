@@ -55,7 +55,7 @@ pub fn of(event_type: &str, event_name: &str) -> String {
                 topic.push('.');
             }
             allowed if allowed.is_ascii_alphanumeric() || matches!(allowed, '_' | '-') => {
-                topic.push(allowed)
+                topic.push(allowed);
             }
             _ => topic.push('_'),
         }

@@ -99,11 +99,11 @@ fn batch(events: &[Event], cut: u16) -> EventBatch {
         let shared = builder.shared(|writer| {
             common
                 .iter()
-                .for_each(|(column, value)| write(writer, **column, value))
+                .for_each(|(column, value)| write(writer, **column, value));
         });
         builder.row(Some(shared), |writer| {
             own.iter()
-                .for_each(|(column, value)| write(writer, **column, value))
+                .for_each(|(column, value)| write(writer, **column, value));
         });
     }
     builder.finish().unwrap()

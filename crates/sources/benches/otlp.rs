@@ -48,7 +48,7 @@ fn parts(criterion: &mut Criterion) {
             },
         );
         group.bench_function(format!("{name}: ids for dedupe"), |bench| {
-            bench.iter(|| black_box(&batch).id_hashes().unwrap())
+            bench.iter(|| black_box(&batch).id_hashes().unwrap());
         });
     }
     group.finish();

@@ -95,7 +95,7 @@ fn write(record: &Object<'_>, column: Column, row: &mut Row<'_, '_>) -> Result<(
             .for_each(|raw| row.bytes(column, raw.get().as_bytes())),
         Kind::Json => row.json(column, record.raw(name)),
         Kind::Payload if column == Column::Data => {
-            row.data(record.raw(name).map(|data| data.get().to_owned()))
+            row.data(record.raw(name).map(|data| data.get().to_owned()));
         }
         Kind::Payload => row.json(column, record.raw(name)),
     }

@@ -85,7 +85,7 @@ impl Redaction {
             match self.apply_to(&batch) {
                 Ok(batch) => redacted.push(batch),
                 Err(error) => indexes.for_each(|index| {
-                    rejects.add(index, ("record", format!("after redaction: {error}")))
+                    rejects.add(index, ("record", format!("after redaction: {error}")));
                 }),
             }
         }

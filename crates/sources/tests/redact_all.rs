@@ -134,11 +134,11 @@ fn write_otlp(writer: &mut KeyValueWriter<'_>, name: &str, value: &Value) {
             writer.object(name, |writer| {
                 members
                     .iter()
-                    .for_each(|(name, value)| write_otlp(writer, name, value))
+                    .for_each(|(name, value)| write_otlp(writer, name, value));
             });
         }
         Value::Array(values) => writer.objects(name, values, |writer, value| {
-            write_otlp(writer, "item", value)
+            write_otlp(writer, "item", value);
         }),
         Value::String(text) => writer.str(name, text),
         Value::Bool(truth) => writer.bool(name, *truth),
@@ -197,7 +197,7 @@ fn write(event: &Event, row: &mut EventWriter<'_>) {
     row.json(Column::Data, &odd_json(&event.json, event.escape));
     row.str(Column::DbAfter, &odd_json(&event.json, event.escape));
     row.otlp(Column::Attributes, |writer| {
-        write_otlp(writer, "all", &event.otlp)
+        write_otlp(writer, "all", &event.otlp);
     });
 }
 
@@ -207,7 +207,7 @@ fn batch(events: &[Event]) -> EventBatch {
         row.str(Column::EventType, "log");
         row.str(Column::BatchId, "q2z");
         row.otlp(Column::Context, |writer| {
-            write_otlp(writer, "all", &events[0].otlp)
+            write_otlp(writer, "all", &events[0].otlp);
         });
     });
     events

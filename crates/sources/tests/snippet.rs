@@ -293,6 +293,7 @@ fn zero_and_empty_texts_are_values() {
 }
 
 #[test]
+#[expect(clippy::too_many_lines, reason = "a table of cases")]
 fn entries_that_break_a_rule_are_named() {
     let with =
         |members: &str| format!(r#"{{"name":"https://x/","initiatorType":"img",{members}}}"#);

@@ -137,6 +137,7 @@ fn every_outcome() {
 }
 
 #[test]
+#[expect(clippy::too_many_lines, reason = "a table of cases")]
 fn every_rule_of_a_request() {
     let rules = [
         (

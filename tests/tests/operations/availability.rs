@@ -70,7 +70,7 @@ async fn hanging_disk_fails_no_request() {
     fleet.start().await;
     let (sick, healthy) = (&fleet.nodes[0], &fleet.nodes[1]);
     use_without_errors(&[sick, healthy], &mut batches, || {
-        std::fs::write(&switch, "").expect("written")
+        std::fs::write(&switch, "").expect("written");
     })
     .await;
     until("it is unready", async || sick.get("/readyz").status == 503).await;

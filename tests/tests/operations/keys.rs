@@ -1,7 +1,5 @@
 //! API keys during an upgrade from the released binary, and while a node starts.
 
-#![expect(clippy::print_stderr, reason = "a skipped test gives the reason")]
-
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;

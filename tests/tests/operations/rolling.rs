@@ -1,7 +1,5 @@
 //! Changes that are rolled out node by node under load: a new release, a new secret, TLS.
 
-#![expect(clippy::print_stderr, reason = "a skipped test gives the reason")]
-
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;

@@ -49,7 +49,7 @@ async fn several_extremes_see_all_rows() {
                 "SELECT min(timestamp), max(date_trunc('hour', timestamp)) FROM events",
                 "2025-12-01T07:30:00Z,2025-12-05T07:00:00Z",
             ),
-        ])
+        ]);
     })
     .await;
 }

@@ -56,7 +56,12 @@ async fn secrets_are_taken_out_of_what_comes_over_grpc() {
             .await
             .expect("taken");
         let client = server.client().await.with_tenant(tenant).expect("a name");
-        client.publish(with_password(tenant)).await.expect("taken");
+        client
+            .publish(with_password(tenant))
+            .await
+            .expect("taken")
+            .check()
+            .expect("all are stored");
         let stored = texts(
             &client,
             "SELECT coalesce(properties, attributes) FROM events ORDER BY event_source",

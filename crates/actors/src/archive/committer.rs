@@ -185,7 +185,7 @@ impl ArchiverHandle {
                 purge: Some(purge), ..
             } => done.purged = self.purge_here(purge.names).await?,
             PeerMaintenance { dry_run: true, .. } => {
-                done.steps = self.jobs(vec![Job::Orphans { dry_run: true }]).await?
+                done.steps = self.jobs(vec![Job::Orphans { dry_run: true }]).await?;
             }
             PeerMaintenance { dry_run: false, .. } => {
                 done.steps = self

@@ -149,7 +149,7 @@ impl Rounds {
         };
         match steps {
             Some(steps) if matches!(next, Next::Now | Next::Again) => {
-                self.requested.push_front((job, steps))
+                self.requested.push_front((job, steps));
             }
             Some(steps) if next == Next::Retry && unless_done == Next::Retry => {
                 report_failure(

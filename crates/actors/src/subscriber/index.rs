@@ -73,7 +73,7 @@ impl Index {
         };
         match part(&filter) {
             Part::Values(place) => {
-                values(&filter, place).for_each(|value| forget(&mut self.values[place], value, id))
+                values(&filter, place).for_each(|value| forget(&mut self.values[place], value, id));
             }
             Part::Topics => filter
                 .topics

@@ -23,9 +23,9 @@ pub(crate) fn run(flags: &Flags) -> Result<(), Failure> {
     let is_json = config.log_format == "json";
     let ready = |started: &Started| {
         if is_json {
-            started.log()
+            started.log();
         } else {
-            announce(started)
+            announce(started);
         }
     };
     let served = runtime.block_on(Box::pin(watershed_node::serve(config, shutdown, ready)));

@@ -213,7 +213,7 @@ fn name(path: &str) -> u64 {
 fn remove(path: &Path) {
     match fs::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            tracing::debug!(path = %path.display(), %error, "stays")
+            tracing::debug!(path = %path.display(), %error, "stays");
         }
         _ => {}
     }

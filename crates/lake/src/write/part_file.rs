@@ -22,7 +22,7 @@ use crate::write::encoding::{self, Encodings, GROUP_ROWS_MAX};
 /// Longest file of the archiver; Iceberg's default.
 const TARGET_BYTES: usize = TableProperties::PROPERTY_WRITE_TARGET_FILE_SIZE_BYTES_DEFAULT;
 
-/// Short: a merge holds a page of each of many such files. Longer ones take a percent less (bench/results).
+/// Short: a merge holds a page of each of many such files. Longer ones take a percent less.
 const PAGE_BYTES: usize = 256 << 10;
 
 /// The file, its footer, and how many values of which column are not a number.

@@ -137,7 +137,7 @@ impl Rows {
                 batch
                     .row(row)
                     .visit_next(&projection, &mut walk, |slot, value| {
-                        values[slot] = Some(value)
+                        values[slot] = Some(value);
                     })?;
                 let text = |slot: usize| values[slot].and_then(Value::as_str);
                 let at = values[2]

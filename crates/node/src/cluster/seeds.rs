@@ -54,7 +54,7 @@ pub(super) async fn dial(
         match dialled {
             Ok(_) => return Ok(()),
             Err(error) if error.refusal_code() == Some(RefusalCode::Cluster) => {
-                foreign = Err(error)
+                foreign = Err(error);
             }
             Err(_) => {}
         }

@@ -18,7 +18,7 @@ pub(crate) async fn prepare(lake: &Lake) -> anyhow::Result<()> {
     match tokio::time::timeout(WAIT_MAX, task).await {
         Ok(result) => result??,
         Err(_elapsed) => {
-            tracing::info!("the lake is not ready yet, events stay in the hot tier until it is")
+            tracing::info!("the lake is not ready yet, events stay in the hot tier until it is");
         }
     }
     Ok(())

@@ -320,7 +320,7 @@ impl Doctor<'_> {
                     ),
                 },
                 Ok(Err(error)) => {
-                    self.report(Severity::Fail, "lake", format!("{location}: {error}"))
+                    self.report(Severity::Fail, "lake", format!("{location}: {error}"));
                 }
                 Err(_) => self.report(
                     Severity::Warn,

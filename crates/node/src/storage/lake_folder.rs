@@ -106,7 +106,7 @@ impl LakeFolder {
             {
                 match folder.attach(catalog, &expected) {
                     Ok(()) => {
-                        tracing::info!(folder = %folder.layout.folder.display(), "the lake is back")
+                        tracing::info!(folder = %folder.layout.folder.display(), "the lake is back");
                     }
                     Err(error) => folder.detach(error),
                 }

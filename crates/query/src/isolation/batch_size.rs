@@ -26,7 +26,7 @@ pub(crate) fn of(plan: &LogicalPlan) -> Result<usize> {
             LogicalPlan::Values(_) => return Ok(TreeNodeRecursion::Continue),
             LogicalPlan::Join(_) | LogicalPlan::Unnest(_) => rows = rows.min(JOIN_ROWS),
             LogicalPlan::TableScan(_) if node.schema().fields().len() > WIDE_COLUMNS => {
-                rows = rows.min(WIDE_ROWS)
+                rows = rows.min(WIDE_ROWS);
             }
             _ => {}
         }

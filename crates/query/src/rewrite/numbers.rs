@@ -135,7 +135,7 @@ fn correct_aggregate(function: &mut Arc<AggregateUDF>, args: &mut [Expr], schema
     };
     match value.get_type(schema) {
         Ok(DataType::Float64) if STATISTICS.contains(&function.name()) => {
-            replace(value, |value| Internal::Finite.of(value))
+            replace(value, |value| Internal::Finite.of(value));
         }
         Ok(DataType::Int64) if function.name() == "sum" => *function = Arc::clone(&CHECKED_SUM),
         _ => {}

@@ -37,7 +37,7 @@ pub(super) fn correct(expr: &mut Expr) {
         }
         Expr::BinaryExpr(binary) if is_regex(binary.op) => protect(&mut binary.right),
         Expr::ScalarFunction(call) if call.name() == "regexp_like" => {
-            call.args.get_mut(1).into_iter().for_each(protect)
+            call.args.get_mut(1).into_iter().for_each(protect);
         }
         _ => {}
     }

@@ -75,7 +75,7 @@ async fn a_refused_count_names_field_and_limit() {
     );
     says(
         &refused_track(&world, |track| {
-            (track.aggregate, track.field) = ("sum".into(), "nonsense".into())
+            (track.aggregate, track.field) = ("sum".into(), "nonsense".into());
         })
         .await,
         "field",
@@ -83,7 +83,7 @@ async fn a_refused_count_names_field_and_limit() {
     );
     says(
         &refused_track(&world, |track| {
-            (track.aggregate, track.field) = ("sum".into(), "event_name".into())
+            (track.aggregate, track.field) = ("sum".into(), "event_name".into());
         })
         .await,
         "field",
@@ -121,7 +121,7 @@ async fn a_refused_count_names_field_and_limit() {
     );
     says(
         &refused_track(&world, |track| {
-            (track.since, track.to) = ("7d".into(), "2026-03-04T00:00:00Z".into())
+            (track.since, track.to) = ("7d".into(), "2026-03-04T00:00:00Z".into());
         })
         .await,
         "since",
@@ -132,7 +132,7 @@ async fn a_refused_count_names_field_and_limit() {
     };
     says(&refused_track(&world, backwards).await, "to", "before");
     let long = |track: &mut proto::TrackRequest| {
-        (track.every, track.since) = ("minute".into(), "1y".into())
+        (track.every, track.since) = ("minute".into(), "1y".into());
     };
     says(&refused_track(&world, long).await, "every", "100000");
 }
@@ -189,6 +189,7 @@ async fn a_condition_is_an_expression_over_the_tenants_events() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[expect(clippy::too_many_lines, reason = "a table of cases")]
 async fn refused_funnels_cohorts_and_ratios_name_the_field() {
     let world = world(LIMITS).await;
     let shop = tenant("shop");

@@ -71,7 +71,7 @@ impl Values {
         match (self, value) {
             (Self::Text(builder), Value::Text(text)) => builder.append_value(text),
             (Self::Payload(builder, renderer), Value::Payload(bytes)) => {
-                builder.append_value(renderer.json(bytes)?)
+                builder.append_value(renderer.json(bytes)?);
             }
             (Self::Int(builder), Value::Int(number)) => builder.append_value(number),
             (Self::Int32(builder), Value::Int(number)) => builder.append_value(narrow(number)?),
@@ -87,7 +87,7 @@ impl Values {
     fn append_many(&mut self, count: usize, value: Value<'_>) -> Result<(), Malformed> {
         match (self, value) {
             (Self::Text(builder), Value::Text(text)) => {
-                (0..count).for_each(|_| builder.append_value(text))
+                (0..count).for_each(|_| builder.append_value(text));
             }
             (Self::Payload(builder, renderer), Value::Payload(bytes)) => {
                 let json = renderer.json(bytes)?;
@@ -95,7 +95,7 @@ impl Values {
             }
             (Self::Int(builder), Value::Int(number)) => builder.append_value_n(number, count),
             (Self::Int32(builder), Value::Int(number)) => {
-                builder.append_value_n(narrow(number)?, count)
+                builder.append_value_n(narrow(number)?, count);
             }
             (Self::Time(builder), Value::Int(micros)) => builder.append_value_n(micros, count),
             (values, value) => (0..count).try_for_each(|_| values.append(value))?,

@@ -239,7 +239,7 @@ fn context(
         column
             .kind
             .into_iter()
-            .for_each(|kind| types.raw(&column.name, kind.get()))
+            .for_each(|kind| types.raw(&column.name, kind.get()));
     });
     types
         .finish()

@@ -173,10 +173,10 @@ impl Transcoder {
             let start = self.protobuf.len();
             match (field.label, field.kind) {
                 (Label::Repeated | Label::Packed, _) => {
-                    map.next_value_seed(self.value(field, Expected::List(field)))?
+                    map.next_value_seed(self.value(field, Expected::List(field)))?;
                 }
                 (_, Type::Message(inner)) => {
-                    map.next_value_seed(self.value(field, Expected::Message(field, inner)))?
+                    map.next_value_seed(self.value(field, Expected::Message(field, inner)))?;
                 }
                 _ => self.scalar(field, map.next_value::<&RawValue>()?.get()),
             }

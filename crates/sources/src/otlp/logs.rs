@@ -77,7 +77,7 @@ impl<'a> Record<'a> {
             (9, Raw::Bytes(bytes)) => self.trace_id = id_bytes("trace_id", bytes, 16)?,
             (10, Raw::Bytes(bytes)) => self.span_id = id_bytes("span_id", bytes, 8)?,
             (11, Raw::Fixed64(ns)) => {
-                self.observed_ns = time_unit::nanos("observed_time_unix_nano", ns).unwrap_or(ns)
+                self.observed_ns = time_unit::nanos("observed_time_unix_nano", ns).unwrap_or(ns);
             }
             (12, Raw::Bytes(bytes)) => self.event_name = walk::text("event_name", bytes)?,
             (1, _) => return Err(walk::wrong_signal("LogRecord", field)),

@@ -38,7 +38,8 @@ impl<'a> Resource<'a> {
                     .map_err(undecodable)?,
                 (2, Raw::Varint(number)) => resource.dropped = number,
                 (3, Raw::Bytes(bytes)) => {
-                    walk::push("entity_refs", &mut resource.entities, bytes).map_err(undecodable)?
+                    walk::push("entity_refs", &mut resource.entities, bytes)
+                        .map_err(undecodable)?;
                 }
                 _ => work.unknown_field("Resource", Some(field)),
             }

@@ -129,10 +129,10 @@ impl<'a> Span<'a> {
             (5, Raw::Bytes(bytes)) => self.name = walk::text("name", bytes)?,
             (6, Raw::Varint(number)) => self.kind = number,
             (7, Raw::Fixed64(number)) => {
-                self.start_ns = time_unit::nanos("start_time_unix_nano", number)?
+                self.start_ns = time_unit::nanos("start_time_unix_nano", number)?;
             }
             (8, Raw::Fixed64(number)) => {
-                self.end_ns = time_unit::nanos("end_time_unix_nano", number)?
+                self.end_ns = time_unit::nanos("end_time_unix_nano", number)?;
             }
             (9, Raw::Bytes(bytes)) => self.attributes.add(bytes, attributes_max)?,
             (10, Raw::Varint(number)) => self.dropped_attributes = number,
@@ -320,7 +320,7 @@ impl<'a> Member<'a> {
         {
             match (field, raw) {
                 (1, Raw::Fixed64(ns)) => {
-                    event.time_ns = time_unit::nanos("events", ns).unwrap_or(ns)
+                    event.time_ns = time_unit::nanos("events", ns).unwrap_or(ns);
                 }
                 (2, Raw::Bytes(bytes)) => event.name = walk::text("events.name", bytes)?,
                 (3, Raw::Bytes(bytes)) => event.attributes.add(bytes, attributes_max)?,
@@ -342,7 +342,7 @@ impl<'a> Member<'a> {
                 (1, Raw::Bytes(bytes)) => link.trace_id = id_bytes("links.trace_id", bytes, 16)?,
                 (2, Raw::Bytes(bytes)) => link.span_id = id_bytes("links.span_id", bytes, 8)?,
                 (3, Raw::Bytes(bytes)) => {
-                    link.trace_state = walk::text("links.trace_state", bytes)?
+                    link.trace_state = walk::text("links.trace_state", bytes)?;
                 }
                 (4, Raw::Bytes(bytes)) => link.attributes.add(bytes, attributes_max)?,
                 (5, Raw::Varint(number)) => link.dropped = number,

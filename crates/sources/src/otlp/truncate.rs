@@ -118,7 +118,7 @@ impl Rewrite {
                     wire::end_nested(&mut self.out, mark);
                 }
                 (_, "stringValue" | "bytesValue") if value.len() > limit => {
-                    self.cut(number, value, key, limit)
+                    self.cut(number, value, key, limit);
                 }
                 _ => wire::put_bytes(&mut self.out, number, value),
             }

@@ -78,14 +78,14 @@ fn any_value<'a>(pass: &Pass<'_>, value: &'a [u8], depth: usize) -> Part<'a> {
     fields_of(value, |field, raw, out| {
         match (field, raw) {
             (1, Raw::Bytes(bytes)) => {
-                wire::put_bytes(out, 1, pass.text(text(bytes)?, 0).as_bytes())
+                wire::put_bytes(out, 1, pass.text(text(bytes)?, 0).as_bytes());
             }
             (5, Raw::Bytes(list)) => wire::put_bytes(out, 5, &array(pass, list, depth + 1)?),
             (6, Raw::Bytes(list)) => {
-                wire::put_bytes(out, 6, &joined(&members_at(pass, list, depth + 1)?))
+                wire::put_bytes(out, 6, &joined(&members_at(pass, list, depth + 1)?));
             }
             (7, Raw::Bytes(bytes)) => {
-                wire::put_bytes(out, 7, &pass.bytes(bytes).ok_or(UNREADABLE)?)
+                wire::put_bytes(out, 7, &pass.bytes(bytes).ok_or(UNREADABLE)?);
             }
             _ => wire::put_raw(out, field, raw),
         }

@@ -79,9 +79,9 @@ pub(super) fn rebuilt(
         let columns = columns(own, &all)?;
         builder.row(place, |row| {
             if *suspect {
-                redact(pass, &columns, row)
+                redact(pass, &columns, row);
             } else {
-                copy(&columns, row)
+                copy(&columns, row);
             }
         });
     }
@@ -95,7 +95,7 @@ fn columns<'a>(part: &'a [u8], all: &Projection) -> Result<Columns<'a>, Malforme
         own: part,
     }
     .visit(all, |place, value| {
-        columns.push((Column::ALL[place], value))
+        columns.push((Column::ALL[place], value));
     })?;
     Ok(columns)
 }
@@ -157,7 +157,7 @@ fn redact_payload(
         (2, Raw::Bytes(list)) => {
             let members = otlp::members(pass, list).ok()?;
             row.otlp(column, |writer| {
-                members.iter().for_each(|member| writer.raw(member))
+                members.iter().for_each(|member| writer.raw(member));
             });
         }
         _ => return None,

@@ -18,6 +18,7 @@ fn native(more: &str) -> String {
 }
 
 #[test]
+#[expect(clippy::too_many_lines, reason = "a table of cases")]
 fn every_rule_of_the_plain_shape() {
     let rules = [
         ("event_type: const cdc", "", "event_type", Some("cdc")),

@@ -18,6 +18,7 @@ fn event(more: &str) -> String {
 }
 
 #[test]
+#[expect(clippy::too_many_lines, reason = "a table of cases")]
 fn every_rule_of_domain_events() {
     let rules = [
         ("event_type: const track", "", "event_type", Some("track")),
@@ -217,6 +218,7 @@ fn action(more: &str) -> String {
 }
 
 #[test]
+#[expect(clippy::too_many_lines, reason = "a table of cases")]
 fn every_rule_of_actions() {
     let rules = [
         ("id: action id", "", "id", Some("a-1")),

@@ -89,6 +89,7 @@ fn a_log_fills_its_columns() {
 }
 
 #[test]
+#[expect(clippy::too_many_lines, reason = "a table of cases")]
 fn every_kind_of_metric_fills_its_columns() {
     let number = |value| NumberDataPoint {
         time_unix_nano: START_NS,

@@ -134,7 +134,7 @@ fn objects(value: &Value, pointer: &str, found: &mut Vec<String>) {
                     value,
                     &format!("{pointer}/{}", name.replace('/', "~1")),
                     found,
-                )
+                );
             });
         }
         Value::Array(values) => {
@@ -325,13 +325,13 @@ fn secrets_are_taken_out_of_all_signals_of_opentelemetry() {
             .batch
             .unwrap();
         SECRETS.iter().for_each(|secret| {
-            assert!(has(before.body(), secret), "{signal:?}: {secret} was there")
+            assert!(has(before.body(), secret), "{signal:?}: {secret} was there");
         });
         let after = usual().apply_to(&before).unwrap();
         is_whole(&before, &after);
         let row = rows(&after).remove(0);
         SECRETS.iter().for_each(|secret| {
-            assert!(!has(after.body(), secret), "{signal:?}: {secret}: {row:?}")
+            assert!(!has(after.body(), secret), "{signal:?}: {secret}: {row:?}");
         });
         assert!(
             row.values().all(|text| !text.contains("password")),

@@ -235,7 +235,7 @@ fn joined(mut ranges: Vec<Range<u64>>) -> Vec<Range<u64>> {
     for range in ranges {
         match joined.last_mut() {
             Some(last) if range.start <= last.end + GAP_BYTES_MAX => {
-                last.end = last.end.max(range.end)
+                last.end = last.end.max(range.end);
             }
             _ => joined.push(range),
         }

@@ -77,7 +77,7 @@ impl Csv {
             .build(Vec::new());
         match self {
             Self::Spreadsheet if batch.num_columns() > 0 => {
-                writer.write(&without_formulas(batch)?)?
+                writer.write(&without_formulas(batch)?)?;
             }
             _ => writer.write(batch)?,
         }

@@ -60,7 +60,7 @@ pub(super) fn push_fixed(raw: Raw<'_>, mut push: impl FnMut(u64)) -> Result<(), 
             packed.chunks_exact(8).for_each(|chunk| {
                 push(u64::from_le_bytes(
                     chunk.try_into().expect("invariant: chunks of eight"),
-                ))
+                ));
             });
         }
         _ => return Err(Malformed("packed 64-bit numbers")),

@@ -32,10 +32,10 @@ impl<'a> Exemplar<'a> {
         {
             match (field, raw) {
                 (2, Raw::Fixed64(ns)) => {
-                    exemplar.time_ns = time_unit::nanos("exemplars", ns).unwrap_or(ns)
+                    exemplar.time_ns = time_unit::nanos("exemplars", ns).unwrap_or(ns);
                 }
                 (3, Raw::Fixed64(bits)) => {
-                    exemplar.value = Some(Number::Double(f64::from_bits(bits)))
+                    exemplar.value = Some(Number::Double(f64::from_bits(bits)));
                 }
                 (4, Raw::Bytes(id)) => exemplar.span_id = id,
                 (5, Raw::Bytes(id)) => exemplar.trace_id = id,

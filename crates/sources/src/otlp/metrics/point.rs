@@ -229,13 +229,13 @@ impl<'a> Point<'a> {
         doubles.into_iter().for_each(|(column, number)| {
             number
                 .into_iter()
-                .for_each(|number| row.float(column, number))
+                .for_each(|number| row.float(column, number));
         });
         self.count.into_iter().for_each(|count| {
             row.int(
                 Column::MetricCount,
                 i64::try_from(count).unwrap_or(i64::MAX),
-            )
+            );
         });
     }
 
@@ -308,7 +308,7 @@ impl<'a> Point<'a> {
         count(list, "aggregation_temporality", metric.temporality);
         if !metric.metadata.is_empty() {
             list.object("metadata", |inner| {
-                metric.metadata.iter().for_each(|raw| inner.raw(raw))
+                metric.metadata.iter().for_each(|raw| inner.raw(raw));
             });
         }
         if metric.kind == Kind::Sum {
@@ -326,7 +326,7 @@ impl<'a> Point<'a> {
         count(list, "flags", self.flags);
         if !self.exemplars.is_empty() {
             list.objects("exemplars", &self.exemplars, |inner, exemplar| {
-                exemplar.write(inner)
+                exemplar.write(inner);
             });
         }
         time.write_original(list);
