@@ -47,14 +47,16 @@ class Post(BasePythonChangeHandler):
 
     def handleJsonBatch(self, records):
         # Key and value are JSON texts already; a tombstone has no value.
-        text = lambda part: "null" if part is None else str(part)
+        def text(part):
+            return "null" if part is None else str(part)
         lines = "".join(f'{{"key":{text(record.key())},"value":{text(record.value())}}}\n' for record in records)
         request = urllib.request.Request(f"{endpoint}/v1/cdc", lines.encode(), {"content-type": "application/x-ndjson"})
         answer = json.load(urllib.request.urlopen(request))
         assert answer["rejected"] == 0, answer
         with open(folder / "sent", "a") as sent:
             sent.write(lines)
-        changed = lambda record: record.value() is not None and str(record.destination()).startswith(TABLES[connector])
+        def changed(record):
+            return record.value() is not None and str(record.destination()).startswith(TABLES[connector])
         self.seen += sum(map(changed, records))
         if self.seen >= int(changes):
             self.enough.set()

@@ -340,7 +340,7 @@ async fn a_refusal_names_the_field_over_every_protocol() {
         .expect_err("refused")
         .to_string();
     assert!(
-        refused.contains("every: \"year\" is none of minute, hour, day, week, month"),
+        refused.contains("every: \"year\" is not one of minute, hour, day, week, month"),
         "{refused}"
     );
     let output = command(&server, &["track", "x", "--every", "year"]);
