@@ -163,6 +163,19 @@ fn unknown_table(message: &str) -> Option<String> {
 }
 
 fn wrong_arguments(message: &str, sql: &str) -> Option<String> {
+    // A function that checks its own arguments gives the best reason.
+    if let Some(reason) = between(message, "coercion failed with: ", ". No function matches") {
+        let reason = reason
+            .trim_start_matches("Error during planning: ")
+            .trim_start_matches("Execution error: ");
+        let function = between(message, "Function '", "'")?;
+        let reason = without_bug_report(reason);
+        return Some(if reason.contains(function) {
+            reason
+        } else {
+            format!("{function}: {reason}")
+        });
+    }
     let (function, types) =
         between(message, "given name and argument types '", ")'")?.split_once('(')?;
     let candidates = message.split_once("Candidate functions:")?.1;
