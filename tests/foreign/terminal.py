@@ -46,9 +46,9 @@ def prompt():
 def tables():
     sql = "'SELECT * FROM events'"
     fitted = start(f"query {sql}").read()
-    assert max(map(len, fitted.splitlines())) <= 80 and "--wide" in fitted, fitted
-    assert len(start(f"query --wide {sql}").read().splitlines()[0]) > 2000
-    assert start(f"query --columns id {sql}", PAGER="wc -l").read().split()[-1].endswith("104")
+    assert max(map(len, fitted.replace("\x1b[K", "").splitlines())) <= 80 and "--wide" in fitted, fitted
+    assert len(start(f"query --wide {sql}").read().rstrip().split("\n")[-2]) > 2000
+    assert "104\r\n" in start(f"query --columns id {sql}", PAGER="wc -l").read()[-30:]
     assert "| id " in start(f"query --no-pager {sql}", PAGER="wc -l").read()
     assert "| 1 |" in start("query 'SELECT 1 AS n'", PAGER="wc -l").read()
 
