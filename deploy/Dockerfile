@@ -15,8 +15,8 @@ FROM debian:trixie-slim
 COPY --from=build /out/watershed /usr/local/bin/watershed
 # What object storage is trusted by.
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/ca-certificates.crt
-# The same settings as in Kubernetes, which mounts its own over them. A file and not ENV, which would win over that file.
-COPY deploy/k8s/base/watershed.toml /etc/watershed/watershed.toml
+# Kubernetes mounts its own settings over these. A file and not ENV, which would win over that file.
+COPY deploy/package/container.toml /etc/watershed/watershed.toml
 # A number, so that runAsNonRoot can be checked; the folder is his, so that a new volume is too.
 RUN install -d -o 65532 -g 65532 /var/lib/watershed
 USER 65532:65532

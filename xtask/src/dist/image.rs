@@ -80,7 +80,7 @@ fn write_layer(release: &Release, file: &Path) -> anyhow::Result<()> {
     let tree = release.work.join("image");
     copy(&release.binary(), &tree.join("usr/local/bin/watershed"))?;
     copy(
-        &release.root.join("deploy/k8s/base/watershed.toml"),
+        &release.root.join("deploy/package/container.toml"),
         &tree.join("etc/watershed/watershed.toml"),
     )?;
     let libraries = output(Command::new("ldd").arg(release.binary()))?;
