@@ -36,7 +36,8 @@ pub(crate) fn catalog_faults(
     mut state: u64,
     request_max: Duration,
 ) -> impl FnMut(&Asked) -> Option<Fault> + Send {
-    let mut storm = 0;
+    // The first commit meets a storm: a slow run has too few commits to draw one.
+    let mut storm = 3;
     move |asked| {
         let is_commit = asked.method == "POST"
             && asked
