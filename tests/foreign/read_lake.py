@@ -30,7 +30,8 @@ def seen(rows):
 
 catalog = SqlCatalog("watershed", uri=f"sqlite:///{sys.argv[1]}", warehouse=sys.argv[2])
 table = catalog.load_table("watershed." + (sys.argv[3] if len(sys.argv) > 3 else "events"))
-paths = [path.removeprefix("file://") for path in table.inspect.files()["file_path"].to_pylist()]
+# Not inspect.files(): it fails on a snapshot without manifests, which fencing adds to an empty table.
+paths = [task.file.file_path.removeprefix("file://") for task in table.scan().plan_files()]
 # Not read_table(path): it would take hour=… and event_type=… of the path for columns.
 iceberg = table.scan(selected_fields=tuple(COLUMNS)).to_arrow()
 files = pa.concat_tables(pq.ParquetFile(path).read(columns=COLUMNS) for path in paths) if paths else iceberg.slice(0, 0)
