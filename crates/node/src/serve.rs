@@ -7,12 +7,12 @@ pub(crate) mod lake_start;
 mod lifecycle;
 mod waiting;
 
-use std::future::Future;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::Context as _;
+use futures::future::{BoxFuture, LocalBoxFuture};
 use tonic_health::ServingStatus;
 use watershed_actors::{Node, Settings};
 use watershed_lake::Lake;
@@ -62,10 +62,19 @@ impl Started {
 ///
 /// # Errors
 /// When it cannot start, or an actor failed.
-pub async fn serve(
+pub fn serve<'a>(
     config: Config,
-    shutdown: impl Future<Output = ()> + Send,
-    started: impl FnOnce(&Started),
+    shutdown: BoxFuture<'a, ()>,
+    started: &'a dyn Fn(&Started),
+) -> LocalBoxFuture<'a, anyhow::Result<()>> {
+    // The body of an `async fn` is compiled into each crate that awaits it; a boxed one only here.
+    Box::pin(run(config, shutdown, started))
+}
+
+async fn run(
+    config: Config,
+    mut shutdown: BoxFuture<'_, ()>,
+    started: &dyn Fn(&Started),
 ) -> anyhow::Result<()> {
     let redactions = Arc::new(Redactions::new(&config.redaction).context("redaction")?);
     let rates = config.limits.rates()?;
@@ -77,7 +86,6 @@ pub async fn serve(
     let server = Server::bind(&config, &memory).await?;
     let presence = Presence::default();
     let gauges = Arc::new(Gauges::new(&config, presence.clone()));
-    let mut shutdown = std::pin::pin!(shutdown);
     let opening = async {
         presence.enter("opening the lake");
         let lake = lake::open(&config, &folder).await.context("lake")?;

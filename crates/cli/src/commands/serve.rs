@@ -28,7 +28,7 @@ pub(crate) fn run(flags: &Flags) -> Result<(), Failure> {
             announce(started);
         }
     };
-    let served = runtime.block_on(Box::pin(watershed_node::serve(config, shutdown, ready)));
+    let served = runtime.block_on(watershed_node::serve(config, Box::pin(shutdown), &ready));
     // An abandoned archiving thread panics when it finds the timers gone; that is no failure.
     std::panic::set_hook(Box::new(|_| {}));
     // Dropping the runtime would wait indefinitely for a blocked thread.
