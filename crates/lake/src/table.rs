@@ -115,6 +115,15 @@ impl EventTable {
         watermark_of(&self.load().await?)
     }
 
+    /// Whether the catalog has the table. Transient failures are retried, as for a load.
+    async fn exists(&self) -> Result<bool, LakeError> {
+        let exists = || async { Ok(self.catalog.table_exists(&self.ident).await?) };
+        exists
+            .retry(backoff::read())
+            .when(LakeError::is_passing)
+            .await
+    }
+
     /// The table as it is now.
     pub(crate) async fn load(&self) -> Result<Table, LakeError> {
         let load = || async { Ok(self.catalog.load_table(&self.ident).await?) };

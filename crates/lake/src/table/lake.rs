@@ -146,7 +146,7 @@ impl Lake {
     pub async fn tables(&self) -> Result<Vec<EventTable>, LakeError> {
         let mut tables = vec![self.shared.clone()];
         for own in self.shared.own_tables(&self.shared.load().await?)? {
-            if own.catalog.table_exists(&own.ident).await? {
+            if own.exists().await? {
                 tables.push(own);
             } else {
                 tracing::warn!(
