@@ -147,6 +147,10 @@ impl Planner {
         let plan = threads::compute(is_large, || scope.while_folding(|| state.optimize(&plan)))?;
         let options = state.config_mut().options_mut();
         options.execution.batch_size = scope.limit_batch_rows(batch_size::of(&plan)?);
+        // A round-robin queue grows while one thread is slow, and a few batches of very wide rows would
+        // exceed the query's memory.
+        options.optimizer.enable_round_robin_repartition =
+            options.execution.batch_size >= batch_size::WIDE_ROWS;
         plan.apply_with_subqueries(|node| {
             if matches!(node, LogicalPlan::Sort(sort) if sort.fetch > Some(TOP_GROUPS_MAX)) {
                 options.optimizer.enable_topk_aggregation = false;

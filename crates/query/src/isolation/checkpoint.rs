@@ -9,7 +9,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use arrow::array::RecordBatch;
+use arrow::array::{RecordBatch, UInt64Array};
+use arrow::compute::take_record_batch;
 use datafusion::common::Result;
 use datafusion::datasource::physical_plan::FileScanConfig;
 use datafusion::datasource::source::DataSourceExec;
@@ -209,6 +210,7 @@ impl Batches {
         }
         check_cancelled()?;
         self.reserve(0).await?;
+        let is_part = self.rest.is_some();
         let next = match self.rest.take() {
             Some(rest) => Some(rest),
             None => self.input.try_next().await?,
@@ -220,12 +222,19 @@ impl Batches {
             self.scope.window_bytes.store(0, Ordering::Relaxed);
         }
         if batch.num_rows() > self.batch_rows {
-            self.reserve(width::of_batch(&batch)).await?;
+            if !is_part {
+                self.reserve(width::of_batch(&batch)).await?;
+            }
             self.rest = Some(batch.slice(self.batch_rows, batch.num_rows() - self.batch_rows));
             batch = batch.slice(0, self.batch_rows);
         }
         let bytes = self.needed_for(&batch)?;
         self.reserve(bytes).await?;
+        if (is_part || self.rest.is_some()) && batch.num_columns() > 0 {
+            // Joins and sorts would count the whole batch's buffers once for each slice.
+            let rows = UInt64Array::from_iter_values(0..batch.num_rows() as u64);
+            batch = take_record_batch(&batch, &rows)?;
+        }
         Ok(Some(batch))
     }
 
