@@ -9,6 +9,7 @@ mod exact_sum;
 mod internal;
 mod json_get;
 mod json_syntax;
+pub(crate) mod pattern;
 pub(crate) mod percentile;
 mod single;
 mod time_bucket;

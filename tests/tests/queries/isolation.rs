@@ -342,3 +342,30 @@ async fn unread_results_and_traces_share_the_node_budget() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn slow_patterns_are_sliced_or_refused() {
+    let node = Node::hot(&["query_deadline=5m"]);
+    node.store_numbered(30).await;
+    let count = |condition| format!("SELECT count(*) FROM events WHERE {condition}");
+    node.expect_rows(&[
+        (&count("trace_id ~ '^[ab]{32}$'"), "30"),
+        (&count("'E12' ~* id"), "2"),
+        (&count("'e12' NOT LIKE id || '%'"), "28"),
+        (&count("repeat(id, 7) ILIKE 'E_____________'"), "10"),
+        (&count("(actor_id LIKE id) IS NULL"), "30"),
+    ]);
+    node.expect_errors(
+        400,
+        &[
+            (
+                &count("repeat(trace_id, 10000) ~ 'a[ab]{900}c'"),
+                "too slow",
+            ),
+            (
+                &count("repeat(trace_id, 10000) LIKE '%a' || repeat('_', 5000)"),
+                "too slow",
+            ),
+        ],
+    );
+}

@@ -21,7 +21,7 @@ use datafusion::logical_expr::{
     Signature,
 };
 
-use super::Internal;
+use super::{Internal, pattern};
 use crate::isolation::{Scope, check_cancelled, threads, width};
 use crate::rewrite::replace;
 
@@ -40,8 +40,8 @@ pub(crate) fn apply(expr: &mut Expr, schema: &DFSchema) {
             wrap(expr);
         }
         Expr::WindowFunction(call) => window::wrap(call, schema),
-        Expr::ScalarFunction(call) if !call.func.inner().is::<Internal>() => wrap(expr),
-        _ => {}
+        Expr::ScalarFunction(call) if call.func.inner().is::<Internal>() => {}
+        _ => wrap(expr),
     }
 }
 
@@ -52,6 +52,8 @@ fn wrap(expr: &mut Expr) {
         && !call.func.inner().is::<Bounded>()
     {
         call.func = Arc::new(Bounded(Arc::clone(&call.func)).into());
+    } else if let Some((operator, operands)) = pattern::take_if_slow(expr) {
+        *expr = Internal::Match(operator).call(operands);
     }
 }
 

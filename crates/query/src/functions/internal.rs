@@ -37,6 +37,8 @@ pub(crate) enum Internal {
     Checked(Operator),
     /// The regular expression for a `SIMILAR TO` pattern with this escape character.
     SimilarPattern(char),
+    /// `LIKE` or `~` that can be cancelled.
+    Match(Operator),
 }
 
 impl Internal {
@@ -61,12 +63,13 @@ impl ScalarUDFImpl for Internal {
             Self::Checked(Operator::Minus) => "checked_subtract",
             Self::Checked(_) => "checked_multiply",
             Self::SimilarPattern(_) => "similar_pattern",
+            Self::Match(_) => "match",
         }
     }
 
     fn schema_name(&self, args: &[Expr]) -> Result<String> {
         Ok(match self {
-            Self::Checked(operator) => format!(
+            Self::Checked(operator) | Self::Match(operator) => format!(
                 "{} {operator} {}",
                 args[0].schema_name(),
                 args[1].schema_name()
@@ -86,6 +89,7 @@ impl ScalarUDFImpl for Internal {
     fn return_type(&self, types: &[DataType]) -> Result<DataType> {
         Ok(match self {
             Self::SimilarPattern(_) => DataType::Utf8,
+            Self::Match(_) => DataType::Boolean,
             Self::IntervalLength => NANOSECONDS,
             _ => types[0].clone(),
         })
@@ -102,6 +106,7 @@ impl ScalarUDFImpl for Internal {
         let first = &call.args[0];
         match self {
             Self::Opaque | Self::Concatenation => Ok(first.clone()),
+            Self::Match(operator) => super::pattern::invoke(*operator, &call),
             Self::Checked(Operator::Plus) => apply(first, &call.args[1], numeric::add),
             Self::Checked(Operator::Minus) => apply(first, &call.args[1], numeric::sub),
             Self::Checked(_) => apply(first, &call.args[1], numeric::mul),

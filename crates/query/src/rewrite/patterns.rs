@@ -1,17 +1,11 @@
 //! Corrects regular expressions and `SIMILAR TO`.
 
-use datafusion::logical_expr::Operator::{RegexIMatch, RegexMatch, RegexNotIMatch, RegexNotMatch};
-use datafusion::logical_expr::{Expr, Operator, binary_expr, lit};
+use datafusion::logical_expr::Operator::{RegexMatch, RegexNotMatch};
+use datafusion::logical_expr::{Expr, binary_expr, lit};
 
 use super::literal;
 use crate::functions::Internal;
-
-fn is_regex(operator: Operator) -> bool {
-    matches!(
-        operator,
-        RegexMatch | RegexIMatch | RegexNotMatch | RegexNotIMatch
-    )
-}
+use crate::functions::pattern::is_regex;
 
 /// The pattern, if the expression applies a regular expression.
 pub(crate) fn regex_of(expr: &Expr) -> Option<&Expr> {
