@@ -60,6 +60,10 @@ impl ArrowStream {
 }
 
 impl Encoder for ArrowStream {
+    fn is_typed(&self) -> bool {
+        true
+    }
+
     fn begin(&mut self, schema: &Schema) -> Result<Vec<u8>, ArrowError> {
         self.0 = Some(StreamWriter::try_new(Vec::new(), schema)?);
         Ok(std::mem::take(self.writer().get_mut()))

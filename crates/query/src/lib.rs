@@ -37,6 +37,7 @@ mod sql;
 mod syntax;
 mod table;
 mod time_travel;
+mod time_units;
 
 pub use analytics::facets::{FacetsRequest, FacetsResponse};
 pub use condition::Condition;

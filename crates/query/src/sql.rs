@@ -26,7 +26,7 @@ use crate::isolation::{Attempts, Scope, threads, width};
 use crate::search;
 use crate::table::Events;
 use crate::time_travel::{EVENTS_AT, EventsAt};
-use crate::{Engine, Param, QueryError, guard, params, syntax};
+use crate::{Engine, Param, QueryError, guard, params, syntax, time_units};
 
 /// The size of the rows in one piece of a result, unless a single row is larger.
 const PIECE_BYTES: usize = 1 << 20;
@@ -64,6 +64,10 @@ pub struct Rows {
     reason = "all fail when the format cannot hold a value"
 )]
 pub trait Encoder: Send + 'static {
+    /// Whether the format carries the types of the columns.
+    fn is_typed(&self) -> bool {
+        false
+    }
     /// The bytes before the first row.
     fn begin(&mut self, _schema: &Schema) -> Result<Vec<u8>, ArrowError> {
         Ok(Vec::new())
@@ -100,7 +104,7 @@ impl Engine {
                 params: Vec::new(),
                 deadline,
             };
-            let mut pieces = self.stream(query, |piece, _| Ok(piece));
+            let mut pieces = self.stream(query, true, |piece, _| Ok(piece));
             let Some(Piece::Begin(schema)) = pieces.try_next().await? else {
                 return Err(QueryError::internal("the result has no schema"));
             };
@@ -126,7 +130,7 @@ impl Engine {
         mut encoder: Box<dyn Encoder>,
     ) -> BoxFuture<'_, Result<BoxStream<'static, Result<Bytes, QueryError>>, QueryError>> {
         Box::pin(async move {
-            let mut pieces = self.stream(query, move |piece, mut memory| {
+            let mut pieces = self.stream(query, encoder.is_typed(), move |piece, mut memory| {
                 let encoded = match piece {
                     Piece::Begin(schema) => encoder.begin(&schema),
                     Piece::Rows(batch) => encoder.rows(&batch),
@@ -148,6 +152,7 @@ impl Engine {
     fn stream<T: Send + 'static>(
         &self,
         query: SqlQuery,
+        is_typed: bool,
         encode: impl FnMut(Piece, Reservation) -> Result<T, QueryError> + Send + 'static,
     ) -> BoxStream<'static, Result<T, QueryError>> {
         let deadline = query
@@ -159,6 +164,7 @@ impl Engine {
             engine: self.clone(),
             queue,
             encode: Box::new(encode),
+            is_typed,
             slot: None,
         };
         let running = self.spawn(
@@ -184,6 +190,7 @@ impl Engine {
     async fn start(
         &self,
         query: &SqlQuery,
+        is_typed: bool,
         end: Instant,
     ) -> Result<(Option<RecordBatch>, SendableRecordBatchStream), QueryError> {
         let failed = |error| self.failure(error, query);
@@ -223,7 +230,13 @@ impl Engine {
             .with_allow_statements(false);
         read_only.verify_plan(&plan).map_err(failed)?;
         let bound = params::bind(DataFrame::new(*state, plan), &query.params)?;
+        let declared = Arc::clone(bound.schema().inner());
         let mut rows = search::execute(bound, end).await.map_err(failed)?;
+        if is_typed {
+            rows = time_units::as_declared(&declared, rows)
+                .await
+                .map_err(failed)?;
+        }
         loop {
             match rows.try_next().await.map_err(failed)? {
                 Some(batch) if batch.num_rows() == 0 => {}
@@ -242,6 +255,7 @@ struct Producer<T> {
     engine: Engine,
     queue: mpsc::Sender<T>,
     encode: Box<dyn FnMut(Piece, Reservation) -> Result<T, QueryError> + Send>,
+    is_typed: bool,
     slot: Option<OwnedSemaphorePermit>,
 }
 
@@ -261,7 +275,7 @@ impl<T> Producer<T> {
             .await?;
         let mut attempts = Attempts::begin();
         let (mut next, mut rows) = loop {
-            match Box::pin(self.engine.start(&query, end)).await {
+            match Box::pin(self.engine.start(&query, self.is_typed, end)).await {
                 Err(error) if attempts.should_retry(&error) => {}
                 started => break started?,
             }

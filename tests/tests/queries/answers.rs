@@ -243,3 +243,22 @@ async fn patterns_json_and_ids_match_as_in_other_databases() {
         (&format!("SELECT id FROM events WHERE trace_id = '{}'", "AB".repeat(16)), "a"),
     ])).await;
 }
+
+#[tokio::test]
+async fn arrow_results_keep_the_released_time_unit() {
+    let node = Node::hot(&[]);
+    let client = node.server.client().await;
+    let sql = "SELECT date_bin('1 day', timestamp), timestamp::TIMESTAMP FROM events GROUP BY 1, 2";
+    for (year, unit) in [("2025", "Nanosecond"), ("0001", "Microsecond")] {
+        let time = format!("{year}-01-01T00:00:00Z");
+        node.store([json!({ "id": year, "event_name": "a", "timestamp": time })])
+            .await;
+        for column in client.query(sql).await.unwrap()[0].columns() {
+            assert!(
+                format!("{:?}", column.data_type()).contains(unit),
+                "{column:?}"
+            );
+            assert_eq!(column.null_count(), 0);
+        }
+    }
+}
