@@ -40,9 +40,6 @@ pub enum GatewayError {
     /// This node has no replica of the group.
     #[error("group {0} is not here")]
     NoReplica(GroupId),
-    /// The replica has lost its log.
-    #[error("the replica of group {0} is empty and does not vote")]
-    EmptyReplica(GroupId),
     /// The call is of a later release.
     #[error("call {0} is not known")]
     UnknownCall(u8),

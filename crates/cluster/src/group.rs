@@ -5,6 +5,7 @@
 //! position is not stored: after a restart, the new leader's blank entry commits the log. A leader id
 //! is the term alone, so a log record needs only `lsn` and `term`.
 
+mod catch_up;
 mod fresh;
 mod inbound;
 mod liveness;
@@ -41,6 +42,7 @@ pub use status::{LeaderWatch, Leadership, Role, Status};
 pub use storage::{Applied, Base, Done, ReplicaStore, StateMachine};
 
 use crate::transport::Transport;
+use catch_up::CatchUp;
 use types::{Command, Types};
 
 const HEARTBEAT_MS: u64 = 100;
@@ -106,6 +108,9 @@ pub enum GroupError {
     /// The replica accepts no more entries until its disk completes a write.
     #[error("the disk does not complete writes")]
     DiskStalled,
+    /// The replica started with an empty log, and does not vote before it has all committed entries.
+    #[error("the replica does not vote until it has caught up")]
+    CatchingUp,
 }
 
 /// The parts of a replica.
@@ -131,6 +136,7 @@ pub struct Group {
     inbound: inbound::Inbound,
     point: machine::SnapshotPoint,
     heart: Arc<pulse::Heart>,
+    catch_up: Arc<CatchUp>,
     /// One purge at a time: each has a snapshot of its own.
     purging: Arc<tokio::sync::Mutex<()>>,
 }
@@ -153,9 +159,15 @@ impl Group {
         let opened = machine::Machine::open(Arc::clone(&store), state, point.clone());
         let machine = opened.map_err(|error| stopped(&error))?;
         let peers = network::Peers::new(transport, group);
+        let catch_up = CatchUp::open(Arc::clone(&store)).await;
+        let catch_up = Arc::new(catch_up.map_err(|error| stopped(&error))?);
+        let config = Config {
+            enable_elect: !catch_up.is_pending(),
+            ..config(group)
+        };
         let log = log::Log::new(store);
         let writes = Arc::clone(&log.writes);
-        let raft = Raft::new(node.0, Arc::new(config(group)), peers, log, machine).await;
+        let raft = Raft::new(node.0, Arc::new(config), peers, log, machine).await;
         let raft = raft.map_err(|error| stopped(&error))?;
         let heart = pulse.join(raft.clone(), writes);
         Ok(Self {
@@ -163,16 +175,18 @@ impl Group {
             inbound: inbound::Inbound::default(),
             point,
             heart,
+            catch_up,
             purging: Arc::default(),
         })
     }
 
-    /// Founds the group, unless it was founded before. Any or all of the founders may call it, with the same voters. A
+    /// Founds the group, unless it was founded before. All founders call it, with the same voters. A
     /// node that is to be added later must not: it waits until the leader calls.
     ///
     /// # Errors
     /// [`GroupError::NotMember`] when this node is not among the voters, [`GroupError::Stopped`].
     pub async fn bootstrap(&self, voters: &[NodeId]) -> Result<(), GroupError> {
+        self.join_elections().await?;
         if self
             .raft
             .is_initialized()
@@ -196,6 +210,17 @@ impl Group {
             }
             Err(error) => Err(stopped(&error)),
         }
+    }
+
+    async fn join_elections(&self) -> Result<(), GroupError> {
+        if self.catch_up.is_pending() {
+            self.catch_up
+                .finish()
+                .await
+                .map_err(|error| stopped(&error))?;
+            self.raft.runtime_config().elect(true);
+        }
+        Ok(())
     }
 
     /// Waits until there is a leader.

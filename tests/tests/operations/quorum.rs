@@ -197,3 +197,20 @@ async fn recovery_takes_the_newest_replica_of_several_folders() {
     assert_stored_once(node, 1).await;
     assert_contains(&fleet.nodes[1].cli(&["doctor"], 1), "was removed");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lost_shard_file_is_copied_from_another_replica() {
+    let mut fleet = Fleet::new(3).await;
+    fleet.set("flush_interval", "1h");
+    fleet.start().await;
+    send(&fleet.nodes[0], 0).await;
+    fleet.nodes[0].kill();
+    for suffix in ["", "-wal", "-shm"] {
+        std::fs::remove_file(fleet.path(&format!("node-0/shards/shard-1.db{suffix}"))).unwrap();
+    }
+    start(&mut fleet.nodes[0]).await;
+    fleet.nodes[0].settled().await;
+    fleet.nodes[1].stop().await;
+    send(&fleet.nodes[0], 1).await;
+    assert_stored_once(&fleet.nodes[0], 2).await;
+}

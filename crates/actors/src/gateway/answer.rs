@@ -42,10 +42,6 @@ impl Gateway {
                 .local
                 .group(group)
                 .ok_or(GatewayError::NoReplica(group))?;
-            // A voter with an empty log has lost its file, and with it entries that it acknowledged.
-            if matches!(call, RaftCall::Vote | RaftCall::PreVote) && here.status().last.is_none() {
-                return Err(GatewayError::EmptyReplica(group));
-            }
             return Ok(tokio::spawn(async move { here.receive(call, body).await }).await??);
         }
         let ask = Ask::from_number(kind).ok_or(GatewayError::UnknownCall(kind))?;

@@ -7,8 +7,9 @@ use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
 use openraft::type_config::alias::SnapshotMetaOf;
+use watershed_schema::Term;
 
-use super::types::{Types, Vote};
+use super::types::{Types, Vote, leader_of};
 use super::wire::{
     self, Append, Appended, AskVote, Install, Outcome, Transfer, Transferred, Voted,
 };
@@ -44,6 +45,9 @@ impl Group {
             wire::position_of(append.commit),
         );
         let (entries, place) = (append.entries()?, append.place);
+        let last = entries.last().map(|entry| entry.log_id).or(prev_log_id);
+        let leader = leader_of(Term(vote.leader_id.term));
+        let committed = leader_commit.filter(|entry| entry.leader_id == leader);
         let rpc = AppendEntriesRequest {
             vote,
             prev_log_id,
@@ -68,11 +72,18 @@ impl Group {
         if !matches!(answer, AppendEntriesResponse::HigherVote(_)) {
             self.heart.follow();
         }
+        let [committed, last] = [committed, last].map(|entry| entry.map(|entry| entry.index));
+        if answer.is_success() && self.catch_up.is_reached(committed, last) {
+            self.join_elections().await?;
+        }
         Ok(wire::encode(&appended(&answer)))
     }
 
     async fn receive_vote(&self, kind: RaftCall, body: &Bytes) -> Result<Bytes, GroupError> {
         let ask: AskVote = wire::decode(body)?;
+        if self.catch_up.is_pending() {
+            return Err(GroupError::CatchingUp);
+        }
         let mut rpc = VoteRequest::new(wire::vote(ask.vote.as_ref())?, wire::position_of(ask.last));
         rpc.leadership_transfer = ask.transfer;
         let answer = if kind == RaftCall::PreVote {

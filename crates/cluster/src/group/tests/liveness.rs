@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use tokio::time::Instant;
+use watershed_schema::Lsn;
 
 use super::cluster::Cluster;
 use super::memory::Journal;
-use crate::{GroupError, offline};
+use crate::{GroupError, ReplicaStore as _, offline};
 
 #[tokio::test(start_paused = true)]
 async fn leadership_is_not_handed_to_a_frozen_node() {
@@ -76,4 +77,40 @@ async fn a_survivor_continues_alone_after_recovery() {
     cluster.restart(survivor).await;
     cluster.write(10..20).await;
     cluster.check(&(0..20).collect::<Vec<_>>(), &[]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_replica_that_lost_its_log_votes_only_after_catching_up() {
+    let mut cluster = Cluster::start(3).await;
+    let leader = cluster.leader().await;
+    let [lagging, lost] = cluster.others(leader)[..] else {
+        unreachable!()
+    };
+    cluster.agreed().await;
+    cluster.isolate(lagging);
+    cluster.write(0..5).await;
+    cluster.stop(leader).await;
+    cluster.stop(lost).await;
+    cluster.add(lost).await;
+    // It has received the start of the log when it restarts.
+    let start = cluster
+        .at(leader)
+        .store
+        .records(Lsn(0), Lsn(1), usize::MAX)
+        .expect("readable");
+    cluster
+        .at(lost)
+        .store
+        .append(start, Box::new(|done| done.expect("written")));
+    cluster.restart(lost).await;
+    cluster.net.heal();
+    let term = cluster.at(lagging).group.term();
+    tokio::time::sleep(Duration::from_secs(20)).await;
+    assert_eq!(cluster.at(lagging).group.term(), term, "no election");
+
+    cluster.restart(leader).await;
+    cluster.write(5..6).await;
+    cluster.check(&[0, 1, 2, 3, 4, 5], &[]).await;
+    cluster.stop(leader).await;
+    cluster.leader_among(&[lagging, lost].into()).await;
 }

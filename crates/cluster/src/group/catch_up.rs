@@ -1,0 +1,57 @@
+//! A replica that starts with an empty log takes no part in elections until it has caught up.
+//!
+//! It may have lost its file, and with it entries that it acknowledged. Together with a lagging
+//! replica it could otherwise elect a leader that lacks committed entries. The state is stored,
+//! because a restart in the middle leaves a log that is neither empty nor complete.
+
+use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+
+use bytes::Bytes;
+
+use super::log::{self, PURGED, VOTE};
+use super::storage::ReplicaStore;
+
+/// Not empty while the replica catches up.
+const CATCHING_UP: &str = "raft.catching_up";
+
+pub(super) struct CatchUp {
+    store: Arc<dyn ReplicaStore>,
+    is_pending: AtomicBool,
+    /// An index that covers everything that was committed before this start.
+    target: OnceLock<u64>,
+}
+
+impl CatchUp {
+    pub(super) async fn open(store: Arc<dyn ReplicaStore>) -> io::Result<Self> {
+        if store.last()?.is_none() && store.meta(PURGED)?.is_none() && store.meta(VOTE)?.is_none() {
+            log::put(&*store, CATCHING_UP, Bytes::from_static(b"1")).await?;
+        }
+        let is_pending = store
+            .meta(CATCHING_UP)?
+            .is_some_and(|flag| !flag.is_empty());
+        Ok(Self {
+            store,
+            is_pending: AtomicBool::new(is_pending),
+            target: OnceLock::new(),
+        })
+    }
+
+    pub(super) fn is_pending(&self) -> bool {
+        self.is_pending.load(Ordering::Acquire)
+    }
+
+    /// Whether the entries up to `matched` suffice. `committed` is the leader's commit index if that
+    /// entry is of its own term: only then does it cover the commits of earlier leaders.
+    pub(super) fn is_reached(&self, committed: Option<u64>, matched: Option<u64>) -> bool {
+        let target = committed.map(|index| self.target.get_or_init(|| index));
+        target.is_some_and(|target| matched >= Some(*target))
+    }
+
+    pub(super) async fn finish(&self) -> io::Result<()> {
+        log::put(&*self.store, CATCHING_UP, Bytes::new()).await?;
+        self.is_pending.store(false, Ordering::Release);
+        Ok(())
+    }
+}
