@@ -44,6 +44,7 @@ const TICK: Duration = Duration::from_secs(1);
 const WAIT_MAX_TICKS: u32 = 60;
 /// The lake is checked before every commit, and at least this often.
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
 const STOPPING: &str = "the archiver is stopping";
 
 pub(crate) enum Message {
@@ -144,6 +145,8 @@ impl Actor for ArchiverActor {
         archiver: &mut Archiver,
     ) -> Result<(), ActorProcessingErr> {
         archiver.maintenance.end().await;
+        // Otherwise the lease expires by itself.
+        drop(tokio::time::timeout(RELEASE_TIMEOUT, Box::pin(archiver.check.release())).await);
         Ok(())
     }
 }

@@ -21,6 +21,8 @@ pub struct StorageSettings {
     pub claimant: Claimant,
     /// Whether a node has run in this folder before, so that a missing shard file was lost.
     pub has_run: bool,
+    /// Whether the folder may be older than its lake, which would hide new events.
+    pub may_be_outdated: bool,
     /// Whether to accept the lake as it is at start, even if that gives up events.
     pub adopt_lake: bool,
     /// The longest time that the start waits for the first check of the lake.
@@ -61,8 +63,16 @@ impl Storage {
     /// Creates the state of a starting node.
     #[must_use]
     pub fn new(settings: StorageSettings) -> Self {
+        let lake = if settings.may_be_outdated {
+            LakeState::Conflict(
+                "this data folder was moved or copied, and accepts events once it has been compared with its lake: make the lake available".to_owned(),
+            )
+        } else {
+            LakeState::Unverified
+        };
         Self(Arc::new(Inner {
             settings,
+            lake: Mutex::new(lake),
             ..Inner::default()
         }))
     }

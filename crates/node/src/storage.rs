@@ -71,6 +71,7 @@ impl DataFolder {
             space,
             claimant: survey.claimant.clone(),
             has_run: survey.has_run,
+            may_be_outdated: survey.record.may_be_outdated,
             adopt_lake: config.adopt_lake,
             check_timeout: if is_local {
                 LOCAL_CHECK_TIMEOUT
@@ -96,10 +97,10 @@ impl DataFolder {
     /// Supervises both folders; returns when the data folder is gone and the node must stop.
     pub(crate) async fn watch(&self, node: &Node, lake: Option<&Lake>) -> anyhow::Error {
         let lake_folder = async {
-            let Some((folder, lake)) = self.lake.as_ref().zip(lake) else {
+            let Some(lake) = lake else {
                 return std::future::pending().await;
             };
-            Box::pin(self.watch_lake(folder, node, lake)).await
+            Box::pin(self.watch_lake(node, lake)).await
         };
         let cause = tokio::select! {
             cause = self.watch_files(node) => cause,
@@ -144,7 +145,7 @@ impl DataFolder {
         }
     }
 
-    async fn watch_lake(&self, folder: &Arc<LakeFolder>, node: &Node, lake: &Lake) -> Infallible {
+    async fn watch_lake(&self, node: &Node, lake: &Lake) -> Infallible {
         let (mut record, mut claimant) = (self.survey.record.clone(), self.survey.claimant.clone());
         claimant
             .owner
@@ -157,17 +158,20 @@ impl DataFolder {
             claimant: Some(claimant),
         };
         loop {
-            if expected.table_uuid.is_none()
+            if (expected.table_uuid.is_none() || record.may_be_outdated)
                 && self.storage.is_lake_verified()
                 && let Ok(pinned) = lake.pin().await
             {
                 expected.table_uuid = Some(pinned.table.metadata().uuid().to_string());
+                record.may_be_outdated = false;
                 record.table_uuid.clone_from(&expected.table_uuid);
                 if let Err(error) = record.write(&self.path) {
                     tracing::warn!(%error, "cannot record the lake's identity in the data folder");
                 }
             }
-            folder.supervise(&expected).await;
+            if let Some(folder) = &self.lake {
+                folder.supervise(&expected).await;
+            }
             tokio::time::sleep(WATCH_INTERVAL).await;
         }
     }

@@ -5,6 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use watershed_tests::otlp::{Exporter, spans};
 use watershed_tests::pyiceberg::read_lake;
 use watershed_tests::server::Server;
 use watershed_tests::{number, target, until};
@@ -172,6 +173,44 @@ async fn second_owner_of_an_external_lake_is_refused() {
         assert_stored(&start(&copy, &shared), 0..10).await;
         assert_refused(&retired, &shared, "belongs to another owner");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn copy_on_another_machine_is_refused_while_the_original_runs() {
+    let root = Root::new();
+    let [original, copy, lake] = ["original", "copy", "lake"].map(|name| root.path(name));
+    let shared = [("WATERSHED_LAKE_DIR", lake.as_str())];
+    archive(&original, &shared, 0..10).await;
+    run("cp", &["-r", &original, &copy]);
+    // On another machine, nothing is at the original's path.
+    let record = root.path("copy/folder.json");
+    let text = fs::read_to_string(&record).unwrap();
+    fs::write(&record, text.replace(&original, &root.path("nowhere"))).unwrap();
+
+    let server = start(&original, &shared);
+    assert_refused(&copy, &shared, "which is running");
+    stop(server);
+    assert_stored(&start(&copy, &shared), 0..10).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn outdated_copy_acknowledges_nothing_while_its_lake_is_away() {
+    let root = Root::new();
+    let [data, older, lake, away] = ["data", "older", "lake", "away"].map(|name| root.path(name));
+    let shared = [("WATERSHED_LAKE_DIR", lake.as_str())];
+    archive(&data, &shared, 0..10).await;
+    run("cp", &["-r", &data, &older]);
+    archive(&data, &shared, 10..20).await;
+    fs::remove_dir_all(&data).unwrap();
+    fs::rename(&lake, &away).unwrap();
+
+    drop(start(&older, &shared));
+    let server = start(&older, &shared);
+    let exporter = Exporter::connect(&server.grpc).await;
+    let refused = exporter.traces(spans(20, 5)).await.unwrap_err();
+    assert_contains(refused.message(), "was moved or copied");
+    fs::rename(&away, &lake).unwrap();
+    until_readyz(&server, "the lake is ahead").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

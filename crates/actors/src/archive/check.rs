@@ -52,9 +52,8 @@ impl LakeCheck {
             .map(|shard| shard.positions().archived())
             .collect();
         let pinned = self.lake.pin().await?;
-        let must_claim = self
-            .claimant
-            .must_claim(pinned.lake_owner().await?.as_ref())?;
+        let owner = pinned.lake_owner().await?;
+        let must_claim = self.claimant.must_claim(owner.as_ref())?;
         let watermark = |shard: &ShardHandle| archived_below(&pinned.watermark, shard.id());
         try_join_all(
             self.shards
@@ -72,9 +71,29 @@ impl LakeCheck {
             }
         }
         if must_claim {
-            pinned.claim(&self.claimant.owner).await?;
+            pinned.claim(&self.claimant.owner.running()).await?;
+        } else if self.has_lease()
+            && owner.is_some_and(|owner| owner.is_renewal_due())
+            && let Err(error) = pinned.claim(&self.claimant.owner.running()).await
+        {
+            tracing::debug!(%error, "cannot renew the lease of the lake");
         }
         Ok(pinned)
+    }
+
+    fn has_lease(&self) -> bool {
+        !self.claimant.owner.folder_id.is_empty()
+    }
+
+    /// Ends the lease, so that the data folder can start on another machine at once.
+    pub(super) async fn release(&self) -> Result<(), ArchiveError> {
+        if self.has_lease() && self.storage.is_lake_verified() {
+            let pinned = self.lake.pin().await?;
+            self.claimant
+                .must_claim(pinned.lake_owner().await?.as_ref())?;
+            pinned.claim(&self.claimant.owner).await?;
+        }
+        Ok(())
     }
 }
 

@@ -12,6 +12,9 @@ use crate::{Lake, LakeError, Pinned};
 /// The file's name. Other engines do not treat names that start with `_` as orphans.
 pub const OWNER_FILE: &str = "_owner.json";
 
+/// Three of the archiver's checks.
+const LEASE_S: i64 = 180;
+
 /// The content of the owner file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Owner {
@@ -21,6 +24,49 @@ pub struct Owner {
     pub folder_id: String,
     /// The data folder of the node that wrote this file, for messages.
     pub data_dir: String,
+    /// While a single node runs: the end of its lease, in seconds since the epoch. It tells a copy on
+    /// another machine from a folder that was moved there.
+    #[serde(default)]
+    pub running_until_s: i64,
+}
+
+impl Owner {
+    /// This owner with a new lease, if it is a single node.
+    #[must_use]
+    pub fn running(&self) -> Self {
+        let running_until_s = if self.folder_id.is_empty() {
+            0
+        } else {
+            now_s() + LEASE_S
+        };
+        Self {
+            running_until_s,
+            ..self.clone()
+        }
+    }
+
+    fn lease_left_s(&self) -> i64 {
+        self.running_until_s.saturating_sub(now_s())
+    }
+
+    /// Whether this owner's node should renew its lease.
+    #[must_use]
+    pub fn is_renewal_due(&self) -> bool {
+        self.lease_left_s() < LEASE_S * 3 / 4
+    }
+
+    fn lease_text(&self) -> String {
+        match self.lease_left_s() {
+            left @ 1.. => format!(
+                ", which is running or was killed; its lease ends in {left} s or when it is stopped"
+            ),
+            _ => String::new(),
+        }
+    }
+}
+
+fn now_s() -> i64 {
+    chrono::Utc::now().timestamp()
 }
 
 /// A node that wants to write to a lake.
@@ -30,14 +76,16 @@ pub struct Claimant {
     pub owner: Owner,
     /// The ids that its data folder had before it was moved.
     pub former_folder_ids: Vec<String>,
+    /// Whether the folder was only renamed, so that no original can be running elsewhere.
+    pub is_renamed: bool,
 }
 
 /// The lake has another owner.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error(
-    "the lake belongs to another owner (cluster {}, data folder {}): give this node its own lake \
+    "the lake belongs to another owner (cluster {}, data folder {}{}): give this node its own lake \
      (lake.dir, lake.warehouse), or, if that owner is permanently gone, start once with --set adopt_lake=true",
-    .0.cluster_id, .0.data_dir
+    .0.cluster_id, .0.data_dir, .0.lease_text()
 )]
 pub struct OtherOwner(pub Owner);
 
@@ -54,7 +102,9 @@ impl Claimant {
             if self.owner.folder_id.is_empty() || stored.folder_id == self.owner.folder_id {
                 return Ok(false);
             }
-            if stored.folder_id.is_empty() || self.former_folder_ids.contains(&stored.folder_id) {
+            let is_moved = self.former_folder_ids.contains(&stored.folder_id)
+                && (self.is_renamed || stored.lease_left_s() <= 0);
+            if stored.folder_id.is_empty() || is_moved {
                 return Ok(true);
             }
         }

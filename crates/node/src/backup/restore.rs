@@ -127,6 +127,7 @@ impl Job<'_> {
             cluster_id: self.cluster_id.clone(),
             folder_id: String::new(),
             data_dir: crate::storage::absolute(data_dir).display().to_string(),
+            ..Owner::default()
         };
         let (mut watermark, mut highest, mut dead_letters) =
             (Watermark::new(), Watermark::new(), Vec::new());

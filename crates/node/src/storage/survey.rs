@@ -33,6 +33,10 @@ pub(super) struct Record {
     former_ids: Vec<String>,
     path: String,
     inode: Option<u64>,
+    /// Whether the last move kept the inode.
+    is_renamed: bool,
+    /// Whether the folder has not been compared with its lake since it was moved or copied.
+    pub(super) may_be_outdated: bool,
     /// The locations of the lake's catalog and files.
     lake: BTreeSet<String>,
     /// The UUID of the shared table, once it has been checked against the shards.
@@ -81,6 +85,8 @@ impl Record {
             self.former_ids.insert(0, self.id.clone());
             self.former_ids.truncate(FORMER_IDS_MAX);
         }
+        self.is_renamed = self.inode == number;
+        self.may_be_outdated = !self.id.is_empty();
         (self.id, self.path, self.inode) = (uuid::Uuid::new_v4().to_string(), path, number);
         Ok(true)
     }
@@ -146,6 +152,8 @@ impl Survey {
                 || shards.any(|shard| shard.archived > Seq::FIRST));
         record.table_uuid.take_if(|_| !exists);
         record.lake = lake;
+        // A member of a cluster catches up from the other replicas.
+        record.may_be_outdated &= exists && is_single && !record.lake.is_empty();
         let is_joining = !is_single && cluster_id.is_empty();
         let claimant = Claimant {
             owner: Owner {
@@ -156,8 +164,10 @@ impl Survey {
                     String::new()
                 },
                 data_dir: record.path.clone(),
+                ..Owner::default()
             },
             former_folder_ids: record.former_ids.clone(),
+            is_renamed: record.is_renamed,
         };
         let expected = Expected {
             exists,
