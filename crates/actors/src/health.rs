@@ -156,6 +156,15 @@ impl Health {
             .all(|group| group.replica.is_none() || group.outage().is_none())
     }
 
+    /// Whether the cluster may be storing events that this node does not receive.
+    #[must_use]
+    pub fn is_cut_off(&self) -> bool {
+        let control = &self.groups[0];
+        let is_silent = |replica: &ReplicaHealth| replica.silence >= GRACE;
+        control.voters.len() > 1
+            && (!control.has_quorum() || control.replica.as_ref().is_some_and(is_silent))
+    }
+
     /// Whether every group has a quorum.
     #[must_use]
     pub fn has_quorum(&self) -> bool {

@@ -136,7 +136,7 @@ async fn run(
         node: node.clone(),
         intake,
         drain: drain.clone(),
-        streams,
+        streams: streams.clone(),
         engine: engine.clone(),
         lake: lake.clone(),
     };
@@ -156,6 +156,7 @@ async fn run(
         () = shutdown => Ok(()),
         removed = lifecycle::removed(&node, &presence, &config.data_dir) => removed,
         never = lifecycle::watch(&node, &health) => match never {},
+        never = lifecycle::watch_contact(&node, &streams) => match never {},
         gone = folder.watch(&node, lake.as_deref()) => Err(gone),
         reason = node.failed() => Err(anyhow::anyhow!("an actor failed: {reason}")),
     };

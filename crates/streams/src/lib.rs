@@ -7,9 +7,9 @@
 //! SQL condition narrow the filter, so that the hub's index finds the subscription; the condition
 //! itself still decides.
 
-mod draining;
 mod error;
 mod history;
+mod interruptions;
 mod json;
 mod limits;
 mod live;
@@ -32,8 +32,8 @@ use watershed_query::{Condition, Engine};
 use watershed_schema::{Seq, ShardId, TenantId, proto};
 use xxhash_rust::xxh3::xxh3_64;
 
-use draining::{Source, until_drained};
 use history::LakeReader;
+use interruptions::{Interruptions, Source};
 use limits::{Slot, Slots};
 use live::Progress;
 use matching::Wanted;
@@ -64,7 +64,7 @@ const FILTER_FACTOR: usize = 16;
 pub struct Streams {
     node: Node,
     tokens: Tokens,
-    drain: CancellationToken,
+    interruptions: Interruptions,
     slots: Slots,
     pages: Pages,
     engine: Engine,
@@ -109,7 +109,10 @@ impl Streams {
         Self {
             node,
             tokens: Tokens::new(cluster_id),
-            drain,
+            interruptions: Interruptions {
+                drain,
+                is_cut_off: tokio::sync::watch::Sender::new(false),
+            },
             slots: Slots::new(limits),
             pages: Pages::new(engine.memory().clone()),
             engine,
@@ -131,7 +134,13 @@ impl Streams {
     /// Cancelled when the node shuts down.
     #[must_use]
     pub fn drain(&self) -> &CancellationToken {
-        &self.drain
+        &self.interruptions.drain
+    }
+
+    /// While this is set, streams end instead of waiting for events that this node would not get.
+    pub fn set_cut_off(&self, is_cut_off: bool) {
+        let update = |known: &mut bool| std::mem::replace(known, is_cut_off) != is_cut_off;
+        self.interruptions.is_cut_off.send_if_modified(update);
     }
 
     /// Opens a subscription.
@@ -143,7 +152,7 @@ impl Streams {
         tenant: TenantId,
         request: proto::SubscribeRequest,
     ) -> Result<Stream, StreamError> {
-        if self.drain.is_cancelled() {
+        if self.drain().is_cancelled() {
             return Err(StreamError::Draining);
         }
         let on_lag = match request.on_lag() {
@@ -232,7 +241,7 @@ impl Stream {
         };
         futures::StreamExt::chain(
             stream::once(async move { Ok(first) }),
-            until_drained(self, streams.drain.clone()),
+            streams.interruptions.apply(self),
         )
     }
 

@@ -27,8 +27,8 @@ use watershed_memory::Reservation;
 use watershed_query::{Engine, Windows};
 use watershed_schema::{Column, Row, Seq, ShardId, Value, proto};
 
-use crate::draining::{Source, until_drained};
 use crate::error::StreamError;
+use crate::interruptions::Source;
 use crate::matching::Found;
 use crate::{PASSED_OVER_MAX, Streams, Tokens};
 use place::Places;
@@ -146,7 +146,7 @@ impl Live {
 
     /// The updates. The last item is an error.
     pub fn updates(self, streams: &Streams) -> BoxStream<'static, Result<LiveUpdate, StreamError>> {
-        until_drained(self, streams.drain.clone()).boxed()
+        streams.interruptions.apply(self).boxed()
     }
 
     async fn rows(&mut self) -> Result<LiveUpdate, StreamError> {

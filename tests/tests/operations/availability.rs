@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use futures::TryStreamExt as _;
 use watershed_client::{Filter, Start};
+use watershed_tests::curl::Lines;
 use watershed_tests::otlp::{Exporter, spans};
 use watershed_tests::{number, until};
 
@@ -78,4 +79,18 @@ async fn hanging_disk_fails_no_request() {
     std::fs::remove_file(&switch).expect("removed");
     until("it is ready", async || sick.get("/readyz").status == 200).await;
     assert_stored_once(sick, batches).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn streams_of_a_node_that_is_cut_off_end() {
+    let fleet = Fleet::running(3).await;
+    let mut stream = Lines::open(&fleet.nodes[0].url("/v1/stream"));
+    while !stream.next_line().contains("subscribed") {}
+    for other in &fleet.nodes[1..] {
+        other.signal("STOP");
+    }
+    let began = Instant::now();
+    while !stream.next_line().contains("resume elsewhere") {}
+    eprintln!("longest delay: {:?}", began.elapsed());
+    assert!(began.elapsed() < DELAY_MAX);
 }

@@ -10,6 +10,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use tonic_health::ServingStatus;
 use tonic_health::server::HealthReporter;
 use watershed_actors::Node;
+use watershed_streams::Streams;
 
 use crate::cluster::monitor::Monitor;
 use crate::cluster::{self, Presence};
@@ -37,6 +38,14 @@ pub(super) async fn watch(node: &Node, reporter: &HealthReporter) -> Infallible 
             };
             crate::grpc::set_health(reporter, status).await;
         }
+    }
+}
+
+/// Sends the clients of streams elsewhere while this node is cut off, until the future is dropped.
+pub(super) async fn watch_contact(node: &Node, streams: &Streams) -> Infallible {
+    loop {
+        sleep(QUORUM_CHECK).await;
+        streams.set_cut_off(node.operator().health().is_cut_off());
     }
 }
 
