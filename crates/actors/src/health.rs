@@ -16,6 +16,9 @@ use crate::control::ControlHandle;
 /// A missing leader or a stalled disk is an outage after this time; an election takes less.
 const GRACE: Duration = Duration::from_secs(3);
 
+/// Silence after which streams go elsewhere: more than an election, less than three seconds.
+const CUT_OFF: Duration = Duration::from_millis(2_500);
+
 /// The state of one Raft group.
 #[derive(Clone, Debug)]
 pub struct GroupHealth {
@@ -160,7 +163,9 @@ impl Health {
     #[must_use]
     pub fn is_cut_off(&self) -> bool {
         let control = &self.groups[0];
-        let is_silent = |replica: &ReplicaHealth| replica.silence >= GRACE;
+        // With a hanging disk, streams read from the other nodes.
+        let is_silent =
+            |replica: &ReplicaHealth| replica.silence >= CUT_OFF && replica.stalled_for.is_zero();
         control.voters.len() > 1
             && (!control.has_quorum() || control.replica.as_ref().is_some_and(is_silent))
     }

@@ -14,7 +14,7 @@ use super::log::{self, PURGED, VOTE};
 use super::storage::ReplicaStore;
 
 /// Not empty while the replica catches up.
-const CATCHING_UP: &str = "raft.catching_up";
+pub(super) const CATCHING_UP: &str = "raft.catching_up";
 
 pub(super) struct CatchUp {
     store: Arc<dyn ReplicaStore>,

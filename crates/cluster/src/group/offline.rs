@@ -79,6 +79,7 @@ pub async fn force_sole_voter(
     };
     let term = Term(voted.max(end.last.map_or(0, |(term, _)| term.0)) + TERM_GAP);
     put(store, VOTE, json(&Vote::new(term.0, node.0))).await?;
+    put(store, super::catch_up::CATCHING_UP, Bytes::new()).await?;
     let members = json(&openraft::Membership::<u64, EmptyNode>::new_with_defaults(
         vec![[node.0].into()],
         [],
