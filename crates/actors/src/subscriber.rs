@@ -7,7 +7,6 @@ mod filter;
 mod hub;
 mod index;
 mod pages;
-mod watch;
 
 use std::collections::VecDeque;
 use std::sync::Arc;

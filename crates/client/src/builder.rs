@@ -231,3 +231,30 @@ fn read_pem(name: &'static str, path: &Path, label: &str) -> Result<String, Erro
 fn setting(name: &'static str, reason: impl fmt::Display) -> Error {
     Error::Endpoint(format!("{name}: {reason}"))
 }
+
+impl Client {
+    /// Starts building a client. `https://` uses TLS; an address without a scheme means `http://`.
+    ///
+    /// ```no_run
+    /// # async fn run(key: String) -> Result<(), watershed_client::Error> {
+    /// let client = watershed_client::Client::builder("https://events.example:4317")
+    ///     .key(key)
+    ///     .tenant("shop")
+    ///     .ca_file("ca.pem")
+    ///     .connect()
+    ///     .await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn builder(endpoint: impl Into<String>) -> ClientBuilder {
+        ClientBuilder::new(endpoint.into())
+    }
+
+    /// Connects to a node without a key, for example `http://127.0.0.1:4317`.
+    ///
+    /// # Errors
+    /// As [`ClientBuilder::connect`].
+    pub async fn connect(endpoint: &str) -> Result<Self, Error> {
+        Self::builder(endpoint).connect().await
+    }
+}

@@ -7,6 +7,7 @@ use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Channel;
 use watershed_schema::{EventBatch, limits, proto};
 
+use crate::MESSAGE_BYTES_MAX;
 use crate::lake::LakeReader;
 use crate::sender::Sender;
 use crate::services::analytics_service_client::AnalyticsServiceClient;
@@ -19,9 +20,6 @@ use crate::{
     ClientBuilder, ClusterAdmin, Credentials, Error, Filter, KeyAdmin, LiveQuery, LiveStream,
     OnLag, Service, Start, Subscriber, Subscription, Subscriptions,
 };
-
-/// Largest message either way, bytes: a full batch fits.
-pub const MESSAGE_BYTES_MAX: usize = limits::BATCH_BYTES_MAX;
 
 /// A connection to a node; cheap to clone.
 #[derive(Clone, Debug)]
@@ -95,31 +93,6 @@ fn outcome(ack: proto::PublishAck) -> Result<Published, Error> {
 }
 
 impl Client {
-    /// Starts building a client. `https://` uses TLS; an address without a scheme means `http://`.
-    ///
-    /// ```no_run
-    /// # async fn run(key: String) -> Result<(), watershed_client::Error> {
-    /// let client = watershed_client::Client::builder("https://events.example:4317")
-    ///     .key(key)
-    ///     .tenant("shop")
-    ///     .ca_file("ca.pem")
-    ///     .connect()
-    ///     .await?;
-    /// # Ok(())
-    /// # }
-    /// ```
-    pub fn builder(endpoint: impl Into<String>) -> ClientBuilder {
-        ClientBuilder::new(endpoint.into())
-    }
-
-    /// Connects to a node without a key, for example `http://127.0.0.1:4317`.
-    ///
-    /// # Errors
-    /// As [`ClientBuilder::connect`].
-    pub async fn connect(endpoint: &str) -> Result<Self, Error> {
-        Self::builder(endpoint).connect().await
-    }
-
     /// Returns a client that acts for `tenant` on the same connection.
     ///
     /// # Errors

@@ -30,7 +30,7 @@ mod subscriptions;
 mod telemetry;
 
 pub use builder::ClientBuilder;
-pub use client::{Client, MESSAGE_BYTES_MAX, Published};
+pub use client::{Client, Published};
 pub use cluster::ClusterAdmin;
 pub use credentials::{Credentials, Service};
 pub use cursor::Cursor;
@@ -80,3 +80,6 @@ pub use {arrow, bytes, futures, metrics, serde_json, tonic, tracing, tracing_sub
 pub mod services {
     tonic::include_proto!("watershed.v1");
 }
+
+/// Largest message either way, bytes: a full batch fits.
+pub const MESSAGE_BYTES_MAX: usize = watershed_schema::limits::BATCH_BYTES_MAX;

@@ -19,5 +19,5 @@ pub use error::HotError;
 pub use file::{available_bytes, inode};
 pub use inspect::{Summary, inspect, verify};
 pub use scan::{Block, ScanPage, ScanRequest};
-pub use store::{Base, Options, Stats, Store};
-pub use writer::Done;
+pub use store::{Options, Stats, Store};
+pub use writer::{Base, Done};

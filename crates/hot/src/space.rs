@@ -13,8 +13,7 @@ use rusqlite::Connection;
 use rusqlite::config::DbConfig;
 
 use crate::HotError;
-use crate::file::Files;
-use crate::store::PAGE_BYTES;
+use crate::file::{Files, PAGE_BYTES};
 
 /// A disk with less free space is nearly full.
 const TIGHT_BYTES: u64 = 256 << 20;

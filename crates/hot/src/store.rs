@@ -10,15 +10,14 @@ use rusqlite::Connection;
 use watershed_schema::proto::BatchHeader;
 use watershed_schema::{LogRecord, Lsn, Seq};
 
-use crate::file::Files;
+use crate::file::{Files, PAGE_BYTES};
 use crate::space::Space;
-use crate::writer::{Done, Queue, Write};
+use crate::writer::{Base, Done, Queue, Write};
 use crate::{HotError, reader, writer};
 
 /// "WSHD": marks the file as ours.
 const APPLICATION_ID: i32 = 0x5753_4844;
 const VERSION: i32 = 3;
-pub(crate) const PAGE_BYTES: u32 = 16 * 1024;
 /// A write-ahead log that has grown beyond this is cut back when it is reused.
 const WAL_BYTES_MAX: u32 = 32 << 20;
 
@@ -49,15 +48,6 @@ impl Default for Options {
             queue_bytes_max: 64 * 1024 * 1024,
         }
     }
-}
-
-/// The start of a log that follows a snapshot.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Base {
-    /// The last entry that the snapshot holds.
-    pub lsn: Lsn,
-    /// The sequence number of the first event after it.
-    pub next_seq: Seq,
 }
 
 /// The extent and size of the store.

@@ -16,7 +16,6 @@ use watershed_schema::{LogRecord, Lsn, Seq};
 
 use crate::entry::{Head, checksum};
 use crate::space::Space;
-use crate::store::Base;
 use crate::{HotError, reader};
 
 /// Called once, after the commit is on disk or has failed.
@@ -252,4 +251,13 @@ fn put_meta(connection: &Connection, key: &str, value: &[u8]) -> Result<(), HotE
         connection.prepare_cached("INSERT OR REPLACE INTO meta (key, value) VALUES (?1, ?2)")?;
     statement.execute(params![key, value])?;
     Ok(())
+}
+
+/// The start of a log that follows a snapshot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Base {
+    /// The last entry that the snapshot holds.
+    pub lsn: Lsn,
+    /// The sequence number of the first event after it.
+    pub next_seq: Seq,
 }

@@ -1,9 +1,8 @@
 //! Errors of the lake.
 
 use iceberg::ErrorKind;
+use watershed_schema::TenantId;
 use watershed_schema::{Epoch, Seq, ShardId, TenantId};
-
-use crate::table::own::TableNameTooLong;
 
 /// Why the lake did not do it.
 #[derive(Debug, thiserror::Error)]
@@ -156,4 +155,19 @@ impl LakeError {
             | Self::NoSnapshot { .. } => false,
         }
     }
+}
+
+/// Folders of a file system end at 255 bytes, and so do names in most catalogs.
+pub(crate) const NAME_BYTES_MAX: usize = 200;
+
+/// A tenant whose name is too long for a table.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "tenant {tenant}: the name of its table would have {bytes} bytes, at most {NAME_BYTES_MAX} are allowed"
+)]
+pub struct TableNameTooLong {
+    /// The tenant.
+    pub tenant: TenantId,
+    /// Length of the name.
+    pub bytes: usize,
 }

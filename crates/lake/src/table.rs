@@ -5,6 +5,7 @@ pub(crate) mod lake;
 pub(crate) mod own;
 pub(crate) mod partitioning;
 mod prepare;
+mod progress;
 pub(crate) mod repartition;
 pub mod schema;
 
@@ -12,10 +13,9 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use backon::Retryable;
-use iceberg::spec::MAIN_BRANCH;
 use iceberg::table::Table;
 use iceberg::transaction::{ApplyTransactionAction, Transaction};
-use iceberg::{Catalog, ErrorKind, TableCreation, TableIdent, TableRequirement};
+use iceberg::{Catalog, ErrorKind, TableCreation, TableIdent};
 use watershed_schema::{Epoch, Seq, ShardId, TenantId};
 
 use crate::commit::pinned_catalog::PinnedCatalog;
@@ -101,7 +101,7 @@ impl EventTable {
         Ok(TableCreation::builder()
             .name(self.name().to_owned())
             .schema(schema::events()?)
-            .partition_spec(schema::partitions(by)?)
+            .partition_spec(by.spec()?)
             .sort_order(schema::sort_order())
             .properties(properties.map(|(key, value)| (key.to_owned(), value.to_owned())))
             .build())
@@ -217,19 +217,4 @@ pub(crate) fn fence(table: &Table, ours: Epoch) -> Result<(), LakeError> {
     } else {
         Ok(())
     }
-}
-
-/// Commit requirements: it is still the same table, and no snapshot was committed since it was loaded.
-pub(crate) fn unchanged(table: &Table) -> Vec<TableRequirement> {
-    let (uuid, snapshot_id) = (
-        table.metadata().uuid(),
-        table.metadata().current_snapshot_id(),
-    );
-    vec![
-        TableRequirement::UuidMatch { uuid },
-        TableRequirement::RefSnapshotIdMatch {
-            r#ref: MAIN_BRANCH.to_owned(),
-            snapshot_id,
-        },
-    ]
 }

@@ -58,7 +58,7 @@ fn fields(columns: usize) -> Vec<iceberg::spec::NestedFieldRef> {
 }
 
 fn partitions() -> Option<UnboundPartitionSpec> {
-    Some(schema::partitions(watershed_lake::Partitioning::Hour).expect("a spec"))
+    Some(watershed_lake::Partitioning::Hour.spec().expect("a spec"))
 }
 
 async fn commit(lake: &Lake, range: (u64, u64)) {

@@ -6,6 +6,7 @@ use arrow::array::RecordBatch;
 use arrow::datatypes::Schema;
 use arrow::error::ArrowError;
 use arrow::ipc::writer::StreamWriter;
+use bytes::Bytes;
 use serde_json::Value;
 use watershed_query::{Encoder, Param};
 
@@ -78,4 +79,9 @@ impl Encoder for ArrowStream {
         self.writer().finish()?;
         Ok(std::mem::take(self.writer().get_mut()))
     }
+}
+
+/// Takes the bytes written since the last call.
+pub(crate) fn written(writer: &mut StreamWriter<Vec<u8>>) -> Bytes {
+    Bytes::from(std::mem::take(writer.get_mut()))
 }

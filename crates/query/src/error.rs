@@ -1,12 +1,14 @@
 //! Why a query is refused or fails.
 
 pub(crate) mod messages;
+mod search;
 
 use datafusion::error::DataFusionError;
 use watershed_lake::LakeError;
 use watershed_memory::Exhausted;
 
-use crate::{HotTierError, SearchIncomplete};
+use crate::HotTierError;
+pub use search::SearchIncomplete;
 
 /// The reason why a query failed.
 #[derive(Debug, thiserror::Error)]

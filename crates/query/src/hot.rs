@@ -163,3 +163,6 @@ pub enum HotTierError {
     #[error("hot tier: {0}")]
     Unavailable(String),
 }
+
+/// Name of the pseudo-column that says where a row was read: `hot` or `lake`.
+pub(crate) const TIER: &str = "_tier";

@@ -25,9 +25,9 @@ use watershed_lake::{FileFilter, FileToRead, Pinned};
 use watershed_schema::arrow::schema_of;
 use watershed_schema::{Column, TenantId};
 
+use crate::hot::TIER;
 use crate::lake_files::{LakeFiles, Location};
 use crate::predicates::Predicates;
-use crate::table::TIER;
 use crate::{Progress, QueryError, lake_counts};
 
 /// DataFusion's statistics take about 50 kB per file, so only wide scans of few files get them.

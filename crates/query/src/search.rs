@@ -26,6 +26,7 @@ use futures::stream::{self, FuturesOrdered, StreamExt as _, TryStreamExt as _};
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout_at};
 
+use crate::SearchIncomplete;
 use crate::engine::cores;
 use crate::session::Planner;
 use candidates::Candidates;
@@ -38,32 +39,6 @@ const FIRST_FLUSH: Duration = Duration::from_millis(250);
 const DEADLINE_MARGIN_MAX: Duration = Duration::from_secs(2);
 /// If `HAVING` rejects too many of this many candidates, the original plan runs over all data.
 const CANDIDATES_MAX: usize = 100_000;
-
-/// A search reached its deadline after it had covered a part of the time range.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "the search reached its deadline: it searched {direction} to {time}, and {rows} rows match timestamp {covered} '{time}'; to continue, add the condition timestamp {operator} '{time}'",
-    direction = if self.is_descending { "back" } else { "forward" },
-    covered = if self.is_descending { ">=" } else { "<=" },
-    operator = if self.is_descending { '<' } else { '>' },
-    time = rfc3339(self.searched_to_us)
-)]
-pub struct SearchIncomplete {
-    /// The result is complete up to and including this time, in microseconds since the epoch.
-    pub searched_to_us: i64,
-    /// Whether the search went from new to old.
-    pub is_descending: bool,
-    /// Rows returned before this error.
-    pub rows: usize,
-}
-
-fn rfc3339(us: i64) -> String {
-    let time = DateTime::from_timestamp_micros(us);
-    time.map_or_else(
-        || us.to_string(),
-        |time| time.to_rfc3339_opts(SecondsFormat::Micros, true),
-    )
-}
 
 /// Runs a query: as a search if it has that shape, otherwise as it is.
 pub(crate) async fn execute(

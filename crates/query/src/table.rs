@@ -14,12 +14,10 @@ use watershed_lake::{FileToRead, Lake, Pinned, View};
 use watershed_schema::arrow::schema_of;
 use watershed_schema::{Column, Seq, TenantId};
 
+use crate::hot::TIER;
 use crate::predicates::Predicates;
 use crate::remote::Slice;
 use crate::{HotRange, HotTier, Progress, QueryError, hot_scan, lake_scan};
-
-/// Name of the pseudo-column that says where a row was read: `hot` or `lake`.
-pub(crate) const TIER: &str = "_tier";
 
 /// The events that a query sees.
 #[derive(Clone, Debug)]

@@ -5,7 +5,6 @@
 
 mod builtin;
 mod card;
-mod json;
 mod names;
 mod otlp;
 mod rows;

@@ -5,6 +5,8 @@
 //! events are matched against an index of all filters, and a woken stream reads on from the event
 //! that woke it.
 
+mod watch;
+
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,8 +19,8 @@ use watershed_schema::{EventBatch, Seq, ShardId, TenantId};
 use super::Cursor;
 use super::filter::Filter;
 use super::index::Index;
-use super::watch::Watch;
 use crate::shard::{Page, ReadError, ShardHandle};
+use watch::Watch;
 
 /// A stream is woken after so many events of a shard that it did not want, to tell its client a newer token: as many are
 /// read again when it resumes.

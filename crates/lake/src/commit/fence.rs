@@ -1,35 +1,10 @@
 //! A new committer writes its epoch into every table before its first commit: then no older one can commit to any.
 
-use std::collections::BTreeSet;
-
 use iceberg::table::Table;
 use watershed_schema::Epoch;
 
 use crate::table::{EPOCH, EventTable, WATERMARK, epoch_of, fence, watermark_of};
 use crate::{Lake, LakeError};
-
-/// Tables that hold the newest epoch of this process: they need not be asked again.
-#[derive(Debug, Default)]
-pub(crate) struct Fenced {
-    epoch: Option<Epoch>,
-    tables: BTreeSet<String>,
-}
-
-impl Fenced {
-    fn holds(&self, epoch: Epoch, table: &str) -> bool {
-        self.epoch == Some(epoch) && self.tables.contains(table)
-    }
-
-    fn add(&mut self, epoch: Epoch, table: &str) {
-        if self.epoch != Some(epoch) {
-            *self = Self {
-                epoch: Some(epoch),
-                tables: BTreeSet::new(),
-            };
-        }
-        self.tables.insert(table.to_owned());
-    }
-}
 
 impl Lake {
     /// Fences the shared table and those that it names, where this process has not done so; whether the shared one may be

@@ -4,6 +4,8 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use iceberg::TableRequirement;
+use iceberg::spec::MAIN_BRANCH;
 use iceberg::table::Table;
 use iceberg::{
     Catalog, Error, ErrorKind, Namespace, NamespaceIdent, Result, TableCommit, TableCreation,
@@ -11,7 +13,6 @@ use iceberg::{
 };
 
 use crate::Updates;
-use crate::table::unchanged;
 
 #[derive(Debug)]
 pub(crate) struct PinnedCatalog {
@@ -112,4 +113,19 @@ impl Catalog for PinnedCatalog {
     async fn register_table(&self, _table: &TableIdent, _location: String) -> Result<Table> {
         refused()
     }
+}
+
+/// Commit requirements: it is still the same table, and no snapshot was committed since it was loaded.
+pub(crate) fn unchanged(table: &Table) -> Vec<TableRequirement> {
+    let (uuid, snapshot_id) = (
+        table.metadata().uuid(),
+        table.metadata().current_snapshot_id(),
+    );
+    vec![
+        TableRequirement::UuidMatch { uuid },
+        TableRequirement::RefSnapshotIdMatch {
+            r#ref: MAIN_BRANCH.to_owned(),
+            snapshot_id,
+        },
+    ]
 }

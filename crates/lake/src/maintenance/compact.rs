@@ -19,6 +19,7 @@ pub(crate) mod replace;
 pub(crate) mod rewrite;
 mod source;
 pub(crate) mod summary;
+mod target;
 mod updates;
 
 use std::thread;

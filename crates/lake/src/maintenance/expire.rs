@@ -13,7 +13,8 @@ use iceberg::TableUpdate;
 use iceberg::table::Table;
 use watershed_schema::Epoch;
 
-use crate::table::{fence, unchanged};
+use crate::commit::pinned_catalog::unchanged;
+use crate::table::fence;
 use crate::{EventTable, LakeError, Updates, storage::backoff};
 
 /// Which snapshots stay.

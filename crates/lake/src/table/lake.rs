@@ -8,12 +8,12 @@ use iceberg::{Catalog, NamespaceIdent, TableIdent};
 use parking_lot::Mutex;
 use watershed_schema::TenantId;
 
-use crate::commit::fence::Fenced;
+use crate::error::TableNameTooLong;
 use crate::storage::Files;
 use crate::table::EventTable;
-use crate::table::own::{TableNameTooLong, table_name};
+use crate::table::own::table_name;
 use crate::table::partitioning::Partitioning;
-use crate::table::prepare::Preparation;
+use crate::table::progress::{Fenced, Preparation};
 use crate::write::turns::Turn;
 use crate::{LakeError, Pinned, Updates, Watermark, storage::backoff};
 

@@ -9,12 +9,11 @@ use iceberg::TableIdent;
 use iceberg::table::Table;
 use watershed_schema::TenantId;
 
+use crate::error::{NAME_BYTES_MAX, TableNameTooLong};
 use crate::{EventTable, LakeError};
 
 /// Property of the shared table, followed by the name of an own table; its value is the tenant.
 const OWN: &str = "watershed.own.";
-/// Folders of a file system end at 255 bytes, and so do names in most catalogs.
-const NAME_BYTES_MAX: usize = 200;
 
 /// Name of a tenant's table: `events_` and the tenant, of which `[a-z0-9]` stay and every other byte is `_` with two hex
 /// digits. Catalogs fold cases and allow few signs; two tenants never have one name.
@@ -37,18 +36,6 @@ pub fn table_name(tenant: &TenantId) -> Result<String, TableNameTooLong> {
             bytes: name.len(),
         })
     }
-}
-
-/// A tenant whose name is too long for a table.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "tenant {tenant}: the name of its table would have {bytes} bytes, at most {NAME_BYTES_MAX} are allowed"
-)]
-pub struct TableNameTooLong {
-    /// The tenant.
-    pub tenant: TenantId,
-    /// Length of the name.
-    pub bytes: usize,
 }
 
 impl EventTable {

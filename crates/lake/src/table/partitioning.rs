@@ -6,6 +6,7 @@
 use std::str::FromStr;
 
 use chrono::{DateTime, Datelike, NaiveDate};
+use iceberg::spec::UnboundPartitionSpec;
 use iceberg::spec::{PartitionSpec, Transform};
 use watershed_schema::Column;
 
@@ -29,6 +30,25 @@ pub enum Partitioning {
 }
 
 impl Partitioning {
+    /// The partition spec: this unit of `timestamp`, then `event_type`.
+    ///
+    /// # Errors
+    /// Only when the column registry is inconsistent.
+    pub fn spec(self) -> iceberg::Result<UnboundPartitionSpec> {
+        let spec = UnboundPartitionSpec::builder()
+            .add_partition_field(
+                schema::id(Column::Timestamp),
+                self.field(),
+                self.transform(),
+            )?
+            .add_partition_field(
+                schema::id(Column::EventType),
+                "event_type",
+                Transform::Identity,
+            )?;
+        Ok(spec.build())
+    }
+
     /// All there are.
     pub const ALL: [Self; 3] = [Self::Hour, Self::Day, Self::Month];
 

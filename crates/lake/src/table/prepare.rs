@@ -7,13 +7,6 @@ use std::collections::BTreeSet;
 use crate::table::own::table_name;
 use crate::{EventTable, Lake, LakeError};
 
-/// The steps that are done. A rate-limited catalog may allow only a few per attempt.
-#[derive(Debug, Default)]
-pub(crate) struct Preparation {
-    pub(crate) is_complete: bool,
-    tables: BTreeSet<String>,
-}
-
 impl Lake {
     /// Creates missing tables, adds missing columns and applies the partitioning. After a failure the
     /// next call continues; after a success it does nothing.

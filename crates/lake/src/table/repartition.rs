@@ -74,7 +74,7 @@ fn changes(table: &Table, by: Partitioning) -> Result<Vec<TableUpdate>, LakeErro
         }]);
     }
     let mut next = metadata.last_partition_id();
-    let unnumbered = schema::partitions(by)?;
+    let unnumbered = by.spec()?;
     let numbered = unnumbered.fields().iter().map(|field| {
         let same = |other: &&iceberg::spec::PartitionField| {
             (other.source_id, other.transform) == (field.source_id, field.transform)

@@ -5,11 +5,9 @@ use std::sync::Arc;
 use iceberg::Result;
 use iceberg::spec::{
     NestedField, NullOrder, PrimitiveType, Schema, SortDirection, SortField, SortOrder, Transform,
-    Type, UnboundPartitionSpec,
+    Type,
 };
 use watershed_schema::{Column, Kind};
-
-use crate::table::partitioning::Partitioning;
 
 pub(crate) fn id(column: Column) -> i32 {
     i32::from(column.id())
@@ -42,17 +40,6 @@ pub fn events() -> Result<Schema> {
     Schema::builder()
         .with_fields(Column::ALL.iter().map(field))
         .build()
-}
-
-/// Hour, day or month of timestamp, then event_type.
-///
-/// # Errors
-/// Only when the registry is inconsistent.
-pub fn partitions(by: Partitioning) -> Result<UnboundPartitionSpec> {
-    let spec = UnboundPartitionSpec::builder()
-        .add_partition_field(id(Column::Timestamp), by.field(), by.transform())?
-        .add_partition_field(id(Column::EventType), "event_type", Transform::Identity)?;
-    Ok(spec.build())
 }
 
 /// ns, trace_id, timestamp.

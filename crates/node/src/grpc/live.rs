@@ -12,8 +12,8 @@ use watershed_schema::proto::live_request::Start;
 use watershed_schema::proto::{self, subscribe_request};
 use watershed_streams::{CONTENT_BYTES_MAX, Live, LiveRequest, LiveUpdate, Streams};
 
-use super::query::written;
 use crate::refusal::Refusal;
+use crate::sql::written;
 
 pub(super) fn asked(asked: proto::LiveRequest) -> LiveRequest {
     let start = asked.start.map(|start| match start {

@@ -13,6 +13,7 @@ use watershed_schema::proto;
 use super::{Context, live};
 use crate::hot_tier::stale;
 use crate::refusal::Refusal;
+use crate::sql::written;
 use crate::{sql, tenant};
 
 /// Longest a caller whose query was too big should wait before the next.
@@ -149,9 +150,4 @@ pub(crate) fn shard_status(replica: &watershed_actors::Replica) -> proto::ShardS
         tail_seq: positions.tail().0,
         hot_bytes: replica.hot_bytes(),
     }
-}
-
-/// Takes the bytes written since the last call.
-pub(super) fn written(writer: &mut StreamWriter<Vec<u8>>) -> Bytes {
-    Bytes::from(std::mem::take(writer.get_mut()))
 }

@@ -117,5 +117,5 @@ pub(crate) fn actor(text: &str) -> Result<Expr, QueryError> {
 
 /// Whether a row was read in the hot tier.
 pub(crate) fn is_hot() -> Expr {
-    col(table::TIER).eq(lit("hot"))
+    col(crate::hot::TIER).eq(lit("hot"))
 }

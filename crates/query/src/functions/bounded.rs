@@ -23,7 +23,6 @@ use datafusion::logical_expr::{
 
 use super::{Internal, pattern};
 use crate::isolation::{Scope, check_cancelled, threads, width};
-use crate::rewrite::replace;
 
 /// Smaller results are not counted.
 const COUNTED_BYTES: usize = 32 << 10;
@@ -36,7 +35,7 @@ const ROW_STEPS_MAX: usize = 1 << 30;
 pub(crate) fn apply(expr: &mut Expr, schema: &DFSchema) {
     match expr {
         Expr::BinaryExpr(binary) if binary.op == Operator::StringConcat => {
-            replace(expr, |text| Internal::Concatenation.of(text));
+            *expr = Internal::Concatenation.of(std::mem::take(expr));
             wrap(expr);
         }
         Expr::WindowFunction(call) => window::wrap(call, schema),

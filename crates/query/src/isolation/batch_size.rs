@@ -6,10 +6,9 @@ use datafusion::common::Result;
 use datafusion::common::tree_node::{TreeNode as _, TreeNodeRecursion};
 use datafusion::logical_expr::{Expr, LogicalPlan};
 
+pub(crate) use super::scope::{BATCH_BYTES_MAX, BATCH_ROWS_MAX};
 use crate::rewrite::patterns;
 
-pub(crate) const BATCH_ROWS_MAX: usize = 8192;
-pub(crate) const BATCH_BYTES_MAX: usize = 32 << 20;
 /// For scans of many columns, and for streams.
 pub(crate) const WIDE_ROWS: usize = 1024;
 const WIDE_COLUMNS: usize = 32;

@@ -12,9 +12,10 @@ use datafusion::common::{DataFusionError, Result, exec_err};
 use parking_lot::Mutex;
 use watershed_memory::{Exhausted, MemoryBudget, Purpose, Reservation};
 
-use super::batch_size::{BATCH_BYTES_MAX, BATCH_ROWS_MAX};
 use crate::QueryError;
 
+pub(crate) const BATCH_ROWS_MAX: usize = 8192;
+pub(crate) const BATCH_BYTES_MAX: usize = 32 << 20;
 /// The total size of function results that become constants of a plan, which copies them often.
 const FOLDED_BYTES_MAX: usize = 4 << 20;
 /// The number of attempts of a query whose rows are trimmed from the hot tier while it runs.

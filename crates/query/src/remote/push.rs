@@ -11,7 +11,7 @@ use datafusion::physical_plan::empty::EmptyExec;
 use datafusion::physical_plan::union::UnionExec;
 use watershed_schema::proto::PeerPartial;
 
-use super::scan::RemoteScan;
+use super::scan::{RemoteScan, replaced};
 use super::states;
 
 /// The lowest partial aggregate over events of other nodes is done there, and here over all others.
@@ -76,19 +76,4 @@ fn emptied(
         };
         goes(leaf.as_ref()).then(|| Arc::new(empty()) as Arc<dyn ExecutionPlan>)
     })
-}
-
-/// The plan with other leaves.
-pub(super) fn replaced(
-    plan: Arc<dyn ExecutionPlan>,
-    other: impl Fn(&Arc<dyn ExecutionPlan>) -> Option<Arc<dyn ExecutionPlan>>,
-) -> Result<Arc<dyn ExecutionPlan>> {
-    let replaced =
-        plan.transform_up(
-            |node| match other(&node).filter(|_| node.children().is_empty()) {
-                Some(leaf) => Ok(Transformed::yes(leaf)),
-                None => Ok(Transformed::no(node)),
-            },
-        );
-    Ok(replaced?.data)
 }

@@ -4,6 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use arrow::datatypes::SchemaRef;
+use datafusion::common::tree_node::{Transformed, TreeNode as _};
 use datafusion::error::Result;
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_expr::EquivalenceProperties;
@@ -13,7 +14,7 @@ use datafusion::physical_plan::{
     DisplayAs, DisplayFormatType, ExecutionPlan, Partitioning, PlanProperties,
 };
 
-use crate::hot_scan::ShardScan;
+use crate::shard_scan::ShardScan;
 
 /// A partition for each shard.
 #[derive(Debug)]
@@ -74,4 +75,19 @@ impl ExecutionPlan for RemoteScan {
     ) -> Result<SendableRecordBatchStream> {
         Ok(self.shards[partition].execute(context))
     }
+}
+
+/// The plan with other leaves.
+pub(super) fn replaced(
+    plan: Arc<dyn ExecutionPlan>,
+    other: impl Fn(&Arc<dyn ExecutionPlan>) -> Option<Arc<dyn ExecutionPlan>>,
+) -> Result<Arc<dyn ExecutionPlan>> {
+    let replaced =
+        plan.transform_up(
+            |node| match other(&node).filter(|_| node.children().is_empty()) {
+                Some(leaf) => Ok(Transformed::yes(leaf)),
+                None => Ok(Transformed::no(node)),
+            },
+        );
+    Ok(replaced?.data)
 }

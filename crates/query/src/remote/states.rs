@@ -18,11 +18,10 @@ use futures::stream::{self, BoxStream, StreamExt as _, TryStreamExt as _};
 use watershed_schema::Seq;
 use watershed_schema::proto::{PeerPartial, PeerStates};
 
-use super::push::replaced;
-use super::scan::RemoteScan;
+use super::scan::{RemoteScan, replaced};
 use crate::HotTierError;
-use crate::hot_scan::ShardScan;
 use crate::isolation::checkpoint;
+use crate::shard_scan::ShardScan;
 
 /// A partition for each shard, of a partial aggregate whose only rows are those of a [`RemoteScan`].
 pub(super) fn plan(

@@ -4,7 +4,7 @@ use regex::Regex;
 use watershed_schema::{Column, Origin};
 
 use super::InvalidRules;
-use super::suspicion::invalid;
+use super::rules::invalid;
 use super::text::Replacement;
 
 /// One kind of comparison for everything, so that what is suspected and what is dropped cannot differ.

@@ -148,6 +148,13 @@ pub(super) fn keys(rules: &Rules) -> Vec<String> {
         .collect()
 }
 
+pub(super) fn invalid(pattern: &str, reason: &impl ToString) -> InvalidRules {
+    InvalidRules::Pattern {
+        pattern: pattern.to_owned(),
+        reason: reason.to_string(),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

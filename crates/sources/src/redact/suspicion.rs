@@ -10,6 +10,7 @@ use regex_syntax::hir::{Hir, HirKind};
 use super::InvalidRules;
 use super::card;
 use super::names::expression;
+use super::rules::invalid;
 use super::words::{WORD_BYTES_MIN, Words};
 
 /// One look for words, one for card numbers, one for all else.
@@ -120,13 +121,6 @@ impl Builder {
 
 fn parsed(pattern: &str) -> Result<Hir, InvalidRules> {
     regex_syntax::parse(pattern).map_err(|error| invalid(pattern, &error))
-}
-
-pub(super) fn invalid(pattern: &str, reason: &impl ToString) -> InvalidRules {
-    InvalidRules::Pattern {
-        pattern: pattern.to_owned(),
-        reason: reason.to_string(),
-    }
 }
 
 /// The same without what it asks of its surroundings: it matches wherever the pattern does. Nesting is limited by the parser.

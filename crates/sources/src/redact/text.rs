@@ -1,12 +1,14 @@
 //! Texts under redaction: JSON inside them, patterns, card numbers, and how much they may grow.
 
+mod json;
+
 use std::borrow::Cow;
 use std::cell::Cell;
 
 use regex::Regex;
 
-use super::suspicion::invalid;
-use super::{InvalidRules, Redaction, card, json};
+use super::rules::invalid;
+use super::{InvalidRules, Redaction, card};
 
 const REPLACEMENT_BYTES_MAX: usize = 256;
 /// The total growth allowed in a batch, bytes. A text that would exceed it is emptied.

@@ -14,50 +14,9 @@ use super::memory::Plan;
 use super::order::Part;
 use super::reader::{Reader, copied};
 use super::source::{Batch, Chunks, Source, as_views};
+use super::target::Target;
 use crate::LakeError;
 use crate::write::SLICE_ROWS;
-
-/// The output columns: the table's current schema, by field id.
-pub(crate) struct Target {
-    fields: Vec<(i32, FieldRef)>,
-}
-
-impl Target {
-    /// # Errors
-    /// When a column has no number.
-    pub(crate) fn new(schema: &SchemaRef) -> Result<Self, ArrowError> {
-        let numbered = |field: &FieldRef| {
-            let id = field
-                .metadata()
-                .get(PARQUET_FIELD_ID_META_KEY)
-                .and_then(|id| id.parse().ok());
-            Ok((
-                id.ok_or_else(|| {
-                    ArrowError::SchemaError(format!("column {} has no number", field.name()))
-                })?,
-                Arc::clone(field),
-            ))
-        };
-        Ok(Self {
-            fields: as_views(schema)
-                .fields()
-                .iter()
-                .map(numbered)
-                .collect::<Result<_, ArrowError>>()?,
-        })
-    }
-
-    pub(crate) fn fields(&self) -> &[(i32, FieldRef)] {
-        &self.fields
-    }
-
-    pub(crate) fn field(&self, id: i32) -> Option<FieldRef> {
-        self.fields
-            .iter()
-            .find(|(other, _)| *other == id)
-            .map(|(_, field)| Arc::clone(field))
-    }
-}
 
 /// One input of a column.
 struct Input<'a> {

@@ -9,9 +9,9 @@ use arrow::error::ArrowError;
 use arrow::row::{Row, RowConverter, Rows, SortField};
 use iceberg::spec::{NullOrder, SortDirection};
 
-use super::column::Target;
 use super::reader::Reader;
 use super::source::{Batch, Chunks, Source};
+use super::target::Target;
 use crate::{LakeError, schema};
 
 /// Most inputs of a merge.

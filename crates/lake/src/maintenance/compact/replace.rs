@@ -18,8 +18,8 @@ use super::live;
 use super::manifests::Manifests;
 use super::summary::Changes;
 use crate::LakeError;
+use crate::commit::pinned_catalog::unchanged;
 use crate::read::manifests::spec_of;
-use crate::table::unchanged;
 
 /// Files that take the place of others.
 pub(crate) struct Replacement<'a> {

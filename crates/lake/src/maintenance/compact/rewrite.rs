@@ -26,12 +26,12 @@ use parquet::file::writer::SerializedFileWriter;
 
 use watershed_schema::Column;
 
-use super::column::Target;
 use super::encode::{Encoded, Window};
 use super::files::Written;
 use super::live::LiveFile;
 use super::order::{Order, Part};
 use super::source::{Chunks, Source};
+use super::target::Target;
 use crate::read::filter_cache::Key;
 use crate::write::data_file::ParquetFile;
 use crate::write::encoding;

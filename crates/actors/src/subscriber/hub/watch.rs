@@ -7,7 +7,7 @@ use tokio::time::timeout;
 use watershed_hot::ScanRequest;
 use watershed_schema::Seq;
 
-use super::hub::{Message, called};
+use super::{Message, called};
 use crate::shard::{Page, ReadError, ShardHandle};
 
 /// The time after which a shard is looked up again, because its replica may have moved.

@@ -13,8 +13,8 @@ use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use futures::stream::{self, BoxStream, StreamExt as _, TryStreamExt as _};
 use watershed_schema::{Column, EVENT_TYPES, Seq};
 
-use crate::hot_scan::ShardScan;
-use crate::table::TIER;
+use crate::hot::TIER;
+use crate::shard_scan::ShardScan;
 use crate::{HotHead, HotRequest};
 
 /// Whether headers alone have all of these columns.

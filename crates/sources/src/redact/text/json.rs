@@ -5,7 +5,7 @@ use std::fmt;
 
 use serde::de::{Deserialize, Deserializer, IgnoredAny, Visitor};
 
-use super::text::Pass;
+use super::Pass;
 use crate::json::quoted;
 
 /// The text without what the rules take out; `None` when it is no JSON.
@@ -199,8 +199,8 @@ impl Visitor<'_> for AnyString {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Pattern, Redaction, Rules};
     use super::*;
+    use crate::redact::{Pattern, Redaction, Rules};
 
     fn redacted(text: &str) -> Option<String> {
         let pattern = Pattern {
