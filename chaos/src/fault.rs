@@ -111,7 +111,7 @@ pub struct Fault {
     pub kind: Kind,
     /// To whom.
     pub target: Target,
-    /// One-way partitions: the node is not heard, else it does not hear.
+    /// For one-way partitions: whether outgoing or incoming packets are dropped.
     pub is_mute: bool,
 }
 

@@ -1,4 +1,4 @@
-//! The command line, and the run that it asks for.
+//! The command-line flags and the run that they describe.
 
 use std::path::PathBuf;
 use std::time::Duration;

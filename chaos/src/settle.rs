@@ -46,7 +46,7 @@ pub(crate) async fn until(
     }
 }
 
-/// All nodes answer, and each knows who leads each shard, with so many voters.
+/// Whether all nodes respond and know each shard's leader, with this many voters.
 ///
 /// # Errors
 /// Which does not.

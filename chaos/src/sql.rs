@@ -17,7 +17,7 @@ const DEADLINE: Duration = Duration::from_secs(15);
 /// Everything that is there.
 ///
 /// # Errors
-/// When the node does not answer in time, or says no.
+/// When the node refuses or times out.
 pub async fn read(endpoint: &str, tenant: &str) -> anyhow::Result<Vec<Row>> {
     let batches = ask(endpoint, tenant, "SELECT span_id, _shard, _seq FROM events").await?;
     Ok(batches.iter().flat_map(rows).collect())
@@ -26,7 +26,7 @@ pub async fn read(endpoint: &str, tenant: &str) -> anyhow::Result<Vec<Row>> {
 /// Counts the rows that meet `condition`, for example `WHERE _tier = 'hot'`.
 ///
 /// # Errors
-/// When the node does not answer in time, or says no.
+/// When the node refuses or times out.
 pub async fn count(endpoint: &str, tenant: &str, condition: &str) -> anyhow::Result<usize> {
     let batches = ask(
         endpoint,

@@ -12,7 +12,7 @@ const SEED_OF_OWN: &str = "790";
 const FAULTS: &str = "kill,stop,partition,restart";
 const DURATION: &str = "40s";
 
-/// Where cargo puts programs: tests lie in `<target>/<profile>/deps`.
+/// Where cargo puts programs: tests are in `<target>/<profile>/deps`.
 fn target() -> PathBuf {
     let test = std::env::current_exe().expect("a test has a path");
     test.ancestors().nth(3).expect("built by cargo").to_owned()

@@ -36,13 +36,13 @@ impl Cluster {
         Self::start_with(dir, count, &[])
     }
 
-    /// Every shard has three voters, and nothing is left to do, by what a node knows; what it says then.
+    /// Waits until a node reports three voters for every shard and no pending step; returns its report.
     ///
     /// # Panics
     /// When it does not come to that.
     pub async fn settled(&self, place: usize) -> DescribeClusterResponse {
         let (cluster, mut settled) = (self.node(place).client().await.cluster(), None);
-        until("everything stands where it should", async || {
+        until("nothing to do", async || {
             let now = cluster.describe().await.expect("answers");
             let leaders: Vec<_> = now
                 .replicas

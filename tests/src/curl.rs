@@ -1,4 +1,4 @@
-//! Requests by curl, so that nothing of ours stands between a test and what is on the wire.
+//! Requests by curl, so that nothing of ours is between a test and what is on the wire.
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::process::{Child, ChildStdout, Command, Stdio};
@@ -158,7 +158,7 @@ pub struct Lines {
 }
 
 impl Lines {
-    /// A GET; who waits in vain is ended after a minute.
+    /// Sends a GET, with a timeout of one minute.
     ///
     /// # Panics
     /// When there is no curl.

@@ -15,7 +15,7 @@ use crate::{number, until};
 /// Java alone takes half a minute to start on a machine with other work.
 const END_DEADLINE: Duration = Duration::from_secs(180);
 
-/// As much of the engine's log as a failure tells.
+/// The part of the engine's log that a failure shows.
 const LOG_LINES: usize = 20;
 
 /// The database that the engine reads.
@@ -174,7 +174,7 @@ impl Engine {
     /// When it ended: whoever waits for what it sends would wait in vain.
     pub fn runs(&mut self) {
         assert!(
-            self.child.try_wait().expect("it can be asked").is_none(),
+            self.child.try_wait().expect("a process state").is_none(),
             "the engine ended: {}",
             self.message()
         );
@@ -187,7 +187,7 @@ impl Engine {
     pub fn ended(mut self) {
         let end = Instant::now() + END_DEADLINE;
         let status = loop {
-            if let Some(status) = self.child.try_wait().expect("it can be asked") {
+            if let Some(status) = self.child.try_wait().expect("a process state") {
                 break status;
             }
             assert!(

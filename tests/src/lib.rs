@@ -23,7 +23,7 @@ use arrow::array::AsArray;
 use arrow::datatypes::Int64Type;
 use watershed_client::{Client, Error};
 
-/// The folder that cargo builds into: tests lie in `<target>/<profile>/deps`.
+/// The folder that cargo builds into: tests are in `<target>/<profile>/deps`.
 ///
 /// # Panics
 /// When the test was not built by cargo.
@@ -48,7 +48,7 @@ pub async fn until(what: &str, mut done: impl AsyncFnMut() -> bool) {
 /// Repeats a request while its error is retryable, for example during an election.
 ///
 /// # Panics
-/// When it says something else, or always that.
+/// When the error is not retryable, or persists.
 pub async fn answered<T>(ask: impl AsyncFn() -> Result<T, Error>) -> T {
     let mut reported = None;
     until("a node answers", async || match ask().await {

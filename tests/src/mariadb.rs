@@ -167,7 +167,7 @@ fn client(port: u16) -> Command {
 /// Whether it takes connections; it does not when it ends first.
 fn answers(server: &mut Child, home: &Path, port: u16) -> bool {
     let end = Instant::now() + START_DEADLINE;
-    while server.try_wait().expect("it can be asked").is_none() {
+    while server.try_wait().expect("a process state").is_none() {
         let mut create = client(port);
         create
             .args([

@@ -65,7 +65,7 @@ impl Exporter {
     /// Sends spans.
     ///
     /// # Errors
-    /// What the server says.
+    /// With the server's error.
     pub async fn traces(
         &self,
         request: ExportTraceServiceRequest,

@@ -209,7 +209,7 @@ fn url(port: u16) -> String {
 /// Whether it takes connections; it does not when it ends first.
 fn answers(postmaster: &mut Child, home: &Path, port: u16) -> bool {
     let (url, end) = (url(port), Instant::now() + START_DEADLINE);
-    while postmaster.try_wait().expect("it can be asked").is_none() {
+    while postmaster.try_wait().expect("a process state").is_none() {
         if program("pg_isready", home)
             .args(["--quiet", "--dbname", &url])
             .status()

@@ -157,9 +157,9 @@ impl Server {
     /// Whether it runs.
     ///
     /// # Panics
-    /// When it cannot be asked.
+    /// When the process's state cannot be read.
     pub fn is_running(&mut self) -> bool {
-        self.child.try_wait().expect("it can be asked").is_none()
+        self.child.try_wait().expect("a process state").is_none()
     }
 }
 

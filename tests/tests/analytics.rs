@@ -68,7 +68,7 @@ fn json_of(answer: &impl serde::Serialize) -> Value {
     without_clock(serde_json::to_value(answer).expect("JSON"))
 }
 
-/// When a question was asked differs.
+/// The time of the request differs.
 fn without_clock(mut answer: Value) -> Value {
     let clock = answer["coverage"]["complete_to"].take();
     assert!(

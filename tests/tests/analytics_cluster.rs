@@ -41,7 +41,7 @@ enum Kind {
 
 const KINDS: [Kind; 4] = [Kind::Funnel, Kind::Track, Kind::Cohort, Kind::Ratio];
 
-/// One tenant's events and what is asked of them.
+/// One tenant's events and queries.
 struct Set {
     kind: Kind,
     owner: String,
@@ -67,7 +67,7 @@ impl Set {
         }
     }
 
-    /// Events of these places, each in a trace of its own: that decides where it lies if its owner is spread.
+    /// Events of these places, each in a trace of its own: that decides where it is if its owner is spread.
     fn batch(&self, places: &[usize]) -> EventBatch {
         let mut batch = BatchBuilder::new(TenantId::new(&self.owner).expect("a name"), 1024);
         for place in places {
@@ -121,7 +121,7 @@ impl Nodes {
         assert!(steps.iter().all(|step| step.failed.is_empty()), "{steps:?}");
     }
 
-    /// The set's events in the order in which they lie; ties in time are broken by it.
+    /// The set's events in the order in which they are; ties in time are broken by it.
     async fn stored(&self, set: &mut Set) -> Vec<Event> {
         let client = self.any(set);
         let rows =
@@ -160,7 +160,7 @@ fn micros(text: &str) -> i64 {
         .timestamp_micros()
 }
 
-/// Asks one question and holds the answer against the oracle's; where it came from.
+/// Runs one query and compares its result with the oracle's; returns the tiers that were read.
 async fn check(nodes: &Nodes, mut set: Set) -> Coverage {
     let events = nodes.stored(&mut set).await;
     let client = nodes.any(&mut set);
@@ -256,7 +256,7 @@ async fn random_sets_on_four_nodes_of_which_each_lacks_shards_are_those_of_the_o
     );
 }
 
-/// Sends the sets, asks a question about each; how often a node was asked for what its events amount to.
+/// Sends the sets and runs a query on each; returns the number of remote aggregations.
 async fn check_all(nodes: usize, mut sets: Vec<Set>) -> f64 {
     let dir = tempfile::tempdir().expect("a folder");
     // Every other tenant of each kind is spread over all shards.

@@ -199,7 +199,7 @@ async fn progress_is_reported() {
             .lock()
             .expect("whole")
             .send(*progress)
-            .expect("is heard");
+            .expect("delivered");
     };
     let answer = client
         .track("")

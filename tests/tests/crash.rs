@@ -32,7 +32,7 @@ async fn flood(endpoint: String, sender: u64, acked: Arc<AtomicU64>) -> Vec<u64>
     mine
 }
 
-/// Numbers that stand in the ids of stored spans; each once.
+/// Numbers that are in the ids of stored spans; each once.
 async fn stored(client: &Client) -> BTreeSet<u64> {
     let found = texts(client, "SELECT span_id FROM events").await;
     let numbers: BTreeSet<u64> = found

@@ -107,7 +107,7 @@ async fn refused_rows_are_kept_and_come_back_once() {
     client
         .replay_dead_letters(Vec::new())
         .await
-        .expect_err("dies after the commit, before the letter is gone");
+        .expect_err("dies after the commit, before the dead letter is gone");
     until("it dies", async || !server.is_running()).await;
 
     let server = Server::start(dir.path(), &FLAGS);
@@ -132,7 +132,7 @@ async fn refused_rows_are_kept_and_come_back_once() {
     );
 }
 
-/// Between the letter's file and the log, as a node that was deposed in between leaves it.
+/// Between the dead letter's file and the log, as a node that was deposed in between leaves it.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_letter_that_no_log_names_is_none() {
     let dir = tempfile::tempdir().expect("a folder");
@@ -151,7 +151,7 @@ async fn a_letter_that_no_log_names_is_none() {
     .next();
     assert!(
         file.is_some_and(|file| file.is_ok()),
-        "the letter was written"
+        "the dead letter was written"
     );
 
     let server = Server::start(dir.path(), &FLAGS);
@@ -179,7 +179,7 @@ async fn a_letter_is_shown_and_given_up_on_the_command_line() {
     let ours = reported
         .iter()
         .find(|letter| letter.tenants.iter().any(|name| name == "default"))
-        .expect("a letter");
+        .expect("a dead letter");
 
     let (list, _) = server.cli(&["lake", "dead-letters", "list"]);
     let names = |text: &str| {
@@ -204,7 +204,8 @@ async fn a_letter_is_shown_and_given_up_on_the_command_line() {
     );
     let (_, none) = server.cli(&["lake", "dead-letters", "show", "9-1-2"]);
     assert!(
-        !none.status.success() && String::from_utf8_lossy(&none.stderr).contains("no letter 9-1-2"),
+        !none.status.success()
+            && String::from_utf8_lossy(&none.stderr).contains("no dead letter 9-1-2"),
         "{none:?}"
     );
 

@@ -12,7 +12,7 @@ const RUN: u64 = 40;
 const IN_HOT: &str = "SELECT count(*) FROM events WHERE _tier = 'hot'";
 const IDS: &str = "SELECT id FROM events ORDER BY 1";
 
-/// As a node tells of them, by name.
+/// The dead letters that a node lists, by name.
 async fn letters(cluster: &Cluster, place: usize) -> Vec<DeadLetter> {
     let client = cluster.node(place).client().await;
     let mut letters = answered(async || client.dead_letters().await).await;

@@ -21,7 +21,7 @@ async fn connect(server: &Server) -> Channel {
         .expect("connects")
 }
 
-/// The answer to one question of reflection.
+/// The answer to one request of reflection.
 async fn reflect(server: &Server, question: MessageRequest) -> MessageResponse {
     let request = ServerReflectionRequest {
         host: String::new(),
@@ -39,7 +39,7 @@ async fn reflect(server: &Server, question: MessageRequest) -> MessageResponse {
         .expect("an answer")
         .expect("is no error")
         .message_response
-        .expect("says something")
+        .expect("a message")
 }
 
 #[tokio::test(flavor = "multi_thread")]

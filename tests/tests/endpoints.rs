@@ -343,7 +343,7 @@ async fn a_full_disk_refuses_loses_nothing_and_comes_back() {
     assert_eq!(refused.code(), Code::ResourceExhausted, "{refused}");
     assert!(
         tonic_types::StatusExt::get_details_retry_info(&refused).is_some(),
-        "says when to come back"
+        "a retry time"
     );
     assert!(
         number(&client, COUNT).await >= acknowledged as i64,

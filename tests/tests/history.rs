@@ -312,7 +312,7 @@ async fn a_websocket_and_curl_read_the_same() {
     while by_socket.len() < 120 {
         let frame = tokio::time::timeout(DEADLINE, socket.next())
             .await
-            .expect("it says something")
+            .expect("a message")
             .expect("open")
             .expect("whole");
         let message: Value = serde_json::from_str(frame.to_text().expect("text")).expect("JSON");

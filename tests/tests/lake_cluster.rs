@@ -13,7 +13,7 @@ use watershed_tests::{answered, texts, until};
 const COUNT: &str = "SELECT count(*) FROM events";
 const IN_HOT: &str = "SELECT count(*) FROM events WHERE _tier = 'hot'";
 const IDS: &str = "SELECT id FROM events ORDER BY 1";
-/// Tenants that lie on different shards, most likely.
+/// Tenants that are on different shards, most likely.
 const TENANTS: [&str; 4] = ["default", "acme", "globex", "initech"];
 const RUN: u64 = 20;
 

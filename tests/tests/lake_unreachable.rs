@@ -75,7 +75,7 @@ async fn a_node_refuses_before_its_disk_is_full_and_goes_on_when_the_catalog_is_
     let retry = refused
         .get_details_retry_info()
         .and_then(|info| info.retry_delay)
-        .expect("says when to come back");
+        .expect("a retry time");
     assert!((2.0..=4.0).contains(&retry.as_secs_f64()), "{retry:?}");
     until("it knows why", async || {
         !client

@@ -77,7 +77,7 @@ impl Seen {
         loop {
             let frame = tokio::time::timeout(PATIENCE, socket.next())
                 .await
-                .expect("it says something")
+                .expect("a message")
                 .expect("open")
                 .expect("whole");
             let message: Value =

@@ -1,4 +1,4 @@
-//! A real node keeps its lake in shape, and no reader can tell.
+//! A real node maintains its lake without affecting readers.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};

@@ -122,7 +122,7 @@ async fn a_fourth_node_takes_its_share_and_one_that_drains_gives_its_own_away() 
     cluster.settled(1).await;
     let (_, printed) = watershed(&["cluster", "status"], &cluster, 1);
     assert!(
-        printed.contains("removed") && printed.contains("everything stands where it should"),
+        printed.contains("removed") && printed.contains("nothing to do"),
         "{printed}"
     );
 }

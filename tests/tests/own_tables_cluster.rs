@@ -20,7 +20,7 @@ const LIST: &str = "WATERSHED_LAKE_OWN_TABLES";
 /// Of each node: none yet, a part, and one that others are to lose.
 const BEFORE: [&str; 3] = ["", "acme", "acme,globex,initech"];
 const AFTER: &str = "acme,globex";
-/// Two tenants lie on all shards, so that each node archives them into what it takes for their table.
+/// Two tenants are on all shards, so that each node archives them into what it takes for their table.
 const SPREAD: (&str, &str) = ("WATERSHED_HIGH_VOLUME_TENANTS", "acme,globex");
 const TRIMS: [(&str, &str); 2] = [
     ("WATERSHED_HOT_RETENTION", "1s"),

@@ -1,4 +1,4 @@
-//! SQL over HTTP, as a script would ask it.
+//! SQL over HTTP, as a script uses it.
 
 use arrow::ipc::reader::StreamReader;
 use serde_json::{Value, json};

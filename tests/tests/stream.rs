@@ -100,7 +100,7 @@ impl Socket {
     async fn hear(&mut self) -> Value {
         let frame = tokio::time::timeout(std::time::Duration::from_secs(30), self.0.next())
             .await
-            .expect("it says something");
+            .expect("a message");
         match frame.expect("open").expect("whole") {
             Message::Text(text) => serde_json::from_str(text.as_str()).expect("JSON"),
             Message::Ping(_) => Box::pin(self.hear()).await,
@@ -375,7 +375,7 @@ struct Event {
     data: Value,
 }
 
-/// The first `count` events; who waits in vain is ended after a minute.
+/// The first `count` events, with a timeout of one minute.
 fn events(url: &str, count: usize, options: &[&str]) -> Vec<Event> {
     let mut curl = Command::new("curl");
     curl.args(["--silent", "--no-buffer", "--max-time", "60", url])

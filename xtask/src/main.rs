@@ -55,7 +55,7 @@ fn report(line: &str) {
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
         .parent()
-        .expect("invariant: xtask lies in the workspace")
+        .expect("invariant: xtask is in the workspace")
         .to_owned()
 }
 

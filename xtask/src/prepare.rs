@@ -144,7 +144,7 @@ fn debian() -> anyhow::Result<()> {
         .with_context(|| format!("packages of Debian are missing: {packages:?}"))
 }
 
-/// Says what was installed.
+/// Records what was installed.
 const MARK: &str = ".installed";
 
 /// A copy of the pins beside what was installed says that it is whole.

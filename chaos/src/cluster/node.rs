@@ -10,7 +10,7 @@ use super::Settings;
 use super::disk::Disk;
 use super::process::{Exit, Launch, Process};
 
-/// Where a node stands.
+/// The location of a node.
 #[derive(Debug)]
 pub(super) struct Place {
     pub(super) place: usize,

@@ -1,4 +1,4 @@
-//! OTLP over gRPC, as any exporter sends it; an event's id stands in its span's id.
+//! OTLP over gRPC, as any exporter sends it; an event's id is in its span's id.
 
 use std::ops::Range;
 use std::time::Duration;

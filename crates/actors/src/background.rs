@@ -1,4 +1,4 @@
-//! Work that may wait, on a thread of its own whose priority is lower than that of those who acknowledge.
+//! Background work, on a thread with a lower priority than the threads that acknowledge writes.
 
 use std::io;
 use std::thread;

@@ -1,4 +1,4 @@
-//! Committed events that wait for the lake: so many bytes of them may stand on a node, then its shards take no more.
+//! The archive backlog: committed events that are not in the lake yet. At its limit, shards refuse writes.
 //!
 //! Archived entries that stay for their age do not count; otherwise a node would keep refusing for ten
 //! minutes after the lake is back.

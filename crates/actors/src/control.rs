@@ -23,7 +23,7 @@ use crate::{Ask, StartError};
 
 const FOUND_DEADLINE: Duration = Duration::from_secs(10);
 const FRESH_DEADLINE: Duration = Duration::from_secs(5);
-/// Between two tries to tell the cluster something.
+/// The interval between attempts to propose a command.
 const TELL_AGAIN: Duration = Duration::from_millis(200);
 const LOOK_AGAIN: Duration = Duration::from_millis(2);
 
@@ -65,7 +65,7 @@ impl ControlHandle {
         self.view.clone()
     }
 
-    /// The cluster, as it stands.
+    /// The current state of the cluster.
     pub(crate) fn view(&self) -> Arc<ControlView> {
         Arc::clone(&self.view.borrow())
     }
@@ -121,7 +121,7 @@ impl ControlHandle {
             .await
     }
 
-    /// Says where this node is, unless the cluster knows it, as soon as there is a leader.
+    /// Announces this node's address once there is a leader, if it has changed.
     pub(crate) fn tell_move(&self, me: NodeId, who: JoinNode) {
         let known = |view: &ControlView| {
             view.nodes
@@ -140,7 +140,7 @@ impl ControlHandle {
         });
     }
 
-    /// Has tenants spread over all shards; returns when the log says so.
+    /// Spreads tenants over all shards; returns when that is committed.
     pub(crate) async fn spread(&self, tenants: &[TenantId]) -> Result<(), StartError> {
         for tenant in tenants
             .iter()
@@ -187,7 +187,7 @@ impl ControlHandle {
         self.route.is_reachable(node)
     }
 
-    /// Says where the other nodes are.
+    /// Passes the members' addresses to the transport.
     pub(crate) async fn tell_peers(&self) {
         self.route.peers.set_members(self.others()).await;
     }
@@ -220,7 +220,7 @@ impl ControlHandle {
         self.route.is_leader()
     }
 
-    /// This node, and who appoints, as far as is known here.
+    /// This node, and the control leader if it is known.
     pub(crate) fn me_and_leader(&self) -> (NodeId, Option<NodeId>) {
         (self.route.me, self.route.live_leader())
     }
@@ -244,8 +244,8 @@ impl ControlHandle {
             .collect()
     }
 
-    /// Whether a shard stands on this node alone, as it does until others join. The view alone does not say so: at the
-    /// beginning of its log everything stands on the founder, and a group that others have taken over is not founded again.
+    /// Whether a shard is on this node alone, as it does until others join. The view alone does not say so: at the
+    /// beginning of its log everything is on the founder, and a group that others have taken over is not founded again.
     pub(crate) fn holds_alone(&self, shard: ShardId) -> bool {
         self.is_alone() && self.view().replicas_of(shard) == [self.route.me]
     }

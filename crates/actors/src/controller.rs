@@ -17,7 +17,7 @@ use crate::operator::Operator;
 use crate::status::seen;
 use crate::tick::Tick;
 
-/// Steps between two looks at who is there.
+/// The steps between two checks of which nodes are reachable.
 const STEPS_MAX: usize = 8;
 /// A node that has been silent for so long is given up: others get its replicas.
 const GIVEN_UP: Duration = Duration::from_secs(300);

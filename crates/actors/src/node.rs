@@ -257,7 +257,7 @@ impl Node {
 
     /// A stream of a tenant's events from these cursors on, one for each shard that is to be followed.
     ///
-    /// `filter` says what is worth waking it for: steps hold other events, too.
+    /// `filter` only decides when the stream is woken: steps contain other events too.
     #[must_use]
     pub fn subscribe(
         &self,

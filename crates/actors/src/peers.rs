@@ -31,9 +31,9 @@ pub enum Ask {
     Scan = 38,
     /// Headers of batches; [`watershed_schema::proto::PeerScan`].
     Heads = 39,
-    /// Where a shard stands, as soon as there is more; [`watershed_schema::proto::PeerTail`].
+    /// A shard's positions, once its tail has advanced; [`watershed_schema::proto::PeerTail`].
     Tail = 40,
-    /// Where a shard stands, and which ranges wait for a snapshot; no body.
+    /// A shard's positions and its staged ranges; no body.
     Staged = 41,
     /// The status of the node's replicas; no body.
     Replicas = 42,
@@ -52,7 +52,7 @@ pub enum Ask {
 }
 
 impl Ask {
-    /// The question of a number from the wire.
+    /// The method with this number on the wire.
     #[must_use]
     pub fn from_number(number: u8) -> Option<Self> {
         use Ask::{
@@ -92,14 +92,14 @@ impl Ask {
     }
 }
 
-/// A question to another node.
+/// A request to another node.
 #[derive(Clone, Debug)]
 pub struct Question {
     /// The kind of request.
     pub ask: Ask,
     /// Of which group.
     pub group: GroupId,
-    /// As `ask` says.
+    /// The message that the method takes.
     pub body: Bytes,
     /// Longest time until the answer; past it the outcome is unknown.
     pub deadline: Duration,
@@ -108,10 +108,10 @@ pub struct Question {
 /// The way to other nodes: Raft's calls, and ours.
 #[async_trait]
 pub trait Peers: Transport {
-    /// Brings a question to [`crate::Gateway::answer`] of another node and its answer back.
+    /// Sends a request to [`crate::Gateway::answer`] on another node and returns the response.
     ///
     /// # Errors
-    /// [`TransportError`]; only `Unreachable` and `TooLarge` say that it was not asked.
+    /// [`TransportError`]; only `Unreachable` and `TooLarge` guarantee that nothing was sent.
     async fn ask(&self, to: NodeId, question: Question) -> Result<Bytes, TransportError>;
 
     /// Sets the addresses of the other nodes. A node without an address was removed and is not accepted any

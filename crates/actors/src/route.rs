@@ -42,12 +42,12 @@ pub(crate) struct Route {
     guess: Arc<Mutex<Option<NodeId>>>,
 }
 
-/// Why another node did not do what it was asked.
+/// The failure of a request to another node.
 #[derive(Clone, Debug)]
 pub(crate) enum Unanswered {
     /// The node refused.
     Refused(PeerRefusal),
-    /// Nothing was asked.
+    /// Nothing was sent.
     Unreachable(String),
     /// It may have happened.
     Unknown(String),
@@ -219,7 +219,7 @@ impl Route {
         answer
     }
 
-    /// Asks a node, whether it leads or not.
+    /// Sends a request to a node, whether it leads or not.
     pub(crate) async fn asked(
         &self,
         to: NodeId,

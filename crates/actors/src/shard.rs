@@ -1,4 +1,4 @@
-//! Shards: handles on all of them, and the replicas that stand on this node.
+//! Shards: handles on all of them, and the replicas that are on this node.
 
 mod actor;
 mod ages;

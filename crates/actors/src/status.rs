@@ -46,7 +46,7 @@ fn of(me: NodeId, group: &Status, positions: &Positions) -> ReplicaStatus {
     }
 }
 
-/// Groups with a leader, as their leaders see them: of two that say so the one with the higher term.
+/// The groups as their leaders report them; of two leaders, the one with the higher term.
 pub(crate) fn seen(replicas: &[ReplicaStatus]) -> BTreeMap<GroupId, Seen> {
     let mut leaders = BTreeMap::<GroupId, &ReplicaStatus>::new();
     for replica in replicas

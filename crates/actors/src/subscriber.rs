@@ -38,7 +38,7 @@ pub struct Cursor {
 /// The next range of a shard.
 #[derive(Clone, Debug)]
 pub enum Step {
-    /// Events `[from, to)`: batches of the stream's tenant with the number of their first event, which may lie
+    /// Events `[from, to)`: batches of the stream's tenant with the number of their first event, which may be
     /// before `from`. What is missing was held against the stream's filter already.
     Events {
         /// The shard.
@@ -199,7 +199,7 @@ impl Subscriber {
         Ok(())
     }
 
-    /// Nothing that is wanted lies before the cursor.
+    /// No matching event is before the cursor.
     fn move_on(&mut self, cursor: &Cursor) {
         let Some(follow) = self
             .follows

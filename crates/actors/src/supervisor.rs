@@ -12,7 +12,7 @@ const STOP_DEADLINE: Duration = Duration::from_secs(30);
 
 pub(crate) struct Supervisor;
 
-/// The supervisor hears from its children only.
+/// The supervisor receives only supervision events.
 pub(crate) enum Message {}
 
 impl ractor::Message for Message {}
@@ -50,7 +50,7 @@ impl Actor for Supervisor {
     }
 }
 
-/// Asks an actor to end and waits.
+/// Stops an actor and waits for it.
 pub(crate) async fn join<M: ractor::Message>(actor: &ActorRef<M>) {
     if let Err(error) = actor.stop_and_wait(None, Some(STOP_DEADLINE)).await {
         tracing::warn!(%error, "actor did not stop in time");

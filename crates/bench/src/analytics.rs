@@ -192,7 +192,7 @@ async fn asked(
     }
     answers.dedup();
     let [answer] = &answers[..] else {
-        return Err(anyhow::anyhow!("the same question had different answers"));
+        return Err(anyhow::anyhow!("the same request had different answers"));
     };
     Ok(json!({
         "answer": answer, "wall_s": { "median": percentile(&mut wall, 0.5), "max": percentile(&mut wall, 1.0) },

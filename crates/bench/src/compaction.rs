@@ -20,7 +20,7 @@ pub(super) struct Flags {
 }
 
 impl Flags {
-    /// Settings of the node: compaction waits until it is asked for.
+    /// Settings of the node: compaction waits until it is requested.
     pub(super) fn settings(&self) -> Vec<String> {
         vec![
             "lake_compaction=false".to_owned(),

@@ -209,7 +209,7 @@ fn settings(flags: &Flags) -> Vec<String> {
     own.into_iter().chain(flags.set.iter().cloned()).collect()
 }
 
-/// The value below which `part` of all lie; sorts.
+/// The quantile `part` of the values, which it sorts.
 fn percentile(values: &mut [f64], part: f64) -> f64 {
     values.sort_unstable_by(f64::total_cmp);
     #[expect(

@@ -35,7 +35,7 @@ pub type Answer<T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send>>;
 type Analytics = AnalyticsServiceClient<Service>;
 
 /// One aggregate over events of a name: [`Client::track`].
-#[must_use = "a question is asked when it is awaited"]
+#[must_use = "a query runs only when it is awaited"]
 #[derive(Clone, Debug)]
 pub struct Track {
     service: Analytics,
@@ -44,7 +44,7 @@ pub struct Track {
 }
 
 /// Conversion through a sequence of events: [`Client::funnel`].
-#[must_use = "a question is asked when it is awaited"]
+#[must_use = "a query runs only when it is awaited"]
 #[derive(Clone, Debug)]
 pub struct Funnel {
     service: Analytics,
@@ -53,7 +53,7 @@ pub struct Funnel {
 }
 
 /// Retention by cohort: [`Client::cohort`].
-#[must_use = "a question is asked when it is awaited"]
+#[must_use = "a query runs only when it is awaited"]
 #[derive(Clone, Debug)]
 pub struct Cohort {
     service: Analytics,
@@ -62,7 +62,7 @@ pub struct Cohort {
 }
 
 /// The ratio of two event counts: [`Client::ratio`].
-#[must_use = "a question is asked when it is awaited"]
+#[must_use = "a query runs only when it is awaited"]
 #[derive(Clone, Debug)]
 pub struct Ratio {
     service: Analytics,
@@ -186,7 +186,7 @@ macro_rules! narrowed {
                         .await?
                     {
                         Reply::$question(answer) => Ok(answer),
-                        _ => Err(Error::Protocol("an answer to another question")),
+                        _ => Err(Error::Protocol("the response to another query")),
                     }
                 })
             }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures::Stream;
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Channel;
-use watershed_schema::{EventBatch, limits, proto};
+use watershed_schema::{EventBatch, proto};
 
 use crate::MESSAGE_BYTES_MAX;
 use crate::lake::LakeReader;
@@ -17,8 +17,8 @@ use crate::services::lake_service_client::LakeServiceClient;
 use crate::services::query_service_client::QueryServiceClient;
 use crate::services::subscribe_service_client::SubscribeServiceClient;
 use crate::{
-    ClientBuilder, ClusterAdmin, Credentials, Error, Filter, KeyAdmin, LiveQuery, LiveStream,
-    OnLag, Service, Start, Subscriber, Subscription, Subscriptions,
+    ClusterAdmin, Credentials, Error, Filter, KeyAdmin, LiveQuery, LiveStream, OnLag, Service,
+    Start, Subscriber, Subscription, Subscriptions,
 };
 
 /// A connection to a node; cheap to clone.
@@ -309,7 +309,7 @@ impl Client {
     /// Runs lake maintenance now and returns its steps. `dry_run` only lists orphan files.
     ///
     /// # Errors
-    /// [`Error::Status`]; a round that failed says so in its step.
+    /// [`Error::Status`]; a failed round is reported in its step.
     pub async fn maintain(&self, dry_run: bool) -> Result<Vec<proto::UpkeepStep>, Error> {
         Ok(self
             .lake_service()
@@ -322,7 +322,7 @@ impl Client {
     /// Deletes the tenant's rows, or those of one actor, and returns the steps.
     ///
     /// # Errors
-    /// [`Error::Status`]; a round that failed says so in its step.
+    /// [`Error::Status`]; a failed round is reported in its step.
     pub async fn delete_rows(&self, actor: Option<&str>) -> Result<Vec<proto::UpkeepStep>, Error> {
         let request = proto::DeleteRowsRequest {
             actor: actor.unwrap_or_default().to_owned(),

@@ -70,7 +70,7 @@ impl Subscriber {
         self.subscribe_with(id, filter, start, OnLag::CatchUp).await;
     }
 
-    /// Like [`Self::subscribe`], and says what happens when the stream falls behind.
+    /// Like [`Self::subscribe`], with a policy for a stream that falls behind.
     pub async fn subscribe_with(&self, id: &str, filter: Filter, start: Start, on_lag: OnLag) {
         self.tell(Command::Subscribe(
             id.to_owned(),
@@ -182,7 +182,7 @@ impl Follower {
         for (id, position) in &self.open {
             requests
                 .try_send(subscribe(id, position))
-                .map_err(|_full| Error::Protocol("more requests than there is room for"))?;
+                .map_err(|_full| Error::Protocol("more requests than there is space for"))?;
         }
         let responses = self
             .service

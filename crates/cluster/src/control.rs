@@ -1,4 +1,4 @@
-//! The control group: who belongs to the cluster, which nodes hold which shard, which tenants are spread.
+//! The control group: the cluster's members, the placement of shards, and the tenants that are spread.
 //!
 //! [`Control`] is what its log amounts to, the same on every node; [`next_step`] says what the controller on its
 //! leader should do next. Both are pure: the log, the clock and the network are others'.

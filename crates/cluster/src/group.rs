@@ -55,7 +55,7 @@ const ELECTION_MAX_MS: u64 = 800;
 const SNAPSHOT_MS: u64 = 4_000;
 const PURGE_DEADLINE: Duration = Duration::from_secs(10);
 
-/// Why a group did not do what it was asked.
+/// The failure of an operation on a group.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum GroupError {
     /// This node is not the leader; nothing was written.
@@ -70,7 +70,7 @@ pub enum GroupError {
     /// Another leader's entry took the place of what was proposed; it may or may not be committed.
     #[error("another node took over, the outcome is unknown")]
     Unknown,
-    /// It took too long; what was asked may still happen.
+    /// The operation timed out and may still complete.
     #[error("no leader within {0:?}")]
     NoLeader(Duration),
     /// A message of another node is invalid.
@@ -238,7 +238,7 @@ impl Group {
     }
 
     /// Puts a command into the log; returns when it is committed on a quorum and applied here. That may be never while
-    /// this node is a leader without a quorum: who cannot wait sets a deadline, and the outcome is then unknown.
+    /// this node is a leader without a quorum. After a caller's timeout the outcome is unknown.
     ///
     /// # Errors
     /// [`GroupError::NotLeader`]: nothing was written. [`GroupError::Unknown`] and [`GroupError::Stopped`] leave the
@@ -284,7 +284,7 @@ impl Group {
     }
 
     /// Confirms leadership with a quorum and waits until everything committed before is applied here. Only the leader
-    /// can: ask it on its node.
+    /// can do this.
     ///
     /// # Errors
     /// [`GroupError::NotLeader`], also for a leader that finds no quorum; [`GroupError::Stopped`].

@@ -1,4 +1,4 @@
-//! Where a shard's replicas should stand: rendezvous hashing over nodes, different zones first.
+//! Replica placement: rendezvous hashing over nodes, different zones first.
 
 use std::collections::BTreeSet;
 

@@ -171,7 +171,7 @@ mod tests {
         ring
     }
 
-    /// Never change these: events of years lie where they say.
+    /// Never change these: they determine the shards of stored events.
     #[test]
     fn vectors() {
         let ring = spread(16);

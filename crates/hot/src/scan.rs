@@ -74,7 +74,7 @@ impl ScanRequest {
 /// A batch and the number of its first event.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Block {
-    /// Number of the batch's first event; may be below what was asked for.
+    /// Number of the batch's first event; may be below what was requested.
     pub first_seq: Seq,
     /// Still compressed.
     pub batch: SealedBatch,

@@ -3,7 +3,7 @@
 //! Under steady load new entries reuse the pages that trimming frees, and nothing happens here. When
 //! more than a fifth of the file is free, it shrinks in small steps between writes.
 //!
-//! A checkpoint needs room for a second copy of the write-ahead log, and one that fails keeps the
+//! A checkpoint needs space for a second copy of the write-ahead log, and one that fails keeps the
 //! space it has taken. On a nearly full disk the log is therefore kept short, and a checkpoint runs
 //! only if it fits.
 
@@ -108,7 +108,7 @@ impl Space {
         Ok(free > pages)
     }
 
-    /// Moves the write-ahead log into the file and truncates both, if there is room for that.
+    /// Moves the write-ahead log into the file and truncates both, if there is space for that.
     fn checkpoint(&self, connection: &Connection) -> Result<(), HotError> {
         let bytes = number(connection, "page_count")? * u64::from(PAGE_BYTES);
         if bytes.saturating_sub(self.files.main_bytes()) > self.files.available_bytes() {

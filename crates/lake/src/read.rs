@@ -121,7 +121,7 @@ impl Pinned {
 }
 
 impl Pinned {
-    /// Without those that have none of the ids; they are asked many at once.
+    /// Removes the files that have none of the ids, checking many concurrently.
     async fn by_bloom_filters(
         &self,
         files: Vec<FileToRead>,

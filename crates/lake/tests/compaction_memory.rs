@@ -29,7 +29,7 @@ const THREADS: usize = 2;
 /// Memory other than decoded rows: footers and manifests of all files (18 MiB), bytes of files, the file that is made.
 const REST: usize = 48 * MIB;
 
-/// A file of rows whose traces lie among those of all others, with long texts that are all different.
+/// A file of rows whose traces are among those of all others, with long texts that are all different.
 fn rows(file: u64) -> Rows {
     let (from, to) = (1 + file * ROWS_OF_A_FILE, 1 + (file + 1) * ROWS_OF_A_FILE);
     let mut batch = BatchBuilder::new(TenantId::default(), 0);

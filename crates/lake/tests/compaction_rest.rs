@@ -65,7 +65,7 @@ fn is_commit(asked: &Asked) -> bool {
     asked.method == "POST" && asked.path.ends_with("/tables/events")
 }
 
-/// A commit that does what it says it did not, once.
+/// A commit that is applied but reports a failure, once.
 fn one_lost_answer() -> impl FnMut(&Asked) -> Option<Fault> + Send {
     let mut left = Some(Fault::Applied(500));
     move |asked| if is_commit(asked) { left.take() } else { None }

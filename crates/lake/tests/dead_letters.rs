@@ -62,7 +62,7 @@ async fn pass_over(lake: &Lake, from: u64, to: u64) {
     lake.commit(&request).await.expect("works");
 }
 
-/// Where the lake keeps its letters.
+/// Where the lake keeps its dead letters.
 fn files(dir: &Path) -> Vec<PathBuf> {
     let folder = dir.join("warehouse/watershed/events/_dead_letters");
     let mut files: Vec<_> = std::fs::read_dir(folder)

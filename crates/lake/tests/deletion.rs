@@ -138,7 +138,7 @@ async fn check(delete_filter: &DeleteFilter, goes: impl Fn(&Row) -> bool) {
     assert_eq!(
         rows(&pinned.table).await,
         before,
-        "who pinned an older snapshot reads it"
+        "a reader that pinned an older snapshot reads it"
     );
     // The watermark is unchanged: archiving goes on where it was.
     world.commit(OURS, (121, 131), EPOCH).await;

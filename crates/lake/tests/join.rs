@@ -134,7 +134,7 @@ async fn small_ranges_of_many_shards_are_one_file_of_each_partition() {
             .files_of_shard(&wanted)
             .await
             .expect("lists");
-        assert!(!found.is_empty(), "who reads a shard finds it");
+        assert!(!found.is_empty(), "a reader of a shard finds it");
     }
 }
 

@@ -1,4 +1,4 @@
-//! The time of day, for those who note it or reckon back from it.
+//! The wall clock.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 

@@ -140,7 +140,7 @@ pub(crate) fn mark_removed(folder: &Path) -> anyhow::Result<String> {
     Ok(identity.removal(folder))
 }
 
-/// The folder has its name before anybody is asked: who dies while it joins is not taken for another node the next time.
+/// Stores the folder's join id before contacting other nodes, so that a crash while joining does not create a second member.
 async fn first_start(
     config: &Config,
     begun: Option<Identity>,

@@ -208,8 +208,10 @@ pub enum CallError {
         /// The node.
         to: NodeId,
     },
-    /// There was no room among the bytes in flight before the deadline. Nothing was sent.
-    #[error("node {to}: {limit} bytes are in flight, no room for {bytes} more before the deadline")]
+    /// The limit of bytes in flight was reached until the deadline. Nothing was sent.
+    #[error(
+        "node {to}: {limit} bytes are in flight, no space for {bytes} more before the deadline"
+    )]
     Busy {
         /// The node.
         to: NodeId,
@@ -234,8 +236,8 @@ pub enum CallError {
         /// Deadline, or end of the session.
         why: &'static str,
     },
-    /// The request was carried out; the answer is larger than the room that the caller made for it.
-    #[error("answer of {bytes} bytes, the caller made room for {limit}")]
+    /// The request was carried out, but the response exceeds the size that the caller reserved.
+    #[error("answer of {bytes} bytes, the caller reserved {limit}")]
     AnswerTooLarge {
         /// Size of the answer.
         bytes: usize,

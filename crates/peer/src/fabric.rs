@@ -150,7 +150,7 @@ impl Fabric {
         self.directory.forget(node).await;
     }
 
-    /// Connects to whoever answers at an address, and says who it is when the session is up. From then on the node is
+    /// Connects to an address and returns the node's identity once the session is up. From then on the node is
     /// dialled at the address that it advertises.
     ///
     /// # Errors
@@ -174,7 +174,7 @@ impl Fabric {
         }
     }
 
-    /// Calls a node. Returns by the deadline, which includes the wait for room among the bytes in flight.
+    /// Calls a node. Returns by the deadline, which includes the wait for space among the bytes in flight.
     ///
     /// # Errors
     /// [`CallError`]; [`CallError::nothing_was_sent`] says whether the peer may have seen the call.
@@ -294,7 +294,7 @@ async fn start_library(
     Ok(Server::spawn_linked(None, server, (), root).await?.0)
 }
 
-/// Parent of all actors; hears of failures.
+/// The supervisor of all actors.
 struct Root;
 
 enum Nothing {}

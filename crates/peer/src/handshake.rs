@@ -9,7 +9,7 @@
 //!    adopts ◀────────────────── Accepted; adopts
 //! ```
 //!
-//! Whoever refuses says why before it closes, so that the reason is in the logs of both.
+//! A node that refuses sends its reason before closing, so that it is in both logs.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -65,7 +65,7 @@ pub(crate) enum Dialled {
     Superseded(NodeId),
 }
 
-/// Dials `address`, where `expected` should answer if it is known who.
+/// Dials `address`, and checks the node against `expected` if that is given.
 pub(crate) async fn dial(
     home: &Arc<Home>,
     arbiter: &dyn Arbiter,
@@ -298,7 +298,7 @@ async fn as_acceptor(
     Ok((claim, Shaken::new(candidate, credential, &mine, &theirs)))
 }
 
-/// Version and form were checked when the Hello was read; here who it is.
+/// Checks the peer's identity; version and format were checked when the Hello was read.
 fn is_welcome(
     wire: &Wire,
     theirs: &Hello,

@@ -1,4 +1,4 @@
-//! The first messages of a connection: who are you, and do we belong together.
+//! The first messages of a connection: the identity of each node and of its cluster.
 //!
 //! A message is 12 bytes of head (magic, version, kind, length) and a body. Head and refusal are the same in all
 //! versions, so that two nodes that do not understand each other can at least say so.

@@ -1,4 +1,4 @@
-//! The connection between the nodes of a cluster: who is there, and calls with deadlines.
+//! The transport between the nodes of a cluster: sessions, and calls with deadlines.
 //!
 //! Must not know Raft, shards, SQL or gRPC: a call is a kind, a group and bytes.
 //!

@@ -44,7 +44,7 @@ impl Arrivals {
     }
 }
 
-/// Hears the library's events.
+/// Receives the library's events.
 pub(crate) struct Events(pub(crate) Arc<Arrivals>);
 
 impl NodeEventSubscription for Events {

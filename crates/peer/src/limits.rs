@@ -4,13 +4,13 @@ use std::time::Duration;
 
 /// Largest body of a request or an answer on this session, bytes. Larger things take another connection.
 pub const BODY_BYTES_MAX: usize = 256 * 1024;
-/// Bytes in flight to one peer: bodies sent plus the answers that were made room for.
+/// Bytes in flight to one peer: request bodies plus the space reserved for responses.
 pub const IN_FLIGHT_BYTES_MAX: usize = 1024 * 1024;
 /// Largest body and largest answer of an urgent request, bytes.
 pub const URGENT_BYTES_MAX: usize = 4 * 1024;
 /// Urgent bytes in flight to one peer: they do not wait behind the others, but they are counted too.
 pub const URGENT_IN_FLIGHT_BYTES_MAX: usize = 256 * 1024;
-/// Room for the answer, bytes, if the caller asks for no other.
+/// The default space for a response, in bytes.
 pub const ANSWER_BYTES_DEFAULT: usize = 4 * 1024;
 /// Counted for each request beside its body, bytes: headers and bookkeeping, so that empty calls are bounded too.
 pub const REQUEST_OVERHEAD_BYTES: usize = 256;
@@ -62,11 +62,11 @@ const _: () = assert!(
 );
 const _: () = assert!(
     BODY_BYTES_MAX * 2 + REQUEST_OVERHEAD_BYTES <= IN_FLIGHT_BYTES_MAX,
-    "the largest call must find room"
+    "the largest call must find space"
 );
 const _: () = assert!(
     URGENT_BYTES_MAX * 2 + REQUEST_OVERHEAD_BYTES <= URGENT_IN_FLIGHT_BYTES_MAX,
-    "the largest urgent call must find room"
+    "the largest urgent call must find space"
 );
 const _: () = assert!(
     REASON_BYTES_MAX < URGENT_BYTES_MAX,

@@ -52,7 +52,7 @@ impl Link {
         Self { stop, task }
     }
 
-    /// Asks it to end; the task is done when the library has let the connection go.
+    /// Closes it; the task ends when the library has released the connection.
     pub(crate) fn stop(self) -> JoinHandle<()> {
         self.stop.send_replace(true);
         self.task

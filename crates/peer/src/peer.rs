@@ -57,7 +57,7 @@ enum Message {
     Dial,
     /// A dial has ended.
     Dialled(Result<Dialled, DialError>),
-    /// A connection in the handshake asks for the place.
+    /// A connection in its handshake requests to become the session.
     Claim {
         candidate: Candidate,
         advertised: String,

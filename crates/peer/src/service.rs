@@ -9,7 +9,7 @@ use crate::limits::{
     ANSWER_BYTES_DEFAULT, BODY_BYTES_MAX, REQUEST_OVERHEAD_BYTES, URGENT_BYTES_MAX,
 };
 
-/// A service says no; the reason goes to the caller, cut to [`crate::limits::REASON_BYTES_MAX`].
+/// A refusal by a service; the reason goes to the caller, cut to [`crate::limits::REASON_BYTES_MAX`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refused(pub String);
 
@@ -25,7 +25,7 @@ pub trait Service: Send + Sync + 'static {
     -> Result<Bytes, Refused>;
 }
 
-/// One call: its words and the room that it needs on the way.
+/// A request, and the space reserved for its response.
 #[derive(Clone, Debug)]
 pub struct Request {
     /// The type of the request, defined by the service.
@@ -34,14 +34,14 @@ pub struct Request {
     pub group: u32,
     /// At most [`BODY_BYTES_MAX`].
     pub body: Bytes,
-    /// Room for the answer, bytes, counted among the bytes in flight; a larger answer is an error.
+    /// Space for the answer, bytes, counted among the bytes in flight; a larger answer is an error.
     pub answer_bytes_max: usize,
     /// Does not wait behind other bytes. Body and answer at most [`URGENT_BYTES_MAX`]: for heartbeats and votes.
     pub urgent: bool,
 }
 
 impl Request {
-    /// A call with room for an answer of [`ANSWER_BYTES_DEFAULT`].
+    /// A call with space for an answer of [`ANSWER_BYTES_DEFAULT`].
     #[must_use]
     pub fn new(kind: u8, group: u32, body: Bytes) -> Self {
         Self {
@@ -53,7 +53,7 @@ impl Request {
         }
     }
 
-    /// With room for an answer of so many bytes.
+    /// With space for an answer of so many bytes.
     #[must_use]
     pub fn answer_bytes_max(self, answer_bytes_max: usize) -> Self {
         Self {
@@ -79,7 +79,7 @@ impl Request {
         };
         for (what, bytes) in [
             ("request", self.body.len()),
-            ("room for the answer", self.answer_bytes_max),
+            ("space for the answer", self.answer_bytes_max),
         ] {
             if bytes > limit {
                 return Err(CallError::TooLarge { what, bytes, limit });

@@ -85,7 +85,7 @@ impl Session {
         let left = deadline.saturating_duration_since(Instant::now());
         let frame = wire::call(self.token, &request, left);
         let (done, answered) = oneshot::channel();
-        // The permit is freed when the bytes are, which is not when the caller stops waiting: then they may still lie
+        // The permit is freed when the bytes are, which is not when the caller stops waiting: then they may still be
         // in a queue before a frozen peer. The task ends with the answer or the session.
         tokio::spawn(carry(self.gateway.clone(), self.to, frame, permit, done));
         match timeout_at(deadline, answered).await {
@@ -119,7 +119,7 @@ impl Session {
         }
     }
 
-    /// Asks whether the peer is there; the number of misses in a row.
+    /// Sends a heartbeat; returns the number of consecutive misses.
     pub(crate) async fn heartbeat(&self) -> u32 {
         let asked = Instant::now();
         let answer = timeout(

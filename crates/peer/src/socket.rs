@@ -76,7 +76,7 @@ pub(crate) struct Wire {
 }
 
 impl Wire {
-    /// The side that connected. The host of `address` is sent as the server's name; who answers is checked after the Hello.
+    /// The dialling side. The host of `address` is sent as the server name; the peer is verified after the Hello.
     pub(crate) async fn dialled(
         tcp: TcpStream,
         identity: Option<&Identity>,

@@ -54,7 +54,7 @@ fn head(token: u64, tag: u8, bytes: usize) -> Vec<u8> {
     frame
 }
 
-/// The token and what is asked. The error is for the caller.
+/// Decodes the token and the request.
 pub(crate) fn read(mut frame: Bytes) -> Result<(u64, Asked), String> {
     let (version, tag) = (take::<1>(&mut frame)?[0], take::<1>(&mut frame)?[0]);
     if version != VERSION {
@@ -104,7 +104,7 @@ pub(crate) enum Answer {
     Refused(Refused),
     /// The deadline passed while the service was at it.
     Expired,
-    /// The answer has so many bytes, more than the caller makes room for.
+    /// The answer has so many bytes, more than the caller reserved.
     TooLarge(usize),
 }
 

@@ -80,7 +80,7 @@ pub enum PumpError {
         /// The limit.
         max: usize,
     },
-    /// The node is not reached, does not answer in time, or says to come again.
+    /// The node is unreachable, times out, or requests a retry.
     #[error("node: {reason}")]
     NodeAway {
         /// The cause.

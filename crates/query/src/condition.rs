@@ -165,7 +165,7 @@ pub(crate) fn planned(
     }
 }
 
-/// Whether it asks for more than one row.
+/// Whether it needs more than one row.
 fn folds(expression: &Expr) -> datafusion::error::Result<bool> {
     expression.exists(|part| {
         Ok(matches!(

@@ -62,7 +62,7 @@ pub enum QueryError {
     },
     /// A live query's open windows hold too much.
     #[error(
-        "the live query has more than {limit} {what} open: group by less, or ask for shorter or fewer windows"
+        "the live query has more than {limit} {what} open: group by less, or use shorter or fewer windows"
     )]
     LiveLimit {
         /// Windows or groups.

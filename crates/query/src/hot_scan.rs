@@ -57,7 +57,7 @@ impl Scan<'_> {
         )?))
     }
 
-    /// The same of shards on other nodes, which are asked one thing at a time.
+    /// The same for shards on other nodes, with one request at a time.
     pub(crate) fn plan_remote(&self, ranges: &[HotRange]) -> Arc<dyn ExecutionPlan> {
         Arc::new(RemoteScan::new(
             ranges.iter().map(|range| self.of(range)).collect(),

@@ -99,7 +99,7 @@ impl Drop for Part {
         if !self.location.read.lock().insert(self.range.start) {
             return;
         }
-        // Where a row lies is not known; parts add up to all rows.
+        // The offsets of rows are unknown; parts add up to all rows.
         let before = |byte: u64| self.location.file.rows * byte.min(self.size) / self.size.max(1);
         self.progress.read_part(
             before(self.range.end) - before(self.range.start),

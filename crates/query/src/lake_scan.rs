@@ -300,7 +300,7 @@ fn null_counts(file: &FileToRead) -> Statistics {
     }
 }
 
-/// Filters that Parquet can check: those that do not ask for `_tier`.
+/// The filters that Parquet can check: those without `_tier`.
 fn physical(
     state: &dyn Session,
     all: &SchemaRef,

@@ -9,7 +9,7 @@
 //! not plan it alike.
 //!
 //! ```text
-//! asking node                                             node with the events
+//! requesting node                                         node with the events
 //! Final ─ Union ┬ Partial ─ lake, shards that are here
 //!               └ RemoteStates ── PeerPartial, again ──▶  the same plan over a slice of the shard, as far as its Partial
 //!                              ◀── PeerStates ──────────  states, and where to go on

@@ -25,7 +25,7 @@ pub(crate) struct Events {
     pub(crate) tenant: TenantId,
     pub(crate) hot: Arc<dyn HotTier>,
     pub(crate) ranges: Vec<HotRange>,
-    /// Where the hot tier stood when it was asked.
+    /// The positions of the hot tier when the query began.
     pub(crate) tails: Vec<HotRange>,
     pub(crate) pinned: Option<View>,
     /// The amount read so far.

@@ -268,7 +268,7 @@ async fn what_does_not_change_is_read_once() {
     assert_eq!(
         requests(&cold, &forgetful, all).await,
         first,
-        "without a cache everything is asked for again"
+        "without a cache everything is requested again"
     );
 }
 

@@ -59,7 +59,7 @@ async fn reported(history: &mut History, from: Seq) -> Vec<(u64, String)> {
                 assert_eq!(
                     row.get(Column::Shard).expect("whole"),
                     None,
-                    "where it stands is not a part of it"
+                    "where it is is not a part of it"
                 );
                 events.push((seq, id));
             }

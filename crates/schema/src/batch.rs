@@ -109,7 +109,7 @@ impl EventBatch {
         &self.body
     }
 
-    /// Bytes that it takes in memory: beside the body where each event stands, its id's hash, and where its texts do that
+    /// Bytes that it takes in memory: beside the body where each event is, its id's hash, and where its texts do that
     /// filters read ([`Self::texts`]), once they are first used.
     #[must_use]
     pub fn memory_bytes(&self) -> usize {
@@ -173,7 +173,7 @@ fn row_at<'a>(body: &'a [u8], shared: &[Range<usize>], place: &RowPlace) -> Row<
     }
 }
 
-/// Where everything stands in a body.
+/// The offsets of the parts of a body.
 pub(crate) struct Index {
     shared: Vec<Range<usize>>,
     rows: Vec<RowPlace>,

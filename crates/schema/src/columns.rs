@@ -91,7 +91,7 @@ macro_rules! columns {
 }
 
 impl Column {
-    /// Everything the registry says of it.
+    /// Its entry in the registry.
     #[must_use]
     pub fn spec(self) -> &'static Spec {
         &Self::SPECS[usize::from(self.id()) - 1]
@@ -169,7 +169,7 @@ columns! {
     25 EndedAt "ended_at" Time optional Timing Event "operation end (ISO)";
     26 DurationMs "duration_ms" Float optional Timing Event "elapsed milliseconds, may be fractional";
     27 CpuTimeMs "cpu_time_ms" Float optional Timing Event "CPU milliseconds used";
-    28 Outcome "outcome" Text optional Outcome Event "normalised result word: success error timeout canceled exceeded_cpu ...";
+    28 Outcome "outcome" Text optional Outcome Event "normalised result: success error timeout canceled exceeded_cpu ...";
     29 OutcomeReason "outcome_reason" Text optional Outcome Event "short human reason";
     30 StatusCode "status_code" Int optional Outcome Event "protocol status number (HTTP, gRPC or OTel status depending on source)";
     31 ErrorType "error_type" Text optional Outcome Event "error class";
@@ -239,7 +239,7 @@ columns! {
     95 RpcSystem "rpc_system" Text optional Rpc Event "grpc, capnproto ... ";
     96 RpcService "rpc_service" Text optional Rpc Event "RPC service";
     97 RpcMethod "rpc_method" Text optional Rpc Event "RPC method";
-    98 RpcStatus "rpc_status" Text optional Rpc Event "RPC status word";
+    98 RpcStatus "rpc_status" Text optional Rpc Event "RPC status name";
     99 PageTitle "page_title" Text optional WebMarketing Event "page title";
     100 PageSearch "page_search" Text optional WebMarketing Event "search string of the page";
     101 CampaignName "campaign_name" Text optional WebMarketing Event "utm_campaign";

@@ -41,13 +41,13 @@ pub const EVENT_TYPES: [(EventType, &str); 10] = [
 ];
 
 impl EventType {
-    /// The word in the column `event_type`.
+    /// The value in the column `event_type`.
     #[must_use]
     pub fn as_str(self) -> &'static str {
         EVENT_TYPES[self as usize].1
     }
 
-    /// The type of a word.
+    /// The type with this name.
     #[must_use]
     pub fn from_word(word: &str) -> Option<Self> {
         EVENT_TYPES

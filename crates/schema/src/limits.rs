@@ -63,7 +63,7 @@ const _: () = assert!(
 );
 const _: () = assert!(
     BATCH_UNFOLDED_BYTES_MAX / BATCH_ROWS_MAX >= 16 * 1024,
-    "a full batch has room for a resource in each row"
+    "a full batch has space for a resource in each row"
 );
 const _: () = assert!(
     ATTRIBUTE_VALUE_BYTES_MAX < MESSAGE_BYTES_MAX,

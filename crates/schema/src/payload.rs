@@ -1,7 +1,7 @@
 //! A payload column as JSON text: what SQL sees.
 //!
 //! OTLP values keep their kind: integers exact, doubles with a point or exponent, bytes as `{"$bytes": base64}`,
-//! doubles that JSON lacks as `{"$double": "NaN"}`. A key that stands twice stands twice.
+//! doubles that JSON lacks as `{"$double": "NaN"}`. A repeated key is kept.
 
 mod renderer;
 
@@ -162,7 +162,7 @@ pub fn quote(text: &str, out: &mut String) {
         let mut escaped = Vec::with_capacity(2 * text.len());
         escape(text.as_bytes(), &mut escaped);
         out.push_str(
-            &String::from_utf8(escaped).expect("invariant: what stands between escapes is whole"),
+            &String::from_utf8(escaped).expect("invariant: what is between escapes is whole"),
         );
     }
     out.push('"');
@@ -185,7 +185,7 @@ fn is_plain(text: &[u8]) -> bool {
         .fold(false, |found, byte| found | is_escaped(*byte))
 }
 
-/// Bytes that must be escaped are never part of another character; what lies between them is copied in one go.
+/// Bytes that must be escaped are never part of another character; what is between them is copied in one go.
 fn escape(text: &[u8], out: &mut Vec<u8>) {
     let mut plain = 0;
     for (at, byte) in text

@@ -4,7 +4,7 @@
 
 use crate::Seq;
 
-/// Where a shard stands. The setters assert the order, in release builds too.
+/// A shard's positions. The setters assert their order, in release builds too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Positions {
     trimmed: Seq,
@@ -59,7 +59,7 @@ impl Positions {
     pub fn set_staged(&mut self, staged: Seq) {
         assert!(
             self.staged <= staged && staged <= self.tail,
-            "invariant: staged lies between itself and the tail"
+            "invariant: staged is between itself and the tail"
         );
         self.staged = staged;
     }
@@ -68,7 +68,7 @@ impl Positions {
     pub fn set_archived(&mut self, archived: Seq) {
         assert!(
             self.archived <= archived && archived <= self.staged,
-            "invariant: archived lies between itself and staged"
+            "invariant: archived is between itself and staged"
         );
         self.archived = archived;
     }

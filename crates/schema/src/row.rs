@@ -67,7 +67,7 @@ impl<'a> Value<'a> {
 #[derive(Clone, Debug)]
 pub struct Projection {
     columns: Vec<Column>,
-    /// By field number. With the kind: the registry's lines lie far apart.
+    /// By field number. With the kind: the registry's lines are far apart.
     slots: [(u8, Kind); 192],
 }
 

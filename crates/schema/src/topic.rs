@@ -115,13 +115,13 @@ impl Pattern {
         })
     }
 
-    /// Whether it asks for every topic.
+    /// Whether it matches every topic.
     #[must_use]
     pub fn is_everything(&self) -> bool {
         self.tail == Tail::Everything
     }
 
-    /// Whether it asks for this topic.
+    /// Whether it matches this topic.
     #[must_use]
     pub fn matches(&self, topic: &str) -> bool {
         let below = || topic.strip_prefix(self.prefix.as_str());

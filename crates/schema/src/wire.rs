@@ -63,7 +63,7 @@ pub fn end_nested(out: &mut [u8], mark: usize) {
     }
 }
 
-/// A field as it stands on the wire.
+/// A field as encoded on the wire.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Raw<'a> {
     /// Varint.

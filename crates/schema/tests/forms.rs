@@ -14,7 +14,7 @@ use watershed_schema::{
     proto,
 };
 
-/// A value as a test says it.
+/// A value in a test.
 #[derive(Clone, Debug, PartialEq)]
 enum Stated {
     Text(String),

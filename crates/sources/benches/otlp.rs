@@ -1,4 +1,4 @@
-//! The CPU parts of an append: decode, rows, LZ4. prost alone stands beside them for comparison.
+//! The CPU parts of an append: decode, rows, LZ4; and prost alone for comparison.
 
 #![allow(missing_docs, clippy::unwrap_used, reason = "a benchmark")]
 

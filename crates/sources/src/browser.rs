@@ -2,7 +2,7 @@
 //!
 //! A request is a record, an array of records, or an envelope
 //! `{"sessionId":…,"pageUrl":…,"traceparent":…,"userId":…,"anonymousId":…,"userAgent":…,"timestamp":…,<list>:[record, …]}`;
-//! also several of these, one a line. Any of the shared members may stand in a record instead, and wins there.
+//! also several of these, one a line. Any of the shared members may be in a record instead, and wins there.
 
 use serde_json::value::RawValue;
 use watershed_schema::limits::RECORD_BYTES_MAX;
@@ -50,7 +50,7 @@ impl Kind {
         object.rest(&[&SHARED[..], self.shared, own].concat())
     }
 
-    /// The records of an object, and what it says for all of them; without a list it is a record itself.
+    /// The records of an object and their shared members; without a list, the object is the record.
     fn split<'a>(&self, raw: &'a RawValue) -> Result<(Envelope<'a>, Vec<&'a RawValue>), Fault> {
         let members = Object::of(raw).unwrap_or_default();
         let Some(records) = members.list(self.list)? else {

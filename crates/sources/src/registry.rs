@@ -1,6 +1,6 @@
 //! Every source by name. A new one is a file of its own and a line here.
 //!
-//! The HTTP routes, `IngestService.Send`, `watershed sources` and `tests/every_source.rs` are built
+//! The HTTP routes, `IngestService.Send`, `watershed sources` and `tests/sources/every_source.rs` are built
 //! from this list.
 
 use crate::otlp::Signal;
@@ -13,7 +13,7 @@ use watershed_schema::limits::MESSAGE_BYTES_MAX;
 /// A source of events.
 #[derive(Debug)]
 pub struct Source {
-    /// Its name: what stands in `event_source`.
+    /// Its name, as stored in `event_source`.
     pub name: &'static str,
     /// A short description.
     pub about: &'static str,

@@ -186,7 +186,7 @@ impl Row<'_, '_> {
         [self.context.tenant.as_str(), "/", id].concat()
     }
 
-    /// The same of an id that may say its owner already, and then stays as it is.
+    /// The same for an id that may already include its owner, and then stays as it is.
     pub(crate) fn qualified(&self, id: &str) -> String {
         let is_qualified = id
             .strip_prefix(self.context.tenant.as_str())

@@ -89,7 +89,7 @@ pub struct Stream {
     _memory: Reservation,
 }
 
-/// The matching events of a step that no message has had room for yet.
+/// The matching events of a step that no message has had space for yet.
 struct Unsent {
     shard: ShardId,
     to: Seq,

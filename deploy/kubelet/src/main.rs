@@ -26,7 +26,7 @@ struct Flags {
     /// The output of `kubectl kustomize`.
     #[arg(long, value_name = "FILE")]
     manifests: PathBuf,
-    /// Program that stands for the image.
+    /// Program that represents the image.
     #[arg(long, value_name = "FILE")]
     binary: PathBuf,
     /// Folder for volumes and logs; absent means memory, gone at the end.

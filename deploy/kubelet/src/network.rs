@@ -53,7 +53,7 @@ impl Network {
         Ok(address)
     }
 
-    /// Takes a pod off the network; its connections end without a word.
+    /// Takes a pod off the network; its connections end silently.
     ///
     /// # Errors
     /// When there is none of that name.

@@ -32,7 +32,7 @@ pub struct World {
     pub network: Network,
     /// The pods that exist.
     pub board: Arc<Board>,
-    /// Stands for the image.
+    /// Replaces the image.
     pub binary: PathBuf,
     /// Volumes that last, and logs.
     pub data: PathBuf,
@@ -108,7 +108,7 @@ impl Pod {
         self.status.lock().clone()
     }
 
-    /// Tells it something; it may be gone already.
+    /// Sends it a command; it may have ended already.
     pub fn order(&self, order: Order) {
         drop(self.orders.try_send(order));
     }

@@ -1,4 +1,4 @@
-//! Questions to a container: how they are asked, and when an answer counts.
+//! Probes of a container, and their thresholds.
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
@@ -37,7 +37,7 @@ impl Prober {
         }
     }
 
-    /// Asks if it is time to.
+    /// Runs the probe if it is due.
     pub fn tick(
         &mut self,
         now: Instant,

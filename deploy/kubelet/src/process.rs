@@ -21,7 +21,7 @@ pub struct Start {
     pub pod: String,
     /// Folder of the pod, gone with it.
     pub work: PathBuf,
-    /// Program that stands for the image.
+    /// Program that represents the image.
     pub binary: PathBuf,
     /// Hosts file.
     pub hosts: PathBuf,

@@ -1,4 +1,4 @@
-//! Programs of the system, run to their end; and what the player has to say.
+//! Runs system programs, and prints progress.
 
 use std::path::Path;
 use std::process::{Child, Command, Stdio};

@@ -94,7 +94,7 @@ impl Controller {
         self.wait_ready(ordinal)
     }
 
-    /// Tells a pod something.
+    /// Sends a command to a pod.
     pub fn order(&self, ordinal: u32, order: Order) {
         if let Some(pod) = self.pods.get(&ordinal) {
             pod.order(order);

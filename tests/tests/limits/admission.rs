@@ -34,7 +34,7 @@ struct InFlight {
 }
 
 impl InFlight {
-    /// Leaves no room for another request of its size.
+    /// Leaves no space for another request of its size.
     async fn begin(server: &Server) -> Self {
         let body = spans(0, 400).encode_to_vec();
         assert!(
@@ -72,10 +72,9 @@ async fn expect_refused_by_grpc(server: &Server, request: ExportTraceServiceRequ
         .await
         .traces(request)
         .await
-        .expect_err("no room");
+        .expect_err("no space");
     assert_eq!(refused.code(), Code::ResourceExhausted, "{refused}");
-    let retry =
-        tonic_types::StatusExt::get_details_retry_info(&refused).expect("says when to come back");
+    let retry = tonic_types::StatusExt::get_details_retry_info(&refused).expect("a retry time");
     assert!(
         retry.retry_delay.is_some_and(|wait| !wait.is_zero()),
         "{retry:?}"
@@ -91,7 +90,7 @@ fn expect_refused_by_http(server: &Server, request: &ExportTraceServiceRequest) 
     assert_eq!(refused.status, 429, "{refused:?}");
     let seconds: u64 = refused
         .header("retry-after")
-        .expect("says when to come back")
+        .expect("a retry time")
         .parse()
         .expect("seconds");
     assert!(seconds >= 1, "{refused:?}");

@@ -150,7 +150,7 @@ fn policy_faults(manifests: &Manifests, container: &Container, labels: &Labels) 
     faults
 }
 
-/// A monitor asks exactly one service, at a port that it has.
+/// A monitor scrapes exactly one service, at a port that it has.
 pub(super) fn monitor_faults(manifests: &Manifests) -> Vec<String> {
     let [monitor] = manifests.monitors.as_slice() else {
         return vec!["one ServiceMonitor is wanted".to_owned()];

@@ -70,7 +70,7 @@ fn probe_faults(container: &Container) -> Vec<String> {
         .into_iter()
         .filter(|(_, probe, path)| !is_right(probe, path));
     wrong
-        .map(|(name, _, path)| format!("{name} must ask {path} at port http"))
+        .map(|(name, _, path)| format!("{name} must request {path} at port http"))
         .collect()
 }
 

@@ -83,7 +83,7 @@ impl Config {
         })
     }
 
-    /// A setting, wherever it stands.
+    /// A setting, from any layer.
     pub(super) fn get(&self, name: &str) -> Option<&str> {
         self.variables
             .get(name)
@@ -91,7 +91,7 @@ impl Config {
             .or_else(|| self.file.get(name)?.as_str())
     }
 
-    /// Listeners and the container's ports; who is joined.
+    /// Listeners, the container's ports, and the join list.
     pub(super) fn address_faults(&self, set: &StatefulSet, container: &Container) -> Vec<String> {
         let mut faults = Vec::new();
         for name in ["grpc", "http", "cluster"] {

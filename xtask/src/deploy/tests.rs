@@ -80,7 +80,7 @@ const BROKEN: &[(&str, &str, &str)] = &[
     (
         "path: /readyz",
         "path: /ready",
-        "readinessProbe must ask /readyz",
+        "readinessProbe must request /readyz",
     ),
     (
         "runAsNonRoot: true",

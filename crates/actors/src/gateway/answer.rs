@@ -22,7 +22,7 @@ use crate::archive::ArchiverHandle;
 use crate::shard::{Replica, wire};
 use crate::{Ask, GatewayError, members, status};
 
-/// Longest that a question for news waits.
+/// The longest wait of a long poll.
 const TAIL_WAIT_MAX: Duration = Duration::from_secs(10);
 
 impl Gateway {

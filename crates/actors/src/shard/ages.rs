@@ -51,7 +51,7 @@ impl Ages {
         }
     }
 
-    /// When the oldest entry was applied of which rows lie at or behind `seq`.
+    /// The time when the oldest entry with rows at or after `seq` was applied.
     pub(crate) fn since(&self, seq: Seq) -> Option<Instant> {
         self.0
             .iter()
@@ -59,7 +59,7 @@ impl Ages {
             .map(|age| age.applied)
     }
 
-    /// Bytes of entries of which rows lie at or behind `seq`.
+    /// The bytes of the entries with rows at or after `seq`.
     pub(crate) fn bytes_behind(&self, seq: Seq) -> u64 {
         self.0
             .iter()

@@ -1,4 +1,4 @@
-//! Why a shard does not do what it is asked.
+//! Errors of appends and reads.
 
 use std::time::Duration;
 
@@ -72,7 +72,7 @@ pub enum ReadError {
     /// Leadership could not be confirmed.
     #[error("no leader: {0}")]
     NoLeader(String),
-    /// The node that has the events does not do what it was asked; reading them may still work.
+    /// The node with the events refused the request; reading them in pages may still work.
     #[error("refused: {0}")]
     Refused(String),
     /// The file.

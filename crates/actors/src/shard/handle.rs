@@ -81,14 +81,14 @@ impl ShardHandle {
         self.replica().filter(Replica::is_live_leader)
     }
 
-    /// Where it stands, as far as is known here.
+    /// The last known positions.
     #[must_use]
     pub fn positions(&self) -> Positions {
         self.here()
             .map_or_else(|| self.mirror.positions(), |replica| replica.positions())
     }
 
-    /// Where it stands, whenever that changes. A replica may come or go: ask again now and then.
+    /// Watches the positions. A replica may be added or removed, so call this again periodically.
     #[must_use]
     pub fn watch(&self) -> watch::Receiver<Positions> {
         if let Some(replica) = self.here() {
@@ -214,7 +214,7 @@ impl ShardHandle {
         }
     }
 
-    /// Where the shard stands, confirmed by a quorum: a read up to its tail sees every append acknowledged before.
+    /// The positions, confirmed by a quorum: a read up to the tail sees every earlier acknowledged append.
     ///
     /// # Errors
     /// [`ReadError::NoLeader`] when leadership cannot be confirmed.
@@ -301,7 +301,7 @@ impl ShardHandle {
                 .ok_or_else(|| ReadError::Refused("no states came".to_owned())),
             Err(error) if error.is_elsewhere() => Err(of_read(error)),
             Err(error) => match of_read(error) {
-                // A node of an older version does not know the question.
+                // A node of an older version does not know the method.
                 ReadError::NoLeader(reason) => Err(ReadError::Refused(reason)),
                 trimmed => Err(trimmed),
             },
@@ -315,7 +315,7 @@ impl ShardHandle {
         Ok(self.of_leader(asked).await?.page.unwrap_or_default())
     }
 
-    /// Where it stands as soon as that is beyond `after`, from the node that leads.
+    /// The leader's positions, once the tail is beyond `after`.
     async fn tail_elsewhere(&self, after: Seq) -> Result<Positions, ReadError> {
         let wait_ms = u32::try_from(TAIL_WAIT.as_millis()).unwrap_or(u32::MAX);
         let body = Bytes::from(
@@ -329,7 +329,7 @@ impl ShardHandle {
         self.positions_of(self.of_leader(asked).await?.positions.as_ref())
     }
 
-    /// Where it stands and which ranges wait for a snapshot, confirmed by a quorum.
+    /// The positions and the staged ranges, confirmed by a quorum.
     pub(crate) async fn staged(&self) -> Result<(Positions, Vec<StagedFiles>), ReadError> {
         self.of_leader(|leader, left| self.staged_at(leader, left))
             .await
@@ -424,7 +424,7 @@ impl ShardHandle {
             .await
     }
 
-    /// Tells the log that a snapshot holds everything below. `false`: it knew.
+    /// Records that a snapshot contains all earlier events; `false` if that was already recorded.
     pub(crate) async fn archived(
         &self,
         to_seq_exclusive: Seq,

@@ -14,7 +14,7 @@ use super::error::ReadError;
 
 const AFTER_AN_ERROR: Duration = Duration::from_millis(100);
 
-/// The last that was heard. One question for news is on its way at a time, however many follow.
+/// The last known positions, shared by all subscribers.
 pub(crate) struct Mirror {
     positions: watch::Sender<Positions>,
     is_asking: AtomicBool,

@@ -50,7 +50,7 @@ impl Replica {
         self.id
     }
 
-    /// Where it stands now.
+    /// The current positions.
     #[must_use]
     pub fn positions(&self) -> Positions {
         self.committed.state().positions
@@ -93,12 +93,12 @@ impl Replica {
         self.group.live_status()
     }
 
-    /// Where it stands, whenever that changes.
+    /// Watches the positions.
     pub(crate) fn watch(&self) -> watch::Receiver<Positions> {
         self.committed.watch()
     }
 
-    /// When the oldest event was applied that stands in no data file yet.
+    /// The time when the oldest event that is not staged yet was applied.
     pub(crate) fn unstaged_since(&self) -> Option<Instant> {
         let state = self.committed.state();
         state.ages.since(state.positions.staged())
@@ -239,7 +239,7 @@ impl Replica {
         }
     }
 
-    /// If this node leads: where the shard stands, confirmed by a quorum and applied here.
+    /// On the leader: the positions, confirmed by a quorum and applied here.
     ///
     /// # Errors
     /// [`ReadError::NoLeader`] when leadership cannot be confirmed.

@@ -6,7 +6,7 @@ use watershed_lake::{Staged, StagedFile};
 use watershed_schema::proto::DeadLetter;
 use watershed_schema::{EventBatch, Seq, proto};
 
-/// A range whose rows stand in data files that no snapshot names yet.
+/// A range whose rows are in data files that no snapshot names yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct StagedFiles {
     pub(crate) from_seq: Seq,
@@ -29,9 +29,9 @@ pub struct Appended {
 /// Committed events, in order.
 #[derive(Clone, Debug)]
 pub struct Page {
-    /// Batches with the number of their first event; the first may begin before what was asked for.
+    /// Batches with the number of their first event; the first may begin before what was requested.
     pub blocks: Vec<(Seq, Arc<EventBatch>)>,
-    /// Where to go on; nothing wanted lies between the last block and here.
+    /// The position to continue from; no matching event is between the last block and it.
     pub next: Seq,
 }
 

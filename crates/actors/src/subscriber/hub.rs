@@ -50,7 +50,7 @@ pub(super) enum Message {
 
 impl ractor::Message for Message {}
 
-/// A shard that is read for sleepers: everything before `at` was held against all who sleep.
+/// A shard that is read for sleeping streams: all events before `at` were matched against them.
 struct Watched {
     at: Seq,
     sleepers: usize,
@@ -279,7 +279,7 @@ impl State {
             if seq < at {
                 continue;
             }
-            // A row that cannot be read is every stream's trouble: each says so to its client.
+            // Every stream reports an unreadable row to its client.
             if filters.find(batch, index, &mut found).is_err() {
                 return self.wake_all(shard, |_| true);
             }
@@ -313,7 +313,7 @@ impl State {
         drop(wake.send(cursors.into_iter().map(on).collect()));
     }
 
-    /// Wakes those who sleep on a shard, where they are.
+    /// Wakes all streams that sleep on a shard, at their current positions.
     fn wake_all(&mut self, shard: ShardId, which: impl Fn(&Cursor) -> bool) {
         let is = |cursor: &&Cursor| cursor.shard == shard && which(cursor);
         let sleeping = self

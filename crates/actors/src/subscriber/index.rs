@@ -11,7 +11,7 @@ use watershed_schema::wire::Malformed;
 
 use super::filter::{Filter, topic_of};
 
-/// A filter is filed under one of its parts, the one that fewest events have ([`part`]). Who leaves costs the same however many
+/// A filter is filed under one of its parts, the one that fewest events have ([`part`]). A removal costs the same however many
 /// are filed under the same.
 #[derive(Debug, Default)]
 pub(super) struct Index {
@@ -118,7 +118,7 @@ impl Index {
     }
 }
 
-/// A list of nothing comes first: who wants nothing is filed nowhere.
+/// An empty list comes first: a filter that matches nothing is not indexed.
 fn part(filter: &Filter) -> Part {
     let has = |part: &Part| match part {
         Part::Values(place) => filter.any_of[*place].is_some(),

@@ -59,7 +59,7 @@ fn announce(started: &Started) {
     ));
 }
 
-/// Fail points stand for a sudden death: a panic in one of them ends the process at once, without cleaning up.
+/// Fail points simulate a crash: a panic in one ends the process at once, without cleaning up.
 #[cfg(feature = "failpoints")]
 fn failpoints() -> watershed_node::FailScenario {
     std::panic::set_hook(Box::new(|_| std::process::abort()));

@@ -32,7 +32,7 @@ pub enum Step {
         /// Its nodes.
         nodes: Vec<NodeId>,
     },
-    /// Have the group's leader change its voters; who is new becomes a learner first.
+    /// Changes the group's voters through its leader; a new one becomes a learner first.
     Voters {
         /// The group.
         group: GroupId,
@@ -48,7 +48,7 @@ pub enum Step {
     },
 }
 
-/// The next step towards where replicas should stand, if any. `alive`: nodes that answer, or have not been silent for
+/// The next step towards where replicas should be, if any. `alive`: nodes that answer, or have not been silent for
 /// long enough to be given up. `silent`: those of them that do not answer now. `seen`: the groups whose leader answers;
 /// others are left alone, and so are those with a silent voter: it comes back or is given up, and until then another voter
 /// taken out, or named a successor, would be one too many.
@@ -180,7 +180,7 @@ fn shard_step(
     })
 }
 
-/// One leader from who leads most to who leads least, when they differ by two or more.
+/// Moves one leadership from the node with the most to the node with the fewest, if they differ by two or more.
 fn balance(
     members: &[Member],
     shards: impl Iterator<Item = ShardId>,
@@ -434,7 +434,7 @@ mod tests {
         assert_eq!(
             model.settle().view.shards,
             before.shards,
-            "who came waits until the silent one is given up"
+            "a new node waits until the silent one is given up"
         );
         model.die(3);
         model.settle();

@@ -29,7 +29,7 @@ pub struct Node {
     pub state: NodeState,
 }
 
-/// The cluster, as it stands.
+/// The current state of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ControlView {
     /// Its random name; empty before it was founded.
@@ -383,7 +383,7 @@ mod tests {
         assert_eq!(
             applied(&mut control, Command::Join(join("b"))),
             None,
-            "who was removed does not come back"
+            "a removed node does not come back"
         );
         assert_eq!(applied(&mut control, gone(2, NodeState::Active)), None);
         assert_eq!(

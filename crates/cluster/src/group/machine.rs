@@ -164,7 +164,7 @@ impl Machine {
         Ok(position(record.lsn, record.term))
     }
 
-    /// The snapshot that is asked for; the one that is kept when it goes as far.
+    /// The requested snapshot, or the stored one if it reaches as far.
     fn snapshot(&mut self) -> io::Result<Kept> {
         let Some(at) = self.point.or_applied(self.last) else {
             let (membership, state) = (self.membership().clone(), self.state.snapshot(Lsn(0))?);

@@ -98,7 +98,7 @@ impl Heart {
         }
     }
 
-    /// Only a leader beats, and only who hears none has to see that an election is due: each look at a timer wakes the
+    /// Only a leader sends heartbeats, and only a replica without one runs its election timer: each timer check wakes the
     /// node, of each group at another moment.
     async fn beat(&self) {
         let leads = self.raft.server_metrics().borrow_watched().state == ServerState::Leader;

@@ -20,7 +20,7 @@ pub enum Role {
     Leader,
     /// It votes and follows.
     Follower,
-    /// It stands for election.
+    /// It is requesting votes.
     Candidate,
     /// It follows and does not vote.
     Learner,
@@ -31,7 +31,7 @@ pub enum Role {
 }
 
 impl Role {
-    /// One lower-case word.
+    /// The name, in lower case.
     #[must_use]
     pub fn as_str(self) -> &'static str {
         match self {
@@ -64,9 +64,9 @@ pub struct Status {
     pub applied: Option<Lsn>,
     /// Last entry that was purged here.
     pub purged: Option<Lsn>,
-    /// Those who vote.
+    /// The voters.
     pub voters: BTreeSet<NodeId>,
-    /// Those who only follow.
+    /// The replicas without a vote.
     pub learners: BTreeSet<NodeId>,
     /// On the leader: entries that each other replica is behind. Empty on all others.
     pub lag: BTreeMap<NodeId, u64>,
@@ -81,7 +81,7 @@ pub struct Leadership {
     pub leader: Option<NodeId>,
 }
 
-/// Follows who leads.
+/// Watches for changes of the leader.
 #[derive(Clone)]
 pub struct LeaderWatch {
     metrics: WatchReceiverOf<Types, RaftServerMetrics<Types>>,

@@ -199,7 +199,7 @@ pub(crate) fn encode(message: &impl Message) -> Bytes {
     body.put_u8(VERSION);
     message
         .encode(&mut body)
-        .expect("invariant: the buffer has room");
+        .expect("invariant: the buffer has space");
     body.freeze()
 }
 

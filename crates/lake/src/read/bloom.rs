@@ -88,7 +88,7 @@ impl Value {
         ((self.hash >> 32) * u64::from(blocks)) >> 32
     }
 
-    /// Whether it may have been put into its block. A filter of one block asks nothing else.
+    /// Whether the block may contain the hash.
     pub(crate) fn may_be_in_block(&self, block: &[u8]) -> bool {
         Sbbf::new(block).check(self.text.as_str())
     }

@@ -161,7 +161,7 @@ impl FilterCache {
         if self.rests() || !lock(&self.uses).fits(bytes) {
             return false;
         }
-        // Room first: the bound holds while it is written, too.
+        // Evict first, so that the limit also holds during the write.
         self.add(name, bytes, SystemTime::now());
         let unfinished = self.folder.join(format!(
             "{name:016x}-{}.{UNFINISHED}",
@@ -176,7 +176,7 @@ impl FilterCache {
                 return false;
             }
         }
-        // Another may have needed its room meanwhile.
+        // It may have been evicted meanwhile.
         let is_kept = lock(&self.uses).has(name);
         if !is_kept {
             remove(&self.at(name));

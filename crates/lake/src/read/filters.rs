@@ -69,7 +69,7 @@ impl Pinned {
         Ok(filters.may_hold(wanted))
     }
 
-    /// Many files are asked at once, and filters of ids are megabytes: as bytes and taken apart.
+    /// Many files are checked concurrently, and their filters take megabytes, both encoded and decoded.
     async fn room(&self, footer: &ParquetMetaData) -> Option<SemaphorePermit<'_>> {
         let bytes: u64 = bloom::ranges(footer)
             .iter()

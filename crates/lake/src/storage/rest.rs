@@ -57,7 +57,7 @@ pub struct Settings {
     pub connect_timeout: Duration,
 }
 
-/// The catalog. Nothing is asked of it yet. Must be called inside a tokio runtime.
+/// Creates the catalog without sending a request. Must be called inside a tokio runtime.
 ///
 /// # Errors
 /// When the settings cannot be used.

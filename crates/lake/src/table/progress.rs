@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use watershed_schema::Epoch;
 
-/// Tables that hold the newest epoch of this process: they need not be asked again.
+/// Tables that already hold this process's newest epoch.
 #[derive(Debug, Default)]
 pub(crate) struct Fenced {
     epoch: Option<Epoch>,

@@ -1,4 +1,4 @@
-//! Which requests go wrong, and how: a pure function of a seed and of what is asked.
+//! Chooses the requests that fail, and their faults, from a seed.
 
 use std::time::Duration;
 

@@ -38,7 +38,7 @@ impl FabricPeers {
         }
     }
 
-    /// Nodes that asked for a number and went. One that is only just coming looks the same: it must be able to ask again.
+    /// Nodes that requested a number and disconnected. One that is still connecting looks the same, so it may retry.
     async fn forget_guests(&self) {
         for guest in self
             .fabric

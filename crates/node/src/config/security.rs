@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use super::{Config, ConfigError, range};
 
 impl Config {
-    /// Nodes know each other by certificates or by a secret, never by both: who has only the secret would come in all the same.
+    /// Nodes authenticate by certificates or by a secret, never both: the secret alone would admit a node.
     pub(super) fn cluster_security(&self) -> Result<(), ConfigError> {
         let given = |path: &PathBuf| !path.as_os_str().is_empty();
         let tls = [

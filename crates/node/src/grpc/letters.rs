@@ -35,8 +35,9 @@ pub(super) async fn get(
         .dead_letter(&request.name)
         .await
         .map_err(|error| Refusal::Unavailable(error.to_string()))?;
-    let (letter, rows) = found
-        .ok_or_else(|| Status::not_found(format!("name: there is no letter {}", request.name)))?;
+    let (letter, rows) = found.ok_or_else(|| {
+        Status::not_found(format!("name: there is no dead letter {}", request.name))
+    })?;
     let rows = shown(&rows, usize::try_from(limit).unwrap_or(usize::MAX));
     Ok(proto::GetDeadLetterResponse {
         letter: Some(letter),

@@ -126,7 +126,7 @@ fn response(receipt: &Receipt) -> proto::PublishResponse {
     }
 }
 
-/// Field 1 of the request, as it stands.
+/// Field 1 of the request, not decoded.
 fn batch_of(message: &Bytes) -> Result<Bytes, Refusal> {
     let malformed = |error: watershed_schema::wire::Malformed| {
         Refusal::Invalid(format!("request is not decodable: {error}"))

@@ -41,7 +41,7 @@ async fn stream(
         (Err(refusal), _) => answer::refusal_json(&refusal),
         (Ok((_, query)), Ok(_)) if query.is_live() => {
             let reason =
-                "sql: over a WebSocket it stands in the message `subscribe`, not in the address";
+                "sql: over a WebSocket it is in the message `subscribe`, not in the address";
             answer::refusal_json(&Refusal::Invalid(reason.to_owned()))
         }
         (Ok((tenant, _)), Ok(upgrade)) => {

@@ -21,7 +21,7 @@ impl Buffer {
         }
     }
 
-    /// Makes room for `more` bytes.
+    /// Makes space for `more` bytes.
     pub(super) async fn reserve(&mut self, more: usize) -> Result<(), Exhausted> {
         let needed = self.data.len() + more;
         if needed > self.reservation.bytes() {

@@ -15,7 +15,7 @@ pub(crate) fn draw(folder: &Path) -> String {
     )
 }
 
-/// As it stands in resume tokens.
+/// The cluster id in the form used by resume tokens.
 pub(crate) fn number(cluster_id: &str) -> anyhow::Result<u128> {
     Ok(cluster_id
         .parse::<Uuid>()

@@ -98,7 +98,7 @@ mod tests {
         assert_eq!(waiting.remove(key), Some("again"));
         assert_eq!(waiting.get_mut(key), None);
         waiting
-            .insert((NodeId(2), 7), BYTES_MAX, "there is room")
+            .insert((NodeId(2), 7), BYTES_MAX, "there is space")
             .unwrap();
     }
 }

@@ -7,7 +7,7 @@ use watershed_schema::NodeId;
 use super::error::ChunkError;
 use super::pending::Pending;
 
-/// Kind of a part; the inner call's stands in its head.
+/// Kind of a part; the inner call's is in its head.
 pub(super) const PART: u8 = 100;
 /// Bytes of a part.
 pub(super) const PART_BYTES: usize = 192 * 1024;

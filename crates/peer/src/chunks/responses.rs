@@ -20,7 +20,7 @@ pub(super) enum Piece {
     First(First),
 }
 
-/// The first piece, and what is asked for the others with.
+/// The first piece, and the handle for requesting the others.
 #[derive(Debug, PartialEq)]
 pub(super) struct First {
     pub(super) id: u64,
@@ -77,7 +77,7 @@ impl Responses {
         Ok(first.freeze())
     }
 
-    /// The piece that is asked for; the last one ends it.
+    /// The piece that is requested; the last one ends it.
     pub(super) fn next(&self, to: NodeId, mut body: Bytes) -> Result<Bytes, ChunkError> {
         if body.len() != 12 {
             return Err(ChunkError::Header { bytes: body.len() });

@@ -180,7 +180,7 @@ impl State {
         }
     }
 
-    /// Notes what went wrong; says it once, not at each attempt.
+    /// Records a failure, and logs it once rather than at each attempt.
     fn failed(&self, error: &DialError) {
         let why = error.to_string();
         let is_new = self.view.borrow().last_error.as_ref() != Some(&why);

@@ -75,7 +75,7 @@ fn limits_are_named() {
     one.expect(&format!("call 2 {SWALLOW} 0 262144 5000 262144"), "ok");
     let answer = one.expect(&format!("call 2 {SIZED} 1001 0 5000 1000"), "err");
     assert!(
-        answer.ends_with("AnswerTooLarge answer of 1001 bytes, the caller made room for 1000"),
+        answer.ends_with("AnswerTooLarge answer of 1001 bytes, the caller reserved 1000"),
         "{answer}"
     );
     one.expect(&format!("call 2 {SIZED} 1000 0 5000 1000"), "ok");
@@ -106,7 +106,7 @@ fn heartbeats_and_urgent_calls_pass_a_full_session() {
     // Longer than it takes to miss three heartbeats.
     let busy = one.expect(&format!("call 2 {ECHO} 0 50000 4000 100"), "err");
     assert!(
-        busy.contains("Busy node 2: 1048576 bytes are in flight, no room for 50356 more"),
+        busy.contains("Busy node 2: 1048576 bytes are in flight, no space for 50356 more"),
         "{busy}"
     );
     let now = one.peer(2);
@@ -135,7 +135,7 @@ fn heartbeats_and_urgent_calls_pass_a_full_session() {
 #[test]
 fn a_cancelled_deadline_keeps_its_bytes_until_the_answer() {
     let (one, _two) = pair();
-    // Four calls that fill the session give up after 300 ms; the peer drops them at the same time, so room returns.
+    // Four calls that fill the session give up after 300 ms; the peer drops them at the same time, so space returns.
     let full: Vec<u64> = (0..4)
         .map(|_| one.tell(&format!("call 2 {HOLD} 0 261000 300 100")))
         .collect();

@@ -62,7 +62,7 @@ fn be_dialled(listener: &TcpListener, advertised: &str) -> (u64, TcpStream) {
     )
 }
 
-/// Dials node 1; what it says in the end.
+/// Dials node 1 and returns the result.
 fn dial(one: &Node, attempt: u64, advertised: &str) -> (u8, String) {
     let mut stream = TcpStream::connect(one.address()).expect("connects");
     stream

@@ -57,7 +57,7 @@ fn a_frozen_node_is_noticed_and_costs_no_memory() {
     one.expect_connected(2, 5000);
     one.expect(&format!("pound 2 64 500 {SWALLOW} 0 65536 50 100"), "ok");
     let before = one.memory_bytes();
-    // Calls give up ten times before the frozen node is noticed: their bytes must count as long as they lie in a queue.
+    // Calls give up ten times before the frozen node is noticed: their bytes must count as long as they are in a queue.
     let pounding = one.tell(&format!("pound 2 64 8000 {SWALLOW} 0 65536 50 100"));
     two.signal("STOP");
     let frozen = Instant::now();

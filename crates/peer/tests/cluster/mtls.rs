@@ -140,7 +140,7 @@ async fn connect(node: &Node, folder: &Path) -> Tls {
         .expect("TLS")
 }
 
-/// Says that it is node `node` at `host`.
+/// Claims to be node `node` at `host`.
 async fn claim(tls: &mut Tls, node: u64, host: &str) -> (u8, String) {
     let hello = wire::hello(node, 9, &format!("{host}:9"), 0);
     tls.write_all(&wire::message(wire::HELLO, &hello))

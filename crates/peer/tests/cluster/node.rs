@@ -84,7 +84,7 @@ impl Node {
         self.process.id()
     }
 
-    /// Gives a command; its answer is asked for with [`Self::answer`].
+    /// Gives a command; its answer is requested with [`Self::answer`].
     pub(crate) fn tell(&self, command: &str) -> u64 {
         let id = self.next.fetch_add(1, Ordering::SeqCst);
         self.write(&format!("{id} {command}"));
@@ -204,7 +204,7 @@ fn collect<T: Send + 'static>(
     });
 }
 
-/// Asks until there is an answer.
+/// Retries until there is a response.
 pub(crate) fn eventually<T>(
     deadline: Duration,
     what: &str,

@@ -1,4 +1,4 @@
-//! Those who do not belong: other secret, cluster, version, number, protocol, or nothing at all.
+//! Connections that are refused: another secret, cluster, version, number or protocol, or silence.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;

@@ -175,7 +175,7 @@ impl Analysis for CohortSpec {
         }
         Err(QueryError::invalid(
             "periods",
-            format!("more than {POINTS_MAX} values in the answer: ask for a shorter time"),
+            format!("more than {POINTS_MAX} values in the result: choose a shorter time"),
         ))
     }
 

@@ -169,7 +169,7 @@ impl Analysis for Track {
         Err(QueryError::invalid(
             field,
             format!(
-                "more than {POINTS_MAX} values in the answer: ask for fewer groups or longer buckets"
+                "more than {POINTS_MAX} values in the result: choose fewer groups or longer buckets"
             ),
         ))
     }

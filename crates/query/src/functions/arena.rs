@@ -146,7 +146,7 @@ pub(super) fn narrow(number: usize) -> u32 {
     u32::try_from(number).expect("invariant: at most ROWS_MAX rows")
 }
 
-/// Texts as numbers; 0 stands for none.
+/// Texts as numbers; 0 represents none.
 #[derive(Debug, Default)]
 pub(super) struct Texts {
     known: HashMap<Arc<str>, u32>,

@@ -92,7 +92,7 @@ fn rules(words: &str, steps: usize) -> Result<Rules> {
         |count: usize| Some((duration::parse(&words[..count].join(" "))?, &words[count..]));
     let Some((within_us, words)) = (1..=words.len().min(16)).rev().find_map(with_duration) else {
         return exec_err!(
-            "window_funnel: the first word is a duration, {}",
+            "window_funnel: the first argument is a duration, {}",
             duration::FORM
         );
     };

@@ -129,7 +129,7 @@ impl RemoteStates {
         let PeerStates { arrow, next_seq } = self.scan.hot.states(self.scan.shard, &asked).await?;
         if next_seq <= from.0 || next_seq > to.0 {
             return Err(HotTierError::Refused(format!(
-                "states of {from} to {next_seq}, asked for were those up to {to}"
+                "states of {from} to {next_seq}, expected those up to {to}"
             )));
         }
         let wrong = |error: arrow::error::ArrowError| HotTierError::Refused(error.to_string());

@@ -142,7 +142,7 @@ async fn what_another_node_has_is_aggregated_there_or_read_in_pages() {
         let questions = expected.len();
         assert!(
             slices as u64 >= questions as u64 * remote / SLICE,
-            "{slices} slices for {questions} questions"
+            "{slices} slices for {questions} requests"
         );
         let once = questions * usize::from(SHARDS - 1);
         let (by_pages, refused) = asked(

@@ -59,7 +59,7 @@ pub(crate) struct Hot {
     /// Of the node that has all shards but the first, unless they are here, too.
     other: OnceLock<Engine>,
     pub(crate) are_here: AtomicBool,
-    /// Partial aggregates that it was asked for.
+    /// Partial aggregates that it was requested.
     pub(crate) slices: AtomicUsize,
     /// Places of a slice.
     pub(crate) slice: AtomicU64,

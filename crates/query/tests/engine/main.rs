@@ -58,7 +58,7 @@ struct Hot {
     blocks: Mutex<Vec<(Seq, Arc<EventBatch>)>>,
     trimmed: Mutex<Option<Seq>>,
     pages: AtomicUsize,
-    /// Done once, when a page is asked for: what happens under a running query.
+    /// Done once, when a page is requested: what happens under a running query.
     meanwhile: tokio::sync::Mutex<Option<(Arc<Hot>, Lake, Seq)>>,
 }
 

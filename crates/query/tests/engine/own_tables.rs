@@ -49,7 +49,7 @@ async fn expect_each_once(world: &World, owner: &str) {
     assert_eq!(
         i64::try_from(in_lake).expect("small"),
         tier,
-        "history tells what SQL reads of the lake"
+        "history returns what SQL reads of the lake"
     );
     assert_eq!(
         world
@@ -152,7 +152,7 @@ async fn a_commit_that_stands_between_two_tables_is_seen_once() {
     assert_eq!(
         (world.count("a", lake).await, world.count("b", lake).await),
         (200, 20),
-        "it does stand there"
+        "it is there"
     );
     for owner in ["a", "b"] {
         expect_each_once(&world, owner).await;

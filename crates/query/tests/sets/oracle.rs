@@ -1,9 +1,9 @@
-//! The semantics, taken by their word and as slowly as they read.
+//! The semantics, implemented literally and without regard to speed.
 //!
 //! Funnel: every attempt there is. An attempt is events of one actor in order of time (ties by shard and seq), the first
 //! satisfies step 1, the next step 2 and so on. Of the attempts with the most steps, the times are those of the one that
 //! is complete first; of those with a window from the first step the one that began last and went on as soon as it could, of
-//! those with a window from step to step the one whose steps lie as late as they can, looked at from its end.
+//! those with a window from step to step the one whose steps are as late as they can, looked at from its end.
 
 use std::cmp::Reverse;
 

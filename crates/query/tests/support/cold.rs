@@ -217,7 +217,7 @@ pub(crate) async fn open_with(dir: &tempfile::TempDir, files: Files) -> Lake {
         .with_updates(updates)
 }
 
-/// The number that a query says.
+/// The number that a query returns.
 pub(crate) async fn number(engine: &Engine, sql: &str) -> i64 {
     let found = engine
         .sql(&TenantId::default(), sql, None)

@@ -1,4 +1,4 @@
-//! A store of this machine's files that counts what is asked of it.
+//! A local object store that counts its requests.
 
 #![allow(dead_code, reason = "not every user needs all of it")]
 

@@ -156,7 +156,7 @@ impl ColumnBuilder {
     }
 }
 
-/// The next rows have about as much text: room for it is made at once.
+/// Reserves as much text for the next rows.
 fn finish_text(builder: &mut StringBuilder) -> StringArray {
     let (rows, bytes) = (builder.len(), builder.values_slice().len());
     let finished = builder.finish();

@@ -66,7 +66,7 @@ impl<'a> Runs<'a> {
         Ok(())
     }
 
-    /// A row says itself what is in this column.
+    /// A row has its own value in this column.
     #[inline]
     pub(super) fn pass(
         &mut self,

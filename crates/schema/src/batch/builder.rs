@@ -200,7 +200,7 @@ fn note(header: &mut proto::BatchHeader, keys: &mut Vec<u64>, facts: &Facts) {
         .into_iter()
         .flatten()
     {
-        // Neighbours are often of one trace: most repeats lie within the last row's three.
+        // Neighbours are often of one trace: most repeats are within the last row's three.
         if !keys[keys.len().saturating_sub(3)..].contains(&key) {
             keys.push(key);
         }

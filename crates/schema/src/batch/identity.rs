@@ -10,7 +10,7 @@ use crate::row::{Projection, Row};
 use crate::wire::Malformed;
 use crate::{Column, TenantId};
 
-/// The hashes of an event's id and of its source, as far as a part says them.
+/// The hashes of an event's id and source, if the part has them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Identity {
     pub(crate) id: Option<u128>,
@@ -120,7 +120,7 @@ mod tests {
         assert_eq!(
             batch("a", true).id_hashes().unwrap(),
             one,
-            "wherever the source stands"
+            "wherever the source is"
         );
         let all: std::collections::BTreeSet<u128> = one.into_iter().chain(other).collect();
         assert_eq!(all.len(), 4);

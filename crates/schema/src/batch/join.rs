@@ -102,7 +102,7 @@ mod tests {
         }
     }
 
-    /// From elsewhere: the shared number stands behind the rest.
+    /// From elsewhere: the shared number is behind the rest.
     fn foreign() -> EventBatch {
         let shared = ["a", "b"].map(|name| proto::Event {
             service_name: Some(name.to_owned()),

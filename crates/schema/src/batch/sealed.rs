@@ -52,7 +52,7 @@ impl EventBatch {
     /// Opens what [`Self::seal`] closed.
     ///
     /// # Errors
-    /// [`OpenError`] when the bytes are damaged or lie about their size.
+    /// [`OpenError`] when the bytes are damaged or their stated size is wrong.
     pub fn open(sealed: &proto::SealedBatch) -> Result<Self, OpenError> {
         let header = sealed.header.clone().ok_or(OpenError::NoHeader)?;
         let size = usize::try_from(header.body_bytes).unwrap_or(usize::MAX);

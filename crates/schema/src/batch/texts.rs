@@ -17,7 +17,7 @@ pub const FILTERED: [Column; 5] = [
     Column::SessionId,
 ];
 
-/// Where the texts of one event stand in the body.
+/// The offsets of one event's texts in the body.
 type Places = [Range<u32>; FILTERED.len()];
 
 /// The cached columns.

@@ -21,7 +21,7 @@ struct Rendered {
     entries: Vec<Entry>,
 }
 
-/// Where a key and its value stand.
+/// The offsets of a key and its value.
 #[derive(Debug)]
 struct Entry {
     payload: Range<usize>,

@@ -1,5 +1,5 @@
 //! Patterns of many subscribers as one index: what a look-up costs depends on the topic's segments, not on how many patterns
-//! there are that do not match; nor does it matter to one who leaves how many ask for the same.
+//! there are that do not match; nor does the cost of a removal depend on how many have the same pattern.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -46,7 +46,7 @@ impl<K> Default for Node<K> {
 }
 
 impl<K: Copy + Ord> Trie<K> {
-    /// Adds one who asks; who asks twice for the same is found once.
+    /// Adds a subscriber; one that is added twice for a pattern is found once.
     pub fn insert(&mut self, pattern: &Pattern, key: K) {
         if pattern.tail == Tail::Everything {
             self.everything.insert(key);
@@ -59,7 +59,7 @@ impl<K: Copy + Ord> Trie<K> {
         node.keys(pattern.tail).insert(key);
     }
 
-    /// Takes one who asked out again.
+    /// Removes a subscriber.
     pub fn remove(&mut self, pattern: &Pattern, key: K) {
         if pattern.tail == Tail::Everything {
             self.everything.remove(&key);

@@ -2,7 +2,7 @@
 //!
 //! A record is a value, or `{"key": …, "value": …}`. Each may have the `schema`/`payload`
 //! wrapper. The value is an envelope, a CloudEvent, or a row flattened by
-//! `ExtractNewRecordState`. Without a key, the row's `id` column stands in for it.
+//! `ExtractNewRecordState`. Without a key, the row's `id` column replaces it.
 
 mod geometry;
 mod logical;

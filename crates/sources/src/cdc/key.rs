@@ -20,7 +20,7 @@ pub(super) fn of_members(mut members: Vec<(&str, &RawValue)>) -> Option<String> 
     }
 }
 
-/// A key that stands for itself, or an object of its members.
+/// A single key value, or an object of the key's columns.
 pub(super) fn of_raw(raw: &RawValue) -> Option<String> {
     match raw
         .get()

@@ -42,7 +42,7 @@ impl Members {
     }
 }
 
-/// With `\ufffd` for each half of a surrogate pair that stands alone: JavaScript cuts texts within a character and sends
+/// Substitutes `\ufffd` for each unpaired surrogate: JavaScript cuts texts within a character and sends
 /// what is left, which no UTF-8 text can hold.
 pub(crate) fn mended(text: &str) -> Cow<'_, str> {
     let (mut mended, mut copied, mut at) = (String::new(), 0, 0);

@@ -93,7 +93,7 @@ fn any_of(keys: &[String]) -> String {
         .join("|")
 }
 
-/// A key in any case: that of ASCII for one of ASCII, so that it stands for as many bytes as it has.
+/// A key in any case: that of ASCII for one of ASCII, so that it represents as many bytes as it has.
 pub(super) fn expression(key: &str) -> String {
     let flags = if key.is_ascii() { "i-u" } else { "i" };
     format!("(?{flags}:{})", regex::escape(key))

@@ -1,6 +1,6 @@
 //! The first look at bytes: whether anything in them could match a rule.
 //!
-//! It may be wrong in one way only. A text stands in a batch as one run of bytes, so what matches in it matches in the
+//! It may be wrong in one way only. A text is in a batch as one run of bytes, so what matches in it matches in the
 //! batch, too, if the pattern asks for nothing around the match (`^`, `$`, `\b`): these are left out here. In JSON a
 //! text may be written with escapes; where there are some, the second look decides.
 

@@ -132,7 +132,7 @@ pub struct VolumeMount {
     pub read_only: bool,
 }
 
-/// A question to the container, again and again. Defaults are Kubernetes'.
+/// A periodic check of the container. Defaults are those of Kubernetes.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Probe {

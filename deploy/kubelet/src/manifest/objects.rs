@@ -261,7 +261,7 @@ pub struct MonitorSpec {
     pub endpoints: Vec<MonitorEndpoint>,
 }
 
-/// A port that Prometheus asks.
+/// A port that Prometheus scrapes.
 #[derive(Clone, Debug, Deserialize)]
 pub struct MonitorEndpoint {
     /// Name of the service's port.

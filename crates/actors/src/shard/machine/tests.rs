@@ -38,7 +38,7 @@ impl World {
         };
         self.machine.store.append(
             vec![record],
-            Box::new(move |done| tx.send(done).expect("is heard")),
+            Box::new(move |done| tx.send(done).expect("delivered")),
         );
         rx.recv().expect("answers").expect("is durable");
         self.machine.apply(lsn, kind, &payload) == ACCEPTED

@@ -89,7 +89,7 @@ fn next(cluster: &DescribeClusterResponse) -> String {
     } else if !cluster.warnings.is_empty() {
         "add a node".to_owned()
     } else {
-        "everything stands where it should".to_owned()
+        "nothing to do".to_owned()
     }
 }
 
@@ -226,7 +226,7 @@ mod tests {
             ("5", "1,2,3"),
             "lag and voters"
         );
-        assert!(text.ends_with("next: everything stands where it should\n"));
+        assert!(text.ends_with("next: nothing to do\n"));
     }
 
     #[test]

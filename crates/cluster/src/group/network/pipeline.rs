@@ -16,7 +16,7 @@ const CALLS_MAX: usize = 16;
 /// Bytes on their way to one follower; one body that is larger goes alone.
 const WINDOW_BYTES: u32 = 1024 * 1024;
 
-/// Sends `input` until it ends or something fails; openraft then starts a new stream where the follower stands.
+/// Sends `input` until it ends or fails; openraft then starts a new stream at the follower's position.
 pub(super) fn run<'s, S>(peer: Peer, input: S) -> Streamed<'s>
 where
     S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,

@@ -35,7 +35,7 @@ struct Outcomes {
 }
 
 impl Outcomes {
-    /// Asks every node at once, as a user who does not know the leader.
+    /// Proposes at every node at once, like a client that does not know the leader.
     async fn burst(&mut self, cluster: &Cluster, entries: u64) {
         let numbers = self.next..self.next + entries * NODES;
         self.next = numbers.end;

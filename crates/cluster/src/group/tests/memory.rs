@@ -1,4 +1,4 @@
-//! A log in memory that can fail, fall silent or lie, and a state that remembers everything.
+//! An in-memory log that can fail, hang or lose acknowledged writes, and a state that records everything.
 
 use std::collections::BTreeMap;
 use std::io;

@@ -38,7 +38,7 @@ use crate::write::encoding;
 use crate::write::turns::Turn;
 use crate::{CompactionLimits, LakeError, schema};
 
-/// Files that are asked for bytes at once.
+/// The files that are read concurrently.
 const FETCHES: usize = 8;
 
 /// Files that become one.

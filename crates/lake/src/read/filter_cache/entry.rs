@@ -37,7 +37,7 @@ pub(super) struct Entry {
 
 impl Entry {
     /// # Errors
-    /// `InvalidData` or `UnexpectedEof` when it is damaged or says something else, else what the disk says.
+    /// `InvalidData` or `UnexpectedEof` when it is damaged or belongs to another file; otherwise the disk's error.
     pub(super) fn open(at: &Path, key: &Key) -> io::Result<Self> {
         let (file, seal) = (File::open(at)?, Seal::of(&key.path, key.size));
         let head = head(&seal.read(&file, 0)?)?;

@@ -42,7 +42,7 @@ impl Seal {
     /// A page as it was written.
     ///
     /// # Errors
-    /// `InvalidData` or `UnexpectedEof` when it is not, else what the disk says.
+    /// `InvalidData` or `UnexpectedEof` when it is not; otherwise the disk's error.
     pub(super) fn read(self, file: &File, number: u64) -> io::Result<Page> {
         let mut page = [0; PAGE_BYTES];
         file.read_exact_at(&mut page, number * PAGE_BYTES as u64)?;

@@ -21,7 +21,7 @@ fn filter(numbers: impl Iterator<Item = usize>) -> Option<Sbbf> {
     Some(filter)
 }
 
-/// Traces lie in two row groups; the second has no filter of sessions.
+/// Traces are in two row groups; the second has no filter of sessions.
 fn filters() -> Arc<OfFile> {
     let groups = vec![
         vec![filter(0..TRACES / 2), filter(7..8), filter(0..10)],
@@ -206,7 +206,7 @@ async fn cache_stays_within_its_limit_and_what_was_used_stays() {
     );
     assert!(
         !opened(dir.path(), one - 1).keep(key("x"), filters()).await,
-        "it fits into no room"
+        "it fits into no space"
     );
     assert_eq!(names(dir.path()).len(), 0);
 }

@@ -10,7 +10,7 @@ use watershed_streams::LiveRequest;
 
 use crate::refusal::Refusal;
 
-/// Length of a live query's windows, and how long they wait for late events, unless it says so.
+/// The default length of a live query's windows, and their wait for late events.
 const EVERY_DEFAULT: Duration = Duration::from_secs(1);
 const LATENESS_DEFAULT: Duration = Duration::from_secs(5);
 
@@ -75,7 +75,7 @@ impl Command {
 }
 
 impl Subscribe {
-    /// The live query that it asks for, if it does, else events.
+    /// The requested live query, if it is one.
     pub(super) fn into_request(
         mut self,
     ) -> Result<Either<LiveRequest, proto::SubscribeRequest>, Refusal> {

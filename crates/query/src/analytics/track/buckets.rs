@@ -48,7 +48,7 @@ pub(super) fn filled(
     if wanted > POINTS_MAX {
         return Err(QueryError::invalid(
             "every",
-            format!("{wanted} values in the answer, limit {POINTS_MAX}: ask for longer buckets"),
+            format!("{wanted} values in the result, limit {POINTS_MAX}: choose longer buckets"),
         ));
     }
     let known: HashMap<_, _> = points
