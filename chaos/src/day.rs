@@ -7,7 +7,7 @@ use anyhow::Context as _;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use tokio::time::sleep;
 use watershed_client::{Client, ClusterAdmin};
-use watershed_kubelet::shell::say;
+use watershed_kubelet::shell::print_note;
 
 use crate::cluster::{Cluster, Node};
 use crate::history::Clock;
@@ -42,7 +42,7 @@ impl Day {
             async |name: &'static str,
                    limit,
                    work: futures::future::LocalBoxFuture<'_, anyhow::Result<()>>| {
-                say(name);
+                print_note(name);
                 let began_us = clock.us();
                 work.await.context(name)?;
                 sleep(self.pause).await;

@@ -15,7 +15,7 @@ use watershed_chaos::prove::prove;
 use watershed_chaos::run::run;
 use watershed_kubelet::isolation;
 use watershed_kubelet::network::Network;
-use watershed_kubelet::shell::say;
+use watershed_kubelet::shell::print_note;
 
 use flags::{Command, Flags};
 
@@ -25,7 +25,7 @@ fn main() -> ExitCode {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
         Err(error) => {
-            say(&format!("failed: {error:#}"));
+            print_note(&format!("failed: {error:#}"));
             ExitCode::from(2)
         }
     }
@@ -58,7 +58,7 @@ async fn carry_out(flags: &Flags) -> anyhow::Result<bool> {
     if let Some(Command::Misuse(misuse)) = &flags.command {
         let report = Box::pin(misuse.run(flags.tools()?.server, &dir)).await?;
         write(flags.json.as_deref(), &report)?;
-        say(&format!("{report:#?}"));
+        print_note(&format!("{report:#?}"));
         return Ok(report.is_latency_bounded() && report.disturbed.failed == 0);
     }
     if let Some(Command::Prove { only }) = &flags.command {
@@ -68,7 +68,7 @@ async fn carry_out(flags: &Flags) -> anyhow::Result<bool> {
     }
     let report = Box::pin(run(&flags.scenario()?, &dir, &network)).await?;
     write(flags.json.as_deref(), &report)?;
-    say(&report.summary());
+    print_note(&report.summary());
     Ok(report.is_content)
 }
 

@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 use tokio::task::JoinSet;
-use watershed_kubelet::shell::say;
+use watershed_kubelet::shell::print_note;
 
 use clients::{Tally, Target};
 use load::{Load, Measured};
@@ -95,7 +95,7 @@ impl Misuse {
         );
         let half = Some(maximum.events_per_second / 2.0);
         let undisturbed = load.run(half, self.duration / 4).await;
-        say(&format!("undisturbed: {undisturbed:?}"));
+        print_note(&format!("undisturbed: {undisturbed:?}"));
 
         let (mut clients, tally) = (JoinSet::new(), Arc::new(Tally::default()));
         let mut random = fastrand::Rng::with_seed(self.seed);
@@ -111,7 +111,7 @@ impl Misuse {
             error = node.watch(self.memory_mib) => return Err(error),
         };
         let peak_memory_mib = node.peak_memory_mib()?;
-        say(&format!(
+        print_note(&format!(
             "disturbed: {disturbed:?}, peak {peak_memory_mib} MiB"
         ));
         // Clients keep their connections but open no more: another process may get the ports.

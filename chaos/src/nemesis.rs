@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use tokio::time::{Instant, sleep, sleep_until};
-use watershed_kubelet::shell::say;
+use watershed_kubelet::shell::print_note;
 
 use crate::cluster::Cluster;
 use crate::fault::{Fault, Kind, Target};
@@ -32,7 +32,7 @@ pub async fn run(
     let one = |fault: Fault| async move {
         sleep_until(began + Duration::from_millis(fault.at_ms)).await;
         let places = resolve(cluster, fault.target).await;
-        say(&format!("{fault}: {places:?}"));
+        print_note(&format!("{fault}: {places:?}"));
         let began_us = clock.us();
         begin(cluster, &fault, &places).await?;
         if !matches!(fault.kind, Kind::Restart | Kind::Committer) {
@@ -40,7 +40,7 @@ pub async fn run(
             sleep(Duration::from_millis(fault.lasts_ms)).await;
         }
         end(cluster, &fault, &places)?;
-        say(&format!("over: {} {}", fault.kind.name(), fault.target));
+        print_note(&format!("over: {} {}", fault.kind.name(), fault.target));
         for place in places {
             recovered(cluster, place).await;
         }
@@ -163,7 +163,7 @@ async fn rolling_restart(cluster: &Cluster, places: &[usize]) -> anyhow::Result<
     for place in places {
         let began = Instant::now();
         let was_well = cluster.nodes[*place].terminate(DRAIN_MAX).await?;
-        say(&format!(
+        print_note(&format!(
             "node {place}: ended {} after {:.1} s",
             if was_well { "well" } else { "badly" },
             began.elapsed().as_secs_f64()
@@ -185,7 +185,7 @@ async fn recovered(cluster: &Cluster, place: usize) {
         Ok(())
     };
     if let Err(late) = settle::until(&format!("node {place} works"), READY_MAX, works).await {
-        say(&late.to_string());
+        print_note(&late.to_string());
     }
 }
 

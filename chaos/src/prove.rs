@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use watershed_kubelet::network::Network;
-use watershed_kubelet::shell::say;
+use watershed_kubelet::shell::print_note;
 
 use crate::checker::Trouble;
 use crate::cluster::{FailPoints, Settings};
@@ -128,13 +128,13 @@ pub async fn prove(
             let dir = dir.join(&name);
             std::fs::create_dir_all(&dir)?;
             let report = run(&scenario(proof, is_broken, name, tools), &dir, network).await?;
-            say(&report.summary());
+            print_note(&report.summary());
             let is_right = if is_broken {
                 finds(proof, &report)
             } else {
                 report.is_content
             };
-            say(&format!(
+            print_note(&format!(
                 "{}: {}",
                 report.name,
                 if is_right {

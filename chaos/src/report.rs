@@ -146,8 +146,8 @@ impl Report {
             queries,
             longest_silence_ms,
         } = counts;
-        let mut line = |words: String| {
-            writeln!(text, "  {words}").expect("invariant: a String takes every write");
+        let mut line = |content: String| {
+            writeln!(text, "  {content}").expect("invariant: a String takes every write");
         };
         line(format!(
             "{sent} events sent: {acknowledged} acknowledged, {unknown} unknown; {attempts_failed} attempts failed"

@@ -9,7 +9,7 @@ use anyhow::Context as _;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 use watershed_kubelet::network::Network;
-use watershed_kubelet::shell::say;
+use watershed_kubelet::shell::print_note;
 
 use crate::checker::{self, Read};
 use crate::cluster::{Cluster, Settings};
@@ -56,14 +56,14 @@ pub async fn run(
     dir: &Path,
     network: &Arc<Network>,
 ) -> anyhow::Result<Report> {
-    say(&format!(
+    print_note(&format!(
         "{}: {} nodes, seed {}",
         scenario.name, scenario.cluster.nodes, scenario.seed
     ));
     scenario
         .plan
         .iter()
-        .for_each(|fault| say(&format!("planned {fault}")));
+        .for_each(|fault| print_note(&format!("planned {fault}")));
     let cluster = Arc::new(Cluster::start(&scenario.cluster, dir, network)?);
     let keeper = keep(&cluster);
     let mut run = Run {
@@ -86,7 +86,7 @@ fn keep(cluster: &Arc<Cluster>) -> JoinHandle<()> {
         loop {
             for node in &cluster.nodes {
                 if let Err(error) = node.look_after() {
-                    say(&format!("{}: {error:#}", node.name()));
+                    print_note(&format!("{}: {error:#}", node.name()));
                 }
             }
             sleep(LOOK_AFTER).await;
@@ -107,7 +107,7 @@ impl Run<'_> {
         settle::whole(&self.cluster, self.scenario.cluster.nodes.min(REPLICAS))
             .await
             .context("before any fault")?;
-        say("the load begins");
+        print_note("the load begins");
         let endpoints = self
             .cluster
             .nodes
@@ -153,7 +153,7 @@ impl Run<'_> {
 
     /// Whole again, in use again, and at rest.
     async fn heal(&mut self, shared: &Shared, workload: &mut Workload) -> anyhow::Result<()> {
-        say("everything is healed");
+        print_note("everything is healed");
         self.cluster.heal()?;
         self.note(settle::whole(&self.cluster, 1).await).await;
         self.note(settle::writable(shared, workload).await).await;
@@ -169,10 +169,10 @@ impl Run<'_> {
             Ok(done) => done,
             Err(problem) => {
                 let problem = format!("{problem:#}");
-                say(&format!("problem: {problem}"));
+                print_note(&format!("problem: {problem}"));
                 self.problems.push(problem);
                 let described = self.cluster.described().await;
-                described.iter().for_each(|line| say(line));
+                described.iter().for_each(|line| print_note(line));
                 self.described.extend(described);
                 T::default()
             }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::anyhow;
 use tokio::time::{Instant, sleep};
-use watershed_kubelet::shell::say;
+use watershed_kubelet::shell::print_note;
 
 use crate::checker::{Moment, Read};
 use crate::cluster::Cluster;
@@ -32,7 +32,7 @@ pub(crate) async fn until(
     loop {
         match done().await {
             Ok(()) => {
-                say(&format!(
+                print_note(&format!(
                     "{what}, after {:.1} s",
                     begin.elapsed().as_secs_f64()
                 ));

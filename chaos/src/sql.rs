@@ -46,11 +46,11 @@ pub async fn count(endpoint: &str, tenant: &str, condition: &str) -> anyhow::Res
 }
 
 async fn ask(endpoint: &str, tenant: &str, statement: &str) -> anyhow::Result<Vec<RecordBatch>> {
-    let asked = async {
+    let request = async {
         let client = Client::connect(endpoint).await?.with_tenant(tenant)?;
         anyhow::Ok(client.query(statement).await?)
     };
-    timeout(DEADLINE, asked).await.context("no answer")?
+    timeout(DEADLINE, request).await.context("no answer")?
 }
 
 /// A row without an id or a position is reported as a phantom.

@@ -49,8 +49,8 @@ impl Cluster {
                 .iter()
                 .filter(|one| one.shard.is_some() && one.leader == one.node)
                 .collect();
-            let stands = leaders.len() == SHARDS && leaders.iter().all(|one| one.voters.len() == 3);
-            settled = (now.next_step.is_empty() && stands).then_some(now);
+            let is_set = leaders.len() == SHARDS && leaders.iter().all(|one| one.voters.len() == 3);
+            settled = (now.next_step.is_empty() && is_set).then_some(now);
             settled.is_some()
         })
         .await;
@@ -92,7 +92,7 @@ impl Cluster {
     }
 
     /// Changes a node's variable of [`Cluster::start_each_with`] from its next start on.
-    pub fn tell(&mut self, place: usize, name: &'static str, value: &str) {
+    pub fn configure(&mut self, place: usize, name: &'static str, value: &str) {
         self.overrides.insert(place, (name, value.to_owned()));
     }
 

@@ -88,10 +88,10 @@ impl Server {
     /// # Panics
     /// When there is no binary.
     #[must_use]
-    pub fn cli(&self, words: &[&str]) -> (String, Output) {
+    pub fn cli(&self, arguments: &[&str]) -> (String, Output) {
         let mut command = Command::new(crate::target().join("debug/watershed"));
         let output = command
-            .args(words)
+            .args(arguments)
             .env("WATERSHED_ENDPOINT", &self.grpc)
             .output()
             .expect("the binary runs");

@@ -45,17 +45,17 @@ fn http(server: &Server, what: &str, question: &Value) -> Value {
     without_clock(serde_json::from_str(&answer.body).expect("JSON"))
 }
 
-fn command(server: &Server, words: &[&str]) -> Output {
+fn command(server: &Server, arguments: &[&str]) -> Output {
     let binary = target().join("debug/watershed");
     Command::new(binary)
-        .args(words)
+        .args(arguments)
         .env("WATERSHED_ENDPOINT", &server.grpc)
         .output()
         .expect("the binary runs")
 }
 
-fn cli(server: &Server, words: &[&str]) -> Value {
-    let output = command(server, &[words, &["--json"]].concat());
+fn cli(server: &Server, arguments: &[&str]) -> Value {
+    let output = command(server, &[arguments, &["--json"]].concat());
     assert!(
         output.status.success(),
         "{}",
@@ -183,7 +183,7 @@ async fn counts_are_equal(server: &Server, client: &Client) {
         .every("hour")
         .between(between.0, between.1);
     assert_eq!(json_of(&built.await.expect("an answer")), answer);
-    let words = [
+    let arguments = [
         "track",
         "Signup",
         "--by",
@@ -195,7 +195,7 @@ async fn counts_are_equal(server: &Server, client: &Client) {
         "--to",
         between.1,
     ];
-    assert_eq!(cli(server, &words), answer);
+    assert_eq!(cli(server, &arguments), answer);
     let sum = client
         .track("Purchase")
         .sum("properties.price")
@@ -312,7 +312,7 @@ async fn a_refusal_names_the_field_over_every_protocol() {
     let dir = tempfile::tempdir().expect("a folder");
     let server = Server::start(dir.path(), &[]);
     let url = format!("{}/v1/analytics/track", server.http);
-    for (body, word) in [
+    for (body, text) in [
         (r#"{"every":"year"}"#, "every: "),
         (r#"{"evry":"day"}"#, "evry"),
         ("{", "body: "),
@@ -327,7 +327,7 @@ async fn a_refusal_names_the_field_over_every_protocol() {
         assert!(
             printed["message"]
                 .as_str()
-                .is_some_and(|message| message.contains(word)),
+                .is_some_and(|message| message.contains(text)),
             "{body}: {printed}"
         );
     }
@@ -353,8 +353,8 @@ fn charts_are_drawn() {
     let dir = tempfile::tempdir().expect("a folder");
     let server = Server::start(dir.path(), &[]);
     segment(&server);
-    let drawn = |words: &[&str]| {
-        let output = command(&server, words);
+    let drawn = |arguments: &[&str]| {
+        let output = command(&server, arguments);
         assert!(
             String::from_utf8_lossy(&output.stderr).contains("events from hot, 0 from the lake")
         );

@@ -192,9 +192,10 @@ async fn check(nodes: &Nodes, mut set: Set) -> Coverage {
             let answer =
                 answered(async || client.cohort("", "").with_request(request.clone()).await).await;
             // An unfinished period is marked, so the result depends on the time of the query.
-            let asked_us = micros(&answer.coverage.as_ref().expect("coverage").complete_to);
+            let is_requested_here =
+                micros(&answer.coverage.as_ref().expect("coverage").complete_to);
             let to = if request.to.is_empty() {
-                asked_us
+                is_requested_here
             } else {
                 micros(TO)
             };

@@ -22,7 +22,7 @@ const EVENTS: &str = "Accept: text/event-stream";
 async fn send(endpoint: &str) {
     let exporter = Exporter::connect(endpoint).await;
     let mut state = 1_u64;
-    let mut word = || {
+    let mut label = || {
         state = state
             .wrapping_mul(6_364_136_223_846_793_005)
             .wrapping_add(1_442_695_040_888_963_407);
@@ -33,7 +33,7 @@ async fn send(endpoint: &str) {
         for span in &mut request.resource_spans[0].scope_spans[0].spans {
             span.attributes.push(text(
                 "filler",
-                &(0..SPAN_BYTES / 16).map(|_| word()).collect::<String>(),
+                &(0..SPAN_BYTES / 16).map(|_| label()).collect::<String>(),
             ));
         }
         exporter.until_taken(request).await;
@@ -93,13 +93,13 @@ async fn answered(client: &Client) -> f64 {
 /// The next event of a kind, and its data.
 fn next(lines: &mut curl::Lines) -> (String, Value) {
     loop {
-        if let Some(word) = lines.next_line().strip_prefix("event: ") {
-            let word = word.to_owned();
+        if let Some(label) = lines.next_line().strip_prefix("event: ") {
+            let label = label.to_owned();
             let data = lines.next_line();
             let data = data
                 .strip_prefix("data: ")
-                .unwrap_or_else(|| panic!("{word}: {data}"));
-            return (word, serde_json::from_str(data).expect("JSON"));
+                .unwrap_or_else(|| panic!("{label}: {data}"));
+            return (label, serde_json::from_str(data).expect("JSON"));
         }
     }
 }
@@ -140,8 +140,8 @@ async fn who_hangs_up_ends_the_work_on_all_nodes() {
 
     let began = work(&cluster);
     let mut lines = watched(coordinator);
-    let (word, progress) = next(&mut lines);
-    assert_eq!(word, "progress");
+    let (label, progress) = next(&mut lines);
+    assert_eq!(label, "progress");
     assert!(
         progress["hot_events_planned"].as_u64() >= Some(REQUESTS * SPANS),
         "{progress}"
@@ -167,10 +167,10 @@ async fn progress_is_reported() {
     let mut reported = Vec::new();
     let answer = loop {
         match next(&mut lines) {
-            (word, progress) if word == "progress" => {
+            (label, progress) if label == "progress" => {
                 reported.push(progress["hot_events"].as_u64().expect("a number"));
             }
-            (word, answer) => break (word, answer),
+            (label, answer) => break (label, answer),
         }
     };
     assert!(
@@ -191,7 +191,7 @@ async fn progress_is_reported() {
         ("answer", &plain["points"])
     );
 
-    let (sender, heard) = std::sync::mpsc::channel::<Progress>();
+    let (sender, received) = std::sync::mpsc::channel::<Progress>();
     let sender = std::sync::Mutex::new(sender);
     let client = server.client().await;
     let watch = move |progress: &Progress| {
@@ -215,8 +215,8 @@ async fn progress_is_reported() {
             .sum::<f64>(),
         (REQUESTS * SPANS) as f64
     );
-    let heard: Vec<_> = heard.try_iter().collect();
-    let last = heard.last().expect("it took its time");
+    let received: Vec<_> = received.try_iter().collect();
+    let last = received.last().expect("it took its time");
     assert!(
         last.hot_events_planned >= REQUESTS * SPANS
             && last.elapsed_ms >= 500
@@ -239,8 +239,8 @@ async fn progress_is_reported() {
         &[JSON, EVENTS],
         r#"{"every":"year"}"#,
     );
-    let (word, error) = next(&mut { bad });
-    assert_eq!((word.as_str(), &error["code"]), ("error", &json!(3)));
+    let (label, error) = next(&mut { bad });
+    assert_eq!((label.as_str(), &error["code"]), ("error", &json!(3)));
     tokio::time::timeout(Duration::from_secs(30), client.track(""))
         .await
         .expect("in time")

@@ -18,11 +18,11 @@ struct Visit {
 impl Visit {
     async fn of(server: &Server, options: &[&str]) -> Self {
         let message = browser::run("browse.mjs", &[&[server.http.as_str()], options].concat());
-        let word = |name: &str| message[name].as_str().expect("a text").to_owned();
+        let label = |name: &str| message[name].as_str().expect("a text").to_owned();
         Self {
             client: server.client().await,
-            session: word("sessionId"),
-            trace: word("traceId"),
+            session: label("sessionId"),
+            trace: label("traceId"),
             sent: message["sent"].clone(),
         }
     }

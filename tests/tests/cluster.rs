@@ -65,11 +65,11 @@ async fn any_node_takes_any_request_and_leaders_are_shared() {
             .traces(spans(0, BATCH))
             .await
             .expect("acknowledged");
-        for asked in 0..3 {
+        for request in 0..3 {
             assert_eq!(
-                stored(&cluster, asked, tenant).await.len() as u64,
+                stored(&cluster, request, tenant).await.len() as u64,
                 BATCH,
-                "{tenant} read on node {asked}"
+                "{tenant} read on node {request}"
             );
         }
         let again = Exporter::connect(&cluster.node((place + 1) % 3).grpc)

@@ -22,12 +22,15 @@ async fn send(server: &Server, first: u64, count: u64) {
         .expect("acknowledged");
 }
 
-async fn letters(client: &Client) -> Vec<watershed_client::DeadLetter> {
+async fn dead_letters(client: &Client) -> Vec<watershed_client::DeadLetter> {
     client.dead_letters().await.expect("answers")
 }
 
-fn rows(letters: &[watershed_client::DeadLetter]) -> u64 {
-    letters.iter().map(|letter| letter.rows).sum()
+fn rows(dead_letters: &[watershed_client::DeadLetter]) -> u64 {
+    dead_letters
+        .iter()
+        .map(|dead_letter| dead_letter.rows)
+        .sum()
 }
 
 /// A node whose lake has refused so many rows of `default` and of `acme`, and a client of it.
@@ -43,7 +46,7 @@ async fn given_up(dir: &Path, (ours, theirs): (u64, u64)) -> (Server, Client) {
         .await
         .expect("acknowledged");
     until("all rows are given up", async || {
-        rows(&letters(&client).await) == ours + theirs
+        rows(&dead_letters(&client).await) == ours + theirs
     })
     .await;
     (server, client)
@@ -62,15 +65,15 @@ async fn refused_rows_are_kept_and_come_back_once() {
     send(&server, 0, 100).await;
     assert_eq!(number(&client, COUNT).await, 100);
     until("the rows are given up", async || {
-        letters(&client).await.len() == 1
+        dead_letters(&client).await.len() == 1
     })
     .await;
-    let letter = &letters(&client).await[0];
-    assert_eq!((letter.rows, letter.attempts), (100, 2));
+    let dead_letter = &dead_letters(&client).await[0];
+    assert_eq!((dead_letter.rows, dead_letter.attempts), (100, 2));
     assert!(
-        letter.reason.contains("refused by a fail point"),
+        dead_letter.reason.contains("refused by a fail point"),
         "{}",
-        letter.reason
+        dead_letter.reason
     );
     let refused = client
         .replay_dead_letters(Vec::new())
@@ -81,7 +84,7 @@ async fn refused_rows_are_kept_and_come_back_once() {
         "still: {refused:?}"
     );
     assert_eq!(
-        letters(&client).await.len(),
+        dead_letters(&client).await.len(),
         1,
         "what is refused again stays"
     );
@@ -113,7 +116,7 @@ async fn refused_rows_are_kept_and_come_back_once() {
     let server = Server::start(dir.path(), &FLAGS);
     let client = server.client().await;
     until("what the crash cut short is ended", async || {
-        letters(&client).await.is_empty()
+        dead_letters(&client).await.is_empty()
     })
     .await;
     let unknown = client
@@ -160,7 +163,7 @@ async fn a_letter_that_no_log_names_is_none() {
         number(&client, IN_HOT).await == 0
     })
     .await;
-    assert_eq!(letters(&client).await, []);
+    assert_eq!(dead_letters(&client).await, []);
     assert_eq!(
         client
             .replay_dead_letters(Vec::new())
@@ -175,16 +178,20 @@ async fn a_letter_that_no_log_names_is_none() {
 async fn a_letter_is_shown_and_given_up_on_the_command_line() {
     let dir = tempfile::tempdir().expect("a folder");
     let (server, client) = given_up(dir.path(), (3, 40)).await;
-    let reported = letters(&client).await;
+    let reported = dead_letters(&client).await;
     let ours = reported
         .iter()
-        .find(|letter| letter.tenants.iter().any(|name| name == "default"))
+        .find(|dead_letter| dead_letter.tenants.iter().any(|name| name == "default"))
         .expect("a dead letter");
 
     let (list, _) = server.cli(&["lake", "dead-letters", "list"]);
     let names = |text: &str| {
         text.lines()
-            .filter(|line| reported.iter().any(|letter| line.starts_with(&letter.name)))
+            .filter(|line| {
+                reported
+                    .iter()
+                    .any(|dead_letter| line.starts_with(&dead_letter.name))
+            })
             .count()
     };
     assert!(
@@ -229,7 +236,7 @@ async fn a_letter_is_shown_and_given_up_on_the_command_line() {
             && purged.contains(&format!("{}\t{} rows are gone", ours.name, ours.rows)),
         "{purged}"
     );
-    assert_eq!(rows(&letters(&client).await), 43 - ours.rows);
+    assert_eq!(rows(&dead_letters(&client).await), 43 - ours.rows);
     assert!(
         server
             .cli(&["lake", "dead-letters", "purge", "--all"])
@@ -237,7 +244,7 @@ async fn a_letter_is_shown_and_given_up_on_the_command_line() {
             .status
             .success()
     );
-    assert_eq!(letters(&client).await, []);
+    assert_eq!(dead_letters(&client).await, []);
     let left = std::fs::read_dir(
         dir.path()
             .join("lake/warehouse/watershed/events/_dead_letters"),
@@ -249,7 +256,7 @@ async fn a_letter_is_shown_and_given_up_on_the_command_line() {
 
     let server = Server::start(dir.path(), &FLAGS);
     let client = server.client().await;
-    assert_eq!(letters(&client).await, [], "it stays like that");
+    assert_eq!(dead_letters(&client).await, [], "it stays like that");
     assert_eq!(number(&client, COUNT).await, 0);
 }
 
@@ -274,7 +281,7 @@ async fn what_is_deleted_does_not_come_back_from_a_dead_letter() {
         40,
         "{steps:?}"
     );
-    assert_eq!(rows(&letters(&ours).await), 30, "the others' stay");
+    assert_eq!(rows(&dead_letters(&ours).await), 30, "the others' stay");
     let replayed = ours.replay_dead_letters(Vec::new()).await.expect("answers");
     assert!(
         !replayed.is_empty() && replayed.iter().all(|one| one.refused.is_empty()),
@@ -354,7 +361,7 @@ async fn a_stream_from_the_lake_reports_what_the_lake_refused() {
     send(&server, 30, 20).await;
     let client = server.client().await;
     until("all rows are given up", async || {
-        rows(&letters(&client).await) == 90
+        rows(&dead_letters(&client).await) == 90
     })
     .await;
     // Until the log says so, they would be archived again.
@@ -373,10 +380,10 @@ async fn a_stream_from_the_lake_reports_what_the_lake_refused() {
         server.client().await.with_tenant("acme").expect("a name"),
     );
     let (lost, events) = reported(&ours, 70).await;
-    let letters: Vec<_> = (1..31).chain(71..91).collect();
+    let dead_letters: Vec<_> = (1..31).chain(71..91).collect();
     assert_eq!(
         (lost, events),
-        (letters, (91..111).collect()),
+        (dead_letters, (91..111).collect()),
         "each tenant's own"
     );
     assert_eq!(reported(&theirs, 40).await, ((31..71).collect(), vec![]));

@@ -13,15 +13,18 @@ const IN_HOT: &str = "SELECT count(*) FROM events WHERE _tier = 'hot'";
 const IDS: &str = "SELECT id FROM events ORDER BY 1";
 
 /// The dead letters that a node lists, by name.
-async fn letters(cluster: &Cluster, place: usize) -> Vec<DeadLetter> {
+async fn dead_letters(cluster: &Cluster, place: usize) -> Vec<DeadLetter> {
     let client = cluster.node(place).client().await;
-    let mut letters = answered(async || client.dead_letters().await).await;
-    letters.sort_by(|one, other| one.name.cmp(&other.name));
-    letters
+    let mut dead_letters = answered(async || client.dead_letters().await).await;
+    dead_letters.sort_by(|one, other| one.name.cmp(&other.name));
+    dead_letters
 }
 
-fn rows(letters: &[DeadLetter]) -> u64 {
-    letters.iter().map(|letter| letter.rows).sum()
+fn rows(dead_letters: &[DeadLetter]) -> u64 {
+    dead_letters
+        .iter()
+        .map(|dead_letter| dead_letter.rows)
+        .sum()
 }
 
 /// Where the node is that leads a shard.
@@ -63,13 +66,13 @@ async fn letters_outlive_the_node_that_wrote_them() {
     }
     let all = RUN * TENANTS.len() as u64;
     until("all rows are given up", async || {
-        rows(&letters(&cluster, 0).await) == all
+        rows(&dead_letters(&cluster, 0).await) == all
     })
     .await;
-    let reported = letters(&cluster, 0).await;
+    let reported = dead_letters(&cluster, 0).await;
     for place in 1..3 {
         assert_eq!(
-            letters(&cluster, place).await,
+            dead_letters(&cluster, place).await,
             reported,
             "every node tells of all shards"
         );
@@ -81,7 +84,7 @@ async fn letters_outlive_the_node_that_wrote_them() {
     let left: Vec<usize> = (0..3).filter(|place| *place != gone).collect();
     for place in &left {
         assert_eq!(
-            letters(&cluster, *place).await,
+            dead_letters(&cluster, *place).await,
             reported,
             "its disk held nothing that the others lack"
         );
@@ -98,7 +101,7 @@ async fn letters_outlive_the_node_that_wrote_them() {
         "{replayed:?}"
     );
     for place in &left {
-        assert_eq!(letters(&cluster, *place).await, []);
+        assert_eq!(dead_letters(&cluster, *place).await, []);
         for tenant in TENANTS {
             let client = cluster
                 .node(*place)

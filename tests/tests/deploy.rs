@@ -123,9 +123,9 @@ fn play(overlay: &str, steps: impl Fn(&Client) -> Vec<String>) -> String {
 struct Client(PathBuf);
 
 impl Client {
-    fn run(&self, words: &str) -> String {
+    fn run(&self, arguments: &str) -> String {
         format!(
-            "WATERSHED_KEY={ADMIN_KEY} {} {words} --endpoint http://watershed.watershed.svc:4317",
+            "WATERSHED_KEY={ADMIN_KEY} {} {arguments} --endpoint http://watershed.watershed.svc:4317",
             self.0.display()
         )
     }

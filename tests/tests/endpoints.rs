@@ -120,10 +120,10 @@ async fn bad_requests_get_a_clear_error_and_nothing_is_written() {
             "content-type",
         ),
     ];
-    for (name, body, headers, status, word) in cases {
+    for (name, body, headers, status, label) in cases {
         let (got, message) = post(&url, headers, &body);
         assert_eq!(
-            (got, message.contains(word)),
+            (got, message.contains(label)),
             (status, true),
             "{name}: {message}"
         );
@@ -317,9 +317,9 @@ async fn a_published_event_belongs_to_its_sender_also_in_the_lake() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_disk_refuses_loses_nothing_and_comes_back() {
     let dir = tempfile::tempdir().expect("a folder");
-    let mount = |words: &[&str]| {
-        Command::new(words[0])
-            .args(&words[1..])
+    let mount = |arguments: &[&str]| {
+        Command::new(arguments[0])
+            .args(&arguments[1..])
             .arg(dir.path())
             .status()
             .is_ok_and(|done| done.success())

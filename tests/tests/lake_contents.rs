@@ -8,20 +8,20 @@ use watershed_tests::{number, until};
 const FLAGS: [&str; 2] = ["--flush-interval", "1s"];
 const IN_HOT: &str = "SELECT count(*) FROM events WHERE _tier = 'hot'";
 
-fn watershed(server: &Server, words: &[&str]) -> String {
-    let (printed, output) = server.cli(words);
+fn watershed(server: &Server, parts: &[&str]) -> String {
+    let (printed, output) = server.cli(parts);
     assert!(
         output.status.success(),
-        "{words:?}: {}",
+        "{parts:?}: {}",
         String::from_utf8_lossy(&output.stderr)
     );
     printed
 }
 
-fn json(server: &Server, words: &[&str]) -> Value {
+fn json(server: &Server, parts: &[&str]) -> Value {
     serde_json::from_str(&watershed(
         server,
-        &[&["lake"], words, &["--json"]].concat(),
+        &[&["lake"], parts, &["--json"]].concat(),
     ))
     .expect("JSON")
 }

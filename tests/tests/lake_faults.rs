@@ -61,13 +61,13 @@ impl Plan {
         reason = "no setting of a node: how long a person wants this test to be"
     )]
     fn read() -> Self {
-        let words = std::env::var("WATERSHED_FAULTS").unwrap_or_default();
+        let parts = std::env::var("WATERSHED_FAULTS").unwrap_or_default();
         let number = |place: usize, default: u64| {
-            words
+            parts
                 .split(' ')
                 .nth(place)
-                .filter(|word| !word.is_empty())
-                .map_or(default, |word| word.parse().expect("a number"))
+                .filter(|text| !text.is_empty())
+                .map_or(default, |text| text.parse().expect("a number"))
         };
         let faults = usize::try_from(number(1, 200)).expect("not so many");
         Self {
@@ -135,7 +135,7 @@ async fn nothing_is_lost_or_doubled_while_storage_and_catalog_go_wrong() {
     for tenant in TENANTS {
         senders.spawn(send(node.grpc.clone(), tenant, Arc::clone(&history), clock));
     }
-    let (mut reads, mut asked) = (Vec::new(), 0);
+    let (mut reads, mut request) = (Vec::new(), 0);
     while !plan.is_enough(&world.injected()) {
         assert!(
             began.elapsed() < plan.time,
@@ -143,7 +143,7 @@ async fn nothing_is_lost_or_doubled_while_storage_and_catalog_go_wrong() {
             world.injected()
         );
         for tenant in TENANTS {
-            asked += 1;
+            request += 1;
             reads.extend(read(&node.grpc, tenant, Moment::During(clock.us())).await);
         }
     }
@@ -173,7 +173,7 @@ async fn nothing_is_lost_or_doubled_while_storage_and_catalog_go_wrong() {
     reads.extend(world.in_iceberg());
     let batches = history.all();
     println!(
-        "seed {}: {injected:#?}, {} batches, {during} of {asked} reads were answered, {compacted} compactions, {expired} \
+        "seed {}: {injected:#?}, {} batches, {during} of {request} reads were answered, {compacted} compactions, {expired} \
          snapshots expired, {:?} in all",
         plan.seed,
         batches.len(),
@@ -189,5 +189,5 @@ async fn nothing_is_lost_or_doubled_while_storage_and_catalog_go_wrong() {
         "maintenance went on: {compacted} compactions, {expired} snapshots"
     );
     assert!(plan.is_enough(&injected), "{injected:#?}");
-    assert!(during >= 3, "{during} of {asked} reads were answered");
+    assert!(during >= 3, "{during} of {request} reads were answered");
 }

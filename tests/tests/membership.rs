@@ -44,10 +44,10 @@ async fn holds(cluster: &Cluster, place: usize, node: u64) -> usize {
     leaders.filter(|one| one.voters.contains(&node)).count()
 }
 
-fn watershed(words: &[&str], cluster: &Cluster, place: usize) -> (bool, String) {
+fn watershed(arguments: &[&str], cluster: &Cluster, place: usize) -> (bool, String) {
     let mut command = Command::new(target().join("debug/watershed"));
     let output = command
-        .args(words)
+        .args(arguments)
         .args(["--endpoint", &cluster.node(place).grpc])
         .output()
         .expect("the binary runs");
@@ -231,7 +231,7 @@ async fn commands_that_make_no_sense_are_refused_by_name() {
     let dir = tempfile::tempdir().expect("a folder");
     let cluster = Cluster::start(dir.path(), 3);
     cluster.settled(0).await;
-    for (words, wanted) in [
+    for (arguments, wanted) in [
         (&["cluster", "drain", "9"][..], "node: 9 is not known"),
         (&["cluster", "drain", "b:1"], "no address begins with b:1"),
         (
@@ -248,8 +248,11 @@ async fn commands_that_make_no_sense_are_refused_by_name() {
             "9",
         ),
     ] {
-        let (done, printed) = watershed(words, &cluster, 1);
-        assert!(!done && printed.contains(wanted), "{words:?}: {printed}");
+        let (done, printed) = watershed(arguments, &cluster, 1);
+        assert!(
+            !done && printed.contains(wanted),
+            "{arguments:?}: {printed}"
+        );
     }
     let (done, printed) = watershed(
         &["cluster", "transfer-leader", "--shard", "0", "--to", "2"],

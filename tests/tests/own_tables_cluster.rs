@@ -136,7 +136,7 @@ async fn nodes_with_different_lists_archive_each_row_once() {
 
     for place in [2, 0, 1] {
         cluster.end(place);
-        cluster.tell(place, LIST, AFTER);
+        cluster.configure(place, LIST, AFTER);
         // While it is away, others lead its shards, with lists of their own.
         send(&cluster, (place + 1) % 3, runs).await;
         runs += 1;

@@ -180,7 +180,7 @@ fn what_cannot_work_is_reported_and_ends_it() {
     let plain = postgres.url.replace("postgres@", "plain@");
     let without = format!("{}?sslmode=require", postgres.url);
     let node = "http://127.0.0.1:9";
-    for (url, slot, to, flags, code, words) in [
+    for (url, slot, to, flags, code, parts) in [
         (
             "mysql://db",
             "s",
@@ -240,7 +240,7 @@ fn what_cannot_work_is_reported_and_ends_it() {
     ] {
         let (status, message) = Pump::start(url, slot, to, flags).ended();
         assert!(
-            status.code() == Some(code) && message.contains(words),
+            status.code() == Some(code) && message.contains(parts),
             "{url} {slot}: {status} {message}"
         );
     }

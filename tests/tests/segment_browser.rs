@@ -7,7 +7,7 @@ use watershed_client::Client;
 use watershed_tests::server::Server;
 use watershed_tests::{browser, number, texts};
 
-fn word(value: &Value) -> String {
+fn text(value: &Value) -> String {
     value.as_str().expect("a text").to_owned()
 }
 
@@ -56,7 +56,7 @@ impl Called {
             .as_array()
             .expect("a list")
             .iter()
-            .map(|pair| word(&pair[1]))
+            .map(|pair| text(&pair[1]))
             .collect();
         let stored = self.all("id").await;
         assert_eq!(
@@ -70,7 +70,7 @@ impl Called {
 
     async fn what_is_in_every_row(&self) {
         let [anonymous, url, agent] =
-            ["anonymousId", "url", "userAgent"].map(|name| word(&self.summary[name]));
+            ["anonymousId", "url", "userAgent"].map(|name| text(&self.summary[name]));
         let search = url.split_once('?').expect("a query").1;
         let every = format!(
             "SELECT count(*) FROM events WHERE event_source = 'segment' AND anonymous_id = '{anonymous}' \

@@ -174,7 +174,7 @@ async fn what_cannot_be_answered_is_refused_with_the_reason() {
             "more than 100 rows",
         ),
     ];
-    for (question, status, word) in cases {
+    for (question, status, text) in cases {
         let answer = ask(&server, &[], &question);
         // Rows were sent before the limit was reached, so the body breaks off.
         if status == 429 && answer.status == 200 {
@@ -185,6 +185,6 @@ async fn what_cannot_be_answered_is_refused_with_the_reason() {
             continue;
         }
         assert_eq!(answer.status, status, "{question}: {}", answer.body);
-        assert!(answer.body.contains(word), "{question}: {}", answer.body);
+        assert!(answer.body.contains(text), "{question}: {}", answer.body);
     }
 }

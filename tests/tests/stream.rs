@@ -90,7 +90,7 @@ impl Socket {
         socket
     }
 
-    async fn say(&mut self, what: Value) {
+    async fn print_note(&mut self, what: Value) {
         self.0
             .send(Message::text(what.to_string()))
             .await
@@ -110,14 +110,14 @@ impl Socket {
 
     /// The answer to a message that is refused.
     async fn refused(&mut self, what: Value) -> String {
-        self.say(what).await;
-        let heard = self.hear().await;
+        self.print_note(what).await;
+        let received = self.hear().await;
         assert_eq!(
-            (&heard["type"], &heard["code"]),
+            (&received["type"], &received["code"]),
             (&json!("error"), &json!("invalid")),
-            "{heard}"
+            "{received}"
         );
-        heard["message"].as_str().expect("a text").to_owned()
+        received["message"].as_str().expect("a text").to_owned()
     }
 }
 
@@ -127,7 +127,7 @@ async fn one_socket_carries_subscriptions_that_come_and_go() {
     let server = Server::start(dir.path(), &[]);
     let exporter = Exporter::connect(&server.grpc).await.with_tenant("shop");
     let mut socket = Socket::open(&server, "?tenant=shop").await;
-    socket.say(json!({ "type": "ping" })).await;
+    socket.print_note(json!({ "type": "ping" })).await;
     assert_eq!(socket.hear().await, json!({ "type": "pong" }));
     for (id, topic, condition) in [
         (
@@ -138,29 +138,29 @@ async fn one_socket_carries_subscriptions_that_come_and_go() {
         ("never", "trace.*", "duration_ms > 1e9"),
         ("none", "log.**", ""),
     ] {
-        socket.say(json!({ "type": "subscribe", "id": id, "topics": [topic], "filter": { "where": condition } })).await;
-        let heard = socket.hear().await;
+        socket.print_note(json!({ "type": "subscribe", "id": id, "topics": [topic], "filter": { "where": condition } })).await;
+        let received = socket.hear().await;
         assert_eq!(
-            (&heard["type"], &heard["id"]),
+            (&received["type"], &received["id"]),
             (&json!("subscribed"), &json!(id)),
-            "{heard}"
+            "{received}"
         );
     }
     exporter.traces(spans(0, 20)).await.expect("acknowledged");
-    let heard = socket.hear().await;
-    let names: Vec<_> = heard["events"]
+    let received = socket.hear().await;
+    let names: Vec<_> = received["events"]
         .as_array()
         .expect("events")
         .iter()
         .map(|event| event["event_name"].as_str().expect("a name"))
         .collect();
     assert_eq!(
-        (&heard["id"], names),
+        (&received["id"], names),
         (&json!("nine"), vec!["GET /item/9", "GET /item/9"])
     );
-    assert_eq!(heard["events"][0]["attributes"]["n"], "9");
+    assert_eq!(received["events"][0]["attributes"]["n"], "9");
     socket
-        .say(json!({ "type": "unsubscribe", "id": "nine" }))
+        .print_note(json!({ "type": "unsubscribe", "id": "nine" }))
         .await;
     assert_eq!(
         socket.hear().await,
@@ -169,7 +169,7 @@ async fn one_socket_carries_subscriptions_that_come_and_go() {
     // The token resumes under another name, with the events that came meanwhile.
     exporter.traces(spans(20, 20)).await.expect("acknowledged");
     let same = json!({ "where": "event_name LIKE '%9' AND duration_ms > 0" });
-    socket.say(json!({ "type": "subscribe", "topics": ["trace.*"], "filter": same, "from": heard["token"] })).await;
+    socket.print_note(json!({ "type": "subscribe", "topics": ["trace.*"], "filter": same, "from": received["token"] })).await;
     assert_eq!(socket.hear().await["id"], "1");
     assert_eq!(
         socket.hear().await["events"]
@@ -223,7 +223,9 @@ async fn what_a_socket_says_wrong_is_named_and_it_stays_open() {
         let message = socket.refused(printed).await;
         assert!(message.starts_with(named), "{message}");
     }
-    socket.say(json!({ "type": "subscribe", "id": "x" })).await;
+    socket
+        .print_note(json!({ "type": "subscribe", "id": "x" }))
+        .await;
     assert_eq!(socket.hear().await["type"], "subscribed");
     assert!(
         socket
@@ -243,45 +245,45 @@ async fn a_client_that_acknowledges_is_sent_a_window() {
     let exporter = Exporter::connect(&server.grpc).await;
     let mut socket = Socket::open(&server, "").await;
     socket
-        .say(json!({ "type": "subscribe", "acks": true }))
+        .print_note(json!({ "type": "subscribe", "acks": true }))
         .await;
-    let mut heard = vec![socket.hear().await];
+    let mut received = vec![socket.hear().await];
     for batch in 0..10 {
         exporter
             .traces(spans(batch * 20, 20))
             .await
             .expect("acknowledged");
     }
-    let bytes = |heard: &[Value]| {
-        heard
+    let bytes = |received: &[Value]| {
+        received
             .iter()
             .map(|message| message.to_string().len())
             .sum::<usize>()
     };
-    let events = |heard: &[Value]| {
-        heard
+    let events = |received: &[Value]| {
+        received
             .iter()
             .filter_map(|message| message["events"].as_array())
             .map(Vec::len)
             .sum::<usize>()
     };
-    while bytes(&heard) < WINDOW {
-        heard.push(socket.hear().await);
+    while bytes(&received) < WINDOW {
+        received.push(socket.hear().await);
     }
-    socket.say(json!({ "type": "ping" })).await;
+    socket.print_note(json!({ "type": "ping" })).await;
     assert_eq!(
         socket.hear().await["type"],
         "pong",
         "nothing else until something is acknowledged"
     );
-    assert!(events(&heard) < 200);
-    while events(&heard) < 200 {
+    assert!(events(&received) < 200);
+    while events(&received) < 200 {
         socket
-            .say(json!({ "type": "ack", "token": heard.last().expect("there are some")["token"] }))
+            .print_note(json!({ "type": "ack", "token": received.last().expect("there are some")["token"] }))
             .await;
-        heard.push(socket.hear().await);
+        received.push(socket.hear().await);
     }
-    assert_eq!(events(&heard), 200);
+    assert_eq!(events(&received), 200);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -290,7 +292,7 @@ async fn a_node_that_drains_says_where_to_go_on() {
     let server = Server::start(dir.path(), &[]);
     let mut socket = Socket::open(&server, "").await;
     socket
-        .say(json!({ "type": "subscribe", "id": "all" }))
+        .print_note(json!({ "type": "subscribe", "id": "all" }))
         .await;
     let token = socket.hear().await["token"].clone();
     server.terminate();
@@ -311,7 +313,7 @@ async fn a_node_that_drains_says_where_to_go_on() {
         .expect("acknowledged");
     let mut socket = Socket::open(&server, "").await;
     socket
-        .say(json!({ "type": "subscribe", "from": token }))
+        .print_note(json!({ "type": "subscribe", "from": token }))
         .await;
     assert_eq!(socket.hear().await["type"], "subscribed");
     assert_eq!(
@@ -436,7 +438,7 @@ async fn streams_have_a_limit_that_says_when_to_come_back() {
     )
     .expect("starts");
     let mut first = Socket::open(&server, "").await;
-    first.say(json!({ "type": "subscribe" })).await;
+    first.print_note(json!({ "type": "subscribe" })).await;
     assert_eq!(first.hear().await["type"], "subscribed");
     let refused = curl::get(&format!("{}/v1/stream", server.http));
     assert_eq!(
@@ -448,8 +450,10 @@ async fn streams_have_a_limit_that_says_when_to_come_back() {
         refused.body.contains("this tenant has 1 open, limit 1"),
         "{refused:?}"
     );
-    first.say(json!({ "type": "unsubscribe", "id": "1" })).await;
+    first
+        .print_note(json!({ "type": "unsubscribe", "id": "1" }))
+        .await;
     assert_eq!(first.hear().await["type"], "unsubscribed");
-    first.say(json!({ "type": "subscribe" })).await;
+    first.print_note(json!({ "type": "subscribe" })).await;
     assert_eq!(first.hear().await["type"], "subscribed");
 }

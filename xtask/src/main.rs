@@ -70,10 +70,13 @@ fn as_from_a_shell() -> Command {
     cargo
 }
 
-fn cargo(words: &[&str]) -> anyhow::Result<()> {
-    report(&format!("+ cargo {}", words.join(" ")));
-    let status = as_from_a_shell().args(words).current_dir(root()).status()?;
-    anyhow::ensure!(status.success(), "cargo {} failed", words.join(" "));
+fn cargo(arguments: &[&str]) -> anyhow::Result<()> {
+    report(&format!("+ cargo {}", arguments.join(" ")));
+    let status = as_from_a_shell()
+        .args(arguments)
+        .current_dir(root())
+        .status()?;
+    anyhow::ensure!(status.success(), "cargo {} failed", arguments.join(" "));
     Ok(())
 }
 

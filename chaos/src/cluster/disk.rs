@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use watershed_kubelet::shell::{finish, run, say};
+use watershed_kubelet::shell::{finish, print_note, run};
 
 /// Enough for a run, little enough to be filled at once.
 const IMAGE_BYTES: u64 = 512 << 20;
@@ -30,7 +30,7 @@ impl Disk {
                 image: Some(image),
             }),
             Err(error) => {
-                say(&format!("{name}: its disk is a folder: {error:#}"));
+                print_note(&format!("{name}: its disk is a folder: {error:#}"));
                 Ok(Self { at, image: None })
             }
         }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::Context as _;
 use parking_lot::{Mutex, MutexGuard};
 use serde::Serialize;
-use watershed_kubelet::shell::{say, signal};
+use watershed_kubelet::shell::{print_note, signal};
 
 use super::FailPoints;
 
@@ -153,7 +153,7 @@ impl Process {
     fn note(&self, state: &mut State, status: &str) {
         let (place, life, fail_points) =
             (self.launch.place, state.life - 1, state.fail_points.clone());
-        say(&format!(
+        print_note(&format!(
             "node {place}: ended by itself: {status} (fail points: {fail_points:?})"
         ));
         state.exits.push(Exit {

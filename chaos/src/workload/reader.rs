@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tokio::time::sleep;
-use watershed_kubelet::shell::say;
+use watershed_kubelet::shell::print_note;
 
 use super::Shared;
 use crate::checker::{Moment, Read};
@@ -39,7 +39,7 @@ pub(super) async fn read_on(tenants: Vec<String>, shared: Arc<Shared>) -> Vec<Re
         }
         sleep(PAUSE).await;
     }
-    say(&format!(
+    print_note(&format!(
         "{} queries answered during the load, {failed} not",
         reads.len()
     ));

@@ -47,7 +47,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
 const STOPPING: &str = "the archiver is stopping";
 
-pub(crate) enum Message {
+pub(crate) enum ArchiverMessage {
     /// Check whether anything is due.
     Tick,
     /// Archive all that is committed now.
@@ -65,7 +65,7 @@ pub(crate) enum Message {
     Maintenance(Vec<Job>, Steps, RpcReplyPort<Result<(), MaintenanceError>>),
 }
 
-impl ractor::Message for Message {}
+impl ractor::Message for ArchiverMessage {}
 
 /// The thresholds that close a file set.
 #[derive(Clone, Copy)]
@@ -98,41 +98,41 @@ pub(crate) struct Archiver {
 struct ArchiverActor;
 
 impl Actor for ArchiverActor {
-    type Msg = Message;
+    type Msg = ArchiverMessage;
     type State = Archiver;
     type Arguments = Archiver;
 
     async fn pre_start(
         &self,
-        myself: ActorRef<Message>,
+        myself: ActorRef<ArchiverMessage>,
         archiver: Archiver,
     ) -> Result<Archiver, ActorProcessingErr> {
-        drop(myself.send_interval(TICK, || Message::Tick));
+        drop(myself.send_interval(TICK, || ArchiverMessage::Tick));
         Ok(archiver)
     }
 
     async fn handle(
         &self,
-        _: ActorRef<Message>,
-        message: Message,
+        _: ActorRef<ArchiverMessage>,
+        message: ArchiverMessage,
         archiver: &mut Archiver,
     ) -> Result<(), ActorProcessingErr> {
         match message {
-            Message::Tick => archiver.tick().await,
-            Message::Flush(reply) => {
+            ArchiverMessage::Tick => archiver.tick().await,
+            ArchiverMessage::Flush(reply) => {
                 let done = archiver.round(true).await;
                 drop(reply.send(done));
             }
-            Message::Replay(names, reply) => {
+            ArchiverMessage::Replay(names, reply) => {
                 drop(reply.send(Box::pin(archiver.replay(&names)).await));
             }
-            Message::Purge(names, reply) => {
+            ArchiverMessage::Purge(names, reply) => {
                 drop(reply.send(archiver.purge(&names).await));
             }
-            Message::Forget(delete_filter, reply) => {
+            ArchiverMessage::Forget(delete_filter, reply) => {
                 drop(reply.send(Box::pin(archiver.forget(&delete_filter)).await));
             }
-            Message::Maintenance(jobs, steps, reply) => {
+            ArchiverMessage::Maintenance(jobs, steps, reply) => {
                 drop(reply.send(archiver.request_maintenance(jobs, &steps)));
             }
         }
@@ -141,7 +141,7 @@ impl Actor for ArchiverActor {
 
     async fn post_stop(
         &self,
-        _: ActorRef<Message>,
+        _: ActorRef<ArchiverMessage>,
         archiver: &mut Archiver,
     ) -> Result<(), ActorProcessingErr> {
         archiver.maintenance.end().await;
@@ -250,7 +250,7 @@ impl Archiver {
             });
         }
         jobs.into_iter()
-            .for_each(|job| self.maintenance.ask(job, steps.clone()));
+            .for_each(|job| self.maintenance.request(job, steps.clone()));
         Ok(())
     }
 
@@ -262,7 +262,7 @@ impl Archiver {
 
 /// The archiver of a node.
 pub(crate) struct ArchiverHandle {
-    actor: ActorRef<Message>,
+    actor: ActorRef<ArchiverMessage>,
     /// Trimming and the audit of the lake.
     tasks: Mutex<JoinSet<()>>,
     shards: Vec<ShardHandle>,
@@ -335,13 +335,13 @@ impl ArchiverHandle {
     }
 
     async fn replay_here(&self, names: Vec<String>) -> Result<Vec<Replayed>, MaintenanceError> {
-        self.called(|reply| Message::Replay(names, reply))
+        self.called(|reply| ArchiverMessage::Replay(names, reply))
             .await?
             .map_err(|error| MaintenanceError::Failed(error.to_string()))
     }
 
     async fn purge_here(&self, names: Vec<String>) -> Result<Vec<Purged>, MaintenanceError> {
-        self.called(|reply| Message::Purge(names, reply))
+        self.called(|reply| ArchiverMessage::Purge(names, reply))
             .await?
             .map_err(|error| MaintenanceError::Failed(error.to_string()))
     }
@@ -350,13 +350,13 @@ impl ArchiverHandle {
         &self,
         delete_filter: PeerDeleteFilter,
     ) -> Result<Vec<UpkeepStep>, MaintenanceError> {
-        self.called(|reply| Message::Forget(delete_filter, reply))
+        self.called(|reply| ArchiverMessage::Forget(delete_filter, reply))
             .await
     }
 
     async fn called<T: Send + 'static>(
         &self,
-        message: impl FnOnce(RpcReplyPort<T>) -> Message,
+        message: impl FnOnce(RpcReplyPort<T>) -> ArchiverMessage,
     ) -> Result<T, MaintenanceError> {
         match self.actor.call(message, None).await {
             Ok(CallResult::Success(done)) => Ok(done),
@@ -369,7 +369,7 @@ impl ArchiverHandle {
     /// Runs jobs on this node's archiver.
     async fn jobs(&self, jobs: Vec<Job>) -> Result<Vec<UpkeepStep>, MaintenanceError> {
         let (steps, mut receiver) = mpsc::channel(STEPS_MAX);
-        self.called(|reply| Message::Maintenance(jobs, steps, reply))
+        self.called(|reply| ArchiverMessage::Maintenance(jobs, steps, reply))
             .await??;
         let mut done = Vec::new();
         while let Some(step) = receiver.recv().await {
@@ -380,7 +380,7 @@ impl ArchiverHandle {
 
     pub(crate) async fn flush(&self) -> bool {
         matches!(
-            self.actor.call(Message::Flush, None).await,
+            self.actor.call(ArchiverMessage::Flush, None).await,
             Ok(CallResult::Success(true))
         )
     }

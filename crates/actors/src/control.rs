@@ -19,12 +19,12 @@ use watershed_schema::{EntryKind, Epoch, GroupId, Lsn, NodeId, ShardId, TenantId
 use crate::route::{Route, propose};
 use crate::shard::Opening;
 use crate::store::Disk;
-use crate::{Ask, StartError};
+use crate::{Method, StartError};
 
 const FOUND_DEADLINE: Duration = Duration::from_secs(10);
 const FRESH_DEADLINE: Duration = Duration::from_secs(5);
 /// The interval between attempts to propose a command.
-const TELL_AGAIN: Duration = Duration::from_millis(200);
+const PROPOSE_AGAIN: Duration = Duration::from_millis(200);
 const LOOK_AGAIN: Duration = Duration::from_millis(2);
 
 /// The control group from this node. Cheap to clone.
@@ -106,11 +106,11 @@ impl ControlHandle {
                 }
                 return Ok(Lsn(0));
             }
-            let asked = self
+            let requested = self
                 .route
-                .ask(leader, Ask::ReadIndex, Bytes::new(), left)
+                .request(leader, Method::ReadIndex, Bytes::new(), left)
                 .await;
-            let positions = asked
+            let positions = requested
                 .map_err(|_elsewhere| no_leader())?
                 .positions
                 .unwrap_or_default();
@@ -122,20 +122,20 @@ impl ControlHandle {
     }
 
     /// Announces this node's address once there is a leader, if it has changed.
-    pub(crate) fn tell_move(&self, me: NodeId, who: JoinNode) {
+    pub(crate) fn announce_address(&self, me: NodeId, member: JoinNode) {
         let known = |view: &ControlView| {
             view.nodes
                 .get(&me)
-                .is_some_and(|node| node.address == who.address && node.zone == who.zone)
+                .is_some_and(|node| node.address == member.address && node.zone == member.zone)
         };
         if known(&self.view()) {
             return;
         }
         let control = self.clone();
         tokio::spawn(async move {
-            while let Err(error) = control.propose(Command::Join(who.clone())).await {
+            while let Err(error) = control.propose(Command::Join(member.clone())).await {
                 tracing::debug!(%error, "the cluster does not know yet where this node is");
-                tokio::time::sleep(TELL_AGAIN).await;
+                tokio::time::sleep(PROPOSE_AGAIN).await;
             }
         });
     }
@@ -151,7 +151,7 @@ impl ControlHandle {
             });
             while let Err(error) = self.propose(command.clone()).await {
                 tracing::debug!(%tenant, %error, "waiting for the control group");
-                tokio::time::sleep(TELL_AGAIN).await;
+                tokio::time::sleep(PROPOSE_AGAIN).await;
             }
         }
         let all = self
@@ -188,7 +188,7 @@ impl ControlHandle {
     }
 
     /// Passes the members' addresses to the transport.
-    pub(crate) async fn tell_peers(&self) {
+    pub(crate) async fn update_peers(&self) {
         self.route.peers.set_members(self.others()).await;
     }
 

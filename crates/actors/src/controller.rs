@@ -26,7 +26,7 @@ pub(crate) struct Controller {
     control: ControlHandle,
     operator: Operator,
     /// When a node was last connected.
-    heard: BTreeMap<NodeId, Instant>,
+    last_seen: BTreeMap<NodeId, Instant>,
     /// The step that failed last; its retries are not logged.
     failed: Option<Step>,
 }
@@ -36,7 +36,7 @@ impl Controller {
         Self {
             control,
             operator,
-            heard: BTreeMap::new(),
+            last_seen: BTreeMap::new(),
             failed: None,
         }
     }
@@ -49,24 +49,24 @@ impl Controller {
                 .get(node)
                 .is_some_and(|known| known.state != NodeState::Removed)
         };
-        self.heard.retain(|node, _| is_member(node));
+        self.last_seen.retain(|node, _| is_member(node));
         for node in view.nodes.keys().filter(|node| is_member(node)) {
-            let heard = self.heard.entry(*node).or_insert(now);
+            let last_seen = self.last_seen.entry(*node).or_insert(now);
             if self.control.is_reachable(*node) {
-                *heard = now;
+                *last_seen = now;
             }
         }
-        self.heard
+        self.last_seen
             .iter()
-            .filter(|(_, heard)| heard.elapsed() < GIVEN_UP)
+            .filter(|(_, last_seen)| last_seen.elapsed() < GIVEN_UP)
             .map(|(node, _)| *node)
             .collect()
     }
 
     async fn look(&mut self) {
-        self.control.tell_peers().await;
+        self.control.update_peers().await;
         if !self.control.is_leader() {
-            return self.heard.clear();
+            return self.last_seen.clear();
         }
         let alive = self.alive();
         if !self.is_in_charge() {

@@ -17,9 +17,9 @@ use crate::archive::ArchiverHandle;
 use crate::control::ControlHandle;
 use crate::controller::Controller;
 use crate::ingest::{Ingest, Ingested};
-use crate::keeper::Keeper;
 use crate::operator::Operator;
 use crate::peers::Alone;
+use crate::replica_manager::ReplicaManager;
 use crate::shard::{AppendError, Appended, Opening, ReadError, Replica, ShardHandle};
 use crate::shards::Shards;
 use crate::subscriber::{Cursor, Filter, Hub, OnLag, Pages, Subscriber};
@@ -42,7 +42,7 @@ pub struct Membership {
     /// For the node that founds the cluster, at every start until others have joined.
     pub founding: Option<FoundCluster>,
     /// This node's address and zone, which may have changed since the last start.
-    pub who: JoinNode,
+    pub member: JoinNode,
 }
 
 impl Membership {
@@ -67,7 +67,7 @@ impl Membership {
             gateway,
             peers: Arc::new(Alone),
             founding: Some(founding),
-            who: founder,
+            member: founder,
         }
     }
 }
@@ -81,7 +81,7 @@ pub struct Node {
 struct Inner {
     gateway: Gateway,
     control: ControlHandle,
-    keeper: ActorRef<Now>,
+    replica_manager: ActorRef<Now>,
     controller: ActorRef<Now>,
     operator: Operator,
     shards: Arc<Shards>,
@@ -89,7 +89,7 @@ struct Inner {
     hub: Hub,
     storage: crate::Storage,
     archiver: Option<Arc<ArchiverHandle>>,
-    supervisor: ActorRef<supervisor::Message>,
+    supervisor: ActorRef<supervisor::SupervisorMessage>,
     failed: watch::Receiver<Option<String>>,
 }
 
@@ -105,14 +105,14 @@ impl Node {
         lake: Option<Arc<Lake>>,
     ) -> Result<Self, StartError> {
         std::fs::create_dir_all(&settings.data_dir)?;
-        let (tell, failed) = watch::channel(None);
-        let supervisor = Supervisor::spawn(None, Supervisor, tell).await?.0;
+        let (notify, failed) = watch::channel(None);
+        let supervisor = Supervisor::spawn(None, Supervisor, notify).await?.0;
         let Membership {
             me,
             gateway,
             peers,
             founding,
-            who,
+            member,
         } = cluster;
         let opening = Opening {
             me,
@@ -124,13 +124,13 @@ impl Node {
             pulse: Pulse::start(),
         };
         let control = join(&opening, &gateway, founding).await?;
-        control.tell_move(me, who);
+        control.announce_address(me, member);
         crate::archive::replace_lost_shards(&settings, &control, lake.as_deref())
             .await
             .map_err(StartError::storage)?;
-        let keeper = Keeper::new(opening.clone(), control.clone());
-        keeper.open().await?;
-        let keeper = keeper.start(supervisor.get_cell()).await?;
+        let replica_manager = ReplicaManager::new(opening.clone(), control.clone());
+        replica_manager.open().await?;
+        let replica_manager = replica_manager.start(supervisor.get_cell()).await?;
         let shards = Arc::new(Shards::new(&opening, &control));
         let operator = Operator::new(control.clone(), shards.handles.clone());
         let controller = Controller::new(control.clone(), operator.clone())
@@ -155,7 +155,7 @@ impl Node {
         let inner = Inner {
             gateway,
             control,
-            keeper,
+            replica_manager,
             controller,
             operator,
             shards,
@@ -304,7 +304,7 @@ impl Node {
             archiver.stop().await;
         }
         supervisor::join(&self.inner.controller).await;
-        supervisor::join(&self.inner.keeper).await;
+        supervisor::join(&self.inner.replica_manager).await;
         for replica in self.replicas() {
             replica.stop().await;
         }
@@ -329,7 +329,7 @@ async fn join(
         .wait_for(|view| view.nodes.contains_key(&opening.me))
         .await;
     known.ok_or_else(|| StartError::Control("the replica stopped".to_owned()))?;
-    control.tell_peers().await;
+    control.update_peers().await;
     while let Err(error) = control.fresh().await {
         tracing::debug!(%error, "waiting for the control group");
         tokio::time::sleep(READY_AGAIN).await;

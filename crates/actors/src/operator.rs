@@ -18,7 +18,7 @@ use crate::health::{Health, group_names};
 use crate::route::Route;
 use crate::shard::ShardHandle;
 use crate::status::seen;
-use crate::{Ask, OperatorError, members, status};
+use crate::{Method, OperatorError, members, status};
 
 const NO_LEADER: GroupError = GroupError::NotLeader { leader: None };
 const CHANGE_DEADLINE: Duration = Duration::from_secs(30);
@@ -51,18 +51,18 @@ impl Operator {
     /// Every replica, as its node sees it; those of nodes that do not answer are missing.
     pub async fn replicas(&self) -> Vec<ReplicaStatus> {
         let route = self.control.route();
-        let ask = async |node: NodeId| {
-            let asked = route
-                .asked(node, Ask::Replicas, Bytes::new(), STATUS_DEADLINE)
+        let report_of = async |node: NodeId| {
+            let requested = route
+                .request_node(node, Method::Replicas, Bytes::new(), STATUS_DEADLINE)
                 .await;
-            asked.map(|answer| answer.replicas).unwrap_or_default()
+            requested.map(|answer| answer.replicas).unwrap_or_default()
         };
         let others = self
             .control
             .others()
             .into_iter()
             .filter(|(node, _)| self.control.is_reachable(*node));
-        let reported = join_all(others.map(|(node, _)| ask(node))).await;
+        let reported = join_all(others.map(|(node, _)| report_of(node))).await;
         status::replicas(&route.local)
             .into_iter()
             .chain(reported.into_iter().flatten())
@@ -242,7 +242,7 @@ impl Operator {
                 forward(
                     route,
                     leader,
-                    Ask::Transfer,
+                    Method::Transfer,
                     PeerTransfer { to: to.0 }.encode_to_vec(),
                 )
                 .await
@@ -266,7 +266,7 @@ impl Operator {
                 forward(
                     route,
                     leader,
-                    Ask::Voters,
+                    Method::Voters,
                     PeerVoters { voters }.encode_to_vec(),
                 )
                 .await
@@ -279,14 +279,16 @@ impl Operator {
 async fn forward(
     route: &Route,
     mut leader: NodeId,
-    ask: Ask,
+    method: Method,
     body: Vec<u8>,
 ) -> Result<(), OperatorError> {
     let body = Bytes::from(body);
-    let mut response = route.ask(leader, ask, body.clone(), CHANGE_DEADLINE).await;
+    let mut response = route
+        .request(leader, method, body.clone(), CHANGE_DEADLINE)
+        .await;
     if response.as_ref().is_err_and(|error| error.is_elsewhere()) {
         leader = route.leader().ok_or(NO_LEADER)?;
-        response = route.ask(leader, ask, body, CHANGE_DEADLINE).await;
+        response = route.request(leader, method, body, CHANGE_DEADLINE).await;
     }
     response.map(drop).map_err(|error| OperatorError::Remote {
         leader,

@@ -14,7 +14,7 @@ use crate::ReadError;
 /// The kinds of requests other than Raft's. The numbers are on the wire and differ from those of `RaftCall`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
-pub enum Ask {
+pub enum Method {
     /// Append events to a shard; [`watershed_schema::proto::PeerAppend`].
     Append = 32,
     /// The committed tail of a shard, confirmed by a quorum; no body.
@@ -42,7 +42,7 @@ pub enum Ask {
     /// Stage all that is committed in the shards that the node leads; no body.
     Stage = 44,
     /// A shard's dead letters; no body.
-    Letters = 48,
+    DeadLetters = 48,
     /// Aggregate committed events; [`watershed_schema::proto::PeerPartial`]. Numbers below it, from 45 on, were others'.
     Partial = 47,
     /// Like `Scan`, from any replica and without a quorum.
@@ -51,22 +51,22 @@ pub enum Ask {
     StaleHeads = 61,
 }
 
-impl Ask {
+impl Method {
     /// The method with this number on the wire.
     #[must_use]
     pub fn from_number(number: u8) -> Option<Self> {
-        use Ask::{
-            Append, Heads, Join, Letters, Maintenance, Partial, Propose, ReadIndex, Replicas, Scan,
-            Stage, Staged, Tail, Transfer, Voters,
+        use Method::{
+            Append, DeadLetters, Heads, Join, Maintenance, Partial, Propose, ReadIndex, Replicas,
+            Scan, Stage, Staged, Tail, Transfer, Voters,
         };
         let shards = [
             Append, ReadIndex, Propose, Voters, Transfer, Join, Scan, Heads, Tail, Staged, Replicas,
         ];
         shards
             .into_iter()
-            .chain([Maintenance, Stage, Partial, Letters])
+            .chain([Maintenance, Stage, Partial, DeadLetters])
             .chain([Self::StaleScan, Self::StaleHeads])
-            .find(|ask| *ask as u8 == number)
+            .find(|method| *method as u8 == number)
     }
 
     /// Whether waiting for the response is pointless once another node leads.
@@ -77,14 +77,14 @@ impl Ask {
     /// Whether its answer may be large.
     #[must_use]
     pub fn is_bulky(self) -> bool {
-        use Ask::{Heads, Letters, Maintenance, Partial, Replicas, Scan, Staged};
+        use Method::{DeadLetters, Heads, Maintenance, Partial, Replicas, Scan, Staged};
         matches!(
             self,
             Scan | Heads
                 | Staged
                 | Replicas
                 | Maintenance
-                | Letters
+                | DeadLetters
                 | Partial
                 | Self::StaleScan
                 | Self::StaleHeads
@@ -94,9 +94,9 @@ impl Ask {
 
 /// A request to another node.
 #[derive(Clone, Debug)]
-pub struct Question {
+pub struct PeerRequest {
     /// The kind of request.
-    pub ask: Ask,
+    pub method: Method,
     /// Of which group.
     pub group: GroupId,
     /// The message that the method takes.
@@ -112,7 +112,7 @@ pub trait Peers: Transport {
     ///
     /// # Errors
     /// [`TransportError`]; only `Unreachable` and `TooLarge` guarantee that nothing was sent.
-    async fn ask(&self, to: NodeId, question: Question) -> Result<Bytes, TransportError>;
+    async fn request(&self, to: NodeId, request: PeerRequest) -> Result<Bytes, TransportError>;
 
     /// Sets the addresses of the other nodes. A node without an address was removed and is not accepted any
     /// more. A node that is not named may be one that this node has not heard of yet.
@@ -129,7 +129,8 @@ pub trait Aggregates: Send + Sync {
     ///
     /// # Errors
     /// [`ReadError`]; [`ReadError::Refused`] when it cannot be done here.
-    async fn states(&self, shard: ShardId, asked: PeerPartial) -> Result<PeerStates, ReadError>;
+    async fn states(&self, shard: ShardId, requested: PeerPartial)
+    -> Result<PeerStates, ReadError>;
 }
 
 /// The way of a node that is alone.
@@ -149,7 +150,7 @@ impl Transport for Alone {
 
 #[async_trait]
 impl Peers for Alone {
-    async fn ask(&self, _to: NodeId, _question: Question) -> Result<Bytes, TransportError> {
+    async fn request(&self, _to: NodeId, _request: PeerRequest) -> Result<Bytes, TransportError> {
         Err(alone())
     }
 

@@ -19,7 +19,7 @@ use watershed_schema::proto::{PeerAnswer, PeerPropose, PeerRefusal};
 use watershed_schema::{EntryKind, GroupId, NodeId};
 
 use crate::local::Local;
-use crate::{Ask, Peers, Question};
+use crate::{Method, PeerRequest, Peers};
 
 /// Longest wait for a change of the leader between two attempts.
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
@@ -44,7 +44,7 @@ pub(crate) struct Route {
 
 /// The failure of a request to another node.
 #[derive(Clone, Debug)]
-pub(crate) enum Unanswered {
+pub(crate) enum RequestError {
     /// The node refused.
     Refused(PeerRefusal),
     /// Nothing was sent.
@@ -53,7 +53,7 @@ pub(crate) enum Unanswered {
     Unknown(String),
 }
 
-impl Unanswered {
+impl RequestError {
     /// Whether nothing happened and another node, or the same one later, may do it.
     pub(crate) fn is_elsewhere(&self) -> bool {
         match self {
@@ -66,7 +66,7 @@ impl Unanswered {
     }
 }
 
-impl std::fmt::Display for Unanswered {
+impl std::fmt::Display for RequestError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Refused(refusal) => f.write_str(&refusal.text),
@@ -161,16 +161,16 @@ impl Route {
     }
 
     /// Updates the guess from a node's response.
-    fn learn(&self, from: NodeId, answer: &Result<PeerAnswer, Unanswered>) {
+    fn learn(&self, from: NodeId, answer: &Result<PeerAnswer, RequestError>) {
         let next = match answer {
             Ok(_) => Some(from),
             // Whether this node leads it knows best.
-            Err(Unanswered::Refused(refusal))
+            Err(RequestError::Refused(refusal))
                 if refusal.leader > 0 && refusal.leader != self.me.0 =>
             {
                 Some(NodeId(refusal.leader))
             }
-            Err(error) if error.is_elsewhere() || matches!(error, Unanswered::Unknown(_)) => {
+            Err(error) if error.is_elsewhere() || matches!(error, RequestError::Unknown(_)) => {
                 self.holder_after(Some(from))
             }
             Err(_) => return,
@@ -201,18 +201,18 @@ impl Route {
     }
 
     /// Sends a request to the presumed leader.
-    pub(crate) async fn ask(
+    pub(crate) async fn request(
         &self,
         to: NodeId,
-        ask: Ask,
+        method: Method,
         body: Bytes,
         deadline: Duration,
-    ) -> Result<PeerAnswer, Unanswered> {
+    ) -> Result<PeerAnswer, RequestError> {
         let answer = tokio::select! {
             biased;
-            answer = self.asked(to, ask, body, deadline) => answer,
-            () = self.deposed(to), if ask.needs_leader() => {
-                Err(Unanswered::Unknown(format!("node {to} lost the leadership")))
+            answer = self.request_node(to, method, body, deadline) => answer,
+            () = self.deposed(to), if method.needs_leader() => {
+                Err(RequestError::Unknown(format!("node {to} lost the leadership")))
             }
         };
         self.learn(to, &answer);
@@ -220,38 +220,38 @@ impl Route {
     }
 
     /// Sends a request to a node, whether it leads or not.
-    pub(crate) async fn asked(
+    pub(crate) async fn request_node(
         &self,
         to: NodeId,
-        ask: Ask,
+        method: Method,
         body: Bytes,
         deadline: Duration,
-    ) -> Result<PeerAnswer, Unanswered> {
-        let question = Question {
-            ask,
+    ) -> Result<PeerAnswer, RequestError> {
+        let call = PeerRequest {
+            method,
             group: self.id,
             body,
             deadline,
         };
         let answered = self
             .peers
-            .ask(to, question)
+            .request(to, call)
             .await
             .map_err(|error| match error {
-                TransportError::Unreachable(reason) => Unanswered::Unreachable(reason),
-                error @ TransportError::TooLarge { .. } => Unanswered::Refused(PeerRefusal {
+                TransportError::Unreachable(reason) => RequestError::Unreachable(reason),
+                error @ TransportError::TooLarge { .. } => RequestError::Refused(PeerRefusal {
                     reason: Reason::Invalid.into(),
                     text: error.to_string(),
                     ..PeerRefusal::default()
                 }),
                 TransportError::Unknown(reason) | TransportError::Refused(reason) => {
-                    Unanswered::Unknown(reason)
+                    RequestError::Unknown(reason)
                 }
             })?;
-        let answer =
-            PeerAnswer::decode(answered).map_err(|error| Unanswered::Unknown(error.to_string()))?;
+        let answer = PeerAnswer::decode(answered)
+            .map_err(|error| RequestError::Unknown(error.to_string()))?;
         match answer.refusal {
-            Some(refusal) => Err(Unanswered::Refused(refusal)),
+            Some(refusal) => Err(RequestError::Refused(refusal)),
             None => Ok(answer),
         }
     }
@@ -306,15 +306,15 @@ pub(crate) async fn propose(
             () = async { sleep(WITHOUT_QUORUM_MAX).await; group.out_of_contact().await } => Err(GroupError::Unknown),
         };
     }
-    let asked = PeerPropose {
+    let proposal = PeerPropose {
         kind: u32::from(kind as u8),
         payload,
     };
     match route
-        .ask(
+        .request(
             leader,
-            Ask::Propose,
-            Bytes::from(asked.encode_to_vec()),
+            Method::Propose,
+            Bytes::from(proposal.encode_to_vec()),
             PROPOSE_DEADLINE,
         )
         .await

@@ -69,7 +69,7 @@ impl Opening {
             Disk::new(store.clone()),
             Arc::new(machine::Committed::new(self.local.backlog().clone())),
         );
-        let state = Box::new(machine::Machine {
+        let state = Box::new(machine::ShardMachine {
             committed: Arc::clone(&committed),
             store: store.clone(),
         });

@@ -21,7 +21,7 @@ pub(crate) use hub::Hub;
 pub use pages::Pages;
 
 use crate::shard::{ReadError, ShardHandle};
-use hub::{Place, Sleeper};
+use hub::{Sleeper, SleeperPosition};
 
 /// The number of events skipped during a sleep at which the consumer gets an empty step.
 const PASSED_OVER_MAX: u64 = 10_000;
@@ -95,7 +95,7 @@ pub struct Subscriber {
     on_lag: OnLag,
     follows: VecDeque<Follow>,
     /// Where it sleeps.
-    place: Option<Place>,
+    place: Option<SleeperPosition>,
     /// Ranges that were skipped during a sleep.
     passed: VecDeque<Step>,
 }

@@ -13,18 +13,18 @@ const STOP_DEADLINE: Duration = Duration::from_secs(30);
 pub(crate) struct Supervisor;
 
 /// The supervisor receives only supervision events.
-pub(crate) enum Message {}
+pub(crate) enum SupervisorMessage {}
 
-impl ractor::Message for Message {}
+impl ractor::Message for SupervisorMessage {}
 
 impl Actor for Supervisor {
-    type Msg = Message;
+    type Msg = SupervisorMessage;
     type State = watch::Sender<Option<String>>;
     type Arguments = watch::Sender<Option<String>>;
 
     async fn pre_start(
         &self,
-        _: ActorRef<Message>,
+        _: ActorRef<SupervisorMessage>,
         failed: Self::Arguments,
     ) -> Result<Self::State, ActorProcessingErr> {
         Ok(failed)
@@ -32,7 +32,7 @@ impl Actor for Supervisor {
 
     async fn handle_supervisor_evt(
         &self,
-        _: ActorRef<Message>,
+        _: ActorRef<SupervisorMessage>,
         event: SupervisionEvent,
         failed: &mut Self::State,
     ) -> Result<(), ActorProcessingErr> {

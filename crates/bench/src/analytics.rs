@@ -50,7 +50,7 @@ pub(super) async fn run(subject: &Subject, flags: &Flags) -> anyhow::Result<Valu
     fill(&client, flags).await?;
     let filled = began.elapsed().as_secs_f64();
     let lake = lake::weigh(subject, flags.events, Instant::now()).await?;
-    let count = asked(subject, flags, async || {
+    let count = request(subject, flags, async || {
         let answer: TrackResponse = client.track("Signup").every("day").await?;
         Ok(json!(
             answer
@@ -61,7 +61,7 @@ pub(super) async fn run(subject: &Subject, flags: &Flags) -> anyhow::Result<Valu
         ))
     });
     let count = count.await?;
-    let all = asked(subject, flags, async || {
+    let all = request(subject, flags, async || {
         let answer: TrackResponse = client.track("").every("day").await?;
         Ok(json!(
             answer
@@ -72,7 +72,7 @@ pub(super) async fn run(subject: &Subject, flags: &Flags) -> anyhow::Result<Valu
         ))
     });
     let all = all.await?;
-    let funnel = asked(subject, flags, async || {
+    let funnel = request(subject, flags, async || {
         let answer: FunnelResponse = client
             .funnel("1d")
             .step(NAMES[0])
@@ -88,7 +88,7 @@ pub(super) async fn run(subject: &Subject, flags: &Flags) -> anyhow::Result<Valu
         ))
     });
     let funnel = funnel.await?;
-    let cohort = asked(subject, flags, async || {
+    let cohort = request(subject, flags, async || {
         let answer: CohortResponse = client.cohort(NAMES[0], NAMES[3]).days(7).await?;
         Ok(json!(
             answer
@@ -174,7 +174,7 @@ fn batch(from: u64, to: u64, events: u64, actors: u64) -> anyhow::Result<EventBa
 }
 
 /// Wall and processor time of the node for each repetition; all answers must be the same.
-async fn asked(
+async fn request(
     subject: &Subject,
     flags: &Flags,
     ask: impl AsyncFn() -> Result<Value, watershed_client::Error>,

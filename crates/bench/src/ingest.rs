@@ -63,7 +63,7 @@ pub(super) async fn run(subject: &Subject, flags: &Flags) -> anyhow::Result<Valu
     .into();
     report["record_bytes"] = record_bytes(flags).into();
     (report["batch"], report["connections"]) = (flags.batch.into(), flags.connections.into());
-    report["compression"] = flags.compression.word().into();
+    report["compression"] = flags.compression.as_str().into();
     report["lake"] = if flags.until_archived {
         lake::weigh(subject, records, end).await?
     } else {

@@ -54,7 +54,7 @@ pub(super) async fn run(subject: &Subject, flags: &Flags) -> anyhow::Result<Valu
         .map_err(anyhow::Error::from)?
         .to_string();
     Ok(json!({
-        "bench": "query", "events": flags.events, "hot": hot.split_whitespace().filter_map(|word| word.parse::<u64>().ok()).next(),
+        "bench": "query", "events": flags.events, "hot": hot.split_whitespace().filter_map(|name| name.parse::<u64>().ok()).next(),
         "trace_ms": { "p50": percentile(&mut lookups, 0.5), "p99": percentile(&mut lookups, 0.99), "count": lookups.len() },
         "aggregate": { "sql": AGGREGATE, "median_ms": percentile(&mut aggregates, 0.5), "max_ms": percentile(&mut aggregates, 1.0) },
     }))

@@ -177,12 +177,12 @@ async fn connect(endpoint: &str) -> anyhow::Result<Channel> {
 async fn open_one(channel: Channel, filter: Filter) -> anyhow::Result<Stream> {
     let mut service =
         SubscribeServiceClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
-    let asked = SubscribeRequest {
+    let request = SubscribeRequest {
         filter: Some(filter),
         ..SubscribeRequest::default()
     };
     let mut stream = service
-        .subscribe(asked)
+        .subscribe(request)
         .await
         .map_err(anyhow::Error::from)?
         .into_inner();

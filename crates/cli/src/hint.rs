@@ -90,27 +90,27 @@ pub(crate) async fn explain_empty(client: &Client, wanted: &[&str]) {
     let lookup = tokio::time::timeout(LOOKUP_TIMEOUT, client.query_as::<(String, u64)>(&sql, ()));
     let Ok(Ok(names)) = lookup.await else { return };
     if names.is_empty() {
-        return out::say(&format!(
+        return out::print_note(&format!(
             "this tenant has no events; send samples with:  {}",
             command(&["send"])
         ));
     }
     for wanted in wanted.iter().filter(|name| !name.is_empty()) {
         match names.iter().find(|(name, _)| name == wanted) {
-            Some((_, count)) => out::say(&format!(
+            Some((_, count)) => out::print_note(&format!(
                 "{count} events named {wanted} exist; check the time range and conditions"
             )),
             None if names.len() == NAMES_READ => {}
             None => {
                 let suggestion = did_you_mean(wanted, names.iter().map(|(name, _)| name.as_str()));
-                out::say(&format!("no event is named {wanted}{suggestion}"));
+                out::print_note(&format!("no event is named {wanted}{suggestion}"));
             }
         }
     }
     let frequent: Vec<String> = (names.iter().take(NAMES_SHOWN))
         .map(|(name, count)| format!("{} ({count})", text::fit(&text::plain(name), 60).trim_end()))
         .collect();
-    out::say(&format!(
+    out::print_note(&format!(
         "most frequent event names: {}",
         frequent.join(", ")
     ));

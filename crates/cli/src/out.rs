@@ -72,7 +72,7 @@ impl From<io::Error> for Failure {
 }
 
 /// Prints a message for people.
-pub(crate) fn say(line: &str) {
+pub(crate) fn print_note(line: &str) {
     print_message("", line);
 }
 

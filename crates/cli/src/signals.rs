@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// Ready at SIGTERM or Ctrl-C.
-pub(crate) fn asked_to_end() -> io::Result<impl Future<Output = ()>> {
+pub(crate) fn shutdown_signal() -> io::Result<impl Future<Output = ()>> {
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
     Ok(async move {
@@ -18,10 +18,10 @@ pub(crate) fn asked_to_end() -> io::Result<impl Future<Output = ()>> {
     })
 }
 
-/// Like [`asked_to_end`], and exits the process `limit` after the signal, or at a second one.
+/// Like [`shutdown_signal`], and exits the process `limit` after the signal, or at a second one.
 ///
 /// The signals are handled on a thread of their own, which a hanging disk cannot block.
-pub(crate) fn asked_to_end_within(limit: Duration) -> io::Result<impl Future<Output = ()>> {
+pub(crate) fn shutdown_signal_within(limit: Duration) -> io::Result<impl Future<Output = ()>> {
     const EXIT_INTERRUPTED: i32 = 130;
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()

@@ -2,10 +2,10 @@
 
 use std::process::{Command, Output};
 
-fn watershed(words: &[&str]) -> Output {
+fn watershed(arguments: &[&str]) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_watershed"));
     command
-        .args(words)
+        .args(arguments)
         .env_remove("WATERSHED_ENDPOINT")
         .output()
         .expect("the binary runs")
@@ -42,13 +42,13 @@ fn wrong_usage_is_2_and_names_what_is_wrong() {
         ),
         (&["query", "SELECT $since"], "--since"),
     ];
-    for (words, named) in cases {
-        let output = watershed(words);
+    for (arguments, named) in cases {
+        let output = watershed(arguments);
         let message = String::from_utf8_lossy(&output.stderr).into_owned();
         assert_eq!(
             (output.status.code(), message.contains(named)),
             (Some(2), true),
-            "{words:?}: {message}"
+            "{arguments:?}: {message}"
         );
     }
 }
@@ -67,11 +67,11 @@ fn a_node_that_does_not_start_says_why() {
 
 #[test]
 fn absent_node_is_3() {
-    for words in [
+    for arguments in [
         &["status", "--endpoint", "http://127.0.0.1:1"][..],
         &["send", "--endpoint", "http://127.0.0.1:1"],
     ] {
-        assert_eq!(watershed(words).status.code(), Some(3), "{words:?}");
+        assert_eq!(watershed(arguments).status.code(), Some(3), "{arguments:?}");
     }
 }
 
@@ -111,8 +111,8 @@ fn the_doctor_looks_at_disk_clock_ports_and_catalog() {
     let healthy = doctor(&data.display().to_string());
     let text = String::from_utf8_lossy(&healthy.stdout).into_owned();
     assert!(healthy.status.success(), "{text}");
-    for word in ["disk", "clock", "grpc_addr", "http_addr", "catalog"] {
-        assert!(text.contains(word), "{word} in {text}");
+    for label in ["disk", "clock", "grpc_addr", "http_addr", "catalog"] {
+        assert!(text.contains(label), "{label} in {text}");
     }
     std::fs::create_dir_all(data.join("lake")).expect("makes");
     std::fs::write(data.join("lake/catalog.db"), "no database").expect("writes");

@@ -72,7 +72,7 @@ impl Subscriber {
 
     /// Like [`Self::subscribe`], with a policy for a stream that falls behind.
     pub async fn subscribe_with(&self, id: &str, filter: Filter, start: Start, on_lag: OnLag) {
-        self.tell(Command::Subscribe(
+        self.notify(Command::Subscribe(
             id.to_owned(),
             Box::new(Position::new(filter, start, on_lag)),
         ))
@@ -81,11 +81,11 @@ impl Subscriber {
 
     /// Closes a subscription.
     pub async fn unsubscribe(&self, id: &str) {
-        self.tell(Command::Unsubscribe(id.to_owned())).await;
+        self.notify(Command::Unsubscribe(id.to_owned())).await;
     }
 
     /// Does nothing once the receiver is dropped.
-    async fn tell(&self, command: Command) {
+    async fn notify(&self, command: Command) {
         drop(self.commands.send(command).await);
     }
 }
@@ -271,13 +271,13 @@ impl Follower {
 }
 
 fn subscribe(id: &str, position: &Position) -> FollowRequest {
-    let asked = FollowSubscribe {
+    let requested = FollowSubscribe {
         id: id.to_owned(),
         request: Some(position.request()),
         acks: false,
     };
     FollowRequest {
-        command: Some(Wire::Subscribe(asked)),
+        command: Some(Wire::Subscribe(requested)),
     }
 }
 

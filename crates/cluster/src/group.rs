@@ -132,7 +132,7 @@ pub struct Replica {
 /// One replica of a Raft group. Cheap to clone.
 #[derive(Clone)]
 pub struct Group {
-    raft: Raft<Types, machine::Machine>,
+    raft: Raft<Types, machine::RaftMachine>,
     inbound: inbound::Inbound,
     point: machine::SnapshotPoint,
     heart: Arc<pulse::Heart>,
@@ -156,9 +156,9 @@ impl Group {
             pulse,
         } = replica;
         let point = machine::SnapshotPoint::default();
-        let opened = machine::Machine::open(Arc::clone(&store), state, point.clone());
+        let opened = machine::RaftMachine::open(Arc::clone(&store), state, point.clone());
         let machine = opened.map_err(|error| stopped(&error))?;
-        let peers = network::Peers::new(transport, group);
+        let peers = network::Network::new(transport, group);
         let catch_up = CatchUp::open(Arc::clone(&store)).await;
         let catch_up = Arc::new(catch_up.map_err(|error| stopped(&error))?);
         let config = Config {

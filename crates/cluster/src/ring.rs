@@ -245,8 +245,8 @@ mod tests {
                 ring.graduate(tenant.clone());
             }
             let now = ring.shard(&tenant, trace.as_bytes());
-            for asked in [ring.query_shards(&tenant, Some(trace.as_bytes())), ring.query_shards(&tenant, None)] {
-                prop_assert!(asked.contains(&before) && asked.contains(&now));
+            for request in [ring.query_shards(&tenant, Some(trace.as_bytes())), ring.query_shards(&tenant, None)] {
+                prop_assert!(request.contains(&before) && request.contains(&now));
             }
         }
     }

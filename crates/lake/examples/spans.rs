@@ -68,7 +68,7 @@ fn cpu_us() -> u64 {
         .split_whitespace()
         .skip(11)
         .take(2)
-        .map(|word| word.parse::<u64>().expect("ticks"))
+        .map(|label| label.parse::<u64>().expect("ticks"))
         .sum();
     ticks * 10_000
 }
@@ -202,7 +202,7 @@ async fn compact(lake: &Lake, plain: f64, threads: usize) -> Value {
 async fn main() -> std::io::Result<()> {
     let numbers: Vec<u64> = std::env::args()
         .skip(1)
-        .map(|word| word.parse().expect("a number"))
+        .map(|label| label.parse().expect("a number"))
         .collect();
     let number = |place: usize, default| {
         usize::try_from(numbers.get(place).copied().unwrap_or(default)).expect("few")

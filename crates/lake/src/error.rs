@@ -1,7 +1,6 @@
 //! Errors of the lake.
 
 use iceberg::ErrorKind;
-use watershed_schema::TenantId;
 use watershed_schema::{Epoch, Seq, ShardId, TenantId};
 
 /// Why the lake did not do it.
@@ -72,10 +71,10 @@ pub enum LakeError {
     #[error(transparent)]
     TableName(TableNameTooLong),
     /// There is no table of that name.
-    #[error("no table {asked}: there are {known}")]
+    #[error("no table {request}: there are {known}")]
     UnknownTable {
         /// The requested name.
-        asked: String,
+        request: String,
         /// Those there are.
         known: String,
     },
@@ -97,10 +96,10 @@ pub enum LakeError {
         to: &'static str,
     },
     /// No snapshot of that time or number, or none any more.
-    #[error("no snapshot {asked}: {oldest}")]
+    #[error("no snapshot {request}: {oldest}")]
     NoSnapshot {
         /// The requested time or id.
-        asked: String,
+        request: String,
         /// The oldest there is.
         oldest: String,
     },

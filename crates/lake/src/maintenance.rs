@@ -152,7 +152,7 @@ impl Lake {
             .collect::<Vec<_>>()
             .join(", ");
         Err(LakeError::UnknownTable {
-            asked: name.to_owned(),
+            request: name.to_owned(),
             known,
         })
     }

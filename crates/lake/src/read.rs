@@ -20,7 +20,7 @@ use watershed_schema::Column;
 
 use crate::read::bloom::Wanted;
 use crate::read::manifests::Entry;
-use crate::storage::{Files, Place};
+use crate::storage::{Files, ObjectLocation};
 use crate::table::watermark_of;
 use crate::write::encoding;
 use crate::{EventTable, FileStatistics, LakeError, Watermark};
@@ -102,7 +102,7 @@ impl Pinned {
     ///
     /// # Errors
     /// When the location is of an unknown kind, or the settings of its bucket cannot be used.
-    pub fn place(&self, path: &str) -> Result<Place, LakeError> {
+    pub fn place(&self, path: &str) -> Result<ObjectLocation, LakeError> {
         Ok(self.files.find(self.table.file_io(), path)?)
     }
 
@@ -132,10 +132,10 @@ impl Pinned {
             return Ok(files);
         }
         let wanted = &wanted;
-        let asked = stream::iter(files).map(|file| async move {
+        let request = stream::iter(files).map(|file| async move {
             Ok::<_, LakeError>(self.may_hold(&file, wanted).await?.then_some(file))
         });
-        let kept: Vec<Option<FileToRead>> = asked
+        let kept: Vec<Option<FileToRead>> = request
             .buffer_unordered(FILTERS_AT_ONCE)
             .try_collect()
             .await?;

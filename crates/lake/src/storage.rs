@@ -36,14 +36,14 @@ use iceberg::{Error, ErrorKind, Result};
 use object_store::{ObjectStore, ObjectStoreExt};
 use serde::{Deserialize, Serialize};
 
-pub use places::{Guard, Place};
+pub use places::{Guard, ObjectLocation};
 pub use s3::{Keys, S3};
 
 use crate::read::cache::Cache;
 use crate::read::filter_cache::FilterCache;
 use crate::write::encoding::{Encodings, Layout};
 use crate::write::turns::Turns;
-use places::Places;
+use places::Stores;
 use vended::TableStores;
 
 /// Files of this machine; locations are `file:///…` or absolute paths.
@@ -56,7 +56,7 @@ pub fn local() -> FileIO {
 /// lock that limits the memory of writers.
 #[derive(Clone, Debug, Default)]
 pub struct Files {
-    places: Places,
+    places: Stores,
     cache: Cache,
     turns: Turns,
     layout: Layout,
@@ -67,7 +67,7 @@ impl Files {
     #[must_use]
     pub fn new(s3: S3) -> Self {
         Self {
-            places: Places::new(s3),
+            places: Stores::new(s3),
             ..Self::default()
         }
     }
@@ -163,7 +163,7 @@ impl Files {
     ///
     /// # Errors
     /// When the location is of an unknown kind, or the settings of its bucket cannot be used.
-    pub fn find(&self, io: &FileIO, location: &str) -> Result<Place> {
+    pub fn find(&self, io: &FileIO, location: &str) -> Result<ObjectLocation> {
         TableStores::new(&self.places, io.config().props())?.find(location)
     }
 }
@@ -173,7 +173,7 @@ impl Files {
 struct Factory {
     /// Holds keys, so it never leaves the process.
     #[serde(skip)]
-    places: Places,
+    places: Stores,
     #[serde(skip)]
     cache: Cache,
 }
@@ -249,7 +249,7 @@ impl Storage for ObjectStorage {
     }
 
     async fn reader(&self, path: &str) -> Result<Box<dyn FileRead>> {
-        let Place { store, key, .. } = self.places.find(path)?;
+        let ObjectLocation { store, key, .. } = self.places.find(path)?;
         Ok(Box::new(reading::Reader { store, key }))
     }
 

@@ -33,7 +33,7 @@ use crate::table::partitioning::Partitioning;
 use crate::write::data_file::ParquetFile;
 use crate::write::part_file::PartFile;
 use crate::write::paths::{Folders, Names};
-use crate::write::rows::{Part, Partition, Place};
+use crate::write::rows::{Part, Partition, RowPosition};
 use crate::{EventTable, FileName, Lake, LakeError, Rows};
 
 /// Rows that a merge moves at a time.
@@ -160,7 +160,7 @@ async fn write_part(
             left.len(),
             &filled,
         )?;
-        while let Some((slice, rest)) = next_slice(left).filter(|_| file.has_room()) {
+        while let Some((slice, rest)) = next_slice(left).filter(|_| file.has_space()) {
             columns.extend(slice.iter().map(|place| rows.row(*place)))?;
             file.write(&columns.finish())?;
             left = rest;
@@ -170,7 +170,7 @@ async fn write_part(
     Ok(files)
 }
 
-fn next_slice(places: &[Place]) -> Option<(&[Place], &[Place])> {
+fn next_slice(places: &[RowPosition]) -> Option<(&[RowPosition], &[RowPosition])> {
     (!places.is_empty()).then(|| places.split_at(places.len().min(ENCODED_ROWS)))
 }
 

@@ -246,7 +246,7 @@ async fn a_refused_or_half_heard_compaction_is_done_once() {
         ],
     ];
     for faults in cases {
-        let (world, words) = (World::new().await, format!("{faults:?}"));
+        let (world, parts) = (World::new().await, format!("{faults:?}"));
         world.commit(OURS, (1, 9), EPOCH).await;
         world.commit(OURS, (9, 17), EPOCH).await;
         let before = content(&world.table().await).await;
@@ -255,22 +255,22 @@ async fn a_refused_or_half_heard_compaction_is_done_once() {
             .lake
             .compact(&LIMITS, EPOCH)
             .await
-            .unwrap_or_else(|error| panic!("{words}: {error}"));
+            .unwrap_or_else(|error| panic!("{parts}: {error}"));
         assert_eq!(
             done.map(|done| (done.files_before, done.files_after)),
             Some((8, 4)),
-            "{words}"
+            "{parts}"
         );
-        assert_eq!(world.port.planned(), 0, "{words}: all came up");
-        assert_eq!(content(&world.table().await).await, before, "{words}");
+        assert_eq!(world.port.planned(), 0, "{parts}: all came up");
+        assert_eq!(content(&world.table().await).await, before, "{parts}");
         let files: BTreeSet<_> = world
             .files()
             .await
             .into_iter()
             .map(|file| file.path)
             .collect();
-        assert_eq!(files.len(), 4, "{words}");
-        assert_eq!(world.on_disk("compacted").len(), 4, "{words}: written once");
+        assert_eq!(files.len(), 4, "{parts}");
+        assert_eq!(world.on_disk("compacted").len(), 4, "{parts}: written once");
     }
 }
 

@@ -17,7 +17,7 @@ use watershed_lake::{
 };
 use watershed_schema::{Epoch, ShardId};
 
-use proxy::{Asked, Fault, Proxy};
+use proxy::{Fault, ProxiedRequest, Proxy};
 use servers::{BUCKET, Moto, Rustberg, pyiceberg};
 use support::{request, rows, rows_in};
 
@@ -61,14 +61,20 @@ async fn archived(runs: u64) -> (Moto, Rustberg, Proxy, Lake) {
     (moto, rustberg, rest, lake)
 }
 
-fn is_commit(asked: &Asked) -> bool {
-    asked.method == "POST" && asked.path.ends_with("/tables/events")
+fn is_commit(requested: &ProxiedRequest) -> bool {
+    requested.method == "POST" && requested.path.ends_with("/tables/events")
 }
 
 /// A commit that is applied but reports a failure, once.
-fn one_lost_answer() -> impl FnMut(&Asked) -> Option<Fault> + Send {
+fn one_lost_answer() -> impl FnMut(&ProxiedRequest) -> Option<Fault> + Send {
     let mut left = Some(Fault::Applied(500));
-    move |asked| if is_commit(asked) { left.take() } else { None }
+    move |requested| {
+        if is_commit(requested) {
+            left.take()
+        } else {
+            None
+        }
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -111,16 +117,16 @@ async fn a_rest_catalog_refuses_a_compaction_that_is_overtaken() {
     let (_moto, _rustberg, rest, lake) = archived(2).await;
     // The compaction's commit waits at the proxy until another one is through.
     let gate = std::sync::Arc::new(tokio::sync::Semaphore::new(0));
-    let (asked, mut seen) = tokio::sync::mpsc::channel(1);
+    let (requested, mut seen) = tokio::sync::mpsc::channel(1);
     let mut held = Some(Fault::Held(std::sync::Arc::clone(&gate)));
-    rest.plan(move |request: &Asked| {
+    rest.plan(move |request: &ProxiedRequest| {
         let fault = if is_commit(request) {
             held.take()
         } else {
             None
         };
         if fault.is_some() {
-            asked.try_send(()).expect("the first");
+            requested.try_send(()).expect("the first");
         }
         fault
     });
@@ -158,13 +164,13 @@ async fn a_bucket_keeps_what_is_named_and_nothing_else() {
         attempts: 1,
         since_us: 0,
     };
-    let letter = lake
-        .put_letter(&rows(ShardId(1), (4, 9), "log"), why)
+    let dead_letter = lake
+        .put_dead_letter(&rows(ShardId(1), (4, 9), "log"), why)
         .await
         .expect("writes");
     let logged = Logged {
         files: written.ranges[0].files.shared.clone(),
-        letters: vec![letter.clone()],
+        dead_letters: vec![dead_letter.clone()],
     };
     assert_eq!(
         lake.remove_orphans(&all, &logged, EPOCH)
@@ -195,7 +201,10 @@ async fn a_bucket_keeps_what_is_named_and_nothing_else() {
     assert_eq!(lake.expire(&newest, EPOCH).await.expect("looks"), None);
 
     assert_eq!(
-        lake.letter(&letter).await.expect("is in the bucket").len(),
+        lake.dead_letter(&dead_letter)
+            .await
+            .expect("is in the bucket")
+            .len(),
         5
     );
     let gone = lake

@@ -77,46 +77,52 @@ fn files(dir: &Path) -> Vec<PathBuf> {
 async fn dead_letter_is_kept_whole_and_damage_is_reported() {
     let dir = tempfile::tempdir().expect("works");
     let lake = lake(dir.path()).await;
-    let letter = lake.put_letter(&rows(5, 9), WHY).await.expect("works");
+    let dead_letter = lake.put_dead_letter(&rows(5, 9), WHY).await.expect("works");
     assert_eq!(
         (
-            letter.name.as_str(),
-            letter.rows,
-            letter.attempts,
-            letter.since_us
+            dead_letter.name.as_str(),
+            dead_letter.rows,
+            dead_letter.attempts,
+            dead_letter.since_us
         ),
         ("2-5-9", 4, 3, 77)
     );
     assert_eq!(
-        (letter.reason.as_str(), &letter.tenants[..]),
+        (dead_letter.reason.as_str(), &dead_letter.tenants[..]),
         ("no", &["default".to_owned()][..])
     );
-    let back = lake.letter(&letter).await.expect("works");
+    let back = lake.dead_letter(&dead_letter).await.expect("works");
     assert_eq!(
         (back.shard, back.from_seq, back.to_seq),
         (SHARD, Seq(5), Seq(9))
     );
     assert_eq!(back.blocks[0].1.body(), rows(5, 9).blocks[0].1.body());
-    let again = lake.put_letter(&rows(5, 9), WHY).await.expect("works");
+    let again = lake.put_dead_letter(&rows(5, 9), WHY).await.expect("works");
     assert_ne!(
-        again.file, letter.file,
+        again.file, dead_letter.file,
         "another attempt of the same run takes nothing from the first"
     );
 
     let path = files(dir.path())
         .into_iter()
-        .find(|path| path.ends_with(&letter.file))
+        .find(|path| path.ends_with(&dead_letter.file))
         .expect("is there");
     let mut bytes = std::fs::read(&path).expect("works");
     *bytes.last_mut().expect("bytes") ^= 1;
     std::fs::write(&path, bytes).expect("works");
-    let message = lake.letter(&letter).await.expect_err("damaged").to_string();
+    let message = lake
+        .dead_letter(&dead_letter)
+        .await
+        .expect_err("damaged")
+        .to_string();
     assert!(
         message.contains("2-5-9") && message.contains("checksum"),
         "{message}"
     );
-    lake.remove_letter(&letter).await.expect("works");
-    lake.remove_letter(&letter).await.expect("is gone already");
+    lake.remove_dead_letter(&dead_letter).await.expect("works");
+    lake.remove_dead_letter(&dead_letter)
+        .await
+        .expect("is gone already");
     assert_eq!(files(dir.path()).len(), 1);
 }
 
@@ -129,14 +135,14 @@ async fn a_letter_holds_its_run_alone() {
         ..rows(5, 9)
     };
     let lake = lake(dir.path()).await;
-    let letter = lake.put_letter(&run, WHY).await.expect("works");
-    let back = lake.letter(&letter).await.expect("works");
+    let dead_letter = lake.put_dead_letter(&run, WHY).await.expect("works");
+    let back = lake.dead_letter(&dead_letter).await.expect("works");
     let places: Vec<_> = back
         .blocks
         .iter()
         .map(|(first, batch)| (first.0, batch.len()))
         .collect();
-    assert_eq!((letter.rows, places), (2, vec![(6, 2)]));
+    assert_eq!((dead_letter.rows, places), (2, vec![(6, 2)]));
     let all = (Seq(1), Seq(100));
     assert_eq!(back.runs_of(&TenantId::default(), all), [(Seq(6), Seq(8))]);
     assert_eq!(
@@ -153,9 +159,9 @@ async fn a_letter_holds_its_run_alone() {
 async fn a_long_reason_is_cut_between_characters() {
     let dir = tempfile::tempdir().expect("works");
     let reason = "ä".repeat(2_000);
-    let letter = lake(dir.path())
+    let dead_letter = lake(dir.path())
         .await
-        .put_letter(
+        .put_dead_letter(
             &rows(5, 9),
             GivenUp {
                 reason: &reason,
@@ -164,14 +170,14 @@ async fn a_long_reason_is_cut_between_characters() {
         )
         .await
         .expect("works");
-    assert_eq!(letter.reason, "ä".repeat(512));
+    assert_eq!(dead_letter.reason, "ä".repeat(512));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn rows_that_must_go_leave_the_others_at_their_places() {
     let dir = tempfile::tempdir().expect("works");
     let lake = lake(dir.path()).await;
-    let letter = lake.put_letter(&rows(5, 9), WHY).await.expect("works");
+    let dead_letter = lake.put_dead_letter(&rows(5, 9), WHY).await.expect("works");
     let is = |id: &'static str| {
         move |row: &watershed_schema::Row<'_>| {
             row.get(Column::Id)
@@ -181,15 +187,18 @@ async fn rows_that_must_go_leave_the_others_at_their_places() {
                 == Some(id)
         }
     };
-    let unknown = lake.strike(&letter, is("unknown")).await.expect("works");
+    let unknown = lake
+        .strike(&dead_letter, is("unknown"))
+        .await
+        .expect("works");
     assert_eq!(
         unknown,
         Struck {
             rows: 0,
-            left: Some(letter.clone())
+            left: Some(dead_letter.clone())
         }
     );
-    let struck = lake.strike(&letter, is("id-6")).await.expect("works");
+    let struck = lake.strike(&dead_letter, is("id-6")).await.expect("works");
     let left = struck.left.expect("rows are left");
     assert_eq!(
         (
@@ -202,11 +211,11 @@ async fn rows_that_must_go_leave_the_others_at_their_places() {
         (1, "2-5-9", 3, "no", 77)
     );
     assert_eq!(
-        lake.letter(&letter).await.expect("stays").len(),
+        lake.dead_letter(&dead_letter).await.expect("stays").len(),
         4,
         "the log still names it"
     );
-    let back = lake.letter(&left).await.expect("works");
+    let back = lake.dead_letter(&left).await.expect("works");
     let places: Vec<_> = back
         .blocks
         .iter()
@@ -252,10 +261,10 @@ async fn a_replay_adds_its_rows_once_and_only_below_the_watermark() {
         "{early:?}"
     );
     pass_over(&lake, 1, 9).await;
-    let letter = lake.put_letter(&rows(1, 5), WHY).await.expect("works");
-    assert!(!lake.has_replayed(&letter).await.expect("works"));
+    let dead_letter = lake.put_dead_letter(&rows(1, 5), WHY).await.expect("works");
+    assert!(!lake.has_replayed(&dead_letter).await.expect("works"));
     let first = lake.replay(&rows(1, 5), Epoch(1)).await.expect("works");
-    assert!(lake.has_replayed(&letter).await.expect("works"));
+    assert!(lake.has_replayed(&dead_letter).await.expect("works"));
     assert_eq!(
         lake.replay(&rows(1, 5), Epoch(1)).await.expect("works"),
         first

@@ -265,7 +265,7 @@ async fn a_refused_or_half_heard_deletion_is_done_once() {
         Fault::Applied(ErrorKind::Unexpected),
         Fault::Applied(ErrorKind::CatalogCommitConflicts),
     ] {
-        let (world, words) = (archived().await, format!("{fault:?}"));
+        let (world, parts) = (archived().await, format!("{fault:?}"));
         let stays: BTreeSet<_> = rows(&world.table().await)
             .await
             .into_iter()
@@ -276,7 +276,7 @@ async fn a_refused_or_half_heard_deletion_is_done_once() {
         assert_eq!(
             (world.port.planned(), rows(&world.table().await).await),
             (0, stays),
-            "{words}"
+            "{parts}"
         );
     }
 }

@@ -253,14 +253,14 @@ async fn a_refused_or_half_heard_expiry_is_done_once() {
         ],
     ];
     for faults in cases {
-        let (world, words) = (compacted().await, format!("{faults:?}"));
+        let (world, parts) = (compacted().await, format!("{faults:?}"));
         let before = content(&world.table().await).await;
         world.port.plan(faults);
         let done = world
             .lake
             .expire(&NOTHING, EPOCH)
             .await
-            .unwrap_or_else(|error| panic!("{words}: {error}"));
+            .unwrap_or_else(|error| panic!("{parts}: {error}"));
         assert!(
             matches!(
                 done,
@@ -270,11 +270,11 @@ async fn a_refused_or_half_heard_expiry_is_done_once() {
                     ..
                 })
             ),
-            "{words}: {done:?}"
+            "{parts}: {done:?}"
         );
-        assert_eq!(world.port.planned(), 0, "{words}: all came up");
-        assert_eq!(on_disk(&world), named(&world).await, "{words}");
-        assert_eq!(content(&world.table().await).await, before, "{words}");
+        assert_eq!(world.port.planned(), 0, "{parts}: all came up");
+        assert_eq!(on_disk(&world), named(&world).await, "{parts}");
+        assert_eq!(content(&world.table().await).await, before, "{parts}");
     }
 }
 
@@ -284,15 +284,15 @@ async fn an_expiry_that_ends_before_its_outcome_is_known_deletes_nothing() {
         Fault::Refused(ErrorKind::Unexpected),
         Fault::Applied(ErrorKind::Unexpected),
     ] {
-        let (world, words) = (compacted().await, format!("{fault:?}"));
+        let (world, parts) = (compacted().await, format!("{fault:?}"));
         let (before, files) = (content(&world.table().await).await, on_disk(&world));
         world.port.plan([fault]);
         // Dropped while it waits before it looks again.
         tokio::select! {
-            done = world.lake.expire(&NOTHING, EPOCH) => panic!("{words}: {done:?}"),
+            done = world.lake.expire(&NOTHING, EPOCH) => panic!("{parts}: {done:?}"),
             () = world.port.answered() => {}
         }
-        assert_eq!(on_disk(&world), files, "{words}");
-        assert_eq!(content(&world.table().await).await, before, "{words}");
+        assert_eq!(on_disk(&world), files, "{parts}");
+        assert_eq!(content(&world.table().await).await, before, "{parts}");
     }
 }

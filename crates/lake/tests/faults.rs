@@ -103,16 +103,16 @@ async fn request(lake: &Lake, shard: ShardId, range: (u64, u64), epoch: Epoch) -
 
 /// Commits once through these faults, then goes on.
 async fn survives(faults: Vec<Fault>) {
-    let (world, words) = (World::new().await, format!("{faults:?}"));
+    let (world, parts) = (World::new().await, format!("{faults:?}"));
     let first = request(&world.lake, OURS, (1, 6), EPOCH).await;
     world.catalog.plan(faults);
     world
         .lake
         .commit(&first)
         .await
-        .unwrap_or_else(|error| panic!("{words}: {error}"));
-    assert_eq!(world.catalog.planned(), 0, "{words}: all came up");
-    assert_eq!(world.committed().await, ["0-1-6-1.parquet"], "{words}");
+        .unwrap_or_else(|error| panic!("{parts}: {error}"));
+    assert_eq!(world.catalog.planned(), 0, "{parts}: all came up");
+    assert_eq!(world.committed().await, ["0-1-6-1.parquet"], "{parts}");
     world.expect_watermark(OURS, 6).await;
     world
         .lake
@@ -120,8 +120,8 @@ async fn survives(faults: Vec<Fault>) {
         .await
         .expect("goes on");
     let both = ["0-1-6-1.parquet", "0-6-8-1.parquet"];
-    assert_eq!(world.committed().await, both, "{words}");
-    assert_eq!(world.on_disk(), both.map(str::to_owned).into(), "{words}");
+    assert_eq!(world.committed().await, both, "{parts}");
+    assert_eq!(world.on_disk(), both.map(str::to_owned).into(), "{parts}");
     world.expect_watermark(OURS, 8).await;
 }
 

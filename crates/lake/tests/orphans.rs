@@ -25,7 +25,7 @@ const ALL: OrphanRule = OrphanRule {
 
 const NONE: Logged = Logged {
     files: Vec::new(),
-    letters: Vec::new(),
+    dead_letters: Vec::new(),
 };
 const WHY: GivenUp<'_> = GivenUp {
     reason: "no",
@@ -57,10 +57,14 @@ async fn what_is_named_stays_and_the_rest_goes() {
     let (before, named) = (content(&world.table().await).await, world.on_disk(""));
     let staged = staged(&world.request(THEIRS, (1, 9), EPOCH).await);
     let rows = support::rows(THEIRS, (9, 13), "log");
-    let letter = world.lake.put_letter(&rows, WHY).await.expect("writes");
+    let dead_letter = world
+        .lake
+        .put_dead_letter(&rows, WHY)
+        .await
+        .expect("writes");
     let logged = Logged {
         files: staged.clone(),
-        letters: vec![letter.clone()],
+        dead_letters: vec![dead_letter.clone()],
     };
     let with_staged = world.on_disk("");
     let none = world
@@ -75,7 +79,15 @@ async fn what_is_named_stays_and_the_rest_goes() {
     );
     assert_eq!(world.on_disk(""), with_staged);
 
-    assert_eq!(world.lake.letter(&letter).await.expect("is there").len(), 4);
+    assert_eq!(
+        world
+            .lake
+            .dead_letter(&dead_letter)
+            .await
+            .expect("is there")
+            .len(),
+        4
+    );
 
     // Forgotten by the logs, and files of others.
     world.put("data/hour=1/event_type=%2E%2E/9-1-2-3.parquet");

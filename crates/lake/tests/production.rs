@@ -27,7 +27,7 @@ use watershed_lake::{
 use watershed_schema::{Epoch, Seq, ShardId};
 
 use nemesis::{catalog_faults, storage_faults};
-use proxy::{Asked, Fault, Proxy};
+use proxy::{Fault, ProxiedRequest, Proxy};
 use servers::{BUCKET, Moto, Rustberg, pyiceberg, s3_at};
 use support::rows;
 
@@ -42,7 +42,7 @@ struct World {
     rest: Proxy,
 }
 
-fn fine(_: &Asked) -> Option<Fault> {
+fn fine(_: &ProxiedRequest) -> Option<Fault> {
     None
 }
 
@@ -247,9 +247,9 @@ async fn a_zombie_committer_is_fenced() {
     let late = written(&old, &rows(ShardId(0), (4, 9), "log"), Epoch(1)).await;
     // After the table was examined: the commit itself, or another look at the table, should there be one.
     let (mut held, mut looks) = (Some(Fault::Held(Arc::clone(&gate))), 0);
-    world.rest.plan(move |asked| {
-        looks += usize::from(asked.method == "GET");
-        if asked.method == "POST" || looks == 2 {
+    world.rest.plan(move |requested| {
+        looks += usize::from(requested.method == "GET");
+        if requested.method == "POST" || looks == 2 {
             held.take()
         } else {
             None
@@ -289,7 +289,7 @@ async fn an_expired_token_is_renewed() {
     let rejects = issuer.rejects();
     world
         .rest
-        .plan(move |asked| rejects(asked).then_some(Fault::Refused(401)));
+        .plan(move |requested| rejects(requested).then_some(Fault::Refused(401)));
     let login = rest::Login::Client {
         id: "me".to_owned(),
         secret: watershed_lake::Secret::new("secret"),
@@ -333,7 +333,7 @@ mod issuer {
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
     use tokio::net::TcpListener;
 
-    use super::Asked;
+    use super::ProxiedRequest;
 
     const REQUESTS_MAX: usize = 7;
 
@@ -355,17 +355,17 @@ mod issuer {
         }
 
         /// Whether a request is turned away: only the newest token opens, and only so often.
-        pub(super) fn rejects(&self) -> impl Fn(&Asked) -> bool + Send + 'static {
-            let (issued, asked_with) = (Arc::clone(&self.issued), AtomicUsize::new(0));
+        pub(super) fn rejects(&self) -> impl Fn(&ProxiedRequest) -> bool + Send + 'static {
+            let (issued, request_with) = (Arc::clone(&self.issued), AtomicUsize::new(0));
             let newest = AtomicUsize::new(0);
-            move |asked| {
+            move |requested| {
                 let now = issued.load(Ordering::SeqCst);
                 if newest.swap(now, Ordering::SeqCst) != now {
-                    asked_with.store(0, Ordering::SeqCst);
+                    request_with.store(0, Ordering::SeqCst);
                 }
                 let is_right =
-                    asked.authorization.as_deref() == Some(&format!("Bearer token-{now}"));
-                !is_right || asked_with.fetch_add(1, Ordering::SeqCst) >= REQUESTS_MAX
+                    requested.authorization.as_deref() == Some(&format!("Bearer token-{now}"));
+                !is_right || request_with.fetch_add(1, Ordering::SeqCst) >= REQUESTS_MAX
             }
         }
     }
@@ -386,9 +386,9 @@ mod issuer {
 
     async fn issue(listener: TcpListener, issued: Arc<AtomicUsize>) {
         while let Ok((mut client, _)) = listener.accept().await {
-            let mut asked = Vec::new();
-            while !String::from_utf8_lossy(&asked).contains("client_secret=secret") {
-                if client.read_buf(&mut asked).await.unwrap_or(0) == 0 {
+            let mut requested = Vec::new();
+            while !String::from_utf8_lossy(&requested).contains("client_secret=secret") {
+                if client.read_buf(&mut requested).await.unwrap_or(0) == 0 {
                     break;
                 }
             }

@@ -25,14 +25,14 @@ impl Slices {
 
 #[async_trait]
 impl Aggregates for Slices {
-    async fn states(&self, shard: ShardId, asked: PeerPartial) -> Result<PeerStates, ReadError> {
+    async fn states(&self, shard: ShardId, request: PeerPartial) -> Result<PeerStates, ReadError> {
         let _permit = self
             .at_once
             .acquire()
             .await
             .map_err(|_closed| ReadError::Stopped)?;
         self.engine
-            .states(shard, &asked)
+            .states(shard, &request)
             .await
             .map_err(|error| match error {
                 QueryError::Hot(HotTierError::Trimmed { first, .. }) => {

@@ -45,7 +45,7 @@ pub(crate) async fn answered(
 type Answer = Pin<Box<dyn Future<Output = Result<Reply, Refusal>> + Send>>;
 
 /// An answer on its way.
-struct Asked {
+struct ProxiedRequest {
     answer: Answer,
     progress: Progress,
     began: Instant,
@@ -64,24 +64,24 @@ pub(crate) fn watched(
     let mut news = interval_at(began + NEWS, NEWS);
     news.set_missed_tick_behavior(MissedTickBehavior::Delay);
     stream::unfold(
-        Some(Asked {
+        Some(ProxiedRequest {
             answer,
             progress,
             began,
             news,
         }),
-        |asked| async move {
-            let mut asked = asked?;
+        |request| async move {
+            let mut request = request?;
             tokio::select! {
                 biased;
-                answer = &mut asked.answer => Some((answer, None)),
-                _ = asked.news.tick() => Some((Ok(asked.so_far()), Some(asked))),
+                answer = &mut request.answer => Some((answer, None)),
+                _ = request.news.tick() => Some((Ok(request.so_far()), Some(request))),
             }
         },
     )
 }
 
-impl Asked {
+impl ProxiedRequest {
     fn so_far(&self) -> Reply {
         let elapsed_ms = u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX);
         Reply::Progress(watershed_schema::proto::Progress {

@@ -31,7 +31,7 @@ use watershed_client::services::key_service_server::KeyServiceServer;
 pub(crate) use caller::{access_ended, audit_detail, audit_failure, charge_quota, check_quota};
 pub(crate) use denial::Denial;
 pub(crate) use rights::AUDIT_TENANT;
-pub(crate) use settings::Settings;
+pub(crate) use settings::AuthSettings;
 pub use settings::check_access;
 pub(crate) use token::Redacting;
 
@@ -50,7 +50,7 @@ pub(crate) struct Auth {
 
 impl Auth {
     /// The node must have read the control log.
-    pub(crate) fn start(settings: Settings, node: &Node) -> Self {
+    pub(crate) fn start(settings: AuthSettings, node: &Node) -> Self {
         let marker = settings.marker.clone();
         let keyring = Arc::new(Keyring::new(settings, node.key_log()));
         let audit = Arc::new(Audit::new(node.clone()));

@@ -46,9 +46,9 @@ pub(crate) async fn membership(
         cluster_id: identity.cluster_id.clone(),
         shards: u32::from(shards),
         replicas: REPLICAS,
-        founder: Some(who(config, &identity.join_id)),
+        founder: Some(member(config, &identity.join_id)),
     });
-    let who = who(config, &identity.join_id);
+    let member = member(config, &identity.join_id);
     let me = NodeId(identity.node);
     let gateway = Gateway::new(
         me,
@@ -62,7 +62,7 @@ pub(crate) async fn membership(
         gateway,
         peers,
         founding,
-        who,
+        member,
     })
 }
 
@@ -149,7 +149,7 @@ async fn first_start(
     let mut identity = begun.unwrap_or_else(Identity::draw);
     identity.write(&config.data_dir)?;
     (identity.node, identity.cluster_id) =
-        match join::join(config, &who(config, &identity.join_id), presence).await? {
+        match join::join(config, &member(config, &identity.join_id), presence).await? {
             Some((node, cluster_id)) => (node.0, cluster_id),
             None => (FOUNDER, crate::serve::cluster_id::draw(&config.data_dir)),
         };
@@ -157,7 +157,7 @@ async fn first_start(
     Ok(identity)
 }
 
-fn who(config: &Config, join_id: &str) -> JoinNode {
+fn member(config: &Config, join_id: &str) -> JoinNode {
     JoinNode {
         join_id: join_id.to_owned(),
         address: config.advertise_addr.clone(),

@@ -29,7 +29,7 @@ pub(crate) use lake::Catalog;
 pub use lake::{LakeConfig, S3Config};
 pub(crate) use limits::LimitsConfig;
 pub(crate) use streams::StreamsConfig;
-pub(crate) use units::{Bytes, Span};
+pub(crate) use units::{DurationSetting, SizeSetting};
 
 const ENV_PREFIX: &str = "WATERSHED_";
 /// Read by the command line client, not by the server.
@@ -53,7 +53,7 @@ pub struct Config {
     pub data_dir: PathBuf,
     /// Disk space that is set aside in the data folder, so that a node can start and archive on a full
     /// disk; at most an eighth of the disk. Writes are refused when less than half as much is free. 0 turns both off.
-    pub disk_reserve: Bytes,
+    pub disk_reserve: SizeSetting,
     /// Permission bits that data files and backups do not get, in octal. `027` lets the group read the lake.
     pub umask: String,
     /// For one start after a loss: take the lake over as it is, rebuild a lost catalog file, and give up
@@ -72,7 +72,7 @@ pub struct Config {
     /// Serve `/metrics` without a key. If false, it needs the scope `query` for all tenants.
     pub metrics_public: bool,
     /// Age at which audit events are deleted; `0s` keeps them. `lake.retention` does not apply to them.
-    pub audit_retention: Span,
+    pub audit_retention: DurationSetting,
     /// PEM certificate chain that turns on TLS for gRPC and HTTP. A replaced file applies to new connections.
     pub tls_cert_file: PathBuf,
     /// PEM private key of `tls_cert_file`.
@@ -104,31 +104,31 @@ pub struct Config {
     /// Tenants that are spread over all shards by trace. A tenant stays spread after it is removed from the list.
     pub high_volume_tenants: Vec<String>,
     /// Memory for everything that clients cause: request bodies, queries and streams. `0B`: half of the container's memory limit, or of the machine's memory.
-    pub memory_budget: Bytes,
+    pub memory_budget: SizeSetting,
     /// Bytes of requests in flight; more is refused with `RESOURCE_EXHAUSTED`.
-    pub budget: Bytes,
+    pub budget: SizeSetting,
     /// Minimum time that archived events stay in the hot tier; at least the deduplication window of ten minutes.
-    pub hot_retention: Span,
+    pub hot_retention: DurationSetting,
     /// Maximum time until a committed event is in the lake.
-    pub flush_interval: Span,
+    pub flush_interval: DurationSetting,
     /// Rows of a shard that start archiving before `flush_interval`.
     pub archive_rows: u64,
     /// Bytes of a shard that start archiving before `flush_interval`.
-    pub archive_bytes: Bytes,
+    pub archive_bytes: SizeSetting,
     /// Bytes of committed events that may wait for the lake on this node; more is refused until it is archived.
-    pub archive_backlog: Bytes,
+    pub archive_backlog: SizeSetting,
     /// Attempts after which rows that the lake refuses become a dead letter.
     pub archive_attempts: u32,
     /// Longest time a query may take.
-    pub query_deadline: Span,
+    pub query_deadline: DurationSetting,
     /// Memory of one query.
-    pub query_memory: Bytes,
+    pub query_memory: SizeSetting,
     /// Rows a query may return.
     pub query_rows: u64,
     /// Queries that run at once; others wait up to 5 s and are then refused. 0 = four for each core, at least 8.
     pub query_concurrency: u16,
     /// Longest time to finish what is in flight at SIGTERM.
-    pub drain_timeout: Span,
+    pub drain_timeout: DurationSetting,
     /// Folder to serve the web console from, for work on the console. Empty: the copy in the binary.
     pub console_dir: PathBuf,
     /// Log filter, such as `info` or `warn,watershed_lake=debug`.
@@ -153,7 +153,7 @@ impl Default for Config {
     fn default() -> Self {
         Self {
             data_dir: PathBuf::from("./watershed-data"),
-            disk_reserve: Bytes(64 << 20),
+            disk_reserve: SizeSetting(64 << 20),
             umask: "077".to_owned(),
             adopt_lake: false,
             grpc_addr: SocketAddr::from(([127, 0, 0, 1], 4317)),
@@ -162,7 +162,7 @@ impl Default for Config {
             admin_key: Secret::default(),
             admin_key_file: PathBuf::new(),
             metrics_public: true,
-            audit_retention: Span::from_secs(0),
+            audit_retention: DurationSetting::from_secs(0),
             tls_cert_file: PathBuf::new(),
             tls_key_file: PathBuf::new(),
             tls_client_ca_file: PathBuf::new(),
@@ -178,19 +178,19 @@ impl Default for Config {
             zone: String::new(),
             shards: 4,
             high_volume_tenants: Vec::new(),
-            memory_budget: Bytes(0),
-            budget: Bytes(64 << 20),
-            hot_retention: Span::from_secs(300),
-            flush_interval: Span::from_secs(60),
+            memory_budget: SizeSetting(0),
+            budget: SizeSetting(64 << 20),
+            hot_retention: DurationSetting::from_secs(300),
+            flush_interval: DurationSetting::from_secs(60),
             archive_rows: 32_768,
-            archive_bytes: Bytes(32 << 20),
-            archive_backlog: Bytes(8 << 30),
+            archive_bytes: SizeSetting(32 << 20),
+            archive_backlog: SizeSetting(8 << 30),
             archive_attempts: 5,
-            query_deadline: Span::from_secs(30),
-            query_memory: Bytes(128 << 20),
+            query_deadline: DurationSetting::from_secs(30),
+            query_memory: SizeSetting(128 << 20),
             query_rows: 1_000_000,
             query_concurrency: 0,
-            drain_timeout: Span::from_secs(20),
+            drain_timeout: DurationSetting::from_secs(20),
             console_dir: PathBuf::new(),
             log: "info".to_owned(),
             log_format: "text".to_owned(),

@@ -116,10 +116,10 @@ impl HotTier for ClusterShards {
     async fn states(
         &self,
         shard: ShardId,
-        asked: &PeerPartial,
+        requested: &PeerPartial,
     ) -> Result<PeerStates, HotTierError> {
         self.shard(shard)?
-            .partial(asked)
+            .partial(requested)
             .await
             .map_err(|error| unreadable(shard, error))
     }

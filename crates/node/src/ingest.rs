@@ -224,5 +224,5 @@ fn record_metrics(signal: &'static str, appended: Appended, receipt: &Receipt, s
 }
 
 pub(crate) fn refused(signal: &'static str, refusal: &Refusal) {
-    metrics::counter!("watershed_requests_refused_total", "signal" => signal, "reason" => refusal.word()).increment(1);
+    metrics::counter!("watershed_requests_refused_total", "signal" => signal, "reason" => refusal.as_str()).increment(1);
 }

@@ -60,7 +60,7 @@ const UNAVAILABLE_RETRY: Duration = Duration::from_secs(1);
 
 impl Refusal {
     /// The label in metrics and stream errors.
-    pub(crate) fn word(&self) -> &'static str {
+    pub(crate) fn as_str(&self) -> &'static str {
         match self {
             Self::Invalid(_) | Self::TooLarge(_) => "invalid",
             Self::SlowBody(_) => "slow_body",

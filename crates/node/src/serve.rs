@@ -78,7 +78,7 @@ async fn run(
 ) -> anyhow::Result<()> {
     let redactions = Arc::new(Redactions::new(&config.redaction).context("redaction")?);
     let rates = config.limits.rates()?;
-    let access = auth::Settings::load(&config)?;
+    let access = auth::AuthSettings::load(&config)?;
     let folder = DataFolder::open(&config)?;
     cluster::check_folder(&config.data_dir)?;
     let metrics = telemetry::recorder()?;

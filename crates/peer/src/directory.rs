@@ -11,12 +11,12 @@ use watershed_schema::NodeId;
 use crate::election::Candidate;
 use crate::handshake::{Arbiter, Claim};
 use crate::hello::Hello;
-use crate::home::Home;
+use crate::home::LocalNode;
 use crate::peer::Peer;
-use crate::{Refusal, RefusalCode};
+use crate::{HandshakeRefusal, RefusalCode};
 
 pub(crate) struct Directory {
-    home: Arc<Home>,
+    home: Arc<LocalNode>,
     peers: RwLock<BTreeMap<NodeId, Peer>>,
     /// Held while a peer is added or removed, which takes an await.
     changes: Mutex<Removed>,
@@ -30,7 +30,7 @@ struct Removed {
 }
 
 impl Directory {
-    pub(crate) fn new(home: Arc<Home>) -> Self {
+    pub(crate) fn new(home: Arc<LocalNode>) -> Self {
         Self {
             home,
             peers: RwLock::default(),
@@ -47,7 +47,7 @@ impl Directory {
     }
 
     /// The peer by its number, also if it was removed before.
-    pub(crate) async fn admit(&self, node: NodeId) -> Result<Peer, Refusal> {
+    pub(crate) async fn admit(&self, node: NodeId) -> Result<Peer, HandshakeRefusal> {
         let mut changes = self.changes.lock().await;
         changes.nodes.remove(&node);
         self.get_or_start(node, &changes).await
@@ -72,15 +72,19 @@ impl Directory {
         }
     }
 
-    async fn get_or_start(&self, node: NodeId, changes: &Removed) -> Result<Peer, Refusal> {
+    async fn get_or_start(
+        &self,
+        node: NodeId,
+        changes: &Removed,
+    ) -> Result<Peer, HandshakeRefusal> {
         if changes.stopping {
-            return Err(Refusal::new(
+            return Err(HandshakeRefusal::new(
                 RefusalCode::Other,
                 format!("node {} is stopping", self.home.me),
             ));
         }
         if changes.nodes.contains(&node) {
-            return Err(Refusal::removed(node));
+            return Err(HandshakeRefusal::removed(node));
         }
         if let Some(peer) = self.get(node) {
             return Ok(peer);
@@ -88,7 +92,7 @@ impl Directory {
         let peer = Peer::start(Arc::clone(&self.home), node)
             .await
             .map_err(|error| {
-                Refusal::new(
+                HandshakeRefusal::new(
                     RefusalCode::Other,
                     format!("node {} is stopping: {error}", self.home.me),
                 )
@@ -113,7 +117,11 @@ impl Directory {
 
 #[async_trait]
 impl Arbiter for Directory {
-    async fn claim(&self, theirs: &Hello, candidate: Candidate) -> Result<Box<dyn Claim>, Refusal> {
+    async fn claim(
+        &self,
+        theirs: &Hello,
+        candidate: Candidate,
+    ) -> Result<Box<dyn Claim>, HandshakeRefusal> {
         let peer = {
             let changes = self.changes.lock().await;
             self.get_or_start(theirs.node(), &changes).await?

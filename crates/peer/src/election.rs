@@ -9,7 +9,7 @@
 use watershed_schema::NodeId;
 
 use crate::hello::BootId;
-use crate::{Refusal, RefusalCode};
+use crate::{HandshakeRefusal, RefusalCode};
 
 /// The order of connections between two lives of two nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -33,7 +33,7 @@ pub(crate) fn elect(
     peer: NodeId,
     current: Option<&Candidate>,
     new: &Candidate,
-) -> Result<(), Refusal> {
+) -> Result<(), HandshakeRefusal> {
     let Some(current) = current else {
         return Ok(());
     };
@@ -42,11 +42,11 @@ pub(crate) fn elect(
             "boot {} of node {peer} is connected; boot {} must wait until it is gone or take another number",
             current.boot, new.boot
         );
-        return Err(Refusal::new(RefusalCode::Duplicate, reason));
+        return Err(HandshakeRefusal::new(RefusalCode::Duplicate, reason));
     }
     // A node dials only when it has no connection; if it has got one meanwhile, that one is good.
     if new.dialled || new.key <= current.key {
-        return Err(Refusal::new(
+        return Err(HandshakeRefusal::new(
             RefusalCode::Superseded,
             format!("node {peer} has another connection"),
         ));

@@ -103,14 +103,14 @@ impl RefusalCode {
 
 /// The refusal of a handshake by one side.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Refusal {
+pub struct HandshakeRefusal {
     /// The kind of reason.
     pub code: RefusalCode,
     /// The reason in words.
     pub reason: String,
 }
 
-impl Refusal {
+impl HandshakeRefusal {
     pub(crate) fn removed(node: NodeId) -> Self {
         Self::new(
             RefusalCode::Removed,
@@ -126,7 +126,7 @@ impl Refusal {
     }
 }
 
-impl fmt::Display for Refusal {
+impl fmt::Display for HandshakeRefusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.reason)
     }
@@ -149,10 +149,10 @@ pub enum DialError {
     Timeout(std::time::Duration),
     /// This node refused the peer.
     #[error("refused: {0}")]
-    Refused(Refusal),
+    Refused(HandshakeRefusal),
     /// The peer refused this node.
     #[error("the peer refused: {0}")]
-    RefusedByPeer(Refusal),
+    RefusedByPeer(HandshakeRefusal),
     /// The fabric is stopping.
     #[error("this node is stopping")]
     Stopping,

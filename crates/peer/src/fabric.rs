@@ -18,10 +18,10 @@ use watershed_schema::NodeId;
 use crate::config::check_address;
 use crate::credentials::{Credential, Credentials, read_identity};
 use crate::directory::Directory;
-use crate::gateway::{Gateway, Tokens};
+use crate::gateway::{Dispatcher, Tokens};
 use crate::handshake::{Dialled, dial};
 use crate::hello::BootId;
-use crate::home::Home;
+use crate::home::LocalNode;
 use crate::library::{Arrivals, Events, Server};
 use crate::limits::{CALL_DEADLINE_MAX, FRAME_BYTES_MAX, GUEST_NODE_MIN, HANDSHAKE_DEADLINE};
 use crate::peer::PeerState;
@@ -38,7 +38,7 @@ static IS_STARTED: AtomicBool = AtomicBool::new(false);
 
 /// This node among the others. One per process.
 pub struct Fabric {
-    home: Arc<Home>,
+    home: Arc<LocalNode>,
     directory: Arc<Directory>,
     address: SocketAddr,
     listening: JoinHandle<()>,
@@ -227,7 +227,7 @@ impl Fabric {
     }
 }
 
-type Started = (Arc<Home>, watch::Receiver<Option<String>>);
+type Started = (Arc<LocalNode>, watch::Receiver<Option<String>>);
 
 async fn start_actors(
     config: Config,
@@ -247,8 +247,8 @@ async fn start_actors(
             subscription,
         })
         .map_err(|error| ractor::SpawnErr::StartupFailed(error.to_string().into()))?;
-    Gateway::start(service, Arc::clone(&tokens), root.get_cell()).await?;
-    let home = Home {
+    Dispatcher::start(service, Arc::clone(&tokens), root.get_cell()).await?;
+    let home = LocalNode {
         me: config.me,
         boot,
         cluster: config.cluster,

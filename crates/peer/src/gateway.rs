@@ -11,7 +11,7 @@ use ractor::{Actor, ActorCell, ActorId, ActorProcessingErr, ActorRef, RpcReplyPo
 use tokio::task::JoinSet;
 use watershed_schema::NodeId;
 
-use crate::wire::{self, Answer, Asked};
+use crate::wire::{self, Answer, Incoming};
 use crate::{Refused, Service};
 
 const SCOPE: &str = "watershed";
@@ -71,7 +71,7 @@ pub(crate) fn behind(session: u64) -> Option<ActorRef<Frame>> {
     found.map(ActorRef::from)
 }
 
-pub(crate) struct Gateway;
+pub(crate) struct Dispatcher;
 
 pub(crate) struct State {
     service: Arc<dyn Service>,
@@ -80,7 +80,7 @@ pub(crate) struct State {
     calls: JoinSet<()>,
 }
 
-impl Gateway {
+impl Dispatcher {
     /// Starts it and makes it known to all sessions.
     pub(crate) async fn start(
         service: Arc<dyn Service>,
@@ -93,7 +93,7 @@ impl Gateway {
     }
 }
 
-impl Actor for Gateway {
+impl Actor for Dispatcher {
     type Msg = Frame;
     type State = State;
     type Arguments = (Arc<dyn Service>, Arc<Tokens>);
@@ -119,8 +119,8 @@ impl Actor for Gateway {
         while state.calls.try_join_next().is_some() {}
         let promise = Promise(Some(reply));
         match wire::read(frame.into()) {
-            Ok((_, Asked::Heartbeat)) => promise.keep(&Answer::Done(Bytes::new())),
-            Ok((token, asked)) => state.answer(token, asked, promise),
+            Ok((_, Incoming::Heartbeat)) => promise.keep(&Answer::Done(Bytes::new())),
+            Ok((token, request)) => state.answer(token, request, promise),
             Err(fault) => promise.keep(&Answer::Refused(Refused(fault))),
         }
         Ok(())
@@ -128,19 +128,19 @@ impl Actor for Gateway {
 }
 
 impl State {
-    fn answer(&mut self, token: u64, asked: Asked, promise: Promise) {
+    fn answer(&mut self, token: u64, request: Incoming, promise: Promise) {
         let Some(from) = self.tokens.owner(token) else {
             return promise.keep(&Answer::Refused(Refused(
                 "the call is of a session that is over".to_owned(),
             )));
         };
-        let Asked::Call {
+        let Incoming::Call {
             kind,
             group,
             deadline,
             answer_bytes_max,
             body,
-        } = asked
+        } = request
         else {
             return;
         };

@@ -23,12 +23,12 @@ use crate::config::check_address;
 use crate::credentials::{Credential, Credentials};
 use crate::election::{Candidate, Key};
 use crate::hello::{Greeting, Hello, receive, send};
-use crate::home::Home;
+use crate::home::LocalNode;
 use crate::limits::HANDSHAKE_DEADLINE;
 use crate::proof::Role;
 use crate::socket::{Wire, connect};
 use crate::tls::is_of;
-use crate::{DialError, Refusal, RefusalCode};
+use crate::{DialError, HandshakeRefusal, RefusalCode};
 
 /// The first byte of a TLS connection.
 const TLS_HANDSHAKE: u8 = 0x16;
@@ -49,7 +49,11 @@ pub(crate) struct Handshaken {
 /// Decides whether an authenticated connection becomes the one that two nodes use.
 #[async_trait]
 pub(crate) trait Arbiter: Sync {
-    async fn claim(&self, theirs: &Hello, candidate: Candidate) -> Result<Box<dyn Claim>, Refusal>;
+    async fn claim(
+        &self,
+        theirs: &Hello,
+        candidate: Candidate,
+    ) -> Result<Box<dyn Claim>, HandshakeRefusal>;
 }
 
 /// A reservation for a connection in the handshake. Dropping it cancels the reservation.
@@ -67,7 +71,7 @@ pub(crate) enum Dialled {
 
 /// Dials `address`, and checks the node against `expected` if that is given.
 pub(crate) async fn dial(
-    home: &Arc<Home>,
+    home: &Arc<LocalNode>,
     arbiter: &dyn Arbiter,
     address: &str,
     expected: Option<NodeId>,
@@ -89,7 +93,7 @@ pub(crate) async fn dial(
 }
 
 async fn dial_with(
-    home: &Arc<Home>,
+    home: &Arc<LocalNode>,
     arbiter: &dyn Arbiter,
     credential: &Credential,
     address: &str,
@@ -117,7 +121,7 @@ async fn dial_with(
         Err(error) => {
             // The text counts too: earlier releases use the same code while they stop.
             if authenticated.is_some()
-                && error == DialError::RefusedByPeer(Refusal::removed(home.me))
+                && error == DialError::RefusedByPeer(HandshakeRefusal::removed(home.me))
             {
                 home.removed.send_replace(true);
             }
@@ -128,7 +132,7 @@ async fn dial_with(
 
 /// Runs the handshake of an incoming connection.
 pub(crate) async fn accept(
-    home: &Arc<Home>,
+    home: &Arc<LocalNode>,
     arbiter: &dyn Arbiter,
     tcp: TcpStream,
 ) -> Result<Dialled, DialError> {
@@ -195,7 +199,7 @@ impl Shaken {
 }
 
 async fn as_dialler(
-    home: &Arc<Home>,
+    home: &Arc<LocalNode>,
     arbiter: &dyn Arbiter,
     credential: &Credential,
     wire: &mut Wire,
@@ -247,7 +251,7 @@ async fn as_dialler(
 }
 
 async fn as_acceptor(
-    home: &Arc<Home>,
+    home: &Arc<LocalNode>,
     arbiter: &dyn Arbiter,
     wire: &mut Wire,
     dialler: &mut Option<NodeId>,
@@ -326,7 +330,7 @@ fn proof_of(greeting: Greeting) -> Result<Vec<u8>, DialError> {
 }
 
 fn out_of_order(expected: &str) -> DialError {
-    DialError::Refused(Refusal::new(
+    DialError::Refused(HandshakeRefusal::new(
         RefusalCode::Malformed,
         format!("{expected} was expected, something else came"),
     ))
@@ -337,7 +341,7 @@ fn wrong_secret(theirs: &Hello, mine: &Hello) -> DialError {
         "node {} and node {} do not have the same secret",
         theirs.node, mine.node
     );
-    DialError::Refused(Refusal::new(RefusalCode::Secret, reason))
+    DialError::Refused(HandshakeRefusal::new(RefusalCode::Secret, reason))
 }
 
 /// Tells the peer why it is refused. That another connection is used is no error.

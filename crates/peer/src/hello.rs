@@ -14,7 +14,7 @@ use watershed_schema::NodeId;
 
 use crate::config::check_address;
 use crate::limits::{GUEST_NODE_MIN, HANDSHAKE_BYTES_MAX, REASON_BYTES_MAX};
-use crate::{DialError, Refusal, RefusalCode};
+use crate::{DialError, HandshakeRefusal, RefusalCode};
 
 /// Version of this protocol: handshake, calls and the actor library's frames together.
 pub const PROTOCOL_VERSION: u16 = 1;
@@ -71,8 +71,12 @@ impl Hello {
     }
 
     /// Whether this node may speak with that one; whoever dials knows whom it `expected`.
-    pub(crate) fn check(&self, mine: &Self, expected: Option<NodeId>) -> Result<(), Refusal> {
-        let refuse = |code, reason| Err(Refusal::new(code, reason));
+    pub(crate) fn check(
+        &self,
+        mine: &Self,
+        expected: Option<NodeId>,
+    ) -> Result<(), HandshakeRefusal> {
+        let refuse = |code, reason| Err(HandshakeRefusal::new(code, reason));
         if self.cluster != mine.cluster {
             let reason = format!(
                 "node {} is of cluster {:?}, node {} of {:?}",
@@ -118,7 +122,7 @@ impl Hello {
             );
         }
         check_address(&self.advertised).map_err(|fault| {
-            Refusal::new(
+            HandshakeRefusal::new(
                 RefusalCode::Malformed,
                 format!("advertised address of node {}: {fault}", self.node),
             )
@@ -135,7 +139,7 @@ pub(crate) enum Greeting {
     Proof(Vec<u8>),
     /// The accepting side uses the connection from here on.
     Accepted,
-    Refused(Refusal),
+    Refused(HandshakeRefusal),
 }
 
 impl Greeting {
@@ -159,8 +163,8 @@ impl Greeting {
         }
     }
 
-    fn decode(kind: u8, body: Vec<u8>) -> Result<Self, Refusal> {
-        let malformed = |reason: String| Refusal::new(RefusalCode::Malformed, reason);
+    fn decode(kind: u8, body: Vec<u8>) -> Result<Self, HandshakeRefusal> {
+        let malformed = |reason: String| HandshakeRefusal::new(RefusalCode::Malformed, reason);
         match kind {
             1 => match Hello::decode(body.as_slice()) {
                 Ok(hello) => Ok(Self::Hello(hello, body)),
@@ -225,7 +229,7 @@ pub(crate) async fn receive(stream: &mut (impl AsyncRead + Unpin)) -> Result<Gre
     if length > HANDSHAKE_BYTES_MAX {
         let reason =
             format!("message of {length} bytes in the handshake, limit {HANDSHAKE_BYTES_MAX}");
-        return Err(DialError::Refused(Refusal::new(
+        return Err(DialError::Refused(HandshakeRefusal::new(
             RefusalCode::Malformed,
             reason,
         )));
@@ -239,7 +243,7 @@ pub(crate) async fn receive(stream: &mut (impl AsyncRead + Unpin)) -> Result<Gre
         let reason = format!(
             "the peer speaks protocol version {version}, this node version {PROTOCOL_VERSION}"
         );
-        return Err(DialError::Refused(Refusal::new(
+        return Err(DialError::Refused(HandshakeRefusal::new(
             RefusalCode::Version,
             reason,
         )));
@@ -255,17 +259,17 @@ fn check_magic(head: &[u8; HEAD_BYTES]) -> Result<(), DialError> {
         [0x14..=0x17, 0x03] => "the peer speaks TLS, this node uses a shared secret",
         _ => "the peer does not speak the protocol of watershed nodes",
     };
-    Err(DialError::Refused(Refusal::new(
+    Err(DialError::Refused(HandshakeRefusal::new(
         RefusalCode::Malformed,
         reason,
     )))
 }
 
-fn refusal(body: &[u8]) -> Refusal {
+fn refusal(body: &[u8]) -> HandshakeRefusal {
     let (code, reason) = body
         .split_first()
         .map_or((0, &[][..]), |(code, reason)| (*code, reason));
-    Refusal::new(
+    HandshakeRefusal::new(
         RefusalCode::from_byte(code),
         cut(&String::from_utf8_lossy(reason), REASON_BYTES_MAX),
     )

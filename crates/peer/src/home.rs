@@ -15,7 +15,7 @@ use crate::library::Arrivals;
 use crate::limits::GUEST_NODE_MIN;
 use crate::proof::{Role, nonce, token};
 
-pub(crate) struct Home {
+pub(crate) struct LocalNode {
     pub(crate) me: NodeId,
     pub(crate) boot: BootId,
     pub(crate) cluster: String,
@@ -34,7 +34,7 @@ pub(crate) struct Home {
     pub(crate) root: ActorCell,
 }
 
-impl Home {
+impl LocalNode {
     /// A Hello for a new connection.
     pub(crate) fn hello(&self, credential: &Credential) -> Hello {
         let nonce = nonce();

@@ -37,7 +37,9 @@ mod wire;
 
 pub use chunks::Chunked;
 pub use config::{Config, Security};
-pub use error::{CallError, CertificateError, DialError, Refusal, RefusalCode, StartError};
+pub use error::{
+    CallError, CertificateError, DialError, HandshakeRefusal, RefusalCode, StartError,
+};
 pub use fabric::Fabric;
 pub use hello::{BootId, PROTOCOL_VERSION};
 pub use peer::{PeerState, SessionState};

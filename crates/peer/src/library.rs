@@ -37,7 +37,7 @@ impl Arrivals {
         self.0.lock().remove(label);
     }
 
-    fn tell(&self, label: &str, phase: Phase) {
+    fn notify(&self, label: &str, phase: Phase) {
         if let Some(sender) = self.0.lock().get(label) {
             sender.send_replace(phase);
         }
@@ -50,17 +50,17 @@ pub(crate) struct Events(pub(crate) Arc<Arrivals>);
 impl NodeEventSubscription for Events {
     fn node_session_opened(&self, session: NodeServerSessionInformation) {
         self.0
-            .tell(&session.peer_addr, Phase::Opened(session.actor));
+            .notify(&session.peer_addr, Phase::Opened(session.actor));
     }
 
     fn node_session_disconnected(&self, session: NodeServerSessionInformation) {
-        self.0.tell(&session.peer_addr, Phase::Closed);
+        self.0.notify(&session.peer_addr, Phase::Closed);
     }
 
     fn node_session_authenticated(&self, _: NodeServerSessionInformation) {}
 
     fn node_session_ready(&self, session: NodeServerSessionInformation) {
-        self.0.tell(
+        self.0.notify(
             &session.peer_addr,
             Phase::Ready(session.actor, session.node_id),
         );

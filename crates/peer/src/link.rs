@@ -11,7 +11,7 @@ use watershed_schema::NodeId;
 use crate::election::{Candidate, Key};
 use crate::gateway;
 use crate::handshake::Handshaken;
-use crate::home::Home;
+use crate::home::LocalNode;
 use crate::library::{PREVIOUS, Phase};
 use crate::limits::{HANDSHAKE_DEADLINE, HEARTBEAT_INTERVAL, HEARTBEAT_MISSES_MAX};
 use crate::session::Session;
@@ -33,7 +33,7 @@ impl Link {
     /// Takes a connection over, after the tasks in `before` have ended: the library chooses by chance between two
     /// sessions of the same pair, so it never sees two.
     pub(crate) fn start(
-        home: Arc<Home>,
+        home: Arc<LocalNode>,
         peer: impl Observer,
         connection: Handshaken,
         before: Vec<JoinHandle<()>>,
@@ -61,7 +61,7 @@ impl Link {
 
 /// Runs a connection until it breaks, misses its heartbeats, or is stopped. Returns the reason.
 async fn keep(
-    home: &Home,
+    home: &LocalNode,
     peer: &impl Observer,
     connection: Handshaken,
     mut stopped: watch::Receiver<bool>,

@@ -10,14 +10,14 @@ use tokio::task::JoinSet;
 
 use crate::directory::Directory;
 use crate::handshake::accept;
-use crate::home::Home;
+use crate::home::LocalNode;
 use crate::limits::HANDSHAKES_MAX;
 
 /// Wait after `accept` failed, which it does when file descriptors have run out.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// Runs until it is aborted; handshakes under way end with it.
-pub(crate) async fn run(home: Arc<Home>, directory: Arc<Directory>, listener: TcpListener) {
+pub(crate) async fn run(home: Arc<LocalNode>, directory: Arc<Directory>, listener: TcpListener) {
     let mut handshakes = JoinSet::new();
     let logged = Arc::new(Logged::default());
     loop {

@@ -12,10 +12,10 @@ use watershed_schema::NodeId;
 use crate::election::{Candidate, Key};
 use crate::handshake::{Arbiter, Claim, Dialled, Handshaken};
 use crate::hello::{BootId, Hello};
-use crate::home::Home;
+use crate::home::LocalNode;
 use crate::link::Observer;
 use crate::session::Session;
-use crate::{DialError, Refusal, RefusalCode};
+use crate::{DialError, HandshakeRefusal, RefusalCode};
 
 mod actor;
 mod backoff;
@@ -50,7 +50,7 @@ pub struct SessionState {
     pub uses_previous: bool,
 }
 
-enum Message {
+enum PeerMessage {
     /// The address at which the peer is to be dialled.
     SetAddress(String),
     /// It may be time to dial.
@@ -61,7 +61,7 @@ enum Message {
     Claim {
         candidate: Candidate,
         advertised: String,
-        reply: RpcReplyPort<Result<(), Refusal>>,
+        reply: RpcReplyPort<Result<(), HandshakeRefusal>>,
     },
     /// The handshake failed after the claim.
     Abandon(Key),
@@ -73,7 +73,7 @@ enum Message {
     Fell(Key, String),
 }
 
-impl ractor::Message for Message {}
+impl ractor::Message for PeerMessage {}
 
 /// The published part of the actor's state.
 #[derive(Default)]
@@ -87,12 +87,15 @@ struct View {
 #[derive(Clone)]
 pub(crate) struct Peer {
     node: NodeId,
-    actor: ActorRef<Message>,
+    actor: ActorRef<PeerMessage>,
     view: watch::Receiver<View>,
 }
 
 impl Peer {
-    pub(crate) async fn start(home: Arc<Home>, node: NodeId) -> Result<Self, ractor::SpawnErr> {
+    pub(crate) async fn start(
+        home: Arc<LocalNode>,
+        node: NodeId,
+    ) -> Result<Self, ractor::SpawnErr> {
         let (view, watched) = watch::channel(View::default());
         let root = home.root.clone();
         let (actor, _) = actor::PeerActor::spawn_linked(
@@ -140,7 +143,7 @@ impl Peer {
     }
 
     pub(crate) fn set_address(&self, address: String) {
-        self.tell(Message::SetAddress(address));
+        self.notify(PeerMessage::SetAddress(address));
     }
 
     /// Ends the actor and its connection.
@@ -150,7 +153,7 @@ impl Peer {
         }
     }
 
-    fn tell(&self, message: Message) {
+    fn notify(&self, message: PeerMessage) {
         if self.actor.cast(message).is_err() {
             tracing::debug!(node = %self.node, "the peer's actor has ended");
         }
@@ -159,30 +162,34 @@ impl Peer {
 
 impl Observer for Peer {
     fn session_up(&self, key: Key, session: Arc<Session>) {
-        self.tell(Message::Rose(key, session));
+        self.notify(PeerMessage::Rose(key, session));
     }
 
     fn session_down(&self, key: Key, why: String) {
-        self.tell(Message::Fell(key, why));
+        self.notify(PeerMessage::Fell(key, why));
     }
 }
 
 #[async_trait]
 impl Arbiter for Peer {
-    async fn claim(&self, theirs: &Hello, candidate: Candidate) -> Result<Box<dyn Claim>, Refusal> {
+    async fn claim(
+        &self,
+        theirs: &Hello,
+        candidate: Candidate,
+    ) -> Result<Box<dyn Claim>, HandshakeRefusal> {
         // Created before the request, so that a cancelled request cancels the reservation.
         let reservation = Box::new(Reservation {
             peer: self.clone(),
             key: Some(candidate.key),
         });
         let advertised = theirs.advertised.clone();
-        let message = |reply| Message::Claim {
+        let message = |reply| PeerMessage::Claim {
             candidate,
             advertised,
             reply,
         };
         let Ok(CallResult::Success(decision)) = self.actor.call(message, None).await else {
-            return Err(Refusal::new(
+            return Err(HandshakeRefusal::new(
                 RefusalCode::Other,
                 format!("the connection to node {} is closing", self.node),
             ));
@@ -201,14 +208,14 @@ struct Reservation {
 impl Claim for Reservation {
     fn adopt(mut self: Box<Self>, connection: Handshaken) {
         self.key = None;
-        self.peer.tell(Message::Adopt(Box::new(connection)));
+        self.peer.notify(PeerMessage::Adopt(Box::new(connection)));
     }
 }
 
 impl Drop for Reservation {
     fn drop(&mut self) {
         if let Some(key) = self.key {
-            self.peer.tell(Message::Abandon(key));
+            self.peer.notify(PeerMessage::Abandon(key));
         }
     }
 }

@@ -102,13 +102,13 @@ impl Session {
         request: &Request,
         deadline: Instant,
     ) -> Result<OwnedSemaphorePermit, CallError> {
-        let (room, limit) = match request.urgent {
+        let (space, limit) = match request.urgent {
             true => (&self.urgent_bytes, URGENT_IN_FLIGHT_BYTES_MAX),
             false => (&self.bytes, IN_FLIGHT_BYTES_MAX),
         };
         let bytes = request.cost();
         let permits = u32::try_from(bytes).expect("invariant: a checked request fits");
-        match timeout_at(deadline, Arc::clone(room).acquire_many_owned(permits)).await {
+        match timeout_at(deadline, Arc::clone(space).acquire_many_owned(permits)).await {
             Ok(Ok(permit)) => Ok(permit),
             Ok(Err(_)) => Err(CallError::Unreachable { to: self.to }),
             Err(_) => Err(CallError::Busy {
@@ -121,14 +121,14 @@ impl Session {
 
     /// Sends a heartbeat; returns the number of consecutive misses.
     pub(crate) async fn heartbeat(&self) -> u32 {
-        let asked = Instant::now();
+        let requested = Instant::now();
         let answer = timeout(
             HEARTBEAT_INTERVAL,
             ask(&self.gateway, self.to, wire::heartbeat(self.token)),
         )
         .await;
         if let Ok(Ok(Answer::Done(_))) = answer {
-            let micros = u64::try_from(asked.elapsed().as_micros()).unwrap_or(u64::MAX);
+            let micros = u64::try_from(requested.elapsed().as_micros()).unwrap_or(u64::MAX);
             self.rtt_micros.store(micros.max(1), Ordering::Relaxed);
             self.misses.store(0, Ordering::Relaxed);
             0

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::config::host_of;
-use crate::{CertificateError, Refusal, RefusalCode};
+use crate::{CertificateError, HandshakeRefusal, RefusalCode};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::crypto::{CryptoProvider, aws_lc_rs, verify_tls13_signature};
@@ -70,8 +70,8 @@ impl Identity {
 }
 
 /// Whether a certificate chain is that of the node at an address.
-pub(crate) fn is_of(chain: &[CertificateDer<'_>], address: &str) -> Result<(), Refusal> {
-    let refuse = |reason: String| Refusal::new(RefusalCode::Identity, reason);
+pub(crate) fn is_of(chain: &[CertificateDer<'_>], address: &str) -> Result<(), HandshakeRefusal> {
+    let refuse = |reason: String| HandshakeRefusal::new(RefusalCode::Identity, reason);
     let leaf = chain
         .first()
         .ok_or_else(|| refuse("no certificate".to_owned()))?;

@@ -13,7 +13,7 @@ const HEAD_BYTES: usize = 23;
 
 /// A request frame.
 #[derive(Debug, PartialEq)]
-pub(crate) enum Asked {
+pub(crate) enum Incoming {
     /// Are you there?
     Heartbeat,
     Call {
@@ -55,7 +55,7 @@ fn head(token: u64, tag: u8, bytes: usize) -> Vec<u8> {
 }
 
 /// Decodes the token and the request.
-pub(crate) fn read(mut frame: Bytes) -> Result<(u64, Asked), String> {
+pub(crate) fn read(mut frame: Bytes) -> Result<(u64, Incoming), String> {
     let (version, tag) = (take::<1>(&mut frame)?[0], take::<1>(&mut frame)?[0]);
     if version != VERSION {
         return Err(format!(
@@ -64,7 +64,7 @@ pub(crate) fn read(mut frame: Bytes) -> Result<(u64, Asked), String> {
     }
     let token = u64::from_be_bytes(take(&mut frame)?);
     match tag {
-        0 => Ok((token, Asked::Heartbeat)),
+        0 => Ok((token, Incoming::Heartbeat)),
         1 => {
             let kind = take::<1>(&mut frame)?[0];
             let group = u32::from_be_bytes(take(&mut frame)?);
@@ -73,7 +73,7 @@ pub(crate) fn read(mut frame: Bytes) -> Result<(u64, Asked), String> {
                 usize::try_from(u32::from_be_bytes(take(&mut frame)?)).unwrap_or(usize::MAX);
             Ok((
                 token,
-                Asked::Call {
+                Incoming::Call {
                     kind,
                     group,
                     deadline,
@@ -149,15 +149,15 @@ mod tests {
         let request = Request::new(3, 77, Bytes::from_static(b"body")).answer_bytes_max(9);
         let frame = call(5, &request, Duration::from_millis(250));
         let body = Bytes::from_static(b"body");
-        let asked = Asked::Call {
+        let requested = Incoming::Call {
             kind: 3,
             group: 77,
             deadline: Duration::from_millis(250),
             answer_bytes_max: 9,
             body,
         };
-        assert_eq!(read(frame.into()), Ok((5, asked)));
-        assert_eq!(read(heartbeat(5).into()), Ok((5, Asked::Heartbeat)));
+        assert_eq!(read(frame.into()), Ok((5, requested)));
+        assert_eq!(read(heartbeat(5).into()), Ok((5, Incoming::Heartbeat)));
     }
 
     #[test]

@@ -12,7 +12,7 @@ const PORT: u16 = 5432;
 
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Address {
-    pub(crate) place: Place,
+    pub(crate) place: Host,
     pub(crate) user: String,
     pub(crate) password: Option<String>,
     pub(crate) database: String,
@@ -20,7 +20,7 @@ pub(crate) struct Address {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Place {
+pub(crate) enum Host {
     Tcp(String, u16),
     Socket(PathBuf),
 }
@@ -61,7 +61,7 @@ impl Address {
 }
 
 /// A host that is a folder holds a socket.
-fn place(url: &Url) -> Result<Place, PumpError> {
+fn place(url: &Url) -> Result<Host, PumpError> {
     let (mut host, mut port) = (
         url.host_str().map(decoded).transpose()?.unwrap_or_default(),
         url.port().unwrap_or(PORT),
@@ -81,10 +81,10 @@ fn place(url: &Url) -> Result<Place, PumpError> {
     }
     Ok(match host.as_str() {
         folder if folder.starts_with('/') => {
-            Place::Socket(PathBuf::from(folder).join(format!(".s.PGSQL.{port}")))
+            Host::Socket(PathBuf::from(folder).join(format!(".s.PGSQL.{port}")))
         }
-        "" => Place::Tcp("localhost".to_owned(), port),
-        host => Place::Tcp(host.trim_matches(['[', ']']).to_owned(), port),
+        "" => Host::Tcp("localhost".to_owned(), port),
+        host => Host::Tcp(host.trim_matches(['[', ']']).to_owned(), port),
     })
 }
 
@@ -92,8 +92,8 @@ fn place(url: &Url) -> Result<Place, PumpError> {
 mod tests {
     use super::*;
 
-    fn tcp(host: &str, port: u16) -> Place {
-        Place::Tcp(host.into(), port)
+    fn tcp(host: &str, port: u16) -> Host {
+        Host::Tcp(host.into(), port)
     }
 
     #[test]
@@ -122,7 +122,7 @@ mod tests {
             ),
             (
                 "postgres:///shop?host=/run/pg&port=7",
-                Place::Socket("/run/pg/.s.PGSQL.7".into()),
+                Host::Socket("/run/pg/.s.PGSQL.7".into()),
                 "postgres",
                 None,
                 "shop",

@@ -121,13 +121,13 @@ impl Batcher {
         }
     }
 
-    pub(crate) fn has_room(&self, line: &[u8]) -> bool {
+    pub(crate) fn has_space(&self, line: &[u8]) -> bool {
         self.open.changes < self.changes_max && self.open.body.len() + line.len() <= self.bytes_max
     }
 
     pub(crate) fn push(&mut self, at: Lsn, line: &[u8]) {
         assert!(
-            self.open.changes == 0 || self.has_room(line),
+            self.open.changes == 0 || self.has_space(line),
             "invariant: a full batch is sent first"
         );
         if self.open.changes == 0 {
@@ -226,9 +226,9 @@ mod tests {
     fn a_batch_is_bounded_and_confirms_whole_transactions_only() {
         let mut batcher = batcher();
         batcher.begin();
-        assert!(batcher.has_room(&[0; 200]) && !batcher.has_room(&[0; 201]));
+        assert!(batcher.has_space(&[0; 200]) && !batcher.has_space(&[0; 201]));
         (1..=3).for_each(|at| batcher.push(Lsn(at), b"{}\n"));
-        assert!(!batcher.has_room(b"{}\n"), "three changes are the most");
+        assert!(!batcher.has_space(b"{}\n"), "three changes are the most");
         batcher.seen(Lsn(90));
         let half = batcher.take();
         assert_eq!(

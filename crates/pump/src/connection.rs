@@ -8,7 +8,7 @@ use postgres_protocol::message::frontend;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::{TcpStream, UnixStream};
 
-use crate::address::{Address, Place};
+use crate::address::{Address, Host};
 use crate::ssl::Transport;
 use crate::{PumpError, ServerError};
 
@@ -250,8 +250,8 @@ impl Connection {
 /// As in libpq, a Unix socket is never encrypted.
 async fn dial(address: &Address, transport: Transport) -> Result<Box<dyn Stream>, PumpError> {
     match &address.place {
-        Place::Socket(path) => Ok(Box::new(UnixStream::connect(path).await?)),
-        Place::Tcp(host, port) => {
+        Host::Socket(path) => Ok(Box::new(UnixStream::connect(path).await?)),
+        Host::Tcp(host, port) => {
             let stream = TcpStream::connect((host.as_str(), *port)).await?;
             stream.set_nodelay(true)?;
             Ok(match transport {

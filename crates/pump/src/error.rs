@@ -157,15 +157,17 @@ impl ServerError {
 
     /// The kinds that a person can cure get a name.
     pub(crate) fn named(self) -> PumpError {
-        let says = |words: &str| self.message.contains(words);
+        let expected = |names: &str| self.message.contains(names);
         // An allow list of plugins speaks of itself in its detail; without one the library's file is missing.
-        if says("output_plugin_libraries") || (says("wal2json") && says("could not access file")) {
+        if expected("output_plugin_libraries")
+            || (expected("wal2json") && expected("could not access file"))
+        {
             return PumpError::PluginMissing(self);
         }
         match self.code.as_str() {
             "42501" => PumpError::Permission(self),
             // "Object not in prerequisite state"; "configuration limit exceeded": all slots or senders are in use.
-            "55000" if says("wal_level") => PumpError::NotLogical(self),
+            "55000" if expected("wal_level") => PumpError::NotLogical(self),
             "53400" => PumpError::NotLogical(self),
             _ => PumpError::Server(self),
         }

@@ -140,7 +140,7 @@ impl Session {
                     self.confirm_if_idle(streaming);
                 }
                 Record::Change(line) => {
-                    if !streaming.batcher.is_empty() && !streaming.batcher.has_room(&line) {
+                    if !streaming.batcher.is_empty() && !streaming.batcher.has_space(&line) {
                         let flow = self.deliver(streaming, shutdown).await?;
                         if flow == Flow::Stopped {
                             return Ok(flow);

@@ -97,7 +97,7 @@ fn of(lookups: &[Lookup]) -> Value {
 async fn main() -> std::io::Result<()> {
     let numbers: Vec<u64> = std::env::args()
         .skip(1)
-        .map(|word| word.parse().expect("a number"))
+        .map(|label| label.parse().expect("a number"))
         .collect();
     let number = |place: usize, default| numbers.get(place).copied().unwrap_or(default);
     let (files, rows, count) = (number(0, 300), number(1, 1_000), number(2, 50));

@@ -50,12 +50,12 @@ impl Engine {
         let (tenant, request) = (tenant.clone(), request.clone());
         self.run_query(|engine| async move {
             let track = track::Track::of(&request, now_us)?;
-            let asked = Invocation {
+            let requested = Invocation {
                 tenant: &tenant,
                 question: Question::Track(request),
                 now_us,
             };
-            let (points, coverage) = engine.analyse(&asked, &track, &track.range).await?;
+            let (points, coverage) = engine.analyse(&requested, &track, &track.range).await?;
             Ok(proto::TrackResponse {
                 points: track.answer(points, now_us)?,
                 coverage: Some(coverage),
@@ -76,12 +76,12 @@ impl Engine {
         let (tenant, request) = (tenant.clone(), request.clone());
         self.run_query(|engine| async move {
             let funnel = funnel::Funnel::of(&request, now_us)?;
-            let asked = Invocation {
+            let requested = Invocation {
                 tenant: &tenant,
                 question: Question::Funnel(request),
                 now_us,
             };
-            let (groups, coverage) = engine.analyse(&asked, &funnel, &funnel.range).await?;
+            let (groups, coverage) = engine.analyse(&requested, &funnel, &funnel.range).await?;
             Ok(proto::FunnelResponse {
                 groups: funnel.answer(groups),
                 coverage: Some(coverage),
@@ -102,12 +102,12 @@ impl Engine {
         let (tenant, request) = (tenant.clone(), request.clone());
         self.run_query(|engine| async move {
             let cohort = cohort::CohortSpec::of(&request, now_us)?;
-            let asked = Invocation {
+            let requested = Invocation {
                 tenant: &tenant,
                 question: Question::Cohort(request),
                 now_us,
             };
-            let (cohorts, coverage) = engine.analyse(&asked, &cohort, &cohort.range).await?;
+            let (cohorts, coverage) = engine.analyse(&requested, &cohort, &cohort.range).await?;
             Ok(proto::CohortResponse {
                 cohorts: cohort.answer(cohorts, now_us),
                 coverage: Some(coverage),
@@ -128,12 +128,12 @@ impl Engine {
         let (tenant, request) = (tenant.clone(), request.clone());
         self.run_query(|engine| async move {
             let ratio = ratio::Ratio::of(&request, now_us)?;
-            let asked = Invocation {
+            let requested = Invocation {
                 tenant: &tenant,
                 question: Question::Ratio(request),
                 now_us,
             };
-            let ((a, b), coverage) = engine.analyse(&asked, &ratio, &ratio.range).await?;
+            let ((a, b), coverage) = engine.analyse(&requested, &ratio, &ratio.range).await?;
             let value = if b == 0 { 0.0 } else { a as f64 / b as f64 };
             Ok(proto::RatioResponse {
                 a,

@@ -4,6 +4,7 @@ mod arena;
 pub(crate) mod bounded;
 mod checked_sum;
 mod cohort_retention;
+mod constants;
 pub(crate) mod dates;
 mod exact_sum;
 mod internal;
@@ -15,7 +16,6 @@ mod single;
 mod time_bucket;
 pub(crate) mod value_counts;
 mod window_funnel;
-mod words;
 
 use std::sync::{Arc, LazyLock};
 

@@ -52,8 +52,11 @@ pub trait HotTier: Send + Sync + Debug {
     fn is_here(&self, shard: ShardId) -> bool;
 
     /// Calls [`crate::Engine::states`] on the node that has the events.
-    async fn states(&self, shard: ShardId, asked: &PeerPartial)
-    -> Result<PeerStates, HotTierError>;
+    async fn states(
+        &self,
+        shard: ShardId,
+        requested: &PeerPartial,
+    ) -> Result<PeerStates, HotTierError>;
 }
 
 /// The header of a batch.

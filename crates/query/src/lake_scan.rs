@@ -15,7 +15,7 @@ use datafusion::datasource::source::DataSourceExec;
 use datafusion::error::Result;
 use datafusion::execution::object_store::ObjectStoreUrl;
 use datafusion::logical_expr::{Expr, Operator, utils::conjunction};
-use datafusion::physical_expr::expressions::{BinaryExpr, Column as Place, Literal};
+use datafusion::physical_expr::expressions::{BinaryExpr, Column as ColumnExpr, Literal};
 use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::union::UnionExec;
@@ -228,7 +228,7 @@ impl Scan<'_> {
 
     /// The tenant's rows alone, whatever the SQL says.
     fn of_tenant(&self, rows: Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionPlan>> {
-        let ns = Place::new_with_schema(Column::Ns.name(), &rows.schema())?;
+        let ns = ColumnExpr::new_with_schema(Column::Ns.name(), &rows.schema())?;
         let tenant = Literal::new(ScalarValue::Utf8(Some(self.tenant.as_str().to_owned())));
         let mine = Arc::new(BinaryExpr::new(
             Arc::new(ns),
@@ -245,7 +245,7 @@ impl Scan<'_> {
                 let expr: Arc<dyn PhysicalExpr> = if field.name() == TIER {
                     Arc::new(Literal::new(ScalarValue::Utf8(Some("lake".to_owned()))))
                 } else {
-                    Arc::new(Place::new_with_schema(field.name(), &input)?)
+                    Arc::new(ColumnExpr::new_with_schema(field.name(), &input)?)
                 };
                 Ok((expr, field.name().clone()))
             };

@@ -47,20 +47,21 @@ pub(crate) fn bytes(params: &[Param]) -> usize {
 /// Puts the values in; there must be one for each place, and none left over.
 pub(crate) fn bind(planned: DataFrame, params: &[Param]) -> Result<DataFrame, QueryError> {
     let of = |error| QueryError::of(error, 0);
-    let asked = planned.logical_plan().get_parameter_names().map_err(of)?;
+    let request = planned.logical_plan().get_parameter_names().map_err(of)?;
     let given = |name: &String| {
         name.strip_prefix('$')?
             .parse()
             .ok()
             .filter(|number| (1..=params.len()).contains(number))
     };
-    if let Some(missing) = asked.iter().filter(|name| given(name).is_none()).min() {
+    if let Some(missing) = request.iter().filter(|name| given(name).is_none()).min() {
         return Err(QueryError::invalid(
             "params",
             format!("{missing} has no value; {} were given", params.len()),
         ));
     }
-    if let Some(surplus) = (1..=params.len()).find(|number| !asked.contains(&format!("${number}")))
+    if let Some(surplus) =
+        (1..=params.len()).find(|number| !request.contains(&format!("${number}")))
     {
         return Err(QueryError::invalid(
             "params",

@@ -81,7 +81,7 @@ impl Predicates {
 
     fn compare(&mut self, name: &str, op: Operator, value: &ScalarValue) {
         match (op, text_of(value)) {
-            (Operator::Eq, Some(word)) => self.any_of(name, &[word]),
+            (Operator::Eq, Some(label)) => self.any_of(name, &[label]),
             _ if name == Column::Timestamp.name() => self.time(op, value),
             _ => {}
         }
@@ -100,7 +100,7 @@ impl Predicates {
         if name == Column::EventType.name() {
             let known: Option<Vec<_>> = values
                 .iter()
-                .map(|word| EventType::from_word(word))
+                .map(|label| EventType::from_name(label))
                 .collect();
             if let (true, Some(known)) = (self.event_types.is_empty(), known) {
                 self.event_types = known;

@@ -83,7 +83,7 @@ mod tests {
 
     #[test]
     fn random_tokens_never_panic_and_keep_their_order() {
-        const WORDS: [&str; 16] = [
+        const NAMES: [&str; 16] = [
             "a",
             "b",
             "1",
@@ -106,7 +106,7 @@ mod tests {
         let mut accepted = 0;
         for _ in 0..5_000 {
             let words: Vec<_> = (0..random.usize(1..8))
-                .filter_map(|_| random.choice(WORDS))
+                .filter_map(|_| random.choice(NAMES))
                 .collect();
             let text = words.join(" ");
             if let Ok(ExprWithAlias { expr, alias: None }) = expression(&text) {

@@ -26,15 +26,15 @@ const OPENED_MAX: usize = 5;
 /// Looks up until every file was asked for its filter once. Bounds leave files of few traces out, so one lookup is not enough.
 async fn warm(cold: &Cold, engine: &Engine) {
     cold.store.take("");
-    let mut asked = BTreeMap::new();
+    let mut request = BTreeMap::new();
     for number in 0..24 {
         engine
             .trace(&TenantId::default(), &trace(number))
             .await
             .expect("reads");
-        asked.append(&mut cold.store.take(".parquet"));
+        request.append(&mut cold.store.take(".parquet"));
     }
-    assert_eq!(asked.len() as u64, FILES, "each file was asked");
+    assert_eq!(request.len() as u64, FILES, "each file was asked");
 }
 
 #[tokio::test(flavor = "multi_thread")]

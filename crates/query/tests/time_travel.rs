@@ -146,7 +146,7 @@ async fn a_past_that_is_not_there_is_named() {
         (format!("events_at({oldest}, 2)"), "takes one time"),
         ("events_at(now())".to_owned(), "takes one time"),
     ];
-    for (from, word) in cases {
+    for (from, label) in cases {
         let refused = engine
             .sql(
                 &TenantId::default(),
@@ -157,7 +157,7 @@ async fn a_past_that_is_not_there_is_named() {
         let refused = refused
             .err()
             .unwrap_or_else(|| panic!("{from} is answered"));
-        assert!(refused.to_string().contains(word), "{from}: {refused}");
+        assert!(refused.to_string().contains(label), "{from}: {refused}");
         assert_eq!(
             refused.kind(),
             ErrorKind::InvalidArgument,

@@ -47,12 +47,18 @@ impl EventType {
         EVENT_TYPES[self as usize].1
     }
 
+    /// The released name of [`Self::from_name`].
+    #[must_use]
+    pub fn from_word(name: &str) -> Option<Self> {
+        Self::from_name(name)
+    }
+
     /// The type with this name.
     #[must_use]
-    pub fn from_word(word: &str) -> Option<Self> {
+    pub fn from_name(label: &str) -> Option<Self> {
         EVENT_TYPES
             .iter()
-            .find(|(_, name)| *name == word)
+            .find(|(_, name)| *name == label)
             .map(|(event_type, _)| *event_type)
     }
 

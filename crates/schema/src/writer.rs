@@ -147,7 +147,7 @@ impl EventWriter<'_> {
             Column::SessionId => self.facts.session = Some(crate::key_hash(value)),
             Column::EventType => {
                 self.facts.types =
-                    crate::EventType::from_word(value).map_or(0, crate::EventType::mask);
+                    crate::EventType::from_name(value).map_or(0, crate::EventType::mask);
             }
             _ => {}
         }

@@ -196,14 +196,14 @@ fn few_values() -> impl Strategy<Value = Event> {
 /// Rows of a few shared parts in any order, or of none; what a row says itself wins.
 fn sharing(parts: &[Event], rows: &[(usize, Event)]) -> EventBatch {
     let mut builder = BatchBuilder::new(TenantId::default(), 0);
-    let say = |writer: &mut EventWriter<'_>, event: &Event| {
+    let print_note = |writer: &mut EventWriter<'_>, event: &Event| {
         event
             .iter()
             .for_each(|(column, value)| write(writer, *column, value));
     };
     let shared: Vec<_> = parts
         .iter()
-        .map(|part| builder.shared(|writer| say(writer, part)))
+        .map(|part| builder.shared(|writer| print_note(writer, part)))
         .collect();
     for (number, (part, own)) in rows.iter().enumerate() {
         builder.row(shared.get(*part).copied(), |writer| {
@@ -212,7 +212,7 @@ fn sharing(parts: &[Event], rows: &[(usize, Event)]) -> EventBatch {
             writer.str(Column::EventName, "n");
             writer.int(Column::Timestamp, 1);
             writer.str(Column::Ns, "own");
-            say(writer, own);
+            print_note(writer, own);
         });
     }
     builder.finish().unwrap()

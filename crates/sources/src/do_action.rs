@@ -118,9 +118,9 @@ fn error(record: &Object<'_>) -> Option<String> {
 }
 
 fn durability<'a>(record: &Object<'a>) -> Result<Option<std::borrow::Cow<'a, str>>, Fault> {
-    let word = record.text("durability")?;
-    match word.as_deref() {
-        None | Some("send" | "try" | "do") => Ok(word),
+    let label = record.text("durability")?;
+    match label.as_deref() {
+        None | Some("send" | "try" | "do") => Ok(label),
         Some(other) => Err((
             "durability",
             format!("`{other}` is not one of send, try, do"),

@@ -165,7 +165,7 @@ impl Native<'_> {
                 .or_else(|| common.and_then(|common| shared(common).clone()))
         };
         let kind = text(&event.event_type, |common| &common.event_type).unwrap_or_default();
-        if EventType::from_word(&kind).is_none() {
+        if EventType::from_name(&kind).is_none() {
             return Err(("event_type", format!("`{kind}` is not an event type")));
         }
         let id = text(&event.id, |common| &common.id).filter(|id| !normalize::is_blank(id));

@@ -39,9 +39,9 @@ pub fn transform(request: &[u8], context: &Context) -> Result<Transformed, Inval
 
 /// Adds a native event among those of another source.
 pub(crate) fn add(record: &Object<'_>, rows: &mut Rows<'_>) -> Result<(), Fault> {
-    let word = record.required("event_type", Object::text)?;
-    let kind = EventType::from_word(&word)
-        .ok_or_else(|| ("event_type", format!("`{word}` is not an event type")))?;
+    let label = record.required("event_type", Object::text)?;
+    let kind = EventType::from_name(&label)
+        .ok_or_else(|| ("event_type", format!("`{label}` is not an event type")))?;
     rows.add_from(SOURCE, kind, |row| event(record, row))
 }
 

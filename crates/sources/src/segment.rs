@@ -38,8 +38,8 @@ enum Call {
 }
 
 impl Call {
-    fn from_word(word: &str) -> Option<Self> {
-        Some(match word {
+    fn from_name(label: &str) -> Option<Self> {
+        Some(match label {
             "track" => Self::Track,
             "identify" => Self::Identify,
             "page" => Self::Page,
@@ -197,16 +197,16 @@ impl Envelope<'_> {
     }
 
     fn call_of(&self, record: &Object<'_>) -> Result<Call, Fault> {
-        let Some(word) = record.text("type")? else {
+        let Some(label) = record.text("type")? else {
             return self.call.ok_or_else(|| missing("type"));
         };
         let unknown = || {
             (
                 "type",
-                format!("`{word}` is not one of track, identify, page, screen, group, alias"),
+                format!("`{label}` is not one of track, identify, page, screen, group, alias"),
             )
         };
-        Call::from_word(&word).ok_or_else(unknown)
+        Call::from_name(&label).ok_or_else(unknown)
     }
 
     fn write(&self, call: Call, record: &Object<'_>, row: &mut Row<'_, '_>) -> Result<(), Fault> {

@@ -60,7 +60,7 @@ fn severities_without_a_name() {
             ..Default::default()
         })
     };
-    for (number, word) in [
+    for (number, label) in [
         (-1, "trace"),
         (i32::MIN, "trace"),
         (1, "trace"),
@@ -72,7 +72,7 @@ fn severities_without_a_name() {
         holds(
             &row,
             &[
-                ("log_level", Some(word)),
+                ("log_level", Some(label)),
                 ("log_level_num", Some(&number.to_string())),
             ],
         );

@@ -31,7 +31,7 @@ use crate::error::StreamError;
 use crate::interruptions::Source;
 use crate::matching::Found;
 use crate::{PASSED_OVER_MAX, Streams, Tokens};
-use place::Places;
+use place::ResumePoints;
 
 pub(crate) use place::{LivePlace, ShardPlace};
 
@@ -75,7 +75,7 @@ pub struct Live {
     /// When an event came last.
     came: Instant,
     lost: u64,
-    places: Places,
+    places: ResumePoints,
     /// Whether it reads again what was read before: until then no window closes.
     is_resuming: bool,
     tokens: Tokens,

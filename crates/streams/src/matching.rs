@@ -148,20 +148,23 @@ mod tests {
     fn condition() -> impl Strategy<Value = String> {
         let place = 0..FILTERED.len();
         let atom = place.prop_flat_map(|place| {
-            let (name, word) = (FILTERED[place].name(), prop::sample::select(WORDS[place]));
+            let (name, label) = (FILTERED[place].name(), prop::sample::select(WORDS[place]));
             prop_oneof![
-                word.clone()
-                    .prop_map(move |word| format!("{name} = '{word}'")),
-                word.clone()
-                    .prop_map(move |word| format!("'{word}' = {name}")),
-                (word.clone(), word.clone())
+                label
+                    .clone()
+                    .prop_map(move |label| format!("{name} = '{label}'")),
+                label
+                    .clone()
+                    .prop_map(move |label| format!("'{label}' = {name}")),
+                (label.clone(), label.clone())
                     .prop_map(move |(one, other)| format!("{name} IN ('{one}', '{other}', NULL)")),
-                (word.clone(), word.clone()).prop_map(move |(one, other)| format!(
+                (label.clone(), label.clone()).prop_map(move |(one, other)| format!(
                     "({name} = '{one}' OR {name} = '{other}')"
                 )),
-                word.clone()
-                    .prop_map(move |word| format!("{name} NOT IN ('{word}')")),
-                word.prop_map(move |word| format!("{name} <> '{word}'")),
+                label
+                    .clone()
+                    .prop_map(move |label| format!("{name} NOT IN ('{label}')")),
+                label.prop_map(move |label| format!("{name} <> '{label}'")),
                 Just(format!("{name} IS NULL")),
                 Just("duration_ms > 1".to_owned()),
             ]

@@ -42,7 +42,7 @@ pub fn enter() -> anyhow::Result<()> {
 pub fn end_after(limit: Duration) {
     std::thread::spawn(move || {
         std::thread::sleep(limit);
-        shell::say(&format!("the time is over: {} s", limit.as_secs()));
+        shell::print_note(&format!("the time is over: {} s", limit.as_secs()));
         std::process::exit(1);
     });
 }

@@ -14,7 +14,7 @@ use watershed_kubelet::manifest::{Manifests, NamedPort, Service, StatefulSet};
 use watershed_kubelet::network::Network;
 use watershed_kubelet::pod::World;
 use watershed_kubelet::scenario::Step;
-use watershed_kubelet::shell::{self, say};
+use watershed_kubelet::shell::{self, print_note};
 use watershed_kubelet::stateful_set::Controller;
 use watershed_kubelet::{isolation, proxy};
 
@@ -26,7 +26,7 @@ struct Flags {
     /// The output of `kubectl kustomize`.
     #[arg(long, value_name = "FILE")]
     manifests: PathBuf,
-    /// Program that represents the image.
+    /// Program that runs in place of the image.
     #[arg(long, value_name = "FILE")]
     binary: PathBuf,
     /// Folder for volumes and logs; absent means memory, gone at the end.
@@ -52,7 +52,7 @@ fn main() -> ExitCode {
     match isolation::enter().and_then(|()| play(&flags)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            say(&format!("failed: {error:#}"));
+            print_note(&format!("failed: {error:#}"));
             ExitCode::FAILURE
         }
     }
@@ -193,11 +193,11 @@ fn show_logs(data: &Path) {
         .flatten()
         .map(|entry| entry.path());
     for file in files.filter(|path| path.extension().is_some_and(|extension| extension == "log")) {
-        say(&format!("--- {}", file.display()));
+        print_note(&format!("--- {}", file.display()));
         let text = fs::read_to_string(&file).unwrap_or_default();
         let lines: Vec<&str> = text.lines().collect();
         lines[lines.len().saturating_sub(LOG_LINES)..]
             .iter()
-            .for_each(|line| say(line));
+            .for_each(|line| print_note(line));
     }
 }

@@ -18,7 +18,7 @@ use crate::environment::{self, Identity};
 use crate::manifest::{Manifests, StatefulSet};
 use crate::network::Network;
 use crate::process::Start;
-use crate::shell::say;
+use crate::shell::print_note;
 use crate::volumes;
 
 /// State that all pods share.
@@ -85,7 +85,7 @@ impl Pod {
         let address = world.network.join(&name).with_context(|| name.clone())?;
         world.board.add(&name, address)?;
         let start = prepare(world, &name, address, ordinal).with_context(|| name.clone())?;
-        say(&format!("{name}: starts at {address}"));
+        print_note(&format!("{name}: starts at {address}"));
         let status = Arc::new(Mutex::new(Status::default()));
         let (orders, inbox) = sync_channel(ORDERS_MAX);
         let worker = Worker {
@@ -176,7 +176,7 @@ impl Worker {
         loop {
             match self.container() {
                 Ok(End::Terminated) => break,
-                Ok(End::Died(reason)) => say(&format!(
+                Ok(End::Died(reason)) => print_note(&format!(
                     "{}: {reason}; starts again in {} s",
                     self.start.pod,
                     wait.as_secs()
@@ -215,7 +215,7 @@ impl Worker {
         self.world.board.remove(&self.start.pod)?;
         self.world.network.leave(&self.start.pod)?;
         fs::remove_dir_all(&self.start.work)?;
-        say(&format!("{}: is gone", self.start.pod));
+        print_note(&format!("{}: is gone", self.start.pod));
         Ok(())
     }
 

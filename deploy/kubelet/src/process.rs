@@ -21,7 +21,7 @@ pub struct Start {
     pub pod: String,
     /// Folder of the pod, gone with it.
     pub work: PathBuf,
-    /// Program that represents the image.
+    /// Program that runs in place of the image.
     pub binary: PathBuf,
     /// Hosts file.
     pub hosts: PathBuf,
@@ -83,7 +83,7 @@ impl Start {
         command.args(
             rest.iter()
                 .chain(&container.args)
-                .map(|word| expand(word, &self.variables)),
+                .map(|label| expand(label, &self.variables)),
         );
         command
             .env_clear()
@@ -122,22 +122,22 @@ fn rights(spec: &PodSpec, container: &Container) -> anyhow::Result<Vec<String>> 
         "runAsNonRoot: the user is root"
     );
     let group = who.run_as_group.unwrap_or(0);
-    let mut words = vec![format!("--reuid={user}"), format!("--regid={group}")];
-    words.push(who.fs_group.map_or("--clear-groups".to_owned(), |group| {
+    let mut arguments = vec![format!("--reuid={user}"), format!("--regid={group}")];
+    arguments.push(who.fs_group.map_or("--clear-groups".to_owned(), |group| {
         format!("--groups={group}")
     }));
     if may.allow_privilege_escalation == Some(false) {
-        words.push("--no-new-privs".to_owned());
+        arguments.push("--no-new-privs".to_owned());
     }
     match may.capabilities.drop.as_slice() {
         [] => {}
-        [all] if all == "ALL" => words.extend([
+        [all] if all == "ALL" => arguments.extend([
             "--bounding-set=-all".to_owned(),
             "--inh-caps=-all".to_owned(),
         ]),
         other => anyhow::bail!("capabilities.drop {other:?} is not played, only ALL"),
     }
-    Ok(words)
+    Ok(arguments)
 }
 
 /// A command in a running container, with its network, root and rights.
@@ -146,7 +146,7 @@ fn rights(spec: &PodSpec, container: &Container) -> anyhow::Result<Vec<String>> 
 /// When the rights cannot be played.
 pub fn exec(
     pid: u32,
-    words: &[String],
+    arguments: &[String],
     spec: &PodSpec,
     container: &Container,
 ) -> anyhow::Result<Command> {
@@ -159,7 +159,7 @@ pub fn exec(
         .args(["--mount", "--net", "--uts", "setpriv"]);
     command
         .args(rights(spec, container)?)
-        .args(words)
+        .args(arguments)
         .stdin(Stdio::null())
         .stdout(Stdio::null())
         .stderr(Stdio::null());

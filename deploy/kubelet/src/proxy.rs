@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 
 use crate::board::Board;
-use crate::shell::say;
+use crate::shell::print_note;
 
 const CONNECT: Duration = Duration::from_secs(1);
 
@@ -32,7 +32,7 @@ pub fn listen(board: Arc<Board>, address: Ipv4Addr, port: u16, target: u16) -> a
             };
             std::thread::spawn(move || {
                 if let Err(error) = join(&client, pod, target) {
-                    say(&format!("service: {pod}:{target} {error}"));
+                    print_note(&format!("service: {pod}:{target} {error}"));
                 }
             });
         }

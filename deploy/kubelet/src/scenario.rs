@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 
 use crate::pod::Order;
-use crate::shell::{self, say};
+use crate::shell::{self, print_note};
 use crate::stateful_set::Controller;
 
 /// A step.
@@ -31,8 +31,8 @@ impl FromStr for Step {
     type Err = anyhow::Error;
 
     fn from_str(text: &str) -> anyhow::Result<Self> {
-        let (word, value) = text.split_once('=').unwrap_or((text, ""));
-        Ok(match word {
+        let (label, value) = text.split_once('=').unwrap_or((text, ""));
+        Ok(match label {
             "restart" => Self::Restart,
             "scale" => Self::Scale(value.parse().context("scale=REPLICAS")?),
             "delete" => Self::Delete(value.parse().context("delete=ORDINAL")?),
@@ -92,7 +92,7 @@ fn signal(set: &Controller, ordinal: u32, name: &str) -> anyhow::Result<()> {
         .status(ordinal)
         .with_context(|| format!("there is no pod {ordinal}"))?
         .restarts;
-    say(&format!("SIG{name} to pod {ordinal}"));
+    print_note(&format!("SIG{name} to pod {ordinal}"));
     set.order(ordinal, Order::Signal(name.to_owned()));
     while DEADLY.contains(&name)
         && set

@@ -12,9 +12,9 @@ use anyhow::Context as _;
 /// # Errors
 /// When it cannot be run or fails; with what it printed.
 pub fn run(line: &str) -> anyhow::Result<()> {
-    let mut words = line.split(' ');
-    let mut command = Command::new(words.next().unwrap_or_default());
-    finish(command.args(words)).with_context(|| line.to_owned())
+    let mut arguments = line.split(' ');
+    let mut command = Command::new(arguments.next().unwrap_or_default());
+    finish(command.args(arguments)).with_context(|| line.to_owned())
 }
 
 /// Runs a command to its end.
@@ -37,7 +37,7 @@ pub fn finish(command: &mut Command) -> anyhow::Result<()> {
 /// # Errors
 /// When there is no shell.
 pub fn start(line: &str) -> anyhow::Result<Child> {
-    say(&format!("runs: {line}"));
+    print_note(&format!("runs: {line}"));
     Command::new("sh")
         .args(["-c", line])
         .stdin(Stdio::null())
@@ -64,7 +64,7 @@ pub fn bind(from: &Path, to: &Path) -> anyhow::Result<()> {
 
 /// Prints a line with the seconds since the first one.
 #[expect(clippy::print_stderr, reason = "a program for people")]
-pub fn say(line: &str) {
+pub fn print_note(line: &str) {
     static START: OnceLock<Instant> = OnceLock::new();
     eprintln!(
         "{:8.2} s  {line}",

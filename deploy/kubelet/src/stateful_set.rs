@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::Context as _;
 
 use crate::pod::{Order, Pod, Status, World};
-use crate::shell::say;
+use crate::shell::print_note;
 
 const TICK: Duration = Duration::from_millis(50);
 const PARALLEL: &str = "Parallel";
@@ -40,7 +40,7 @@ impl Controller {
     /// # Errors
     /// When a pod does not become ready, or does not end in its time.
     pub fn scale(&mut self, replicas: u32) -> anyhow::Result<()> {
-        say(&format!("scale to {replicas}"));
+        print_note(&format!("scale to {replicas}"));
         for ordinal in 0..replicas {
             if !self.pods.contains_key(&ordinal) {
                 self.pods.insert(ordinal, Pod::start(&self.world, ordinal)?);
@@ -76,7 +76,7 @@ impl Controller {
     /// # Errors
     /// When a pod does not become ready, or does not end in its time.
     pub fn rolling_restart(&mut self) -> anyhow::Result<()> {
-        say("rolling restart");
+        print_note("rolling restart");
         let ordinals: Vec<u32> = self.pods.keys().copied().rev().collect();
         ordinals
             .into_iter()

@@ -143,13 +143,13 @@ async fn command_line_creates_rotates_and_revokes() {
     let node = Node::start(&[WITH_ADMIN]);
     let file = node.file("admin.key");
     std::fs::write(&file, format!("{ADMIN}\n")).unwrap();
-    let keys = |words: &str| {
-        let words: Vec<_> = ["keys"]
+    let keys = |arguments: &str| {
+        let arguments: Vec<_> = ["keys"]
             .into_iter()
-            .chain(words.split(' '))
+            .chain(arguments.split(' '))
             .chain(["--key-file", &file])
             .collect();
-        let (printed, output) = node.server.cli(&words);
+        let (printed, output) = node.server.cli(&arguments);
         assert!(output.status.success(), "{output:?}");
         printed.trim().to_owned()
     };

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use watershed_chaos::checker::{Moment, Read, Row};
 use watershed_tests::server::Server;
 
-use crate::proxy::{Asked, Fault, Proxy};
+use crate::proxy::{Fault, ProxiedRequest, Proxy};
 use crate::servers::{BUCKET, Moto, Rustberg, pyiceberg};
 
 /// Longest time of one request; slow answers come later than that.
@@ -23,7 +23,7 @@ pub(crate) struct World {
     pub(crate) rest: Proxy,
 }
 
-fn fine(_: &Asked) -> Option<Fault> {
+fn fine(_: &ProxiedRequest) -> Option<Fault> {
     None
 }
 

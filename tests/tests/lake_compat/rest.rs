@@ -10,7 +10,7 @@ use watershed_tests::otlp::{Exporter, spans};
 use watershed_tests::server::Server;
 use watershed_tests::{number, until};
 
-use crate::proxy::{Asked, Fault, Proxy};
+use crate::proxy::{Fault, ProxiedRequest, Proxy};
 use crate::world::World;
 
 const COUNT: &str = "SELECT count(DISTINCT span_id) FROM events";
@@ -39,8 +39,8 @@ async fn archived(node: &Server, rows: i64) {
 /// Records the requests that pass a proxy.
 fn record(
     proxy: &Proxy,
-    mut plan: impl FnMut(&Asked) -> Option<Fault> + Send + 'static,
-) -> Arc<Mutex<Vec<Asked>>> {
+    mut plan: impl FnMut(&ProxiedRequest) -> Option<Fault> + Send + 'static,
+) -> Arc<Mutex<Vec<ProxiedRequest>>> {
     let requests = Arc::new(Mutex::new(Vec::new()));
     let log = Arc::clone(&requests);
     proxy.plan(move |request| {
@@ -152,7 +152,7 @@ fn keys(id: &str) -> Value {
 }
 
 /// Archives small files that are joined and then deleted. Returns the requests to the bucket.
-async fn archive_with_vended_credentials(edit: fn(&mut Value)) -> Vec<Asked> {
+async fn archive_with_vended_credentials(edit: fn(&mut Value)) -> Vec<ProxiedRequest> {
     let (world, dir) = (World::start().await, tempfile::tempdir().expect("a folder"));
     // A client without credentials turns to the instance metadata service: this mock.
     let metadata = Proxy::start(world.s3.address, |_| Some(Fault::Refused(404))).await;
@@ -188,12 +188,13 @@ async fn archive_with_vended_credentials(edit: fn(&mut Value)) -> Vec<Asked> {
         "the metadata service was contacted"
     );
     let requests = requests.lock().clone();
-    let deletes = |request: &Asked| request.method == "DELETE" || request.path.contains("?delete");
+    let deletes =
+        |request: &ProxiedRequest| request.method == "DELETE" || request.path.contains("?delete");
     assert!(requests.iter().any(deletes), "joined files are deleted");
     requests
 }
 
-fn assert_signed_by(request: &Asked, key: &str) {
+fn assert_signed_by(request: &ProxiedRequest, key: &str) {
     let header = request.authorization.as_deref().unwrap_or_default();
     assert!(
         header.contains(&format!("Credential={key}/")),

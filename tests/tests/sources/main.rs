@@ -30,8 +30,8 @@ fn json_sources() -> Vec<(String, String, String)> {
     let list = watershed(&["sources"]);
     let mut sources = Vec::new();
     for line in list.lines() {
-        let mut words = line.split_whitespace().map(str::to_owned);
-        let (name, path) = (words.next().expect("a name"), words.next().expect("a path"));
+        let mut parts = line.split_whitespace().map(str::to_owned);
+        let (name, path) = (parts.next().expect("a name"), parts.next().expect("a path"));
         if name != "otel" {
             let example = watershed(&["sources", &name, "--example"]);
             sources.push((name, path, example));
@@ -419,7 +419,7 @@ async fn segments_own_library_for_node() {
         .as_array()
         .expect("a list")
         .iter()
-        .map(|pair| word(&pair[1]))
+        .map(|pair| text(&pair[1]))
         .collect();
     assert_eq!(sent.len(), 6, "{printed}");
     let stored = texts(
@@ -431,7 +431,7 @@ async fn segments_own_library_for_node() {
     segment_columns(&client).await;
 }
 
-fn word(value: &Value) -> String {
+fn text(value: &Value) -> String {
     value.as_str().expect("a text").to_owned()
 }
 

@@ -155,15 +155,15 @@ pub(super) fn monitor_faults(manifests: &Manifests) -> Vec<String> {
     let [monitor] = manifests.monitors.as_slice() else {
         return vec!["one ServiceMonitor is wanted".to_owned()];
     };
-    let asked: Vec<&Service> = manifests
+    let selected: Vec<&Service> = manifests
         .services
         .iter()
         .filter(|one| monitor.spec.selector.selects(&one.metadata.labels))
         .collect();
-    let [service] = asked.as_slice() else {
+    let [service] = selected.as_slice() else {
         return vec![format!(
             "it selects {} services, one is wanted: each node is asked once",
-            asked.len()
+            selected.len()
         )];
     };
     let missing = monitor

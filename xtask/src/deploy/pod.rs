@@ -189,10 +189,10 @@ fn security_faults(pod: &PodSpec, container: &Container) -> Vec<String> {
 
 /// The image and the manifests agree about user, program and ports.
 pub(super) fn image_faults(pod: &PodSpec, container: &Container, dockerfile: &str) -> Vec<String> {
-    let last = |word: &str| {
+    let last = |label: &str| {
         dockerfile
             .lines()
-            .filter_map(|line| line.strip_prefix(word))
+            .filter_map(|line| line.strip_prefix(label))
             .next_back()
             .unwrap_or_default()
             .trim()

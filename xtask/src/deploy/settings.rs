@@ -134,7 +134,7 @@ fn config_file<'a>(manifests: &'a Manifests, container: &Container) -> anyhow::R
     let flag = container
         .args
         .iter()
-        .position(|word| word == "--config")
+        .position(|label| label == "--config")
         .context("args have no --config")?;
     let path = container
         .args

@@ -13,6 +13,13 @@ const TERMS: &[(&str, &str)] = &[
     ("door", "endpoint, ingestion"),
     ("doors", "endpoints"),
     ("asker", "client"),
+    ("stands", "is, position"),
+    ("lies", "is, location"),
+    ("room", "space, capacity, crate"),
+    ("hangs up", "disconnects, cancels"),
+    ("by hand", "manually"),
+    ("letter", "dead letter"),
+    ("questions", "requests, queries"),
     ("nobody", "no client, no node"),
     ("somebody", "another client, another node"),
     ("everybody", "all clients, all nodes"),
@@ -33,6 +40,8 @@ const RELEASED: &[&str] = &[
     "response.said",
     "said: Some",
 ];
+/// Standard phrases that contain one of the terms.
+const PHRASES: &[&str] = &["dead letter", "letter case", "escaped letter"];
 /// Ends a line that has to use a released name or another program's term.
 const EXEMPT: &str = "tidy: allow";
 const VAGUE_OPENINGS: &[&str] = &["Who ", "What ", "How "];
@@ -58,6 +67,9 @@ pub(super) fn violations(root: &Path, name: &str, text: &str) -> Vec<String> {
                 .iter()
                 .fold(line.to_owned(), |line, name| line.replace(name, " ")),
         );
+        let words = PHRASES
+            .iter()
+            .fold(words, |words, phrase| words.replace(phrase, ""));
         let has = |phrase: &str| words.contains(phrase) && words.contains(&format!(" {phrase} "));
         for (term, standard) in TERMS.iter().filter(|(term, _)| has(term)) {
             report(format!("instead of `{term}`, use: {standard}"));
@@ -143,6 +155,8 @@ mod tests {
         for (name, text, expected) in [
             ("a.rs", "struct PeerDoomed { was_told: bool }", 2),
             ("a.rs", "let interface = UpkeepStep::default();", 0),
+            ("a.rs", "let letter = dead_letter(DeadLetter);", 1),
+            ("a.rs", "let dead_letter = DeadLetter::default();", 0),
             ("a.rs", "/// What a node needs.", 1),
             ("a.md", "Measured on 2026-11-27.", 1),
             (

@@ -21,8 +21,8 @@ use watershed_schema::{NodeId, Seq, ShardId};
 
 use super::ArchiverHandle;
 use super::maintenance::Job;
-use crate::Ask;
-use crate::route::Unanswered;
+use crate::Method;
+use crate::route::RequestError;
 
 /// A round of maintenance has its own deadline; there may be many.
 const MAINTENANCE_DEADLINE: Duration = Duration::from_secs(1_800);
@@ -137,16 +137,16 @@ impl ArchiverHandle {
             return self.maintenance_here(request).await;
         }
         let answer = route
-            .ask(
+            .request(
                 leader,
-                Ask::Maintenance,
+                Method::Maintenance,
                 request.encode_to_vec().into(),
                 MAINTENANCE_DEADLINE,
             )
             .await;
         answer.map_err(|error| match error {
             error if error.is_elsewhere() => MaintenanceError::NotCommitter { committer: None },
-            Unanswered::Unknown(reason) => MaintenanceError::Elsewhere {
+            RequestError::Unknown(reason) => MaintenanceError::Elsewhere {
                 node: leader,
                 reason: format!("{reason}; the outcome is unknown"),
             },
@@ -252,13 +252,13 @@ impl ArchiverHandle {
     /// Makes every other node stage the shards that it leads; returns the failures.
     async fn stage_elsewhere(&self) -> Vec<String> {
         let route = self.control.route();
-        let ask = async |node: NodeId| {
+        let request_to = async |node: NodeId| {
             let done = route
-                .asked(node, Ask::Stage, Bytes::new(), STAGE_DEADLINE)
+                .request_node(node, Method::Stage, Bytes::new(), STAGE_DEADLINE)
                 .await;
             done.err().map(|error| format!("node {node}: {error}"))
         };
-        join_all(self.others().into_iter().map(ask))
+        join_all(self.others().into_iter().map(method))
             .await
             .into_iter()
             .flatten()

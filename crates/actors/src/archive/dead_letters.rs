@@ -50,7 +50,7 @@ impl Archiver {
         let reason = error.to_string();
         let dead_letter = self
             .lake
-            .put_letter(
+            .put_dead_letter(
                 &bad,
                 GivenUp {
                     reason: &reason,
@@ -96,7 +96,7 @@ impl Archiver {
         shard: &ShardHandle,
         dead_letter: &DeadLetter,
     ) -> Result<(), ArchiveError> {
-        let rows = self.lake.letter(dead_letter).await?;
+        let rows = self.lake.dead_letter(dead_letter).await?;
         self.lake.replay(&rows, self.epoch()).await?;
         fail::fail_point!("archive::after_replay");
         change(shard, &self.lake, dead_letter, None).await
@@ -247,10 +247,10 @@ async fn change(
     dead_letter: &DeadLetter,
     now: Option<DeadLetter>,
 ) -> Result<(), ArchiveError> {
-    if !shard.change_letter(&dead_letter.file, now).await? {
+    if !shard.change_dead_letter(&dead_letter.file, now).await? {
         return Err(ArchiveError::DeadLetterChanged(dead_letter.name.clone()));
     }
-    if let Err(error) = lake.remove_letter(dead_letter).await {
+    if let Err(error) = lake.remove_dead_letter(dead_letter).await {
         tracing::warn!(dead_letter = dead_letter.name, %error, "cannot delete the file of a dead letter, it remains as an orphan");
     }
     Ok(())

@@ -84,7 +84,7 @@ impl Rounds {
     }
 
     /// Queues a requested job, which runs before scheduled ones.
-    pub(super) fn ask(&mut self, job: Job, steps: Steps) {
+    pub(super) fn request(&mut self, job: Job, steps: Steps) {
         self.requested.push_back((job, steps));
     }
 

@@ -31,7 +31,7 @@ impl ArchiverHandle {
         else {
             return Ok(None);
         };
-        let rows = self.lake.letter(&dead_letter).await?;
+        let rows = self.lake.dead_letter(&dead_letter).await?;
         Ok(Some((dead_letter, rows)))
     }
 
@@ -59,7 +59,7 @@ impl ArchiverHandle {
             .iter()
             .filter(|dead_letter| is_within(dead_letter, from, to))
         {
-            match self.lake.letter(dead_letter).await {
+            match self.lake.dead_letter(dead_letter).await {
                 Ok(rows) => runs.extend(rows.runs_of(tenant, (from, to))),
                 Err(error) if known(shard).await?.contains(dead_letter) => return Err(error.into()),
                 Err(_it_was_replayed_or_purged_in_between) => {}

@@ -133,7 +133,7 @@ impl LakeCheck {
                     from_seq: positions.staged(),
                     to_seq: watermark,
                     files: Arc::default(),
-                    letter: None,
+                    dead_letter: None,
                 };
                 shard.stage(&known).await?;
             }

@@ -74,7 +74,7 @@ impl Archiver {
         rows: Rows,
     ) -> Result<StagedFiles, ArchiveError> {
         let (shard, from_seq, to_seq) = (rows.shard, rows.from_seq, rows.to_seq);
-        let (files, letter) = match write(&self.lake, rows.clone(), term).await {
+        let (files, dead_letter) = match write(&self.lake, rows.clone(), term).await {
             Err(ArchiveError::Lake(error)) if error.is_permanent() => {
                 self.refused(here, term, rows, error).await?
             }
@@ -85,7 +85,7 @@ impl Archiver {
             from_seq,
             to_seq,
             files: files.into(),
-            letter: letter.map(Box::new),
+            dead_letter: dead_letter.map(Box::new),
         })
     }
 }
@@ -153,7 +153,7 @@ pub(super) async fn write_again(
     };
     let _turn = lake.turn().await;
     let mut rows = collect(shard, range.from_seq, range.to_seq, whole).await?;
-    if range.letter.is_some() {
+    if range.dead_letter.is_some() {
         rows = split_refused(rows).0;
     }
     let lost = Arc::clone(&range.files);

@@ -20,7 +20,7 @@ use super::refusal::{
 };
 use crate::archive::ArchiverHandle;
 use crate::shard::{Replica, wire};
-use crate::{Ask, GatewayError, members, status};
+use crate::{GatewayError, Method, members, status};
 
 /// The longest wait of a long poll.
 const TAIL_WAIT_MAX: Duration = Duration::from_secs(10);
@@ -44,9 +44,9 @@ impl Gateway {
                 .ok_or(GatewayError::NoReplica(group))?;
             return Ok(tokio::spawn(async move { here.receive(call, body).await }).await??);
         }
-        let ask = Ask::from_number(kind).ok_or(GatewayError::UnknownCall(kind))?;
+        let method = Method::from_number(kind).ok_or(GatewayError::UnknownCall(kind))?;
         let gateway = self.clone();
-        let work = async move { gateway.asked(ask, group, body).await.encode_to_vec() };
+        let work = async move { gateway.dispatch(method, group, body).await.encode_to_vec() };
         Ok(tokio::spawn(work).await?.into())
     }
 
@@ -62,25 +62,25 @@ impl Gateway {
         Ok(here.receive(RaftCall::Heartbeat, body).await?)
     }
 
-    async fn asked(&self, ask: Ask, group: GroupId, body: Bytes) -> PeerAnswer {
-        let done = match ask {
-            Ask::Append => self.append(group, body).await,
-            Ask::ReadIndex => self.read_index(group).await,
-            Ask::Propose => self.propose(group, body).await,
-            Ask::Voters => self.voters(group, body).await,
-            Ask::Transfer => self.transfer(group, body).await,
-            Ask::Join => self.join(body).await,
-            Ask::Scan | Ask::StaleScan => self.scan(ask, group, body).await,
-            Ask::Heads | Ask::StaleHeads => self.heads(ask, group, body).await,
-            Ask::Partial => self.partial(group, body).await,
-            Ask::Tail => self.tail(group, body).await,
-            Ask::Staged => self.staged(group).await,
-            Ask::Maintenance => self.maintenance(body).await,
-            Ask::Stage => self.stage().await,
-            Ask::Letters => self.letters(group).await,
+    async fn dispatch(&self, method: Method, group: GroupId, body: Bytes) -> PeerAnswer {
+        let done = match method {
+            Method::Append => self.append(group, body).await,
+            Method::ReadIndex => self.read_index(group).await,
+            Method::Propose => self.propose(group, body).await,
+            Method::Voters => self.voters(group, body).await,
+            Method::Transfer => self.transfer(group, body).await,
+            Method::Join => self.join(body).await,
+            Method::Scan | Method::StaleScan => self.scan(method, group, body).await,
+            Method::Heads | Method::StaleHeads => self.heads(method, group, body).await,
+            Method::Partial => self.partial(group, body).await,
+            Method::Tail => self.tail(group, body).await,
+            Method::Staged => self.staged(group).await,
+            Method::Maintenance => self.maintenance(body).await,
+            Method::Stage => self.stage().await,
+            Method::DeadLetters => self.dead_letters(group).await,
             // The controller gives no work to a node that reports no replicas.
-            Ask::Replicas if self.local.is_stopping() => Ok(PeerAnswer::default()),
-            Ask::Replicas => Ok(PeerAnswer {
+            Method::Replicas if self.local.is_stopping() => Ok(PeerAnswer::default()),
+            Method::Replicas => Ok(PeerAnswer {
                 replicas: status::replicas(&self.local),
                 ..PeerAnswer::default()
             }),
@@ -110,8 +110,8 @@ impl Gateway {
     }
 
     /// The replica for a read: the leader, or any replica for a stale read.
-    fn readable(&self, ask: Ask, id: GroupId) -> Result<Replica, PeerRefusal> {
-        if !matches!(ask, Ask::StaleScan | Ask::StaleHeads) {
+    fn readable(&self, method: Method, id: GroupId) -> Result<Replica, PeerRefusal> {
+        if !matches!(method, Method::StaleScan | Method::StaleHeads) {
             return self.leading(id);
         }
         id.shard()
@@ -162,8 +162,8 @@ impl Gateway {
 
     async fn propose(&self, group: GroupId, body: Bytes) -> Result<PeerAnswer, PeerRefusal> {
         let here = self.grouped(group)?;
-        let asked = PeerPropose::decode(body).map_err(invalid)?;
-        let kind = u8::try_from(asked.kind)
+        let requested = PeerPropose::decode(body).map_err(invalid)?;
+        let kind = u8::try_from(requested.kind)
             .ok()
             .and_then(EntryKind::from_number);
         let may = |kind: &EntryKind| {
@@ -176,9 +176,16 @@ impl Gateway {
             )
         };
         let kind = kind.filter(may);
-        let kind = kind
-            .ok_or_else(|| invalid(format!("kind {} is not for others to propose", asked.kind)))?;
-        let applied = here.propose(kind, asked.payload).await.map_err(of_group)?;
+        let kind = kind.ok_or_else(|| {
+            invalid(format!(
+                "kind {} is not for others to propose",
+                requested.kind
+            ))
+        })?;
+        let applied = here
+            .propose(kind, requested.payload)
+            .await
+            .map_err(of_group)?;
         Ok(PeerAnswer {
             applied: applied.answer,
             ..PeerAnswer::default()
@@ -209,9 +216,9 @@ impl Gateway {
         let control = self
             .control()
             .ok_or_else(|| refusal(Reason::Stopped, "this node has no cluster yet"))?;
-        let who = JoinNode::decode(body).map_err(invalid)?;
+        let member = JoinNode::decode(body).map_err(invalid)?;
         let node = control
-            .propose(Command::Join(who))
+            .propose(Command::Join(member))
             .await
             .map_err(of_group)?;
         let node = node.ok_or_else(|| {
@@ -227,11 +234,16 @@ impl Gateway {
         })
     }
 
-    async fn scan(&self, ask: Ask, group: GroupId, body: Bytes) -> Result<PeerAnswer, PeerRefusal> {
+    async fn scan(
+        &self,
+        method: Method,
+        group: GroupId,
+        body: Bytes,
+    ) -> Result<PeerAnswer, PeerRefusal> {
         metrics::counter!("watershed_peer_scans_total").increment(1);
         let request = wire::scan_of(PeerScan::decode(body).map_err(invalid)?).map_err(invalid)?;
         let page = self
-            .readable(ask, group)?
+            .readable(method, group)?
             .read(request)
             .await
             .map_err(of_read)?;
@@ -243,13 +255,13 @@ impl Gateway {
 
     async fn heads(
         &self,
-        ask: Ask,
+        method: Method,
         group: GroupId,
         body: Bytes,
     ) -> Result<PeerAnswer, PeerRefusal> {
         let request = wire::scan_of(PeerScan::decode(body).map_err(invalid)?).map_err(invalid)?;
         let heads = self
-            .readable(ask, group)?
+            .readable(method, group)?
             .heads(request)
             .await
             .map_err(of_read)?;
@@ -261,12 +273,12 @@ impl Gateway {
 
     async fn partial(&self, group: GroupId, body: Bytes) -> Result<PeerAnswer, PeerRefusal> {
         metrics::counter!("watershed_peer_partials_total").increment(1);
-        let asked = PeerPartial::decode(body).map_err(invalid)?;
+        let requested = PeerPartial::decode(body).map_err(invalid)?;
         let shard = self.leading(group)?.id();
         let aggregates = self
             .aggregates()
             .ok_or_else(|| invalid("this node does not aggregate yet"))?;
-        let states = aggregates.states(shard, asked).await.map_err(of_read)?;
+        let states = aggregates.states(shard, requested).await.map_err(of_read)?;
         Ok(PeerAnswer {
             states: Some(states),
             ..PeerAnswer::default()
@@ -274,16 +286,16 @@ impl Gateway {
     }
 
     async fn tail(&self, group: GroupId, body: Bytes) -> Result<PeerAnswer, PeerRefusal> {
-        let asked = PeerTail::decode(body).map_err(invalid)?;
+        let requested = PeerTail::decode(body).map_err(invalid)?;
         let replica = self.leading(group)?;
         let (mut watch, wait) = (
             replica.watch(),
-            Duration::from_millis(asked.wait_ms.into()).min(TAIL_WAIT_MAX),
+            Duration::from_millis(requested.wait_ms.into()).min(TAIL_WAIT_MAX),
         );
         drop(
             tokio::time::timeout(
                 wait,
-                watch.wait_for(|now| now.tail() > Seq(asked.after_seq)),
+                watch.wait_for(|now| now.tail() > Seq(requested.after_seq)),
             )
             .await,
         );
@@ -304,7 +316,7 @@ impl Gateway {
         })
     }
 
-    async fn letters(&self, group: GroupId) -> Result<PeerAnswer, PeerRefusal> {
+    async fn dead_letters(&self, group: GroupId) -> Result<PeerAnswer, PeerRefusal> {
         let replica = self.leading(group)?;
         replica.read_index().await.map_err(of_read)?;
         Ok(PeerAnswer {
@@ -322,9 +334,9 @@ impl Gateway {
     }
 
     async fn maintenance(&self, body: Bytes) -> Result<PeerAnswer, PeerRefusal> {
-        let asked = PeerMaintenance::decode(body).map_err(invalid)?;
+        let requested = PeerMaintenance::decode(body).map_err(invalid)?;
         self.lake()?
-            .maintenance_here(asked)
+            .maintenance_here(requested)
             .await
             .map_err(of_maintenance)
     }

@@ -15,7 +15,7 @@ use watershed_schema::{Column, EntryKind, EventBatch, NodeId, Positions, Seq, Sh
 use super::{Newest, Survivor, Watermarks, copy_log, log, open, set_aside};
 use crate::Backlog;
 use crate::seed::{SeededLog, shard_file};
-use crate::shard::machine::{Committed, Machine};
+use crate::shard::machine::{Committed, ShardMachine};
 
 #[derive(Debug)]
 struct StoredShard {
@@ -29,7 +29,7 @@ impl StoredShard {
     fn read(file: &Path) -> io::Result<Self> {
         let store = open(file)?;
         let committed = Arc::new(Committed::new(Backlog::new(u64::MAX)));
-        let mut machine = Machine {
+        let mut machine = ShardMachine {
             committed: Arc::clone(&committed),
             store: store.clone(),
         };
@@ -38,7 +38,7 @@ impl StoredShard {
         Ok(Self {
             end,
             positions: state.positions,
-            dead_letters: state.letters.to_vec(),
+            dead_letters: state.dead_letters.to_vec(),
             last_arrival_us: last_arrival_us(&store, state.positions.tail()),
         })
     }

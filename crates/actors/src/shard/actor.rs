@@ -23,7 +23,7 @@ use crate::Permit;
 
 type Reply = RpcReplyPort<Result<Appended, AppendError>>;
 
-pub(crate) enum Message {
+pub(crate) enum ShardMessage {
     /// Events to commit.
     Append {
         batch: Arc<EventBatch>,
@@ -43,7 +43,7 @@ pub(crate) enum Message {
     },
 }
 
-impl ractor::Message for Message {}
+impl ractor::Message for ShardMessage {}
 
 /// An append whose events are in the entry in flight.
 pub(crate) struct Waiting {
@@ -81,13 +81,13 @@ pub(crate) struct ShardArguments {
 }
 
 impl Actor for ShardActor {
-    type Msg = Message;
+    type Msg = ShardMessage;
     type State = ShardState;
     type Arguments = ShardArguments;
 
     async fn pre_start(
         &self,
-        myself: ActorRef<Message>,
+        myself: ActorRef<ShardMessage>,
         arguments: ShardArguments,
     ) -> Result<ShardState, ActorProcessingErr> {
         let ShardArguments {
@@ -111,23 +111,23 @@ impl Actor for ShardActor {
 
     async fn handle(
         &self,
-        myself: ActorRef<Message>,
-        message: Message,
+        myself: ActorRef<ShardMessage>,
+        message: ShardMessage,
         state: &mut ShardState,
     ) -> Result<(), ActorProcessingErr> {
         match message {
-            Message::Append {
+            ShardMessage::Append {
                 batch,
                 permit,
                 reply,
             } => state.admit(batch, permit, reply),
-            Message::Ready(term) => (state.phase, state.term) = (Phase::Idle, term),
-            Message::Elsewhere => state.refuse_all(),
-            Message::NotReady => {
+            ShardMessage::Ready(term) => (state.phase, state.term) = (Phase::Idle, term),
+            ShardMessage::Elsewhere => state.refuse_all(),
+            ShardMessage::NotReady => {
                 state.refuse_all();
                 state.confirm(myself.clone());
             }
-            Message::Proposed { waiting, result } => state.answer(waiting, result, &myself),
+            ShardMessage::Proposed { waiting, result } => state.answer(waiting, result, &myself),
         }
         state.propose_next(myself);
         Ok(())
@@ -136,7 +136,7 @@ impl Actor for ShardActor {
 
 impl ShardState {
     /// Waits until this node leads, then until everything committed before is applied here.
-    fn confirm(&self, myself: ActorRef<Message>) {
+    fn confirm(&self, myself: ActorRef<ShardMessage>) {
         let (group, me) = (self.group.clone(), self.me);
         tokio::spawn(async move {
             let mut leader = group.watch_leader();
@@ -144,7 +144,7 @@ impl ShardState {
                 let now = leader.current();
                 match now.leader {
                     Some(leader) if leader == me => break now.term,
-                    Some(_) => drop(myself.cast(Message::Elsewhere)),
+                    Some(_) => drop(myself.cast(ShardMessage::Elsewhere)),
                     None => {}
                 }
                 if leader.changed().await.is_none() {
@@ -153,9 +153,9 @@ impl ShardState {
             };
             let confirmed = group.read_index().await.is_ok();
             let message = if confirmed {
-                Message::Ready(term)
+                ShardMessage::Ready(term)
             } else {
-                Message::NotReady
+                ShardMessage::NotReady
             };
             if !confirmed {
                 tokio::time::sleep(std::time::Duration::from_millis(50)).await;
@@ -185,7 +185,7 @@ impl ShardState {
         }
     }
 
-    fn propose_next(&mut self, myself: ActorRef<Message>) {
+    fn propose_next(&mut self, myself: ActorRef<ShardMessage>) {
         while self.phase == Phase::Idle && !self.pending.is_empty() {
             let (batches, mut waiting) = self.take_entry();
             if acknowledges_early() {
@@ -238,7 +238,7 @@ impl ShardState {
         self.pending.iter().take_while(fits).count().max(1)
     }
 
-    fn propose(&self, batches: Vec<Hashed>, waiting: Vec<Waiting>, myself: ActorRef<Message>) {
+    fn propose(&self, batches: Vec<Hashed>, waiting: Vec<Waiting>, myself: ActorRef<ShardMessage>) {
         let (group, committed, term) = (self.group.clone(), Arc::clone(&self.committed), self.term);
         tokio::spawn(async move {
             let append = proto::LogAppend {
@@ -250,7 +250,7 @@ impl ShardState {
                 .propose_in(term, EntryKind::Append, payload)
                 .await
                 .map(drop);
-            drop(myself.cast(Message::Proposed { waiting, result }));
+            drop(myself.cast(ShardMessage::Proposed { waiting, result }));
         });
     }
 
@@ -258,7 +258,7 @@ impl ShardState {
         &mut self,
         waiting: Vec<Waiting>,
         result: Result<(), GroupError>,
-        myself: &ActorRef<Message>,
+        myself: &ActorRef<ShardMessage>,
     ) {
         match result {
             Ok(()) => {

@@ -24,8 +24,8 @@ use super::mirror::Mirror;
 use super::replica::{APPEND_DEADLINE, READ_DEADLINE, Replica};
 use super::types::{Appended, Page, StagedFiles};
 use super::wire;
-use crate::route::{Route, Unanswered, propose};
-use crate::{Ask, Permit};
+use crate::route::{RequestError, Route, propose};
+use crate::{Method, Permit};
 
 /// Longest wait of a poll for new events.
 const TAIL_WAIT: Duration = Duration::from_secs(2);
@@ -170,7 +170,7 @@ impl ShardHandle {
         );
         let answer = self
             .route
-            .ask(leader, Ask::Append, body, left)
+            .request(leader, Method::Append, body, left)
             .await
             .map_err(|error| self.not_appended(error))?;
         Ok(Appended {
@@ -179,9 +179,9 @@ impl ShardHandle {
         })
     }
 
-    fn not_appended(&self, error: Unanswered) -> AppendError {
+    fn not_appended(&self, error: RequestError) -> AppendError {
         let shard = self.id;
-        let Unanswered::Refused(refusal) = error else {
+        let RequestError::Refused(refusal) = error else {
             let reason = error.to_string();
             return if error.is_elsewhere() {
                 AppendError::NotLeader {
@@ -228,7 +228,7 @@ impl ShardHandle {
             return self.at_home()?.read_index().await;
         }
         let answer = self
-            .question(leader, Ask::ReadIndex, Bytes::new(), left)
+            .call(leader, Method::ReadIndex, Bytes::new(), left)
             .await?;
         let reported = self.positions_of(answer.positions.as_ref())?;
         // Local reads must use the local trim point.
@@ -254,7 +254,7 @@ impl ShardHandle {
         {
             return page;
         }
-        wire::page_of(Box::pin(self.scan_elsewhere(Ask::Scan, &request)).await?)
+        wire::page_of(Box::pin(self.scan_elsewhere(Method::Scan, &request)).await?)
     }
 
     /// A page that this node has in memory.
@@ -275,7 +275,7 @@ impl ShardHandle {
             return heads;
         }
         Ok(wire::heads_of(
-            self.scan_elsewhere(Ask::Heads, &request).await?,
+            self.scan_elsewhere(Method::Heads, &request).await?,
         ))
     }
 
@@ -289,11 +289,11 @@ impl ShardHandle {
     ///
     /// # Errors
     /// [`ReadError`]; after [`ReadError::Refused`] the events can still be read.
-    pub async fn partial(&self, asked: &PeerPartial) -> Result<PeerStates, ReadError> {
-        let body = Bytes::from(asked.encode_to_vec());
+    pub async fn partial(&self, requested: &PeerPartial) -> Result<PeerStates, ReadError> {
+        let body = Bytes::from(requested.encode_to_vec());
         let attempt = async |leader, left| match self
             .route
-            .ask(leader, Ask::Partial, body.clone(), left)
+            .request(leader, Method::Partial, body.clone(), left)
             .await
         {
             Ok(answer) => answer
@@ -309,10 +309,14 @@ impl ShardHandle {
         self.of_leader(attempt).await
     }
 
-    async fn scan_elsewhere(&self, ask: Ask, request: &ScanRequest) -> Result<PeerPage, ReadError> {
+    async fn scan_elsewhere(
+        &self,
+        method: Method,
+        request: &ScanRequest,
+    ) -> Result<PeerPage, ReadError> {
         let body = Bytes::from(wire::scan(request).encode_to_vec());
-        let asked = |leader, left| self.question(leader, ask, body.clone(), left);
-        Ok(self.of_leader(asked).await?.page.unwrap_or_default())
+        let requested = |leader, left| self.call(leader, method, body.clone(), left);
+        Ok(self.of_leader(requested).await?.page.unwrap_or_default())
     }
 
     /// The leader's positions, once the tail is beyond `after`.
@@ -325,8 +329,8 @@ impl ShardHandle {
             }
             .encode_to_vec(),
         );
-        let asked = |leader, left| self.question(leader, Ask::Tail, body.clone(), left);
-        self.positions_of(self.of_leader(asked).await?.positions.as_ref())
+        let requested = |leader, left| self.call(leader, Method::Tail, body.clone(), left);
+        self.positions_of(self.of_leader(requested).await?.positions.as_ref())
     }
 
     /// The positions and the staged ranges, confirmed by a quorum.
@@ -345,7 +349,7 @@ impl ShardHandle {
             return Ok((replica.read_index().await?, replica.staged()));
         }
         let answer = self
-            .question(leader, Ask::Staged, Bytes::new(), left)
+            .call(leader, Method::Staged, Bytes::new(), left)
             .await?;
         let PeerAnswer {
             staged, positions, ..
@@ -373,7 +377,7 @@ impl ShardHandle {
             return Ok(replica.dead_letters());
         }
         Ok(Arc::new(
-            self.question(leader, Ask::Letters, Bytes::new(), left)
+            self.call(leader, Method::DeadLetters, Bytes::new(), left)
                 .await?
                 .dead_letters,
         ))
@@ -400,21 +404,24 @@ impl ShardHandle {
             .ok_or_else(|| ReadError::NoLeader("the replica was closed".to_owned()))
     }
 
-    async fn question(
+    async fn call(
         &self,
         to: NodeId,
-        ask: Ask,
+        method: Method,
         body: Bytes,
         left: Duration,
     ) -> Result<PeerAnswer, ReadError> {
-        self.route.ask(to, ask, body, left).await.map_err(of_read)
+        self.route
+            .request(to, method, body, left)
+            .await
+            .map_err(of_read)
     }
 
     fn positions_of(&self, reported: Option<&PeerPositions>) -> Result<Positions, ReadError> {
         let reported = reported.and_then(wire::positions_of);
         let reported =
             reported.ok_or_else(|| ReadError::NoLeader("positions out of order".to_owned()))?;
-        self.mirror.heard(reported);
+        self.mirror.update(reported);
         Ok(reported)
     }
 
@@ -439,7 +446,7 @@ impl ShardHandle {
     }
 
     /// Records a change of a dead letter. `false` if the log names another file by now.
-    pub(crate) async fn change_letter(
+    pub(crate) async fn change_dead_letter(
         &self,
         file: &str,
         now: Option<DeadLetter>,
@@ -457,11 +464,13 @@ impl ShardHandle {
     }
 }
 
-pub(super) fn of_read(error: Unanswered) -> ReadError {
+pub(super) fn of_read(error: RequestError) -> ReadError {
     match error {
-        Unanswered::Refused(refusal) if refusal.reason() == Reason::Trimmed => ReadError::Trimmed {
-            first: Seq(refusal.first_seq),
-        },
+        RequestError::Refused(refusal) if refusal.reason() == Reason::Trimmed => {
+            ReadError::Trimmed {
+                first: Seq(refusal.first_seq),
+            }
+        }
         other => ReadError::NoLeader(other.to_string()),
     }
 }

@@ -29,7 +29,7 @@ pub(crate) const ACCEPTED: &[u8] = b"accepted";
 /// A decoded batch and the hashes of its events' ids.
 pub(crate) type Hashed = (Arc<EventBatch>, Vec<u128>);
 
-/// The state built from committed entries. Only [`Machine`] writes it.
+/// The state built from committed entries. Only [`ShardMachine`] writes it.
 pub(crate) struct Committed {
     state: Mutex<State>,
     positions: watch::Sender<Positions>,
@@ -43,7 +43,7 @@ pub(crate) struct State {
     pub(crate) dedupe: Dedupe,
     pub(crate) staged: VecDeque<StagedFiles>,
     /// The dead letters, in order. Shared with the marks of earlier positions.
-    pub(crate) letters: Arc<Vec<DeadLetter>>,
+    pub(crate) dead_letters: Arc<Vec<DeadLetter>>,
     pub(crate) ages: Ages,
     /// The staged and archived ranges after earlier entries, oldest first.
     marks: VecDeque<Mark>,
@@ -61,7 +61,7 @@ struct Mark {
     archived: Seq,
     staged: Seq,
     files: Vec<StagedFiles>,
-    letters: Arc<Vec<DeadLetter>>,
+    dead_letters: Arc<Vec<DeadLetter>>,
 }
 
 impl State {
@@ -71,7 +71,7 @@ impl State {
             recent: Recent::default(),
             dedupe: Dedupe::default(),
             staged: VecDeque::new(),
-            letters: Arc::default(),
+            dead_letters: Arc::default(),
             ages: Ages::default(),
             marks: VecDeque::new(),
             no_files: Arc::default(),
@@ -87,16 +87,16 @@ impl State {
 
     fn mark(&mut self, lsn: Lsn) {
         let (archived, staged) = (self.positions.archived(), self.positions.staged());
-        let (files, letters) = (
+        let (files, dead_letters) = (
             self.staged.iter().cloned().collect(),
-            Arc::clone(&self.letters),
+            Arc::clone(&self.dead_letters),
         );
         self.marks.push_back(Mark {
             lsn,
             archived,
             staged,
             files,
-            letters,
+            dead_letters,
         });
     }
 
@@ -172,19 +172,19 @@ impl Committed {
 }
 
 /// Applies the log to [`Committed`].
-pub(crate) struct Machine {
+pub(crate) struct ShardMachine {
     pub(crate) committed: Arc<Committed>,
     pub(crate) store: Store,
 }
 
-impl StateMachine for Machine {
+impl StateMachine for ShardMachine {
     fn apply(&mut self, lsn: Lsn, kind: EntryKind, payload: &Bytes) -> Bytes {
         let accepted = match kind {
             EntryKind::Blank | EntryKind::Membership => true,
             EntryKind::Append => self.append(lsn, payload),
             EntryKind::Staged => self.staged(lsn, payload),
             EntryKind::Archived => self.archived(lsn, payload),
-            EntryKind::DeadLetter => self.letter_changed(lsn, payload),
+            EntryKind::DeadLetter => self.dead_letter_changed(lsn, payload),
             EntryKind::Control => false,
         };
         self.committed.publish();
@@ -208,7 +208,7 @@ impl StateMachine for Machine {
         if let Some(mark) = state.marked(at) {
             (snapshot.archived_seq, snapshot.staged_seq) = (mark.archived.0, mark.staged.0);
             snapshot.staged = mark.files.iter().map(StagedFiles::to_proto).collect();
-            snapshot.dead_letters = mark.letters.to_vec();
+            snapshot.dead_letters = mark.dead_letters.to_vec();
         }
         Ok(Bytes::from(snapshot.encode_to_vec()))
     }
@@ -227,7 +227,7 @@ impl StateMachine for Machine {
             .into_iter()
             .map(StagedFiles::from_proto)
             .collect();
-        state.letters = Arc::new(snapshot.dead_letters);
+        state.dead_letters = Arc::new(snapshot.dead_letters);
         state.mark(Lsn(0));
         for id in crate::store::saved_ids(&self.store)? {
             state.dedupe.insert(id);
@@ -240,7 +240,7 @@ impl StateMachine for Machine {
     }
 }
 
-impl Machine {
+impl ShardMachine {
     /// A snapshot holds no ids: those of the entries that it covers and that are still in the log are read again.
     fn recollect(&self, state: &mut State, first: Seq) -> io::Result<()> {
         const STEP_BYTES: usize = 4 * 1024 * 1024;
@@ -300,8 +300,8 @@ impl Machine {
             range.from_seq == state.positions.staged() && range.to_seq <= state.positions.tail();
         if next {
             state.positions.set_staged(range.to_seq);
-            if let Some(letter) = &range.letter {
-                Arc::make_mut(&mut state.letters).push(DeadLetter::clone(letter));
+            if let Some(dead_letter) = &range.dead_letter {
+                Arc::make_mut(&mut state.dead_letters).push(DeadLetter::clone(dead_letter));
             }
             state.staged.push_back(range);
             state.mark(lsn);
@@ -310,21 +310,21 @@ impl Machine {
     }
 
     /// By the file, so that a node which has not seen the last change is refused.
-    fn letter_changed(&self, lsn: Lsn, payload: &Bytes) -> bool {
+    fn dead_letter_changed(&self, lsn: Lsn, payload: &Bytes) -> bool {
         let change = proto::DeadLetterChange::decode(payload.clone())
             .expect("invariant: the log holds what was proposed");
         let mut state = self.committed.state();
         let Some(at) = state
-            .letters
+            .dead_letters
             .iter()
-            .position(|letter| letter.file == change.file)
+            .position(|dead_letter| dead_letter.file == change.file)
         else {
             return false;
         };
-        let letters = Arc::make_mut(&mut state.letters);
+        let dead_letters = Arc::make_mut(&mut state.dead_letters);
         match change.now {
-            Some(now) => letters[at] = now,
-            None => drop(letters.remove(at)),
+            Some(now) => dead_letters[at] = now,
+            None => drop(dead_letters.remove(at)),
         }
         state.mark(lsn);
         true

@@ -17,14 +17,14 @@ const AFTER_AN_ERROR: Duration = Duration::from_millis(100);
 /// The last known positions, shared by all subscribers.
 pub(crate) struct Mirror {
     positions: watch::Sender<Positions>,
-    is_asking: AtomicBool,
+    is_polling: AtomicBool,
 }
 
 impl Mirror {
     pub(crate) fn new() -> Arc<Self> {
         Arc::new(Self {
             positions: watch::Sender::new(Positions::default()),
-            is_asking: AtomicBool::new(false),
+            is_polling: AtomicBool::new(false),
         })
     }
 
@@ -33,7 +33,7 @@ impl Mirror {
     }
 
     /// News: never back, a deposed leader may know less.
-    pub(super) fn heard(&self, now: Positions) {
+    pub(super) fn update(&self, now: Positions) {
         self.positions.send_if_modified(|known| {
             let is_news = now.tail() > known.tail() || now.tail() == known.tail() && now != *known;
             if is_news {
@@ -52,7 +52,7 @@ impl Mirror {
         F: Future<Output = Result<Positions, ReadError>> + Send + 'static,
     {
         let receiver = self.positions.subscribe();
-        if !self.is_asking.swap(true, Ordering::SeqCst) {
+        if !self.is_polling.swap(true, Ordering::SeqCst) {
             let mirror = Arc::clone(self);
             tokio::spawn(async move { mirror.follow(poll).await });
         }
@@ -66,13 +66,14 @@ impl Mirror {
         loop {
             while self.positions.receiver_count() > 0 {
                 match poll(self.positions().tail()).await {
-                    Ok(now) => self.heard(now),
+                    Ok(now) => self.update(now),
                     Err(_again) => sleep(AFTER_AN_ERROR).await,
                 }
             }
-            self.is_asking.store(false, Ordering::SeqCst);
+            self.is_polling.store(false, Ordering::SeqCst);
             // A receiver that arrived meanwhile relies on this task.
-            if self.positions.receiver_count() == 0 || self.is_asking.swap(true, Ordering::SeqCst) {
+            if self.positions.receiver_count() == 0 || self.is_polling.swap(true, Ordering::SeqCst)
+            {
                 return;
             }
         }

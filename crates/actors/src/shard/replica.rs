@@ -13,7 +13,7 @@ use watershed_cluster::{Group, GroupError, Status};
 use watershed_hot::{ScanRequest, Store};
 use watershed_schema::{EventBatch, NodeId, Positions, Seq, ShardId, Term, proto};
 
-use super::actor::Message;
+use super::actor::ShardMessage;
 use super::error::{AppendError, ReadError};
 use super::machine::Committed;
 use super::types::{Appended, Page, StagedFiles};
@@ -34,7 +34,7 @@ const LOOK_AGAIN: Duration = Duration::from_millis(2);
 pub struct Replica {
     pub(super) id: ShardId,
     pub(super) me: NodeId,
-    pub(super) actor: ActorRef<Message>,
+    pub(super) actor: ActorRef<ShardMessage>,
     pub(super) group: Group,
     pub(super) store: Store,
     pub(super) disk: Arc<Disk>,
@@ -112,7 +112,7 @@ impl Replica {
     /// Its dead letters.
     #[must_use]
     pub fn dead_letters(&self) -> Arc<Vec<proto::DeadLetter>> {
-        Arc::clone(&self.committed.state().letters)
+        Arc::clone(&self.committed.state().dead_letters)
     }
 
     /// The term in which this node leads, if it does. A term has only one leader.
@@ -223,7 +223,7 @@ impl Replica {
                 reason: reason.to_owned(),
             })
         };
-        let message = |reply| Message::Append {
+        let message = |reply| ShardMessage::Append {
             batch,
             permit,
             reply,

@@ -11,7 +11,7 @@ use super::handle::{ShardHandle, of_read};
 use super::replica::{READ_DEADLINE, Replica};
 use super::types::Page;
 use super::wire;
-use crate::Ask;
+use crate::Method;
 
 /// One replica of a shard, on this node or another.
 #[derive(Clone, Debug)]
@@ -47,7 +47,7 @@ impl StaleReplica {
     pub async fn read(&self, request: ScanRequest) -> Result<Page, ReadError> {
         match self.local() {
             Some(replica) => replica.read(request).await,
-            None => wire::page_of(self.remote(Ask::StaleScan, &request).await?),
+            None => wire::page_of(self.remote(Method::StaleScan, &request).await?),
         }
     }
 
@@ -59,7 +59,7 @@ impl StaleReplica {
         match self.local() {
             Some(replica) => replica.heads(request).await,
             None => Ok(wire::heads_of(
-                self.remote(Ask::StaleHeads, &request).await?,
+                self.remote(Method::StaleHeads, &request).await?,
             )),
         }
     }
@@ -70,12 +70,12 @@ impl StaleReplica {
             .filter(|replica| replica.me == self.node)
     }
 
-    async fn remote(&self, kind: Ask, request: &ScanRequest) -> Result<PeerPage, ReadError> {
+    async fn remote(&self, kind: Method, request: &ScanRequest) -> Result<PeerPage, ReadError> {
         let body = wire::scan(request).encode_to_vec().into();
         let response = self
             .shard
             .route()
-            .asked(self.node, kind, body, READ_DEADLINE)
+            .request_node(self.node, kind, body, READ_DEADLINE)
             .await;
         Ok(response.map_err(of_read)?.page.unwrap_or_default())
     }

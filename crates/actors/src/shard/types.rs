@@ -14,7 +14,7 @@ pub(crate) struct StagedFiles {
     /// In the lake's own form, tens of kilobytes each. Shared: every mark of the past holds what was staged then.
     pub(crate) files: Arc<Staged>,
     /// Its dead letter. Boxed: marks hold hundreds of ranges, and few have one.
-    pub(crate) letter: Option<Box<DeadLetter>>,
+    pub(crate) dead_letter: Option<Box<DeadLetter>>,
 }
 
 /// A committed append.
@@ -47,7 +47,7 @@ impl StagedFiles {
             to_seq_exclusive: self.to_seq.0,
             files: text(&self.files.shared),
             own: self.files.own.iter().map(own).collect(),
-            dead_letter: self.letter.as_deref().cloned(),
+            dead_letter: self.dead_letter.as_deref().cloned(),
         }
     }
 
@@ -59,7 +59,7 @@ impl StagedFiles {
             .map(|own| (own.tenant, files(own.files)))
             .collect();
         let (from_seq, to_seq) = (Seq(staged.from_seq_inclusive), Seq(staged.to_seq_exclusive));
-        let letter = staged.dead_letter.map(Box::new);
+        let dead_letter = staged.dead_letter.map(Box::new);
         Self {
             from_seq,
             to_seq,
@@ -67,7 +67,7 @@ impl StagedFiles {
                 shared: files(staged.files),
                 own,
             }),
-            letter,
+            dead_letter,
         }
     }
 }

@@ -62,20 +62,20 @@ pub(crate) fn scan(request: &ScanRequest) -> proto::PeerScan {
 }
 
 /// Fails if the tenant's name is invalid.
-pub(crate) fn scan_of(asked: proto::PeerScan) -> Result<ScanRequest, ReadError> {
-    let tenant = (!asked.tenant.is_empty())
-        .then(|| TenantId::new(&asked.tenant))
+pub(crate) fn scan_of(requested: proto::PeerScan) -> Result<ScanRequest, ReadError> {
+    let tenant = (!requested.tenant.is_empty())
+        .then(|| TenantId::new(&requested.tenant))
         .transpose();
     Ok(ScanRequest {
-        from_seq: Seq(asked.from_seq),
-        to_seq_exclusive: Seq(asked.to_seq_exclusive),
+        from_seq: Seq(requested.from_seq),
+        to_seq_exclusive: Seq(requested.to_seq_exclusive),
         tenant: tenant.map_err(|error| ReadError::Refused(error.to_string()))?,
-        min_ts_us: asked.min_ts_us,
-        max_ts_us: asked.max_ts_us,
-        types: asked.types,
-        keys: asked.keys,
-        names: asked.names,
-        bytes_max: usize::try_from(asked.bytes_max).unwrap_or(usize::MAX),
+        min_ts_us: requested.min_ts_us,
+        max_ts_us: requested.max_ts_us,
+        types: requested.types,
+        keys: requested.keys,
+        names: requested.names,
+        bytes_max: usize::try_from(requested.bytes_max).unwrap_or(usize::MAX),
     })
 }
 

@@ -45,13 +45,13 @@ impl Filter {
         for (list, name) in lists.iter().zip(names) {
             check(name, list.len(), VALUES_MAX)?;
         }
-        if let Some(word) = wanted
+        if let Some(label) = wanted
             .event_types
             .iter()
-            .find(|word| EventType::from_word(word).is_none())
+            .find(|label| EventType::from_name(label).is_none())
         {
             return Err(FilterError(format!(
-                "filter.event_types: `{word}` is no event type"
+                "filter.event_types: `{label}` is no event type"
             )));
         }
         let pattern = |text: &String| {

@@ -35,7 +35,7 @@ pub(super) struct Sleeper {
     pub(super) wake: oneshot::Sender<Vec<Cursor>>,
 }
 
-pub(super) enum Message {
+pub(super) enum HubMessage {
     /// Sleep under a number; `false` when a shard has been read beyond the stream's cursor: it has to read on first.
     Sleep(u64, Sleeper, RpcReplyPort<bool>),
     /// Its client went.
@@ -48,7 +48,7 @@ pub(super) enum Message {
     ),
 }
 
-impl ractor::Message for Message {}
+impl ractor::Message for HubMessage {}
 
 /// A shard that is read for sleeping streams: all events before `at` were matched against them.
 struct Watched {
@@ -68,24 +68,24 @@ struct HubActor;
 /// A handle on the actor. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct Hub {
-    actor: ActorRef<Message>,
+    actor: ActorRef<HubMessage>,
     ids: Arc<AtomicU64>,
 }
 
 /// A stream's entry in the index, removed on drop. It stays while the stream is awake, because
 /// indexing a filter with many values for each sleep would be slow.
-pub(super) struct Place {
+pub(super) struct SleeperPosition {
     hub: Hub,
     id: u64,
     tenant: TenantId,
 }
 
-impl Drop for Place {
+impl Drop for SleeperPosition {
     fn drop(&mut self) {
         drop(
             self.hub
                 .actor
-                .cast(Message::Leave(self.id, self.tenant.clone())),
+                .cast(HubMessage::Leave(self.id, self.tenant.clone())),
         );
     }
 }
@@ -110,8 +110,8 @@ impl Hub {
     }
 
     /// A place for a stream that will sleep, now and then.
-    pub(super) fn place(&self, tenant: TenantId) -> Place {
-        Place {
+    pub(super) fn place(&self, tenant: TenantId) -> SleeperPosition {
+        SleeperPosition {
             hub: self.clone(),
             id: self.ids.fetch_add(1, Ordering::Relaxed),
             tenant,
@@ -123,20 +123,20 @@ impl Hub {
     }
 }
 
-impl Place {
+impl SleeperPosition {
     /// `false` when the stream has to read on first.
     pub(super) async fn sleep(&self, sleeper: Sleeper) -> Result<bool, ReadError> {
         called(
             self.hub
                 .actor
-                .call(|reply| Message::Sleep(self.id, sleeper, reply), None)
+                .call(|reply| HubMessage::Sleep(self.id, sleeper, reply), None)
                 .await,
         )
     }
 }
 
 pub(super) fn called<T>(
-    answer: Result<CallResult<T>, ractor::MessagingErr<Message>>,
+    answer: Result<CallResult<T>, ractor::MessagingErr<HubMessage>>,
 ) -> Result<T, ReadError> {
     match answer {
         Ok(CallResult::Success(answer)) => Ok(answer),
@@ -145,13 +145,13 @@ pub(super) fn called<T>(
 }
 
 impl Actor for HubActor {
-    type Msg = Message;
+    type Msg = HubMessage;
     type State = State;
     type Arguments = State;
 
     async fn pre_start(
         &self,
-        _: ActorRef<Message>,
+        _: ActorRef<HubMessage>,
         state: State,
     ) -> Result<State, ActorProcessingErr> {
         Ok(state)
@@ -159,21 +159,23 @@ impl Actor for HubActor {
 
     async fn handle(
         &self,
-        me: ActorRef<Message>,
-        message: Message,
+        me: ActorRef<HubMessage>,
+        message: HubMessage,
         state: &mut State,
     ) -> Result<(), ActorProcessingErr> {
         match message {
-            Message::Sleep(id, sleeper, reply) => drop(reply.send(state.sleep(id, sleeper, &me))),
-            Message::Leave(id, tenant) => state.leave(id, &tenant),
-            Message::Came(shard, page, reply) => drop(reply.send(state.came(shard, page))),
+            HubMessage::Sleep(id, sleeper, reply) => {
+                drop(reply.send(state.sleep(id, sleeper, &me)))
+            }
+            HubMessage::Leave(id, tenant) => state.leave(id, &tenant),
+            HubMessage::Came(shard, page, reply) => drop(reply.send(state.came(shard, page))),
         }
         Ok(())
     }
 }
 
 impl State {
-    fn sleep(&mut self, id: u64, sleeper: Sleeper, me: &ActorRef<Message>) -> bool {
+    fn sleep(&mut self, id: u64, sleeper: Sleeper, me: &ActorRef<HubMessage>) -> bool {
         let is_behind = |cursor: &Cursor| {
             self.watched
                 .get(&cursor.shard)
@@ -194,7 +196,7 @@ impl State {
         true
     }
 
-    fn watch(&mut self, cursor: &Cursor, me: &ActorRef<Message>) {
+    fn watch(&mut self, cursor: &Cursor, me: &ActorRef<HubMessage>) {
         if let Some(watched) = self.watched.get_mut(&cursor.shard) {
             watched.sleepers += 1;
         } else if let Some(shard) = self.shards.iter().find(|shard| shard.id() == cursor.shard) {

@@ -199,13 +199,13 @@ mod tests {
     }
 
     fn event() -> impl Strategy<Value = [&'static str; 5]> {
-        let word = |of: &'static [&'static str]| prop::sample::select(of);
+        let label = |of: &'static [&'static str]| prop::sample::select(of);
         (
-            word(&["log", "trace"]),
-            word(&["a", "b.c", "b"]),
-            word(&["", "s1"]),
-            word(&["", "t1", "t2"]),
-            word(&["", "v1"]),
+            label(&["log", "trace"]),
+            label(&["a", "b.c", "b"]),
+            label(&["", "s1"]),
+            label(&["", "t1", "t2"]),
+            label(&["", "v1"]),
         )
             .prop_map(|(kind, name, service, trace, session)| [kind, name, service, trace, session])
     }

@@ -58,7 +58,7 @@ impl Common {
     /// Explains why no events with these names were found.
     async fn explain_empty(&self, client: &Client, names: &[&str]) {
         if !self.json && !names.is_empty() {
-            out::say("no matching events");
+            out::print_note("no matching events");
             hint::explain_empty(client, names).await;
         }
     }
@@ -82,7 +82,7 @@ impl Common {
                 complete_to,
                 ..
             } = coverage;
-            out::say(&format!(
+            out::print_note(&format!(
                 "{hot_events} events from hot, {lake_events} from the lake; complete to {}",
                 time::localize(complete_to)
             ));

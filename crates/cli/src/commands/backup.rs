@@ -84,7 +84,7 @@ pub(crate) async fn backup(flags: BackupFlags) -> Result<(), Failure> {
         return print_json(&created);
     }
     if created.backups_deleted > 0 {
-        out::say(&format!(
+        out::print_note(&format!(
             "deleted {} older backups",
             created.backups_deleted
         ));
@@ -105,7 +105,7 @@ pub(crate) async fn restore(flags: RestoreFlags) -> Result<(), Failure> {
             return print_json(&backups);
         }
         if backups.is_empty() {
-            out::say(&format!("{} has no backup", flags.source));
+            out::print_note(&format!("{} has no backup", flags.source));
         }
         return Ok(backups
             .iter()
@@ -121,7 +121,7 @@ pub(crate) async fn restore(flags: RestoreFlags) -> Result<(), Failure> {
         return print_json(&restored);
     }
     out::data(&format!("restored {}\n", describe(&restored)))?;
-    out::say(&format!(
+    out::print_note(&format!(
         "start it with the same settings: watershed serve --data-dir {} --shards {}",
         data_dir.display(),
         restored.shards

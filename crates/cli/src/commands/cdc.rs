@@ -92,8 +92,8 @@ impl Postgres {
 pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
     watershed_node::init_telemetry(&watershed_node::Config::default()).map_err(Failure::Usage)?;
     let Database::Postgres(postgres) = flags.database;
-    let report = watershed_pump::run(postgres.settings()?, signals::asked_to_end()?).await?;
-    out::say(&format!(
+    let report = watershed_pump::run(postgres.settings()?, signals::shutdown_signal()?).await?;
+    out::print_note(&format!(
         "{} changes in {} requests, {} passed over; the slot is confirmed up to {}",
         report.changes, report.requests, report.rejected, report.confirmed
     ));

@@ -149,7 +149,7 @@ fn timeline(found: &[RecordBatch]) -> Result<String, Failure> {
             .as_primitive_opt::<Int64Type>()
             .ok_or_else(|| Failure::refused("`at` is not a number"))?;
         for row in 0..batch.num_rows() {
-            let word = |column: usize| {
+            let label = |column: usize| {
                 let column = batch.column(column).as_string::<i32>();
                 if column.is_null(row) {
                     ""
@@ -157,7 +157,7 @@ fn timeline(found: &[RecordBatch]) -> Result<String, Failure> {
                     column.value(row)
                 }
             };
-            let (ms, [source, kind, name, who]) = (at.value(row) / 1000, [1, 2, 3, 4].map(word));
+            let (ms, [source, kind, name, who]) = (at.value(row) / 1000, [1, 2, 3, 4].map(label));
             writeln!(text, "{ms:>5} ms  {source:<12} {kind:<7} {name:<33} {who}")
                 .expect("invariant: a String takes every write");
         }

@@ -52,7 +52,7 @@ pub(crate) async fn run(flags: &Flags) -> Result<(), Failure> {
         .chain(access)
         .chain(cluster::check(&config).await)
     {
-        let (word, text) = match finding {
+        let (name, text) = match finding {
             Finding::Ok(text) => ("OK  ", text),
             Finding::Warn(text) => ("WARN", text),
             Finding::Fail(text) => {
@@ -60,7 +60,7 @@ pub(crate) async fn run(flags: &Flags) -> Result<(), Failure> {
                 ("FAIL", text)
             }
         };
-        out::data(&format!("{word}  {text}\n"))?;
+        out::data(&format!("{name}  {text}\n"))?;
     }
     if failed > 0 {
         Err(Failure::refused(&format!("{failed} checks failed")))

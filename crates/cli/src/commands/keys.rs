@@ -109,7 +109,7 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
         }
         Action::Revoke { id, common } => {
             let key = common.keys().await?.revoke(&id).await?;
-            out::say(&format!("revoked key {}", key.id));
+            out::print_note(&format!("revoked key {}", key.id));
             if common.json {
                 out::data(&format!("{:#}\n", to_json(&key)))?;
             }
@@ -122,7 +122,7 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
         } => {
             print_created(common.keys().await?.rotate(&id, overlap).await?, &common)?;
             let overlap = humantime::format_duration(overlap);
-            out::say(&format!("the old key expires in {overlap} at the latest"));
+            out::print_note(&format!("the old key expires in {overlap} at the latest"));
             Ok(())
         }
     }
@@ -156,9 +156,9 @@ fn print_created(created: CreatedKey, common: &Common) -> Result<(), Failure> {
     } else {
         out::data(&format!("{}\n", created.secret))?;
     }
-    out::say(&format!("created key {}; it cannot be shown again", key.id));
+    out::print_note(&format!("created key {}; it cannot be shown again", key.id));
     for warning in created.warnings {
-        out::say(&format!("warning: {warning}"));
+        out::print_note(&format!("warning: {warning}"));
     }
     Ok(())
 }

@@ -55,7 +55,7 @@ enum What {
 pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
     match flags.what {
         What::Contents(what) => contents::run(what).await,
-        What::DeadLetters(letters) => dead_letters::run(letters).await,
+        What::DeadLetters(dead_letters) => dead_letters::run(dead_letters).await,
         What::Delete { target, actor } => delete(&target, actor.as_deref()).await,
         What::Maintain { target, dry_run } => {
             print_steps(&target.connect().await?.maintain(dry_run).await?)

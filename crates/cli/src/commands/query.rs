@@ -103,7 +103,7 @@ impl Flags {
         };
         let params: Vec<Value> = self.params.iter().map(value).collect();
         let mut batches = if self.allow_stale {
-            out::say("stale read: recent events may be missing");
+            out::print_note("stale read: recent events may be missing");
             client.query_stream_stale(sql, params).await?
         } else {
             client.query_stream_with(sql, params).await?
@@ -121,7 +121,7 @@ impl Flags {
         }
         printer.end()?;
         if explains {
-            out::say("no rows");
+            out::print_note("no rows");
             hint::explain_empty(client, &[]).await;
         }
         Ok(printer.rows)

@@ -54,7 +54,7 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
             Failure::refused(&format!("{:?}: {}", status.code(), status.message()))
         })?;
         if let Some(partial) = response.partial_success {
-            out::say(&format!(
+            out::print_note(&format!(
                 "{} refused: {}",
                 partial.rejected_spans, partial.error_message
             ));
@@ -65,9 +65,9 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
             tokio::time::sleep(Duration::from_secs_f64(now as f64 / flags.rate as f64)).await;
         }
     }
-    out::say(&format!("{sent} records are durable"));
+    out::print_note(&format!("{sent} records are durable"));
     if let Some(trace) = trace {
-        out::say(&format!(
+        out::print_note(&format!(
             "look at one:  {}",
             hint::command(&["trace", &trace])
         ));

@@ -19,7 +19,7 @@ pub(crate) fn run(flags: &Flags) -> Result<(), Failure> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()?;
-    let shutdown = signals::asked_to_end_within(config.shutdown_limit())?;
+    let shutdown = signals::shutdown_signal_within(config.shutdown_limit())?;
     let is_json = config.log_format == "json";
     let ready = |started: &Started| {
         if is_json {
@@ -43,18 +43,18 @@ fn announce(started: &Started) {
         scheme,
         data_dir,
     } = started;
-    out::say(&format!(
+    out::print_note(&format!(
         "watershed is ready; data in {}",
         data_dir.display()
     ));
-    out::say(&format!("  console     http://{http_addr}/console/"));
-    out::say(&format!(
+    out::print_note(&format!("  console     http://{http_addr}/console/"));
+    out::print_note(&format!(
         "  OTLP/gRPC   OTEL_EXPORTER_OTLP_ENDPOINT={scheme}://{grpc_addr}"
     ));
-    out::say(&format!(
+    out::print_note(&format!(
         "  OTLP/HTTP   OTEL_EXPORTER_OTLP_ENDPOINT={scheme}://{http_addr} OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf"
     ));
-    out::say(&format!(
+    out::print_note(&format!(
         "  health      {scheme}://{http_addr}/readyz   metrics {scheme}://{http_addr}/metrics"
     ));
 }

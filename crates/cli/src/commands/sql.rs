@@ -37,7 +37,7 @@ pub(crate) fn run(runtime: &Runtime, mut flags: Flags) -> Result<(), Failure> {
         // There is none at the first start.
         drop(editor.load_history(path));
     }
-    out::say(HELP);
+    out::print_note(HELP);
     loop {
         let input = match editor.readline("watershed> ") {
             Ok(input) => input,
@@ -46,7 +46,7 @@ pub(crate) fn run(runtime: &Runtime, mut flags: Flags) -> Result<(), Failure> {
             Err(error) => return Err(anyhow::Error::from(error).into()),
         };
         if let Some(Err(error)) = history.as_ref().map(|path| editor.append_history(path)) {
-            out::say(&format!("cannot save the history: {error}"));
+            out::print_note(&format!("cannot save the history: {error}"));
         }
         let layout = &mut flags.layout;
         match input
@@ -61,10 +61,12 @@ pub(crate) fn run(runtime: &Runtime, mut flags: Flags) -> Result<(), Failure> {
             [r"\w"] => layout.wide = !layout.wide,
             [r"\f", name] => match Format::from_str(name, true) {
                 Ok(format) => layout.format = format,
-                Err(_) => out::say("formats: table, vertical, json, ndjson, csv, csv-spreadsheet"),
+                Err(_) => {
+                    out::print_note("formats: table, vertical, json, ndjson, csv, csv-spreadsheet");
+                }
             },
             [r"\d", ..] => runtime.block_on(execute(&client, &flags, "DESCRIBE events;")),
-            _ if editor::is_command(&input) => out::say(HELP),
+            _ if editor::is_command(&input) => out::print_note(HELP),
             _ => runtime.block_on(execute(&client, &flags, &input)),
         }
     }
@@ -78,7 +80,7 @@ async fn execute(client: &Client, flags: &Flags, input: &str) {
             _ = tokio::signal::ctrl_c() => Err(Failure::refused("cancelled")),
         };
         match rows {
-            Ok(rows) => out::say(&format!(
+            Ok(rows) => out::print_note(&format!(
                 "({rows} rows, {:.2} s)",
                 started.elapsed().as_secs_f64()
             )),

@@ -140,9 +140,9 @@ mod tests {
             shards: vec![shard],
             ..StatusResponse::default()
         });
-        let words: Vec<_> = text.lines().nth(2).unwrap().split_whitespace().collect();
+        let arguments: Vec<_> = text.lines().nth(2).unwrap().split_whitespace().collect();
         assert_eq!(
-            words,
+            arguments,
             ["2", "leader", "1", "1,2,3", "3", "1", "5", "9", "4", "3.0"]
         );
     }

@@ -135,12 +135,12 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
                     Format::Ndjson => columns::json_line(&followed.event)?,
                 })?;
             }
-            Some(Err(error)) if error.is_gap() => out::say(&error.to_string()),
+            Some(Err(error)) if error.is_gap() => out::print_note(&error.to_string()),
             Some(Err(error)) => return Err(error.into()),
             None => break,
         }
     }
-    out::say(&format!("go on with:  {}", hint::resume(&events.token())));
+    out::print_note(&format!("go on with:  {}", hint::resume(&events.token())));
     Ok(())
 }
 

@@ -91,23 +91,23 @@ impl ControlView {
             .map(|(id, _)| *id)
     }
 
-    fn found(&mut self, asked: FoundCluster) -> Option<NodeId> {
-        let founder = asked.founder?;
+    fn found(&mut self, request: FoundCluster) -> Option<NodeId> {
+        let founder = request.founder?;
         if !self.cluster_id.is_empty() {
             return None;
         }
-        self.cluster_id = asked.cluster_id;
-        self.replicas = asked.replicas as usize;
+        self.cluster_id = request.cluster_id;
+        self.replicas = request.replicas as usize;
         let first = self.join(founder)?;
-        self.shards = vec![vec![first]; asked.shards as usize];
+        self.shards = vec![vec![first]; request.shards as usize];
         Some(first)
     }
 
-    fn join(&mut self, asked: JoinNode) -> Option<NodeId> {
-        if self.cluster_id.is_empty() || asked.join_id.is_empty() {
+    fn join(&mut self, request: JoinNode) -> Option<NodeId> {
+        if self.cluster_id.is_empty() || request.join_id.is_empty() {
             return None;
         }
-        let known = self.by_join_id(&asked.join_id);
+        let known = self.by_join_id(&request.join_id);
         let id =
             known.unwrap_or_else(|| NodeId(self.nodes.keys().last().map_or(1, |last| last.0 + 1)));
         let state = self
@@ -118,22 +118,22 @@ impl ControlView {
             return None;
         }
         let node = Node {
-            join_id: asked.join_id,
-            address: asked.address,
-            zone: asked.zone,
+            join_id: request.join_id,
+            address: request.address,
+            zone: request.zone,
             state,
         };
         self.nodes.insert(id, node);
         Some(id)
     }
 
-    fn assign(&mut self, asked: &AssignShard) -> Option<NodeId> {
-        let nodes: Vec<NodeId> = asked.nodes.iter().copied().map(NodeId).collect();
+    fn assign(&mut self, request: &AssignShard) -> Option<NodeId> {
+        let nodes: Vec<NodeId> = request.nodes.iter().copied().map(NodeId).collect();
         let known = nodes
             .first()
             .copied()
             .filter(|_| nodes.iter().all(|node| self.nodes.contains_key(node)))?;
-        *self.shards.get_mut(asked.shard as usize)? = nodes;
+        *self.shards.get_mut(request.shard as usize)? = nodes;
         Some(known)
     }
 
@@ -149,15 +149,15 @@ impl ControlView {
     /// Returns the affected node; `None` if the command was refused and changed nothing.
     fn apply(&mut self, command: Command) -> Option<NodeId> {
         match command {
-            Command::Found(asked) => self.found(asked),
-            Command::Join(asked) => self.join(asked),
-            Command::Assign(asked) => self.assign(&asked),
+            Command::Found(request) => self.found(request),
+            Command::Join(request) => self.join(request),
+            Command::Assign(request) => self.assign(&request),
             Command::KeyChange(change) => self.keys.apply(change).map(|()| NodeId(0)),
-            Command::Spread(asked) => {
-                self.spread.insert(TenantId::new(&asked.tenant).ok()?);
+            Command::Spread(request) => {
+                self.spread.insert(TenantId::new(&request.tenant).ok()?);
                 Some(NodeId(0))
             }
-            Command::SetNodeState(asked) => self.set_state(NodeId(asked.node), asked.state()),
+            Command::SetNodeState(request) => self.set_state(NodeId(request.node), request.state()),
         }
     }
 
@@ -401,7 +401,7 @@ mod tests {
     }
 
     #[test]
-    fn shards_stand_on_known_nodes() {
+    fn shards_are_on_known_nodes() {
         let (mut control, view) = founded();
         let assign = |shard, nodes: &[u64]| {
             Command::Assign(AssignShard {

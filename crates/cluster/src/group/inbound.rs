@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::GroupError;
-use super::wire::Place;
+use super::wire::StreamPosition;
 
 /// Longest wait of an append for its predecessors. If they are lost, the sender starts a new stream.
 const TURN_MAX: Duration = Duration::from_millis(250);
@@ -23,7 +23,7 @@ pub(crate) struct Inbound(Arc<Shared>);
 #[derive(Default)]
 struct Shared {
     /// By sender: place of the next append. As large as the group has ever had leaders.
-    next: Mutex<BTreeMap<u64, Place>>,
+    next: Mutex<BTreeMap<u64, StreamPosition>>,
     moved: Notify,
 }
 
@@ -39,7 +39,7 @@ impl Inbound {
     ///
     /// # Errors
     /// [`GroupError::BadMessage`] if they do not arrive, or the sender has abandoned the stream.
-    pub(crate) async fn turn(&self, sender: u64, place: Place) -> Result<(), GroupError> {
+    pub(crate) async fn turn(&self, sender: u64, place: StreamPosition) -> Result<(), GroupError> {
         let waited = tokio::time::timeout(TURN_MAX, async {
             loop {
                 let mut moved = std::pin::pin!(self.0.moved.notified());
@@ -63,7 +63,7 @@ impl Inbound {
         })
     }
 
-    fn look(&self, sender: u64, place: Place) -> Turn {
+    fn look(&self, sender: u64, place: StreamPosition) -> Turn {
         let next = self.0.next.lock().get(&sender).copied();
         let same_life = next.filter(|next| next.incarnation == place.incarnation);
         match same_life {
@@ -76,9 +76,9 @@ impl Inbound {
     }
 
     /// The append at `place` was handed on.
-    pub(crate) fn passed(&self, sender: u64, place: Place) {
+    pub(crate) fn passed(&self, sender: u64, place: StreamPosition) {
         let mut streams = self.0.next.lock();
-        let after = Place {
+        let after = StreamPosition {
             number: place.number + 1,
             ..place
         };
@@ -97,8 +97,8 @@ impl Inbound {
 mod tests {
     use super::*;
 
-    fn place(stream: u64, number: u64) -> Place {
-        Place {
+    fn place(stream: u64, number: u64) -> StreamPosition {
+        StreamPosition {
             incarnation: 7,
             stream,
             number,
@@ -139,7 +139,7 @@ mod tests {
         inbound
             .turn(
                 1,
-                Place {
+                StreamPosition {
                     incarnation: 8,
                     stream: 0,
                     number: 0,

@@ -27,7 +27,7 @@ const SEQ_BYTES: usize = 8;
 
 /// A snapshot as it is kept.
 #[derive(Clone, Serialize, Deserialize)]
-pub(super) struct Kept {
+pub(super) struct StoredSnapshot {
     pub(super) last: Option<Position>,
     pub(super) membership: Membership,
     /// Number of the first event behind `last`. Nodes that were alone did not keep it.
@@ -36,7 +36,7 @@ pub(super) struct Kept {
     pub(super) state: Bytes,
 }
 
-impl Kept {
+impl StoredSnapshot {
     /// As it travels: the number, then the state.
     fn snapshot(self, store: &dyn ReplicaStore) -> io::Result<Snapshot> {
         let next_seq = match (self.next_seq, self.last) {
@@ -92,7 +92,7 @@ impl SnapshotPoint {
 }
 
 /// The state of one replica.
-pub(crate) struct Machine {
+pub(crate) struct RaftMachine {
     store: Arc<dyn ReplicaStore>,
     state: Box<dyn StateMachine>,
     last: Option<Position>,
@@ -103,7 +103,7 @@ pub(crate) struct Machine {
     keeping: Arc<Mutex<()>>,
 }
 
-impl Machine {
+impl RaftMachine {
     /// Starts from the kept snapshot, if there is one; the log does the rest.
     pub(crate) fn open(
         store: Arc<dyn ReplicaStore>,
@@ -124,7 +124,7 @@ impl Machine {
         Ok(machine)
     }
 
-    fn restore(&mut self, kept: &Kept) -> io::Result<()> {
+    fn restore(&mut self, kept: &StoredSnapshot) -> io::Result<()> {
         self.state.restore(&kept.state)?;
         (self.last, self.memberships) = (kept.last, vec![kept.membership.clone()]);
         Ok(())
@@ -165,10 +165,10 @@ impl Machine {
     }
 
     /// The requested snapshot, or the stored one if it reaches as far.
-    fn snapshot(&mut self) -> io::Result<Kept> {
+    fn snapshot(&mut self) -> io::Result<StoredSnapshot> {
         let Some(at) = self.point.or_applied(self.last) else {
             let (membership, state) = (self.membership().clone(), self.state.snapshot(Lsn(0))?);
-            return Ok(Kept {
+            return Ok(StoredSnapshot {
                 last: None,
                 membership,
                 next_seq: Some(Seq::FIRST),
@@ -184,7 +184,7 @@ impl Machine {
             Some(self.store.next_seq_after(at)?),
             self.state.snapshot(at)?,
         );
-        Ok(Kept {
+        Ok(StoredSnapshot {
             last: Some(self.position(at)?),
             membership: self.membership_at(at),
             next_seq,
@@ -205,14 +205,14 @@ pub(super) fn restore_stored(
     Ok((kept.last, kept.membership))
 }
 
-fn kept(store: &dyn ReplicaStore) -> io::Result<Option<Kept>> {
+fn kept(store: &dyn ReplicaStore) -> io::Result<Option<StoredSnapshot>> {
     store
         .meta(SNAPSHOT)?
         .map(|bytes| serde_json::from_slice(&bytes).map_err(io::Error::other))
         .transpose()
 }
 
-impl RaftStateMachine<Types> for Machine {
+impl RaftStateMachine<Types> for RaftMachine {
     type SnapshotData = Bytes;
     type SnapshotBuilder = Builder;
 
@@ -257,7 +257,7 @@ impl RaftStateMachine<Types> for Machine {
 
     /// The log begins again in the same step in which the snapshot is kept: after a crash there are both or none.
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: Bytes) -> io::Result<()> {
-        let kept = Kept::arrived(meta, snapshot)?;
+        let kept = StoredSnapshot::arrived(meta, snapshot)?;
         let keeping = Arc::clone(&self.keeping);
         let _one_at_a_time = keeping.lock().await;
         if let (Some(last), Some(next_seq)) = (kept.last, kept.next_seq) {
@@ -284,7 +284,7 @@ impl RaftStateMachine<Types> for Machine {
 /// A snapshot that is about to be kept.
 pub(crate) struct Builder {
     store: Arc<dyn ReplicaStore>,
-    kept: Option<io::Result<Kept>>,
+    kept: Option<io::Result<StoredSnapshot>>,
     keeping: Arc<Mutex<()>>,
 }
 

@@ -21,7 +21,8 @@ use watershed_schema::{GroupId, NodeId};
 
 use super::types::{Types, Vote};
 use super::wire::{
-    self, Append, Appended, AskVote, Install, Outcome, Place, Transfer, Transferred, Voted,
+    self, Append, AppendResponse, Install, Outcome, RequestVote, StreamPosition, Transfer,
+    Transferred, Voted,
 };
 use crate::transport::{Call, RaftCall, SHARED_BODY_BYTES_MAX, Transport, TransportError};
 
@@ -35,14 +36,14 @@ pub(super) type Streamed<'s> =
 
 /// The ways to all other replicas of a group.
 #[derive(Clone)]
-pub(crate) struct Peers {
+pub(crate) struct Network {
     transport: Arc<dyn Transport>,
     group: GroupId,
     incarnation: u64,
     streams: Arc<AtomicU64>,
 }
 
-impl Peers {
+impl Network {
     pub(crate) fn new(transport: Arc<dyn Transport>, group: GroupId) -> Self {
         Self {
             transport,
@@ -67,7 +68,7 @@ fn incarnation() -> u64 {
     RandomState::new().hash_one(0)
 }
 
-impl RaftNetworkFactory<Types> for Peers {
+impl RaftNetworkFactory<Types> for Network {
     type Network = Peer;
 
     async fn new_client(&mut self, target: u64, _node: &EmptyNode) -> Peer {
@@ -83,16 +84,16 @@ impl RaftNetworkFactory<Types> for Peers {
 /// The way to one other replica. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Peer {
-    peers: Peers,
+    peers: Network,
     to: NodeId,
     ordered: bool,
 }
 
 impl Peer {
     /// Where a new stream of appends begins.
-    pub(super) fn first_place(&self) -> Option<Place> {
+    pub(super) fn first_place(&self) -> Option<StreamPosition> {
         let number = || self.peers.streams.fetch_add(1, Ordering::Relaxed);
-        self.ordered.then(|| Place {
+        self.ordered.then(|| StreamPosition {
             incarnation: self.peers.incarnation,
             stream: number(),
             number: 0,
@@ -105,7 +106,7 @@ impl Peer {
         kind: RaftCall,
         body: Bytes,
     ) -> Result<AppendEntriesResponse<Types>, RpcError> {
-        let appended: Appended = self.ask(kind, body, APPEND_DEADLINE).await?;
+        let appended: AppendResponse = self.ask(kind, body, APPEND_DEADLINE).await?;
         match appended.outcome() {
             Outcome::Durable => Ok(AppendEntriesResponse::Success),
             Outcome::Conflict => Ok(AppendEntriesResponse::Conflict),
@@ -138,14 +139,14 @@ impl Peer {
             .map_err(|error| RPCError::Network(NetworkError::new(&error)))
     }
 
-    async fn ask_vote(
+    async fn request_vote(
         &self,
         kind: RaftCall,
         rpc: VoteRequest<Types>,
         deadline: Duration,
     ) -> Result<VoteResponse<Types>, RpcError> {
         let (ballot, last) = (wire::ballot(&rpc.vote), wire::at(rpc.last_log_id.as_ref()));
-        let body = wire::encode(&AskVote {
+        let body = wire::encode(&RequestVote {
             vote: Some(ballot),
             last,
             transfer: rpc.leadership_transfer,
@@ -162,7 +163,7 @@ impl Peer {
 /// Encodes an append and chooses its kind of call.
 pub(super) fn append_body(
     rpc: AppendEntriesRequest<Types>,
-    place: Option<Place>,
+    place: Option<StreamPosition>,
 ) -> (RaftCall, Bytes) {
     let empty = rpc.entries.is_empty();
     let (prev, commit) = (
@@ -225,7 +226,8 @@ impl RaftNetworkV2<Types> for Peer {
         rpc: VoteRequest<Types>,
         option: RPCOption,
     ) -> Result<VoteResponse<Types>, RpcError> {
-        self.ask_vote(RaftCall::Vote, rpc, option.soft_ttl()).await
+        self.request_vote(RaftCall::Vote, rpc, option.soft_ttl())
+            .await
     }
 
     async fn pre_vote(
@@ -233,7 +235,7 @@ impl RaftNetworkV2<Types> for Peer {
         rpc: VoteRequest<Types>,
         option: RPCOption,
     ) -> Result<VoteResponse<Types>, RpcError> {
-        self.ask_vote(RaftCall::PreVote, rpc, option.soft_ttl())
+        self.request_vote(RaftCall::PreVote, rpc, option.soft_ttl())
             .await
     }
 
@@ -254,8 +256,9 @@ impl RaftNetworkV2<Types> for Peer {
             last,
             ..install
         });
-        let asked = std::pin::pin!(self.ask::<Voted>(RaftCall::Snapshot, body, option.soft_ttl()));
-        match futures::future::select(asked, std::pin::pin!(cancel)).await {
+        let request =
+            std::pin::pin!(self.ask::<Voted>(RaftCall::Snapshot, body, option.soft_ttl()));
+        match futures::future::select(request, std::pin::pin!(cancel)).await {
             futures::future::Either::Left((answer, _)) => {
                 Ok(SnapshotResponse::new(self::vote(answer?.vote.as_ref())?))
             }

@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
 use super::liveness::{self, STALL, Writes};
-use super::machine::Machine;
+use super::machine::RaftMachine;
 use super::types::Types;
 
 /// A group that is stuck keeps the others waiting no longer than this.
@@ -28,7 +28,7 @@ struct Beating(Mutex<Vec<Weak<Heart>>>);
 
 /// The timer state of one replica; dropped with the last handle of its group.
 pub(super) struct Heart {
-    raft: Raft<Types, Machine>,
+    raft: Raft<Types, RaftMachine>,
     /// Whether a leader was followed since the last beat.
     followed: AtomicBool,
     /// The last contact with the group, or the start of the replica.
@@ -46,7 +46,7 @@ impl Pulse {
         Self(beating)
     }
 
-    pub(super) fn join(self, raft: Raft<Types, Machine>, writes: Arc<Writes>) -> Arc<Heart> {
+    pub(super) fn join(self, raft: Raft<Types, RaftMachine>, writes: Arc<Writes>) -> Arc<Heart> {
         let beating = Arc::clone(&self.0);
         let heart = Arc::new(Heart {
             raft,

@@ -11,7 +11,7 @@ use watershed_schema::Term;
 
 use super::types::{Types, Vote, leader_of};
 use super::wire::{
-    self, Append, Appended, AskVote, Install, Outcome, Transfer, Transferred, Voted,
+    self, Append, AppendResponse, Install, Outcome, RequestVote, Transfer, Transferred, Voted,
 };
 use super::{Group, GroupError, stopped};
 use crate::transport::RaftCall;
@@ -80,7 +80,7 @@ impl Group {
     }
 
     async fn receive_vote(&self, kind: RaftCall, body: &Bytes) -> Result<Bytes, GroupError> {
-        let ask: AskVote = wire::decode(body)?;
+        let ask: RequestVote = wire::decode(body)?;
         if self.catch_up.is_pending() {
             return Err(GroupError::CatchingUp);
         }
@@ -141,7 +141,7 @@ impl Group {
     }
 }
 
-fn appended(answer: &AppendEntriesResponse<Types>) -> Appended {
+fn appended(answer: &AppendEntriesResponse<Types>) -> AppendResponse {
     let (outcome, vote): (_, Option<&Vote>) = match answer {
         AppendEntriesResponse::Success | AppendEntriesResponse::PartialSuccess(_) => {
             (Outcome::Durable, None)
@@ -149,7 +149,7 @@ fn appended(answer: &AppendEntriesResponse<Types>) -> Appended {
         AppendEntriesResponse::Conflict => (Outcome::Conflict, None),
         AppendEntriesResponse::HigherVote(vote) => (Outcome::HigherVote, Some(vote)),
     };
-    Appended {
+    AppendResponse {
         outcome: outcome.into(),
         vote: vote.map(wire::ballot),
     }

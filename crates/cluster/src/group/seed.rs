@@ -6,7 +6,7 @@ use bytes::Bytes;
 use watershed_schema::{Lsn, NodeId, Seq, Term};
 
 use super::log::{PURGED, VOTE};
-use super::machine::{Kept, SNAPSHOT};
+use super::machine::{SNAPSHOT, StoredSnapshot};
 use super::storage::Base;
 use super::types::{Membership, Vote, json, position};
 
@@ -29,7 +29,7 @@ impl Seed {
         let lsn = Lsn(1);
         let last = position(lsn, Self::TERM);
         let voters = openraft::Membership::new_with_defaults(vec![BTreeSet::from([node.0])], []);
-        let snapshot = Kept {
+        let snapshot = StoredSnapshot {
             last: Some(last),
             membership: Membership::new(Some(last), voters),
             next_seq: Some(next_seq),

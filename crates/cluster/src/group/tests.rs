@@ -107,12 +107,12 @@ async fn a_failed_write_is_never_acknowledged() {
 
 struct Fresh;
 
-impl StoreBuilder<Types, log::Log, machine::Machine> for Fresh {
+impl StoreBuilder<Types, log::Log, machine::RaftMachine> for Fresh {
     async fn build(
         &self,
-    ) -> Result<((), log::Log, machine::Machine), openraft::StorageError<Types>> {
+    ) -> Result<((), log::Log, machine::RaftMachine), openraft::StorageError<Types>> {
         let store: Arc<dyn ReplicaStore> = Arc::new(Memory::default());
-        let machine = machine::Machine::open(
+        let machine = machine::RaftMachine::open(
             Arc::clone(&store),
             Box::new(Journal::default()),
             machine::SnapshotPoint::default(),
@@ -124,7 +124,7 @@ impl StoreBuilder<Types, log::Log, machine::Machine> for Fresh {
 
 #[tokio::test]
 async fn the_log_passes_openrafts_suite() {
-    Suite::<Types, log::Log, machine::Machine, Fresh, ()>::test_all(Fresh)
+    Suite::<Types, log::Log, machine::RaftMachine, Fresh, ()>::test_all(Fresh)
         .await
         .expect("passes");
 }

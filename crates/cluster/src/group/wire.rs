@@ -32,7 +32,7 @@ pub(crate) struct At {
 
 /// Place of an append in a pipelined stream.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
-pub(crate) struct Place {
+pub(crate) struct StreamPosition {
     /// Which life of the sender.
     #[prost(fixed64, tag = "1")]
     pub(crate) incarnation: u64,
@@ -58,7 +58,7 @@ pub(crate) struct Item {
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Append {
     #[prost(message, optional, tag = "1")]
-    pub(crate) place: Option<Place>,
+    pub(crate) place: Option<StreamPosition>,
     #[prost(message, optional, tag = "2")]
     pub(crate) vote: Option<Ballot>,
     #[prost(message, optional, tag = "3")]
@@ -123,7 +123,7 @@ pub(crate) enum Outcome {
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct Appended {
+pub(crate) struct AppendResponse {
     #[prost(enumeration = "Outcome", tag = "1")]
     pub(crate) outcome: i32,
     #[prost(message, optional, tag = "2")]
@@ -131,7 +131,7 @@ pub(crate) struct Appended {
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct AskVote {
+pub(crate) struct RequestVote {
     #[prost(message, optional, tag = "1")]
     pub(crate) vote: Option<Ballot>,
     #[prost(message, optional, tag = "2")]
@@ -288,14 +288,14 @@ mod tests {
 
     #[test]
     fn what_is_not_understood_is_refused_and_says_why() {
-        let says = |body: &[u8]| {
+        let expected = |body: &[u8]| {
             decode::<Append>(&Bytes::copy_from_slice(body))
                 .expect_err("refused")
                 .to_string()
         };
-        assert!(says(&[]).contains("empty"));
-        assert!(says(&[9, 0]).contains("version 9"));
-        assert!(!says(&[VERSION, 0xff]).is_empty());
+        assert!(expected(&[]).contains("empty"));
+        assert!(expected(&[9, 0]).contains("version 9"));
+        assert!(!expected(&[VERSION, 0xff]).is_empty());
         let mut odd = append();
         odd.items[1].kind = 77;
         let refused = odd.entries().expect_err("unknown kind").to_string();

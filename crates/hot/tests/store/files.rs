@@ -54,9 +54,9 @@ fn a_foreign_file_is_refused() {
 #[test]
 fn a_full_disk_loses_nothing_and_recovers() {
     let folder = tempfile::tempdir().unwrap();
-    let mount = |words: &[&str]| {
-        Command::new(words[0])
-            .args(&words[1..])
+    let mount = |arguments: &[&str]| {
+        Command::new(arguments[0])
+            .args(&arguments[1..])
             .arg(folder.path())
             .status()
             .is_ok_and(|s| s.success())

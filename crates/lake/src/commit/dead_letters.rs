@@ -51,10 +51,14 @@ impl Lake {
     ///
     /// # Errors
     /// When the catalog or the storage fails.
-    pub async fn put_letter(&self, rows: &Rows, why: GivenUp<'_>) -> Result<DeadLetter, LakeError> {
+    pub async fn put_dead_letter(
+        &self,
+        rows: &Rows,
+        why: GivenUp<'_>,
+    ) -> Result<DeadLetter, LakeError> {
         let rows = &without(rows, |_| false);
         let name = format!("{}-{}-{}", rows.shard, rows.from_seq, rows.to_seq);
-        let letter = DeadLetter {
+        let dead_letter = DeadLetter {
             file: format!("{name}-{}{ENDING}", Uuid::now_v7()),
             name,
             shard: u32::from(rows.shard.0),
@@ -71,22 +75,22 @@ impl Lake {
                 .map(str::to_owned)
                 .collect(),
         };
-        let (io, path) = self.letter_file(&letter).await?;
+        let (io, path) = self.dead_letter_file(&dead_letter).await?;
         io.new_output(&path)?
-            .write(file::encode(&letter, rows))
+            .write(file::encode(&dead_letter, rows))
             .await?;
-        Ok(letter)
+        Ok(dead_letter)
     }
 
     /// Reads the rows of a dead letter.
     ///
     /// # Errors
     /// When the dead letter is damaged, or the catalog or the storage fails.
-    pub async fn letter(&self, letter: &DeadLetter) -> Result<Rows, LakeError> {
-        let (io, path) = self.letter_file(letter).await?;
+    pub async fn dead_letter(&self, dead_letter: &DeadLetter) -> Result<Rows, LakeError> {
+        let (io, path) = self.dead_letter_file(dead_letter).await?;
         let bytes = io.new_input(&path)?.read().await?;
         file::decode(bytes).map_err(|reason| LakeError::Letter {
-            name: letter.name.clone(),
+            name: dead_letter.name.clone(),
             reason: reason.to_string(),
         })
     }
@@ -98,14 +102,14 @@ impl Lake {
     /// When the dead letter is damaged, or the catalog or the storage fails.
     pub async fn strike(
         &self,
-        letter: &DeadLetter,
+        dead_letter: &DeadLetter,
         goes: impl Fn(&Row<'_>) -> bool + Send,
     ) -> Result<Struck, LakeError> {
-        let rows = self.letter(letter).await?;
+        let rows = self.dead_letter(dead_letter).await?;
         let left = without(&rows, goes);
         let gone = (rows.len() - left.len()) as u64;
         if gone == 0 || left.is_empty() {
-            let left = (gone == 0).then(|| letter.clone());
+            let left = (gone == 0).then(|| dead_letter.clone());
             return Ok(Struck { rows: gone, left });
         }
         let DeadLetter {
@@ -113,7 +117,7 @@ impl Lake {
             attempts,
             since_us,
             ..
-        } = letter;
+        } = dead_letter;
         let why = GivenUp {
             reason,
             attempts: *attempts,
@@ -121,7 +125,7 @@ impl Lake {
         };
         Ok(Struck {
             rows: gone,
-            left: Some(self.put_letter(&left, why).await?),
+            left: Some(self.put_dead_letter(&left, why).await?),
         })
     }
 
@@ -129,27 +133,27 @@ impl Lake {
     ///
     /// # Errors
     /// When the catalog or the storage fails.
-    pub async fn remove_letter(&self, letter: &DeadLetter) -> Result<(), LakeError> {
-        let (io, path) = self.letter_file(letter).await?;
+    pub async fn remove_dead_letter(&self, dead_letter: &DeadLetter) -> Result<(), LakeError> {
+        let (io, path) = self.dead_letter_file(dead_letter).await?;
         Ok(io.delete(&path).await?)
     }
 
-    async fn letter_file(
+    async fn dead_letter_file(
         &self,
-        letter: &DeadLetter,
+        dead_letter: &DeadLetter,
     ) -> Result<(iceberg::io::FileIO, String), LakeError> {
         let table = self.shared.load().await?;
-        let path = path(table.metadata().location(), letter);
+        let path = path(table.metadata().location(), dead_letter);
         Ok((table.file_io().clone(), path))
     }
 }
 
 /// The path of a dead letter of the table at this location.
-pub(crate) fn path(location: &str, letter: &DeadLetter) -> String {
+pub(crate) fn path(location: &str, dead_letter: &DeadLetter) -> String {
     format!(
         "{}/{FOLDER}/{}",
         location.trim_end_matches('/'),
-        letter.file
+        dead_letter.file
     )
 }
 

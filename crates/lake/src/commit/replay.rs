@@ -50,11 +50,11 @@ impl Lake {
     ///
     /// # Errors
     /// When the catalog or the storage fails.
-    pub async fn has_replayed(&self, letter: &DeadLetter) -> Result<bool, LakeError> {
+    pub async fn has_replayed(&self, dead_letter: &DeadLetter) -> Result<bool, LakeError> {
         let commit_id = name_of(
-            letter.shard,
-            Seq(letter.from_seq_inclusive),
-            Seq(letter.to_seq_exclusive),
+            dead_letter.shard,
+            Seq(dead_letter.from_seq_inclusive),
+            Seq(dead_letter.to_seq_exclusive),
         );
         Ok(applied(&self.shared.load().await?, commit_id).is_some())
     }

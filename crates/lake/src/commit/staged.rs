@@ -100,7 +100,7 @@ fn with_default(table: &Table, by: Partitioning) -> Result<Table, LakeError> {
     let spec = spec.ok_or_else(|| {
         LakeError::Foreign(format!(
             "files are staged by {}, which it never was",
-            by.word()
+            by.as_str()
         ))
     })?;
     let shown = metadata

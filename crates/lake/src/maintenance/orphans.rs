@@ -17,7 +17,7 @@ use watershed_schema::Epoch;
 use watershed_schema::proto::DeadLetter;
 
 use crate::maintenance::expire::collectable;
-use crate::storage::Place;
+use crate::storage::ObjectLocation;
 use crate::table::fence;
 use crate::{EventTable, LakeError, StagedFile, commit::dead_letters, maintenance::referenced};
 
@@ -43,7 +43,7 @@ pub struct Logged {
     /// Files that wait for a snapshot.
     pub files: Vec<StagedFile>,
     /// Rows that the lake refused.
-    pub letters: Vec<DeadLetter>,
+    pub dead_letters: Vec<DeadLetter>,
 }
 
 /// The orphans found, and removed unless it was a dry run.
@@ -90,8 +90,11 @@ impl EventTable {
         for file in &logged.files {
             names.may_be(&path_of(file)?)?;
         }
-        for letter in logged.letters.iter().filter(|_| self.tenant.is_none()) {
-            names.may_be(&dead_letters::path(table.metadata().location(), letter))?;
+        for dead_letter in logged.dead_letters.iter().filter(|_| self.tenant.is_none()) {
+            names.may_be(&dead_letters::path(
+                table.metadata().location(),
+                dead_letter,
+            ))?;
         }
         names.of_table(&table).await?;
         for other in tables.iter().filter(|other| other.ident != self.ident) {
@@ -132,7 +135,7 @@ impl EventTable {
     }
 }
 
-async fn remove(root: &Place, found: Vec<(Path, u64)>) -> usize {
+async fn remove(root: &ObjectLocation, found: Vec<(Path, u64)>) -> usize {
     let mut left = 0;
     for (key, _) in found {
         match root.store.delete(&key).await {
@@ -176,7 +179,7 @@ enum Seen {
 struct Names<'a> {
     owner: &'a EventTable,
     table: &'a Table,
-    root: Place,
+    root: ObjectLocation,
     known: Known,
 }
 

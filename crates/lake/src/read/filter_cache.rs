@@ -121,9 +121,9 @@ impl FilterCache {
 
     fn ask(&self, key: &Key, wanted: &[Wanted]) -> Option<bool> {
         let name = name(&key.path);
-        let asked =
+        let request =
             Entry::open(&self.at(name), key).and_then(|entry| Ok((entry.may_hold(wanted)?, entry)));
-        match asked {
+        match request {
             Ok((answer, entry)) => {
                 self.used(name, &entry);
                 Some(answer)

@@ -47,7 +47,7 @@ impl Pinned {
         wanted: &[Wanted],
     ) -> Result<bool, LakeError> {
         let (from, footer) = self.open_uncached(&file.path, file.size).await?;
-        let _room = self.room(&footer).await;
+        let _space = self.space(&footer).await;
         let ranges = bloom::ranges(&footer);
         let parts = coalesce_ranges(
             &ranges,
@@ -70,7 +70,7 @@ impl Pinned {
     }
 
     /// Many files are checked concurrently, and their filters take megabytes, both encoded and decoded.
-    async fn room(&self, footer: &ParquetMetaData) -> Option<SemaphorePermit<'_>> {
+    async fn space(&self, footer: &ParquetMetaData) -> Option<SemaphorePermit<'_>> {
         let bytes: u64 = bloom::ranges(footer)
             .iter()
             .map(|range| 2 * (range.end - range.start))

@@ -108,7 +108,7 @@ impl Pinned {
     }
 
     fn unknown(&self, moment: Moment) -> LakeError {
-        let asked = match moment {
+        let request = match moment {
             Moment::Snapshot(id) => format!("with the number {id}"),
             Moment::Time { at_ms } => format!("at {}", time(at_ms)),
         };
@@ -127,7 +127,7 @@ impl Pinned {
                 )
             },
         );
-        LakeError::NoSnapshot { asked, oldest }
+        LakeError::NoSnapshot { request, oldest }
     }
 }
 

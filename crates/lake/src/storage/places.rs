@@ -19,7 +19,7 @@ const OPEN_STORES_MAX: usize = 16;
 
 /// A file's store and its name there.
 #[derive(Clone, Debug)]
-pub struct Place {
+pub struct ObjectLocation {
     /// The store.
     pub store: Arc<dyn ObjectStore>,
     /// The name in it.
@@ -57,20 +57,20 @@ type Open = VecDeque<((String, S3), Arc<dyn ObjectStore>)>;
 
 /// This machine's files and all buckets. Clones share what is open.
 #[derive(Clone, Debug)]
-pub(super) struct Places {
+pub(super) struct Stores {
     s3: S3,
     local: Arc<dyn ObjectStore>,
     open: Arc<Mutex<Open>>,
     pub(super) guard: Option<Arc<dyn Guard>>,
 }
 
-impl Default for Places {
+impl Default for Stores {
     fn default() -> Self {
         Self::new(S3::default())
     }
 }
 
-impl Places {
+impl Stores {
     pub(super) fn new(s3: S3) -> Self {
         Self {
             s3,
@@ -93,7 +93,7 @@ impl Places {
         }
     }
 
-    pub(super) fn find(&self, location: &str) -> Result<Place> {
+    pub(super) fn find(&self, location: &str) -> Result<ObjectLocation> {
         let Some((scheme, rest)) = location.split_once("://") else {
             return self.file(location, location.strip_prefix("file:").unwrap_or(location));
         };
@@ -107,24 +107,24 @@ impl Places {
         }
     }
 
-    fn file(&self, location: &str, path: &str) -> Result<Place> {
+    fn file(&self, location: &str, path: &str) -> Result<ObjectLocation> {
         let key =
             Path::parse(path.trim_start_matches('/')).map_err(|error| failed(location, error))?;
-        Ok(Place {
+        Ok(ObjectLocation {
             store: Arc::clone(&self.local),
             key,
             bucket: None,
         })
     }
 
-    fn object(&self, location: &str, rest: &str) -> Result<Place> {
+    fn object(&self, location: &str, rest: &str) -> Result<ObjectLocation> {
         let (bucket, key) = rest.split_once('/').unwrap_or((rest, ""));
         let key =
             Path::parse(key.trim_start_matches('/')).map_err(|error| failed(location, error))?;
         let store = self
             .bucket(bucket)
             .map_err(|error| failed(location, error))?;
-        Ok(Place {
+        Ok(ObjectLocation {
             store,
             key,
             bucket: Some(bucket.to_owned()),
@@ -150,8 +150,8 @@ impl Places {
 mod tests {
     use super::*;
 
-    fn places() -> Places {
-        Places::new(S3 {
+    fn places() -> Stores {
+        Stores::new(S3 {
             keys: crate::storage::Keys::of("id", "secret"),
             ..S3::default()
         })
@@ -184,7 +184,7 @@ mod tests {
     #[test]
     fn a_bucket_stays_open_and_new_credentials_open_it_again() {
         let places = places();
-        let same = |a: &Place, b: &Place| Arc::ptr_eq(&a.store, &b.store);
+        let same = |a: &ObjectLocation, b: &ObjectLocation| Arc::ptr_eq(&a.store, &b.store);
         let first = places.find("s3://lake/a").expect("found");
         assert!(same(
             &first,

@@ -9,7 +9,7 @@ use std::collections::HashMap;
 use iceberg::Result;
 use iceberg_catalog_rest::StorageCredential;
 
-use super::places::{Place, Places};
+use super::places::{ObjectLocation, Stores};
 
 /// The `FileIO` property that carries `storage-credentials`, as JSON.
 pub(super) const CREDENTIALS: &str = "watershed.storage-credentials";
@@ -18,12 +18,12 @@ pub(super) const CREDENTIALS: &str = "watershed.storage-credentials";
 #[derive(Clone, Debug, Default)]
 pub(super) struct TableStores {
     /// Longest prefix first.
-    by_prefix: Vec<(String, Places)>,
-    pub(super) fallback: Places,
+    by_prefix: Vec<(String, Stores)>,
+    pub(super) fallback: Stores,
 }
 
 impl TableStores {
-    pub(super) fn new(places: &Places, properties: &HashMap<String, String>) -> Result<Self> {
+    pub(super) fn new(places: &Stores, properties: &HashMap<String, String>) -> Result<Self> {
         let json = properties.get(CREDENTIALS).map_or("[]", String::as_str);
         let mut credentials: Vec<StorageCredential> = serde_json::from_str(json)?;
         credentials.sort_by_key(|credential| Reverse(credential.prefix.len()));
@@ -42,7 +42,7 @@ impl TableStores {
         })
     }
 
-    pub(super) fn find(&self, location: &str) -> Result<Place> {
+    pub(super) fn find(&self, location: &str) -> Result<ObjectLocation> {
         let scoped = self.by_prefix.iter().find(|(prefix, _)| {
             location.starts_with(prefix) || prefix.strip_suffix('/') == Some(location)
         });

@@ -14,7 +14,7 @@ use object_store::path::Path;
 use tokio::io::AsyncWriteExt;
 
 use super::places::check;
-use super::{Guard, Place, failed};
+use super::{Guard, ObjectLocation, failed};
 
 /// Smaller files are one request, bigger ones parts of this size.
 const PART_BYTES: usize = 8 * 1024 * 1024;
@@ -31,7 +31,10 @@ pub(super) struct Writer {
 }
 
 impl Writer {
-    pub(super) fn new(Place { store, key, bucket }: Place, guard: Option<Arc<dyn Guard>>) -> Self {
+    pub(super) fn new(
+        ObjectLocation { store, key, bucket }: ObjectLocation,
+        guard: Option<Arc<dyn Guard>>,
+    ) -> Self {
         let upload = BufWriter::with_capacity(store, key.clone(), PART_BYTES)
             .with_max_concurrency(PARTS_IN_FLIGHT);
         Self {

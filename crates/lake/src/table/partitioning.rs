@@ -54,7 +54,7 @@ impl Partitioning {
 
     /// The name in settings and folder names.
     #[must_use]
-    pub const fn word(self) -> &'static str {
+    pub const fn as_str(self) -> &'static str {
         match self {
             Self::Hour => "hour",
             Self::Day => "day",
@@ -151,7 +151,7 @@ impl FromStr for Partitioning {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         Self::ALL
             .into_iter()
-            .find(|partitioning| partitioning.word() == text)
+            .find(|partitioning| partitioning.as_str() == text)
             .ok_or(UnknownPartitioning)
     }
 }
@@ -193,7 +193,7 @@ mod tests {
                     theirs,
                     iceberg::spec::PrimitiveLiteral::Int(value),
                     "{at} by {}",
-                    by.word()
+                    by.as_str()
                 );
                 by.text(value)
             })

@@ -6,7 +6,7 @@ use iceberg::table::Table;
 use iceberg::{TableRequirement, TableUpdate};
 
 use crate::table::partitioning::Partitioning;
-use crate::{EventTable, LakeError, schema, storage::backoff};
+use crate::{EventTable, LakeError, storage::backoff};
 
 /// Of an update: the spec that it has just added.
 const LAST_ADDED: i32 = -1;
@@ -30,15 +30,15 @@ impl EventTable {
         if now == Some(by) {
             return Ok(());
         }
-        let from = now.map_or("other partitions", Partitioning::word);
+        let from = now.map_or("other partitions", Partitioning::as_str);
         let without = || LakeError::NotPartitionable {
             from,
-            to: by.word(),
+            to: by.as_str(),
         };
         let updates = self.updates.as_deref().ok_or_else(without)?;
         tracing::info!(
             from,
-            to = by.word(),
+            to = by.as_str(),
             "the table's partitioning changes; existing files keep theirs"
         );
         Ok(updates

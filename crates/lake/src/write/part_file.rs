@@ -93,7 +93,7 @@ impl PartFile {
     }
 
     /// Whether it takes more rows: it is one row group, and no longer than files of the table should be.
-    pub(crate) fn has_room(&self) -> bool {
+    pub(crate) fn has_space(&self) -> bool {
         let bytes: usize = self
             .places
             .iter()

@@ -53,7 +53,7 @@ fn part(field: &PartitionField, value: Option<&Literal>) -> String {
     let time = Partitioning::of_transform(field.transform);
     match (time, value) {
         (Some(by), Some(Literal::Primitive(PrimitiveLiteral::Int(time)))) => {
-            format!("{}={}", by.word(), by.text(*time))
+            format!("{}={}", by.as_str(), by.text(*time))
         }
         (None, Some(Literal::Primitive(PrimitiveLiteral::String(text)))) => {
             format!("{}={}", field.name, escape(text))

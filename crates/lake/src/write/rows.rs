@@ -30,7 +30,7 @@ pub(crate) type Partition = (i32, String);
 
 /// The position of a row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Place {
+pub(crate) struct RowPosition {
     block: usize,
     row: usize,
 }
@@ -41,7 +41,7 @@ pub(crate) struct Part {
     /// Columns in which a row has anything.
     columns: ColumnSet,
     /// In the table's order.
-    pub(crate) places: Vec<Place>,
+    pub(crate) places: Vec<RowPosition>,
 }
 
 impl Part {
@@ -56,7 +56,7 @@ impl Part {
 
 /// The sort key within one `ns`: `trace_id` (nulls first), `timestamp`, arrival. A numeric prefix
 /// of the trace id comes first and decides most comparisons.
-type Key<'a> = (u128, Option<&'a str>, i64, Place);
+type Key<'a> = (u128, Option<&'a str>, i64, RowPosition);
 
 /// A string's prefix as a number that preserves order.
 fn beginning(text: &str) -> u128 {
@@ -151,7 +151,7 @@ impl Rows {
                     text(1).map_or(0, beginning),
                     text(1),
                     at,
-                    Place { block, row },
+                    RowPosition { block, row },
                 ));
             }
         }
@@ -168,7 +168,7 @@ impl Rows {
         at(self.from_seq)..at(self.to_seq)
     }
 
-    pub(crate) fn row(&self, place: Place) -> (ShardId, Seq, Row<'_>) {
+    pub(crate) fn row(&self, place: RowPosition) -> (ShardId, Seq, Row<'_>) {
         let (first, batch) = &self.blocks[place.block];
         (
             self.shard,

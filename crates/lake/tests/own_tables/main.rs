@@ -252,11 +252,11 @@ async fn death_between_the_tables_leaves_each_row_once() {
 
 /// Pauses once at a fail point: signals that it was reached, then waits.
 fn stop_once(point: &'static str) -> (mpsc::Receiver<()>, mpsc::Sender<()>) {
-    let ((tell, reached), (go, gone)) = (mpsc::channel(), mpsc::channel());
-    let ways = std::sync::Mutex::new(Some((tell, gone)));
+    let ((notify, reached), (go, gone)) = (mpsc::channel(), mpsc::channel());
+    let ways = std::sync::Mutex::new(Some((notify, gone)));
     let once = move || {
-        if let Some((tell, gone)) = ways.lock().expect("whole").take() {
-            tell.send(()).expect("is waited for");
+        if let Some((notify, gone)) = ways.lock().expect("whole").take() {
+            notify.send(()).expect("is waited for");
             gone.recv_timeout(Duration::from_secs(30))
                 .expect("is let go");
         }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::proxy::{Asked, Fault};
+use crate::proxy::{Fault, ProxiedRequest};
 
 /// Numbers that only look random (splitmix64).
 fn draw(state: &mut u64) -> u64 {
@@ -15,7 +15,7 @@ fn draw(state: &mut u64) -> u64 {
 pub(crate) fn storage_faults(
     mut state: u64,
     request_max: Duration,
-) -> impl FnMut(&Asked) -> Option<Fault> + Send {
+) -> impl FnMut(&ProxiedRequest) -> Option<Fault> + Send {
     move |_| match draw(&mut state) % 28 {
         0 => Some(Fault::Refused(500)),
         1 => Some(Fault::Refused(503)),
@@ -35,12 +35,12 @@ pub(crate) fn storage_faults(
 pub(crate) fn catalog_faults(
     mut state: u64,
     request_max: Duration,
-) -> impl FnMut(&Asked) -> Option<Fault> + Send {
+) -> impl FnMut(&ProxiedRequest) -> Option<Fault> + Send {
     // The first commit meets a storm: a slow run has too few commits to draw one.
     let mut storm = 3;
-    move |asked| {
-        let is_commit = asked.method == "POST"
-            && asked
+    move |request| {
+        let is_commit = request.method == "POST"
+            && request
                 .path
                 .rsplit_once("/tables/")
                 .is_some_and(|(_, name)| name.starts_with("events"));

@@ -55,14 +55,14 @@ impl Fault {
 
 /// A request, for choosing its fault.
 #[derive(Clone, Debug)]
-pub(crate) struct Asked {
+pub(crate) struct ProxiedRequest {
     pub(crate) method: String,
     pub(crate) path: String,
     pub(crate) authorization: Option<String>,
     pub(crate) body: Vec<u8>,
 }
 
-type Plan = Box<dyn FnMut(&Asked) -> Option<Fault> + Send>;
+type Plan = Box<dyn FnMut(&ProxiedRequest) -> Option<Fault> + Send>;
 
 struct State {
     upstream: SocketAddr,
@@ -86,7 +86,7 @@ impl Drop for Proxy {
 impl Proxy {
     pub(crate) async fn start(
         upstream: SocketAddr,
-        plan: impl FnMut(&Asked) -> Option<Fault> + Send + 'static,
+        plan: impl FnMut(&ProxiedRequest) -> Option<Fault> + Send + 'static,
     ) -> Self {
         let listener = TcpListener::bind(("127.0.0.1", 0))
             .await
@@ -120,7 +120,7 @@ impl Proxy {
     }
 
     /// From now on this goes wrong.
-    pub(crate) fn plan(&self, plan: impl FnMut(&Asked) -> Option<Fault> + Send + 'static) {
+    pub(crate) fn plan(&self, plan: impl FnMut(&ProxiedRequest) -> Option<Fault> + Send + 'static) {
         *self.state.plan.lock() = Box::new(plan);
     }
 
@@ -139,10 +139,10 @@ async fn accept(listener: TcpListener, state: Arc<State>) {
 }
 
 async fn serve(mut client: TcpStream, state: &State) -> io::Result<()> {
-    let Some((request, asked)) = read_request(&mut client).await? else {
+    let Some((request, requested)) = read_request(&mut client).await? else {
         return Ok(());
     };
-    let fault = (state.plan.lock())(&asked);
+    let fault = (state.plan.lock())(&requested);
     if let Some(fault) = &fault {
         *state.injected.lock().entry(fault.name()).or_default() += 1;
     }
@@ -155,7 +155,7 @@ async fn serve(mut client: TcpStream, state: &State) -> io::Result<()> {
             return client.write_all(head.as_bytes()).await;
         }
         Some(Fault::Edited { path, edit }) => {
-            let request = String::from_utf8_lossy(&request).replacen(&asked.path, &path, 1);
+            let request = String::from_utf8_lossy(&request).replacen(&requested.path, &path, 1);
             let response = forward(state.upstream, request.as_bytes()).await?;
             return client
                 .write_all(&edited(&response, edit).unwrap_or(response))
@@ -184,7 +184,7 @@ async fn answer(client: &mut TcpStream, status: u16) -> io::Result<()> {
 }
 
 /// The whole request, made one that closes its connection.
-async fn read_request(client: &mut TcpStream) -> io::Result<Option<(Vec<u8>, Asked)>> {
+async fn read_request(client: &mut TcpStream) -> io::Result<Option<(Vec<u8>, ProxiedRequest)>> {
     let mut bytes = Vec::new();
     let end = loop {
         if let Some(at) = bytes.windows(4).position(|four| four == b"\r\n\r\n") {
@@ -209,10 +209,10 @@ async fn read_request(client: &mut TcpStream) -> io::Result<Option<(Vec<u8>, Ask
             return Ok(None);
         }
     }
-    let mut words = head.split(' ').map(str::to_owned);
+    let mut parts = head.split(' ').map(str::to_owned);
     let (method, path) = (
-        words.next().unwrap_or_default(),
-        words.next().unwrap_or_default(),
+        parts.next().unwrap_or_default(),
+        parts.next().unwrap_or_default(),
     );
     let authorization = header("authorization").map(|(_, value)| value.trim().to_owned());
     let kept = head
@@ -222,7 +222,7 @@ async fn read_request(client: &mut TcpStream) -> io::Result<Option<(Vec<u8>, Ask
     let request = [head.as_bytes(), &bytes[end + 4..]].concat();
     Ok(Some((
         request,
-        Asked {
+        ProxiedRequest {
             method,
             path,
             authorization,

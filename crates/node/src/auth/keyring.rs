@@ -21,7 +21,7 @@ use watershed_schema::proto::key_change::Change;
 use watershed_schema::proto::{ApiKey, KeyChange, UsedKeys};
 
 use super::denial::Denial;
-use super::settings::Settings;
+use super::settings::AuthSettings;
 use super::{now_ms, rights, token};
 use crate::rate::{Rate, Rates};
 use crate::refusal::Refusal;
@@ -40,7 +40,7 @@ const LAST_USE_PRECISION_MS: i64 = 3_600_000;
 const ADMIN_KEY_ID: &str = "admin_key";
 
 pub(super) struct Keyring {
-    pub(super) settings: Settings,
+    pub(super) settings: AuthSettings,
     pub(super) log: KeyLog,
     view: watch::Receiver<Arc<ControlView>>,
     admin: Option<Arc<Key>>,
@@ -57,7 +57,7 @@ pub(super) struct Usage {
 }
 
 impl Keyring {
-    pub(super) fn new(settings: Settings, log: KeyLog) -> Self {
+    pub(super) fn new(settings: AuthSettings, log: KeyLog) -> Self {
         let admin = settings.admin_key.map(|hash| {
             let record = ApiKey {
                 id: ADMIN_KEY_ID.to_owned(),

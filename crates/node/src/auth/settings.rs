@@ -16,7 +16,7 @@ const ADMIN_KEY_CHARS_MIN: usize = 16;
 /// The placeholder in `deploy/k8s`.
 const EXAMPLE_ADMIN_KEY: &str = "replace-me-this-admin-key-is-public";
 
-pub(crate) struct Settings {
+pub(crate) struct AuthSettings {
     mode: AuthMode,
     pub(super) admin_key: Option<Hash>,
     pub(super) metrics_public: bool,
@@ -29,7 +29,7 @@ pub(crate) struct Settings {
     exposed: Option<SocketAddr>,
 }
 
-impl Settings {
+impl AuthSettings {
     pub(crate) fn load(config: &Config) -> anyhow::Result<Self> {
         let limits = &config.limits;
         Ok(Self {
@@ -111,7 +111,7 @@ fn admin_key(config: &Config) -> anyhow::Result<Option<Hash>> {
 /// # Errors
 /// When the node would not start with them.
 pub fn check_access(config: &Config) -> anyhow::Result<Vec<String>> {
-    let settings = Settings::load(config)?;
+    let settings = AuthSettings::load(config)?;
     let has_tls = Tls::load(config)?.is_some();
     let has_keys = settings.marker.exists();
     let unencrypted = settings

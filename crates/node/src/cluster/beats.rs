@@ -35,7 +35,7 @@ const REFUSAL_CHARS_MAX: usize = BEAT_BYTES_MAX / 4;
 
 /// Heartbeats, or the answers to them in the same order.
 #[derive(Clone, PartialEq, prost::Message)]
-struct Message {
+struct BeatsMessage {
     #[prost(message, repeated, tag = "1")]
     beats: Vec<Beat>,
 }
@@ -121,7 +121,7 @@ impl Beats {
             .map(|one| one.deadline)
             .max()
             .unwrap_or_default();
-        let message = Message {
+        let message = BeatsMessage {
             beats: waiting.iter().map(|one| one.beat.clone()).collect(),
         };
         let request = Request::new(BEATS, 0, Bytes::from(message.encode_to_vec()))
@@ -156,7 +156,7 @@ pub(super) fn of_call(error: CallError) -> TransportError {
 
 fn opened(body: Bytes, count: usize) -> Result<Vec<Beat>, TransportError> {
     let unknown = |reason: String| TransportError::Unknown(reason);
-    let answers = Message::decode(body)
+    let answers = BeatsMessage::decode(body)
         .map_err(|error| unknown(error.to_string()))?
         .beats;
     if answers.len() == count {
@@ -179,7 +179,7 @@ fn answer_of(beat: &Beat) -> Answered {
 
 /// Answers heartbeats, each by its group.
 pub(super) async fn answer(gateway: &Gateway, body: Bytes) -> Result<Bytes, prost::DecodeError> {
-    let message = Message::decode(body)?;
+    let message = BeatsMessage::decode(body)?;
     let beats = join_all(
         message
             .beats
@@ -187,7 +187,7 @@ pub(super) async fn answer(gateway: &Gateway, body: Bytes) -> Result<Bytes, pros
             .map(|beat| answered(gateway, beat)),
     )
     .await;
-    Ok(Bytes::from(Message { beats }.encode_to_vec()))
+    Ok(Bytes::from(BeatsMessage { beats }.encode_to_vec()))
 }
 
 async fn answered(gateway: &Gateway, Beat { group, body, .. }: Beat) -> Beat {
@@ -214,7 +214,7 @@ mod tests {
     use super::*;
 
     fn message(beats: Vec<Beat>) -> Bytes {
-        Bytes::from(Message { beats }.encode_to_vec())
+        Bytes::from(BeatsMessage { beats }.encode_to_vec())
     }
 
     #[test]
@@ -238,12 +238,12 @@ mod tests {
     #[tokio::test]
     async fn each_gets_its_own_answer() {
         let gateway = Gateway::new(NodeId(1), Budget::new(1), Backlog::new(1));
-        let asked = [3, 4].map(|group| Beat {
+        let requested = [3, 4].map(|group| Beat {
             group,
             ..Beat::default()
         });
         let answers = opened(
-            answer(&gateway, message(asked.to_vec()))
+            answer(&gateway, message(requested.to_vec()))
                 .await
                 .expect("answered"),
             2,

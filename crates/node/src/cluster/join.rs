@@ -12,7 +12,7 @@ use bytes::Bytes;
 use futures::future::join_all;
 use prost::Message as _;
 use tokio::time::{sleep, timeout};
-use watershed_actors::Ask;
+use watershed_actors::Method;
 use watershed_peer::limits::GUEST_NODE_MIN;
 use watershed_peer::{Fabric, Refused, Request, Service};
 use watershed_schema::proto::{JoinNode, PeerAnswer};
@@ -46,7 +46,7 @@ enum Reply {
 /// The number and the cluster. `None`: this node founds it.
 pub(super) async fn join(
     config: &Config,
-    who: &JoinNode,
+    member: &JoinNode,
     presence: &Presence,
 ) -> anyhow::Result<Option<(NodeId, String)>> {
     if config.join.is_empty() {
@@ -62,11 +62,12 @@ pub(super) async fn join(
             .join
             .iter()
             .filter(|address| **address != config.advertise_addr);
-        let replies = join_all(others.map(|address| ask(&fabric, address, who, presence))).await;
+        let replies =
+            join_all(others.map(|address| method(&fabric, address, member, presence))).await;
         match decided(replies, may_found) {
             Decision::Join(node, cluster_id) => break Some((node, cluster_id)),
             Decision::Found => break None,
-            Decision::AskAgain => {}
+            Decision::Retry => {}
         }
         sleep(LOOK_AGAIN).await;
     };
@@ -78,7 +79,7 @@ pub(super) async fn join(
 enum Decision {
     Join(NodeId, String),
     Found,
-    AskAgain,
+    Retry,
 }
 
 fn decided(replies: Vec<Reply>, may_found: bool) -> Decision {
@@ -90,17 +91,17 @@ fn decided(replies: Vec<Reply>, may_found: bool) -> Decision {
     joined.unwrap_or(if may_found && all_look {
         Decision::Found
     } else {
-        Decision::AskAgain
+        Decision::Retry
     })
 }
 
-async fn ask(fabric: &Fabric, address: &str, who: &JoinNode, presence: &Presence) -> Reply {
-    let reply = try_ask(fabric, address, who).await;
+async fn request(fabric: &Fabric, address: &str, member: &JoinNode, presence: &Presence) -> Reply {
+    let reply = try_request(fabric, address, member).await;
     presence.dialled(address, reply.as_ref().err().map(ToString::to_string));
     reply.unwrap_or(Reply::Nothing)
 }
 
-async fn try_ask(fabric: &Fabric, address: &str, who: &JoinNode) -> anyhow::Result<Reply> {
+async fn try_request(fabric: &Fabric, address: &str, member: &JoinNode) -> anyhow::Result<Reply> {
     let member = timeout(SEED_DEADLINE, fabric.dial_seed(address))
         .await
         .context("no answer")??;
@@ -108,9 +109,9 @@ async fn try_ask(fabric: &Fabric, address: &str, who: &JoinNode) -> anyhow::Resu
         return Ok(Reply::Guest);
     }
     let request = Request::new(
-        Ask::Join as u8,
+        Method::Join as u8,
         GroupId::CONTROL.0,
-        who.encode_to_vec().into(),
+        member.encode_to_vec().into(),
     );
     let answer = fabric.call_chunked(member, request, JOIN_DEADLINE).await?;
     let answer = PeerAnswer::decode(answer)?;
@@ -143,12 +144,12 @@ mod tests {
         );
         assert_eq!(
             decided(vec![Reply::Guest, Reply::Nothing], true),
-            Decision::AskAgain,
+            Decision::Retry,
             "the silent one may know a cluster"
         );
         assert_eq!(
             decided(vec![Reply::Guest, Reply::Guest], false),
-            Decision::AskAgain,
+            Decision::Retry,
             "the first of the list does that"
         );
         for others in [vec![Reply::Nothing, joined()], vec![joined(), Reply::Guest]] {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use bytes::Bytes;
 use tokio_util::sync::CancellationToken;
-use watershed_actors::{Ask, Gateway, Peers, Question};
+use watershed_actors::{Gateway, Method, PeerRequest, Peers};
 use watershed_cluster::{Call, Transport, TransportError};
 use watershed_peer::limits::{BODY_BYTES_MAX, GUEST_NODE_MIN, URGENT_BYTES_MAX};
 use watershed_peer::{Chunked, Fabric, Refused, Request, Service};
@@ -75,20 +75,20 @@ impl Transport for FabricPeers {
 
 #[async_trait]
 impl Peers for FabricPeers {
-    async fn ask(&self, to: NodeId, question: Question) -> Result<Bytes, TransportError> {
-        let Question {
-            ask,
+    async fn request(&self, to: NodeId, request: PeerRequest) -> Result<Bytes, TransportError> {
+        let PeerRequest {
+            method,
             group,
             body,
             deadline,
-        } = question;
+        } = request;
         // This node may have become the leader since the caller chose a remote call.
         if to == self.me {
-            let response = self.gateway.answer(ask as u8, group, body).await;
+            let response = self.gateway.answer(method as u8, group, body).await;
             return response.map_err(|error| TransportError::Refused(error.to_string()));
         }
-        let mut request = Request::new(ask as u8, group.0, body);
-        if ask.is_bulky() {
+        let mut request = Request::new(method as u8, group.0, body);
+        if method.is_bulky() {
             request = request.answer_bytes_max(BODY_BYTES_MAX);
         }
         self.fabric
@@ -120,7 +120,7 @@ impl Peers for FabricPeers {
 /// The service that other nodes call.
 pub(super) fn service(gateway: Gateway) -> Arc<dyn Service> {
     Arc::new(Chunked::new(Incoming(gateway), |kind| {
-        Ask::from_number(kind).is_some()
+        Method::from_number(kind).is_some()
     }))
 }
 

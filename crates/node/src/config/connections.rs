@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Bytes, ConfigError, Span, range};
+use super::{ConfigError, DurationSetting, SizeSetting, range};
 
 /// Limits and timeouts of client connections, on both ports.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -13,15 +13,15 @@ pub struct ConnectionsConfig {
     /// Concurrent requests and streams on one HTTP/2 or gRPC connection.
     pub http2_streams: u32,
     /// Time to send the headers of a request, including the TLS handshake.
-    pub header_timeout: Span,
+    pub header_timeout: DurationSetting,
     /// Time after which a connection without a request or stream is closed.
-    pub idle_timeout: Span,
+    pub idle_timeout: DurationSetting,
     /// Time that a request body may pause or lag behind `body_min_rate` before it is refused with 408.
-    pub body_timeout: Span,
+    pub body_timeout: DurationSetting,
     /// Minimum transfer rate of a request body, per second. `0B`: no minimum.
-    pub body_min_rate: Bytes,
+    pub body_min_rate: SizeSetting,
     /// Time between WebSocket pings, and between comments on a silent event stream. Keep it below the idle timeout of your proxy.
-    pub ping_interval: Span,
+    pub ping_interval: DurationSetting,
 }
 
 impl Default for ConnectionsConfig {
@@ -29,12 +29,12 @@ impl Default for ConnectionsConfig {
         Self {
             max: 16_384,
             http2_streams: 1_024,
-            header_timeout: Span::from_secs(10),
+            header_timeout: DurationSetting::from_secs(10),
             // Longer than the 60 s of load balancers, so that they close first.
-            idle_timeout: Span::from_secs(75),
-            body_timeout: Span::from_secs(10),
-            body_min_rate: Bytes(1 << 10),
-            ping_interval: Span::from_secs(20),
+            idle_timeout: DurationSetting::from_secs(75),
+            body_timeout: DurationSetting::from_secs(10),
+            body_min_rate: SizeSetting(1 << 10),
+            ping_interval: DurationSetting::from_secs(20),
         }
     }
 }

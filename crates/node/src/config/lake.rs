@@ -12,7 +12,7 @@ use watershed_lake::{
 };
 use watershed_schema::TenantId;
 
-use super::{Bytes, ConfigError, Span, range};
+use super::{ConfigError, DurationSetting, SizeSetting, range};
 
 /// Settings of the lake; empty text means not set. `WATERSHED_LAKE_URI` is `uri`, `WATERSHED_LAKE_S3_REGION` is `s3.region`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -54,36 +54,36 @@ pub struct LakeConfig {
     /// REST: request storage credentials from the catalog.
     pub vended_credentials: bool,
     /// Timeout of one request.
-    pub request_timeout: Span,
+    pub request_timeout: DurationSetting,
     /// Timeout for establishing a connection.
-    pub connect_timeout: Span,
+    pub connect_timeout: DurationSetting,
     /// Merge small files in the background.
     pub compaction: bool,
     /// Pause after a compaction round that found nothing to do.
-    pub compaction_interval: Span,
+    pub compaction_interval: DurationSetting,
     /// Target size of compacted files.
-    pub compaction_target: Bytes,
+    pub compaction_target: SizeSetting,
     /// Memory for decoded rows during compaction. Compressed data takes about as much again.
-    pub compaction_memory: Bytes,
+    pub compaction_memory: SizeSetting,
     /// Time for which a replaced snapshot and its files are kept. Must exceed the longest query.
-    pub snapshot_retention: Span,
+    pub snapshot_retention: DurationSetting,
     /// Number of newest snapshots that are kept regardless of age.
     pub snapshots_kept: u32,
     /// Minimum age at which an unreferenced file is deleted.
-    pub orphan_age: Span,
+    pub orphan_age: DurationSetting,
     /// Interval of snapshot expiry.
-    pub expiry_interval: Span,
+    pub expiry_interval: DurationSetting,
     /// Interval of orphan file removal, which lists all files; with `0s` only `watershed lake
     /// maintain` runs it.
-    pub orphan_interval: Span,
+    pub orphan_interval: DurationSetting,
     /// Age at which events are deleted from the lake; `0s` keeps them indefinitely.
-    pub retention: Span,
+    pub retention: DurationSetting,
     /// Interval at which `retention` is applied.
-    pub retention_interval: Span,
+    pub retention_interval: DurationSetting,
     /// Time limit of a maintenance round that writes files. Commits wait for such a round.
-    pub upkeep_deadline: Span,
+    pub upkeep_deadline: DurationSetting,
     /// `retention` for individual tenants: `[lake.tenant_retention]`, only in the settings file.
-    pub tenant_retention: BTreeMap<String, Span>,
+    pub tenant_retention: BTreeMap<String, DurationSetting>,
     /// Time span of a partition: `hour`, `day` or `month`. A change applies to new files.
     pub partition: String,
     /// Parquet encodings of new files: `compact`, or `compatible` for engines that lack the delta
@@ -92,10 +92,10 @@ pub struct LakeConfig {
     /// Tenants whose new events go to a table of their own, `events_<tenant>`, instead of `events`.
     pub own_tables: Vec<String>,
     /// Memory for cached manifests, Parquet footers and Bloom filters; 0 disables the cache.
-    pub cache: Bytes,
+    pub cache: SizeSetting,
     /// Disk space for Bloom filters in `lake-cache` of the data folder, about 3 bytes per event; 0
     /// keeps them in memory only.
-    pub disk_cache: Bytes,
+    pub disk_cache: SizeSetting,
     /// S3 and compatible object stores.
     pub s3: S3Config,
 }
@@ -124,19 +124,19 @@ pub struct S3Config {
     /// Maximum number of concurrent requests.
     pub requests: u32,
     /// Timeout of one request.
-    pub request_timeout: Span,
+    pub request_timeout: DurationSetting,
     /// Timeout for establishing a connection.
-    pub connect_timeout: Span,
+    pub connect_timeout: DurationSetting,
     /// Maximum number of retries of one request.
     pub retries: u32,
     /// Time limit of a request including its retries; at most `5m`.
-    pub retry_timeout: Span,
+    pub retry_timeout: DurationSetting,
 }
 
 const DAY_S: u64 = 24 * 3_600;
 
 /// Request signatures expire.
-const RETRY_TIMEOUT_MAX: Span = Span::from_secs(300);
+const RETRY_TIMEOUT_MAX: DurationSetting = DurationSetting::from_secs(300);
 
 impl Default for LakeConfig {
     fn default() -> Self {
@@ -156,27 +156,27 @@ impl Default for LakeConfig {
             oauth2_uri: String::new(),
             scope: String::new(),
             vended_credentials: false,
-            request_timeout: Span::from_secs(30),
-            connect_timeout: Span::from_secs(5),
+            request_timeout: DurationSetting::from_secs(30),
+            connect_timeout: DurationSetting::from_secs(5),
             compaction: true,
-            compaction_interval: Span::from_secs(300),
-            compaction_target: Bytes(128 << 20),
-            compaction_memory: Bytes(64 << 20),
+            compaction_interval: DurationSetting::from_secs(300),
+            compaction_target: SizeSetting(128 << 20),
+            compaction_memory: SizeSetting(64 << 20),
             // A commit a minute is 1 440 snapshots a day, and each commit writes the list of all that stay.
-            snapshot_retention: Span::from_secs(DAY_S),
+            snapshot_retention: DurationSetting::from_secs(DAY_S),
             snapshots_kept: 10,
-            orphan_age: Span::from_secs(DAY_S),
-            expiry_interval: Span::from_secs(3_600),
-            orphan_interval: Span::from_secs(DAY_S),
-            retention: Span::from_secs(0),
+            orphan_age: DurationSetting::from_secs(DAY_S),
+            expiry_interval: DurationSetting::from_secs(3_600),
+            orphan_interval: DurationSetting::from_secs(DAY_S),
+            retention: DurationSetting::from_secs(0),
             tenant_retention: BTreeMap::new(),
-            retention_interval: Span::from_secs(DAY_S),
-            upkeep_deadline: Span::from_secs(60),
-            partition: Partitioning::default().word().to_owned(),
+            retention_interval: DurationSetting::from_secs(DAY_S),
+            upkeep_deadline: DurationSetting::from_secs(60),
+            partition: Partitioning::default().as_str().to_owned(),
             encodings: Encodings::default(),
             own_tables: Vec::new(),
-            cache: Bytes(CACHE_BYTES_DEFAULT),
-            disk_cache: Bytes(FILTER_CACHE_BYTES_DEFAULT),
+            cache: SizeSetting(CACHE_BYTES_DEFAULT),
+            disk_cache: SizeSetting(FILTER_CACHE_BYTES_DEFAULT),
             s3: S3Config::default(),
         }
     }
@@ -194,10 +194,10 @@ impl Default for S3Config {
             credentials_file: String::new(),
             credentials_profile: "default".to_owned(),
             requests: 64,
-            request_timeout: Span::from_secs(30),
-            connect_timeout: Span::from_secs(5),
+            request_timeout: DurationSetting::from_secs(30),
+            connect_timeout: DurationSetting::from_secs(5),
             retries: 8,
-            retry_timeout: Span::from_secs(120),
+            retry_timeout: DurationSetting::from_secs(120),
         }
     }
 }

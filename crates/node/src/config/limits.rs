@@ -7,7 +7,7 @@ use watershed_schema::TenantId;
 use watershed_schema::limits::MESSAGE_BYTES_MAX;
 use watershed_sources::RecordLimits;
 
-use super::{Bytes, Config, ConfigError, Span, range};
+use super::{Config, ConfigError, DurationSetting, SizeSetting, range};
 use crate::rate::{Rate, Rates};
 
 /// Limits of every tenant; `WATERSHED_LIMITS_EVENTS_PER_SECOND` is `events_per_second`. 0 = no limit.
@@ -17,25 +17,25 @@ pub struct LimitsConfig {
     /// Events a second of a tenant on this node; more is refused with `RESOURCE_EXHAUSTED`.
     pub events_per_second: u64,
     /// Bytes a second, uncompressed.
-    pub bytes_per_second: Bytes,
+    pub bytes_per_second: SizeSetting,
     /// Events per second of one API key on this node, unless the key has its own limit.
     pub key_events_per_second: u64,
     /// Uncompressed bytes per second of one API key on this node, unless the key has its own limit.
-    pub key_bytes_per_second: Bytes,
+    pub key_bytes_per_second: SizeSetting,
     /// As `key_events_per_second`, for public keys.
     pub public_key_events_per_second: u64,
     /// As `key_bytes_per_second`, for public keys.
-    pub public_key_bytes_per_second: Bytes,
+    pub public_key_bytes_per_second: SizeSetting,
     /// So many seconds' worth may come at once after a rest.
-    pub burst: Span,
+    pub burst: DurationSetting,
     /// Largest ingest request, before and after decompression; at most 64MiB. A larger one is refused with 413.
-    pub request_size: Bytes,
+    pub request_size: SizeSetting,
     /// Longest string in an OpenTelemetry attribute. A longer one is truncated, marked and reported.
-    pub attribute_size: Bytes,
+    pub attribute_size: SizeSetting,
     /// Attributes kept per span, log record, data point or resource. Further ones are dropped and reported.
     pub attributes_per_record: usize,
     /// Largest Segment message. A larger one is rejected. The default is Segment's own limit.
-    pub segment_message_size: Bytes,
+    pub segment_message_size: SizeSetting,
     /// Limits of single tenants: `[limits.tenants.NAME]`, in the file only.
     pub tenants: BTreeMap<String, TenantLimits>,
 }
@@ -47,7 +47,7 @@ pub struct TenantLimits {
     /// Events a second.
     pub events_per_second: u64,
     /// Bytes a second, uncompressed.
-    pub bytes_per_second: Bytes,
+    pub bytes_per_second: SizeSetting,
 }
 
 impl Default for LimitsConfig {
@@ -61,14 +61,14 @@ impl Default for LimitsConfig {
             events_per_second,
             bytes_per_second,
             key_events_per_second: 0,
-            key_bytes_per_second: Bytes(0),
+            key_bytes_per_second: SizeSetting(0),
             public_key_events_per_second: 2_000,
-            public_key_bytes_per_second: Bytes(4 << 20),
-            burst: Span::from_secs(2),
-            request_size: Bytes(64 << 20),
-            attribute_size: Bytes(records.value_bytes_max),
+            public_key_bytes_per_second: SizeSetting(4 << 20),
+            burst: DurationSetting::from_secs(2),
+            request_size: SizeSetting(64 << 20),
+            attribute_size: SizeSetting(records.value_bytes_max),
             attributes_per_record: records.attributes_max,
-            segment_message_size: Bytes(records.segment_message_bytes_max),
+            segment_message_size: SizeSetting(records.segment_message_bytes_max),
             tenants: BTreeMap::new(),
         }
     }
@@ -78,7 +78,7 @@ impl Default for TenantLimits {
     fn default() -> Self {
         Self {
             events_per_second: 0,
-            bytes_per_second: Bytes(0),
+            bytes_per_second: SizeSetting(0),
         }
     }
 }
@@ -102,7 +102,7 @@ impl LimitsConfig {
     }
 
     pub(crate) fn rates(&self) -> Result<Rates, ConfigError> {
-        let rate = |events: u64, bytes: Bytes| Rate {
+        let rate = |events: u64, bytes: SizeSetting| Rate {
             events,
             bytes: bytes.0 as u64,
         };

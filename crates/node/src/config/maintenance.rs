@@ -7,18 +7,18 @@ use watershed_actors::Maintenance;
 use watershed_lake::{CompactionLimits, OrphanRule, SnapshotRetention};
 use watershed_schema::TenantId;
 
-use super::{Bytes, Catalog, ConfigError, LakeConfig, Span, range};
+use super::{Catalog, ConfigError, DurationSetting, LakeConfig, SizeSetting, range};
 
 /// Shorter files are hardly fewer.
-const TARGET_MIN: Bytes = Bytes(1 << 20);
+const TARGET_MIN: SizeSetting = SizeSetting(1 << 20);
 /// A round holds its target twice.
-const TARGET_MAX: Bytes = Bytes(1 << 30);
+const TARGET_MAX: SizeSetting = SizeSetting(1 << 30);
 /// Of less, inputs have no batch of more than a row.
-const MEMORY_MIN: Bytes = Bytes(1 << 20);
+const MEMORY_MIN: SizeSetting = SizeSetting(1 << 20);
 /// The archiver looks every second.
-const INTERVAL_MIN: Span = Span::from_secs(1);
+const INTERVAL_MIN: DurationSetting = DurationSetting::from_secs(1);
 /// Longer than a file is on its way into a snapshot, and than clocks differ.
-const ORPHAN_AGE_MIN: Span = Span::from_secs(3_600);
+const ORPHAN_AGE_MIN: DurationSetting = DurationSetting::from_secs(3_600);
 
 impl LakeConfig {
     /// The maintenance of these settings.
@@ -48,7 +48,7 @@ impl LakeConfig {
         if self.snapshots_kept == 0 {
             return range("lake.snapshots_kept", "must be at least 1");
         }
-        let kept = |span: Span| Some(span.0).filter(|span| !span.is_zero());
+        let kept = |span: DurationSetting| Some(span.0).filter(|span| !span.is_zero());
         let tenant_retention = self
             .tenant_retention
             .iter()

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use watershed_streams::Limits;
 
-use super::{Bytes, ConnectionsConfig};
+use super::{ConnectionsConfig, SizeSetting};
 
 /// Settings of streams; `WATERSHED_STREAMS_RATE` is `rate`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -19,7 +19,7 @@ pub struct StreamsConfig {
     /// Events that a subscription may receive at once after a pause.
     pub burst: u32,
     /// Bytes that are sent ahead of the acknowledgements of a client that uses `acks`.
-    pub window: Bytes,
+    pub window: SizeSetting,
 }
 
 impl Default for StreamsConfig {
@@ -29,7 +29,7 @@ impl Default for StreamsConfig {
             max_per_tenant: 10_000,
             rate: 10_000,
             burst: 10_000,
-            window: Bytes(4 << 20),
+            window: SizeSetting(4 << 20),
         }
     }
 }

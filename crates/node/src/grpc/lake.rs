@@ -8,19 +8,19 @@ use watershed_client::services::lake_service_server::LakeService;
 use watershed_lake::Lake;
 use watershed_schema::proto;
 
-use super::{lake_contents as contents, letters};
+use super::{dead_letters, lake_contents as contents};
 use crate::refusal::Refusal;
 use crate::{auth, tenant};
 
-pub(super) struct Keeper(pub(super) Node, pub(super) Option<Arc<Lake>>);
+pub(super) struct LakeApi(pub(super) Node, pub(super) Option<Arc<Lake>>);
 
 #[tonic::async_trait]
-impl LakeService for Keeper {
+impl LakeService for LakeApi {
     async fn list_dead_letters(
         &self,
         _: Request<proto::ListDeadLettersRequest>,
     ) -> Result<Response<proto::ListDeadLettersResponse>, Status> {
-        Ok(Response::new(letters::list(&self.0).await?))
+        Ok(Response::new(dead_letters::list(&self.0).await?))
     }
 
     async fn get_dead_letter(
@@ -28,7 +28,7 @@ impl LakeService for Keeper {
         request: Request<proto::GetDeadLetterRequest>,
     ) -> Result<Response<proto::GetDeadLetterResponse>, Status> {
         Ok(Response::new(
-            letters::get(&self.0, request.into_inner()).await?,
+            dead_letters::get(&self.0, request.into_inner()).await?,
         ))
     }
 
@@ -37,7 +37,7 @@ impl LakeService for Keeper {
         request: Request<proto::PurgeDeadLettersRequest>,
     ) -> Result<Response<proto::PurgeDeadLettersResponse>, Status> {
         auth::audit_detail("names", request.get_ref().names.clone());
-        let response = letters::purge(&self.0, request.into_inner().names).await?;
+        let response = dead_letters::purge(&self.0, request.into_inner().names).await?;
         auth::audit_failure(response.purged.iter().map(|one| &one.refused));
         Ok(Response::new(response))
     }

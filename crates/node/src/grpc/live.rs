@@ -15,19 +15,19 @@ use watershed_streams::{CONTENT_BYTES_MAX, Live, LiveRequest, LiveUpdate, Stream
 use crate::refusal::Refusal;
 use crate::sql::written;
 
-pub(super) fn asked(asked: proto::LiveRequest) -> LiveRequest {
-    let start = asked.start.map(|start| match start {
+pub(super) fn request_of(requested: proto::LiveRequest) -> LiveRequest {
+    let start = requested.start.map(|start| match start {
         Start::Now(now) => subscribe_request::Start::Now(now),
         Start::Earliest(earliest) => subscribe_request::Start::Earliest(earliest),
         Start::TimestampUs(from_us) => subscribe_request::Start::TimestampUs(from_us),
         Start::ResumeToken(token) => subscribe_request::Start::ResumeToken(token),
     });
     LiveRequest {
-        sql: asked.sql,
-        every: Duration::from_millis(asked.every_ms),
-        lateness: Duration::from_millis(asked.lateness_ms),
+        sql: requested.sql,
+        every: Duration::from_millis(requested.every_ms),
+        lateness: Duration::from_millis(requested.lateness_ms),
         request: proto::SubscribeRequest {
-            filter: asked.filter,
+            filter: requested.filter,
             start,
             ..proto::SubscribeRequest::default()
         },

@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use arrow::ipc::writer::StreamWriter;
-use bytes::Bytes;
 use futures::stream::{BoxStream, StreamExt as _, TryStreamExt as _};
 use tonic::{Request, Response, Status};
 use watershed_client::services::query_service_server::QueryService;
@@ -13,7 +11,6 @@ use watershed_schema::proto;
 use super::{Context, live};
 use crate::hot_tier::stale;
 use crate::refusal::Refusal;
-use crate::sql::written;
 use crate::{sql, tenant};
 
 /// Longest a caller whose query was too big should wait before the next.
@@ -37,7 +34,7 @@ impl From<QueryError> for Refusal {
             ErrorKind::Unavailable => Self::Unavailable(reason),
             ErrorKind::Internal => Self::Internal(reason),
         };
-        metrics::counter!("watershed_queries_failed_total", "reason" => refusal.word())
+        metrics::counter!("watershed_queries_failed_total", "reason" => refusal.as_str())
             .increment(1);
         refusal
     }
@@ -85,10 +82,10 @@ impl QueryService for Query {
         request: Request<proto::LiveRequest>,
     ) -> Result<Response<Self::LiveStream>, Status> {
         let tenant = tenant::of(&request.metadata().clone().into_headers())?;
-        let asked = request.into_inner();
+        let requested = request.into_inner();
         let streams = &self.0.streams;
         let live = streams
-            .live(tenant, live::asked(asked))
+            .live(tenant, live::request_of(requested))
             .await
             .map_err(Refusal::from)?;
         Ok(Response::new(live::ipc(live, streams)?))

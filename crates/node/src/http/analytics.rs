@@ -27,7 +27,9 @@ const EVENTS: &str = "text/event-stream";
 
 pub(super) fn routes() -> Router<Context> {
     let ask = |of: fn(&[u8]) -> serde_json::Result<Question>| {
-        post(move |State(context): State<Context>, request: Request| asked(context, request, of))
+        post(move |State(context): State<Context>, request: Request| {
+            requested(context, request, of)
+        })
     };
     Router::new()
         .route(
@@ -55,7 +57,7 @@ fn question<Q: DeserializeOwned>(
     serde_json::from_slice(text).map(of)
 }
 
-async fn asked(
+async fn requested(
     context: Context,
     request: Request,
     of: fn(&[u8]) -> serde_json::Result<Question>,
@@ -99,17 +101,17 @@ async fn read(
 fn event(reply: Result<&Reply, &Refusal>) -> Event {
     let encoded = reply
         .map_err(Clone::clone)
-        .and_then(|reply| Ok((word(reply), to_json(reply)?)));
-    let (word, data) = encoded.unwrap_or_else(|refusal| {
+        .and_then(|reply| Ok((name(reply), to_json(reply)?)));
+    let (name, data) = encoded.unwrap_or_else(|refusal| {
         (
             "error",
             json!({ "code": refusal.code() as i32, "message": refusal.to_string() }),
         )
     });
-    Event::default().event(word).data(data.to_string())
+    Event::default().event(name).data(data.to_string())
 }
 
-fn word(reply: &Reply) -> &'static str {
+fn name(reply: &Reply) -> &'static str {
     if matches!(reply, Reply::Progress(_)) {
         "progress"
     } else {

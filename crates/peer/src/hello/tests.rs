@@ -25,7 +25,7 @@ async fn sent_as(version: u16, greeting: &Greeting) -> Result<Greeting, DialErro
     receive(&mut bytes.as_slice()).await
 }
 
-fn code(result: Result<(), Refusal>) -> RefusalCode {
+fn code(result: Result<(), HandshakeRefusal>) -> RefusalCode {
     result.expect_err("refused").code
 }
 
@@ -50,7 +50,7 @@ async fn another_version_is_named_and_its_refusal_understood() {
         error.to_string(),
         "refused: the peer speaks protocol version 7, this node version 1"
     );
-    let refusal = Refusal::new(RefusalCode::Version, "too new");
+    let refusal = HandshakeRefusal::new(RefusalCode::Version, "too new");
     let error = sent_as(7, &Greeting::Refused(refusal.clone()))
         .await
         .expect_err("refused");
@@ -59,7 +59,7 @@ async fn another_version_is_named_and_its_refusal_understood() {
 
 #[tokio::test]
 async fn foreign_bytes_are_refused() {
-    for (bytes, words) in [
+    for (bytes, parts) in [
         (&b"GET / HTTP/1.1\r\n\r\n"[..], "does not speak"),
         (&[0x15, 3, 3, 0, 2][..], "speaks TLS"),
     ] {
@@ -67,7 +67,7 @@ async fn foreign_bytes_are_refused() {
             .await
             .expect_err("foreign")
             .to_string();
-        assert!(error.contains(words), "{error}");
+        assert!(error.contains(parts), "{error}");
     }
     let huge = [b"WSPR".as_slice(), &[0, 1, 1, 0, 0xff, 0, 0, 0]].concat();
     let error = receive(&mut huge.as_slice())

@@ -10,15 +10,15 @@ use tokio::time::Instant;
 use watershed_schema::NodeId;
 
 use super::backoff::Backoff;
-use super::{Message, Peer, View};
+use super::{Peer, PeerMessage, View};
 use crate::config::host_of;
 use crate::election::{Candidate, Key, elect};
 use crate::handshake::{Dialled, Handshaken, dial};
-use crate::home::Home;
+use crate::home::LocalNode;
 use crate::limits::{BACKOFF_MAX, HANDSHAKE_DEADLINE};
 use crate::link::Link;
 use crate::session::Session;
-use crate::{DialError, Refusal, RefusalCode};
+use crate::{DialError, HandshakeRefusal, RefusalCode};
 
 /// A session that lasted so long was good: the next dial does not wait.
 const LASTED: Duration = BACKOFF_MAX;
@@ -33,7 +33,7 @@ struct Current {
 }
 
 pub(super) struct State {
-    home: Arc<Home>,
+    home: Arc<LocalNode>,
     me: Peer,
     view: watch::Sender<View>,
     current: Option<Current>,
@@ -45,17 +45,17 @@ pub(super) struct State {
 }
 
 impl Actor for PeerActor {
-    type Msg = Message;
+    type Msg = PeerMessage;
     type State = State;
     type Arguments = (
-        Arc<Home>,
+        Arc<LocalNode>,
         NodeId,
         (watch::Sender<View>, watch::Receiver<View>),
     );
 
     async fn pre_start(
         &self,
-        myself: ActorRef<Message>,
+        myself: ActorRef<PeerMessage>,
         arguments: Self::Arguments,
     ) -> Result<State, ActorProcessingErr> {
         let (home, node, (view, watched)) = arguments;
@@ -79,15 +79,15 @@ impl Actor for PeerActor {
 
     async fn handle(
         &self,
-        _: ActorRef<Message>,
-        message: Message,
+        _: ActorRef<PeerMessage>,
+        message: PeerMessage,
         state: &mut State,
     ) -> Result<(), ActorProcessingErr> {
         match message {
-            Message::SetAddress(address) => state.set_address(address),
-            Message::Dial => state.dial(),
-            Message::Dialled(result) => state.dialled(result),
-            Message::Claim {
+            PeerMessage::SetAddress(address) => state.set_address(address),
+            PeerMessage::Dial => state.dial(),
+            PeerMessage::Dialled(result) => state.dialled(result),
+            PeerMessage::Claim {
                 candidate,
                 advertised,
                 reply,
@@ -97,17 +97,17 @@ impl Actor for PeerActor {
                     state.abandon(candidate.key);
                 }
             }
-            Message::Abandon(key) => state.abandon(key),
-            Message::Adopt(connection) => state.adopt(*connection),
-            Message::Rose(key, session) => state.rose(key, session),
-            Message::Fell(key, why) => state.fell(key, &why),
+            PeerMessage::Abandon(key) => state.abandon(key),
+            PeerMessage::Adopt(connection) => state.adopt(*connection),
+            PeerMessage::Rose(key, session) => state.rose(key, session),
+            PeerMessage::Fell(key, why) => state.fell(key, &why),
         }
         Ok(())
     }
 
     async fn post_stop(
         &self,
-        _: ActorRef<Message>,
+        _: ActorRef<PeerMessage>,
         state: &mut State,
     ) -> Result<(), ActorProcessingErr> {
         state.end().await;
@@ -138,7 +138,7 @@ impl State {
         let (home, me) = (Arc::clone(&self.home), self.me.clone());
         self.dialling = Some(tokio::spawn(async move {
             let result = dial(&home, &me, &address, Some(me.node)).await;
-            me.tell(Message::Dialled(result));
+            me.notify(PeerMessage::Dialled(result));
         }));
     }
 
@@ -149,7 +149,7 @@ impl State {
         let me = self.me.clone();
         let timer = tokio::spawn(async move {
             tokio::time::sleep(wait).await;
-            me.tell(Message::Dial);
+            me.notify(PeerMessage::Dial);
         });
         if let Some(earlier) = self.timer.replace(timer) {
             earlier.abort();
@@ -195,7 +195,7 @@ impl State {
         }
     }
 
-    fn claim(&mut self, candidate: Candidate, advertised: String) -> Result<(), Refusal> {
+    fn claim(&mut self, candidate: Candidate, advertised: String) -> Result<(), HandshakeRefusal> {
         self.is_known_there(&advertised)?;
         elect(
             self.me.node,
@@ -217,7 +217,7 @@ impl State {
     }
 
     /// A certificate names a host, the control log says whose host it is: no other node takes this one's number.
-    fn is_known_there(&self, advertised: &str) -> Result<(), Refusal> {
+    fn is_known_there(&self, advertised: &str) -> Result<(), HandshakeRefusal> {
         let view = self.view.borrow();
         let known = view
             .address
@@ -229,7 +229,7 @@ impl State {
                     "node {} is known at {known}, its certificate is for {advertised}",
                     self.me.node
                 );
-                Err(Refusal::new(RefusalCode::Identity, reason))
+                Err(HandshakeRefusal::new(RefusalCode::Identity, reason))
             }
             _ => Ok(()),
         }

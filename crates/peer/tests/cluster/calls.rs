@@ -9,7 +9,7 @@ fn pair() -> (Node, Node) {
     one.expect_connected(2, 5000);
     two.expect("seed 127.0.0.1:1", "err");
     crate::node::eventually(std::time::Duration::from_secs(5), "two knows one", || {
-        two.ask("wait 1 1000").contains("true").then_some(())
+        two.execute("wait 1 1000").contains("true").then_some(())
     });
     (one, two)
 }
@@ -56,7 +56,7 @@ fn a_deadline_is_an_unknown_outcome() {
     let millis: u64 = words[1].parse().expect("number");
     assert!((300..2000).contains(&millis), "{late}");
     // It was begun, and is dropped at the deadline.
-    assert_eq!(two.ask("count"), "ok 1 0");
+    assert_eq!(two.execute("count"), "ok 1 0");
 }
 
 #[test]
@@ -82,7 +82,7 @@ fn limits_are_named() {
     let absent = one.expect(&format!("call 3 {ECHO} 0 0 5000 100"), "err");
     assert!(absent.contains("Unreachable"), "{absent}");
     // Oversized calls were not sent.
-    assert_eq!(two.ask("count"), "ok 3 3");
+    assert_eq!(two.execute("count"), "ok 3 3");
 }
 
 #[test]
@@ -91,13 +91,13 @@ fn heartbeats_and_urgent_calls_pass_a_full_session() {
     let since = one.peer(2);
     // With 256 bytes for each call exactly 1 MiB: nothing fits beside them.
     let full: Vec<u64> = (0..4)
-        .map(|_| one.tell(&format!("call 2 {HOLD} 0 261788 20000 100")))
+        .map(|_| one.submit(&format!("call 2 {HOLD} 0 261788 20000 100")))
         .collect();
     crate::node::eventually(
         std::time::Duration::from_secs(5),
         "the session is full",
         || {
-            one.ask(&format!("call 2 {ECHO} 0 0 200 100"))
+            one.execute(&format!("call 2 {ECHO} 0 0 200 100"))
                 .contains("Busy")
                 .then_some(())
         },
@@ -137,7 +137,7 @@ fn a_cancelled_deadline_keeps_its_bytes_until_the_answer() {
     let (one, _two) = pair();
     // Four calls that fill the session give up after 300 ms; the peer drops them at the same time, so space returns.
     let full: Vec<u64> = (0..4)
-        .map(|_| one.tell(&format!("call 2 {HOLD} 0 261000 300 100")))
+        .map(|_| one.submit(&format!("call 2 {HOLD} 0 261000 300 100")))
         .collect();
     for call in full {
         assert!(one.answer(call).contains("Unknown"));

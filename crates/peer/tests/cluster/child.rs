@@ -94,18 +94,20 @@ async fn serve() {
     let answers = Arc::new(Answers::default());
     let fabric = match Fabric::start(config, Arc::clone(&answers) as Arc<dyn Service>).await {
         Ok(fabric) => Arc::new(fabric),
-        Err(error) => return say("0", &format!("err {error}")),
+        Err(error) => return print_note("0", &format!("err {error}")),
     };
-    say("0", &format!("ok {} {}", fabric.address(), fabric.boot()));
+    print_note("0", &format!("ok {} {}", fabric.address(), fabric.boot()));
     while let Some(line) = lines.recv().await {
         let words: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
         if words[1] == "stop" {
             let fabric = Arc::into_inner(fabric).expect("no command is under way");
             fabric.stop().await;
-            return say(&words[0], "ok");
+            return print_note(&words[0], "ok");
         }
         let (fabric, answers) = (Arc::clone(&fabric), Arc::clone(&answers));
-        tokio::spawn(async move { say(&words[0], &obey(&fabric, &answers, &words[1..]).await) });
+        tokio::spawn(
+            async move { print_note(&words[0], &obey(&fabric, &answers, &words[1..]).await) },
+        );
     }
 }
 
@@ -121,7 +123,7 @@ fn lines() -> mpsc::Receiver<String> {
     receiver
 }
 
-fn say(id: &str, what: &str) {
+fn print_note(id: &str, what: &str) {
     let line = format!("\n@{id} {}\n", what.replace('\n', " "));
     std::io::stdout()
         .lock()

@@ -8,7 +8,7 @@ use crate::node::{Node, SECRET, eventually};
 const MIB: u64 = 1024 * 1024;
 
 fn echo(from: &Node, to: u64) -> String {
-    from.ask(&format!("call {to} {ECHO} 0 1000 2000 1000"))
+    from.execute(&format!("call {to} {ECHO} 0 1000 2000 1000"))
 }
 
 #[test]
@@ -18,9 +18,9 @@ fn a_killed_node_comes_back_with_another_boot_id() {
     one.knows(&two);
     one.expect_connected(2, 5000);
     let (address, boot) = (two.address(), two.boot());
-    let hanging = one.tell(&format!("call 2 {} 0 0 30000 100", crate::child::HOLD));
+    let hanging = one.submit(&format!("call 2 {} 0 0 30000 100", crate::child::HOLD));
     eventually(Duration::from_secs(5), "the call arrives", || {
-        (two.ask("count") == "ok 1 0").then_some(())
+        (two.execute("count") == "ok 1 0").then_some(())
     });
     two.kill();
     let begun = Instant::now();
@@ -58,7 +58,7 @@ fn a_frozen_node_is_noticed_and_costs_no_memory() {
     one.expect(&format!("pound 2 64 500 {SWALLOW} 0 65536 50 100"), "ok");
     let before = one.memory_bytes();
     // Calls give up ten times before the frozen node is noticed: their bytes must count as long as they are in a queue.
-    let pounding = one.tell(&format!("pound 2 64 8000 {SWALLOW} 0 65536 50 100"));
+    let pounding = one.submit(&format!("pound 2 64 8000 {SWALLOW} 0 65536 50 100"));
     two.signal("STOP");
     let frozen = Instant::now();
     let mut most = before;
@@ -113,8 +113,8 @@ fn two_nodes_that_dial_each_other_use_one_session() {
         let two = Node::start(2);
         one.expect("remove 2", "ok");
         let (here, there) = (
-            one.tell(&format!("set 2 {}", two.address())),
-            two.tell(&format!("set 1 {}", one.address())),
+            one.submit(&format!("set 2 {}", two.address())),
+            two.submit(&format!("set 1 {}", one.address())),
         );
         assert_eq!(
             (one.answer(here), two.answer(there)),
@@ -184,9 +184,12 @@ fn connections(one: &Node, two: &Node) -> usize {
 #[test]
 fn seeds_make_nodes_known_and_removed_nodes_stay_away() {
     let (one, two) = (Node::start(1), Node::start(2));
-    assert_eq!(two.ask(&format!("seed {}", one.address())), "ok NodeId(1)");
     assert_eq!(
-        two.ask(&format!("seed {}", one.address())),
+        two.execute(&format!("seed {}", one.address())),
+        "ok NodeId(1)"
+    );
+    assert_eq!(
+        two.execute(&format!("seed {}", one.address())),
         "ok NodeId(1)",
         "a second time"
     );
@@ -204,7 +207,10 @@ fn seeds_make_nodes_known_and_removed_nodes_stay_away() {
 #[test]
 fn a_node_that_was_forgotten_comes_back() {
     let (one, two) = (Node::start(1), Node::start(2));
-    assert_eq!(two.ask(&format!("seed {}", one.address())), "ok NodeId(1)");
+    assert_eq!(
+        two.execute(&format!("seed {}", one.address())),
+        "ok NodeId(1)"
+    );
     one.expect("forget 2", "ok");
     eventually(Duration::from_secs(10), "it comes back", || {
         echo(&one, 2).starts_with("ok").then_some(())
@@ -216,7 +222,7 @@ fn a_node_stops_and_lets_go() {
     let (one, two) = (Node::start(1), Node::start(2));
     one.knows(&two);
     one.expect_connected(2, 5000);
-    assert_eq!(two.ask("stop"), "ok");
+    assert_eq!(two.execute("stop"), "ok");
     eventually(Duration::from_secs(2), "it is gone", || {
         one.peer(2).starts_with("down").then_some(())
     });

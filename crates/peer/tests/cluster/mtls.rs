@@ -52,7 +52,10 @@ fn nodes_know_each_other_by_their_certificates() {
         node(1, folder.path(), &authority),
         node(2, folder.path(), &authority),
     );
-    assert_eq!(two.ask(&format!("seed {}", one.address())), "ok NodeId(1)");
+    assert_eq!(
+        two.execute(&format!("seed {}", one.address())),
+        "ok NodeId(1)"
+    );
     assert!(
         two.expect(&format!("call 1 {WHO} 0 0 2000 100"), "ok")
             .ends_with(" 2")

@@ -85,14 +85,14 @@ impl Node {
     }
 
     /// Gives a command; its answer is requested with [`Self::answer`].
-    pub(crate) fn tell(&self, command: &str) -> u64 {
+    pub(crate) fn submit(&self, command: &str) -> u64 {
         let id = self.next.fetch_add(1, Ordering::SeqCst);
         self.write(&format!("{id} {command}"));
         id
     }
 
-    pub(crate) fn ask(&self, command: &str) -> String {
-        self.answer(self.tell(command))
+    pub(crate) fn execute(&self, command: &str) -> String {
+        self.answer(self.submit(command))
     }
 
     pub(crate) fn answer(&self, id: u64) -> String {
@@ -103,7 +103,7 @@ impl Node {
     }
 
     pub(crate) fn expect(&self, command: &str, beginning: &str) -> String {
-        let answer = self.ask(command);
+        let answer = self.execute(command);
         assert!(
             answer.starts_with(beginning),
             "node {}: {command}: {answer}\n{}",
@@ -123,7 +123,7 @@ impl Node {
 
     /// The node's report about a peer.
     pub(crate) fn peer(&self, id: u64) -> String {
-        let peers = self.ask("peers");
+        let peers = self.execute("peers");
         let words = peers
             .trim_start_matches("ok ")
             .split(';')
@@ -208,11 +208,11 @@ fn collect<T: Send + 'static>(
 pub(crate) fn eventually<T>(
     deadline: Duration,
     what: &str,
-    mut ask: impl FnMut() -> Option<T>,
+    mut execute: impl FnMut() -> Option<T>,
 ) -> T {
     let until = Instant::now() + deadline;
     loop {
-        if let Some(answer) = ask() {
+        if let Some(answer) = execute() {
             return answer;
         }
         assert!(Instant::now() < until, "not within {deadline:?}: {what}");

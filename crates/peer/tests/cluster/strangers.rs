@@ -17,7 +17,7 @@ fn another_secret_is_refused_on_both_sides() {
     one.expect_log("refused: node 2 and node 1 do not have the same secret");
     two.expect_log("the peer refused: node 2 and node 1 do not have the same secret");
     assert!(
-        one.ask(&format!("call 2 {ECHO} 0 0 1000 100"))
+        one.execute(&format!("call 2 {ECHO} 0 0 1000 100"))
             .contains("Unreachable")
     );
 }
@@ -100,7 +100,7 @@ fn silent_and_foreign_clients_delay_no_peer() {
     assert_eq!(silent[0].read(&mut byte).expect("closed, not timed out"), 0);
     two.expect_log("no handshake within 5s");
     assert!(
-        one.ask(&format!("call 2 {ECHO} 0 0 2000 100"))
+        one.execute(&format!("call 2 {ECHO} 0 0 2000 100"))
             .starts_with("ok")
     );
 }
@@ -122,7 +122,7 @@ fn bad_settings_name_the_field() {
             .started
             .starts_with("err cannot listen at 127.0.0.1")
     );
-    assert_eq!(one.ask("again"), "err this process is already a node");
+    assert_eq!(one.execute("again"), "err this process is already a node");
     let bad = one.expect("set 2 nowhere", "err");
     assert!(bad.contains("\"nowhere\" is not host:port"), "{bad}");
 }

@@ -179,10 +179,10 @@ impl Search {
 }
 
 impl Mode {
-    pub(crate) const WORDS: &'static str = "ordered, strict_order, strict_increase";
+    pub(crate) const NAMES: &'static str = "ordered, strict_order, strict_increase";
 
-    pub(crate) fn from_word(word: &str) -> Option<Self> {
-        Some(match word {
+    pub(crate) fn from_name(name: &str) -> Option<Self> {
+        Some(match name {
             "ordered" => Self::Ordered,
             "strict_order" => Self::StrictOrder,
             "strict_increase" => Self::StrictIncrease,
@@ -192,10 +192,10 @@ impl Mode {
 }
 
 impl Window {
-    pub(crate) const WORDS: &'static str = "first, step";
+    pub(crate) const NAMES: &'static str = "first, step";
 
-    pub(crate) fn from_word(word: &str) -> Option<Self> {
-        Some(match word {
+    pub(crate) fn from_name(name: &str) -> Option<Self> {
+        Some(match name {
             "first" => Self::First,
             "step" => Self::Step,
             _ => return None,

@@ -17,10 +17,10 @@ pub(crate) enum Grain {
 
 impl Grain {
     /// All words, for messages.
-    pub(crate) const WORDS: &'static str = "minute, hour, day, week, month";
+    pub(crate) const NAMES: &'static str = "minute, hour, day, week, month";
 
-    pub(crate) fn from_word(word: &str) -> Option<Self> {
-        Some(match word {
+    pub(crate) fn from_name(name: &str) -> Option<Self> {
+        Some(match name {
             "minute" => Self::Minute,
             "hour" => Self::Hour,
             "day" => Self::Day,
@@ -144,7 +144,7 @@ mod tests {
                     (grain.index(start), grain.index(end - 1), grain.index(end)),
                     (index, index, index + 1)
                 );
-                assert_eq!(Grain::from_word(grain.as_str()), Some(grain));
+                assert_eq!(Grain::from_name(grain.as_str()), Some(grain));
             }
         }
     }

@@ -47,10 +47,10 @@ impl CohortSpec {
     pub(crate) fn of(request: &proto::CohortRequest, now_us: i64) -> Result<Self, QueryError> {
         let grain = match request.granularity.as_str() {
             "" => Grain::Week,
-            word => CohortRule::grain(word).ok_or_else(|| {
+            label => CohortRule::grain(label).ok_or_else(|| {
                 QueryError::invalid(
                     "granularity",
-                    format!("{word:?} is not one of {}", CohortRule::GRAINS),
+                    format!("{label:?} is not one of {}", CohortRule::GRAINS),
                 )
             })?,
         };

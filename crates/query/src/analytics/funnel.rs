@@ -47,16 +47,16 @@ struct Group {
 
 const ATTEMPT: &str = "_attempt";
 
-fn word<T: Default>(
+fn label<T: Default>(
     what: &str,
-    word: &str,
+    label: &str,
     of: fn(&str) -> Option<T>,
-    words: &str,
+    names: &str,
 ) -> Result<T, QueryError> {
-    if word.is_empty() {
+    if label.is_empty() {
         return Ok(T::default());
     }
-    of(word).ok_or_else(|| QueryError::invalid(what, format!("{word:?} is not one of {words}")))
+    of(label).ok_or_else(|| QueryError::invalid(what, format!("{label:?} is not one of {names}")))
 }
 
 impl Funnel {
@@ -80,8 +80,8 @@ impl Funnel {
                 format!("{:?} is not a duration: {}", request.within, duration::FORM),
             )
         })?;
-        let window = word("window", &request.window, Window::from_word, Window::WORDS)?;
-        let mode = word("mode", &request.mode, Mode::from_word, Mode::WORDS)?;
+        let window = label("window", &request.window, Window::from_name, Window::NAMES)?;
+        let mode = label("mode", &request.mode, Mode::from_name, Mode::NAMES)?;
         Ok(Self {
             rules: Rules {
                 steps: steps.len(),

@@ -42,17 +42,17 @@ impl Engine {
     /// The result is returned in one piece, so the analysis can start again at any point.
     pub(crate) async fn analyse<A: Analysis>(
         &self,
-        asked: &Invocation<'_>,
+        request: &Invocation<'_>,
         analysis: &A,
         range: &Range,
     ) -> Result<(A::Fold, proto::Coverage), QueryError> {
         let mut attempts = Attempts::begin();
         loop {
-            match Box::pin(self.once(asked, analysis)).await {
+            match Box::pin(self.once(request, analysis)).await {
                 Err(error) if attempts.should_retry(&error) => {}
                 Err(error) => return Err(error),
                 Ok((fold, source, (events, hot))) => {
-                    return Ok((fold, source.coverage(range, asked.now_us, events, hot)));
+                    return Ok((fold, source.coverage(range, request.now_us, events, hot)));
                 }
             }
         }
@@ -60,15 +60,15 @@ impl Engine {
 
     async fn once<A: Analysis>(
         &self,
-        asked: &Invocation<'_>,
+        request: &Invocation<'_>,
         analysis: &A,
     ) -> Result<(A::Fold, Source, (u64, u64)), QueryError> {
         let memory_bytes = self.limits.memory_bytes;
         let of = |error| QueryError::of(error, memory_bytes);
-        let source = Source::pin(self, asked.tenant).await?;
+        let source = Source::pin(self, request.tenant).await?;
         let held =
             MemoryConsumer::new("answer").register(&source.session.runtime_env().memory_pool);
-        let plan = asked.planned(&source, analysis).await?;
+        let plan = request.planned(&source, analysis).await?;
         let mut rows = plan.execute().map_err(of)?;
         let (mut fold, mut events, mut hot) = (A::Fold::default(), 0, 0);
         while let Some(batch) = rows.next().await {

@@ -51,8 +51,8 @@ impl Track {
         step::check_name("event", &request.event)?;
         let every = match request.every.as_str() {
             "" => None,
-            word => Some(Grain::from_word(word).ok_or_else(|| {
-                QueryError::invalid("every", format!("{word:?} is not one of {}", Grain::WORDS))
+            label => Some(Grain::from_name(label).ok_or_else(|| {
+                QueryError::invalid("every", format!("{label:?} is not one of {}", Grain::NAMES))
             })?),
         };
         let by = if request.by.is_empty() {

@@ -15,9 +15,9 @@ use datafusion::logical_expr::{
     Accumulator, AggregateUDFImpl, GroupsAccumulator, Signature, Volatility,
 };
 
+use super::constants;
 use super::single::Single;
 use super::time_bucket::time_type;
-use super::words;
 use crate::analytics::calendar::Grain;
 use groups::CohortGroups;
 
@@ -39,8 +39,8 @@ impl CohortRule {
     pub(crate) const GRAINS: &'static str = "day, week, month";
 
     /// The granularities that cohorts have.
-    pub(crate) fn grain(word: &str) -> Option<Grain> {
-        Grain::from_word(word)
+    pub(crate) fn grain(label: &str) -> Option<Grain> {
+        Grain::from_name(label)
             .filter(|grain| matches!(grain, Grain::Day | Grain::Week | Grain::Month))
     }
 }
@@ -76,15 +76,15 @@ impl CohortRetention {
     fn groups(&self, args: &AccumulatorArgs<'_>) -> Result<CohortGroups> {
         let rule = match self.rule {
             Some(rule) => rule,
-            None => rule(&words::first(self.name(), args)?)?,
+            None => rule(&constants::first(self.name(), args)?)?,
         };
         Ok(CohortGroups::new(rule, self.first()))
     }
 }
 
-fn rule(words: &str) -> Result<CohortRule> {
-    let words: Vec<&str> = words.split_whitespace().collect();
-    let ([grain, periods] | [grain, periods, "rolling"]) = words[..] else {
+fn rule(constants: &str) -> Result<CohortRule> {
+    let constants: Vec<&str> = constants.split_whitespace().collect();
+    let ([grain, periods] | [grain, periods, "rolling"]) = constants[..] else {
         return exec_err!(
             "cohort_retention: the first argument is like 'week 8' or 'week 8 rolling'"
         );
@@ -97,7 +97,7 @@ fn rule(words: &str) -> Result<CohortRule> {
         (Some(grain), Some(periods)) => Ok(CohortRule {
             grain,
             periods,
-            is_rolling: words.len() == 3,
+            is_rolling: constants.len() == 3,
         }),
         _ => exec_err!(
             "cohort_retention: the first argument is {} and 1 to {} periods, like 'week 8'",

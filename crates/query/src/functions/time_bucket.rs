@@ -42,15 +42,15 @@ impl ScalarUDFImpl for TimeBucket {
     }
 
     fn invoke_with_args(&self, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        let [ColumnarValue::Scalar(ScalarValue::Utf8(Some(word))), times] = &args.args[..] else {
+        let [ColumnarValue::Scalar(ScalarValue::Utf8(Some(label))), times] = &args.args[..] else {
             return exec_err!(
                 "time_bucket: the interval must be a constant text, the second argument a time"
             );
         };
-        let Some(grain) = Grain::from_word(word) else {
+        let Some(grain) = Grain::from_name(label) else {
             return exec_err!(
-                "time_bucket: the interval is one of {}, not {word:?}",
-                Grain::WORDS
+                "time_bucket: the interval is one of {}, not {label:?}",
+                Grain::NAMES
             );
         };
         let times = times.to_array(args.number_rows)?;

@@ -14,9 +14,9 @@ use datafusion::logical_expr::{
     Accumulator, AggregateUDFImpl, GroupsAccumulator, Signature, Volatility,
 };
 
+use super::constants;
 use super::single::Single;
 use super::time_bucket::time_type;
-use super::words;
 use crate::analytics::attempt::{Mode, Rules, STEPS_MAX, Window};
 use crate::analytics::duration;
 use groups::{FunnelGroups, Layout};
@@ -71,7 +71,7 @@ impl WindowFunnel {
         let rules = match self.form {
             Form::Attempt { rules, .. } => rules,
             Form::Sql => rules(
-                &words::first(self.name(), args)?,
+                &constants::first(self.name(), args)?,
                 args.exprs.len() - self.layout().steps(),
             )?,
         };
@@ -85,12 +85,17 @@ pub(super) fn attempt_fields() -> Fields {
     Fields::from(vec![times, Field::new("split", DataType::Utf8, true)])
 }
 
-fn rules(words: &str, steps: usize) -> Result<Rules> {
-    let words: Vec<_> = words.split_whitespace().collect();
+fn rules(constants: &str, steps: usize) -> Result<Rules> {
+    let constants: Vec<_> = constants.split_whitespace().collect();
     // The duration may have several words: `1 hour 30 min strict_order`.
-    let with_duration =
-        |count: usize| Some((duration::parse(&words[..count].join(" "))?, &words[count..]));
-    let Some((within_us, words)) = (1..=words.len().min(16)).rev().find_map(with_duration) else {
+    let with_duration = |count: usize| {
+        Some((
+            duration::parse(&constants[..count].join(" "))?,
+            &constants[count..],
+        ))
+    };
+    let Some((within_us, constants)) = (1..=constants.len().min(16)).rev().find_map(with_duration)
+    else {
         return exec_err!(
             "window_funnel: the first argument is a duration, {}",
             duration::FORM
@@ -102,15 +107,15 @@ fn rules(words: &str, steps: usize) -> Result<Rules> {
         window: Window::First,
         mode: Mode::Ordered,
     };
-    for word in words {
-        match (Mode::from_word(word), Window::from_word(word)) {
+    for label in constants {
+        match (Mode::from_name(label), Window::from_name(label)) {
             (Some(mode), _) => rules.mode = mode,
             (None, Some(window)) => rules.window = window,
             (None, None) => {
                 return exec_err!(
-                    "window_funnel: {word:?} is neither a mode ({}) nor a window ({})",
-                    Mode::WORDS,
-                    Window::WORDS
+                    "window_funnel: {label:?} is neither a mode ({}) nor a window ({})",
+                    Mode::NAMES,
+                    Window::NAMES
                 );
             }
         }

@@ -29,7 +29,7 @@ pub(super) struct Slice {
 
 /// The position of an event among the slices.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Place {
+struct RowPosition {
     seq: Seq,
     slice: usize,
     row: usize,
@@ -39,7 +39,7 @@ struct Place {
 pub(super) struct Page {
     slices: Vec<Slice>,
     /// In order.
-    places: Vec<Place>,
+    places: Vec<RowPosition>,
     at: usize,
     to: Seq,
     is_over: bool,
@@ -51,7 +51,7 @@ impl Page {
         let places = |(slice, Slice { seqs, .. }): (usize, &Slice)| {
             seqs.iter()
                 .enumerate()
-                .map(|(row, seq)| Place {
+                .map(|(row, seq)| RowPosition {
                     seq: *seq,
                     slice,
                     row,
@@ -101,11 +101,11 @@ impl Page {
             .is_some_and(|place| place.seq.0 == expected)
     }
 
-    fn row_bytes(&self, place: Place) -> usize {
+    fn row_bytes(&self, place: RowPosition) -> usize {
         self.slices[place.slice].events.row(place.row).bytes()
     }
 
-    fn joined(&self, tenant: &TenantId, places: &[Place]) -> Result<EventBatch, QueryError> {
+    fn joined(&self, tenant: &TenantId, places: &[RowPosition]) -> Result<EventBatch, QueryError> {
         let parts: Vec<_> = places
             .iter()
             .map(|place| {

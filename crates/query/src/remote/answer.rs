@@ -27,12 +27,12 @@ impl Engine {
     pub fn states<'a>(
         &'a self,
         shard: ShardId,
-        asked: &'a PeerPartial,
+        requested: &'a PeerPartial,
     ) -> BoxFuture<'a, Result<PeerStates, QueryError>> {
         Box::pin(async move {
             // This takes no query slot: two busy nodes would wait for each other.
-            let (engine, asked) = (self.clone(), asked.clone());
-            let work = async move { Box::pin(engine.compute_states(shard, &asked)).await };
+            let (engine, requested) = (self.clone(), requested.clone());
+            let work = async move { Box::pin(engine.compute_states(shard, &requested)).await };
             self.spawn(Purpose::Query, self.limits.deadline, work)
                 .result()
                 .await
@@ -42,27 +42,27 @@ impl Engine {
     async fn compute_states(
         &self,
         shard: ShardId,
-        asked: &PeerPartial,
+        requested: &PeerPartial,
     ) -> Result<PeerStates, QueryError> {
-        let question = asked
+        let question = requested
             .question
             .as_ref()
             .and_then(|request| request.question.as_ref());
         match question.ok_or_else(|| QueryError::invalid("question", "is missing"))? {
             Question::Track(track) => {
-                self.states_of(shard, asked, &Track::of(track, asked.now_us)?)
+                self.states_of(shard, requested, &Track::of(track, requested.now_us)?)
                     .await
             }
             Question::Funnel(funnel) => {
-                self.states_of(shard, asked, &Funnel::of(funnel, asked.now_us)?)
+                self.states_of(shard, requested, &Funnel::of(funnel, requested.now_us)?)
                     .await
             }
             Question::Cohort(cohort) => {
-                self.states_of(shard, asked, &CohortSpec::of(cohort, asked.now_us)?)
+                self.states_of(shard, requested, &CohortSpec::of(cohort, requested.now_us)?)
                     .await
             }
             Question::Ratio(ratio) => {
-                self.states_of(shard, asked, &Ratio::of(ratio, asked.now_us)?)
+                self.states_of(shard, requested, &Ratio::of(ratio, requested.now_us)?)
                     .await
             }
         }
@@ -71,18 +71,18 @@ impl Engine {
     async fn states_of(
         &self,
         shard: ShardId,
-        asked: &PeerPartial,
+        requested: &PeerPartial,
         analysis: &impl Analysis,
     ) -> Result<PeerStates, QueryError> {
         let of = |error: DataFusionError| QueryError::of(error, self.limits.memory_bytes);
-        let tenant = TenantId::new(&asked.tenant)
+        let tenant = TenantId::new(&requested.tenant)
             .map_err(|error| QueryError::invalid("tenant", error.to_string()))?;
         let range = HotRange {
             shard,
-            trimmed: Seq(asked.from_seq),
-            to: Seq(asked.to_seq_exclusive),
+            trimmed: Seq(requested.from_seq),
+            to: Seq(requested.to_seq_exclusive),
         };
-        let (source, slice) = Source::slice(self, &tenant, range, asked.counts_hot)?;
+        let (source, slice) = Source::slice(self, &tenant, range, requested.counts_hot)?;
         let Executable { plan, context } = Box::pin(Executable::of(analysis.plan(&source)?))
             .await
             .map_err(of)?;

@@ -101,7 +101,7 @@ impl RemoteStates {
         if from >= to {
             return Ok(None);
         }
-        let (batches, next) = match self.asked().await {
+        let (batches, next) = match self.requested().await {
             Ok((batches, next)) => {
                 self.scan.progress.read_hot(next.0 - from.0);
                 (stream::iter(batches.into_iter().map(Ok)).boxed(), next)
@@ -116,17 +116,18 @@ impl RemoteStates {
         Ok(Some(batches))
     }
 
-    async fn asked(&self) -> Result<(Vec<RecordBatch>, Seq), HotTierError> {
+    async fn requested(&self) -> Result<(Vec<RecordBatch>, Seq), HotTierError> {
         let (from, to) = (
             self.scan.request.from_seq,
             self.scan.request.to_seq_exclusive,
         );
-        let asked = PeerPartial {
+        let requested = PeerPartial {
             from_seq: from.0,
             to_seq_exclusive: to.0,
             ..PeerPartial::clone(&self.question)
         };
-        let PeerStates { arrow, next_seq } = self.scan.hot.states(self.scan.shard, &asked).await?;
+        let PeerStates { arrow, next_seq } =
+            self.scan.hot.states(self.scan.shard, &requested).await?;
         if next_seq <= from.0 || next_seq > to.0 {
             return Err(HotTierError::Refused(format!(
                 "states of {from} to {next_seq}, expected those up to {to}"

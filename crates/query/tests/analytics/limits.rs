@@ -40,12 +40,12 @@ async fn refused_track(world: &World, change: impl FnOnce(&mut proto::TrackReque
         .expect_err("refused")
 }
 
-fn says(error: &QueryError, field: &str, word: &str) {
+fn expected(error: &QueryError, field: &str, label: &str) {
     assert_eq!(error.kind(), ErrorKind::InvalidArgument, "{error}");
     let text = error.to_string();
     assert!(
-        text.starts_with(&format!("{field}: ")) && text.contains(word),
-        "{field}, {word}: {text}"
+        text.starts_with(&format!("{field}: ")) && text.contains(label),
+        "{field}, {label}: {text}"
     );
 }
 
@@ -53,27 +53,27 @@ fn says(error: &QueryError, field: &str, word: &str) {
 async fn a_refused_count_names_field_and_limit() {
     let world = world(LIMITS).await;
     world.push("shop", &[event(DAY0_US, "a", "A")]);
-    says(
+    expected(
         &refused_track(&world, |track| track.event = "x".repeat(1025)).await,
         "event",
         "1024",
     );
-    says(
+    expected(
         &refused_track(&world, |track| track.aggregate = "mode".into()).await,
         "aggregate",
         "count_distinct",
     );
-    says(
+    expected(
         &refused_track(&world, |track| track.aggregate = "sum".into()).await,
         "field",
         "missing",
     );
-    says(
+    expected(
         &refused_track(&world, |track| track.field = "properties.x".into()).await,
         "field",
         "count",
     );
-    says(
+    expected(
         &refused_track(&world, |track| {
             (track.aggregate, track.field) = ("sum".into(), "nonsense".into());
         })
@@ -81,7 +81,7 @@ async fn a_refused_count_names_field_and_limit() {
         "field",
         "properties",
     );
-    says(
+    expected(
         &refused_track(&world, |track| {
             (track.aggregate, track.field) = ("sum".into(), "event_name".into());
         })
@@ -89,37 +89,37 @@ async fn a_refused_count_names_field_and_limit() {
         "field",
         "numbers",
     );
-    says(
+    expected(
         &refused_track(&world, |track| track.q = 1.5).await,
         "q",
         "0 and 1",
     );
-    says(
+    expected(
         &refused_track(&world, |track| track.by = "labels.x".into()).await,
         "by",
         "traits",
     );
-    says(
+    expected(
         &refused_track(&world, |track| track.by = "properties.".into()).await,
         "by",
         "path",
     );
-    says(
+    expected(
         &refused_track(&world, |track| track.every = "year".into()).await,
         "every",
         "month",
     );
-    says(
+    expected(
         &refused_track(&world, |track| track.since = "7 fortnights".into()).await,
         "since",
         "7d",
     );
-    says(
+    expected(
         &refused_track(&world, |track| track.from = "yesterday".into()).await,
         "from",
         "RFC 3339",
     );
-    says(
+    expected(
         &refused_track(&world, |track| {
             (track.since, track.to) = ("7d".into(), "2026-03-04T00:00:00Z".into());
         })
@@ -130,11 +130,11 @@ async fn a_refused_count_names_field_and_limit() {
     let backwards = |track: &mut proto::TrackRequest| {
         (track.from, track.to) = ("2026-03-04T00:00:00Z".into(), "2026-03-03T00:00:00Z".into());
     };
-    says(&refused_track(&world, backwards).await, "to", "before");
+    expected(&refused_track(&world, backwards).await, "to", "before");
     let long = |track: &mut proto::TrackRequest| {
         (track.every, track.since) = ("minute".into(), "1y".into());
     };
-    says(&refused_track(&world, long).await, "every", "100000");
+    expected(&refused_track(&world, long).await, "every", "100000");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -157,19 +157,19 @@ async fn a_condition_is_an_expression_over_the_tenants_events() {
         ("event_name = 'a') OR (true", "end of expression"),
         ("", "expression"),
     ];
-    for (filter, word) in cases {
-        says(
+    for (filter, label) in cases {
+        expected(
             &refused_track(&world, |track| track.filters = vec![filter.to_owned()]).await,
             "filters",
-            word,
+            label,
         );
     }
-    says(
+    expected(
         &refused_track(&world, |track| track.filters = vec!["true".into(); 33]).await,
         "filters",
         "32",
     );
-    says(
+    expected(
         &refused_track(&world, |track| track.filters = vec![" ".repeat(17 << 10)]).await,
         "filters",
         "16384",
@@ -251,15 +251,15 @@ async fn refused_funnels_cohorts_and_ratios_name_the_field() {
             "column",
         ),
     ];
-    for (request, field, word) in funnels {
-        says(
+    for (request, field, label) in funnels {
+        expected(
             &world
                 .engine
                 .funnel(&shop, &request, DAY0_US)
                 .await
                 .expect_err("refused"),
             field,
-            word,
+            label,
         );
     }
     let cohort = proto::CohortRequest {
@@ -302,15 +302,15 @@ async fn refused_funnels_cohorts_and_ratios_name_the_field() {
             "day, week, month",
         ),
     ];
-    for (request, field, word) in cohorts {
-        says(
+    for (request, field, label) in cohorts {
+        expected(
             &world
                 .engine
                 .cohort(&shop, &request, DAY0_US)
                 .await
                 .expect_err("refused"),
             field,
-            word,
+            label,
         );
     }
     let ratio = proto::RatioRequest {
@@ -318,7 +318,7 @@ async fn refused_funnels_cohorts_and_ratios_name_the_field() {
         b: Some(step("")),
         ..Default::default()
     };
-    says(
+    expected(
         &world
             .engine
             .ratio(&shop, &ratio, DAY0_US)
@@ -419,15 +419,15 @@ async fn a_caller_who_left_is_not_worked_for() {
     let world = world(LIMITS).await;
     world.push("shop", &many(20_000));
     let engine = world.engine.clone();
-    let asked =
+    let requested =
         tokio::spawn(async move { engine.funnel(&tenant("shop"), &funnel(), DAY0_US).await });
     let deadline = Instant::now() + Duration::from_secs(30);
     while world.hot.pages.load(Ordering::Relaxed) < 5 {
         assert!(Instant::now() < deadline, "the work never began");
         tokio::task::yield_now().await;
     }
-    asked.abort();
-    assert!(asked.await.expect_err("was dropped").is_cancelled());
+    requested.abort();
+    assert!(requested.await.expect_err("was dropped").is_cancelled());
     // Reads in progress end, and no new ones start.
     let mut before = world.hot.pages.load(Ordering::Relaxed);
     let mut quiet = Instant::now();

@@ -103,7 +103,7 @@ const REMOTE: Way = Way {
     is_of_another_form: false,
 };
 
-async fn asked(world: &World, way: Way) -> (Vec<String>, usize) {
+async fn requested(world: &World, way: Way) -> (Vec<String>, usize) {
     world.hot.slices.store(0, Ordering::Relaxed);
     world.hot.are_here.store(way.are_here, Ordering::Relaxed);
     world
@@ -127,7 +127,7 @@ async fn what_another_node_has_is_aggregated_there_or_read_in_pages() {
     world.hot.slice.store(SLICE, Ordering::Relaxed);
     for (archived, part) in [(0, 0.0), (EVENTS / 2, 0.5)] {
         world.archive(part).await;
-        let (expected, asked_for) = asked(
+        let (expected, requested_for) = requested(
             &world,
             Way {
                 are_here: true,
@@ -135,8 +135,8 @@ async fn what_another_node_has_is_aggregated_there_or_read_in_pages() {
             },
         )
         .await;
-        assert_eq!(asked_for, 0, "everything is here");
-        let (by_states, slices) = asked(&world, REMOTE).await;
+        assert_eq!(requested_for, 0, "everything is here");
+        let (by_states, slices) = requested(&world, REMOTE).await;
         assert_eq!(by_states, expected, "{archived} events are in the lake");
         let remote = (EVENTS - archived).unsigned_abs() / u64::from(SHARDS) * u64::from(SHARDS - 1);
         let questions = expected.len();
@@ -145,7 +145,7 @@ async fn what_another_node_has_is_aggregated_there_or_read_in_pages() {
             "{slices} slices for {questions} requests"
         );
         let once = questions * usize::from(SHARDS - 1);
-        let (by_pages, refused) = asked(
+        let (by_pages, refused) = requested(
             &world,
             Way {
                 slices_max: 0,
@@ -158,7 +158,7 @@ async fn what_another_node_has_is_aggregated_there_or_read_in_pages() {
             (expected.clone(), once),
             "each shard is asked for states once"
         );
-        let (of_another_form, refused) = asked(
+        let (of_another_form, refused) = requested(
             &world,
             Way {
                 is_of_another_form: true,
@@ -172,7 +172,7 @@ async fn what_another_node_has_is_aggregated_there_or_read_in_pages() {
             "states of another form are not used"
         );
         assert_eq!(
-            asked(
+            requested(
                 &world,
                 Way {
                     slices_max: 5,

@@ -22,7 +22,7 @@ fn table(rows: &[RecordBatch]) -> String {
         .join("\n")
 }
 
-async fn asked(world: &World, sql: &str) -> String {
+async fn request(world: &World, sql: &str) -> String {
     table(
         &world
             .sql("shop", sql)
@@ -61,20 +61,20 @@ async fn scalars() {
         world.archive(part).await;
         let sql = "SELECT json_get(properties, 'price') v FROM events WHERE json_get(properties, 'deep.x.1') = '2'";
         assert_eq!(
-            asked(&world, sql).await,
+            request(&world, sql).await,
             "12345678901234567890.5",
             "{part} archived"
         );
         let sql =
             "SELECT time_bucket('day', timestamp) d, count(*) FROM events GROUP BY d ORDER BY d";
         assert_eq!(
-            asked(&world, sql).await,
+            request(&world, sql).await,
             "2026-03-04T00:00:00Z 3\n2026-03-05T00:00:00Z 1",
             "{part} archived"
         );
         let sql = "SELECT DISTINCT time_bucket('week', timestamp) w, time_bucket('month', timestamp) m FROM events";
         assert_eq!(
-            asked(&world, sql).await,
+            request(&world, sql).await,
             "2026-03-02T00:00:00Z 2026-03-01T00:00:00Z",
             "{part} archived"
         );
@@ -84,31 +84,31 @@ async fn scalars() {
 #[tokio::test(flavor = "multi_thread")]
 async fn aggregates() {
     let world = shop().await;
-    let funnel = |words: &str| {
+    let funnel = |parts: &str| {
         format!(
-            "window_funnel('{words}', timestamp, _shard, _seq, event_name = 'Signup', event_name = 'Paid')"
+            "window_funnel('{parts}', timestamp, _shard, _seq, event_name = 'Signup', event_name = 'Paid')"
         )
     };
     for part in [0.0, 0.5, 1.0] {
         world.archive(part).await;
-        let grouped = |words: &str| {
+        let grouped = |parts: &str| {
             format!(
                 "SELECT actor_id, {} f FROM events GROUP BY actor_id ORDER BY 1",
-                funnel(words)
+                funnel(parts)
             )
         };
         assert_eq!(
-            asked(&world, &grouped("1h")).await,
+            request(&world, &grouped("1h")).await,
             "A 2\nB 1",
             "{part} archived"
         );
         assert_eq!(
-            asked(&world, &grouped("25h strict_order step")).await,
+            request(&world, &grouped("25h strict_order step")).await,
             "A 2\nB 2",
             "{part} archived"
         );
         assert_eq!(
-            asked(
+            request(
                 &world,
                 &format!("SELECT {} f FROM events WHERE actor_id = 'B'", funnel("2d"))
             )
@@ -116,7 +116,7 @@ async fn aggregates() {
             "2"
         );
         assert_eq!(
-            asked(
+            request(
                 &world,
                 &format!(
                     "SELECT {} f FROM events WHERE actor_id = 'unknown'",
@@ -127,7 +127,7 @@ async fn aggregates() {
             "0"
         );
         assert_eq!(
-            asked(
+            request(
                 &world,
                 &format!(
                     "SELECT {} FILTER (WHERE event_name <> 'Paid') f FROM events",
@@ -141,7 +141,7 @@ async fn aggregates() {
             SELECT cohort_retention('day 3', timestamp, event_name = 'Signup', event_name = 'Paid') r FROM events GROUP BY actor_id
             ) GROUP BY 1";
         assert_eq!(
-            asked(&world, cohort).await,
+            request(&world, cohort).await,
             "2026-03-04T00:00:00Z 2 1",
             "{part} archived"
         );
@@ -181,9 +181,9 @@ async fn wrong_use_is_the_callers_and_named() {
             "366",
         ),
     ];
-    for (sql, word) in cases {
+    for (sql, label) in cases {
         let error = world.sql("shop", sql).await.expect_err(sql);
         assert_eq!(error.kind(), ErrorKind::InvalidArgument, "{sql}: {error}");
-        assert!(error.to_string().contains(word), "{sql}: {error}");
+        assert!(error.to_string().contains(label), "{sql}: {error}");
     }
 }

@@ -144,25 +144,25 @@ impl HotTier for Hot {
     async fn states(
         &self,
         shard: ShardId,
-        asked: &PeerPartial,
+        requested: &PeerPartial,
     ) -> Result<PeerStates, HotTierError> {
         if self.slices.fetch_add(1, Ordering::Relaxed) >= self.slices_max.load(Ordering::Relaxed) {
             return Err(HotTierError::Refused("of an older version".to_owned()));
         }
-        let to_seq_exclusive = asked
+        let to_seq_exclusive = requested
             .to_seq_exclusive
-            .min(asked.from_seq + self.slice.load(Ordering::Relaxed));
-        let counts_hot = asked.counts_hot ^ self.is_of_another_form.load(Ordering::Relaxed);
-        let asked = PeerPartial {
+            .min(requested.from_seq + self.slice.load(Ordering::Relaxed));
+        let counts_hot = requested.counts_hot ^ self.is_of_another_form.load(Ordering::Relaxed);
+        let requested = PeerPartial {
             to_seq_exclusive,
             counts_hot,
-            ..asked.clone()
+            ..requested.clone()
         };
         let states = self
             .other
             .get()
             .expect("a node")
-            .states(shard, &asked)
+            .states(shard, &requested)
             .await;
         states.map_err(|error| match error {
             QueryError::Hot(error) => error,

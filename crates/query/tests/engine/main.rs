@@ -432,9 +432,9 @@ async fn wrong_sql_is_the_callers_and_named() {
         ("SELECT 1; SELECT 2", "more than one"),
         ("DROP TABLE events", "refused"),
     ]);
-    for (sql, word) in cases {
+    for (sql, label) in cases {
         let error = world.rows("a", sql).await.expect_err(sql);
         assert_eq!(error.kind(), ErrorKind::InvalidArgument, "{sql}: {error}");
-        assert!(error.to_string().contains(word), "{sql}: {error}");
+        assert!(error.to_string().contains(label), "{sql}: {error}");
     }
 }

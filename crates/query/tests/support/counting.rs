@@ -21,7 +21,7 @@ use object_store::{
 #[derive(Debug, Default)]
 pub(crate) struct Counting {
     inner: LocalFileSystem,
-    asked: Mutex<BTreeMap<String, usize>>,
+    request: Mutex<BTreeMap<String, usize>>,
 }
 
 impl Counting {
@@ -31,17 +31,17 @@ impl Counting {
 
     /// Requests for files with this ending since the last time, by file.
     pub(crate) fn take(&self, ending: &str) -> BTreeMap<String, usize> {
-        let mut asked = self.asked.lock().expect("whole");
-        let (taken, rest) = std::mem::take(&mut *asked)
+        let mut request = self.request.lock().expect("whole");
+        let (taken, rest) = std::mem::take(&mut *request)
             .into_iter()
             .partition(|(path, _)| path.ends_with(ending));
-        *asked = rest;
+        *request = rest;
         taken
     }
 
     fn note(&self, path: &Path) {
         *self
-            .asked
+            .request
             .lock()
             .expect("whole")
             .entry(path.to_string())

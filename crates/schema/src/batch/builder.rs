@@ -265,7 +265,7 @@ fn facts_of(row: usize, values: &[Option<Value<'_>>]) -> Result<Facts, BatchErro
             })
     };
     let id = text(Column::Id)?;
-    let event_type = EventType::from_word(text(Column::EventType)?).ok_or(BatchError::Lacks {
+    let event_type = EventType::from_name(text(Column::EventType)?).ok_or(BatchError::Lacks {
         row,
         column: "a known event_type",
     })?;

@@ -20,7 +20,7 @@ use crate::json::{self, Loose as _, Object};
 use crate::trace_context::TraceParent;
 use crate::{Fault, excerpt};
 pub(super) use reshape::is_flattened;
-use reshape::{Envelope, Message};
+use reshape::{DebeziumMessage, Envelope};
 pub(super) use schema::Schemas;
 
 /// The fields of the envelope that have a column.
@@ -37,7 +37,7 @@ pub(super) fn change<'a>(
     } else {
         Some(record.clone())
     };
-    let Some(message) = value.map(Message::of).transpose()?.flatten() else {
+    let Some(message) = value.map(DebeziumMessage::of).transpose()?.flatten() else {
         return Ok(None);
     };
     let Some(envelope) = Envelope::of(message, record)? else {

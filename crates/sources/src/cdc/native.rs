@@ -51,8 +51,8 @@ pub(super) fn change<'a>(record: &Object<'a>) -> Result<Change<'a>, Fault> {
     })
 }
 
-fn operation(word: &str) -> Result<Operation, Fault> {
-    Ok(match word.to_ascii_uppercase().as_str() {
+fn operation(label: &str) -> Result<Operation, Fault> {
+    Ok(match label.to_ascii_uppercase().as_str() {
         "INSERT" => Operation::Insert,
         "UPDATE" => Operation::Update,
         "DELETE" => Operation::Delete,
@@ -61,7 +61,7 @@ fn operation(word: &str) -> Result<Operation, Fault> {
         _ => {
             return Err((
                 "operation",
-                format!("`{word}` is not one of INSERT, UPDATE, DELETE, READ, TRUNCATE"),
+                format!("`{label}` is not one of INSERT, UPDATE, DELETE, READ, TRUNCATE"),
             ));
         }
     })

@@ -165,14 +165,14 @@ fn every_rule_of_the_plain_shape() {
     for (rule, more, column, text) in rules {
         hold(PATH, &[(rule, native(more), &[(column, text)])]);
     }
-    for word in ["INSERT", "UPDATE", "DELETE", "READ", "TRUNCATE"] {
+    for label in ["INSERT", "UPDATE", "DELETE", "READ", "TRUNCATE"] {
         let row = row(
             PATH,
-            &format!(r#"{{"operation":"{}","table":"t"}}"#, word.to_lowercase()),
+            &format!(r#"{{"operation":"{}","table":"t"}}"#, label.to_lowercase()),
         );
         assert_eq!(
             (row["db_operation"].as_str(), row["event_name"].as_str()),
-            (word, format!("t.{word}").as_str())
+            (label, format!("t.{label}").as_str())
         );
     }
 }
@@ -244,14 +244,14 @@ fn envelope(op: &str, more: &str) -> String {
 
 #[test]
 fn debezium_operations_keys_and_ties() {
-    for (op, word) in [
+    for (op, label) in [
         ("c", "INSERT"),
         ("u", "UPDATE"),
         ("d", "DELETE"),
         ("r", "READ"),
         ("t", "TRUNCATE"),
     ] {
-        assert_eq!(row(PATH, &envelope(op, ""))["db_operation"], word);
+        assert_eq!(row(PATH, &envelope(op, ""))["db_operation"], label);
     }
     let keyed = |key: &str| {
         row(

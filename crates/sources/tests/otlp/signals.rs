@@ -60,10 +60,10 @@ fn a_log_fills_its_columns() {
         "{}",
         row["data"]
     );
-    let level = |number, word: &str| {
+    let level = |number, label: &str| {
         let log = LogRecord {
             severity_number: number,
-            severity_text: word.into(),
+            severity_text: label.into(),
             ..Default::default()
         };
         one(Signal::Logs, &logs(vec![log]))
@@ -82,7 +82,7 @@ fn a_log_fills_its_columns() {
     assert!(
         levels
             .iter()
-            .all(|(number, word)| level(*number, "").as_deref() == Some(*word))
+            .all(|(number, label)| level(*number, "").as_deref() == Some(*label))
     );
     assert_eq!(level(9, "Notice").as_deref(), Some("info"));
     assert_eq!(level(0, ""), None);

@@ -34,7 +34,7 @@ pub(crate) struct ShardPlace {
 
 /// The read position of each shard, and the first events of the open windows.
 #[derive(Debug)]
-pub(super) struct Places {
+pub(super) struct ResumePoints {
     every_us: i64,
     read: BTreeMap<ShardId, Seq>,
     /// By begin of the window.
@@ -44,7 +44,7 @@ pub(super) struct Places {
     closed_before_us: i64,
 }
 
-impl Places {
+impl ResumePoints {
     /// `cursors`: where the stream begins.
     pub(super) fn new(
         every_us: i64,
@@ -165,7 +165,7 @@ mod tests {
     #[test]
     fn who_resumes_reads_the_open_windows_again_and_counts_nothing_twice() {
         let cursors = || [(A, Seq(10)), (B, Seq(1))].into_iter();
-        let mut places = Places::new(
+        let mut places = ResumePoints::new(
             100,
             cursors(),
             &LivePlace {
@@ -188,7 +188,7 @@ mod tests {
             (&[shard(A, 11, 14), shard(B, 1, 1)][..], 3)
         );
 
-        let mut again = Places::new(100, [(A, Seq(11)), (B, Seq(1))].into_iter(), &place);
+        let mut again = ResumePoints::new(100, [(A, Seq(11)), (B, Seq(1))].into_iter(), &place);
         assert!(again.saw(A, Seq(11), 150));
         assert!(!again.saw(A, Seq(12), 90), "of a window that was reported");
         assert!(

@@ -12,7 +12,7 @@ use watershed_query::{LiveLimits, LiveQuery, Windows};
 use watershed_schema::proto::subscribe_request::Start;
 use watershed_schema::{TenantId, proto};
 
-use super::place::{LivePlace, Places, ShardPlace};
+use super::place::{LivePlace, ResumePoints, ShardPlace};
 use super::{EventTime, Live, LiveRequest, TICK, micros};
 use crate::error::StreamError;
 use crate::pace::Pace;
@@ -67,7 +67,7 @@ impl Streams {
             .cursors
             .iter()
             .map(|cursor| (cursor.shard, cursor.next));
-        let places = Places::new(micros(every), cursors, &resumed);
+        let places = ResumePoints::new(micros(every), cursors, &resumed);
         Ok(Live {
             time: EventTime {
                 newest: BTreeMap::new(),

@@ -10,7 +10,7 @@ use super::{End, Order, Worker};
 use crate::manifest::{Container, Handler, PodSpec, Probe};
 use crate::probe::{self, Prober, Verdict};
 use crate::process;
-use crate::shell::{say, signal};
+use crate::shell::{print_note, signal};
 
 const TICK: Duration = Duration::from_millis(50);
 
@@ -96,7 +96,7 @@ impl Worker {
             Some(Verdict::Good) => self.set_ready(true)?,
             Some(Verdict::Bad(reason)) => {
                 if self.world.board.set_ready(&self.start.pod, false)? {
-                    say(&format!("{}: is not ready: {reason}", self.start.pod));
+                    print_note(&format!("{}: is not ready: {reason}", self.start.pod));
                 }
                 self.note(|status| status.ready_since = None);
             }
@@ -115,7 +115,7 @@ impl Worker {
     fn set_ready(&self, is_ready: bool) -> anyhow::Result<()> {
         let is_news = self.world.board.set_ready(&self.start.pod, is_ready)?;
         if is_news {
-            say(&format!(
+            print_note(&format!(
                 "{}: is {}",
                 self.start.pod,
                 if is_ready { "ready" } else { "no longer ready" }
@@ -162,7 +162,7 @@ impl Worker {
             Instant::now(),
             Duration::from_secs(self.spec().termination_grace_period_seconds),
         );
-        say(&format!(
+        print_note(&format!(
             "{name}: is asked to end, within {} s",
             grace.as_secs()
         ));
@@ -170,7 +170,7 @@ impl Worker {
         if let Some(handler) = &self.what().lifecycle.pre_stop
             && let Err(error) = self.handle(handler, child.id(), grace)
         {
-            say(&format!("{name}: preStop: {error:#}"));
+            print_note(&format!("{name}: preStop: {error:#}"));
         }
         if child.try_wait()?.is_none() {
             signal(child.id(), "TERM")?;
@@ -180,7 +180,7 @@ impl Worker {
                 break exit;
             }
             if begin.elapsed() > grace {
-                say(&format!(
+                print_note(&format!(
                     "{name}: did not end within {} s, is killed",
                     grace.as_secs()
                 ));
@@ -190,7 +190,7 @@ impl Worker {
             }
             std::thread::sleep(TICK);
         };
-        say(&format!(
+        print_note(&format!(
             "{name}: {} after {:.1} s",
             describe(exit),
             begin.elapsed().as_secs_f64()

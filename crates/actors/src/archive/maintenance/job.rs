@@ -223,7 +223,7 @@ impl Work {
                 .files
                 .extend(ranges.iter().flat_map(|range| range.files.all().cloned()));
             logged
-                .letters
+                .dead_letters
                 .extend_from_slice(&shard.dead_letters().await?);
         }
         let rule = OrphanRule {

@@ -8,7 +8,7 @@ use watershed_schema::{BatchBuilder, Column, LogRecord, TenantId, Term};
 use super::*;
 
 struct World {
-    machine: Machine,
+    machine: ShardMachine,
     last: u64,
     _dir: tempfile::TempDir,
 }
@@ -19,7 +19,7 @@ impl World {
         let store = Store::open(&dir.path().join("shard.db"), Options::default()).expect("opens");
         let committed = Arc::new(Committed::new(Backlog::new(1 << 30)));
         Self {
-            machine: Machine { committed, store },
+            machine: ShardMachine { committed, store },
             last: 0,
             _dir: dir,
         }
@@ -48,7 +48,7 @@ impl World {
         let staged = proto::Staged {
             from_seq_inclusive: from,
             to_seq_exclusive: to,
-            dead_letter: Some(letter(file)),
+            dead_letter: Some(dead_letter(file)),
             ..proto::Staged::default()
         };
         self.apply(EntryKind::Staged, &staged)
@@ -67,7 +67,7 @@ impl World {
     fn changed(&mut self, file: &str, now: Option<&str>) -> bool {
         let change = proto::DeadLetterChange {
             file: file.to_owned(),
-            now: now.map(letter),
+            now: now.map(dead_letter),
         };
         self.apply(EntryKind::DeadLetter, &change)
     }
@@ -76,9 +76,9 @@ impl World {
         self.machine
             .committed
             .state()
-            .letters
+            .dead_letters
             .iter()
-            .map(|letter| letter.file.clone())
+            .map(|dead_letter| dead_letter.file.clone())
             .collect()
     }
 
@@ -87,7 +87,7 @@ impl World {
     }
 }
 
-fn letter(file: &str) -> DeadLetter {
+fn dead_letter(file: &str) -> DeadLetter {
     DeadLetter {
         file: file.to_owned(),
         ..DeadLetter::default()
@@ -132,7 +132,10 @@ fn a_letter_is_there_with_its_run_and_changes_by_the_file_that_the_log_names() {
             .expect("is one")
             .dead_letters
     };
-    assert_eq!(of(world.snapshot(both)), [letter("a"), letter("b")]);
+    assert_eq!(
+        of(world.snapshot(both)),
+        [dead_letter("a"), dead_letter("b")]
+    );
     let snapshot = world.snapshot(changed);
     assert!(world.changed("b", None));
     assert_eq!(world.files(), ["c"]);

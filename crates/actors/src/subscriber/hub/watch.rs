@@ -7,7 +7,7 @@ use tokio::time::timeout;
 use watershed_hot::ScanRequest;
 use watershed_schema::Seq;
 
-use super::{Message, called};
+use super::{HubMessage, called};
 use crate::shard::{Page, ReadError, ShardHandle};
 
 /// The time after which a shard is looked up again, because its replica may have moved.
@@ -15,7 +15,7 @@ const LOOK_AGAIN: Duration = Duration::from_secs(1);
 
 pub(super) struct Watch {
     pub(super) shard: ShardHandle,
-    pub(super) hub: ActorRef<Message>,
+    pub(super) hub: ActorRef<HubMessage>,
 }
 
 impl Watch {
@@ -27,7 +27,7 @@ impl Watch {
             let id = self.shard.id();
             next = called(
                 self.hub
-                    .call(|reply| Message::Came(id, came, reply), None)
+                    .call(|reply| HubMessage::Came(id, came, reply), None)
                     .await,
             )
             .ok()

@@ -56,7 +56,7 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
     let answer = client
         .cohort("", "")
         .with_request(request)
-        .on_progress(progress::say)
+        .on_progress(progress::update)
         .await?;
     flags
         .common

@@ -62,7 +62,7 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
     let answer = client
         .funnel("")
         .with_request(request)
-        .on_progress(progress::say)
+        .on_progress(progress::update)
         .await?;
     flags
         .common

@@ -2,7 +2,7 @@
 
 use watershed_client::Progress;
 
-pub(crate) fn say(progress: &Progress) {
+pub(crate) fn update(progress: &Progress) {
     crate::progress::set(describe(progress));
 }
 

@@ -36,7 +36,7 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
     let answer = client
         .ratio("", "")
         .with_request(request)
-        .on_progress(progress::say)
+        .on_progress(progress::update)
         .await?;
     let names = [chart::plain(&flags.a), chart::plain(&flags.b)];
     flags

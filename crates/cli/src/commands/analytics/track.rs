@@ -56,7 +56,7 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
     let answer = client
         .track("")
         .with_request(request)
-        .on_progress(progress::say)
+        .on_progress(progress::print_note)
         .await?;
     flags
         .common

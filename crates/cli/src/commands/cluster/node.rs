@@ -26,7 +26,7 @@ impl Node {
         let nodes = cluster.describe().await?.nodes;
         let node = find(&nodes, &self.node, |node| node.reachable)?;
         cluster.resume(node.node).await?;
-        out::say(&format!("{} is active", name(node)));
+        out::print_note(&format!("{} is active", name(node)));
         Ok(())
     }
 
@@ -36,13 +36,13 @@ impl Node {
         let node = find(&nodes, &self.node, |node| node.reachable)?;
         let (number, name) = (node.node, name(node));
         cluster.drain(number).await?;
-        out::say(&format!(
+        out::print_note(&format!(
             "draining {name}; to cancel, run `watershed cluster add {number}`"
         ));
         warn_of_fewer_replicas(&nodes, number);
         if wait {
             until(&cluster, |now| remaining(now, number)).await?;
-            out::say(&format!(
+            out::print_note(&format!(
                 "{name} is drained; to remove it, run `watershed cluster remove {number}`"
             ));
         }
@@ -59,7 +59,7 @@ impl Node {
         } else {
             ""
         };
-        out::say(&format!(
+        out::print_note(&format!(
             "removed {}; {exit}its data folder cannot be used again",
             name(node)
         ));
@@ -117,7 +117,7 @@ fn warn_of_fewer_replicas(nodes: &[NodeStatus], leaving: u64) {
         .filter(|node| node.node != leaving && node.state == "active" && node.reachable)
         .count();
     if left < REPLICAS {
-        out::say(&format!(
+        out::print_note(&format!(
             "warning: each shard is left with {left} of {REPLICAS} replicas, so one more failure stops writes; add a node"
         ));
     }
@@ -153,7 +153,7 @@ pub(super) async fn until(
     let mut printed = String::new();
     while let Some(now) = remaining(&cluster.describe().await?) {
         if now != printed {
-            out::say(&now);
+            out::print_note(&now);
             printed = now;
         }
         tokio::time::sleep(POLL_INTERVAL).await;

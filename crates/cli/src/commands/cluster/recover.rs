@@ -43,7 +43,7 @@ pub(super) async fn run(mut flags: Flags) -> Result<(), Failure> {
         ));
     }
     recovery.execute().await?;
-    out::say(&format!(
+    out::print_note(&format!(
         "recovered; start the node in {}, then add nodes with empty folders",
         config.data_dir.display()
     ));

@@ -206,15 +206,15 @@ mod tests {
     #[test]
     fn a_line_for_each_node_and_replica_the_control_group_first() {
         let text = text(&cluster());
-        let words = |line: &str| {
+        let names = |line: &str| {
             line.split_whitespace()
                 .map(str::to_owned)
                 .collect::<Vec<_>>()
         };
         let lines: Vec<Vec<String>> = text
             .lines()
-            .map(words)
-            .filter(|words| !words.is_empty())
+            .map(names)
+            .filter(|names| !names.is_empty())
             .collect();
         assert_eq!(lines[2], ["2", "active", "no", "no", "b:4319"]);
         assert_eq!(

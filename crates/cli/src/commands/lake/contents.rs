@@ -79,7 +79,7 @@ pub(super) async fn run(what: Contents) -> Result<(), Failure> {
         Contents::Snapshots { shown } => {
             let snapshots = shown.lake().await?.snapshots().await?;
             if snapshots.is_empty() {
-                out::say(EMPTY);
+                out::print_note(EMPTY);
             }
             if shown.json {
                 json_lines(&snapshots_json(&snapshots))
@@ -99,7 +99,7 @@ pub(super) async fn run(what: Contents) -> Result<(), Failure> {
                 .files(snapshot, &partition, limit)
                 .await?;
             if files.files_total == 0 {
-                out::say(&format!(
+                out::print_note(&format!(
                     "no files; list the partitions with:  {}",
                     crate::hint::command(&["lake", "stats"])
                 ));
@@ -115,7 +115,7 @@ pub(super) async fn run(what: Contents) -> Result<(), Failure> {
                 partitions, tables, ..
             } = shown.lake().await?.partitions(snapshot).await?;
             if partitions.is_empty() {
-                out::say(EMPTY);
+                out::print_note(EMPTY);
             }
             if shown.json {
                 json_lines(&stats_json(&partitions, &tables))
@@ -350,7 +350,7 @@ mod tests {
     #[test]
     fn stats_are_summed_up() {
         let text = stats_table(&partitions(), &["events".to_owned()]);
-        let words = |row: usize| {
+        let arguments = |row: usize| {
             text.lines()
                 .nth(row)
                 .unwrap()
@@ -358,7 +358,7 @@ mod tests {
                 .collect::<Vec<_>>()
         };
         assert_eq!(
-            words(1),
+            arguments(1),
             [
                 "hour=2026-11-26-13/event_type=log",
                 "2",
@@ -368,7 +368,7 @@ mod tests {
                 "0"
             ]
         );
-        assert_eq!(words(3), ["all", "4", "15", "1200", "80.0", "0"]);
+        assert_eq!(arguments(3), ["all", "4", "15", "1200", "80.0", "0"]);
         assert_eq!(
             stats_json(&partitions(), &[])["total"]["bytes_per_row"],
             80.0
@@ -395,9 +395,9 @@ mod tests {
             ..LakeSnapshot::default()
         };
         let text = snapshots_table(std::slice::from_ref(&one));
-        let words: Vec<_> = text.lines().nth(1).unwrap().split_whitespace().collect();
+        let arguments: Vec<_> = text.lines().nth(1).unwrap().split_whitespace().collect();
         assert_eq!(
-            words,
+            arguments,
             [
                 "7",
                 "2026-11-26T13:00:00.000Z",

@@ -53,8 +53,8 @@ pub(super) struct Which {
     all: bool,
 }
 
-pub(super) async fn run(letters: Action) -> Result<(), Failure> {
-    match letters {
+pub(super) async fn run(dead_letters: Action) -> Result<(), Failure> {
+    match dead_letters {
         Action::List { target } => list(&target).await,
         Action::Show {
             target,
@@ -67,34 +67,36 @@ pub(super) async fn run(letters: Action) -> Result<(), Failure> {
 }
 
 async fn list(target: &Target) -> Result<(), Failure> {
-    let letters = target.connect().await?.dead_letters().await?;
-    if letters.is_empty() {
-        out::say("no dead letters");
+    let dead_letters = target.connect().await?.dead_letters().await?;
+    if dead_letters.is_empty() {
+        out::print_note("no dead letters");
     }
-    let text = letters.iter().fold(String::new(), |mut text, letter| {
-        let DeadLetter {
-            name,
-            rows,
-            attempts,
-            reason,
-            ..
-        } = letter;
-        let reason = plain(reason);
-        let (since, tenants) = (since(letter), tenants(letter));
-        write(
-            &mut text,
-            format_args!(
-                "{name}\t{rows} rows\t{tenants}\t{since}\t{attempts} attempts\t{reason}\n"
-            ),
-        );
-        text
-    });
+    let text = dead_letters
+        .iter()
+        .fold(String::new(), |mut text, dead_letter| {
+            let DeadLetter {
+                name,
+                rows,
+                attempts,
+                reason,
+                ..
+            } = dead_letter;
+            let reason = plain(reason);
+            let (since, tenants) = (since(dead_letter), tenants(dead_letter));
+            write(
+                &mut text,
+                format_args!(
+                    "{name}\t{rows} rows\t{tenants}\t{since}\t{attempts} attempts\t{reason}\n"
+                ),
+            );
+            text
+        });
     Ok(out::data(&text)?)
 }
 
 async fn show(target: &Target, name: &str, limit: u32) -> Result<(), Failure> {
     let found = target.connect().await?.dead_letter(name, limit).await?;
-    let letter = found.letter.unwrap_or_default();
+    let dead_letter = found.letter.unwrap_or_default();
     let DeadLetter {
         name,
         rows,
@@ -105,19 +107,19 @@ async fn show(target: &Target, name: &str, limit: u32) -> Result<(), Failure> {
         from_seq_inclusive,
         to_seq_exclusive,
         ..
-    } = &letter;
+    } = &dead_letter;
     let mut text = String::new();
     for (key, value) in [
         ("name", name.clone()),
         ("reason", plain(reason)),
         ("attempts", attempts.to_string()),
-        ("since", since(&letter)),
+        ("since", since(&dead_letter)),
         (
             "run",
             format!("shard {shard}, {from_seq_inclusive} to {to_seq_exclusive}"),
         ),
         ("rows", rows.to_string()),
-        ("tenants", tenants(&letter)),
+        ("tenants", tenants(&dead_letter)),
         ("file", file.clone()),
     ] {
         write(&mut text, format_args!("{key}\t{value}\n"));
@@ -178,13 +180,13 @@ fn outcomes(outcomes: Vec<(String, String, String)>) -> Result<(), Failure> {
     }
 }
 
-fn since(letter: &DeadLetter) -> String {
-    crate::time::format_micros(letter.since_us, SecondsFormat::Secs)
+fn since(dead_letter: &DeadLetter) -> String {
+    crate::time::format_micros(dead_letter.since_us, SecondsFormat::Secs)
 }
 
 /// The log keeps a limited number of tenant names.
-fn tenants(letter: &DeadLetter) -> String {
-    letter.tenants.join(",")
+fn tenants(dead_letter: &DeadLetter) -> String {
+    dead_letter.tenants.join(",")
 }
 
 fn write(text: &mut String, what: std::fmt::Arguments<'_>) {

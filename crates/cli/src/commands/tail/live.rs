@@ -54,13 +54,13 @@ pub(super) async fn run(
         print.end()?;
         if reported != (late, lost) {
             reported = (late, lost);
-            out::say(&format!(
+            out::print_note(&format!(
                 "so far {late} events came after their window was closed, {lost} are not delivered"
             ));
         }
     }
     if !token.is_empty() {
-        out::say(&format!(
+        out::print_note(&format!(
             "go on with:  {}",
             hint::resume(&Start::Token(token).to_string())
         ));

@@ -40,7 +40,7 @@ async fn a_leader_that_is_cut_off_is_replaced_within_two_seconds_and_its_last_wo
 }
 
 /// Waits for more than `times` vote or pre-vote requests.
-async fn asked_for_votes(cluster: &Cluster, times: u64) {
+async fn vote_requests(cluster: &Cluster, times: u64) {
     let count = |kind: RaftCall| {
         cluster
             .net
@@ -50,9 +50,9 @@ async fn asked_for_votes(cluster: &Cluster, times: u64) {
             .copied()
             .unwrap_or(0)
     };
-    let asked = || count(RaftCall::PreVote) + count(RaftCall::Vote);
-    let end = asked() + times;
-    cluster.until("candidate", || asked() > end).await;
+    let request = || count(RaftCall::PreVote) + count(RaftCall::Vote);
+    let end = request() + times;
+    cluster.until("candidate", || request() > end).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -63,7 +63,7 @@ async fn a_follower_that_comes_back_does_not_depose_the_leader() {
     let away = cluster.others(leader)[0];
     cluster.isolate(away);
     // Enough for many elections, were it not for the pre-vote.
-    asked_for_votes(&cluster, 20).await;
+    vote_requests(&cluster, 20).await;
     cluster.write(0..10).await;
     cluster.net.heal();
     cluster.check(&(0..10).collect::<Vec<_>>(), &[]).await;
@@ -87,7 +87,7 @@ async fn a_node_that_hears_nothing_but_is_heard_does_not_depose_the_leader() {
         .others(deaf)
         .into_iter()
         .for_each(|other| cluster.net.cut(other, deaf));
-    asked_for_votes(&cluster, 10).await;
+    vote_requests(&cluster, 10).await;
     cluster.write(0..5).await;
     assert_eq!(
         (cluster.leader().await, cluster.at(leader).group.term()),

@@ -12,13 +12,13 @@ use crate::Rows;
 
 const CRC_BYTES: usize = 4;
 
-pub(super) fn encode(letter: &DeadLetter, rows: &Rows) -> Bytes {
+pub(super) fn encode(dead_letter: &DeadLetter, rows: &Rows) -> Bytes {
     let block = |(first, batch): &(Seq, Arc<EventBatch>)| DeadLetterBlock {
         first_seq: first.0,
         batch: Some(batch.seal()),
     };
     let file = DeadLetterFile {
-        about: Some(letter.clone()),
+        about: Some(dead_letter.clone()),
         blocks: rows.blocks.iter().map(block).collect(),
     };
     let mut bytes = vec![0; CRC_BYTES];
@@ -54,17 +54,17 @@ pub(super) fn decode(bytes: Bytes) -> Result<Rows, DecodeError> {
         return Err(DecodeError::Checksum);
     }
     let file = DeadLetterFile::decode(bytes.slice(CRC_BYTES..))?;
-    let letter = file.about.ok_or(DecodeError::Missing("about"))?;
+    let dead_letter = file.about.ok_or(DecodeError::Missing("about"))?;
     let blocks = file
         .blocks
         .into_iter()
         .map(open)
         .collect::<Result<_, DecodeError>>()?;
-    let shard = ShardId(u16::try_from(letter.shard)?);
+    let shard = ShardId(u16::try_from(dead_letter.shard)?);
     Ok(Rows {
         shard,
-        from_seq: Seq(letter.from_seq_inclusive),
-        to_seq: Seq(letter.to_seq_exclusive),
+        from_seq: Seq(dead_letter.from_seq_inclusive),
+        to_seq: Seq(dead_letter.to_seq_exclusive),
         blocks,
     })
 }

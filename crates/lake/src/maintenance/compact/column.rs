@@ -5,16 +5,13 @@ use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, new_null_array};
 use arrow::compute::interleave;
-use arrow::datatypes::{FieldRef, SchemaRef};
-use arrow::error::ArrowError;
-use parquet::arrow::PARQUET_FIELD_ID_META_KEY;
+use arrow::datatypes::FieldRef;
 
 use super::held::Held;
 use super::memory::Plan;
 use super::order::Part;
 use super::reader::{Reader, copied};
-use super::source::{Batch, Chunks, Source, as_views};
-use super::target::Target;
+use super::source::{Batch, Chunks, Source};
 use crate::LakeError;
 use crate::write::SLICE_ROWS;
 
@@ -95,7 +92,7 @@ impl<'a> Column<'a> {
     pub(crate) fn next(&mut self) -> Result<Option<ArrayRef>, LakeError> {
         let mut picked = Vec::with_capacity(SLICE_ROWS);
         let from = self.place;
-        while picked.len() < SLICE_ROWS && (self.place == from || self.has_room()) {
+        while picked.len() < SLICE_ROWS && (self.place == from || self.has_space()) {
             let Some((next, rows)) = self.part.run(self.place, SLICE_ROWS - picked.len()) else {
                 break;
             };
@@ -115,7 +112,7 @@ impl<'a> Column<'a> {
         self.checked(values).map(Some)
     }
 
-    fn has_room(&self) -> bool {
+    fn has_space(&self) -> bool {
         self.sources.len() <= 2 * (self.inputs.len() + 1)
             && self.held.bytes() <= self.plan.bytes_max
     }

@@ -234,12 +234,12 @@ impl<'a> Rewrite<'a> {
     }
 
     async fn fetch(&self, ids: &[i32]) -> Result<Vec<Chunks>, LakeError> {
-        let asked: Vec<_> = self
+        let request: Vec<_> = self
             .sources
             .iter()
             .map(|source| source.fetch(ids).boxed())
             .collect();
-        stream::iter(asked).buffered(FETCHES).try_collect().await
+        stream::iter(request).buffered(FETCHES).try_collect().await
     }
 
     fn inputs<'b>(&'b self, chunks: &'b [Chunks]) -> Vec<(&'b Source, &'b Chunks)> {

@@ -8,10 +8,10 @@ use object_store::{ObjectMeta, ObjectStore as _};
 use super::{Known, OrphanRule, Seen, hash};
 use crate::LakeError;
 use crate::commit::dead_letters::{ENDING, FOLDER};
-use crate::storage::{Place, failed};
+use crate::storage::{ObjectLocation, failed};
 
 pub(super) struct Listing<'a> {
-    pub(super) root: &'a Place,
+    pub(super) root: &'a ObjectLocation,
     pub(super) rule: &'a OrphanRule,
 }
 

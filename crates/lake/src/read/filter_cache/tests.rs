@@ -62,23 +62,23 @@ fn bytes_in(folder: &Path) -> u64 {
 #[tokio::test]
 async fn cached_filters_survive_a_restart() {
     let dir = tempfile::tempdir().unwrap();
-    let asked = wanted(Column::TraceId, &[trace(1)]);
+    let request = wanted(Column::TraceId, &[trace(1)]);
     let cache = opened(dir.path(), 1 << 20);
-    assert_eq!(cache.may_hold(key("a"), &asked).await, None);
+    assert_eq!(cache.may_hold(key("a"), &request).await, None);
     assert!(cache.keep(key("a"), filters()).await);
     drop(cache);
     let cache = opened(dir.path(), 1 << 20);
     for number in (0..3 * TRACES).step_by(37) {
         for column in [Column::TraceId, Column::SessionId, Column::Id] {
-            let asked = wanted(column, &[trace(number), trace(2 * number + TRACES)]);
+            let request = wanted(column, &[trace(number), trace(2 * number + TRACES)]);
             assert_eq!(
-                cache.may_hold(key("a"), &asked).await,
-                Some(filters().may_hold(&asked)),
+                cache.may_hold(key("a"), &request).await,
+                Some(filters().may_hold(&request)),
                 "{number}"
             );
         }
     }
-    assert_eq!(cache.may_hold(key("b"), &asked).await, None);
+    assert_eq!(cache.may_hold(key("b"), &request).await, None);
     assert_eq!(
         cache
             .may_hold(
@@ -86,7 +86,7 @@ async fn cached_filters_survive_a_restart() {
                     size: 78,
                     ..key("a")
                 },
-                &asked
+                &request
             )
             .await,
         None,
@@ -100,7 +100,7 @@ async fn cached_filters_survive_a_restart() {
 async fn no_flipped_bit_hides_a_row() {
     let dir = tempfile::tempdir().unwrap();
     let cache = opened(dir.path(), 1 << 20);
-    let asked: Vec<_> = (0..TRACES)
+    let request: Vec<_> = (0..TRACES)
         .step_by(TRACES / 100)
         .map(|number| wanted(Column::TraceId, &[trace(number)]))
         .collect();
@@ -112,13 +112,13 @@ async fn no_flipped_bit_hides_a_row() {
         let mut damaged = whole.clone();
         damaged[at] ^= 0xff;
         fs::write(&file, &damaged).unwrap();
-        for asked in &asked {
-            let found = Entry::open(&file, &key("a")).and_then(|entry| entry.may_hold(asked));
+        for request in &request {
+            let found = Entry::open(&file, &key("a")).and_then(|entry| entry.may_hold(request));
             assert!(!matches!(found, Ok(false)), "byte {at} hides a row");
             noticed += usize::from(found.is_err());
         }
     }
-    assert!(noticed > asked.len(), "{noticed}");
+    assert!(noticed > request.len(), "{noticed}");
 }
 
 #[tokio::test]
@@ -128,7 +128,7 @@ async fn half_files_and_those_of_others_are_not_believed() {
     assert!(cache.keep(key("a"), filters()).await);
     let a = names(dir.path()).remove(0);
     let whole = fs::read(&a).unwrap();
-    let asked = wanted(Column::TraceId, &[trace(TRACES - 1)]);
+    let request = wanted(Column::TraceId, &[trace(TRACES - 1)]);
     let mut pages: Vec<_> = whole.chunks(PAGE_BYTES).collect();
     pages[1..].reverse();
     let swapped = pages.concat();
@@ -140,21 +140,23 @@ async fn half_files_and_those_of_others_are_not_believed() {
         &swapped,
     ] {
         fs::write(&a, content).unwrap();
-        let found = cache.may_hold(key("a"), &asked).await;
+        let found = cache.may_hold(key("a"), &request).await;
         assert_eq!(found, None, "{} bytes", content.len());
         assert!(!a.exists(), "it is gone, to be written again");
     }
     let b = cache.at(name(&key("b").path));
     fs::write(&b, &whole).unwrap();
     assert_eq!(
-        cache.may_hold(key("b"), &asked).await,
+        cache.may_hold(key("b"), &request).await,
         None,
         "another file's"
     );
     fs::write(dir.path().join("0-0.new"), &whole).unwrap();
     fs::write(dir.path().join("readme"), "x").unwrap();
     assert_eq!(
-        opened(dir.path(), 1 << 20).may_hold(key("a"), &asked).await,
+        opened(dir.path(), 1 << 20)
+            .may_hold(key("a"), &request)
+            .await,
         None
     );
     assert_eq!(
@@ -169,12 +171,12 @@ async fn cache_stays_within_its_limit_and_what_was_used_stays() {
     let dir = tempfile::tempdir().unwrap();
     let one = entry::bytes(&filters());
     let cache = opened(dir.path(), 10 * one + 1);
-    let asked = wanted(Column::TraceId, &[trace(1)]);
+    let request = wanted(Column::TraceId, &[trace(1)]);
     for number in 0..30 {
         assert!(cache.keep(key(&number.to_string()), filters()).await);
         assert!(bytes_in(dir.path()) <= 10 * one);
         assert_eq!(
-            cache.may_hold(key("0"), &asked).await,
+            cache.may_hold(key("0"), &request).await,
             Some(true),
             "it is used all the time"
         );
@@ -183,7 +185,7 @@ async fn cache_stays_within_its_limit_and_what_was_used_stays() {
         (names(dir.path()).len(), bytes_in(dir.path())),
         (10, 10 * one)
     );
-    assert_eq!(cache.may_hold(key("20"), &asked).await, None);
+    assert_eq!(cache.may_hold(key("20"), &request).await, None);
     // The next process learns the order of use from file times, which are updated every ten
     // minutes.
     let old = SystemTime::now() - 2 * REST * 60;
@@ -192,14 +194,14 @@ async fn cache_stays_within_its_limit_and_what_was_used_stays() {
         .for_each(|file| File::open(file).unwrap().set_modified(old).unwrap());
     assert_eq!(
         opened(dir.path(), 10 * one)
-            .may_hold(key("25"), &asked)
+            .may_hold(key("25"), &request)
             .await,
         Some(true)
     );
     let less = opened(dir.path(), one);
     assert_eq!(
         (
-            less.may_hold(key("25"), &asked).await,
+            less.may_hold(key("25"), &request).await,
             names(dir.path()).len()
         ),
         (Some(true), 1)

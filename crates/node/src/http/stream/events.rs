@@ -86,6 +86,6 @@ fn event(message: &JsonMessage) -> String {
 
 /// The client reconnects with the token that it has.
 fn last_event(refusal: &Refusal) -> String {
-    let data = serde_json::json!({ "type": "error", "code": refusal.word(), "message": refusal.to_string() });
+    let data = serde_json::json!({ "type": "error", "code": refusal.as_str(), "message": refusal.to_string() });
     format!("event: error\ndata: {data}\n\n")
 }

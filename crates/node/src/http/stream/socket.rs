@@ -163,7 +163,7 @@ impl Connection {
 
     async fn refuse(&mut self, id: Option<&str>, refusal: &Refusal) -> Result<(), Closed> {
         let mut error =
-            json!({ "type": "error", "code": refusal.word(), "message": refusal.to_string() });
+            json!({ "type": "error", "code": refusal.as_str(), "message": refusal.to_string() });
         if let Some(id) = id {
             error["id"] = id.into();
         }

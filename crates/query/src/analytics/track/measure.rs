@@ -24,21 +24,21 @@ pub(super) enum Measure {
     Percentile(Field, f64),
 }
 
-const WORDS: &str = "count, sum, avg, min, max, count_distinct, percentile";
+const NAMES: &str = "count, sum, avg, min, max, count_distinct, percentile";
 const VALUE: &str = "_value";
 const NUMBERS: &str = "_numbers";
 
 impl Measure {
     pub(super) fn of(request: &proto::TrackRequest) -> Result<Self, QueryError> {
-        let word = request.aggregate.as_str();
+        let label = request.aggregate.as_str();
         let field = || match request.field.as_str() {
             "" => Err(QueryError::invalid(
                 "field",
-                format!("is missing: {word} needs one"),
+                format!("is missing: {label} needs one"),
             )),
             field => Field::of("field", field),
         };
-        let measure = match word {
+        let measure = match label {
             "" | "count" if request.field.is_empty() => Self::Count,
             "" | "count" => {
                 return Err(QueryError::invalid(
@@ -55,7 +55,7 @@ impl Measure {
             _ => {
                 return Err(QueryError::invalid(
                     "aggregate",
-                    format!("{word:?} is not one of {WORDS}"),
+                    format!("{label:?} is not one of {NAMES}"),
                 ));
             }
         };

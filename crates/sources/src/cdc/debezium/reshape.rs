@@ -36,12 +36,12 @@ const METADATA: [&str; 26] = [
 ];
 
 /// A value with the `schema`/`payload` wrapper removed.
-pub(super) struct Message<'a> {
+pub(super) struct DebeziumMessage<'a> {
     schema: Option<&'a RawValue>,
     payload: Object<'a>,
 }
 
-impl<'a> Message<'a> {
+impl<'a> DebeziumMessage<'a> {
     /// Returns `None` for a tombstone.
     pub(super) fn of(value: Object<'a>) -> Result<Option<Self>, Fault> {
         if !value.members().any(|(name, _)| name == "payload")
@@ -74,7 +74,10 @@ pub(super) struct Envelope<'a> {
 
 impl<'a> Envelope<'a> {
     /// Returns `None` for heartbeats, transaction boundaries and schema changes.
-    pub(super) fn of(message: Message<'a>, record: &Object<'a>) -> Result<Option<Self>, Fault> {
+    pub(super) fn of(
+        message: DebeziumMessage<'a>,
+        record: &Object<'a>,
+    ) -> Result<Option<Self>, Fault> {
         let payload = &message.payload;
         if is_flattened(payload) {
             let table = table_of_schema(message.schema).or_else(|| table_of_topic(record));
@@ -111,7 +114,7 @@ impl<'a> Envelope<'a> {
             .is_some_and(|raw| matches!(raw.get(), "true" | "\"true\""))
     }
 
-    fn flattened(message: &Message<'a>, table: Option<String>) -> Self {
+    fn flattened(message: &DebeziumMessage<'a>, table: Option<String>) -> Self {
         let (mut row, mut fields, mut source) =
             (Members::default(), Object::default(), Object::default());
         for (name, value) in message.payload.members() {
@@ -143,7 +146,7 @@ impl<'a> Envelope<'a> {
                 format!("{reason}; set the converter's data.serializer.type=json"),
             )
         })?;
-        let data = data.map(Message::of).transpose()?.flatten();
+        let data = data.map(DebeziumMessage::of).transpose()?.flatten();
         let (schema, mut fields) = data
             .map(|data| (data.schema, data.payload))
             .unwrap_or_default();

@@ -17,14 +17,14 @@ use crate::shard::Opening;
 use crate::tick::Tick;
 
 /// Keeps this node's replicas as the control group wants them.
-pub(crate) struct Keeper {
+pub(crate) struct ReplicaManager {
     pub(crate) opening: Opening,
     pub(crate) control: ControlHandle,
     /// The cluster as it was when nothing was left to do: the same one needs no second look.
     settled: Option<Arc<ControlView>>,
 }
 
-impl Keeper {
+impl ReplicaManager {
     pub(crate) fn new(opening: Opening, control: ControlHandle) -> Self {
         Self {
             opening,
@@ -71,7 +71,7 @@ impl Keeper {
     }
 }
 
-impl Tick for Keeper {
+impl Tick for ReplicaManager {
     const EVERY: Duration = Duration::from_millis(50);
 
     async fn tick(&mut self) -> Result<(), ActorProcessingErr> {

@@ -13,7 +13,7 @@ const ROWS_MAX: u32 = 10_000;
 
 pub(super) async fn list(node: &Node) -> Result<proto::ListDeadLettersResponse, Status> {
     Ok(proto::ListDeadLettersResponse {
-        letters: node
+        dead_letters: node
             .dead_letters()
             .await
             .map_err(|error| Refusal::Unavailable(error.to_string()))?,
@@ -35,12 +35,12 @@ pub(super) async fn get(
         .dead_letter(&request.name)
         .await
         .map_err(|error| Refusal::Unavailable(error.to_string()))?;
-    let (letter, rows) = found.ok_or_else(|| {
+    let (dead_letter, rows) = found.ok_or_else(|| {
         Status::not_found(format!("name: there is no dead letter {}", request.name))
     })?;
     let rows = shown(&rows, usize::try_from(limit).unwrap_or(usize::MAX));
     Ok(proto::GetDeadLetterResponse {
-        letter: Some(letter),
+        letter: Some(dead_letter),
         rows,
     })
 }
