@@ -34,7 +34,7 @@ fn rows(dead_letters: &[watershed_client::DeadLetter]) -> u64 {
 }
 
 /// A node whose lake has refused so many rows of `default` and of `acme`, and a client of it.
-async fn given_up(dir: &Path, (ours, theirs): (u64, u64)) -> (Server, Client) {
+async fn given_up(dir: &Path, ours: u64, theirs: u64) -> (Server, Client) {
     let server =
         Server::start_with(dir, &FLAGS, &[("FAILPOINTS", "lake::refused=return")]).expect("starts");
     let client = server.client().await;
@@ -177,7 +177,7 @@ async fn a_letter_that_no_log_names_is_none() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_letter_is_shown_and_given_up_on_the_command_line() {
     let dir = tempfile::tempdir().expect("a folder");
-    let (server, client) = given_up(dir.path(), (3, 40)).await;
+    let (server, client) = given_up(dir.path(), 3, 40).await;
     let reported = dead_letters(&client).await;
     let ours = reported
         .iter()
@@ -263,7 +263,7 @@ async fn a_letter_is_shown_and_given_up_on_the_command_line() {
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_deleted_does_not_come_back_from_a_dead_letter() {
     let dir = tempfile::tempdir().expect("a folder");
-    let (server, _) = given_up(dir.path(), (30, 40)).await;
+    let (server, _) = given_up(dir.path(), 30, 40).await;
     server.kill();
 
     let server = Server::start(dir.path(), &FLAGS);

@@ -47,14 +47,14 @@ impl FailPoints {
         points.extend(
             self.drawn_from
                 .filter(|_| !is_healed)
-                .map(|seed| draw(seed, (place, life), &drawn_of)),
+                .map(|seed| draw(seed, place, life, &drawn_of)),
         );
         points.join(";")
     }
 }
 
 /// It passes some times, then the node dies there, or hangs and comes back when another may have taken its place.
-fn draw(seed: u64, (place, life): (usize, u32), points: &[&str]) -> String {
+fn draw(seed: u64, place: usize, life: u32, points: &[&str]) -> String {
     let mut random = Random::new(
         seed,
         STREAM + ((place as u64) << 32) + (u64::from(life) << 8),

@@ -79,7 +79,7 @@ struct Otlp {
 }
 
 impl Connection for Otlp {
-    async fn send(&mut self) -> (Instant, Result<u64, String>) {
+    async fn send(&mut self) -> (Instant, anyhow::Result<u64>) {
         let batch = self.flags.batch;
         let (sent, answer) = match self.flags.signal {
             Signal::Traces => {
@@ -103,12 +103,7 @@ impl Connection for Otlp {
                 )
             }
         };
-        (
-            sent,
-            answer
-                .map(|()| batch as u64)
-                .map_err(|status| status.to_string()),
-        )
+        (sent, answer.map(|()| batch as u64).map_err(Into::into))
     }
 }
 

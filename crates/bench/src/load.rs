@@ -18,7 +18,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 /// One connection.
 pub(super) trait Connection: Send + 'static {
     /// Builds and sends a request; returns its start time and the accepted records or the error.
-    fn send(&mut self) -> impl Future<Output = (Instant, Result<u64, String>)> + Send;
+    fn send(&mut self) -> impl Future<Output = (Instant, anyhow::Result<u64>)> + Send;
 }
 
 #[derive(Default)]
@@ -120,7 +120,7 @@ async fn flood(
                 totals.records.fetch_add(records, Ordering::Relaxed);
             }
             Err(reason) => {
-                refusal = Some(reason);
+                refusal = Some(reason.to_string());
                 totals.refused.fetch_add(1, Ordering::Relaxed);
                 tokio::time::sleep(PAUSE).await;
             }

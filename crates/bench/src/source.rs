@@ -84,7 +84,7 @@ struct Sender {
 }
 
 impl Connection for Sender {
-    async fn send(&mut self) -> (Instant, Result<u64, String>) {
+    async fn send(&mut self) -> (Instant, anyhow::Result<u64>) {
         let body = self.records.request(self.batch).into_bytes();
         let sent = Instant::now();
         let answer = self.client.send(self.records.path, body).await;
@@ -92,7 +92,7 @@ impl Connection for Sender {
             sent,
             answer
                 .map(|published| published.accepted)
-                .map_err(|error| error.to_string()),
+                .map_err(Into::into),
         )
     }
 }
@@ -101,7 +101,7 @@ impl Connection for Sender {
 struct Events(Sender);
 
 impl Connection for Events {
-    async fn send(&mut self) -> (Instant, Result<u64, String>) {
+    async fn send(&mut self) -> (Instant, anyhow::Result<u64>) {
         let Sender {
             client,
             records,
@@ -117,23 +117,21 @@ impl Connection for Events {
             sent,
             answer
                 .map(|published| published.accepted)
-                .map_err(|error| error.to_string()),
+                .map_err(Into::into),
         )
     }
 }
 
-fn events(records: &mut Records, batch: usize) -> Result<EventBatch, String> {
+fn events(records: &mut Records, batch: usize) -> anyhow::Result<EventBatch> {
     let (_, endpoint) =
-        registry::by_path(records.path).ok_or("invariant: the path is the registry's")?;
+        registry::by_path(records.path).context("invariant: the path is the registry's")?;
     let request = records.request(batch);
     let received_at_us = i64::try_from(sample::now_ns() / 1_000).unwrap_or(i64::MAX);
     let context = Context::new(TenantId::default(), received_at_us, String::new());
-    let transformed = endpoint
-        .transform(request.as_bytes(), &context)
-        .map_err(|error| error.to_string())?;
+    let transformed = endpoint.transform(request.as_bytes(), &context)?;
     transformed
         .batch
-        .ok_or_else(|| transformed.rejects.summary())
+        .with_context(|| transformed.rejects.summary())
 }
 
 /// Segment's batches have a path of their own.

@@ -94,14 +94,13 @@ pub(crate) fn launch(
     let mut lines = BufReader::new(process.child.stderr.take().context("stderr is piped")?)
         .lines()
         .map_while(Result::ok);
-    process.endpoint = endpoint(&mut lines)
-        .map_err(|message| anyhow!("the node did not start; its last line: {message}"))?;
+    process.endpoint = endpoint(&mut lines)?;
     std::thread::spawn(move || lines.for_each(drop));
     Ok(process)
 }
 
-/// Returns the gRPC address from a node's output; the error is its last line.
-fn endpoint(lines: &mut impl Iterator<Item = String>) -> Result<String, String> {
+/// Returns the gRPC address from a node's output.
+fn endpoint(lines: &mut impl Iterator<Item = String>) -> anyhow::Result<String> {
     let mut last = String::new();
     for line in lines {
         match line.split("OTEL_EXPORTER_OTLP_ENDPOINT=").nth(1) {
@@ -110,5 +109,5 @@ fn endpoint(lines: &mut impl Iterator<Item = String>) -> Result<String, String> 
             None => last = line,
         }
     }
-    Err(last)
+    Err(anyhow!("the node did not start; its last line: {last}"))
 }

@@ -49,14 +49,14 @@ pub(super) async fn run(subject: &Subject, flags: &Flags) -> anyhow::Result<Valu
     let mut sender = otlp::connect(&subject.target).await?;
     let idle = idle(subject, flags.idle, Opened::OneByOne).await?;
     let at_once = self::idle(subject, flags.idle, Opened::AtOnce).await?;
-    let few = open(subject, (10, Opened::AtOnce), |number| {
+    let few = open(subject, 10, Opened::AtOnce, |number| {
         by_topic(&format!("track.never-{number}"))
     })
     .await?;
     load(subject, &mut sender, flags.requests).await?;
     let cost_few = load(subject, &mut sender, flags.requests).await?;
     let more = (flags.idle.saturating_sub(few.len()), Opened::AtOnce);
-    let many = open(subject, more, |number| {
+    let many = open(subject, more.0, more.1, |number| {
         by_topic(&format!("track.none-{number}"))
     })
     .await?;
@@ -97,7 +97,7 @@ struct Idle {
 async fn idle(subject: &Subject, count: usize, opened: Opened) -> anyhow::Result<Idle> {
     sleep(SETTLED).await;
     let before = procfs::resident_bytes(subject.pid).unwrap_or_default();
-    let streams = open(subject, (count, opened), |number| {
+    let streams = open(subject, count, opened, |number| {
         by_topic(&format!("track.none-{number}"))
     })
     .await?;
@@ -132,11 +132,11 @@ async fn sql(subject: &Subject, sender: &mut Sender, flags: &Flags) -> anyhow::R
         where_sql: sql_of(number),
         ..Filter::default()
     };
-    let few = open(subject, (10, Opened::AtOnce), by_sql).await?;
+    let few = open(subject, 10, Opened::AtOnce, by_sql).await?;
     load(subject, sender, flags.requests).await?;
     let cost_few = load(subject, sender, flags.requests).await?;
     let more = (flags.sql.saturating_sub(few.len()), Opened::AtOnce);
-    let many = open(subject, more, |number| by_sql(10 + number)).await?;
+    let many = open(subject, more.0, more.1, |number| by_sql(10 + number)).await?;
     let cost_many = load(subject, sender, flags.requests).await?;
     drop((few, many));
     Ok([cost_few, cost_many])
@@ -145,7 +145,8 @@ async fn sql(subject: &Subject, sender: &mut Sender, flags: &Flags) -> anyhow::R
 /// Opens streams; returns when the node has set up all.
 async fn open(
     subject: &Subject,
-    (count, opened): (usize, Opened),
+    count: usize,
+    opened: Opened,
     filter: impl Fn(usize) -> Filter,
 ) -> anyhow::Result<Vec<Stream>> {
     let mut streams = Vec::with_capacity(count);
@@ -217,7 +218,7 @@ async fn fan_out(
     sender: &mut Sender,
     flags: &Flags,
 ) -> anyhow::Result<Vec<f64>> {
-    let mut streams = open(subject, (flags.fan_out, Opened::AtOnce), |_| {
+    let mut streams = open(subject, flags.fan_out, Opened::AtOnce, |_| {
         by_topic("trace.**")
     })
     .await?;

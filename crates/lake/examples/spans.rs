@@ -24,7 +24,7 @@ use watershed_sources::otlp::{Signal, transform};
 /// Spans of a request, as `watershed bench` sends them.
 const REQUEST: usize = 512;
 
-fn batch(random: &mut Random, (spans, trace_spans): (usize, usize)) -> Arc<EventBatch> {
+fn batch(random: &mut Random, spans: usize, trace_spans: usize) -> Arc<EventBatch> {
     let request = watershed_sample::traces_of(random, spans, trace_spans);
     // Received when it is made: spans from the future would keep their times a second time, in `data`.
     let received_at_us = i64::try_from(watershed_sample::now_ns() / 1_000).expect("this century");
@@ -37,16 +37,14 @@ fn batch(random: &mut Random, (spans, trace_spans): (usize, usize)) -> Arc<Event
     )
 }
 
-fn rows(random: &mut Random, from: u64, (count, trace_spans): (usize, usize)) -> Rows {
+fn rows(random: &mut Random, from: u64, count: usize, trace_spans: usize) -> Rows {
     let (mut blocks, mut next) = (Vec::new(), from);
     let to = from + count as u64;
     while next < to {
         let block = batch(
             random,
-            (
-                REQUEST.min(usize::try_from(to - next).expect("few")),
-                trace_spans,
-            ),
+            REQUEST.min(usize::try_from(to - next).expect("few")),
+            trace_spans,
         );
         let rows = block.len() as u64;
         blocks.push((Seq(next), block));
@@ -166,7 +164,8 @@ async fn fill(lake: &Lake, files: u64, rows_of_a_file: usize, trace_spans: usize
         let rows = rows(
             &mut random,
             1 + file * rows_of_a_file as u64,
-            (rows_of_a_file, trace_spans),
+            rows_of_a_file,
+            trace_spans,
         );
         let before = cpu_us();
         let request = written_now(lake, &rows);

@@ -358,7 +358,7 @@ async fn what_is_the_same_in_a_file_may_be_another_in_the_next_or_missing() {
     {
         let from = 1 + 40 * run as u64;
         world
-            .commit_rows(&world::rows_with(OURS, (from, from + 40), payload), EPOCH)
+            .commit_rows(&world::rows_with(OURS, from, from + 40, payload), EPOCH)
             .await;
         let before = content(&world.table().await).await;
         world.lake.compact(&LIMITS, EPOCH).await.expect("compacts");

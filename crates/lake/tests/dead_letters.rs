@@ -144,13 +144,16 @@ async fn a_letter_holds_its_run_alone() {
         .collect();
     assert_eq!((dead_letter.rows, places), (2, vec![(6, 2)]));
     let all = (Seq(1), Seq(100));
-    assert_eq!(back.runs_of(&TenantId::default(), all), [(Seq(6), Seq(8))]);
     assert_eq!(
-        back.runs_of(&TenantId::default(), (Seq(7), Seq(100))),
+        back.runs_of(&TenantId::default(), all.0, all.1),
+        [(Seq(6), Seq(8))]
+    );
+    assert_eq!(
+        back.runs_of(&TenantId::default(), Seq(7), Seq(100)),
         [(Seq(7), Seq(8))]
     );
     assert_eq!(
-        back.runs_of(&TenantId::new("acme").expect("a name"), all),
+        back.runs_of(&TenantId::new("acme").expect("a name"), all.0, all.1),
         []
     );
 }

@@ -150,7 +150,7 @@ async fn a_tenants_own_table_is_joined_for_itself() {
     let both = |shard| {
         let (mut ours, theirs) = (
             rows(ShardId(shard), (1, 4), "log"),
-            rows_of("acme", ShardId(shard), (4, 9), "log"),
+            rows_of("acme", ShardId(shard), 4, 9, "log"),
         );
         ours.blocks.extend(theirs.blocks);
         Rows {

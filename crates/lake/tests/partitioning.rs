@@ -53,7 +53,7 @@ async fn lake(dir: &Path) -> Lake {
         .with_updates(Arc::new(Port(catalog)))
 }
 
-async fn append(lake: &Lake, (from, to): (u64, u64)) {
+async fn append(lake: &Lake, from: u64, to: u64) {
     lake.commit(&request(lake, &rows(ShardId(0), (from, to), "log"), Epoch(1)).await)
         .await
         .expect("commits");
@@ -97,13 +97,13 @@ fn seen(dir: &Path) -> Value {
 async fn old_files_stay_readable_and_prunable() {
     let dir = tempfile::tempdir().expect("a folder");
     let lake = lake(dir.path()).await;
-    append(&lake, (1, 4)).await;
+    append(&lake, 1, 4).await;
     lake.partition_by(Partitioning::Day).await.expect("changes");
-    append(&lake, (4, 8)).await;
+    append(&lake, 4, 8).await;
     lake.partition_by(Partitioning::Month)
         .await
         .expect("changes");
-    append(&lake, (8, 13)).await;
+    append(&lake, 8, 13).await;
     let all = [
         "day=1970-01-01/event_type=log",
         "hour=1970-01-01-02/event_type=log",
@@ -188,7 +188,7 @@ async fn what_was_staged_before_the_change_is_committed_after_it() {
         0,
         "the table's own partitioning stays"
     );
-    append(&lake, (9, 11)).await;
+    append(&lake, 9, 11).await;
     assert!(
         partitions(&lake)
             .await
@@ -207,11 +207,11 @@ async fn compaction_joins_files_of_one_spec_alone() {
     let dir = tempfile::tempdir().expect("a folder");
     let lake = lake(dir.path()).await;
     for from in [1, 4, 7] {
-        append(&lake, (from, from + 3)).await;
+        append(&lake, from, from + 3).await;
     }
     lake.partition_by(Partitioning::Day).await.expect("changes");
-    append(&lake, (10, 13)).await;
-    append(&lake, (13, 16)).await;
+    append(&lake, 10, 13).await;
+    append(&lake, 13, 16).await;
     let round = lake
         .compact(&CompactionLimits::default(), Epoch(1))
         .await
@@ -239,7 +239,7 @@ async fn a_new_table_is_cut_as_configured_and_a_change_needs_a_way_into_the_cata
     let lake = Lake::open_by(support::catalog(dir.path()).await, Partitioning::Day)
         .await
         .expect("opens");
-    append(&lake, (1, 3)).await;
+    append(&lake, 1, 3).await;
     assert_eq!(partitions(&lake).await, ["day=1970-01-01/event_type=log"]);
     lake.partition_by(Partitioning::Day)
         .await

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use watershed_schema::NodeId;
 
 use crate::StartError;
+use crate::error::AddressError;
 use crate::limits::{ADDRESS_BYTES_MAX, CLUSTER_BYTES_MAX, SECRET_BYTES_MIN};
 
 /// The authentication between nodes.
@@ -76,7 +77,7 @@ impl Config {
             );
         }
         if let Some(address) = &self.advertise {
-            check_address(address).or_else(|fault| invalid("advertise", fault))?;
+            check_address(address).or_else(|fault| invalid("advertise", fault.to_string()))?;
         } else if self.listen.ip().is_unspecified() {
             return invalid(
                 "advertise",
@@ -104,12 +105,9 @@ impl Config {
 }
 
 /// Whether a text can be an address `host:port`.
-pub(crate) fn check_address(address: &str) -> Result<(), String> {
+pub(crate) fn check_address(address: &str) -> Result<(), AddressError> {
     if address.len() > ADDRESS_BYTES_MAX {
-        return Err(format!(
-            "{} bytes, limit {ADDRESS_BYTES_MAX}",
-            address.len()
-        ));
+        return Err(AddressError::TooLong(address.len()));
     }
     let port = address
         .rsplit_once(':')
@@ -117,7 +115,7 @@ pub(crate) fn check_address(address: &str) -> Result<(), String> {
         .and_then(|(_, port)| port.parse::<u16>().ok());
     match port {
         Some(port) if port > 0 => Ok(()),
-        _ => Err(format!("{address:?} is not host:port")),
+        _ => Err(AddressError::Malformed(address.to_owned())),
     }
 }
 

@@ -259,3 +259,20 @@ impl CallError {
         }
     }
 }
+
+/// An address that cannot be dialled.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum AddressError {
+    #[error("{0} bytes, limit {limit}", limit = crate::limits::ADDRESS_BYTES_MAX)]
+    TooLong(usize),
+    #[error("{0:?} is not host:port")]
+    Malformed(String),
+    #[error("{0:?} is not a valid name for a certificate")]
+    Name(String),
+}
+
+impl From<AddressError> for DialError {
+    fn from(error: AddressError) -> Self {
+        Self::Address(error.to_string())
+    }
+}

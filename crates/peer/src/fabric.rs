@@ -128,7 +128,7 @@ impl Fabric {
     /// # Errors
     /// The address is not `host:port`, or this node is stopping. An unreachable node is no error.
     pub async fn set_peer(&self, node: NodeId, address: &str) -> Result<(), DialError> {
-        check_address(address).map_err(DialError::Address)?;
+        check_address(address)?;
         if node == self.home.me {
             return Err(DialError::Address(format!("node {node} is this node")));
         }

@@ -121,7 +121,7 @@ impl Actor for Dispatcher {
         match wire::read(frame.into()) {
             Ok((_, Incoming::Heartbeat)) => promise.keep(&Answer::Done(Bytes::new())),
             Ok((token, request)) => state.answer(token, request, promise),
-            Err(fault) => promise.keep(&Answer::Refused(Refused(fault))),
+            Err(fault) => promise.keep(&Answer::Refused(Refused(fault.to_string()))),
         }
         Ok(())
     }

@@ -76,7 +76,7 @@ pub(crate) async fn dial(
     address: &str,
     expected: Option<NodeId>,
 ) -> Result<Dialled, DialError> {
-    check_address(address).map_err(DialError::Address)?;
+    check_address(address)?;
     let dialling = async {
         let Credentials { current, previous } = &home.credentials;
         let first = dial_with(home, arbiter, current, address, expected).await;

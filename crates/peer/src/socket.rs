@@ -90,7 +90,7 @@ impl Wire {
                 valve,
             });
         };
-        let name = name_of(address).map_err(DialError::Address)?;
+        let name = name_of(address)?;
         let tls = TlsConnector::from(identity.client.clone())
             .connect(name, tcp)
             .await

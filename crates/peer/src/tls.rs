@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::config::host_of;
+use crate::error::AddressError;
 use crate::{CertificateError, HandshakeRefusal, RefusalCode};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor, verify_server_name};
@@ -28,10 +29,9 @@ pub(crate) struct Identity {
 }
 
 /// The certificate name for `address` (`host:port`): a DNS name or an IP address.
-pub(crate) fn name_of(address: &str) -> Result<ServerName<'static>, String> {
+pub(crate) fn name_of(address: &str) -> Result<ServerName<'static>, AddressError> {
     let host = host_of(address);
-    ServerName::try_from(host.to_owned())
-        .map_err(|_invalid| format!("{host:?} is no name that a certificate can be for"))
+    ServerName::try_from(host.to_owned()).map_err(|_invalid| AddressError::Name(host.to_owned()))
 }
 
 impl Identity {
@@ -77,7 +77,7 @@ pub(crate) fn is_of(chain: &[CertificateDer<'_>], address: &str) -> Result<(), H
         .ok_or_else(|| refuse("no certificate".to_owned()))?;
     let certificate =
         ParsedCertificate::try_from(leaf).map_err(|error| refuse(error.to_string()))?;
-    let name = name_of(address).map_err(refuse)?;
+    let name = name_of(address).map_err(|error| refuse(error.to_string()))?;
     verify_server_name(&certificate, &name).map_err(|error| {
         refuse(format!(
             "the certificate is not for {}: {error}",

@@ -54,13 +54,22 @@ fn head(token: u64, tag: u8, bytes: usize) -> Vec<u8> {
     frame
 }
 
+/// A request frame that cannot be decoded.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum FrameError {
+    #[error("call of version {0}, this node knows {VERSION}")]
+    Version(u8),
+    #[error("message with tag {0}")]
+    Tag(u8),
+    #[error("call is cut off")]
+    Truncated,
+}
+
 /// Decodes the token and the request.
-pub(crate) fn read(mut frame: Bytes) -> Result<(u64, Incoming), String> {
+pub(crate) fn read(mut frame: Bytes) -> Result<(u64, Incoming), FrameError> {
     let (version, tag) = (take::<1>(&mut frame)?[0], take::<1>(&mut frame)?[0]);
     if version != VERSION {
-        return Err(format!(
-            "call of version {version}, this node knows {VERSION}"
-        ));
+        return Err(FrameError::Version(version));
     }
     let token = u64::from_be_bytes(take(&mut frame)?);
     match tag {
@@ -82,13 +91,13 @@ pub(crate) fn read(mut frame: Bytes) -> Result<(u64, Incoming), String> {
                 },
             ))
         }
-        _ => Err(format!("message with tag {tag}")),
+        _ => Err(FrameError::Tag(tag)),
     }
 }
 
-fn take<const N: usize>(frame: &mut Bytes) -> Result<[u8; N], String> {
+fn take<const N: usize>(frame: &mut Bytes) -> Result<[u8; N], FrameError> {
     if frame.len() < N {
-        return Err("call is cut off".to_owned());
+        return Err(FrameError::Truncated);
     }
     Ok(frame
         .split_to(N)
@@ -135,7 +144,7 @@ impl Answer {
                 let bytes = u64::from_be_bytes(take(&mut body).map_err(unreadable)?);
                 Ok(Self::TooLarge(usize::try_from(bytes).unwrap_or(usize::MAX)))
             }
-            _ => Err(unreadable(String::new())),
+            [_, tag] => Err(unreadable(FrameError::Tag(tag))),
         }
     }
 }
@@ -170,10 +179,7 @@ mod tests {
             );
         }
         let newer = [&[9], &frame[1..]].concat();
-        assert_eq!(
-            read(newer.into()),
-            Err("call of version 9, this node knows 1".to_owned())
-        );
+        assert_eq!(read(newer.into()), Err(FrameError::Version(9)));
     }
 
     #[test]

@@ -201,7 +201,7 @@ async fn what_a_node_writes_or_compacts_it_need_not_ask_and_what_is_gone_is_not_
             let written = cold
                 .lake
                 .write(
-                    &cold::rows((from, to), i64::try_from(file).expect("small")),
+                    &cold::rows(from, to, i64::try_from(file).expect("small")),
                     Epoch(1),
                 )
                 .await;

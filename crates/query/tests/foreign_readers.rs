@@ -57,7 +57,7 @@ fn odd(row: &mut EventWriter<'_>, column: Column, seq: u64) {
     }
 }
 
-fn rows((from, to): (u64, u64), hour: i64) -> Rows {
+fn rows(from: u64, to: u64, hour: i64) -> Rows {
     let kinds = [EventType::Trace, EventType::Log].map(EventType::as_str);
     let own = [
         Column::Id,
@@ -181,7 +181,7 @@ async fn foreign_readers_see_what_our_sql_sees() {
         let files = cold
             .lake
             .write(
-                &rows((from, to), i64::try_from(file % 3).expect("small")),
+                &rows(from, to, i64::try_from(file % 3).expect("small")),
                 Epoch(1),
             )
             .await;

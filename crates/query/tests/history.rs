@@ -80,7 +80,7 @@ async fn fill_one_hour(cold: &Cold) {
         let (from, to) = (1 + file * ROWS, 1 + (file + 1) * ROWS);
         let files = cold
             .lake
-            .write(&cold::rows((from, to), 5), Epoch(1))
+            .write(&cold::rows(from, to, 5), Epoch(1))
             .await
             .expect("writes");
         cold.commit(vec![StagedRange {

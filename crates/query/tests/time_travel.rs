@@ -13,10 +13,10 @@ use watershed_schema::{Epoch, Seq, TenantId};
 
 use cold::{Cold, SHARD, number, rows, trace};
 
-async fn append(cold: &Cold, (from, to): (u64, u64)) {
+async fn append(cold: &Cold, from: u64, to: u64) {
     let files = cold
         .lake
-        .write(&rows((from, to), 5), Epoch(1))
+        .write(&rows(from, to, 5), Epoch(1))
         .await
         .expect("writes");
     cold.commit(vec![StagedRange {
@@ -31,13 +31,13 @@ async fn append(cold: &Cold, (from, to): (u64, u64)) {
 /// Two snapshots, oldest first, with times that differ.
 async fn two_snapshots() -> (Cold, Vec<SnapshotInfo>) {
     let cold = Cold::new().await;
-    append(&cold, (1, 17)).await;
+    append(&cold, 1, 17).await;
     let first = cold.lake.snapshots().await.expect("snapshots")[0].at_ms;
     // Snapshot times have a resolution of milliseconds.
     while chrono::Utc::now().timestamp_millis() <= first + 1 {
         tokio::task::yield_now().await;
     }
-    append(&cold, (17, 41)).await;
+    append(&cold, 17, 41).await;
     let mut snapshots = cold.lake.snapshots().await.expect("snapshots");
     snapshots.reverse();
     (cold, snapshots)

@@ -60,7 +60,7 @@ impl ArchiverHandle {
             .filter(|dead_letter| is_within(dead_letter, from, to))
         {
             match self.lake.dead_letter(dead_letter).await {
-                Ok(rows) => runs.extend(rows.runs_of(tenant, (from, to))),
+                Ok(rows) => runs.extend(rows.runs_of(tenant, from, to)),
                 Err(error) if known(shard).await?.contains(dead_letter) => return Err(error.into()),
                 Err(_it_was_replayed_or_purged_in_between) => {}
             }

@@ -30,7 +30,7 @@ pub(crate) struct Ages(VecDeque<Age>);
 
 impl Ages {
     /// One more entry was applied now.
-    pub(crate) fn push(&mut self, (lsn, tail): (Lsn, Seq), bytes: u64) {
+    pub(crate) fn push(&mut self, lsn: Lsn, tail: Seq, bytes: u64) {
         let is_together =
             |age: &&mut Age| age.bytes + bytes <= BYTES_MAX && age.applied.elapsed() < TOGETHER;
         match self.0.back_mut().filter(is_together) {
@@ -92,7 +92,7 @@ mod tests {
     fn three() -> Ages {
         let mut ages = Ages::default();
         for (entry, bytes) in [(1, 10), (2, 20), (3, BYTES_MAX)] {
-            ages.push((Lsn(entry), Seq(1 + 10 * entry)), bytes);
+            ages.push(Lsn(entry), Seq(1 + 10 * entry), bytes);
         }
         ages
     }

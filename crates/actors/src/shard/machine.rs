@@ -263,7 +263,7 @@ impl ShardMachine {
                 if tail <= state.positions.tail() {
                     state
                         .ages
-                        .push((record.lsn, tail), record.payload.len() as u64);
+                        .push(record.lsn, tail, record.payload.len() as u64);
                 }
             }
         }
@@ -282,11 +282,11 @@ impl ShardMachine {
             state
                 .positions
                 .set_tail(first.advanced_by(batch.header().rows));
-            state.recent.push(first, batch);
+            state.recent.push(first.0, first.1, batch);
         }
         let tail = state.positions.tail();
         let bytes = payload.len() as u64;
-        state.ages.push((lsn, tail), bytes);
+        state.ages.push(lsn, tail, bytes);
         state.backlog.add(bytes);
         true
     }

@@ -41,10 +41,10 @@ pub(crate) struct World {
 
 /// Rows whose keys have nothing to do with the order in which they came; two hours and two types in turn.
 pub(crate) fn rows(shard: ShardId, range: (u64, u64), payload: &str) -> Rows {
-    rows_with(shard, range, Some(payload))
+    rows_with(shard, range.0, range.1, Some(payload))
 }
 
-pub(crate) fn rows_with(shard: ShardId, (from, to): (u64, u64), payload: Option<&str>) -> Rows {
+pub(crate) fn rows_with(shard: ShardId, from: u64, to: u64, payload: Option<&str>) -> Rows {
     let mut batch = BatchBuilder::new(TenantId::default(), 0);
     for seq in from..to {
         let drawn = (seq + 1_000 * u64::from(shard.0)).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 40;

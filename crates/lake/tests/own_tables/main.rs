@@ -72,9 +72,9 @@ async fn lake(dir: &Path, listed: &[&str]) -> Lake {
 /// A run of rows `[from, to)`: the first half is of `default`, the second of `acme`. A row's type names its tenant.
 fn run(from: u64, to: u64) -> Rows {
     let middle = (from + to) / 2;
-    let mut rows = support::rows_of("default", SHARD, (from, middle), "default");
+    let mut rows = support::rows_of("default", SHARD, from, middle, "default");
     rows.blocks
-        .extend(support::rows_of("acme", SHARD, (middle, to), "acme").blocks);
+        .extend(support::rows_of("acme", SHARD, middle, to, "acme").blocks);
     Rows {
         to_seq: Seq(to),
         ..rows
@@ -101,7 +101,7 @@ fn request(ranges: Vec<StagedRange>, epoch: Epoch) -> CommitRequest {
 }
 
 /// Archives a run as the archiver does.
-async fn archive(lake: &Lake, (from, to): (u64, u64)) {
+async fn archive(lake: &Lake, from: u64, to: u64) {
     let range = range(lake, &run(from, to)).await;
     lake.commit(&request(vec![range], EPOCH))
         .await
@@ -150,7 +150,7 @@ async fn by_table(lake: &Lake) -> BTreeMap<String, [Vec<(i64, i64)>; 2]> {
 async fn a_listed_tenants_rows_are_in_its_table_only() {
     let (_alone, dir) = (alone(), tempfile::tempdir().expect("works"));
     let lake = lake(dir.path(), &["acme"]).await;
-    archive(&lake, (1, 11)).await;
+    archive(&lake, 1, 11).await;
     let expected = [
         ("events", [vec![(1, 6)], vec![]]),
         ("events_acme", [vec![], vec![(6, 11)]]),
@@ -184,14 +184,14 @@ async fn a_listed_tenants_rows_are_in_its_table_only() {
     let before = own().await;
     let others = range(
         &lake,
-        &support::rows_of("default", SHARD, (11, 15), "default"),
+        &support::rows_of("default", SHARD, 11, 15, "default"),
     )
     .await;
     lake.commit(&request(vec![others], EPOCH))
         .await
         .expect("commits");
     assert_eq!(own().await, before);
-    let theirs = range(&lake, &support::rows_of("acme", SHARD, (15, 18), "acme")).await;
+    let theirs = range(&lake, &support::rows_of("acme", SHARD, 15, 18, "acme")).await;
     lake.commit(&request(vec![theirs], EPOCH))
         .await
         .expect("commits");
@@ -209,7 +209,7 @@ async fn a_listed_tenants_rows_are_in_its_table_only() {
 async fn death_between_the_tables_leaves_each_row_once() {
     let (_alone, dir) = (alone(), tempfile::tempdir().expect("works"));
     let lake = lake(dir.path(), &["acme"]).await;
-    archive(&lake, (1, 11)).await;
+    archive(&lake, 1, 11).await;
     let second = range(&lake, &run(11, 21)).await;
     fail::cfg(BETWEEN, "return").expect("a fail point");
     lake.commit(&request(vec![second.clone()], EPOCH))
@@ -269,7 +269,7 @@ fn stop_once(point: &'static str) -> (mpsc::Receiver<()>, mpsc::Sender<()>) {
 async fn a_zombie_is_fenced_on_the_own_table_too() {
     let (_alone, dir) = (alone(), tempfile::tempdir().expect("works"));
     let zombie = lake(dir.path(), &["acme"]).await;
-    archive(&zombie, (1, 11)).await;
+    archive(&zombie, 1, 11).await;
     let late = request(vec![range(&zombie, &run(11, 21)).await], EPOCH);
     let (reached, go) = stop_once("lake::before_own");
     let committing = tokio::spawn(async move { zombie.commit(&late).await });
@@ -279,7 +279,7 @@ async fn a_zombie_is_fenced_on_the_own_table_too() {
         .expect("stops there");
     // It has looked at the shared table. Now another becomes the committer, who has nothing for the own table.
     let newer = lake(dir.path(), &["acme"]).await;
-    let theirs = support::rows_of("default", ShardId(1), (1, 5), "default");
+    let theirs = support::rows_of("default", ShardId(1), 1, 5, "default");
     let files = newer.write(&theirs, Epoch(2)).await.expect("writes");
     let other = StagedRange {
         shard: ShardId(1),
@@ -310,7 +310,7 @@ async fn listed_unlisted_and_listed_again_each_row_is_seen_once() {
     let mut expected = Vec::new();
     for (stage, listed) in [&[][..], &["acme"], &[], &["acme"]].into_iter().enumerate() {
         let (lake, from) = (lake(dir.path(), listed).await, 1 + stage as u64 * 10);
-        archive(&lake, (from, from + 10)).await;
+        archive(&lake, from, from + 10).await;
         expected.push((from.cast_signed() + 5, from.cast_signed() + 10));
         assert_eq!(
             seen(&lake, "acme").await,
@@ -369,7 +369,7 @@ async fn what_is_committed_between_two_pins_is_neither_missing_nor_there_twice()
         lake(dir.path(), &[]).await,
         lake(dir.path(), &["acme"]).await,
     );
-    archive(&listing, (1, 11)).await;
+    archive(&listing, 1, 11).await;
     let (reached, go) = stop_once("lake::between_pins");
     let reader = listing.clone();
     let looking = tokio::spawn(async move { seen(&reader, "acme").await });
@@ -378,7 +378,7 @@ async fn what_is_committed_between_two_pins_is_neither_missing_nor_there_twice()
         .expect("waits")
         .expect("stops there");
     // The shared table is pinned. A run goes to it alone, then one to the own table, and that commit does not come to its end.
-    archive(&plain, (11, 21)).await;
+    archive(&plain, 11, 21).await;
     fail::cfg(BETWEEN, "return").expect("a fail point");
     let last = range(&listing, &run(21, 31)).await;
     listing

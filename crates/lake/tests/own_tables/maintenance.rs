@@ -5,10 +5,10 @@ use super::*;
 #[tokio::test(flavor = "multi_thread")]
 async fn maintenance_goes_over_all_tables() {
     let (_alone, dir) = (alone(), tempfile::tempdir().expect("works"));
-    archive(&lake(dir.path(), &[]).await, (1, 11)).await;
+    archive(&lake(dir.path(), &[]).await, 1, 11).await;
     let lake = lake(dir.path(), &["acme"]).await;
     for from in [11, 21, 31] {
-        archive(&lake, (from, from + 10)).await;
+        archive(&lake, from, from + 10).await;
     }
     let limits = CompactionLimits::default();
     let mut rounds = Vec::new();
@@ -107,10 +107,10 @@ async fn maintenance_goes_over_all_tables() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_past_is_that_of_both_tables() {
     let (_alone, dir) = (alone(), tempfile::tempdir().expect("works"));
-    archive(&lake(dir.path(), &[]).await, (1, 11)).await;
+    archive(&lake(dir.path(), &[]).await, 1, 11).await;
     let lake = lake(dir.path(), &["acme"]).await;
     let before = lake.pin().await.expect("pins").snapshot_id.expect("one");
-    archive(&lake, (11, 21)).await;
+    archive(&lake, 11, 21).await;
     let own = lake
         .table("events_acme")
         .await
@@ -120,7 +120,7 @@ async fn the_past_is_that_of_both_tables() {
         .expect("pins")
         .snapshot_id
         .expect("one");
-    archive(&lake, (21, 31)).await;
+    archive(&lake, 21, 31).await;
     let view = lake.view(&tenant("acme")).await.expect("pins");
     let rows_at = async |id| {
         let past = view.at(Moment::Snapshot(id)).expect("known");
@@ -155,7 +155,7 @@ async fn the_past_is_that_of_both_tables() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dropped_table_is_an_error_to_its_tenant_alone() {
     let (_alone, dir) = (alone(), tempfile::tempdir().expect("works"));
-    archive(&lake(dir.path(), &["acme"]).await, (1, 11)).await;
+    archive(&lake(dir.path(), &["acme"]).await, 1, 11).await;
     let ident = TableIdent::from_strs(["watershed", "events_acme"]).expect("a name");
     support::catalog(dir.path())
         .await
@@ -169,7 +169,7 @@ async fn a_dropped_table_is_an_error_to_its_tenant_alone() {
         .expect_err("it is gone")
         .to_string();
     assert!(gone.contains("events_acme"), "{gone}");
-    archive(&plain, (11, 21)).await;
+    archive(&plain, 11, 21).await;
     assert_eq!(
         seen(&plain, "default").await,
         (21, vec![(1, 6), (11, 16)]),

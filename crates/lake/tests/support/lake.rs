@@ -30,11 +30,11 @@ pub(crate) async fn lake(dir: &Path) -> Lake {
 
 /// `[from, to)` of a shard, all of one kind and time.
 pub(crate) fn rows(shard: ShardId, range: (u64, u64), kind: &str) -> Rows {
-    rows_of("default", shard, range, kind)
+    rows_of("default", shard, range.0, range.1, kind)
 }
 
 /// The same of a tenant.
-pub(crate) fn rows_of(tenant: &str, shard: ShardId, (from, to): (u64, u64), kind: &str) -> Rows {
+pub(crate) fn rows_of(tenant: &str, shard: ShardId, from: u64, to: u64, kind: &str) -> Rows {
     let mut batch = BatchBuilder::new(TenantId::new(tenant).expect("a tenant"), 0);
     for seq in from..to {
         batch.row(None, |event| {

@@ -34,7 +34,7 @@ pub(super) async fn files(
             );
         }
     };
-    let pinned = pinned(there(lake)?, (&request.table, request.snapshot_id)).await?;
+    let pinned = pinned(there(lake)?, &request.table, request.snapshot_id).await?;
     let files = pinned
         .contents(&request.partition_prefix)
         .await
@@ -57,7 +57,7 @@ pub(super) async fn partitions(
     request: &proto::DescribeLakeRequest,
 ) -> Result<proto::DescribeLakeResponse, Status> {
     let lake = there(lake)?;
-    let pinned = pinned(lake, (&request.table, request.snapshot_id)).await?;
+    let pinned = pinned(lake, &request.table, request.snapshot_id).await?;
     let files = pinned.contents("").await.map_err(refused)?;
     let partitions = watershed_lake::partitions(&files)
         .into_iter()
@@ -81,7 +81,7 @@ fn there(lake: Option<&Lake>) -> Result<&Lake, Status> {
     lake.ok_or_else(|| Status::failed_precondition("this node has no lake: lake.catalog is none"))
 }
 
-async fn pinned(lake: &Lake, (table, snapshot_id): (&str, i64)) -> Result<Pinned, Status> {
+async fn pinned(lake: &Lake, table: &str, snapshot_id: i64) -> Result<Pinned, Status> {
     let newest = lake
         .table(table)
         .await

@@ -193,7 +193,8 @@ async fn obey(fabric: &Fabric, answers: &Answers, words: &[String]) -> String {
             pound(
                 fabric,
                 NodeId(number(node)),
-                (number(workers), Duration::from_millis(number(millis))),
+                number(workers),
+                Duration::from_millis(number(millis)),
                 rest,
             )
             .await
@@ -256,7 +257,8 @@ fn variant(error: &CallError) -> String {
 async fn pound(
     fabric: &Fabric,
     to: NodeId,
-    (workers, how_long): (usize, Duration),
+    workers: usize,
+    how_long: Duration,
     words: &[&str],
 ) -> String {
     let until = Instant::now() + how_long;

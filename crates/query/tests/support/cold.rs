@@ -61,7 +61,7 @@ pub(crate) fn id(seq: u64) -> String {
 }
 
 /// Rows `[from, to)` of one hour; a trace begins at every eighth row, a session at every 64th.
-pub(crate) fn rows((from, to): (u64, u64), hour: i64) -> Rows {
+pub(crate) fn rows(from: u64, to: u64, hour: i64) -> Rows {
     let mut batch = BatchBuilder::new(TenantId::default(), 0);
     for seq in from..to {
         batch.row(None, |row| {
@@ -150,7 +150,7 @@ impl Cold {
             let written = self
                 .lake
                 .write(
-                    &rows((from, to), i64::try_from(file).expect("small")),
+                    &rows(from, to, i64::try_from(file).expect("small")),
                     Epoch(1),
                 )
                 .await;

@@ -90,7 +90,7 @@ impl Rendered {
             if let (1, Raw::Bytes(entry)) = (field, raw) {
                 comma(&mut first, json);
                 let end = begin + list.len() - fields.remaining();
-                self.entry((entry, end - entry.len()), json, before)?;
+                self.entry(entry, end - entry.len(), json, before)?;
             }
         }
         json.push(b'}');
@@ -99,7 +99,8 @@ impl Rendered {
 
     fn entry(
         &mut self,
-        (entry, at): (&[u8], usize),
+        entry: &[u8],
+        at: usize,
         json: &mut Vec<u8>,
         before: &Self,
     ) -> Result<(), Malformed> {

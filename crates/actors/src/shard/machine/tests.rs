@@ -44,7 +44,7 @@ impl World {
         self.machine.apply(lsn, kind, &payload) == ACCEPTED
     }
 
-    fn staged(&mut self, (from, to): (u64, u64), file: &str) -> bool {
+    fn staged(&mut self, from: u64, to: u64, file: &str) -> bool {
         let staged = proto::Staged {
             from_seq_inclusive: from,
             to_seq_exclusive: to,
@@ -113,9 +113,9 @@ fn rows(count: i64) -> proto::LogAppend {
 fn a_letter_is_there_with_its_run_and_changes_by_the_file_that_the_log_names() {
     let mut world = World::new();
     assert!(world.apply(EntryKind::Append, &rows(8)));
-    assert!(!world.staged((3, 5), "late"), "another run is next");
+    assert!(!world.staged(3, 5, "late"), "another run is next");
     assert_eq!(world.files(), [""; 0], "a late range adds no dead letter");
-    assert!(world.staged((1, 5), "a") && world.staged((5, 9), "b"));
+    assert!(world.staged(1, 5, "a") && world.staged(5, 9, "b"));
     let both = world.last;
     assert!(!world.changed("late", None));
     assert!(world.changed("a", Some("c")));

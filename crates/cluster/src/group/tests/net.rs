@@ -107,7 +107,8 @@ impl Net {
     /// One delivery; it goes on when the caller has given up.
     async fn deliver(
         self,
-        (from, to): (NodeId, NodeId),
+        from: NodeId,
+        to: NodeId,
         delay: Duration,
         kind: RaftCall,
         body: Bytes,
@@ -140,12 +141,11 @@ impl Transport for Endpoint {
             return std::future::pending().await;
         };
         let deliver = |delay| {
-            tokio::spawn(self.net.clone().deliver(
-                (self.me, to),
-                delay,
-                call.kind,
-                call.body.clone(),
-            ))
+            tokio::spawn(
+                self.net
+                    .clone()
+                    .deliver(self.me, to, delay, call.kind, call.body.clone()),
+            )
         };
         if repeated {
             drop(deliver(delay * 2));

@@ -7,7 +7,7 @@ use crate::Rows;
 impl Rows {
     /// Runs of a tenant's events within `[from, to)`; in order.
     #[must_use]
-    pub fn runs_of(&self, tenant: &TenantId, (from, to): (Seq, Seq)) -> Vec<(Seq, Seq)> {
+    pub fn runs_of(&self, tenant: &TenantId, from: Seq, to: Seq) -> Vec<(Seq, Seq)> {
         let (from, to) = (from.max(self.from_seq), to.min(self.to_seq));
         let mut runs: Vec<(Seq, Seq)> = Vec::new();
         for (first, batch) in self
