@@ -51,7 +51,7 @@ struct Set {
 
 impl Set {
     fn new(kind: Kind, seed: u64) -> Self {
-        let mut random = Random(seed * 4 + kind as u64);
+        let mut random = Random::new(seed * 4 + kind as u64);
         let half_hours: Vec<i64> = (0..24 * 6).collect();
         let hours: Vec<i64> = (-20 * 24..70 * 24).collect();
         let events = match kind {

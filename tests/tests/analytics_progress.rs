@@ -21,13 +21,8 @@ const EVENTS: &str = "Accept: text/event-stream";
 /// Texts that no compression makes shorter.
 async fn send(endpoint: &str) {
     let exporter = Exporter::connect(endpoint).await;
-    let mut state = 1_u64;
-    let mut label = || {
-        state = state
-            .wrapping_mul(6_364_136_223_846_793_005)
-            .wrapping_add(1_442_695_040_888_963_407);
-        format!("{state:016x}")
-    };
+    let mut random = fastrand::Rng::with_seed(1);
+    let mut label = || format!("{:016x}", random.u64(..));
     for request in 0..REQUESTS {
         let mut request = spans(request * SPANS, SPANS);
         for span in &mut request.resource_spans[0].scope_spans[0].spans {

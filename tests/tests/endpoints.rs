@@ -362,13 +362,8 @@ async fn a_full_disk_refuses_loses_nothing_and_comes_back() {
 /// Spans that do not compress.
 fn noisy(first: u64, count: u64) -> ExportTraceServiceRequest {
     let mut request = spans(first, count);
-    let mut state = first.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
-    let mut noise = || {
-        state ^= state << 13;
-        state ^= state >> 7;
-        state ^= state << 17;
-        format!("{state:016x}")
-    };
+    let mut random = fastrand::Rng::with_seed(first);
+    let mut noise = || format!("{:016x}", random.u64(..));
     for span in &mut request.resource_spans[0].scope_spans[0].spans {
         span.attributes
             .push(text("noise", &(0..40).map(|_| noise()).collect::<String>()));

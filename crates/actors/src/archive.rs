@@ -19,6 +19,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use backon::{BackoffBuilder as _, ExponentialBackoff, ExponentialBuilder};
 use parking_lot::Mutex;
 use ractor::rpc::CallResult;
 use ractor::{Actor, ActorCell, ActorProcessingErr, ActorRef, RpcReplyPort};
@@ -41,7 +42,10 @@ use check::LakeCheck;
 use maintenance::{Job, Rounds, STEPS_MAX, Steps};
 
 const TICK: Duration = Duration::from_secs(1);
-const WAIT_MAX_TICKS: u32 = 60;
+const BACKOFF_MAX: Duration = Duration::from_secs(60);
+const LOW_DISK_BACKOFF_MAX: Duration = Duration::from_secs(4);
+/// While the lake's folder is missing, one of this many rounds logs it.
+const ROUNDS_PER_WARNING: u32 = 60;
 /// The lake is checked before every commit, and at least this often.
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -89,10 +93,19 @@ pub(crate) struct Archiver {
     maintenance: Rounds,
     /// Consecutive failed rounds.
     failures: u32,
-    /// Ticks to skip after a failure.
-    wait: u32,
+    backoff: ExponentialBackoff,
+    retry_at: Instant,
     /// Whether the logs were brought up to the lake's watermark since this node commits.
     recovered: bool,
+}
+
+fn backoff() -> ExponentialBackoff {
+    ExponentialBuilder::new()
+        .with_min_delay(TICK)
+        .with_max_delay(BACKOFF_MAX / 2)
+        .with_jitter()
+        .without_max_times()
+        .build()
 }
 
 struct ArchiverActor;
@@ -153,9 +166,7 @@ impl Actor for ArchiverActor {
 
 impl Archiver {
     async fn tick(&mut self) {
-        if self.wait > 0 {
-            self.wait -= 1;
-        } else {
+        if Instant::now() >= self.retry_at {
             self.round(false).await;
         }
     }
@@ -166,6 +177,7 @@ impl Archiver {
         let backlog = self.control.route().local.backlog();
         let Err(error) = result else {
             if std::mem::take(&mut self.failures) > 0 {
+                self.backoff = backoff();
                 tracing::info!("archiving works again");
             }
             backlog.worked();
@@ -176,19 +188,19 @@ impl Archiver {
         backlog.failed(error.to_string());
         if self.lake.check_folder().is_err() || matches!(error, ArchiveError::Folder(_)) {
             // Looking for the folder costs nothing, so there is no backoff.
-            if self.failures % WAIT_MAX_TICKS == 1 {
+            if self.failures % ROUNDS_PER_WARNING == 1 {
                 tracing::warn!(%error, "archiving waits for the lake");
             }
             return false;
         }
-        let doublings_max = if self.check.storage.space().is_low() {
-            2
+        let longest = if self.check.storage.space().is_low() {
+            LOW_DISK_BACKOFF_MAX
         } else {
-            6
+            BACKOFF_MAX
         };
-        let wait = (1 << self.failures.min(doublings_max)).min(WAIT_MAX_TICKS);
-        self.wait = wait + fastrand::u32(..=wait / 4);
-        tracing::warn!(%error, again_in_seconds = self.wait, "archiving failed and will be retried");
+        let retry_in = self.backoff.next().unwrap_or(longest).min(longest);
+        self.retry_at = Instant::now() + retry_in;
+        tracing::warn!(%error, again_in_seconds = retry_in.as_secs(), "archiving failed and will be retried");
         false
     }
 
@@ -313,7 +325,8 @@ impl ArchiverHandle {
             refused: BTreeMap::new(),
             maintenance,
             failures: 0,
-            wait: 0,
+            backoff: backoff(),
+            retry_at: Instant::now(),
             recovered: false,
         };
         check

@@ -22,7 +22,6 @@ pub struct Backlog {
 struct Inner {
     bytes_max: u64,
     used: AtomicU64,
-    refusals: AtomicU64,
     failing: Mutex<Option<Failing>>,
 }
 
@@ -52,7 +51,6 @@ impl Backlog {
         let inner = Inner {
             bytes_max,
             used: AtomicU64::new(0),
-            refusals: AtomicU64::new(0),
             failing: Mutex::default(),
         };
         Self {
@@ -96,15 +94,8 @@ impl Backlog {
             used: self.used(),
             bytes_max: self.inner.bytes_max,
             why,
-            retry_after: self.retry_after(),
+            retry_after: RETRY_AFTER.mul_f64(1.0 + fastrand::f64()),
         })
-    }
-
-    fn retry_after(&self) -> Duration {
-        let refusals = self.inner.refusals.fetch_add(1, Ordering::Relaxed);
-        let spread =
-            (refusals.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 40) as f64 / (1u64 << 24) as f64;
-        RETRY_AFTER.mul_f64(1.0 + spread)
     }
 
     pub(crate) fn failed(&self, reason: String) {

@@ -138,7 +138,7 @@ async fn fill(client: &Client, flags: &Flags) -> anyhow::Result<()> {
     }
 }
 
-/// Deterministic pseudo-random numbers.
+/// A hash that defines the data set, so that results of different releases are comparable.
 fn mixed(number: u64) -> u64 {
     let mut mixed = number.wrapping_add(0x9e37_79b9_7f4a_7c15);
     mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

@@ -215,22 +215,15 @@ const LAKES: u64 = 8;
 const COMMITS: u64 = 10;
 const ROWS: u64 = 3;
 
-/// Numbers that only look random (splitmix64).
-fn draw(state: &mut u64) -> u64 {
-    *state = state.wrapping_add(0x9e37_79b9_7f4a_7c15);
-    let mixed = (*state ^ (*state >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb) >> 33
-}
-
 fn range(step: u64) -> (u64, u64) {
     (1 + step * ROWS, 1 + (step + 1) * ROWS)
 }
 
 /// None, one or two faults; each rival brings its shard's next range.
-async fn mixed(world: &World, state: &mut u64, rivals: &mut u64) -> Vec<Fault> {
+async fn mixed(world: &World, random: &mut fastrand::Rng, rivals: &mut u64) -> Vec<Fault> {
     let mut faults = Vec::new();
-    for _ in 0..draw(state) % 3 {
-        faults.push(match draw(state) % 6 {
+    for _ in 0..random.u8(..3) {
+        faults.push(match random.u8(..6) {
             0 => Fault::Refused(CONFLICT),
             1 => Fault::Refused(UNKNOWN),
             2 => Fault::Applied(CONFLICT),
@@ -253,12 +246,12 @@ async fn mixed(world: &World, state: &mut u64, rivals: &mut u64) -> Vec<Fault> {
 }
 
 async fn run_of_faults(seed: u64) {
-    let (world, mut state, mut rivals) = (World::new().await, seed, 0);
+    let (world, mut random, mut rivals) = (World::new().await, fastrand::Rng::with_seed(seed), 0);
     for step in 0..COMMITS {
         let ours = request(&world.lake, OURS, range(step), EPOCH).await;
         world
             .catalog
-            .plan(mixed(&world, &mut state, &mut rivals).await);
+            .plan(mixed(&world, &mut random, &mut rivals).await);
         world
             .lake
             .commit(&ours)

@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use futures::stream::{self, Stream};
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
+use watershed_actors::now_us;
 use watershed_query::{Engine, Progress, QueryError};
 use watershed_schema::TenantId;
 pub(crate) use watershed_schema::proto::analytics_request::Question;
 pub(crate) use watershed_schema::proto::analytics_response::Said as Reply;
 
-use crate::clock::now_us;
 use crate::refusal::Refusal;
 
 /// The interval between progress reports.
@@ -45,7 +45,7 @@ pub(crate) async fn answered(
 type Answer = Pin<Box<dyn Future<Output = Result<Reply, Refusal>> + Send>>;
 
 /// An answer on its way.
-struct ProxiedRequest {
+struct RunningRequest {
     answer: Answer,
     progress: Progress,
     began: Instant,
@@ -64,7 +64,7 @@ pub(crate) fn watched(
     let mut news = interval_at(began + NEWS, NEWS);
     news.set_missed_tick_behavior(MissedTickBehavior::Delay);
     stream::unfold(
-        Some(ProxiedRequest {
+        Some(RunningRequest {
             answer,
             progress,
             began,
@@ -81,7 +81,7 @@ pub(crate) fn watched(
     )
 }
 
-impl ProxiedRequest {
+impl RunningRequest {
     fn so_far(&self) -> Reply {
         let elapsed_ms = u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX);
         Reply::Progress(watershed_schema::proto::Progress {

@@ -26,6 +26,7 @@ use std::sync::Arc;
 use axum::Router;
 use tokio_util::task::AbortOnDropHandle;
 use watershed_actors::Node;
+use watershed_actors::now_us;
 use watershed_client::services::key_service_server::KeyServiceServer;
 
 pub(crate) use caller::{access_ended, audit_detail, audit_failure, charge_quota, check_quota};
@@ -120,5 +121,5 @@ async fn mark_first_key(keyring: &Keyring, marker: PathBuf) {
 }
 
 fn now_ms() -> i64 {
-    crate::clock::now_us() / 1000
+    now_us() / 1000
 }

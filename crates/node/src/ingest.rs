@@ -9,6 +9,7 @@ use opentelemetry_proto::tonic::collector::trace::v1::{
     ExportTracePartialSuccess, ExportTraceServiceResponse,
 };
 use uuid::Uuid;
+use watershed_actors::now_us;
 use watershed_actors::{Appended, Node, Permit};
 use watershed_schema::TenantId;
 use watershed_sources::otlp::{self, Signal};
@@ -18,7 +19,6 @@ use watershed_sources::{
     Context, InvalidRequest, RecordLimits, Rejects, Transformed, Warning, Warnings, native,
 };
 
-use crate::clock::now_us;
 use crate::rate::Rates;
 use crate::refusal::Refusal;
 

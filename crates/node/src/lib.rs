@@ -5,7 +5,6 @@ mod aggregates;
 mod analytics;
 mod auth;
 pub mod backup;
-mod clock;
 mod cluster;
 mod config;
 mod drain;

@@ -22,7 +22,7 @@ const BEGIN_US: i64 = 1_760_000_000 * SECOND_US;
 
 /// Events of a few services within a minute, out of order, some without a duration.
 fn events(seed: u64, count: u64) -> EventBatch {
-    let (mut drawn, mut batch) = (Random(seed), BatchBuilder::new(TenantId::default(), 0));
+    let (mut drawn, mut batch) = (Random::new(seed), BatchBuilder::new(TenantId::default(), 0));
     for n in 0..count {
         batch.row(None, |row| {
             row.str(Column::Id, &format!("{n}"));
@@ -167,7 +167,7 @@ async fn rows_are_those_of_the_same_sql_after_the_fact() {
             let events = events(seed, 2_000);
             let sql = format!("SELECT {selected} FROM events {rest}");
             let mut windows = windows(&sql, i64::from(every) * SECOND_US).await;
-            let mut drawn = Random(seed);
+            let mut drawn = Random::new(seed);
             let mut at = 0;
             while at < events.len() {
                 let to =

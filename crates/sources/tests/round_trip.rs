@@ -25,13 +25,11 @@ use watershed_sources::{Context, Transformed};
 const NOW_US: i64 = 1_790_000_000_000_000;
 
 /// Everything that a request can say, drawn from a seed; edges are likely.
-struct Draw(u64);
+struct Draw(fastrand::Rng);
 
 impl Draw {
     fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let z = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb) >> 7
+        self.0.u64(..) >> 7
     }
 
     fn below(&mut self, end: u64) -> u64 {
@@ -426,7 +424,7 @@ proptest! {
     fn traces_come_back(seed in any::<u64>()) {
         let scope = |draw: &mut Draw| ScopeSpans { scope: draw.scope(), spans: draw.list(Draw::span), schema_url: draw.text() };
         let group = |draw: &mut Draw| ResourceSpans { resource: draw.resource(), scope_spans: draw.list(scope), schema_url: draw.text() };
-        let request = ExportTraceServiceRequest { resource_spans: Draw(seed).list(group) };
+        let request = ExportTraceServiceRequest { resource_spans: Draw(fastrand::Rng::with_seed(seed)).list(group) };
         let back = export::traces(&events(Signal::Traces, &request.encode_to_vec())).unwrap();
         prop_assert_eq!(span_lines(&back), span_lines(&request), "{:#?}\n{:#?}", back, request);
     }
@@ -435,7 +433,7 @@ proptest! {
     fn logs_come_back(seed in any::<u64>()) {
         let scope = |draw: &mut Draw| ScopeLogs { scope: draw.scope(), log_records: draw.list(Draw::log), schema_url: draw.text() };
         let group = |draw: &mut Draw| ResourceLogs { resource: draw.resource(), scope_logs: draw.list(scope), schema_url: draw.text() };
-        let request = ExportLogsServiceRequest { resource_logs: Draw(seed).list(group) };
+        let request = ExportLogsServiceRequest { resource_logs: Draw(fastrand::Rng::with_seed(seed)).list(group) };
         let back = export::logs(&events(Signal::Logs, &request.encode_to_vec())).unwrap();
         prop_assert_eq!(log_lines(&back), log_lines(&request), "{:#?}\n{:#?}", back, request);
     }
@@ -444,7 +442,7 @@ proptest! {
     fn metrics_come_back(seed in any::<u64>()) {
         let scope = |draw: &mut Draw| ScopeMetrics { scope: draw.scope(), metrics: draw.list(Draw::metric), schema_url: draw.text() };
         let group = |draw: &mut Draw| ResourceMetrics { resource: draw.resource(), scope_metrics: draw.list(scope), schema_url: draw.text() };
-        let request = ExportMetricsServiceRequest { resource_metrics: Draw(seed).list(group) };
+        let request = ExportMetricsServiceRequest { resource_metrics: Draw(fastrand::Rng::with_seed(seed)).list(group) };
         let back = export::metrics(&events(Signal::Metrics, &request.encode_to_vec())).unwrap();
         prop_assert_eq!(metric_lines(&back), metric_lines(&request), "{:#?}\n{:#?}", back, request);
     }
@@ -452,7 +450,7 @@ proptest! {
     /// Whatever the bytes: an error, or rows and rejects; never a panic.
     #[test]
     fn damaged_requests_do_no_harm(seed in any::<u64>(), place in any::<prop::sample::Index>(), bit in 0..8u8, cut in any::<bool>()) {
-        let mut draw = Draw(seed);
+        let mut draw = Draw(fastrand::Rng::with_seed(seed));
         let spans = vec![draw.span(), draw.span()];
         let scope_spans = vec![ScopeSpans { scope: draw.scope(), spans, schema_url: String::new() }];
         let request = ExportTraceServiceRequest { resource_spans: vec![ResourceSpans { resource: draw.resource(), scope_spans, schema_url: String::new() }] };

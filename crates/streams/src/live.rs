@@ -23,6 +23,7 @@ use futures::StreamExt as _;
 use futures::stream::{BoxStream, Stream as FuturesStream};
 use parking_lot::Mutex;
 use tokio::time::{Instant, Interval};
+use watershed_actors::now_us;
 use watershed_memory::Reservation;
 use watershed_query::{Engine, Windows};
 use watershed_schema::{Column, Row, Seq, ShardId, Value, proto};
@@ -108,10 +109,6 @@ struct EventTime {
 
 fn micros(duration: Duration) -> i64 {
     i64::try_from(duration.as_micros()).unwrap_or(i64::MAX)
-}
-
-fn now_us() -> i64 {
-    micros(std::time::UNIX_EPOCH.elapsed().unwrap_or_default())
 }
 
 impl Source<LiveUpdate> for Live {

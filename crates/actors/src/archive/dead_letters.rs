@@ -12,6 +12,7 @@ use watershed_schema::proto::{DeadLetter, PeerDeleteFilter, Purged, Replayed, Up
 use watershed_schema::{Column, Row, Term, Value};
 
 use super::{ArchiveError, Archiver, commit, stage};
+use crate::now_us;
 use crate::shard::{Replica, ShardHandle};
 
 /// More refusals in one shard indicate a general problem: further rows wait in the hot tier, where they can
@@ -270,11 +271,4 @@ fn matches_filter(row: &Row<'_>, delete_filter: &PeerDeleteFilter) -> bool {
 
 fn no_such() -> String {
     "there is no such dead letter".to_owned()
-}
-
-fn now_us() -> i64 {
-    let now = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default();
-    i64::try_from(now.as_micros()).unwrap_or(i64::MAX)
 }

@@ -282,7 +282,7 @@ impl ShardMachine {
             state
                 .positions
                 .set_tail(first.advanced_by(batch.header().rows));
-            state.recent.push(first.0, first.1, batch);
+            state.recent.push(first, batch);
         }
         let tail = state.positions.tail();
         let bytes = payload.len() as u64;

@@ -96,9 +96,9 @@ mod tests {
     #[test]
     fn a_page_holds_one_tenant_and_steps_over_the_others() {
         let mut recent = Recent::default();
-        recent.push(Seq(10).0, Seq(10).1, batch("a", 3));
-        recent.push(Seq(13).0, Seq(13).1, batch("b", 2));
-        recent.push(Seq(15).0, Seq(15).1, batch("a", 1));
+        recent.push(Seq(10), batch("a", 3));
+        recent.push(Seq(13), batch("b", 2));
+        recent.push(Seq(15), batch("a", 1));
         let request = ScanRequest {
             tenant: Some(TenantId::new("a").expect("a tenant")),
             ..ScanRequest::from(Seq(11))
@@ -131,11 +131,7 @@ mod tests {
             small.body().len()
         );
         for n in 0..2 * RECENT_BYTES_MAX / small.memory_bytes() {
-            recent.push(
-                Seq((1 + n * ROWS) as u64).0,
-                Seq((1 + n * ROWS) as u64).1,
-                Arc::clone(&small),
-            );
+            recent.push(Seq((1 + n * ROWS) as u64), Arc::clone(&small));
         }
         let held: usize = recent
             .blocks
@@ -151,7 +147,7 @@ mod tests {
     #[test]
     fn what_is_older_comes_from_the_disk() {
         let mut recent = Recent::default();
-        recent.push(Seq(10).0, Seq(10).1, batch("a", 3));
+        recent.push(Seq(10), batch("a", 3));
         assert!(recent.read(&ScanRequest::from(Seq(9))).is_none());
         assert!(recent.read(&ScanRequest::from(Seq(13))).is_none());
     }

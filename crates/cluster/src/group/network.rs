@@ -48,7 +48,7 @@ impl Network {
         Self {
             transport,
             group,
-            incarnation: incarnation(),
+            incarnation: fastrand::u64(..),
             streams: Arc::default(),
         }
     }
@@ -60,12 +60,6 @@ impl Network {
             ordered,
         }
     }
-}
-
-/// A number that no other life of this replica has: the standard library seeds its hasher at random.
-fn incarnation() -> u64 {
-    use std::hash::{BuildHasher as _, RandomState};
-    RandomState::new().hash_one(0)
 }
 
 impl RaftNetworkFactory<Types> for Network {
@@ -106,7 +100,7 @@ impl Peer {
         kind: RaftCall,
         body: Bytes,
     ) -> Result<AppendEntriesResponse<Types>, RpcError> {
-        let appended: AppendResponse = self.ask(kind, body, APPEND_DEADLINE).await?;
+        let appended: AppendResponse = self.exchange(kind, body, APPEND_DEADLINE).await?;
         match appended.outcome() {
             Outcome::Durable => Ok(AppendEntriesResponse::Success),
             Outcome::Conflict => Ok(AppendEntriesResponse::Conflict),
@@ -117,7 +111,7 @@ impl Peer {
     }
 
     /// The deadline is ours to keep, whatever the transport does with it.
-    async fn ask<M: Message + Default>(
+    async fn exchange<M: Message + Default>(
         &self,
         kind: RaftCall,
         body: Bytes,
@@ -151,7 +145,7 @@ impl Peer {
             last,
             transfer: rpc.leadership_transfer,
         });
-        let voted: Voted = self.ask(kind, body, deadline).await?;
+        let voted: Voted = self.exchange(kind, body, deadline).await?;
         Ok(VoteResponse::new(
             vote(voted.vote.as_ref())?,
             wire::position_of(voted.last),
@@ -257,7 +251,7 @@ impl RaftNetworkV2<Types> for Peer {
             ..install
         });
         let request =
-            std::pin::pin!(self.ask::<Voted>(RaftCall::Snapshot, body, option.soft_ttl()));
+            std::pin::pin!(self.exchange::<Voted>(RaftCall::Snapshot, body, option.soft_ttl()));
         match futures::future::select(request, std::pin::pin!(cancel)).await {
             futures::future::Either::Left((answer, _)) => {
                 Ok(SnapshotResponse::new(self::vote(answer?.vote.as_ref())?))
@@ -281,7 +275,7 @@ impl RaftNetworkV2<Types> for Peer {
             last,
         });
         let transferred: Transferred = self
-            .ask(RaftCall::TransferLeader, body, option.soft_ttl())
+            .exchange(RaftCall::TransferLeader, body, option.soft_ttl())
             .await?;
         match transferred.refusal {
             none if none.is_empty() => Ok(Ok(())),

@@ -80,12 +80,15 @@ impl Group {
     }
 
     async fn receive_vote(&self, kind: RaftCall, body: &Bytes) -> Result<Bytes, GroupError> {
-        let ask: RequestVote = wire::decode(body)?;
+        let request: RequestVote = wire::decode(body)?;
         if self.catch_up.is_pending() {
             return Err(GroupError::CatchingUp);
         }
-        let mut rpc = VoteRequest::new(wire::vote(ask.vote.as_ref())?, wire::position_of(ask.last));
-        rpc.leadership_transfer = ask.transfer;
+        let mut rpc = VoteRequest::new(
+            wire::vote(request.vote.as_ref())?,
+            wire::position_of(request.last),
+        );
+        rpc.leadership_transfer = request.transfer;
         let answer = if kind == RaftCall::PreVote {
             self.raft.pre_vote(rpc).await
         } else {

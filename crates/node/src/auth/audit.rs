@@ -13,6 +13,7 @@ use serde_json::{Map, Value, json};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use watershed_actors::Node;
+use watershed_actors::now_us;
 use watershed_schema::TenantId;
 use watershed_sources::registry;
 
@@ -215,7 +216,7 @@ impl Audit {
         let (_, native) = registry::by_path("/v1/native").expect("invariant: it is registered");
         let context = watershed_sources::Context::new(
             TenantId::new(AUDIT_TENANT)?,
-            crate::clock::now_us(),
+            now_us(),
             uuid::Uuid::now_v7().to_string(),
         );
         let rows = native.transform(body.as_bytes(), &context)?;

@@ -63,7 +63,7 @@ pub(super) async fn join(
             .iter()
             .filter(|address| **address != config.advertise_addr);
         let replies =
-            join_all(others.map(|address| method(&fabric, address, member, presence))).await;
+            join_all(others.map(|address| request(&fabric, address, member, presence))).await;
         match decided(replies, may_found) {
             Decision::Join(node, cluster_id) => break Some((node, cluster_id)),
             Decision::Found => break None,

@@ -3,12 +3,12 @@
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
 use tonic::{Request, Response, Status};
+use watershed_actors::now_us;
 use watershed_client::services::analytics_service_server::AnalyticsService;
 use watershed_query::Engine;
 use watershed_schema::proto;
 
 use super::query::status;
-use crate::clock::now_us;
 use crate::refusal::Refusal;
 use crate::{analytics, tenant};
 

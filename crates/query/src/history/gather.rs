@@ -116,17 +116,8 @@ mod tests {
 
     /// Ten kilobytes that are kept as long as they are.
     fn incompressible(seed: u64) -> String {
-        let next = |state: &u64| {
-            Some(
-                state
-                    .wrapping_mul(6_364_136_223_846_793_005)
-                    .wrapping_add(1_442_695_040_888_963_407),
-            )
-        };
-        let drawn = std::iter::successors(Some(seed), next).skip(1).take(10_000);
-        drawn
-            .map(|state| char::from(b' ' + u8::try_from(state >> 58).expect("six bits")))
-            .collect()
+        let mut random = fastrand::Rng::with_seed(seed);
+        (0..10_000).map(|_| random.alphanumeric()).collect()
     }
 
     fn rows(seqs: &[u64]) -> RecordBatch {

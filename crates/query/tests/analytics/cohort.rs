@@ -38,7 +38,7 @@ async fn random_cohorts_are_those_of_the_oracle() {
     let world = world(LIMITS).await;
     let (mut seen, hours) = (Seen::new(), (-20 * 24..70 * 24).collect::<Vec<i64>>());
     for seed in 0..200 {
-        let mut random = Random(seed + 1_000);
+        let mut random = Random::new(seed + 1_000);
         let events = random_events(&mut random, &hours, "");
         world.push(&format!("t{seed}"), &events);
         check(&world, &format!("t{seed}"), &events, &mut random, &mut seen).await;
@@ -54,7 +54,7 @@ async fn random_cohorts_are_those_of_the_oracle() {
 #[tokio::test(flavor = "multi_thread")]
 async fn random_cohorts_split_between_hot_and_lake_are_those_of_the_oracle() {
     let world = world(LIMITS).await;
-    let (mut seen, mut random) = (Seen::new(), Random(8));
+    let (mut seen, mut random) = (Seen::new(), Random::new(8));
     let hours = [-73, -72, -49, -48, -1, 0, 24, 5 * 24, 28 * 24 - 1];
     let events: Vec<Event> = (0..200)
         .flat_map(|set| random_events(&mut random, &hours, &format!("{set}-")))

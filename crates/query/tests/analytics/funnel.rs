@@ -96,7 +96,7 @@ async fn the_worked_example() {
 async fn random_funnels_are_those_of_the_oracle() {
     let world = world(LIMITS).await;
     for seed in 0..200 {
-        let mut random = Random(seed);
+        let mut random = Random::new(seed);
         let events = random_events(&mut random);
         let owner = format!("t{seed}");
         world.push(&owner, &events);
@@ -118,7 +118,7 @@ async fn random_funnels_are_those_of_the_oracle() {
 #[tokio::test(flavor = "multi_thread")]
 async fn random_funnels_split_between_hot_and_lake_are_those_of_the_oracle() {
     let world = world(LIMITS).await;
-    let mut random = Random(7);
+    let mut random = Random::new(7);
     let named = |set: usize, name: Option<String>| name.map(|name| format!("{set}-{name}"));
     let mut events = Vec::new();
     for set in 0..200 {

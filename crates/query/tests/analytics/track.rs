@@ -24,7 +24,7 @@ async fn random_counts_are_those_of_plain_loops() {
     let world = world(LIMITS).await;
     let half_hours: Vec<i64> = (0..24 * 6).collect();
     for seed in 0..200 {
-        let mut random = Random(seed + 5_000);
+        let mut random = Random::new(seed + 5_000);
         let events = random_events(&mut random, &half_hours);
         if !events.is_empty() {
             world.push(&format!("t{seed}"), &events);
@@ -36,7 +36,7 @@ async fn random_counts_are_those_of_plain_loops() {
 #[tokio::test(flavor = "multi_thread")]
 async fn random_counts_split_between_hot_and_lake_are_those_of_plain_loops() {
     let world = world(LIMITS).await;
-    let mut random = Random(9);
+    let mut random = Random::new(9);
     let half_hours = [0, 11, 12, 13, 47, 48, 108, 109];
     let events: Vec<Event> = (0..200)
         .flat_map(|_| random_events(&mut random, &half_hours))
@@ -138,7 +138,7 @@ async fn a_ratio_is_of_counts_and_0_of_nothing() {
 async fn random_ratios_are_those_of_plain_counts() {
     let world = world(LIMITS).await;
     for seed in 0..200 {
-        let mut random = Random(seed + 6_000);
+        let mut random = Random::new(seed + 6_000);
         let (owner, events) = (format!("t{seed}"), random_events(&mut random, &[0, 1]));
         if !events.is_empty() {
             world.push(&owner, &events);

@@ -9,6 +9,7 @@ use watershed_schema::Epoch;
 use watershed_schema::proto::UpkeepStep;
 
 use super::{Maintenance, Next, Steps};
+use crate::now_us;
 use crate::shard::{ReadError, ShardHandle};
 
 /// The interval of a job that is not scheduled; small enough to add to an `Instant`.
@@ -272,11 +273,4 @@ fn log(job: &Job, step: &UpkeepStep, took: Duration) {
 
 fn count(number: usize) -> u64 {
     u64::try_from(number).unwrap_or(u64::MAX)
-}
-
-fn now_us() -> i64 {
-    let now = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default();
-    i64::try_from(now.as_micros()).unwrap_or(i64::MAX)
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use fastrand::Rng;
 use tokio::time::timeout;
 use watershed_schema::Lsn;
 
@@ -12,19 +13,6 @@ use crate::group::GroupError;
 const SEEDS: u64 = 12;
 const STEPS: u64 = 40;
 const NODES: u64 = 3;
-
-struct Dice(u64);
-
-impl Dice {
-    /// A number of `0..below`.
-    fn roll(&mut self, below: u64) -> u64 {
-        self.0 = self
-            .0
-            .wrapping_mul(6_364_136_223_846_793_005)
-            .wrapping_add(1_442_695_040_888_963_407);
-        (self.0 >> 33) % below
-    }
-}
 
 /// The responses that the client received.
 #[derive(Default)]
@@ -39,13 +27,13 @@ impl Outcomes {
     async fn burst(&mut self, cluster: &Cluster, entries: u64) {
         let numbers = self.next..self.next + entries * NODES;
         self.next = numbers.end;
-        let ask = |number: u64| {
+        let exchange = |number: u64| {
             timeout(
                 Duration::from_secs(2),
                 cluster.propose(node(number % NODES + 1), number),
             )
         };
-        let outcomes = futures::future::join_all(numbers.clone().map(ask)).await;
+        let outcomes = futures::future::join_all(numbers.clone().map(exchange)).await;
         for (number, outcome) in numbers.zip(outcomes) {
             match outcome {
                 Ok(Ok(_)) => self.acknowledged.push(number),
@@ -56,9 +44,9 @@ impl Outcomes {
     }
 }
 
-async fn disturb(cluster: &mut Cluster, dice: &mut Dice) {
-    let (one, other) = (node(dice.roll(NODES) + 1), node(dice.roll(NODES) + 1));
-    match dice.roll(10) {
+async fn disturb(cluster: &mut Cluster, dice: &mut Rng) {
+    let (one, other) = (node(dice.u64(..NODES) + 1), node(dice.u64(..NODES) + 1));
+    match dice.u64(..10) {
         0 => cluster.isolate(one),
         1 | 2 => cluster.net.cut(one, other),
         3 => cluster.net.heal(),
@@ -71,7 +59,7 @@ async fn disturb(cluster: &mut Cluster, dice: &mut Dice) {
                 .group
                 .status()
                 .applied
-                .map_or(0, |applied| applied.0.saturating_sub(dice.roll(20)));
+                .map_or(0, |applied| applied.0.saturating_sub(dice.u64(..20)));
             let purge = cluster.at(one).group.purge_upto(Lsn(point));
             drop(timeout(Duration::from_secs(1), purge).await);
         }
@@ -86,19 +74,22 @@ async fn disturb(cluster: &mut Cluster, dice: &mut Dice) {
 }
 
 async fn storm(seed: u64) -> usize {
-    let (mut cluster, mut dice, mut reported) =
-        (Cluster::start(NODES).await, Dice(seed), Outcomes::default());
+    let (mut cluster, mut dice, mut reported) = (
+        Cluster::start(NODES).await,
+        Rng::with_seed(seed),
+        Outcomes::default(),
+    );
     for _ in 0..STEPS {
         let bad = Weather {
-            lost: dice.roll(3),
-            repeated: dice.roll(5),
-            delay_ms_max: dice.roll(30),
+            lost: dice.u64(..3),
+            repeated: dice.u64(..5),
+            delay_ms_max: dice.u64(..30),
         };
-        cluster.net.set_weather(bad, dice.roll(u64::MAX));
+        cluster.net.set_weather(bad, dice.u64(..u64::MAX));
         disturb(&mut cluster, &mut dice).await;
-        reported.burst(&cluster, 1 + dice.roll(8)).await;
+        reported.burst(&cluster, 1 + dice.u64(..8)).await;
         // The length of this phase, on the paused clock.
-        tokio::time::sleep(Duration::from_millis(dice.roll(1500))).await;
+        tokio::time::sleep(Duration::from_millis(dice.u64(..1500))).await;
     }
     cluster.net.heal();
     cluster.net.set_weather(Weather::default(), 0);

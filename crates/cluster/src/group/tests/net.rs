@@ -34,19 +34,8 @@ struct State {
     groups: BTreeMap<NodeId, Group>,
     cut: BTreeSet<(NodeId, NodeId)>,
     weather: Weather,
-    dice: u64,
+    random: fastrand::Rng,
     traffic: Traffic,
-}
-
-impl State {
-    /// A number of `0..below`.
-    fn roll(&mut self, below: u64) -> u64 {
-        self.dice = self
-            .dice
-            .wrapping_mul(6_364_136_223_846_793_005)
-            .wrapping_add(1_442_695_040_888_963_407);
-        (self.dice >> 33) % below.max(1)
-    }
 }
 
 impl Net {
@@ -73,7 +62,7 @@ impl Net {
 
     pub(super) fn set_weather(&self, weather: Weather, seed: u64) {
         let mut state = self.state();
-        (state.weather, state.dice) = (weather, seed);
+        (state.weather, state.random) = (weather, fastrand::Rng::with_seed(seed));
     }
 
     pub(super) fn traffic(&self) -> Traffic {
@@ -91,9 +80,9 @@ impl Net {
     fn way(&self, from: NodeId, to: NodeId) -> Option<(Duration, bool)> {
         let mut state = self.state();
         let weather = state.weather;
-        let lost = state.cut.contains(&(from, to)) || state.roll(100) < weather.lost;
-        let delay = Duration::from_millis(state.roll(weather.delay_ms_max + 1));
-        let repeated = state.roll(100) < weather.repeated;
+        let lost = state.cut.contains(&(from, to)) || state.random.u64(..100) < weather.lost;
+        let delay = Duration::from_millis(state.random.u64(..=weather.delay_ms_max));
+        let repeated = state.random.u64(..100) < weather.repeated;
         (!lost).then_some((delay, repeated))
     }
 

@@ -3,7 +3,8 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 /// Microseconds since the epoch.
-pub(crate) fn now_us() -> i64 {
+#[must_use]
+pub fn now_us() -> i64 {
     let now = SystemTime::now()
         .duration_since(UNIX_EPOCH)
         .unwrap_or_default();
