@@ -5,18 +5,14 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use watershed_test_support::target;
+
 /// Its plan has each of the four kinds; see `a_plan_of_each_kind`.
 const SEED: &str = "14";
 /// Whichever node is the committer first, it dies between two tables; see `a_seed_that_parts_tables`.
 const SEED_OF_OWN: &str = "790";
 const FAULTS: &str = "kill,stop,partition,restart";
 const DURATION: &str = "40s";
-
-/// Where cargo puts programs: tests are in `<target>/<profile>/deps`.
-fn target() -> PathBuf {
-    let test = std::env::current_exe().expect("a test has a path");
-    test.ancestors().nth(3).expect("built by cargo").to_owned()
-}
 
 /// Why no namespace can be made here.
 fn hindrance() -> Option<String> {

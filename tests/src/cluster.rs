@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use watershed_client::Client;
 use watershed_client::DescribeClusterResponse;
 
 use crate::authority::Authority;
@@ -259,4 +260,14 @@ fn free_addresses(count: usize) -> Vec<String> {
     (0..count)
         .map(|_| format!("127.0.0.1:{}", free_port()))
         .collect()
+}
+
+/// A client of one node, for a tenant.
+pub async fn client(cluster: &Cluster, place: usize, tenant: &str) -> Client {
+    cluster
+        .node(place)
+        .client()
+        .await
+        .with_tenant(tenant)
+        .expect("a name")
 }

@@ -22,28 +22,7 @@ use std::time::{Duration, Instant};
 use arrow::array::AsArray;
 use arrow::datatypes::Int64Type;
 use watershed_client::{Client, Error};
-
-/// The folder that cargo builds into: tests are in `<target>/<profile>/deps`.
-///
-/// # Panics
-/// When the test was not built by cargo.
-#[must_use]
-pub fn target() -> PathBuf {
-    let test = std::env::current_exe().expect("a test has a path");
-    test.ancestors().nth(3).expect("built by cargo").to_owned()
-}
-
-/// Waits until `done`, however long it takes within a minute; for things that another process does.
-///
-/// # Panics
-/// When it does not come.
-pub async fn until(what: &str, mut done: impl AsyncFnMut() -> bool) {
-    let end = Instant::now() + Duration::from_secs(60);
-    while !done().await {
-        assert!(Instant::now() < end, "never came: {what}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
-}
+pub use watershed_test_support::{target, until};
 
 /// Repeats a request while its error is retryable, for example during an election.
 ///

@@ -167,7 +167,7 @@ fn manifest_faults(layer: &Layer, manifest: &str) -> Vec<String> {
         .split_once("[dev-dependencies]")
         .map_or("", |(_, tests)| tests);
     let for_tests = |inside: &str| {
-        FOR_TESTS.contains(&(layer.name, inside))
+        (inside == "test-support" || FOR_TESTS.contains(&(layer.name, inside)))
             && manifest.matches(&format!("watershed-{inside}")).count()
                 == of_tests.matches(&format!("watershed-{inside}")).count()
     };

@@ -9,6 +9,7 @@ use watershed_actors::{Maintenance, Membership, Node, Settings};
 use watershed_catalog::SqliteCatalog;
 use watershed_lake::{FileFilter, Lake, SnapshotRetention, storage, updates_by};
 use watershed_schema::{BatchBuilder, Column, EventBatch, TenantId};
+use watershed_test_support::until;
 
 const ROWS: u64 = 10;
 const DEADLINE: Duration = Duration::from_secs(60);
@@ -79,14 +80,6 @@ async fn archived(node: &Node, run: u64) -> Duration {
             .expect("the shard goes on"),
     );
     since.elapsed()
-}
-
-async fn until(what: &str, mut done: impl AsyncFnMut() -> bool) {
-    let end = Instant::now() + DEADLINE;
-    while !done().await {
-        assert!(Instant::now() < end, "never came: {what}");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
 }
 
 async fn files_and_rows(lake: &Lake) -> (usize, u64) {

@@ -12,6 +12,7 @@ use watershed_catalog::SqliteCatalog;
 use watershed_hot::ScanRequest;
 use watershed_lake::{FileFilter, Lake, storage};
 use watershed_schema::{BatchBuilder, Column, EventBatch, Seq, TenantId, proto};
+use watershed_test_support::tenant;
 
 fn settings(dir: &Path) -> Settings {
     Settings {
@@ -27,10 +28,6 @@ fn settings(dir: &Path) -> Settings {
         archive_attempts: 5,
         maintenance: Maintenance::default(),
     }
-}
-
-fn tenant(name: &str) -> TenantId {
-    TenantId::new(name).expect("a tenant")
 }
 
 fn batch(owner: &str, ids: std::ops::Range<u64>) -> EventBatch {

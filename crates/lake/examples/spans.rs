@@ -2,9 +2,6 @@
 //!
 //! `cargo run --release -p watershed-lake --example spans -- FILES ROWS_OF_A_FILE [SPANS_OF_A_TRACE [THREADS]]`
 
-#[path = "../tests/support/lake.rs"]
-mod support;
-
 use std::fs;
 use std::io::Write as _;
 use std::path::Path;
@@ -20,6 +17,7 @@ use watershed_sample::{Random, TRACE_SPANS};
 use watershed_schema::{Epoch, EventBatch, Seq, ShardId, TenantId};
 use watershed_sources::Context;
 use watershed_sources::otlp::{Signal, transform};
+use watershed_test_support::lake as support;
 
 /// Spans of a request, as `watershed bench` sends them.
 const REQUEST: usize = 512;

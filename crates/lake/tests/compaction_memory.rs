@@ -1,19 +1,15 @@
 //! A merge holds no more than it may, however many files it has and however long their pages are: reported by the merge, and
 //! seen from outside as memory of this process. So this is the only test of its file.
 
-#[path = "compaction/port.rs"]
-mod port;
-#[path = "support/lake.rs"]
-mod support;
-#[path = "compaction/world.rs"]
-mod world;
-
 use std::fs;
 use std::sync::Arc;
 
 use uuid::Uuid;
 use watershed_lake::{CommitRequest, CompactionLimits, Rows, Staged, StagedRange};
 use watershed_schema::{BatchBuilder, Column, Epoch, Seq, ShardId, TenantId};
+use watershed_test_support::commit_port as port;
+use watershed_test_support::compaction as world;
+use watershed_test_support::lake as support;
 
 use world::{World, content};
 

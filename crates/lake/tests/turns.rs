@@ -1,16 +1,12 @@
 //! Writers hold many rows in memory: one at a time, whether a run is staged or files are merged.
 
-#[path = "compaction/port.rs"]
-mod port;
-#[path = "support/lake.rs"]
-mod support;
-#[path = "compaction/world.rs"]
-mod world;
-
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use watershed_lake::CompactionLimits;
 use watershed_schema::Epoch;
+use watershed_test_support::commit_port as port;
+use watershed_test_support::compaction as world;
+use watershed_test_support::lake as support;
 
 use world::{OURS, World};
 

@@ -5,11 +5,11 @@
 //! `cargo run --release -p watershed-query --example lake_lookup -- FILES ROWS_OF_A_FILE [LOOKUPS]`. A lake of 100 million
 //! spans is 300 files of 333 000 rows; as few rows as one likes give the same number of files.
 
-#[path = "../tests/support/cold.rs"]
+#[path = "../tests/queries/support/cold.rs"]
 mod cold;
-#[path = "../tests/support/counting.rs"]
+#[path = "../tests/queries/support/counting.rs"]
 mod counting;
-#[path = "../tests/support/nothing.rs"]
+#[path = "../tests/queries/support/nothing.rs"]
 mod nothing;
 
 use std::io::Write as _;

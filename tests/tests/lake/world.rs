@@ -10,8 +10,8 @@ use serde_json::{Value, json};
 use watershed_chaos::checker::{Moment, Read, Row};
 use watershed_tests::server::Server;
 
-use crate::proxy::{Fault, ProxiedRequest, Proxy};
-use crate::servers::{BUCKET, Moto, Rustberg, pyiceberg};
+use watershed_test_support::proxy::{Fault, ProxiedRequest, Proxy};
+use watershed_test_support::servers::{BUCKET, Moto, Rustberg, pyiceberg};
 
 /// Longest time of one request; slow answers come later than that.
 pub(crate) const REQUEST_MAX: Duration = Duration::from_millis(1_500);

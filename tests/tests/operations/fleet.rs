@@ -10,6 +10,7 @@ use std::process::{Child, Command, ExitStatus};
 use tokio::net::TcpSocket;
 use tokio::sync::{Mutex, MutexGuard};
 use watershed_client::Client;
+pub(crate) use watershed_test_support::assert_contains;
 use watershed_tests::{curl, target, until};
 
 /// The tests assert time limits, so they do not compete with each other for the CPU.
@@ -18,11 +19,6 @@ static ONE_AT_A_TIME: Mutex<()> = Mutex::const_new(());
 /// The program under test; `TEST_BINARY` names another, such as an earlier release.
 pub(crate) fn binary() -> PathBuf {
     std::env::var_os("TEST_BINARY").map_or_else(|| target().join("debug/watershed"), PathBuf::from)
-}
-
-#[track_caller]
-pub(crate) fn assert_contains(text: &str, expected: &str) {
-    assert!(text.contains(expected), "no {expected:?} in:\n{text}");
 }
 
 /// A node, running or not. Its process is killed when it is dropped.

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use watershed_client::ShardStatus;
+pub(crate) use watershed_test_support::assert_contains;
 use watershed_tests::otlp::{Exporter, spans};
 use watershed_tests::server::Server;
 use watershed_tests::{answered, curl, target, texts, until};
@@ -76,11 +77,6 @@ pub(crate) fn watershed(code: i32, arguments: &[&str], environment: &Environment
     let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     assert_eq!(output.status.code(), Some(code), "{arguments:?}: {text}");
     text
-}
-
-#[track_caller]
-pub(crate) fn assert_contains(text: &str, wanted: &str) {
-    assert!(text.contains(wanted), "{wanted:?} is not in: {text}");
 }
 
 /// Runs `doctor` on a stopped node and checks that it changes no file.

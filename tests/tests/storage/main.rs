@@ -1,9 +1,9 @@
 //! Data folders that move, lakes and files that disappear, full disks, backup and restore.
 
+use watershed_test_support::servers;
+
 mod backup;
 mod common;
 mod disk;
 mod lost;
 mod moved;
-#[path = "../../../crates/lake/tests/support/servers.rs"]
-mod servers;

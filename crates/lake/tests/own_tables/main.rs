@@ -2,8 +2,6 @@
 //! whatever happens between the tables.
 
 mod maintenance;
-#[path = "../support/lake.rs"]
-mod support;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -19,6 +17,8 @@ use watershed_lake::{
     Pinned, Rows, SnapshotRetention, Staged, StagedRange, steps, storage, updates_by,
 };
 use watershed_schema::{Epoch, Seq, ShardId, TenantId};
+use watershed_test_support::lake as support;
+use watershed_test_support::tenant;
 
 const SHARD: ShardId = ShardId(0);
 const EPOCH: Epoch = Epoch(1);
@@ -31,10 +31,6 @@ fn alone() -> fail::FailScenario<'static> {
         "build with --features watershed-cli/failpoints"
     );
     fail::FailScenario::setup()
-}
-
-fn tenant(name: &str) -> TenantId {
-    TenantId::new(name).expect("a name")
 }
 
 /// A lake of which these tenants have tables of their own.

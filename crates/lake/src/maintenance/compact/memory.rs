@@ -1,8 +1,7 @@
 //! The memory that columns decode into, shared by those that are worked on at once.
 
-use std::sync::{Condvar, Mutex, PoisonError};
-
 use super::source::Source;
+use parking_lot::{Condvar, Mutex};
 
 /// A column's share of the memory: enough for one batch of each input.
 const LEAST_SHARE: usize = 8;
@@ -66,11 +65,8 @@ impl Memory {
 
     /// Waits until there is as much, which must not be more than there is in all.
     pub(crate) fn take(&self, bytes: usize) -> Taken<'_> {
-        let left = self.left.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut left = self
-            .given_back
-            .wait_while(left, |left| *left < bytes)
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut left = self.left.lock();
+        self.given_back.wait_while(&mut left, |left| *left < bytes);
         *left -= bytes;
         Taken {
             memory: self,
@@ -88,11 +84,7 @@ pub(crate) struct Taken<'a> {
 
 impl Drop for Taken<'_> {
     fn drop(&mut self) {
-        *self
-            .memory
-            .left
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner) += self.bytes;
+        *self.memory.left.lock() += self.bytes;
         self.memory.given_back.notify_all();
     }
 }

@@ -1,0 +1,16 @@
+//! The lake over real catalogs and stores. Tests with process-wide state have their own binaries.
+
+mod commit;
+mod compaction;
+mod compaction_rest;
+mod dead_letters;
+mod deletion;
+mod evolution;
+mod expiry;
+mod faults;
+mod filters;
+mod join;
+mod orphans;
+mod partitioning;
+mod production;
+mod storage;

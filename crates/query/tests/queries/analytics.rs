@@ -1,0 +1,12 @@
+//! Analytics over real batches and a real Iceberg table, held against an oracle that was written from the text of the
+//! semantics, not from the code.
+
+use watershed_test_support::sets;
+
+mod cohort;
+mod funnel;
+mod limits;
+mod remote;
+mod sql;
+mod track;
+mod world;

@@ -1,0 +1,12 @@
+//! The query engine over a hot tier in memory and a real lake.
+
+mod analytics;
+mod bucket;
+mod cold;
+mod engine;
+mod foreign_readers;
+mod history;
+mod live;
+mod scans;
+mod support;
+mod time_travel;

@@ -1,0 +1,29 @@
+//! Every source, from requests to rows.
+
+mod amplification;
+mod browser_corpus;
+mod cdc;
+mod compatibility;
+mod debezium_samples;
+mod domain;
+mod every_source;
+mod fuzz;
+mod lost;
+mod many_members;
+mod native;
+mod otlp;
+mod otlp_columns;
+mod otlp_json;
+mod otlp_logs;
+mod otlp_metrics;
+mod otlp_traces;
+mod redact;
+mod redact_all;
+mod replay;
+mod round_trip;
+mod segment;
+mod snippet;
+mod support;
+mod tail;
+mod times;
+mod web_vitals;

@@ -1,0 +1,4 @@
+//! Helpers of these tests.
+
+pub(crate) mod otlp;
+pub(crate) mod rows;

@@ -1,0 +1,73 @@
+//! Helpers that the tests of several crates share: real servers, faults, data sets and waiting.
+
+#![allow(clippy::missing_errors_doc, reason = "tests unwrap them")]
+
+pub mod commit_port;
+pub mod compaction;
+pub mod lake;
+pub mod nemesis;
+pub mod proxy;
+pub mod random;
+pub mod servers;
+pub mod sets;
+pub mod signatures;
+
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use watershed_schema::TenantId;
+
+/// The folder that cargo builds into: tests are in `<target>/<profile>/deps`.
+///
+/// # Panics
+/// When the test was not built by cargo.
+#[must_use]
+pub fn target() -> PathBuf {
+    let test = std::env::current_exe().expect("a test has a path");
+    test.ancestors().nth(3).expect("built by cargo").to_owned()
+}
+
+/// Polls until `done`.
+///
+/// # Panics
+/// After a minute.
+pub async fn until(what: &str, mut done: impl AsyncFnMut() -> bool) {
+    let end = Instant::now() + Duration::from_secs(60);
+    while !done().await {
+        assert!(Instant::now() < end, "timed out waiting for: {what}");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
+/// The tenant with this valid name.
+pub fn tenant(name: &str) -> TenantId {
+    TenantId::new(name).expect("a tenant")
+}
+
+/// Fails with the whole text unless it contains `part`.
+#[track_caller]
+pub fn assert_contains(text: &str, part: &str) {
+    assert!(text.contains(part), "{part:?} is not in:\n{text}");
+}
+
+/// All files below a folder, which must exist.
+pub fn walk(folder: &Path) -> Vec<PathBuf> {
+    let entries = folder.read_dir().expect("a folder");
+    let paths = entries.map(|entry| entry.expect("an entry").path());
+    paths
+        .flat_map(|path| {
+            if path.is_dir() {
+                walk(&path)
+            } else {
+                vec![path]
+            }
+        })
+        .collect()
+}
+
+/// All Parquet files below a folder.
+pub fn data_files(folder: &Path) -> Vec<PathBuf> {
+    let mut files = walk(folder);
+    files.retain(|path| path.extension() == Some("parquet".as_ref()));
+    files
+}

@@ -1,0 +1,9 @@
+//! Clusters of several real nodes.
+
+mod analytics_cluster;
+mod cluster;
+mod dead_letters_cluster;
+mod deploy;
+mod lake_cluster;
+mod membership;
+mod own_tables_cluster;

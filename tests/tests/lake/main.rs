@@ -1,0 +1,14 @@
+//! Archiving and the lake on a real node.
+
+mod crash;
+mod dead_letters;
+mod history;
+mod lake_compat;
+mod lake_contents;
+mod lake_faults;
+mod lake_lookup;
+mod lake_unreachable;
+mod maintenance;
+mod own_tables;
+mod restart;
+mod world;

@@ -1,0 +1,9 @@
+//! Analytics, SQL and streams of a real node.
+
+mod analytics;
+mod analytics_progress;
+mod live;
+mod live_resume;
+mod sql;
+mod stream;
+mod subscribe;
