@@ -136,7 +136,7 @@ impl AsyncFileReader for LakeFile {
     ) -> BoxFuture<'a, ParquetResult<Arc<ParquetMetaData>>> {
         let (pinned, file) = (&self.pinned, &self.location.file);
         async move {
-            let footer = pinned.footer(&file.path, file.size).await;
+            let footer = pinned.scan_footer(&file.path, file.size).await;
             let footer = footer.map_err(|error| ParquetError::External(Box::new(error)))?;
             file.statistics.footer_for_pruning(footer)
         }

@@ -25,14 +25,11 @@ use watershed_lake::{FileFilter, FileToRead, Pinned};
 use watershed_schema::arrow::schema_of;
 use watershed_schema::{Column, TenantId};
 
+use crate::dictionaries::Dictionaries;
 use crate::hot::TIER;
 use crate::lake_files::{LakeFiles, Location};
 use crate::predicates::Predicates;
 use crate::{Progress, QueryError, lake_counts};
-
-/// DataFusion's statistics take about 50 kB per file, so only wide scans of few files get them.
-const STATISTICS_FILES_MAX: usize = 64;
-const STATISTICS_COLUMNS_MIN: usize = 16;
 
 /// The tenants in a file.
 #[derive(Clone, Copy)]
@@ -102,8 +99,6 @@ impl Scan<'_> {
             return Ok(None);
         }
         let store = self.store(state, &files[0].path)?;
-        let with_statistics = files.len() <= STATISTICS_FILES_MAX
-            && self.schema.fields().len() >= STATISTICS_COLUMNS_MIN;
         let (mut mine, mixed): (Vec<_>, Vec<_>) = files
             .into_iter()
             .partition(|file| file.owner.as_deref() == Some(self.tenant.as_str()));
@@ -115,7 +110,7 @@ impl Scan<'_> {
         for (files, tenancy) in [(mine, Tenancy::Single), (mixed, Tenancy::Mixed)] {
             let files = files
                 .into_iter()
-                .map(|file| self.partitioned(file, with_statistics))
+                .map(|file| self.partitioned(file))
                 .collect::<Result<Vec<_>, QueryError>>()?;
             if !files.is_empty() {
                 let planned = self.part(state, store.clone(), files, filters, tenancy);
@@ -157,11 +152,7 @@ impl Scan<'_> {
         })
     }
 
-    fn partitioned(
-        &self,
-        file: FileToRead,
-        with_statistics: bool,
-    ) -> Result<PartitionedFile, QueryError> {
+    fn partitioned(&self, file: FileToRead) -> Result<PartitionedFile, QueryError> {
         let location = self.pinned.place(&file.path)?.key;
         let meta = ObjectMeta {
             location,
@@ -171,7 +162,6 @@ impl Scan<'_> {
             version: None,
         };
         let mut partitioned = PartitionedFile::from(meta);
-        partitioned.statistics = with_statistics.then(|| Arc::new(null_counts(&file)));
         self.progress.plan_file(file.rows);
         partitioned.extensions.insert(Location::new(file));
         Ok(partitioned)
@@ -204,6 +194,7 @@ impl Scan<'_> {
         let groups = grouped(files, state.config().target_partitions());
         let config = FileScanConfigBuilder::new(url, Arc::new(source))
             .with_file_groups(groups)
+            .with_expr_adapter(Some(Arc::new(Dictionaries)))
             .with_projection_indices(Some(self.indices(&all, tenancy)?))?
             .build();
         Ok(DataSourceExec::from_data_source(config))
@@ -279,24 +270,6 @@ pub(crate) fn file_filter(tenant: &TenantId, predicates: &Predicates) -> FileFil
         event_types,
         tenant,
         ids: ids.clone(),
-    }
-}
-
-/// Marks the columns that are null in the whole file, which the reader then does not decode.
-fn null_counts(file: &FileToRead) -> Statistics {
-    let rows = usize::try_from(file.rows).map_or(Precision::Absent, Precision::Exact);
-    let column = |column: &Column| {
-        let unknown = ColumnStatistics::new_unknown();
-        if file.statistics.is_all_null(*column) {
-            unknown.with_null_count(rows)
-        } else {
-            unknown
-        }
-    };
-    Statistics {
-        num_rows: rows,
-        total_byte_size: Precision::Absent,
-        column_statistics: Column::ALL.iter().map(column).collect(),
     }
 }
 

@@ -10,6 +10,7 @@
 
 mod analytics;
 mod condition;
+mod dictionaries;
 mod engine;
 mod error;
 mod events;

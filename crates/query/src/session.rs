@@ -18,6 +18,7 @@ use datafusion::physical_plan::{ExecutionPlan, execute_stream};
 use datafusion::prelude::{DataFrame, SessionConfig, SessionContext};
 use watershed_memory::Reservation;
 
+use crate::dictionaries::Dictionaries;
 use crate::engine::cores;
 use crate::functions::{self, JsonOperators};
 use crate::isolation::pool::QueryPool;
@@ -33,7 +34,15 @@ const NODE_BYTES: usize = 512;
 
 impl Engine {
     pub(crate) fn session_context(&self) -> Result<SessionContext> {
-        Ok(finish(self.session_state(cores())?))
+        let mut rules = PhysicalOptimizer::new().rules;
+        let distribution = rules
+            .iter()
+            .position(|rule| rule.name() == "EnforceDistribution");
+        rules.insert(distribution.unwrap_or(0), Arc::new(Dictionaries));
+        Ok(finish(
+            self.session_state(cores())?
+                .with_physical_optimizer_rules(rules),
+        ))
     }
 
     /// A session that keeps partial aggregates even over one partition, so that other nodes can

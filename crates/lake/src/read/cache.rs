@@ -1,7 +1,7 @@
 //! In-memory caches of immutable files, by path: metadata, manifests, footers and Bloom filters.
 //!
 //! Paths contain an epoch or a UUID, so entries never become stale. Each kind has its own share, so
-//! that a large scan's footers (100 kB each) do not evict the filters. Filters are here only if the
+//! that a large scan's footers do not evict the filters. Filters are here only if the
 //! disk cache ([`crate::read::filter_cache`]) did not take them.
 
 use std::sync::Arc;

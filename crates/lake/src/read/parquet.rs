@@ -23,18 +23,27 @@ impl Pinned {
     /// # Errors
     /// When the file cannot be read or is no Parquet.
     pub async fn footer(&self, path: &str, size: u64) -> Result<Arc<ParquetMetaData>, LakeError> {
+        let mut file = self.open(path, size).await?;
+        Ok(Arc::new(
+            footer(&mut file, size, PageIndexPolicy::Optional).await?,
+        ))
+    }
+
+    /// The footer without the file's empty columns. It is cached.
+    ///
+    /// # Errors
+    /// When the file cannot be read or is no Parquet.
+    pub async fn scan_footer(
+        &self,
+        path: &str,
+        size: u64,
+    ) -> Result<Arc<ParquetMetaData>, LakeError> {
         let kept = &self.files.cache().footers;
         if let Some(footer) = kept.get(path).await {
             return Ok(footer);
         }
-        let footer = Arc::new(
-            footer(
-                &mut self.open(path, size).await?,
-                size,
-                PageIndexPolicy::Optional,
-            )
-            .await?,
-        );
+        let whole = Arc::unwrap_or_clone(self.footer(path, size).await?);
+        let footer = Arc::new(super::scan_footer::reduce(whole)?);
         kept.insert(path.to_owned(), Arc::clone(&footer)).await;
         Ok(footer)
     }

@@ -6,7 +6,7 @@ use arrow::array::{AsArray as _, RecordBatch};
 use arrow::datatypes::Int64Type;
 use futures::TryStreamExt as _;
 use serde::{Deserialize, Serialize};
-use watershed_schema::TenantId;
+use watershed_schema::{Kind, TenantId};
 
 use super::field::Field;
 use super::filter;
@@ -130,9 +130,16 @@ fn statement(
         let message = format!("{} fields, limit {FIELDS_MAX}", request.fields.len());
         return Err(QueryError::invalid("fields", message));
     }
-    let mut select = vec!["count(*)".to_owned()];
+    let mut values = Vec::new();
     for (index, name) in request.fields.iter().enumerate() {
         let value = match Field::of(&format!("fields[{index}]"), name)? {
+            // Most files store these as dictionaries, whose keys are cheaper to count.
+            Field::Column(column) if column.kind() == Kind::Text => {
+                format!(
+                    "arrow_cast(\"{}\", 'Dictionary(Int32, Utf8)')",
+                    column.name()
+                )
+            }
             Field::Column(column) => format!("\"{}\"", column.name()),
             Field::Path(column, path) => {
                 format!(
@@ -142,9 +149,14 @@ fn statement(
                 )
             }
         };
-        select.push(format!("value_counts({value}) AS facet_{index}"));
+        values.push(value);
     }
-    select.extend(histogram.map(Histogram::aggregate));
+    values.extend(histogram.map(Histogram::key));
+    let (mut counts, mut columns) = (vec!["count(*)".to_owned()], vec!["1".to_owned()]);
+    for (index, value) in values.iter().enumerate() {
+        counts.push(format!("value_counts(facet_{index})"));
+        columns.push(format!("{value} AS facet_{index}"));
+    }
     let mut conditions = vec!["true".to_owned()];
     for (operator, bound) in [(">=", range.from_us), ("<=", range.to_us)] {
         conditions.extend(bound.map(|at| format!("timestamp {operator} '{}'", range::text(at))));
@@ -153,8 +165,9 @@ fn statement(
     let filters = filter::check("filters", &request.filters)?;
     conditions.extend(filters.iter().map(|filter| format!("({filter}\n)")));
     Ok(format!(
-        "SELECT {} FROM events WHERE {}",
-        select.join(", "),
+        "SELECT {} FROM (SELECT {} FROM events WHERE {})",
+        counts.join(", "),
+        columns.join(", "),
         conditions.join(" AND ")
     ))
 }
@@ -184,12 +197,12 @@ impl Histogram {
         Ok(Self { start_us, width_us })
     }
 
-    fn aggregate(self) -> String {
+    fn key(self) -> String {
         let Self { start_us, width_us } = self;
         format!(
-            "value_counts((CAST(timestamp AS BIGINT) - ({start_us})) / {width_us} * {FLAGS} \
-             + {ERROR} * CAST((outcome = 'error' OR log_level IN ('error', 'fatal')) IS TRUE AS BIGINT) \
-             + {SUCCESS} * CAST((outcome = 'success') IS TRUE AS BIGINT)) AS histogram"
+            "(CAST(timestamp AS BIGINT) - ({start_us})) / {width_us} * {FLAGS} \
+             + (({ERROR} * CAST((outcome = 'error') IS TRUE AS BIGINT) + {SUCCESS} * CAST((outcome = 'success') IS TRUE AS BIGINT)) \
+             | ({ERROR} * CAST((log_level IN ('error', 'fatal')) IS TRUE AS BIGINT)))"
         )
     }
 

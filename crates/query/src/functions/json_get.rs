@@ -56,9 +56,10 @@ impl ScalarUDFImpl for JsonGet {
     }
 
     fn invoke_with_args(&self, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        let [json, path] = &ColumnarValue::values_to_arrays(&args.args)?[..] else {
+        let [json, path] = &args.args[..] else {
             return exec_err!("{} takes a JSON text and a path", self.name);
         };
+        let (json, path) = (json.to_array(args.number_rows)?, path.to_array(1)?);
         let (json, path) = (json.as_string::<i32>(), path.as_string::<i32>());
         let values: ArrayRef = match self.returns {
             DataType::Float64 => numbers(json, path),
@@ -70,8 +71,8 @@ impl ScalarUDFImpl for JsonGet {
 
 fn texts(json: &StringArray, path: &StringArray) -> ArrayRef {
     let mut out = StringBuilder::with_capacity(json.len(), json.len() * 8);
-    for (json, path) in json.iter().zip(path) {
-        match found(json, path) {
+    for raw in all_found(json, path) {
+        match raw {
             Some(raw) => out.append_option(as_text(raw)),
             None => out.append_null(),
         }
@@ -81,8 +82,8 @@ fn texts(json: &StringArray, path: &StringArray) -> ArrayRef {
 
 fn numbers(json: &StringArray, path: &StringArray) -> ArrayRef {
     let mut out = Float64Builder::with_capacity(json.len());
-    for (json, path) in json.iter().zip(path) {
-        out.append_option(found(json, path).and_then(as_number));
+    for raw in all_found(json, path) {
+        out.append_option(raw.and_then(as_number));
     }
     Arc::new(out.finish())
 }
@@ -227,6 +228,26 @@ impl Visitor<'_> for Key<'_> {
             _ => Fits::Not,
         })
     }
+}
+
+/// The value in each row, for one path or for one per row. Documents often repeat, so the last one
+/// of each length is remembered.
+fn all_found<'j>(
+    json: &'j StringArray,
+    paths: &'j StringArray,
+) -> impl Iterator<Item = Option<&'j str>> {
+    let mut recent = [("", None); 64];
+    json.iter().enumerate().map(move |(row, json)| {
+        let path = |row| paths.is_valid(row).then(|| paths.value(row));
+        if paths.len() > 1 {
+            return found(json, path(row));
+        }
+        let known = &mut recent[json?.len() % 64];
+        if Some(known.0) != json {
+            *known = (json?, found(json, path(0)));
+        }
+        known.1
+    })
 }
 
 #[cfg(test)]

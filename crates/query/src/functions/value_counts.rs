@@ -6,9 +6,11 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array as _, ArrayRef, AsArray as _};
-use arrow::compute::cast;
-use arrow::datatypes::{DataType, Field, FieldRef, Int64Type};
+use arrow::array::{Array as _, ArrayRef, AsArray as _, Int64Array, PrimitiveArray};
+use arrow::compute::{cast, max, min};
+use arrow::datatypes::{
+    ArrowNativeType as _, ArrowPrimitiveType, DataType, Field, FieldRef, Int32Type, Int64Type,
+};
 use datafusion::common::{HashMap, ScalarValue};
 use datafusion::error::{DataFusionError, Result};
 use datafusion::logical_expr::function::{AccumulatorArgs, StateFieldsArgs};
@@ -93,6 +95,24 @@ impl Counter {
         }
     }
 
+    /// Formats each distinct number once instead of once per row.
+    fn add_numbers(&mut self, numbers: &Int64Array) {
+        let (low, high) = min(numbers).zip(max(numbers)).unwrap_or_default();
+        if high.abs_diff(low) < VALUES_MAX as u64 {
+            let index = |number: i64| (number - low).as_usize();
+            let counts = (low..=high).zip(tally(numbers, index(high) + 1, index));
+            for (number, count) in counts.filter(|(_, count)| *count > 0) {
+                self.add(&number.to_string(), count);
+            }
+            return;
+        }
+        let mut numbers: Vec<i64> = numbers.iter().flatten().collect();
+        numbers.sort_unstable();
+        for run in numbers.chunk_by(PartialEq::eq) {
+            self.add(&run[0].to_string(), run.len() as u64);
+        }
+    }
+
     fn evict(&mut self) {
         let mut counts: Vec<u64> = self.counts.values().copied().collect();
         let median = *counts.select_nth_unstable(VALUES_MAX / 2).1;
@@ -100,6 +120,22 @@ impl Counter {
         self.value_bytes = self.counts.keys().map(String::len).sum();
         self.max_error += median;
     }
+}
+
+/// Counts the values by their `index`, which is below `size`.
+fn tally<T: ArrowPrimitiveType>(
+    values: &PrimitiveArray<T>,
+    size: usize,
+    index: impl Fn(T::Native) -> usize,
+) -> Vec<u64> {
+    let mut counts = vec![0; size];
+    let add = |value| counts[index(value)] += 1;
+    if values.null_count() == 0 {
+        values.values().iter().copied().for_each(add);
+    } else {
+        values.iter().flatten().for_each(add);
+    }
+    counts
 }
 
 impl Accumulator for Counter {
@@ -111,11 +147,13 @@ impl Accumulator for Counter {
         }
         self.total += present as u64;
         if let Some(numbers) = values.as_primitive_opt::<Int64Type>() {
-            // Formats each distinct number once instead of once per row.
-            let mut numbers: Vec<i64> = numbers.iter().flatten().collect();
-            numbers.sort_unstable();
-            for run in numbers.chunk_by(PartialEq::eq) {
-                self.add(&run[0].to_string(), run.len() as u64);
+            self.add_numbers(numbers);
+        } else if let Some(dictionary) = values.as_dictionary_opt::<Int32Type>()
+            && let Some(texts) = dictionary.values().as_string_opt::<i32>()
+        {
+            let counts = tally(dictionary.keys(), texts.len(), |key| key.as_usize());
+            for (text, count) in texts.iter().zip(counts).filter(|(_, count)| *count > 0) {
+                text.into_iter().for_each(|text| self.add(text, count));
             }
         } else {
             let texts = cast(values, &DataType::Utf8)?;

@@ -1,0 +1,118 @@
+//! Reduces a Parquet footer to what queries need.
+//!
+//! Nine of ten columns of a file are usually empty. Readers treat a missing column as null, and
+//! column chunks have absolute offsets, so a footer without them describes the same rows in a tenth
+//! of the memory. Its Arrow schema also marks the string columns to read as dictionaries.
+
+use std::sync::Arc;
+
+use arrow::datatypes::{DataType, Field, Schema};
+use parquet::arrow::{ARROW_SCHEMA_META_KEY, encode_arrow_schema, parquet_to_arrow_schema};
+use parquet::basic::Encoding;
+use parquet::errors::Result;
+use parquet::file::metadata::{
+    ColumnChunkMetaData, FileMetaData, KeyValue, ParquetMetaData, ParquetMetaDataBuilder,
+    RowGroupMetaData,
+};
+use parquet::schema::types::{SchemaDescriptor, Type};
+use watershed_schema::Column;
+use watershed_schema::arrow::schema_of;
+
+use crate::statistics::field_names::FOOTER_KEY;
+use crate::statistics::footer::is_all_null;
+use crate::write::encoding::FILTERED;
+
+/// The compressed size up to which a dictionary is worth keeping.
+const DICTIONARY_BYTES_MAX: i64 = 16 << 10;
+
+pub(super) fn reduce(footer: ParquetMetaData) -> Result<ParquetMetaData> {
+    let (file, groups) = (footer.file_metadata(), footer.row_groups());
+    let fields = file.schema().get_fields();
+    if file.num_rows() == 0 || !fields.iter().all(|field| field.is_primitive()) {
+        return Ok(footer);
+    }
+    let kept: Vec<usize> = (0..fields.len())
+        .filter(|leaf| *leaf == 0 || !groups.iter().all(|group| is_all_null(group.column(*leaf))))
+        .collect();
+    let root = Type::group_type_builder(file.schema().name()).with_fields(select(fields, &kept));
+    let schema = Arc::new(SchemaDescriptor::new(Arc::new(root.build()?)));
+    let reduced = |(group, ordinal): (&RowGroupMetaData, i16)| {
+        RowGroupMetaData::builder(Arc::clone(&schema))
+            .set_num_rows(group.num_rows())
+            .set_total_byte_size(group.total_byte_size())
+            .set_ordinal(ordinal)
+            .set_column_metadata(select(group.columns(), &kept))
+            .build()
+    };
+    let groups = groups
+        .iter()
+        .zip(0..)
+        .map(reduced)
+        .collect::<Result<Vec<_>>>()?;
+    let values = file.key_value_metadata().into_iter().flatten();
+    let values = values.filter(|entry| entry.key == FOOTER_KEY).cloned();
+    let file = FileMetaData::new(
+        file.version(),
+        file.num_rows(),
+        file.created_by().map(str::to_owned),
+        Some(values.chain([arrow_schema(&schema, &groups)?]).collect()),
+        schema,
+        file.column_orders().map(|orders| select(orders, &kept)),
+    );
+    Ok(ParquetMetaDataBuilder::new(file)
+        .set_row_groups(groups)
+        .set_column_index(footer.column_index().map(|index| select_each(index, &kept)))
+        .set_offset_index(footer.offset_index().map(|index| select_each(index, &kept)))
+        .build())
+}
+
+fn select<T: Clone>(all: &[T], leaves: &[usize]) -> Vec<T> {
+    leaves
+        .iter()
+        .filter_map(|leaf| all.get(*leaf).cloned())
+        .collect()
+}
+
+fn select_each<T: Clone>(groups: &[Vec<T>], leaves: &[usize]) -> Vec<Vec<T>> {
+    groups.iter().map(|group| select(group, leaves)).collect()
+}
+
+fn arrow_schema(schema: &SchemaDescriptor, groups: &[RowGroupMetaData]) -> Result<KeyValue> {
+    let mut fields = parquet_to_arrow_schema(schema, None)?.fields().to_vec();
+    for (leaf, field) in fields.iter_mut().enumerate() {
+        let Some(column) = Column::from_name(field.name()) else {
+            continue;
+        };
+        // Bounds and Bloom filters are not applied to dictionaries.
+        let is_pruned = column == Column::Ns || FILTERED.contains(&column);
+        let ours = Arc::clone(&schema_of(&[column]).fields()[0]);
+        if field.data_type() == &DataType::Utf8
+            && !is_pruned
+            && groups
+                .iter()
+                .all(|group| has_small_dictionary(group.column(leaf)))
+        {
+            let (keys, values) = (DataType::Int32, DataType::Utf8);
+            *field = Arc::new(Field::new_dictionary(
+                column.name(),
+                keys,
+                values,
+                field.is_nullable(),
+            ));
+        } else if ours.data_type() == field.data_type() {
+            // Any difference, even in metadata, would add a cast.
+            *field = ours;
+        }
+    }
+    let encoded = encode_arrow_schema(&Schema::new(fields));
+    Ok(KeyValue::new(ARROW_SCHEMA_META_KEY.to_owned(), encoded))
+}
+
+fn has_small_dictionary(chunk: &ColumnChunkMetaData) -> bool {
+    let pages = chunk.page_encoding_stats_mask();
+    pages.is_some_and(|pages| pages.is_only(Encoding::RLE_DICTIONARY))
+        && !is_all_null(chunk)
+        && chunk
+            .dictionary_page_offset()
+            .is_some_and(|offset| chunk.data_page_offset() - offset <= DICTIONARY_BYTES_MAX)
+}
