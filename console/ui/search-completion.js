@@ -1,9 +1,8 @@
 /** @file Completes a search: columns, attributes of stored events, and the frequent values of a field. */
-import { facets, fields, sql } from "../lib/api.js";
-import { flatten } from "../lib/event.js";
+import { facets, json } from "../lib/api.js";
 import { count } from "../lib/format.js";
 import { parse, term } from "../lib/search.js";
-import { bounds, currentRange, rangeKey, rangeSql } from "../lib/time.js";
+import { bounds, currentRange, rangeKey } from "../lib/time.js";
 import { refreshes } from "../lib/url.js";
 import { complete, matching } from "./completion.js";
 
@@ -27,12 +26,9 @@ export function completeSearch(input, defaultRange) {
 
 /** @param {Range} range */
 async function names(range) {
-  const [{ columns }, sample] = await Promise.all([
-    fields(),
-    sql(`SELECT attributes, properties FROM events WHERE ${rangeSql(range)} LIMIT 300`),
-  ]);
-  const paths = new Set(sample.flatMap((event) => [...flatten(event).keys()]));
-  return [...columns, ...[...paths].map((name) => ({ name, description: "" }))].map(({ name, description }) => ({
+  /** @type {{ columns: { name: string, description: string }[], paths: string[] }} */
+  const { columns, paths } = await json(`fields?${new URLSearchParams(bounds(range))}`);
+  return [...columns, ...paths.map((name) => ({ name, description: "" }))].map(({ name, description }) => ({
     label: name,
     hint: description,
     insert: term(name, "").replace(/""$/, ""),

@@ -16,9 +16,6 @@ pub mod pyiceberg;
 pub mod server;
 pub mod workerd;
 
-use std::path::PathBuf;
-use std::time::{Duration, Instant};
-
 use arrow::array::AsArray;
 use arrow::datatypes::Int64Type;
 use watershed_client::{Client, Error};

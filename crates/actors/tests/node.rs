@@ -11,7 +11,7 @@ use watershed_actors::{
 use watershed_catalog::SqliteCatalog;
 use watershed_hot::ScanRequest;
 use watershed_lake::{FileFilter, Lake, storage};
-use watershed_schema::{BatchBuilder, Column, EventBatch, Seq, TenantId, proto};
+use watershed_schema::{BatchBuilder, Column, EventBatch, Seq, proto};
 use watershed_test_support::tenant;
 
 fn settings(dir: &Path) -> Settings {

@@ -28,6 +28,7 @@ pub use read::time_travel::{Moment, SnapshotInfo};
 pub use read::view::{FileOfView, View};
 pub use read::{FileFilter, FileOfShard, FileToRead, Pinned, ShardRows};
 pub use statistics::FileStatistics;
+pub use statistics::field_names::FieldNames;
 pub use storage::rest;
 pub use storage::secret::Secret;
 pub use table::lake::Lake;

@@ -9,6 +9,7 @@
 //! release always does. The string bounds of an entry without it are therefore ignored, unless the
 //! file has a single row group, until [`crate::Lake::repair_statistics`] has replaced them.
 
+pub(crate) mod field_names;
 pub(crate) mod footer;
 
 use std::collections::HashMap;

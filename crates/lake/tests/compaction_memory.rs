@@ -7,9 +7,7 @@ use std::sync::Arc;
 use uuid::Uuid;
 use watershed_lake::{CommitRequest, CompactionLimits, Rows, Staged, StagedRange};
 use watershed_schema::{BatchBuilder, Column, Epoch, Seq, ShardId, TenantId};
-use watershed_test_support::commit_port as port;
 use watershed_test_support::compaction as world;
-use watershed_test_support::lake as support;
 
 use world::{World, content};
 

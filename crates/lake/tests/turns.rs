@@ -4,9 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use watershed_lake::CompactionLimits;
 use watershed_schema::Epoch;
-use watershed_test_support::commit_port as port;
 use watershed_test_support::compaction as world;
-use watershed_test_support::lake as support;
 
 use world::{OURS, World};
 

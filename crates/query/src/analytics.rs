@@ -11,6 +11,7 @@ pub(crate) mod facets;
 mod field;
 mod filter;
 pub(crate) mod funnel;
+pub(crate) mod paths;
 mod range;
 pub(crate) mod ratio;
 pub(crate) mod run;

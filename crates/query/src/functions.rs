@@ -7,6 +7,7 @@ mod cohort_retention;
 mod constants;
 pub(crate) mod dates;
 mod exact_sum;
+mod has_word;
 mod internal;
 mod json_get;
 mod json_syntax;
@@ -59,6 +60,7 @@ pub(crate) fn register(session: &SessionContext) {
     ] {
         session.register_udf(function.as_ref().clone());
     }
+    session.register_udf(has_word::function());
     session.register_udaf(value_counts::function());
     session.register_udf(signum().as_ref().clone().with_aliases(["sign"]));
     for function in [&EXACT_SUM, &WINDOW_FUNNEL, &COHORT_RETENTION] {

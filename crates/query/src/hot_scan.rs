@@ -2,24 +2,18 @@
 
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions, StringArray};
 use arrow::datatypes::SchemaRef;
-use datafusion::error::{DataFusionError, Result};
-use datafusion::execution::{SendableRecordBatchStream, TaskContext};
+use datafusion::error::Result;
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::empty::EmptyExec;
-use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::streaming::{PartitionStream, StreamingTableExec};
-use futures::stream;
-use watershed_schema::arrow::ColumnsBuilder;
-use watershed_schema::{Column, Row, Seq, ShardId, TenantId, Value, key_hash, name_hash};
+use watershed_schema::{Seq, TenantId};
 
 use crate::engine::cores;
-use crate::hot::TIER;
 use crate::predicates::Predicates;
 use crate::remote::{RemoteScan, Slice};
 use crate::shard_scan::ShardScan;
-use crate::{HotPage, HotRange, HotRequest, HotTier, Progress};
+use crate::{HotRange, HotRequest, HotTier, Progress};
 
 /// Events of one tenant with these columns.
 pub(crate) struct Scan<'a> {

@@ -41,6 +41,7 @@ mod time_travel;
 mod time_units;
 
 pub use analytics::facets::{FacetsRequest, FacetsResponse};
+pub use analytics::paths::PathsRequest;
 pub use condition::Condition;
 pub use engine::{Engine, Limits};
 pub use error::SearchIncomplete;

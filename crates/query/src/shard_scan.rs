@@ -8,19 +8,15 @@ use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions, StringArray};
 use arrow::datatypes::SchemaRef;
 use datafusion::error::{DataFusionError, Result};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
-use datafusion::physical_plan::ExecutionPlan;
-use datafusion::physical_plan::empty::EmptyExec;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
-use datafusion::physical_plan::streaming::{PartitionStream, StreamingTableExec};
+use datafusion::physical_plan::streaming::PartitionStream;
 use futures::stream;
 use watershed_schema::arrow::ColumnsBuilder;
-use watershed_schema::{Column, Row, Seq, ShardId, TenantId, Value, key_hash, name_hash};
+use watershed_schema::{Column, Row, Seq, ShardId, Value, key_hash, name_hash};
 
-use crate::engine::cores;
 use crate::hot::TIER;
-use crate::predicates::Predicates;
-use crate::remote::{RemoteScan, Slice};
-use crate::{HotPage, HotRange, HotRequest, HotTier, Progress};
+use crate::remote::Slice;
+use crate::{HotPage, HotRequest, HotTier, Progress};
 
 #[derive(Clone, Debug)]
 pub(crate) struct ShardScan {

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
@@ -19,7 +18,6 @@ use watershed_lake::{CommitRequest, FileFilter, FileToRead, Lake, Rows, storage}
 use watershed_schema::{BatchBuilder, Column, Epoch, Seq, ShardId, TenantId};
 
 use crate::commit_port::Port;
-use crate::lake;
 use crate::walk;
 
 pub const OURS: ShardId = ShardId(0);

@@ -13,8 +13,6 @@ use watershed_chaos::checker::{Moment, Read, check};
 use watershed_chaos::history::{Clock, History};
 use watershed_chaos::sql;
 use watershed_test_support::nemesis;
-use watershed_test_support::proxy;
-use watershed_test_support::servers;
 use watershed_tests::otlp::{Exporter, spans};
 use watershed_tests::until;
 

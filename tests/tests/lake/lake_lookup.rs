@@ -1,7 +1,6 @@
 //! After a restart, a lookup opens only the files that may hold the trace.
 
 use std::fs;
-use std::path::{Path, PathBuf};
 
 use watershed_test_support::data_files;
 use watershed_tests::otlp::{Exporter, spans};

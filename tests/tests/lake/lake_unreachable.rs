@@ -5,8 +5,6 @@ use std::process::Command;
 
 use tonic::{Code, Status};
 use tonic_types::StatusExt as _;
-use watershed_test_support::proxy;
-use watershed_test_support::servers;
 use watershed_tests::otlp::{Exporter, spans};
 use watershed_tests::server::Server;
 use watershed_tests::{curl, number, target, until};

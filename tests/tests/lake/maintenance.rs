@@ -1,7 +1,7 @@
 //! A real node maintains its lake without affecting readers.
 
 use std::fs::File;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use serde_json::Value;

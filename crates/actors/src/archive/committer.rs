@@ -258,7 +258,7 @@ impl ArchiverHandle {
                 .await;
             done.err().map(|error| format!("node {node}: {error}"))
         };
-        join_all(self.others().into_iter().map(method))
+        join_all(self.others().into_iter().map(request_to))
             .await
             .into_iter()
             .flatten()

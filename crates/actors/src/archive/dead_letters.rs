@@ -4,7 +4,6 @@
 //! replicas or on none.
 
 use std::path::Path;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use futures::future::try_join_all;
 use watershed_lake::{GivenUp, Lake, LakeError, Rows, Staged};

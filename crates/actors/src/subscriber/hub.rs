@@ -165,7 +165,7 @@ impl Actor for HubActor {
     ) -> Result<(), ActorProcessingErr> {
         match message {
             HubMessage::Sleep(id, sleeper, reply) => {
-                drop(reply.send(state.sleep(id, sleeper, &me)))
+                drop(reply.send(state.sleep(id, sleeper, &me)));
             }
             HubMessage::Leave(id, tenant) => state.leave(id, &tenant),
             HubMessage::Came(shard, page, reply) => drop(reply.send(state.came(shard, page))),

@@ -15,9 +15,9 @@ use parquet::file::metadata::ParquetMetaData;
 use parquet::file::writer::SerializedFileWriter;
 use watershed_schema::Column;
 
-use crate::LakeError;
 use crate::statistics::footer::remove_bounds;
 use crate::write::encoding::{self, Encodings, GROUP_ROWS_MAX};
+use crate::{FieldNames, LakeError};
 
 /// Longest file of the archiver; Iceberg's default.
 const TARGET_BYTES: usize = TableProperties::PROPERTY_WRITE_TARGET_FILE_SIZE_BYTES_DEFAULT;
@@ -37,6 +37,7 @@ pub(crate) struct PartFile {
     places: Vec<usize>,
     rows: usize,
     nans: HashMap<i32, u64>,
+    fields: FieldNames,
 }
 
 impl PartFile {
@@ -70,6 +71,7 @@ impl PartFile {
             schema,
             rows: 0,
             nans,
+            fields: FieldNames::default(),
         })
     }
 
@@ -88,6 +90,7 @@ impl PartFile {
                 *self.nans.entry(i32::from(known.id())).or_default() += nans_of(column);
             }
         }
+        self.fields.add_rows(rows);
         self.rows += rows.num_rows();
         Ok(())
     }
@@ -124,6 +127,8 @@ impl PartFile {
             chunk.append_to_row_group(&mut group)?;
         }
         group.close()?;
+        self.file
+            .append_key_value_metadata(self.fields.footer_entry());
         let footer = self.file.finish()?;
         Ok((std::mem::take(self.file.inner_mut()), footer, self.nans))
     }

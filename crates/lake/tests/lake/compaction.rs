@@ -9,7 +9,6 @@ use watershed_lake::{CompactionLimits, LakeError};
 use watershed_schema::{Epoch, Seq};
 use watershed_test_support::commit_port as port;
 use watershed_test_support::compaction as world;
-use watershed_test_support::lake as support;
 
 use port::Fault;
 use world::{OURS, THEIRS, World, content, sorted_inside};

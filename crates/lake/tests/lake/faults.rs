@@ -4,7 +4,7 @@
 mod faulty;
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use iceberg::{Catalog, ErrorKind};

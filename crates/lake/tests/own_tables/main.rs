@@ -16,7 +16,7 @@ use watershed_lake::{
     CommitRequest, CompactionLimits, DeleteFilter, Lake, LakeError, Logged, Moment, OrphanRule,
     Pinned, Rows, SnapshotRetention, Staged, StagedRange, steps, storage, updates_by,
 };
-use watershed_schema::{Epoch, Seq, ShardId, TenantId};
+use watershed_schema::{Epoch, Seq, ShardId};
 use watershed_test_support::lake as support;
 use watershed_test_support::tenant;
 

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use futures::TryStreamExt as _;
 use object_store::{ObjectStore as _, ObjectStoreExt as _};
 use watershed_lake::Pinned;
-use watershed_lake::storage::{Files, Place};
+use watershed_lake::storage::{Files, ObjectLocation};
 use watershed_schema::proto::BackupResponse;
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
@@ -76,7 +76,7 @@ impl Repository {
         Ok(())
     }
 
-    fn place(&self, path: &str) -> anyhow::Result<Place> {
+    fn place(&self, path: &str) -> anyhow::Result<ObjectLocation> {
         Ok(self
             .files
             .find(&self.files.io(), &format!("{}/{path}", self.root))?)

@@ -101,7 +101,7 @@ async fn request(fabric: &Fabric, address: &str, member: &JoinNode, presence: &P
     reply.unwrap_or(Reply::Nothing)
 }
 
-async fn try_request(fabric: &Fabric, address: &str, member: &JoinNode) -> anyhow::Result<Reply> {
+async fn try_request(fabric: &Fabric, address: &str, joining: &JoinNode) -> anyhow::Result<Reply> {
     let member = timeout(SEED_DEADLINE, fabric.dial_seed(address))
         .await
         .context("no answer")??;
@@ -111,7 +111,7 @@ async fn try_request(fabric: &Fabric, address: &str, member: &JoinNode) -> anyho
     let request = Request::new(
         Method::Join as u8,
         GroupId::CONTROL.0,
-        member.encode_to_vec().into(),
+        joining.encode_to_vec().into(),
     );
     let answer = fabric.call_chunked(member, request, JOIN_DEADLINE).await?;
     let answer = PeerAnswer::decode(answer)?;

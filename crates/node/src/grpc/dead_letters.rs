@@ -13,7 +13,7 @@ const ROWS_MAX: u32 = 10_000;
 
 pub(super) async fn list(node: &Node) -> Result<proto::ListDeadLettersResponse, Status> {
     Ok(proto::ListDeadLettersResponse {
-        dead_letters: node
+        letters: node
             .dead_letters()
             .await
             .map_err(|error| Refusal::Unavailable(error.to_string()))?,

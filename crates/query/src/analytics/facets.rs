@@ -157,10 +157,7 @@ fn statement(
         counts.push(format!("value_counts(facet_{index})"));
         columns.push(format!("{value} AS facet_{index}"));
     }
-    let mut conditions = vec!["true".to_owned()];
-    for (operator, bound) in [(">=", range.from_us), ("<=", range.to_us)] {
-        conditions.extend(bound.map(|at| format!("timestamp {operator} '{}'", range::text(at))));
-    }
+    let mut conditions = vec![range::sql(range)];
     // The line break ends a trailing `--` comment.
     let filters = filter::check("filters", &request.filters)?;
     conditions.extend(filters.iter().map(|filter| format!("({filter}\n)")));

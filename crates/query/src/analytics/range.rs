@@ -88,3 +88,12 @@ pub(crate) fn text(at_us: i64) -> String {
         at.to_rfc3339_opts(SecondsFormat::AutoSi, true)
     })
 }
+
+/// The range as a SQL condition.
+pub(crate) fn sql(range: Range) -> String {
+    let mut conditions = vec!["true".to_owned()];
+    for (operator, bound) in [(">=", range.from_us), ("<=", range.to_us)] {
+        conditions.extend(bound.map(|at| format!("timestamp {operator} '{}'", text(at))));
+    }
+    conditions.join(" AND ")
+}

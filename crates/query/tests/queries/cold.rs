@@ -12,8 +12,6 @@ use watershed_schema::{Epoch, Seq, TenantId};
 use cold::{Cold, SHARD, SPANS, id, number, session, trace};
 
 use crate::support::cold;
-use crate::support::counting;
-use crate::support::nothing;
 
 const FILES: u64 = 200;
 const ROWS: u64 = 64;

@@ -16,8 +16,6 @@ use watershed_schema::{BatchBuilder, Column, Epoch, EventType, EventWriter, Kind
 use cold::{Cold, HOUR_US, SHARD};
 
 use crate::support::cold;
-use crate::support::counting;
-use crate::support::nothing;
 
 const FILES: u64 = 12;
 const ROWS: u64 = 120;

@@ -9,8 +9,6 @@ use watershed_schema::{BatchBuilder, Column, Epoch, Seq, ShardId, TenantId};
 use watershed_test_support::tenant;
 
 use crate::support::cold;
-use crate::support::counting;
-use crate::support::nothing;
 
 const FILES: u64 = 6;
 const ROWS: u64 = 500;

@@ -7,8 +7,6 @@ use watershed_schema::{Epoch, Seq, TenantId};
 use cold::{Cold, SHARD, number, rows, trace};
 
 use crate::support::cold;
-use crate::support::counting;
-use crate::support::nothing;
 
 async fn append(cold: &Cold, from: u64, to: u64) {
     let files = cold

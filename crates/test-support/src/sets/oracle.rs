@@ -10,17 +10,17 @@ use std::cmp::Reverse;
 use super::event::Event;
 
 /// The steps that an event satisfies, one flag each.
-pub type Satisfies<'a> = &'a dyn Fn(&Event) -> Vec<bool>;
+pub(super) type Satisfies<'a> = &'a dyn Fn(&Event) -> Vec<bool>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Rules {
+pub(super) struct Rules {
     pub within_us: i64,
     pub from_step: bool,
     pub mode: &'static str,
 }
 
 /// The times of the actor's best attempt and its first event. `events` are one actor's, each with its seq.
-pub fn best(
+pub(super) fn best(
     events: &[(Event, u64)],
     rules: Rules,
     satisfies: Satisfies<'_>,
@@ -89,7 +89,7 @@ fn continued(
 }
 
 /// Interpolated between the two nearest.
-pub fn percentile(mut values: Vec<f64>, part: f64) -> Option<f64> {
+pub(super) fn percentile(mut values: Vec<f64>, part: f64) -> Option<f64> {
     values.sort_by(f64::total_cmp);
     let place = part * (values.len().checked_sub(1)? as f64);
     #[expect(

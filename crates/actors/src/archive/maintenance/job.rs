@@ -1,7 +1,7 @@
 //! Runs one round of a maintenance job and reports its result.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use tokio::sync::oneshot;
 use watershed_lake::{DeleteFilter, Lake, LakeError, Logged, OrphanRule};

@@ -36,7 +36,7 @@ use crate::read::filter_cache::Key;
 use crate::write::data_file::ParquetFile;
 use crate::write::encoding;
 use crate::write::turns::Turn;
-use crate::{CompactionLimits, LakeError, schema};
+use crate::{CompactionLimits, FieldNames, LakeError, schema};
 
 /// The files that are read concurrently.
 const FETCHES: usize = 8;
@@ -136,6 +136,7 @@ impl<'a> Rewrite<'a> {
             self.write_group(number, part, &mut file, &groups, &mut out)
                 .await?;
         }
+        file.append_key_value_metadata(self.field_names(rows).footer_entry());
         let footer = file.close()?;
         let (tail, nans, decoded_bytes_peak) = out.close().await?;
         let bytes = tail.1 + tail.0.len() as u64;
@@ -163,6 +164,19 @@ impl<'a> Rewrite<'a> {
             file,
             decoded_bytes_peak,
         }))
+    }
+
+    /// The inputs' paths. A deletion keeps none, because keys can contain the deleted data too.
+    fn field_names(&self, rows: usize) -> FieldNames {
+        let footers = || self.sources.iter().map(Source::metadata);
+        let before: i64 = footers()
+            .map(|footer| footer.file_metadata().num_rows())
+            .sum();
+        let mut names = FieldNames::default();
+        if usize::try_from(before) == Ok(rows) {
+            footers().for_each(|footer| names.add_footer(footer, None));
+        }
+        names
     }
 
     async fn write_group(

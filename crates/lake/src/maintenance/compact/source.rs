@@ -17,7 +17,7 @@ use parquet::arrow::arrow_reader::{
 };
 use parquet::errors::ParquetError;
 use parquet::file::metadata::{
-    ColumnChunkMetaData, PageIndexPolicy, ParquetMetaDataReader, RowGroupMetaData,
+    ColumnChunkMetaData, PageIndexPolicy, ParquetMetaData, ParquetMetaDataReader, RowGroupMetaData,
 };
 use parquet::file::properties::{DEFAULT_PAGE_SIZE, DEFAULT_WRITE_BATCH_SIZE};
 use parquet::file::reader::{ChunkReader, Length};
@@ -44,6 +44,10 @@ pub(crate) struct Source {
 }
 
 impl Source {
+    pub(crate) fn metadata(&self) -> &ParquetMetaData {
+        self.footer.metadata()
+    }
+
     pub(crate) async fn open(table: &Table, file: &LiveFile) -> Result<Self, LakeError> {
         let input = table.file_io().new_input(&file.path)?;
         let mut reader =

@@ -1,0 +1,73 @@
+//! `has_word(text, 'word')`: whether a text contains a word that is not part of a longer one.
+
+use std::sync::Arc;
+
+use arrow::array::{AsArray as _, BooleanArray};
+use arrow::datatypes::DataType::{Boolean, Utf8};
+use datafusion::common::{Result, ScalarValue, exec_err};
+use datafusion::logical_expr::{ColumnarValue, ScalarUDF, Volatility, create_udf};
+use memchr::memmem::Finder;
+
+use super::internal::map_values;
+
+pub(super) fn function() -> ScalarUDF {
+    create_udf(
+        "has_word",
+        vec![Utf8, Utf8],
+        Boolean,
+        Volatility::Immutable,
+        Arc::new(invoke),
+    )
+}
+
+fn invoke(arguments: &[ColumnarValue]) -> Result<ColumnarValue> {
+    let [texts, ColumnarValue::Scalar(ScalarValue::Utf8(word))] = arguments else {
+        return exec_err!("has_word: the second argument must be a constant");
+    };
+    let Some(word) = word else {
+        return Ok(ScalarValue::Boolean(None).into());
+    };
+    if word.is_empty() || !word.chars().all(is_in_word) {
+        return exec_err!(
+            "has_word: '{word:.40}' is not one word of letters, digits and _; use LIKE for other text"
+        );
+    }
+    let finder = Finder::new(word);
+    map_values(texts, |texts| {
+        let found =
+            BooleanArray::from_unary(texts.as_string::<i32>(), |text| contains(text, &finder));
+        Ok(Arc::new(found))
+    })
+}
+
+fn is_in_word(character: char) -> bool {
+    character.is_alphanumeric() || character == '_'
+}
+
+fn contains(text: &str, word: &Finder<'_>) -> bool {
+    word.find_iter(text.as_bytes()).any(|start| {
+        !text[..start].ends_with(is_in_word)
+            && !text[start + word.needle().len()..].starts_with(is_in_word)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn search_agrees_with_splitting() {
+        let mut random = fastrand::Rng::with_seed(1);
+        for word in ["a", "aa", "aüa"].repeat(1_000) {
+            let text: String = (0..9)
+                .filter_map(|_| random.choice(['a', 'a', 'ü', ' ', '—']))
+                .collect();
+            let expected = text.split([' ', '—']).any(|part| part == word);
+            assert_eq!(
+                contains(&text, &Finder::new(word)),
+                expected,
+                "{word} in {text}"
+            );
+        }
+    }
+}
