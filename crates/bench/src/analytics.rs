@@ -27,7 +27,7 @@ pub(super) struct Flags {
 }
 
 /// Node settings for these queries: memory for a funnel's events, large files, and a cache for
-/// their footers (100 KB each).
+/// their footers.
 pub(super) const SETTINGS: [&str; 5] = [
     "query_memory=2GiB",
     "query_deadline=10m",
@@ -47,7 +47,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 pub(super) async fn run(subject: &Subject, flags: &Flags) -> anyhow::Result<Value> {
     let client = subject.target.connect().await?;
     let began = Instant::now();
-    fill(&client, flags).await?;
+    fill(&client, flags.events, flags.actors).await?;
     let filled = began.elapsed().as_secs_f64();
     let lake = lake::weigh(subject, flags.events, Instant::now()).await?;
     let count = request(subject, flags, async || {
@@ -107,8 +107,7 @@ pub(super) async fn run(subject: &Subject, flags: &Flags) -> anyhow::Result<Valu
     }))
 }
 
-async fn fill(client: &Client, flags: &Flags) -> anyhow::Result<()> {
-    let Flags { events, actors, .. } = flags.clone();
+pub(super) async fn fill(client: &Client, events: u64, actors: u64) -> anyhow::Result<()> {
     let batches = (0..events.div_ceil(BATCH)).map(move |index| {
         batch(
             index * BATCH,

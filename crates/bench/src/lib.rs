@@ -10,8 +10,10 @@ mod lake;
 mod load;
 mod noisy;
 pub mod otlp;
+mod otlp_http;
 mod procfs;
 mod query;
+mod search;
 mod source;
 pub mod spawned;
 mod streams;
@@ -74,6 +76,10 @@ enum What {
     Noisy(noisy::Flags),
     /// Trace lookups and an aggregate.
     Query(query::Flags),
+    /// The newest matching events, and aggregates.
+    Search(search::Flags),
+    /// OTLP/HTTP traces to any server, given by --endpoint and --pid.
+    OtlpHttp(otlp_http::Flags),
     /// Counts, a funnel and cohorts over events in the lake.
     Analytics(analytics::Flags),
     /// Speed and memory of compaction.
@@ -158,9 +164,12 @@ pub async fn run(flags: Flags) -> anyhow::Result<String> {
         (of_one(&flags).await?, "one")
     };
     result["machine"] = procfs::machine();
-    result["durability"] =
-        format!("every acknowledgement after fsync (SQLite synchronous=FULL), quorum of {quorum}")
-            .into();
+    if !matches!(flags.what, What::OtlpHttp(_)) {
+        result["durability"] = format!(
+            "every acknowledgement after fsync (SQLite synchronous=FULL), quorum of {quorum}"
+        )
+        .into();
+    }
     result["settings"] = flags.set.clone().into();
     let text = serde_json::to_string_pretty(&result).map_err(anyhow::Error::from)? + "\n";
     if let Some(path) = flags.json {
@@ -189,6 +198,8 @@ async fn of_one(flags: &Flags) -> anyhow::Result<serde_json::Value> {
         What::Streams(flags) => streams::run(&subject, flags).await,
         What::Noisy(flags) => noisy::run(&subject, flags).await,
         What::Query(flags) => query::run(&subject, flags).await,
+        What::Search(flags) => search::run(&subject, flags).await,
+        What::OtlpHttp(flags) => otlp_http::run(&subject, flags).await,
         What::Analytics(flags) => analytics::run(&subject, flags).await,
         What::Compaction(flags) => compaction::run(&subject, flags).await,
         What::Access(flags) => access::run(flags, &[]).await,
@@ -202,6 +213,7 @@ fn settings(flags: &Flags) -> Vec<String> {
         What::Compaction(compaction) => compaction.settings(),
         // As fast as it is committed; the limit of a stream is not what is measured.
         What::Tail(_) | What::Streams(_) => vec!["streams_rate=0".to_owned()],
+        What::Search(search) => search.settings(),
         What::Noisy(_) => noisy::SETTINGS.map(str::to_owned).to_vec(),
         What::Analytics(_) => analytics::SETTINGS.map(str::to_owned).to_vec(),
         _ => Vec::new(),
