@@ -18,7 +18,7 @@ pub struct Member {
 #[must_use]
 pub fn place(shard: ShardId, members: &[Member], replicas: usize) -> Vec<NodeId> {
     let mut ranked: Vec<&Member> = members.iter().collect();
-    ranked.sort_by_key(|member| std::cmp::Reverse((score(shard, member.node), member.node)));
+    ranked.sort_by_cached_key(|member| std::cmp::Reverse((score(shard, member.node), member.node)));
     let mut zones = BTreeSet::new();
     let (first_of_zone, others): (Vec<_>, Vec<_>) = ranked
         .into_iter()

@@ -116,6 +116,9 @@ fn filled(
     has: &BTreeSet<NodeId>,
     count: usize,
 ) -> BTreeSet<NodeId> {
+    if wanted.len() >= count {
+        return wanted;
+    }
     let members = view.members();
     let silent = has.iter().filter(|node| {
         members.iter().any(|member| member.node == **node) && !wanted.contains(node)
@@ -190,22 +193,21 @@ fn balance(
         .map(GroupId::of_shard)
         .filter_map(|group| seen.get(&group).map(|now| (group, now)))
         .collect();
-    let leads = |node: NodeId| groups.iter().filter(|(_, now)| now.leader == node).count();
-    let mut steps = groups.iter().flat_map(|(group, now)| {
-        let here = leads(now.leader);
-        let better = move |member: &&Member| {
-            now.voters.contains(&member.node) && leads(member.node) + 2 <= here
-        };
-        members
+    let mut leads: BTreeMap<NodeId, usize> = BTreeMap::new();
+    for (_, now) in &groups {
+        *leads.entry(now.leader).or_default() += 1;
+    }
+    let leads = |node: &NodeId| leads.get(node).copied().unwrap_or(0);
+    let members: &BTreeSet<NodeId> = &members.iter().map(|member| member.node).collect();
+    let steps = groups.iter().flat_map(|(group, now)| {
+        let better =
+            move |node: &&NodeId| members.contains(node) && leads(node) + 2 <= leads(&now.leader);
+        now.voters
             .iter()
             .filter(better)
-            .map(move |member| (leads(member.node), *group, member.node))
+            .map(move |node| (leads(node), *group, *node))
     });
-    let first = steps.next()?;
-    let (_, group, to) = steps.fold(
-        first,
-        |best, step| if step.0 < best.0 { step } else { best },
-    );
+    let (_, group, to) = steps.min()?;
     Some(Step::Transfer { group, to })
 }
 

@@ -9,6 +9,7 @@ mod membership;
 mod memory;
 mod net;
 mod replication;
+mod scale;
 mod snapshots;
 
 use openraft::testing::log::{StoreBuilder, Suite};
