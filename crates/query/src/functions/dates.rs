@@ -5,7 +5,8 @@
 use std::sync::{Arc, LazyLock};
 
 use arrow::array::timezone::Tz;
-use arrow::array::{AsArray as _, TimestampMicrosecondArray};
+use arrow::array::{Array as _, AsArray as _, TimestampMicrosecondArray};
+use arrow::compute::{max, min};
 use arrow::datatypes::{DataType, IntervalMonthDayNano, IntervalUnit, TimestampMicrosecondType};
 use chrono::{DateTime, Months, Offset as _, TimeZone as _};
 use datafusion::common::{Result, ScalarValue, exec_err};
@@ -117,11 +118,18 @@ impl ScalarUDFImpl for ToChar {
     }
 }
 
-fn map_times(times: &ColumnarValue, round: impl Fn(i64) -> Option<i64>) -> Result<ColumnarValue> {
+/// Rounds each time down. A batch is often within one period, which its two ends then show.
+pub(super) fn map_times(
+    times: &ColumnarValue,
+    round: impl Fn(i64) -> Option<i64>,
+) -> Result<ColumnarValue> {
     map_values(times, |times| {
-        let rounded: TimestampMicrosecondArray = times
-            .as_primitive::<TimestampMicrosecondType>()
-            .unary_opt(round);
+        let times = times.as_primitive::<TimestampMicrosecondType>();
+        let rounded: TimestampMicrosecondArray =
+            match [min(times), max(times)].map(|end| round(end?)) {
+                [Some(first), Some(last)] if first == last => times.unary(|_| first),
+                _ => times.unary_opt(round),
+            };
         Ok(Arc::new(rounded.with_data_type(times.data_type().clone())))
     })
 }

@@ -1,14 +1,12 @@
 //! `time_bucket(interval, timestamp)`: the beginning of a minute, hour, day, week (Monday) or month, UTC.
 
-use std::sync::Arc;
-
-use arrow::array::{AsArray, TimestampMicrosecondArray};
-use arrow::datatypes::{DataType, TimeUnit, TimestampMicrosecondType};
+use arrow::datatypes::{DataType, TimeUnit};
 use datafusion::common::{Result, ScalarValue, exec_err};
 use datafusion::logical_expr::{
     ColumnarValue, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
 };
 
+use super::dates::map_times;
 use crate::analytics::calendar::Grain;
 
 pub(super) fn function() -> ScalarUDF {
@@ -53,12 +51,6 @@ impl ScalarUDFImpl for TimeBucket {
                 Grain::NAMES
             );
         };
-        let times = times.to_array(args.number_rows)?;
-        let begun: TimestampMicrosecondArray = times
-            .as_primitive::<TimestampMicrosecondType>()
-            .unary(|at| grain.start(grain.index(at)));
-        Ok(ColumnarValue::Array(Arc::new(
-            begun.with_timezone("+00:00"),
-        )))
+        map_times(times, |at| Some(grain.start(grain.index(at))))?.cast_to(&time_type(), None)
     }
 }
