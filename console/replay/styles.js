@@ -2,7 +2,7 @@
 
 /** @import { Data } from "./page.js" */
 
-/** The recorded pointer cannot trigger `:hover`, so a class stands in for it. */
+/** The recorded pointer cannot trigger `:hover`, so a class replaces it. */
 export const HOVER_CLASS = ":hover";
 
 /** @param {string} css */

@@ -1,5 +1,5 @@
 """Spark, with Iceberg's reference implementation, sees the lake as our SQL does: count, sum of every number, and rows in
-all columns. Run by hand, not by CI: its libraries are half a gigabyte.
+all columns. Run manually, not by CI: its libraries are half a gigabyte.
 
     uv venv spark && uv pip install --python spark/bin/python 'pyspark==3.5.*' snowpark-connect-deps-iceberg pyarrow
     curl -s http://127.0.0.1:4318/v1/sql -d '{"sql": "SELECT * FROM events", "format": "arrow"}' > ours.arrow

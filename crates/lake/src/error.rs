@@ -52,7 +52,7 @@ pub enum LakeError {
     },
     /// A dead letter cannot be read.
     #[error("dead letter {name}: {reason}")]
-    Letter {
+    DeadLetter {
         /// Its name.
         name: String,
         /// The defect.
@@ -141,7 +141,7 @@ impl LakeError {
             | Self::Fenced { .. }
             | Self::NotContiguous { .. } => false,
             Self::NotArchived { .. }
-            | Self::Letter { .. }
+            | Self::DeadLetter { .. }
             | Self::Foreign(_)
             | Self::Property(_) => false,
             Self::Mixed { .. }

@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_that_is_none_is_refused_wherever_it_stands() {
+    fn invalid_text_is_refused_at_any_position() {
         let list = |key: &[u8], value: &[u8]| {
             let (mut any, mut entry, mut list, mut payload) =
                 (Vec::new(), Vec::new(), Vec::new(), Vec::new());

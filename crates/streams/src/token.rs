@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_of_a_live_query_says_where_it_stands() {
+    fn live_query_token_keeps_its_position() {
         let tokens = Tokens::new(7);
         let shards = [(3, 9, 99), (4, 1, 1)].map(|(shard, from, read)| ShardPlace {
             shard: ShardId(shard),

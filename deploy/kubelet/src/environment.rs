@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn words_are_expanded_from_what_stands_above() {
+    fn variables_expand_to_earlier_values() {
         let name = variable(
             "POD",
             r#"{"valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}}"#,

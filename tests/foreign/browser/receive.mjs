@@ -1,4 +1,4 @@
-// Stands in for a node while the browser side is developed: answers as its HTTP API does and keeps each request as a file.
+// Replaces a node while the browser side is developed: answers as its HTTP API does and keeps each request as a file.
 // Usage: receive.mjs FOLDER SCRIPT [REFUSALS] prints its URL; FOLDER/N.path.json; the first REFUSALS requests get a 503.
 import { createServer } from "node:http";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";

@@ -137,7 +137,7 @@ async fn refused_rows_are_kept_and_come_back_once() {
 
 /// Between the dead letter's file and the log, as a node that was deposed in between leaves it.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_letter_that_no_log_names_is_none() {
+async fn dead_letter_file_without_a_log_entry_is_ignored() {
     let dir = tempfile::tempdir().expect("a folder");
     let dies = [(
         "FAILPOINTS",
@@ -175,7 +175,7 @@ async fn a_letter_that_no_log_names_is_none() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_letter_is_shown_and_given_up_on_the_command_line() {
+async fn dead_letter_is_shown_and_purged_on_the_command_line() {
     let dir = tempfile::tempdir().expect("a folder");
     let (server, client) = given_up(dir.path(), 3, 40).await;
     let reported = dead_letters(&client).await;

@@ -108,7 +108,7 @@ fn watched(server: &Server) -> curl::Lines {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_hangs_up_ends_the_work_on_all_nodes() {
+async fn disconnect_cancels_the_work_on_all_nodes() {
     let dir = tempfile::tempdir().expect("a folder");
     let settings = [
         SLOW,

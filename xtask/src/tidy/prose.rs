@@ -39,6 +39,9 @@ const RELEASED: &[&str] = &[
     "Told(",
     "response.said",
     "said: Some",
+    "DeadLetter letter",
+    " letter: Some",
+    "found.letter",
 ];
 /// Standard phrases that contain one of the terms.
 const PHRASES: &[&str] = &["dead letter", "letter case", "escaped letter"];

@@ -26,8 +26,8 @@ const JOB: &str = "dead-letters";
 type Found = (ShardHandle, DeadLetter);
 
 impl Archiver {
-    /// Counts a refusal of a run. After the last attempt, returns the files of its good rows and a dead
-    /// letter with the others.
+    /// Counts a refusal of a run. After the last attempt, returns the files of its good rows and a
+    /// dead letter with the others.
     pub(super) async fn refused(
         &mut self,
         here: &Replica,

@@ -89,7 +89,7 @@ impl Lake {
     pub async fn dead_letter(&self, dead_letter: &DeadLetter) -> Result<Rows, LakeError> {
         let (io, path) = self.dead_letter_file(dead_letter).await?;
         let bytes = io.new_input(&path)?.read().await?;
-        file::decode(bytes).map_err(|reason| LakeError::Letter {
+        file::decode(bytes).map_err(|reason| LakeError::DeadLetter {
             name: dead_letter.name.clone(),
             reason: reason.to_string(),
         })

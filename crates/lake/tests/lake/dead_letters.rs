@@ -125,7 +125,7 @@ async fn dead_letter_is_kept_whole_and_damage_is_reported() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_letter_holds_its_run_alone() {
+async fn dead_letter_holds_only_its_range() {
     let dir = tempfile::tempdir().expect("works");
     let run = Rows {
         from_seq: Seq(6),

@@ -249,7 +249,7 @@ fn reported(result: &Result<Bytes, CallError>, took: Duration) -> String {
 fn variant(error: &CallError) -> String {
     format!("{error:?}")
         .chars()
-        .take_while(|letter| letter.is_alphabetic())
+        .take_while(|character| character.is_alphabetic())
         .collect()
 }
 

@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn what_stands_around_a_match_does_not_matter() {
+    fn text_around_a_match_does_not_matter() {
         let suspicion = suspicion(&[], &[r"^(?:\bab{2,3}\b)+$", r"(?m)^x\d{4}$"]);
         for text in ["zabbz", "abbb", "\u{1}x1234\u{2}"] {
             assert!(suspicion.is_about(text.as_bytes()), "{text}");

@@ -110,7 +110,7 @@ fn rows(count: i64) -> proto::LogAppend {
 }
 
 #[test]
-fn a_letter_is_there_with_its_run_and_changes_by_the_file_that_the_log_names() {
+fn dead_letter_follows_the_file_that_the_log_names() {
     let mut world = World::new();
     assert!(world.apply(EntryKind::Append, &rows(8)));
     assert!(!world.staged(3, 5, "late"), "another run is next");

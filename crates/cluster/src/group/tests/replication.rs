@@ -37,7 +37,7 @@ async fn an_entry_is_acknowledged_only_when_a_quorum_has_it_on_disk() {
 /// The checker must see a broken promise, or the tests that use it prove nothing.
 #[tokio::test(start_paused = true)]
 #[should_panic(expected = "was acknowledged and is lost")]
-async fn the_checker_sees_a_disk_that_lies() {
+async fn checker_detects_a_disk_that_loses_synced_writes() {
     let mut cluster = Cluster::start(3).await;
     cluster.nodes.values().for_each(|node| node.store.lie());
     cluster.write(0..10).await;

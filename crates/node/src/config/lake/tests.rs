@@ -27,7 +27,7 @@ fn refusal(text: &str) -> String {
 }
 
 #[test]
-fn without_settings_the_lake_lies_in_the_data_folder() {
+fn default_lake_is_in_the_data_folder() {
     assert!(matches!(
         parsed("").catalog().unwrap(),
         Catalog::Sqlite(None)

@@ -139,12 +139,12 @@ async fn what_another_node_has_is_aggregated_there_or_read_in_pages() {
         let (by_states, slices) = requested(&world, REMOTE).await;
         assert_eq!(by_states, expected, "{archived} events are in the lake");
         let remote = (EVENTS - archived).unsigned_abs() / u64::from(SHARDS) * u64::from(SHARDS - 1);
-        let questions = expected.len();
+        let requests = expected.len();
         assert!(
-            slices as u64 >= questions as u64 * remote / SLICE,
-            "{slices} slices for {questions} requests"
+            slices as u64 >= requests as u64 * remote / SLICE,
+            "{slices} slices for {requests} requests"
         );
-        let once = questions * usize::from(SHARDS - 1);
+        let once = requests * usize::from(SHARDS - 1);
         let (by_pages, refused) = requested(
             &world,
             Way {

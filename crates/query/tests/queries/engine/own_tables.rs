@@ -134,7 +134,7 @@ async fn a_tenant_with_a_table_of_its_own_has_the_same_seam() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_commit_that_stands_between_two_tables_is_seen_once() {
+async fn commit_interrupted_between_two_tables_is_seen_once() {
     assert!(
         fail::has_failpoints(),
         "build with --features watershed-cli/failpoints"
