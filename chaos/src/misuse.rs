@@ -12,10 +12,11 @@ pub mod node;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use serde::Serialize;
+use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinSet;
 use watershed_kubelet::shell::print_note;
 
@@ -26,6 +27,15 @@ use node::Node;
 /// The default of the setting `drain_timeout`.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(20);
 const LATENCY_FACTOR_MAX: f64 = 3.0;
+
+/// Runs the misbehaving clients. On the senders' threads, their own work would count as latency.
+static CLIENT_RUNTIME: LazyLock<Runtime> = LazyLock::new(|| {
+    let runtime = Builder::new_multi_thread()
+        .worker_threads(1)
+        .enable_all()
+        .build();
+    runtime.expect("the process can start a thread")
+});
 
 /// The parameters of a run.
 #[derive(Clone, Debug, clap::Args)]
@@ -100,11 +110,10 @@ impl Misuse {
         let (mut clients, tally) = (JoinSet::new(), Arc::new(Tally::default()));
         let mut random = fastrand::Rng::with_seed(self.seed);
         for _ in 0..self.clients {
-            clients.spawn(clients::misbehave(
-                target.clone(),
-                random.fork(),
-                Arc::clone(&tally),
-            ));
+            clients.spawn_on(
+                clients::misbehave(target.clone(), random.fork(), Arc::clone(&tally)),
+                CLIENT_RUNTIME.handle(),
+            );
         }
         let disturbed = tokio::select! {
             measured = load.run(half, self.duration) => measured,

@@ -22,6 +22,7 @@ mod members;
 mod node;
 mod operator;
 mod peers;
+pub mod priority;
 pub mod recovery;
 mod replica_manager;
 mod route;

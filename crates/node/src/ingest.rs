@@ -10,6 +10,7 @@ use opentelemetry_proto::tonic::collector::trace::v1::{
 };
 use uuid::Uuid;
 use watershed_actors::now_us;
+use watershed_actors::priority::{ORDINARY_BYTES_MAX, PRIORITY};
 use watershed_actors::{Appended, Node, Permit};
 use watershed_schema::TenantId;
 use watershed_sources::otlp::{self, Signal};
@@ -145,7 +146,11 @@ impl Intake {
         sender: Sender,
         permit: Permit,
     ) -> Result<Receipt, Refusal> {
+        let is_ordinary = body.len() <= ORDINARY_BYTES_MAX;
         let result = self.store(format, body, sender, permit).await;
+        if is_ordinary && let Ok(receipt) = &result {
+            PRIORITY.record_write(receipt.accepted);
+        }
         result.inspect_err(|refusal| refused(format.label(), refusal))
     }
 

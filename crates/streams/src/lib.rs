@@ -26,6 +26,7 @@ use std::sync::Arc;
 use futures::stream::{self, Stream as FuturesStream};
 use prost::Message as _;
 use tokio_util::sync::CancellationToken;
+use watershed_actors::priority::PRIORITY;
 use watershed_actors::{Cursor, Filter, Node, OnLag, Pages, Step, Subscriber};
 use watershed_memory::{MemoryBudget, Purpose, Reservation};
 use watershed_query::{Condition, Engine};
@@ -55,6 +56,9 @@ pub use session::Session;
 const PASSED_OVER_MAX: u64 = 10_000;
 /// The lag, in events of a shard, at which `on_lag = drop` skips to the tail.
 const DROP_BEHIND: u64 = 10_000;
+/// The lag at which a stream is a bulk transfer, and the events that count as one piece of it.
+const REPLAY_BEHIND: u64 = 10_000;
+const PIECE_EVENTS: usize = 128;
 /// The memory of an idle subscription, and of its filter as a multiple of the encoded size.
 const IDLE_BYTES: usize = 4 << 10;
 const FILTER_FACTOR: usize = 16;
@@ -84,6 +88,9 @@ pub struct Stream {
     waiting: Option<Step>,
     pace: Pace,
     unsent: Option<Unsent>,
+    /// The events replayed since the last piece.
+    replayed: usize,
+    node: Node,
     pages: Pages,
     _slot: Slot,
     _memory: Reservation,
@@ -198,6 +205,8 @@ impl Streams {
             waiting: None,
             pace,
             unsent: None,
+            replayed: 0,
+            node: self.node.clone(),
             pages: self.pages.clone(),
             _slot: slot,
             _memory: memory,
@@ -392,6 +401,14 @@ impl Stream {
     /// A message that continues the shard with as many of the events as fit. The rest stays unsent.
     async fn deliver<E: Events>(&mut self, mut unsent: Unsent) -> Result<Message<E>, StreamError> {
         let (shard, from) = (unsent.shard, self.at(unsent.shard));
+        let tail = self.node.shards()[usize::from(shard.0)].positions().tail();
+        if tail.0.saturating_sub(from.0) > REPLAY_BEHIND {
+            self.replayed += unsent.found.len();
+            if self.replayed >= PIECE_EVENTS {
+                self.replayed = 0;
+                Box::pin(PRIORITY.next_piece()).await;
+            }
+        }
         let (events, count) = E::encode(shard, &unsent.found)?;
         let rest = matching::remove_first(&mut unsent.found, count);
         let to = rest.unwrap_or(unsent.to);

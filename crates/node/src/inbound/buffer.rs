@@ -5,6 +5,8 @@ use watershed_memory::{Exhausted, MemoryBudget, Purpose, Reservation};
 
 /// Small buffers grow faster, which saves most of the copying for requests of the usual size.
 const SMALL_BYTES: usize = 64 << 10;
+/// A buffer that grows beyond this gets its final address space at once.
+const COPIED_BYTES_MAX: usize = 1 << 20;
 
 pub(super) struct Buffer {
     pub(super) data: Vec<u8>,
@@ -30,7 +32,13 @@ impl Buffer {
             self.reservation
                 .grow(capacity - self.reservation.bytes())
                 .await?;
-            self.data.reserve_exact(capacity - self.data.len());
+            // Copying megabytes would stall the thread, and unused pages take no memory.
+            let allocated = if capacity > COPIED_BYTES_MAX {
+                self.capacity_max.max(capacity)
+            } else {
+                capacity
+            };
+            self.data.reserve_exact(allocated - self.data.len());
         }
         Ok(())
     }

@@ -8,6 +8,7 @@ use http_body_util::BodyExt as _;
 use hyper::body::Body as _;
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
+use watershed_actors::priority::{ORDINARY_BYTES_MAX, PIECE_BYTES, PRIORITY};
 use watershed_memory::{MemoryBudget, Purpose};
 
 use super::buffer::Buffer;
@@ -107,6 +108,10 @@ impl Receiver {
             let part = self
                 .chunk
                 .split_to(self.chunk.len().min(bytes - buffer.data.len()));
+            let received = buffer.data.len();
+            if bytes > ORDINARY_BYTES_MAX && received % PIECE_BYTES + part.len() >= PIECE_BYTES {
+                PRIORITY.next_piece().await;
+            }
             buffer.reserve(part.len()).await?;
             buffer.data.extend_from_slice(&part);
         }
