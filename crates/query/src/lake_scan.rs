@@ -175,7 +175,24 @@ impl Scan<'_> {
         filters: &[Expr],
         tenancy: Tenancy,
     ) -> Result<Arc<dyn ExecutionPlan>> {
-        let all = schema_of(Column::ALL);
+        // Planning and opening each file take time for every column of this schema.
+        let filtered = filters
+            .iter()
+            .flat_map(Expr::column_refs)
+            .map(|column| column.name());
+        let selected = self
+            .schema
+            .fields()
+            .iter()
+            .map(|field| field.name().as_str());
+        let mut columns: Vec<_> = selected
+            .chain(filtered)
+            .filter_map(Column::from_name)
+            .chain([Column::Ns])
+            .collect();
+        columns.sort_unstable_by_key(|column| column.id());
+        columns.dedup();
+        let all = schema_of(&columns);
         let opened = LakeFiles {
             pinned: self.pinned.clone(),
             store,

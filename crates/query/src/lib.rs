@@ -34,6 +34,7 @@ mod rewrite;
 mod search;
 mod session;
 mod shard_scan;
+mod single_phase;
 mod sql;
 mod syntax;
 mod table;

@@ -23,7 +23,7 @@ use crate::engine::cores;
 use crate::functions::{self, JsonOperators};
 use crate::isolation::pool::QueryPool;
 use crate::isolation::{Scope, batch_size, check_cancelled, checkpoint, threads};
-use crate::{Engine, rewrite};
+use crate::{Engine, rewrite, single_phase};
 
 /// The largest `LIMIT` for which a grouped top-n is used: it allocates for all n at once.
 const TOP_GROUPS_MAX: usize = 10_000;
@@ -182,7 +182,7 @@ impl Planner {
             .query_planner()
             .create_physical_plan(plan, &self.state);
         Ok(Executable {
-            plan: threads::compute_async(self.is_large, planning).await?,
+            plan: single_phase::apply(threads::compute_async(self.is_large, planning).await?)?,
             context: self.state.task_ctx(),
         })
     }
