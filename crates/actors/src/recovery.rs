@@ -183,7 +183,11 @@ struct Newest<T> {
 impl<T> Newest<T> {
     fn of(mut logs: Vec<(&Survivor, T)>, end: fn(&T) -> &LogEnd) -> Option<Self> {
         logs.retain(|(_, log)| end(log).last.is_some());
-        let holders: Vec<_> = logs.iter().map(|(survivor, _)| survivor.node).collect();
+        let holders: Vec<_> = logs
+            .iter()
+            .filter(|(_, log)| !end(log).is_catching_up)
+            .map(|(survivor, _)| survivor.node)
+            .collect();
         let (source, log) = logs
             .into_iter()
             .rev()

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use ractor::ActorProcessingErr;
 use watershed_cluster::ControlView;
+use watershed_schema::GroupId;
 use watershed_schema::ShardId;
 
 use crate::StartError;
@@ -43,6 +44,11 @@ impl ReplicaManager {
             self.opening
                 .shard(shard, self.control.holds_alone(shard))
                 .await?;
+        }
+        for shard in view.shards_of(me) {
+            if let Some(group) = self.opening.local.group(GroupId::of_shard(shard)) {
+                group.set_replica_count(view.replicas_of(shard).len());
+            }
         }
         Ok(())
     }

@@ -26,6 +26,7 @@ mod wire;
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -210,6 +211,13 @@ impl Group {
             }
             Err(error) => Err(stopped(&error)),
         }
+    }
+
+    /// Sets the number of the group's replicas, which a replica with an incomplete log cannot know.
+    pub fn set_replica_count(&self, count: usize) {
+        self.catch_up
+            .is_one_of_two
+            .store(count == 2, Ordering::Release);
     }
 
     async fn join_elections(&self) -> Result<(), GroupError> {

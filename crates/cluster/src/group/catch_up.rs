@@ -19,6 +19,8 @@ pub(super) const CATCHING_UP: &str = "raft.catching_up";
 pub(super) struct CatchUp {
     store: Arc<dyn ReplicaStore>,
     is_pending: AtomicBool,
+    /// With two replicas, the other one has every committed entry and needs this vote.
+    pub(super) is_one_of_two: AtomicBool,
     /// An index that covers everything that was committed before this start.
     target: OnceLock<u64>,
 }
@@ -34,12 +36,17 @@ impl CatchUp {
         Ok(Self {
             store,
             is_pending: AtomicBool::new(is_pending),
+            is_one_of_two: AtomicBool::new(false),
             target: OnceLock::new(),
         })
     }
 
     pub(super) fn is_pending(&self) -> bool {
         self.is_pending.load(Ordering::Acquire)
+    }
+
+    pub(super) fn may_vote(&self) -> bool {
+        !self.is_pending() || self.is_one_of_two.load(Ordering::Acquire)
     }
 
     /// Whether the entries up to `matched` suffice. `committed` is the leader's commit index if that

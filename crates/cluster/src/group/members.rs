@@ -21,6 +21,8 @@ use super::{ELECTION_MAX_MS, Group, GroupError, Role, stopped};
 
 /// Entries that a learner may be behind when it is made a voter.
 const LAG_ENTRIES_MAX: u64 = 64;
+/// The time in which such a learner must receive those entries.
+const CATCH_UP_WAIT: Duration = Duration::from_secs(3);
 /// A successor campaigns at once; if it cannot, an election follows after the lease and an election timeout.
 const TRANSFER_DEADLINE: Duration = Duration::from_millis(4 * ELECTION_MAX_MS);
 /// Delay before the transfer is repeated: the successor refuses while it lacks entries.
@@ -79,6 +81,21 @@ impl Group {
         match status.lag.get(&node) {
             Some(entries) if *entries <= LAG_ENTRIES_MAX => {
                 self.must_answer(node).await?;
+                // It refuses to vote until it has these entries.
+                let has_all = |metrics: &openraft::RaftMetrics<Types>| {
+                    let matched = metrics
+                        .replication
+                        .as_ref()
+                        .and_then(|all| *all.get(&node.0)?);
+                    matched.map(|at| at.index) >= status.last.map(|last| last.0)
+                };
+                let wait = self.raft.wait(Some(CATCH_UP_WAIT));
+                wait.metrics(has_all, "the log")
+                    .await
+                    .map_err(|_late| GroupError::Lagging {
+                        node,
+                        entries: *entries,
+                    })?;
                 self.change(ChangeMembers::AddVoterIds([node.0].into()), true)
                     .await
             }

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use openraft::{EmptyNode, EntryPayload};
 use watershed_schema::{EntryKind, LogRecord, Lsn, NodeId, Term};
 
+use super::catch_up::CATCHING_UP;
 use super::log::{VOTE, durable, put};
 use super::machine::restore_stored;
 use super::storage::{ReplicaStore, StateMachine};
@@ -24,6 +25,8 @@ pub struct LogEnd {
     pub last: Option<(Term, Lsn)>,
     /// The voters according to the newest membership.
     pub voters: BTreeSet<NodeId>,
+    /// Whether the replica started empty and may lack entries that it once acknowledged.
+    pub is_catching_up: bool,
 }
 
 /// Applies the snapshot and all entries to `state`, including entries that may not be committed.
@@ -33,6 +36,9 @@ pub struct LogEnd {
 pub fn replay(store: &dyn ReplicaStore, state: &mut dyn StateMachine) -> io::Result<LogEnd> {
     let (snapshot, membership) = restore_stored(store, state)?;
     let mut end = LogEnd {
+        is_catching_up: store
+            .meta(CATCHING_UP)?
+            .is_some_and(|flag| !flag.is_empty()),
         last: snapshot.map(|at| (Term(at.leader_id.term), Lsn(at.index))),
         voters: membership.membership().voter_ids().map(NodeId).collect(),
     };
@@ -79,7 +85,7 @@ pub async fn force_sole_voter(
     };
     let term = Term(voted.max(end.last.map_or(0, |(term, _)| term.0)) + TERM_GAP);
     put(store, VOTE, json(&Vote::new(term.0, node.0))).await?;
-    put(store, super::catch_up::CATCHING_UP, Bytes::new()).await?;
+    put(store, CATCHING_UP, Bytes::new()).await?;
     let members = json(&openraft::Membership::<u64, EmptyNode>::new_with_defaults(
         vec![[node.0].into()],
         [],

@@ -81,7 +81,7 @@ impl Group {
 
     async fn receive_vote(&self, kind: RaftCall, body: &Bytes) -> Result<Bytes, GroupError> {
         let request: RequestVote = wire::decode(body)?;
-        if self.catch_up.is_pending() {
+        if !self.catch_up.may_vote() {
             return Err(GroupError::CatchingUp);
         }
         let mut rpc = VoteRequest::new(

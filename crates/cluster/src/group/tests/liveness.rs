@@ -114,3 +114,17 @@ async fn a_replica_that_lost_its_log_votes_only_after_catching_up() {
     cluster.stop(leader).await;
     cluster.leader_among(&[lagging, lost].into()).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn one_of_two_replicas_votes_after_losing_its_log() {
+    let mut cluster = Cluster::start(2).await;
+    cluster.write(0..2).await;
+    let lost = cluster.leader().await;
+    cluster.stop(lost).await;
+    cluster.add(lost).await;
+    let end = offline::replay(&*cluster.at(lost).store, &mut Journal::default());
+    assert!(end.expect("readable").is_catching_up);
+    cluster.at(lost).group.set_replica_count(2);
+    cluster.write(2..3).await;
+    cluster.check(&[0, 1, 2], &[]).await;
+}
