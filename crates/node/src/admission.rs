@@ -28,6 +28,11 @@ pub(crate) async fn admit(
 /// The checks that do not need the body.
 pub(crate) fn check(intake: &Intake, drain: &Drain, tenant: &TenantId) -> Result<(), Refusal> {
     drain.refuse_if_begun()?;
+    check_rates(intake, tenant)
+}
+
+/// The rate limits of the key and the tenant.
+pub(crate) fn check_rates(intake: &Intake, tenant: &TenantId) -> Result<(), Refusal> {
     crate::auth::check_quota()?;
     intake.rates.check(tenant)?;
     Ok(())

@@ -178,6 +178,19 @@ impl Intake {
             }
             Err(error) => (Err(error), Vec::new()),
         };
+        // Charged while decoding, because the events are stored even if the client disconnects.
+        let accounts = [Some((self.rates.clone(), owner)), crate::auth::quota()];
+        let decode = move || {
+            let (output, batches): (_, Vec<watershed_schema::EventBatch>) = decode();
+            let events = batches
+                .iter()
+                .map(|batch| u64::from(batch.header().rows))
+                .sum();
+            for (rates, account) in accounts.into_iter().flatten() {
+                rates.spent(&account, events, bytes);
+            }
+            (output, batches)
+        };
         let stopping = || Refusal::Unavailable("the node is shutting down".to_owned());
         let ingested = self
             .node
@@ -185,8 +198,6 @@ impl Intake {
             .await
             .ok_or_else(stopping)?;
         let events = ingested.appended.events + ingested.appended.duplicates;
-        self.rates.spent(&owner, events, bytes);
-        crate::auth::charge_quota(events, bytes);
         let (rejects, warnings) = ingested
             .output
             .map_err(|error| Refusal::Invalid(error.to_string()))?;

@@ -25,7 +25,10 @@ pub fn init(config: &Config) -> anyhow::Result<()> {
         .with_env_filter(filter)
         .with_writer(|| crate::auth::Redacting(std::io::stderr()));
     let started = if config.log_format == "json" {
-        builder.json().with_writer(|| escape::JsonStderr).try_init()
+        builder
+            .json()
+            .with_writer(|| crate::auth::Redacting(escape::JsonStderr))
+            .try_init()
     } else {
         // On a terminal the default applies, which respects NO_COLOR.
         let builder = if std::io::stderr().is_terminal() {
@@ -52,6 +55,16 @@ pub(crate) fn recorder() -> anyhow::Result<PrometheusHandle> {
         .set_buckets_for_metric(Matcher::Suffix("_seconds".to_owned()), &SECONDS)?;
     let installed = builder.install_recorder()?;
     crate::metric_descriptions::register();
+    // Without this, samples pile up on a node whose metrics are never scraped.
+    let histograms = installed.clone();
+    std::thread::Builder::new()
+        .name("metrics".to_owned())
+        .spawn(move || {
+            loop {
+                std::thread::sleep(std::time::Duration::from_secs(5));
+                histograms.run_upkeep(); // tidy: allow
+            }
+        })?;
     Ok(handle.insert(installed).clone())
 }
 

@@ -403,7 +403,11 @@ impl Stream {
         let (shard, from) = (unsent.shard, self.at(unsent.shard));
         let tail = self.node.shards()[usize::from(shard.0)].positions().tail();
         if tail.0.saturating_sub(from.0) > REPLAY_BEHIND {
-            self.replayed += unsent.found.len();
+            self.replayed += unsent
+                .found
+                .iter()
+                .map(|found| found.wanted.len())
+                .sum::<usize>();
             if self.replayed >= PIECE_EVENTS {
                 self.replayed = 0;
                 Box::pin(PRIORITY.next_piece()).await;

@@ -75,6 +75,8 @@ pub struct Live {
     ticks: Interval,
     /// When an event came last.
     came: Instant,
+    /// When the last update was returned. The wait for the client is not idle time.
+    paused_at: Instant,
     lost: u64,
     places: ResumePoints,
     /// Whether it reads again what was read before: until then no window closes.
@@ -147,6 +149,7 @@ impl Live {
     }
 
     async fn rows(&mut self) -> Result<LiveUpdate, StreamError> {
+        self.came += self.paused_at.elapsed();
         while self.closed.is_empty() {
             let closed = tokio::select! {
                 step = self.steps.next() => self.folded(step.expect("invariant: a subscription ends with a refusal")?).await?,
@@ -179,6 +182,7 @@ impl Live {
         }
         self.closed_memory.shrink(bytes);
         let late = self.windows.lock().late();
+        self.paused_at = Instant::now();
         Ok(LiveUpdate {
             rows,
             late,

@@ -71,7 +71,7 @@ impl<T> Session<T> {
             return Some(format!("id has {} bytes, limit {ID_BYTES_MAX}", id.len()));
         }
         if self.open.contains_key(id) {
-            return Some(format!("id: there is a subscription `{id}` already"));
+            return Some(format!("id: there is a subscription `{id:.64}` already"));
         }
         let is_full = self.open.len() >= SUBSCRIPTIONS_MAX;
         is_full.then(|| {
@@ -96,7 +96,8 @@ impl<T> Session<T> {
     /// When there is none with this id.
     pub fn unsubscribe(&mut self, id: &str) -> Result<(), StreamError> {
         self.tokens.remove(id);
-        let there_is_none = || StreamError::Invalid(format!("id: there is no subscription `{id}`"));
+        let there_is_none =
+            || StreamError::Invalid(format!("id: there is no subscription `{id:.64}`"));
         self.open.remove(id).map(drop).ok_or_else(there_is_none)
     }
 

@@ -61,9 +61,9 @@ pub(crate) fn check_quota() -> Result<(), Refusal> {
     checked
 }
 
-/// Counts a request against the rate limit of its key.
-pub(crate) fn charge_quota(events: u64, bytes: usize) {
-    with_quota(|quota, account| quota.spent(account, events, bytes));
+/// The rate limit of the request's key, and the account to charge.
+pub(crate) fn quota() -> Option<(Rates, TenantId)> {
+    with_quota(|quota, account| (quota.clone(), account.clone()))
 }
 
 /// Adds a member to the `data` of the call's audit event.

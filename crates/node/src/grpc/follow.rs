@@ -146,7 +146,10 @@ impl Connection {
 }
 
 fn refused(id: String, refusal: &Refusal) -> Bytes {
-    encode(id, follow_response::Said::Refused(refusal.to_proto()))
+    encode(
+        format!("{id:.256}"),
+        follow_response::Said::Refused(refusal.to_proto()),
+    )
 }
 
 fn encode(id: String, response: follow_response::Said) -> Bytes {

@@ -96,7 +96,7 @@ async fn send(context: Context, request: Request<Bytes>) -> Result<Bytes, Status
     let undecodable = |error| Refusal::Invalid(format!("request is not decodable: {error}"));
     let proto::SendRequest { path, body } =
         proto::SendRequest::decode(message).map_err(undecodable)?;
-    let unknown = || Refusal::Invalid(format!("path: `{path}` is no endpoint of a source"));
+    let unknown = || Refusal::Invalid(format!("path: `{path:.100}` is no endpoint of a source"));
     let (source, endpoint) = registry::by_path(&path).ok_or_else(unknown)?;
     let receipt = context
         .intake

@@ -24,6 +24,8 @@ pub(super) async fn admitted(
 ) -> Result<(Bytes, Permit), Refusal> {
     admission::check(&context.intake, &context.drain, tenant)?;
     let plain = plain(parts, body, bytes_max.min(context.intake.request_bytes_max)).await?;
+    // Concurrent uploads have all passed the first check.
+    admission::check_rates(&context.intake, tenant)?;
     let permit = admission::permit(&context.intake, plain.len()).await?;
     Ok((plain, permit))
 }

@@ -56,6 +56,8 @@ pub(crate) struct Receiver {
     /// Received and not yet consumed.
     chunk: Bytes,
     transfer: Transfer,
+    /// Whether the length of the body or message is known in advance.
+    has_length: bool,
 }
 
 /// The progress of a body, or of one message of a gRPC stream.
@@ -74,6 +76,7 @@ impl Receiver {
             body,
             chunk: Bytes::new(),
             transfer: Transfer::default(),
+            has_length: true,
         }
     }
 
@@ -84,6 +87,7 @@ impl Receiver {
         limits: &BodyLimits,
     ) -> Result<Bytes, Refusal> {
         let declared = self.body.size_hint().exact();
+        self.has_length = declared.is_some();
         let expected = declared.map_or(bytes_max, |bytes| {
             usize::try_from(bytes).unwrap_or(usize::MAX)
         });
@@ -109,7 +113,8 @@ impl Receiver {
                 .chunk
                 .split_to(self.chunk.len().min(bytes - buffer.data.len()));
             let received = buffer.data.len();
-            if bytes > ORDINARY_BYTES_MAX && received % PIECE_BYTES + part.len() >= PIECE_BYTES {
+            let known = if self.has_length { bytes } else { received };
+            if known > ORDINARY_BYTES_MAX && received % PIECE_BYTES + part.len() >= PIECE_BYTES {
                 PRIORITY.next_piece().await;
             }
             buffer.reserve(part.len()).await?;

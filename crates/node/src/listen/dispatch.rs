@@ -73,8 +73,11 @@ impl Dispatcher {
             } else if this.is_excess {
                 this.activity.close_gracefully();
             }
-            let is_unreserved =
-                this.port == Port::Grpc && response.extensions().get::<Reserved>().is_none();
+            let is_unreserved = (this.port == Port::Grpc
+                || hyper::body::Body::size_hint(response.body())
+                    .exact()
+                    .is_some())
+                && response.extensions().get::<Reserved>().is_none();
             progress.respond(
                 response,
                 is_unreserved.then(|| this.shared.registry.memory.clone()),

@@ -79,6 +79,7 @@ impl Streams {
             lateness_us: micros(lateness),
             ticks,
             came: Instant::now(),
+            paused_at: Instant::now(),
             lost: resumed.lost,
             reported_positions: places.positions(),
             places,
