@@ -1,6 +1,7 @@
 //! The data folder and the lake's folder: their identity, their checks at start, and their
 //! supervision while the node runs.
 
+mod bucket;
 mod doctor;
 mod error;
 mod lake_folder;

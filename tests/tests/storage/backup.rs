@@ -283,3 +283,53 @@ async fn bucket_backup_is_restored_into_a_rest_catalog() {
     until_archived(&server).await;
     assert_stored(&server, 0..40).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn bucket_outlives_the_folder_with_its_catalog() {
+    let (root, moto) = (Root::new(), Moto::start());
+    let [lost, kept, new, backups] = ["lost", "kept", "new", "backups"].map(|name| root.path(name));
+    let (endpoint, warehouse) = (
+        format!("http://{}", moto.address),
+        format!("s3://{BUCKET}/lake"),
+    );
+    let bucket = [
+        ("WATERSHED_LAKE_S3_ENDPOINT", endpoint.as_str()),
+        ("WATERSHED_LAKE_S3_REGION", "us-east-1"),
+        ("WATERSHED_LAKE_S3_ACCESS_KEY_ID", "test"),
+        ("WATERSHED_LAKE_S3_SECRET_ACCESS_KEY", "test"),
+        ("WATERSHED_LAKE_WAREHOUSE", &warehouse),
+    ];
+    archive(&lost, &bucket, 0..10).await;
+    backup(&start(&lost, &bucket), &[&backups], &bucket);
+    archive(&lost, &bucket, 10..20).await;
+    watershed(
+        0,
+        &["restore", &backups, "--data-dir", &kept, "--keep-lake"],
+        &bucket,
+    );
+    archive(&kept, &bucket, 20..30).await;
+    assert_stored(&start(&new, &[&bucket[..], &[ADOPT]].concat()), 0..30).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn kept_lake_with_a_newer_dead_letter_is_refused() {
+    let root = Root::new();
+    let [lost, new, lake, backups] = ["lost", "new", "lake", "backups"].map(|name| root.path(name));
+    let shared = ("WATERSHED_LAKE_DIR", lake.as_str());
+    let server = start(&lost, &[shared, NO_ARCHIVING]);
+    send(&server, 0..10).await;
+    backup(&server, &[&backups], &[]);
+    drop(server);
+    let refusing = [
+        shared,
+        ("FAILPOINTS", "lake::refused=return"),
+        ("WATERSHED_ARCHIVE_ATTEMPTS", "1"),
+    ];
+    until_archived(&start(&lost, &refusing)).await;
+    let output = watershed(
+        1,
+        &["restore", &backups, "--data-dir", &new, "--keep-lake"],
+        &[shared],
+    );
+    assert_contains(&output, "is not in the backup but has events of it");
+}

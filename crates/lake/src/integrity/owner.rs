@@ -103,7 +103,8 @@ impl Claimant {
                 return Ok(false);
             }
             let is_moved = self.former_folder_ids.contains(&stored.folder_id)
-                && (self.is_renamed || stored.lease_left_s() <= 0);
+                && (self.is_renamed && self.former_folder_ids[0] == stored.folder_id
+                    || stored.lease_left_s() <= 0);
             if stored.folder_id.is_empty() || is_moved {
                 return Ok(true);
             }

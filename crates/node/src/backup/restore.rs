@@ -222,7 +222,46 @@ impl Job<'_> {
                 restored.push(dead_letter);
             }
         }
+        if keep_lake {
+            self.refuse_newer_dead_letters(&shared, &restored).await?;
+        }
         Ok(restored)
+    }
+
+    /// Their events are below the lake's watermark, and no restored log would name them.
+    async fn refuse_newer_dead_letters(
+        &self,
+        shared: &watershed_lake::Pinned,
+        known: &[DeadLetter],
+    ) -> anyhow::Result<()> {
+        let folder = shared.place(
+            shared
+                .dead_letter_path(&DeadLetter::default())
+                .trim_end_matches('/'),
+        )?;
+        let has_backed_up_events = |name: &str| {
+            let mut parts = name.split('-');
+            let shard = self
+                .manifest
+                .shards
+                .get(parts.next()?.parse::<usize>().ok()?)?;
+            Some(parts.next()?.parse::<u64>().ok()? < shard.to_seq_exclusive)
+        };
+        for object in folder
+            .store
+            .list_with_delimiter(Some(&folder.key))
+            .await?
+            .objects
+        {
+            let name = object.location.filename().unwrap_or_default();
+            anyhow::ensure!(
+                has_backed_up_events(name) != Some(true)
+                    || known.iter().any(|one| one.file == name),
+                "--keep-lake: the dead letter {} is not in the backup but has events of it: restore into an empty lake, or delete that file to give them up",
+                object.location
+            );
+        }
+        Ok(())
     }
 
     /// Writes the log of a shard: the backup's events that the lake does not have.

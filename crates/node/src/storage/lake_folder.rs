@@ -94,6 +94,9 @@ impl LakeFolder {
             }
             attached => attached?,
         }
+        if self.expected_at_start.adopt && !self.layout.is_local() {
+            Box::pin(super::bucket::adopt(&self.layout, &catalog, files)).await?;
+        }
         Ok(catalog)
     }
 

@@ -85,7 +85,10 @@ impl Record {
             self.former_ids.insert(0, self.id.clone());
             self.former_ids.truncate(FORMER_IDS_MAX);
         }
-        self.is_renamed = self.inode == number;
+        // The roots of different volumes have the same inode number.
+        let device = |path: &Path| inode(path).map(|(device, _)| device);
+        self.is_renamed =
+            self.inode == number && folder.parent().and_then(device) == device(folder);
         self.may_be_outdated = !self.id.is_empty();
         (self.id, self.path, self.inode) = (uuid::Uuid::new_v4().to_string(), path, number);
         Ok(true)
