@@ -55,7 +55,13 @@ impl Client {
 impl EventBuilder<'_> {
     /// Replaces the generated id. Events with the same id within ten minutes are stored once.
     pub fn id(self, id: impl Display) -> Self {
-        self.text(Column::Id, id)
+        let id = id.to_string();
+        // The server would derive an id from the request, which differs in a retry.
+        if id.trim_ascii().is_empty() {
+            self
+        } else {
+            self.text(Column::Id, id)
+        }
     }
 
     /// Sets `actor_id`, the user that funnels and cohorts count.

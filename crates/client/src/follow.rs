@@ -37,8 +37,10 @@ impl Client {
         match prefix.and_then(|prefix| prefix.split_once('.')) {
             Some((event_type, name)) => {
                 filter.event_types.push(event_type.to_owned());
-                filter.where_sql =
-                    format!("starts_with(event_name, '{}')", name.replace('\'', "''"));
+                filter.where_sql = format!(
+                    "(starts_with(event_name, '{0}') OR starts_with(regexp_replace(event_name, '[^A-Za-z0-9_.-]', '_', 'g'), '{0}'))",
+                    name.replace('\'', "''")
+                );
             }
             None => filter.topics.push(topic.to_owned()),
         }

@@ -122,7 +122,7 @@ pub(crate) async fn restore(flags: RestoreFlags) -> Result<(), Failure> {
     }
     out::data(&format!("restored {}\n", describe(&restored)))?;
     out::print_note(&format!(
-        "start it with the same settings: watershed serve --data-dir {} --shards {}",
+        "start `watershed serve` with the same --config and --set, the data folder {} and --shards {}",
         data_dir.display(),
         restored.shards
     ));

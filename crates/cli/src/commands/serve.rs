@@ -47,7 +47,7 @@ fn announce(started: &Started) {
         "watershed is ready; data in {}",
         data_dir.display()
     ));
-    out::print_note(&format!("  console     http://{http_addr}/console/"));
+    out::print_note(&format!("  console     {scheme}://{http_addr}/console/"));
     out::print_note(&format!(
         "  OTLP/gRPC   OTEL_EXPORTER_OTLP_ENDPOINT={scheme}://{grpc_addr}"
     ));

@@ -56,7 +56,7 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
     let answer = client
         .track("")
         .with_request(request)
-        .on_progress(progress::print_note)
+        .on_progress(progress::update)
         .await?;
     flags
         .common
@@ -74,7 +74,9 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
 
 fn drawn(answer: &TrackResponse, is_split: bool) -> String {
     let name = |point: &TrackPoint| match &point.group {
-        Some(group) => chart::plain(group),
+        Some(group) => crate::text::fit(&chart::plain(group), 200)
+            .trim_end()
+            .to_owned(),
         None if is_split => "(none)".to_owned(),
         None => String::new(),
     };

@@ -40,7 +40,15 @@ pub(super) async fn run(
         else {
             break;
         };
-        token = resume_token;
+        // The token of a message that is cut would skip its other rows.
+        if windows
+            .iter()
+            .map(|window| window.num_rows() as u64)
+            .sum::<u64>()
+            <= left
+        {
+            token = resume_token;
+        }
         for window in windows {
             let shown = window.slice(
                 0,
