@@ -11,6 +11,7 @@ mod numbers;
 pub(crate) mod patterns;
 mod subqueries;
 mod times;
+pub(crate) mod unique_keys;
 
 use std::sync::Arc;
 

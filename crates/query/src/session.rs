@@ -23,6 +23,7 @@ use crate::engine::cores;
 use crate::functions::{self, JsonOperators};
 use crate::isolation::pool::QueryPool;
 use crate::isolation::{Scope, batch_size, check_cancelled, checkpoint, threads};
+use crate::rewrite::unique_keys::{DEPENDENT_RULES, ForgetWrongKeys};
 use crate::{Engine, rewrite, single_phase};
 
 /// The largest `LIMIT` for which a grouped top-n is used: it allocates for all n at once.
@@ -91,12 +92,18 @@ pub(crate) fn for_streams() -> SessionContext {
 fn finish(state: SessionStateBuilder) -> SessionContext {
     let mut rules = Vec::new();
     for some in Optimizer::new().rules.chunks(4) {
-        rules.extend_from_slice(some);
+        for rule in some {
+            if DEPENDENT_RULES.contains(&rule.name()) {
+                rules.push(Arc::new(ForgetWrongKeys::default()) as _);
+            }
+            rules.push(Arc::clone(rule));
+        }
         rules.push(Arc::new(StopIfCancelled));
     }
     let state = state
         .with_expr_planners(vec![Arc::new(JsonOperators)])
         .with_default_features()
+        .with_relation_planners(vec![Arc::new(ForgetWrongKeys::default())])
         .with_analyzer_rules(rewrite::rules())
         .with_optimizer_rules(rules);
     let session = SessionContext::new_with_state(state.build());

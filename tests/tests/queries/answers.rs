@@ -262,3 +262,33 @@ async fn arrow_results_keep_the_released_time_unit() {
         }
     }
 }
+
+#[tokio::test]
+async fn computed_columns_do_not_make_others_unique() {
+    let node = Node::hot(&[]);
+    node.store_numbered(3).await;
+    let groups = "(SELECT length(id) AS size, count(*) AS n, id FROM events GROUP BY id)";
+    node.expect_rows(&[
+        (
+            &format!("SELECT n, count(*) FROM {groups} GROUP BY n, id"),
+            "1,1 1,1 1,1",
+        ),
+        (
+            &format!("WITH g AS {groups} SELECT n, count(*) FROM g GROUP BY n"),
+            "1,3",
+        ),
+        (&format!("SELECT DISTINCT n FROM {groups}"), "1"),
+        (
+            &format!("SELECT id FROM {groups} ORDER BY n, id LIMIT 1"),
+            "e0",
+        ),
+        (
+            "SELECT upper(id) FROM events GROUP BY id ORDER BY count(*), id DESC LIMIT 1",
+            "E2",
+        ),
+        (
+            "SELECT upper(id) FROM events GROUP BY id ORDER BY count(*), id LIMIT 1",
+            "E0",
+        ),
+    ]);
+}
