@@ -108,7 +108,9 @@ async fn log_escapes_text_from_clients() {
 #[tokio::test(flavor = "multi_thread")]
 async fn log_in_json_has_only_escaped_json_lines() {
     let dir = tempfile::tempdir().unwrap();
-    let odd = dir.path().join("odd\u{202e}\u{9b}");
+    let odd = dir
+        .path()
+        .join("odd\u{202e}\u{9b} wsp_3kTq9ZbX0aLm_secretsecretsecretsecret");
     std::fs::create_dir(&odd).unwrap();
     let settings = ["log_format=json", "lake_catalog=none"].map(str::to_owned);
     let mut node = Node::spawn(Command::new(program()), &odd, &settings).unwrap();
@@ -117,6 +119,7 @@ async fn log_in_json_has_only_escaped_json_lines() {
     })
     .await;
     node.terminate(crate::DEADLINE).await.unwrap();
+    assert!(node.log().contains("***") && !node.log().contains("secretsecret"));
     for line in node.log().lines() {
         assert!(
             serde_json::from_str::<Value>(line).is_ok() && !line.contains(UNSAFE),

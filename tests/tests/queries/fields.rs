@@ -74,7 +74,7 @@ async fn dictionaries_give_the_answers_of_plain_columns() {
             ),
             (&count("service_name IS NULL OR log_level = 'x'"), "100"),
             (
-                &count("CASE WHEN event_name = 'n0' THEN service_name::INT = 7 END"),
+                &count("CASE WHEN event_name = 'n0' THEN service_name::INT END = 7"),
                 "100",
             ),
         ]);

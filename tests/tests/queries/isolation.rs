@@ -1,9 +1,12 @@
 //! No statement stops a node, by its complexity, its running time or its memory.
 
 use std::fs;
+use std::future::ready;
 use std::time::{Duration, Instant};
 
+use futures::{StreamExt, stream};
 use serde_json::json;
+use watershed_client::Error;
 use watershed_tests::curl::{self, Lines};
 use watershed_tests::until;
 
@@ -328,11 +331,25 @@ async fn unread_results_and_traces_share_the_node_budget() {
     let sql = "SELECT repeat(a.trace_id, 16), b.id FROM events a, events b";
     let mut unread = Vec::new();
     while node.server.metric(closed) == 0.0 {
-        assert!(unread.len() < 50, "unread results are not counted");
         match node.server.client().await.query_stream(sql).await {
             Ok(rows) => unread.push(rows),
             Err(error) if error.to_string().contains("memory_budget") => break,
             Err(error) => panic!("{error}"),
+        }
+        if unread.len() == 50 {
+            // Every refusal came after the query's first rows.
+            let starts = unread
+                .iter_mut()
+                .rev()
+                .map(|rows| StreamExt::take(rows, 10));
+            let is_refusal = |batch: Result<_, Error>| {
+                ready(batch.is_err_and(|error| error.to_string().contains("memory_budget")))
+            };
+            assert!(
+                stream::iter(starts).flatten().any(is_refusal).await,
+                "unread results are not counted"
+            );
+            break;
         }
     }
     assert!(!unread.is_empty());

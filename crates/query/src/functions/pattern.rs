@@ -111,7 +111,7 @@ pub(crate) fn invoke(operator: Operator, call: &ScalarFunctionArgs) -> Result<Co
         let bytes = width::of_rows(&texts, row..row + 1);
         if count > QUICK_POSITIONS_MAX && bytes.saturating_mul(count) > ROW_STEPS_MAX {
             return exec_err!(
-                "a pattern with {count} wildcards is too slow for a text of {bytes} bytes: the limit for their product is {ROW_STEPS_MAX}"
+                "a LIKE pattern or regular expression with {count} wildcards is too slow for a text of {bytes} bytes: the limit for their product is {ROW_STEPS_MAX}"
             );
         }
         steps += bytes * count;
