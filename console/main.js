@@ -51,7 +51,13 @@ async function open(name, signal) {
 
 /** @param {AbortSignal} signal */
 async function openFirstView(signal) {
-  const [stored] = await Promise.all([sql("SELECT event_type FROM events LIMIT 1", signal), load("explore")]);
+  const [stored] = await Promise.all([
+    sql("SELECT event_type FROM events LIMIT 1", signal),
+    load("explore"),
+    // The view imports these; requesting them now saves a round trip.
+    import("./charts/series.js"),
+    import("./views/explore/events.js"),
+  ]);
   signal.throwIfAborted();
   navigate(link(stored.length > 0 ? "explore" : "start"), { replace: true });
 }

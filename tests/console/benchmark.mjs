@@ -12,7 +12,7 @@ const { values: options } = parseArgs({
     events: { type: "string", default: "10000000" },
     spans: { type: "string", default: "100000" },
     seconds: { type: "string", default: "20" },
-    runs: { type: "string", default: "5" },
+    runs: { type: "string", default: "9" },
   },
 });
 const server = await startServer({ flush_interval: "60s" });
@@ -37,6 +37,8 @@ async function load(path) {
   const devtools = await page.context().newCDPSession(page);
   for (let run = 0; run < Number(options.runs); run++) {
     await devtools.send("Network.clearBrowserCache");
+    // The browser is still busy with its own start, or with the previous run.
+    await pause(1000);
     await page.goto(`${server.http}/console/${path}`);
     times.push(
       await page.evaluate(
