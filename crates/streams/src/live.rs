@@ -38,8 +38,6 @@ pub(crate) use place::{LivePlace, ShardPlace};
 
 /// The time between checks of the wall clock.
 const TICK: Duration = Duration::from_millis(100);
-/// Windows that close together share an update up to this size in memory.
-const UPDATE_BYTES: usize = 32 << 10;
 
 /// The request for a live query.
 pub struct LiveRequest {
@@ -53,7 +51,7 @@ pub struct LiveRequest {
 /// The news of a live query.
 #[derive(Debug)]
 pub struct LiveUpdate {
-    /// Rows of windows that closed; none when only a number has changed.
+    /// Rows of a window that closed; none when only a number has changed.
     pub rows: Vec<RecordBatch>,
     /// Events so far that came after their window was closed.
     pub late: u64,
@@ -173,14 +171,10 @@ impl Live {
                 break;
             }
         }
-        let (mut rows, mut bytes) = (Vec::new(), 0);
-        while let Some(window) = self.closed.pop_front_if(|window| {
-            bytes == 0 || bytes + window.get_array_memory_size() <= UPDATE_BYTES
-        }) {
-            bytes += window.get_array_memory_size();
-            rows.push(window);
-        }
-        self.closed_memory.shrink(bytes);
+        // One window per update, so that a client can resume after any window.
+        let rows = Vec::from_iter(self.closed.pop_front());
+        self.closed_memory
+            .shrink(rows.iter().map(RecordBatch::get_array_memory_size).sum());
         let late = self.windows.lock().late();
         self.paused_at = Instant::now();
         Ok(LiveUpdate {

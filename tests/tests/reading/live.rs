@@ -114,6 +114,7 @@ async fn rows_are_those_of_the_same_sql_afterwards() {
         } = next(&mut live).await;
         windows.iter().for_each(|rows| add(&mut counts, rows));
         assert_eq!((late, lost), (0, 0));
+        assert!(windows.len() <= 1, "each window has its own token");
     }
     assert_eq!(counts, expected);
 }

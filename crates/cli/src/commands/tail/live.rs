@@ -48,6 +48,8 @@ pub(super) async fn run(
             <= left
         {
             token = resume_token;
+        } else {
+            out::print_note("--count ends within a window; resuming repeats that window");
         }
         for window in windows {
             let shown = window.slice(
