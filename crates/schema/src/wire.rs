@@ -16,25 +16,44 @@ pub const FIXED32: u32 = 5;
 pub(crate) const PADDED: usize = 4;
 
 /// Appends a varint.
-pub fn put_varint(out: &mut Vec<u8>, mut value: u64) {
-    while value >= 0x80 {
-        out.push((value & 0x7f) as u8 | 0x80);
-        value >>= 7;
+#[inline]
+pub fn put_varint(out: &mut Vec<u8>, value: u64) {
+    match u8::try_from(value) {
+        Ok(byte @ ..0x80) => out.push(byte),
+        _ => put_long_varint(out, value),
     }
-    #[expect(clippy::cast_possible_truncation, reason = "below 0x80 here")]
-    out.push(value as u8);
+}
+
+fn put_long_varint(out: &mut Vec<u8>, mut value: u64) {
+    let (start, mut last) = (out.len(), 0);
+    out.extend_from_slice(&[0; VARINT_BYTES_MAX]);
+    let bytes = &mut out[start..];
+    while value >= 0x80 {
+        bytes[last] = value.to_le_bytes()[0] | 0x80;
+        value >>= 7;
+        last += 1;
+    }
+    bytes[last] = value.to_le_bytes()[0];
+    out.truncate(start + last + 1);
 }
 
 const VARINT_BYTES_MAX: usize = 10;
 
 /// Appends a field's tag.
+#[inline]
 pub fn put_tag(out: &mut Vec<u8>, field: u32, wire_type: u32) {
-    put_varint(out, u64::from(field << 3 | wire_type));
+    match field << 3 | wire_type {
+        // The tags of most columns.
+        tag @ 0x80..0x4000 => {
+            out.extend_from_slice(&[tag.to_le_bytes()[0] | 0x80, (tag >> 7).to_le_bytes()[0]]);
+        }
+        tag => put_varint(out, tag.into()),
+    }
 }
 
 /// Appends a length-delimited field.
+#[inline]
 pub fn put_bytes(out: &mut Vec<u8>, field: u32, value: &[u8]) {
-    out.reserve(value.len() + 2 * VARINT_BYTES_MAX);
     put_tag(out, field, LEN);
     put_varint(out, value.len() as u64);
     out.extend_from_slice(value);
@@ -101,6 +120,12 @@ pub fn put_raw(out: &mut Vec<u8>, field: u32, raw: Raw<'_>) {
 /// [`Malformed`] when it is not UTF-8.
 #[inline]
 pub fn text(bytes: &[u8]) -> Result<&str, Malformed> {
+    // Most texts are short and ASCII, and the standard check takes those a byte at a time.
+    if bytes.is_ascii() {
+        #[expect(unsafe_code, reason = "`as_ascii` is not stable")]
+        // SAFETY: ASCII is valid UTF-8.
+        return Ok(unsafe { std::str::from_utf8_unchecked(bytes) });
+    }
     std::str::from_utf8(bytes).map_err(|_invalid| Malformed("text is not UTF-8"))
 }
 

@@ -4,6 +4,7 @@
 //! key. Neighbouring rows then share a prefix, which LZ4 and Parquet's delta encoding compress:
 //! a stored id takes 10 bytes instead of 17. Within a group, 62 bits distinguish the events.
 
+use watershed_schema::wire;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
 use crate::Context;
@@ -84,7 +85,7 @@ impl Id {
     }
 
     pub(crate) fn as_str(&self) -> &str {
-        std::str::from_utf8(&self.0).expect("invariant: hexadecimal digits and dashes")
+        wire::text(&self.0).expect("invariant: hexadecimal digits and dashes")
     }
 }
 
@@ -104,7 +105,7 @@ impl Hex {
     }
 
     pub(crate) fn as_str(&self) -> &str {
-        std::str::from_utf8(&self.digits[..self.length]).expect("invariant: hexadecimal digits")
+        wire::text(&self.digits[..self.length]).expect("invariant: hexadecimal digits")
     }
 }
 

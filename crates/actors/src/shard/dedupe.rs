@@ -62,7 +62,8 @@ impl Dedupe {
 
     pub(crate) fn insert(&mut self, id: u128) {
         if self.young.len() >= DEDUPE_IDS_MAX / 2 {
-            self.old = std::mem::take(&mut self.young);
+            std::mem::swap(&mut self.old, &mut self.young);
+            self.young.clear();
         }
         self.young.insert(Key::of(id));
     }

@@ -19,6 +19,7 @@ pub(super) struct Attributes<'a> {
 
 impl<'a> Attributes<'a> {
     /// Takes one more encoded `KeyValue`; above the limit it is only counted.
+    #[inline]
     pub(super) fn add(&mut self, raw: &'a [u8], limit: usize) -> Result<(), Fault> {
         if self.kept.is_empty() {
             self.kept.reserve(ATTRIBUTES_USUAL);

@@ -1,7 +1,7 @@
 //! The OTLP messages that all signals share, as slices of the request.
 
 use watershed_schema::limits::{NESTING_MAX, RECORD_ITEMS_MAX};
-use watershed_schema::wire::{Fields, Malformed, Raw};
+use watershed_schema::wire::{self, Fields, Malformed, Raw};
 
 use crate::Fault;
 
@@ -117,12 +117,18 @@ pub(super) struct Attribute<'a> {
 }
 
 impl<'a> Attribute<'a> {
+    #[inline(always)]
     pub(super) fn of(raw: &'a [u8]) -> Result<Self, Fault> {
         match short(raw) {
             Some((key, value)) => Ok(Self {
                 raw,
                 key: text("attribute key", key)?,
-                value: any_value(value, 0)?,
+                value: match value {
+                    [TEXT, length @ ..0x80, rest @ ..] if rest.len() == usize::from(*length) => {
+                        AnyValue::Text(text("attribute value", rest)?)
+                    }
+                    _ => any_value(value, 0)?,
+                },
             }),
             None => Self::of_any(raw),
         }
@@ -173,7 +179,7 @@ fn wrong_type() -> Fault {
 /// Text of a field.
 #[inline]
 pub(super) fn text<'a>(field: &'static str, bytes: &'a [u8]) -> Result<&'a str, Fault> {
-    std::str::from_utf8(bytes).map_err(|_invalid| (field, "not UTF-8".to_owned()))
+    wire::text(bytes).map_err(|_invalid| (field, "not UTF-8".to_owned()))
 }
 
 /// A value whose inside is checked down to the leaves.
@@ -183,11 +189,6 @@ pub(super) fn any_value(bytes: &[u8], depth: usize) -> Result<AnyValue<'_>, Faul
             "attribute value",
             format!("nested deeper than {NESTING_MAX}"),
         ));
-    }
-    if let [TEXT, length @ ..0x80, short @ ..] = bytes
-        && short.len() == usize::from(*length)
-    {
-        return text("attribute value", short).map(AnyValue::Text);
     }
     let mut value = AnyValue::Empty;
     let mut fields = Fields::new(bytes);
