@@ -48,7 +48,7 @@ pub struct FileFilter {
 
 impl FileFilter {
     /// Columns of which files have bloom filters.
-    pub const IDS: [Column; 3] = encoding::FILTERED;
+    pub const IDS: [Column; 4] = encoding::FILTERED;
 }
 
 /// A Parquet file of the snapshot.

@@ -13,6 +13,7 @@ use crate::engine::cores;
 use crate::predicates::Predicates;
 use crate::remote::{RemoteScan, Slice};
 use crate::shard_scan::ShardScan;
+use crate::shard_scan::ids::Ids;
 use crate::{HotRange, HotRequest, HotTier, Progress};
 
 /// Events of one tenant with these columns.
@@ -71,6 +72,7 @@ impl Scan<'_> {
             hot,
             shard: range.shard,
             request,
+            ids: Ids::of(self.predicates),
             schema,
             progress,
             slice: self.slice.cloned(),

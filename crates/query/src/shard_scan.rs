@@ -1,6 +1,7 @@
 //! Reads a range of one shard page by page, and turns the rows into columns.
 
 mod counts;
+pub(crate) mod ids;
 
 use std::sync::Arc;
 
@@ -23,6 +24,7 @@ pub(crate) struct ShardScan {
     pub(crate) hot: Arc<dyn HotTier>,
     pub(crate) shard: ShardId,
     pub(crate) request: HotRequest,
+    pub(crate) ids: ids::Ids,
     pub(crate) schema: SchemaRef,
     pub(crate) progress: Progress,
     pub(crate) slice: Option<Arc<Slice>>,
@@ -90,6 +92,9 @@ impl ShardScan {
         let mut builder = ColumnsBuilder::new(&columns);
         let range = self.request.from_seq..self.request.to_seq_exclusive;
         for (first, batch) in &page.blocks {
+            if !self.ids.may_be_in(batch) {
+                continue;
+            }
             let header = batch.header();
             let is_all_in_time = self.is_in_time(header.min_timestamp_us)
                 && self.is_in_time(header.max_timestamp_us);
@@ -103,6 +108,7 @@ impl ShardScan {
                 range.contains(&Seq(first.0 + index as u64))
                     && (is_all_in_time || time(row).is_none_or(|us| self.is_in_time(us)))
                     && self.may_match(row)
+                    && self.ids.may_match(row)
             };
             let appended = builder.append(self.shard, *first, batch, wanted);
             appended

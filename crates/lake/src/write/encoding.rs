@@ -2,7 +2,7 @@
 //!
 //! Parquet's default, dictionaries with zstd 3, takes twice the space because ids are all
 //! different. Bloom filters take 1.2 to 2.4 bytes per row for `id`, and 1.8 to 3.7 per distinct
-//! trace or session. Bounds prune little for such random ids.
+//! trace, session or actor. Bounds prune little for such random ids.
 
 use parquet::basic::{Compression, Encoding, ZstdLevel};
 use parquet::file::properties::{BloomFilterPosition, WriterProperties};
@@ -84,10 +84,15 @@ const ENCODINGS: [(&[Column], Encoding, i32); 5] = [
 ];
 
 /// Columns that are looked up by value and have a bloom filter.
-pub(crate) const FILTERED: [Column; 3] = [Column::TraceId, Column::SessionId, Column::Id];
-/// False positive rates. Traces and sessions are looked up in every file, so their filters are more
-/// precise; `id` is unique, so its filter is the largest.
-const FALSE_YES: [f64; 3] = [0.001, 0.001, 0.01];
+pub(crate) const FILTERED: [Column; 4] = [
+    Column::TraceId,
+    Column::SessionId,
+    Column::Id,
+    Column::ActorId,
+];
+/// False positive rates. Traces, sessions and actors are looked up in every file, so their filters
+/// are more precise; `id` is unique, so its filter is the largest.
+const FALSE_YES: [f64; 4] = [0.001, 0.001, 0.01, 0.001];
 /// Rows of a row group, Parquet's default.
 pub(crate) const GROUP_ROWS_MAX: u64 = 1 << 20;
 
@@ -105,9 +110,10 @@ pub(crate) fn settings(
         .set_bloom_filter_position(BloomFilterPosition::End);
     for (column, false_yes) in FILTERED.into_iter().zip(FALSE_YES) {
         let path = ColumnPath::from(column.name());
+        let values_max = if is_filled(column) { rows_max } else { 0 };
         settings = settings
             .set_column_bloom_filter_fpp(path.clone(), false_yes)
-            .set_column_bloom_filter_ndv(path, rows_max.clamp(1, GROUP_ROWS_MAX));
+            .set_column_bloom_filter_ndv(path, values_max.clamp(1, GROUP_ROWS_MAX));
     }
     for (columns, encoding, level) in ENCODINGS {
         let encoding = match encodings {

@@ -26,6 +26,7 @@ fn rows_of(tenant: impl Fn(u64) -> &'static str) -> Rows {
             row.str(Column::Ns, tenant(seq));
             row.int(Column::Timestamp, 1);
             row.str(Column::TraceId, &format!("{:032x}", seq / SPANS));
+            row.str(Column::ActorId, if seq == 1 { "ada" } else { "zoe" });
         });
     }
     let blocks = vec![(Seq(1), Arc::new(batch.finish().expect("rows")))];
@@ -133,6 +134,8 @@ async fn a_file_is_left_out_when_it_holds_none_of_the_values() {
         };
         pinned.files(&filter).await.expect("lists").len()
     };
+    assert_eq!(left(Column::ActorId, &["ada".to_owned()]).await, 1);
+    assert_eq!(left(Column::ActorId, &["max".to_owned()]).await, 0);
     let trace = |number: u64| format!("{number:032x}");
     assert_eq!(left(Column::TraceId, &[trace(3)]).await, 1);
     assert_eq!(left(Column::TraceId, &[trace(1 << 40), trace(3)]).await, 1);

@@ -93,7 +93,7 @@ pub struct LakeConfig {
     pub own_tables: Vec<String>,
     /// Memory for cached manifests, Parquet footers and Bloom filters; 0 disables the cache.
     pub cache: SizeSetting,
-    /// Disk space for Bloom filters in `lake-cache` of the data folder, about 3 bytes per event; 0
+    /// Disk space for Bloom filters in `lake-cache` of the data folder, 3 to 6 bytes per event; 0
     /// keeps them in memory only.
     pub disk_cache: SizeSetting,
     /// S3 and compatible object stores.

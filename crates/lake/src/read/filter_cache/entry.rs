@@ -44,7 +44,7 @@ impl Entry {
         let is_ours = head.form == FORM
             && head.path == key.path
             && head.size == key.size
-            && head.columns == columns();
+            && columns().starts_with(&head.columns);
         if is_ours {
             Ok(Self { file, seal, head })
         } else {
@@ -58,7 +58,8 @@ impl Entry {
     /// Like [`Entry::open`].
     pub(super) fn may_hold(&self, wanted: &[Wanted]) -> io::Result<bool> {
         for one in wanted {
-            if !self.may_hold_one(one)? {
+            // An entry of an earlier release lacks the columns that were added since.
+            if one.place < self.head.columns.len() && !self.may_hold_one(one)? {
                 return Ok(false);
             }
         }
@@ -134,7 +135,10 @@ pub(super) fn write(file: File, key: &Key, filters: &OfFile) -> io::Result<()> {
         form: FORM,
         path: key.path.clone(),
         size: key.size,
-        columns: columns(),
+        columns: columns()
+            .into_iter()
+            .take(filters.groups.first().map_or(0, Vec::len))
+            .collect(),
         groups,
     };
     let head = serde_json::to_vec(&head)?;

@@ -235,3 +235,12 @@ async fn a_folder_that_cannot_be_written_keeps_nothing_and_is_left_alone_for_a_w
     *lock(&cache.failed) = Some(Instant::now() - REST);
     assert!(cache.keep(key("a"), filters()).await && !cache.rests());
 }
+
+#[tokio::test]
+async fn entry_without_a_filter_of_actors_hides_none() {
+    let folder = tempfile::tempdir().unwrap();
+    let cache = opened(folder.path(), 1 << 20);
+    assert!(cache.keep(key("a"), filters()).await);
+    let actor = wanted(Column::ActorId, &["ada".to_owned()]);
+    assert_eq!(cache.may_hold(key("a"), &actor).await, Some(true));
+}
