@@ -3,6 +3,8 @@
 //! A path is keys joined by dots; a place in an array is its number. Keys may hold dots themselves (`http.method`): the
 //! longest key that the path begins with counts.
 
+mod top_level;
+
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray, Float64Builder, StringArray, StringBuilder};
@@ -13,6 +15,8 @@ use datafusion::logical_expr::{
 };
 use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
+
+use top_level::TopLevelKey;
 
 pub(super) fn text() -> ScalarUDF {
     JsonGet::new("json_get", DataType::Utf8).into()
@@ -61,17 +65,22 @@ impl ScalarUDFImpl for JsonGet {
         };
         let (json, path) = (json.to_array(args.number_rows)?, path.to_array(1)?);
         let (json, path) = (json.as_string::<i32>(), path.as_string::<i32>());
+        let key = match (args.arg_fields.first(), path.iter().next().flatten()) {
+            (Some(field), Some(path)) => TopLevelKey::new(field, path),
+            _ => None,
+        };
+        let found = all_found(json, path, key);
         let values: ArrayRef = match self.returns {
-            DataType::Float64 => numbers(json, path),
-            _ => texts(json, path),
+            DataType::Float64 => numbers(found),
+            _ => texts(found),
         };
         Ok(ColumnarValue::Array(values))
     }
 }
 
-fn texts(json: &StringArray, path: &StringArray) -> ArrayRef {
-    let mut out = StringBuilder::with_capacity(json.len(), json.len() * 8);
-    for raw in all_found(json, path) {
+fn texts<'j>(found: impl ExactSizeIterator<Item = Option<&'j str>>) -> ArrayRef {
+    let mut out = StringBuilder::with_capacity(found.len(), found.len() * 8);
+    for raw in found {
         match raw {
             Some(raw) => out.append_option(as_text(raw)),
             None => out.append_null(),
@@ -80,9 +89,9 @@ fn texts(json: &StringArray, path: &StringArray) -> ArrayRef {
     Arc::new(out.finish())
 }
 
-fn numbers(json: &StringArray, path: &StringArray) -> ArrayRef {
-    let mut out = Float64Builder::with_capacity(json.len());
-    for raw in all_found(json, path) {
+fn numbers<'j>(found: impl ExactSizeIterator<Item = Option<&'j str>>) -> ArrayRef {
+    let mut out = Float64Builder::with_capacity(found.len());
+    for raw in found {
         out.append_option(raw.and_then(as_number));
     }
     Arc::new(out.finish())
@@ -235,7 +244,8 @@ impl Visitor<'_> for Key<'_> {
 fn all_found<'j>(
     json: &'j StringArray,
     paths: &'j StringArray,
-) -> impl Iterator<Item = Option<&'j str>> {
+    key: Option<TopLevelKey>,
+) -> impl ExactSizeIterator<Item = Option<&'j str>> {
     let mut recent = [("", None); 64];
     json.iter().enumerate().map(move |(row, json)| {
         let path = |row| paths.is_valid(row).then(|| paths.value(row));
@@ -244,7 +254,8 @@ fn all_found<'j>(
         }
         let known = &mut recent[json?.len() % 64];
         if Some(known.0) != json {
-            *known = (json?, found(json, path(0)));
+            let quick = key.as_ref().and_then(|key| key.find(json?));
+            *known = (json?, quick.or_else(|| found(json, path(0))));
         }
         known.1
     })
