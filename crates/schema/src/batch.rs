@@ -136,6 +136,7 @@ impl EventBatch {
     /// # Panics
     /// When `index` is not below [`Self::len`].
     #[must_use]
+    #[inline]
     pub fn row(&self, index: usize) -> Row<'_> {
         row_at(&self.body, &self.shared, &self.rows[index])
     }
@@ -166,6 +167,7 @@ impl EventBatch {
     }
 }
 
+#[inline]
 fn row_at<'a>(body: &'a [u8], shared: &[Range<usize>], place: &RowPlace) -> Row<'a> {
     Row {
         shared: place.shared.map(|index| &body[shared[index].clone()]),

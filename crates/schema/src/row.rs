@@ -5,6 +5,8 @@ use crate::{Column, Kind};
 
 /// A value of one column, borrowed from the batch.
 #[derive(Clone, Copy, Debug, PartialEq)]
+// With a one-byte tag, every copy has unaligned parts that stall the processor.
+#[repr(u64)]
 pub enum Value<'a> {
     /// `Text` and `Json` columns.
     Text(&'a str),

@@ -162,6 +162,7 @@ pub struct KeyValueWriter<'b> {
 
 impl KeyValueWriter<'_> {
     /// An encoded OTLP `KeyValue`, byte for byte.
+    #[inline]
     pub fn raw(&mut self, key_value: &[u8]) {
         wire::put_bytes(self.out, 1, key_value);
     }

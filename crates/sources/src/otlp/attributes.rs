@@ -26,6 +26,8 @@ impl<'a> Attributes<'a> {
         }
         if self.kept.len() >= limit {
             self.dropped += 1;
+        } else if let Some(attribute) = Attribute::of_short_text(raw) {
+            self.kept.push(attribute);
         } else {
             self.kept.push(Attribute::of(raw)?);
         }

@@ -89,6 +89,8 @@ pub(super) fn wrong_signal(message: &str, field: u32) -> Fault {
 
 /// An OTLP `AnyValue`.
 #[derive(Clone, Copy, Debug, PartialEq)]
+// With a one-byte tag, every copy has unaligned parts that stall the processor.
+#[repr(u64)]
 pub(super) enum AnyValue<'a> {
     Empty,
     Text(&'a str),
@@ -117,18 +119,30 @@ pub(super) struct Attribute<'a> {
 }
 
 impl<'a> Attribute<'a> {
+    /// The most common form: a short key with a short text.
     #[inline(always)]
+    pub(super) fn of_short_text(raw: &'a [u8]) -> Option<Self> {
+        let (key, [TEXT, length, value @ ..]) = short(raw)? else {
+            return None;
+        };
+        if value.len() != usize::from(*length) {
+            return None;
+        }
+        // All tags and lengths are ASCII, so one check covers key and value.
+        let all = wire::text(raw).ok()?;
+        Some(Self {
+            raw,
+            key: all.get(2..2 + key.len())?,
+            value: AnyValue::Text(all.get(raw.len() - value.len()..)?),
+        })
+    }
+
     pub(super) fn of(raw: &'a [u8]) -> Result<Self, Fault> {
         match short(raw) {
             Some((key, value)) => Ok(Self {
                 raw,
                 key: text("attribute key", key)?,
-                value: match value {
-                    [TEXT, length @ ..0x80, rest @ ..] if rest.len() == usize::from(*length) => {
-                        AnyValue::Text(text("attribute value", rest)?)
-                    }
-                    _ => any_value(value, 0)?,
-                },
+                value: any_value(value, 0)?,
             }),
             None => Self::of_any(raw),
         }
