@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use arrow::array::{Array as _, ArrayRef, AsArray as _, RecordBatch, new_null_array};
+use arrow::array::{ArrayRef, AsArray as _, RecordBatch, new_null_array};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Field, Float64Type, SchemaRef};
 use iceberg::arrow::schema_to_arrow_schema;
@@ -16,6 +16,7 @@ use parquet::file::writer::SerializedFileWriter;
 use watershed_schema::Column;
 
 use crate::statistics::footer::remove_bounds;
+use crate::write::empty_column;
 use crate::write::encoding::{self, Encodings, GROUP_ROWS_MAX};
 use crate::{FieldNames, LakeError};
 
@@ -108,14 +109,18 @@ impl PartFile {
     /// Writes what is missing.
     pub(crate) fn close(mut self) -> Result<Closed, LakeError> {
         let mut group = self.file.next_row_group()?;
-        let mut nothing = Nothing {
-            rows: self.rows,
-            arrays: Vec::new(),
-        };
         for (place, mut writer) in self.writers.into_iter().enumerate() {
             let field = self.schema.field(place);
             if !self.places.contains(&place) {
-                write(&mut writer, field, &nothing.of(field.data_type()))?;
+                if field.is_nullable() {
+                    empty_column::append(&mut group, self.rows)?;
+                    continue;
+                }
+                write(
+                    &mut writer,
+                    field,
+                    &new_null_array(field.data_type(), self.rows),
+                )?;
             }
             let mut chunk = writer.close()?;
             if field.data_type() == &DataType::Float64
@@ -156,21 +161,4 @@ fn is_fraction(schema: &SchemaRef, column: Column) -> bool {
 pub(crate) fn nans_of(values: &ArrayRef) -> u64 {
     let values = values.as_primitive::<Float64Type>().iter().flatten();
     values.filter(|value| value.is_nan()).count() as u64
-}
-
-/// Columns of nothing, one of each type.
-struct Nothing {
-    rows: usize,
-    arrays: Vec<ArrayRef>,
-}
-
-impl Nothing {
-    fn of(&mut self, kind: &DataType) -> ArrayRef {
-        if let Some(array) = self.arrays.iter().find(|array| array.data_type() == kind) {
-            return Arc::clone(array);
-        }
-        let array = new_null_array(kind, self.rows);
-        self.arrays.push(Arc::clone(&array));
-        array
-    }
 }

@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use std::io::{self, Write};
 use std::sync::Arc;
 
-use arrow::datatypes::FieldRef;
+use arrow::datatypes::{DataType, FieldRef};
 use bytes::Bytes;
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use iceberg::arrow::schema_to_arrow_schema;
@@ -34,6 +34,7 @@ use super::source::{Chunks, Source};
 use super::target::Target;
 use crate::read::filter_cache::Key;
 use crate::write::data_file::ParquetFile;
+use crate::write::empty_column;
 use crate::write::encoding;
 use crate::write::turns::Turn;
 use crate::{CompactionLimits, FieldNames, LakeError, schema};
@@ -199,12 +200,20 @@ impl<'a> Rewrite<'a> {
                 part,
                 decoded_bytes_max: self.bytes_max,
             };
-            let encoded =
-                window.encode(columns.iter().zip(writers.by_ref()).collect(), self.threads)?;
+            let jobs = columns.iter().zip(writers.by_ref());
+            let jobs = jobs.filter(|(column, _)| !self.is_all_null(column));
+            let mut encoded = window.encode(jobs.collect(), self.threads)?.into_iter();
             drop(chunks);
-            for ((id, _), encoded) in columns.iter().zip(encoded) {
-                out.note(*id, &encoded);
-                encoded.chunk.append_to_row_group(&mut group)?;
+            for column @ (id, field) in columns {
+                if self.is_all_null(column) {
+                    empty_column::append(&mut group, part.rows)?;
+                    if field.data_type() == &DataType::Float64 {
+                        out.nans.insert(*id, 0);
+                    }
+                } else if let Some(encoded) = encoded.next() {
+                    out.note(*id, &encoded);
+                    encoded.chunk.append_to_row_group(&mut group)?;
+                }
             }
             // Other writers must not wait for the upload.
             drop(turn);
@@ -225,6 +234,10 @@ impl<'a> Rewrite<'a> {
         self.sources
             .iter()
             .any(|source| source.holds(i32::from(column.id())))
+    }
+
+    fn is_all_null(&self, (id, field): &(i32, FieldRef)) -> bool {
+        field.is_nullable() && !self.sources.iter().any(|source| source.holds(*id))
     }
 
     /// Columns beside each other whose bytes are in memory together.
