@@ -16,7 +16,7 @@ impl TopLevelKey {
         let column = Column::from_name(field.name())?;
         let is_stored = matches!(column.kind(), Kind::Json | Kind::Payload)
             && schema_of(&[column]).field(0).metadata() == field.metadata();
-        // A letter cannot follow a closing quote, so every match is a whole string.
+        // No word can follow a closing quote, so every match is a whole string.
         let is_plain = key.starts_with(char::is_alphabetic) && !key.contains('"');
         (is_stored && is_plain).then(|| Self(Finder::new(&format!("\"{key}\"")).into_owned()))
     }
