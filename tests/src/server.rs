@@ -8,7 +8,7 @@
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
-use std::sync::mpsc;
+use std::sync::{Once, mpsc};
 use std::time::Duration;
 
 use watershed_client::Client;
@@ -43,6 +43,7 @@ impl Server {
     /// When there is no binary.
     #[must_use]
     pub fn start_with(dir: &Path, flags: &[&str], environment: &[(&str, &str)]) -> Option<Self> {
+        show_panics_first();
         let binary = crate::target().join("debug/watershed");
         assert!(
             binary.exists(),
@@ -168,4 +169,17 @@ impl Drop for Server {
         drop(self.child.kill());
         drop(self.child.wait());
     }
+}
+
+/// Repeats a panic on standard output, which the test runner shows before the long server log.
+#[expect(clippy::print_stdout, reason = "the report of a failed test")]
+fn show_panics_first() {
+    static HOOK: Once = Once::new();
+    HOOK.call_once(|| {
+        let default = std::panic::take_hook();
+        std::panic::set_hook(Box::new(move |panic| {
+            println!("{panic}");
+            default(panic);
+        }));
+    });
 }

@@ -169,11 +169,15 @@ async fn a_founder_that_gave_a_shard_away_does_not_take_it_again() {
     })
     .await;
     cluster.settled(3).await;
-    let gone: Vec<_> = (0..4)
-        .map(|shard| cluster.replicas(0).join(format!("shard-{shard}.db")))
-        .filter(|file| !file.exists())
-        .collect();
-    assert!(!gone.is_empty(), "what is elsewhere is deleted");
+    let mut gone = Vec::new();
+    until("the founder has deleted a replica", async || {
+        gone = (0..4)
+            .map(|shard| cluster.replicas(0).join(format!("shard-{shard}.db")))
+            .filter(|file| !file.exists())
+            .collect();
+        !gone.is_empty()
+    })
+    .await;
     cluster.kill(0);
     gone.iter()
         .for_each(|file| std::fs::create_dir(file).expect("a folder"));

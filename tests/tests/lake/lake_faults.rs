@@ -2,7 +2,7 @@
 //! say they did not. One of its tenants has a table of its own. The set checker of `chaos` finds nothing lost and nothing twice: in SQL meanwhile and afterwards, and in
 //! PyIceberg.
 //!
-//! Longer, by another seed: `WATERSHED_FAULTS="11 2000 600" cargo nextest run -E 'binary(lake_faults)'`: seed, faults, seconds.
+//! Longer, by another seed: `WATERSHED_FAULTS="11 2000 600" cargo nextest run -E 'test(lake_faults::)'`: seed, faults, seconds.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -67,7 +67,7 @@ impl Plan {
         Self {
             seed: number(0, 7),
             faults,
-            time: Duration::from_secs(number(2, 150)),
+            time: Duration::from_secs(number(2, 400)),
         }
     }
 
@@ -130,10 +130,19 @@ async fn nothing_is_lost_or_doubled_while_storage_and_catalog_go_wrong() {
         senders.spawn(send(node.grpc.clone(), tenant, Arc::clone(&history), clock));
     }
     let (mut reads, mut request) = (Vec::new(), 0);
-    while !plan.is_enough(&world.injected()) {
+    let maintained = || {
+        [
+            "watershed_compaction_rounds_total",
+            "watershed_snapshots_expired_total",
+        ]
+        .map(|name| node.metric(name))
+    };
+    while !plan.is_enough(&world.injected()) || reads.len() < 3 || maintained().contains(&0.0) {
         assert!(
             began.elapsed() < plan.time,
-            "too slow: {:#?}",
+            "too slow: {} reads, {:?} compactions and expired snapshots, {:#?}",
+            reads.len(),
+            maintained(),
             world.injected()
         );
         for tenant in TENANTS {
@@ -160,8 +169,7 @@ async fn nothing_is_lost_or_doubled_while_storage_and_catalog_go_wrong() {
         during + TENANTS.len(),
         "it answers once all is calm"
     );
-    let compacted = node.metric("watershed_compaction_rounds_total");
-    let expired = node.metric("watershed_snapshots_expired_total");
+    let [compacted, expired] = maintained();
     node.terminate();
     assert!(node.ended().success());
     reads.extend(world.in_iceberg());
@@ -178,10 +186,4 @@ async fn nothing_is_lost_or_doubled_while_storage_and_catalog_go_wrong() {
         [],
         "lost, doubled, or in one reader alone"
     );
-    assert!(
-        compacted >= 1.0 && expired >= 1.0,
-        "maintenance went on: {compacted} compactions, {expired} snapshots"
-    );
-    assert!(plan.is_enough(&injected), "{injected:#?}");
-    assert!(during >= 3, "{during} of {request} reads were answered");
 }
