@@ -22,6 +22,8 @@ pub struct ScanRequest {
     pub keys: Vec<u64>,
     /// Only with one of these event-name hashes; empty = all.
     pub names: Vec<u64>,
+    /// Only with one of these actor hashes; empty = all.
+    pub actors: Vec<u64>,
     /// Stop after so many bytes of payload; at least one entry is read.
     pub bytes_max: usize,
 }
@@ -39,6 +41,7 @@ impl ScanRequest {
             types: 0,
             keys: Vec::new(),
             names: Vec::new(),
+            actors: Vec::new(),
             bytes_max: 1024 * 1024,
         }
     }
@@ -57,17 +60,22 @@ impl ScanRequest {
         let early_enough = self
             .max_ts_us
             .is_none_or(|max| header.min_timestamp_us <= max);
-        tenant && types && late_enough && early_enough && self.may_hold(&header.filter)
+        tenant && types && late_enough && early_enough && self.may_hold(header)
     }
 
-    fn may_hold(&self, filter: &[u8]) -> bool {
-        if self.keys.is_empty() && self.names.is_empty() {
+    fn may_hold(&self, header: &BatchHeader) -> bool {
+        let actors = if header.filter_has_actors {
+            &self.actors[..]
+        } else {
+            &[]
+        };
+        if self.keys.is_empty() && self.names.is_empty() && actors.is_empty() {
             return true;
         }
-        let filter = KeyFilter::open(filter);
+        let filter = KeyFilter::open(&header.filter);
         let any =
             |wanted: &[u64]| wanted.is_empty() || wanted.iter().any(|key| filter.may_hold(*key));
-        any(&self.keys) && any(&self.names)
+        any(&self.keys) && any(&self.names) && any(actors)
     }
 }
 
@@ -87,4 +95,39 @@ pub struct ScanPage {
     pub blocks: Vec<Block>,
     /// The position to continue at; there is no matching event between the last block and it.
     pub next_seq: Seq,
+}
+
+#[cfg(test)]
+mod tests {
+    use watershed_schema::{BatchBuilder, Column, EventBatch, actor_hash};
+
+    use super::*;
+
+    #[test]
+    fn batches_are_skipped_by_actor_only_if_their_filter_has_actors() {
+        let mut builder = BatchBuilder::new(TenantId::default(), 0);
+        let shared = builder.shared(|row| {
+            row.str(Column::Id, "1");
+            row.str(Column::EventType, "log");
+            row.str(Column::EventName, "absent");
+            row.int(Column::Timestamp, 1);
+            row.str(Column::ActorId, "shared");
+        });
+        builder.row(Some(shared), |_| {});
+        builder.row(Some(shared), |row| row.str(Column::ActorId, "own"));
+        let built = builder.finish().unwrap();
+        let decoded = EventBatch::decode(TenantId::default(), built.body().clone()).unwrap();
+        let matches = |header: &BatchHeader| {
+            ["shared", "own", "absent"].map(|actor| {
+                let mut request = ScanRequest::from(Seq::FIRST);
+                request.actors.push(actor_hash(actor));
+                request.may_match(header)
+            })
+        };
+        assert_eq!(matches(built.header()), [true, true, false]);
+        assert_eq!(matches(decoded.header()), [true, true, false]);
+        let mut released = built.header().clone();
+        released.filter_has_actors = false;
+        assert_eq!(matches(&released), [true; 3]);
+    }
 }

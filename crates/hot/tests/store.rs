@@ -383,6 +383,7 @@ fn request() -> impl Strategy<Value = ScanRequest> {
                 types,
                 keys: key.into_iter().map(key_hash).collect(),
                 names: name.into_iter().map(name_hash).collect(),
+                actors: Vec::new(),
                 bytes_max,
             },
         )

@@ -55,7 +55,9 @@ impl HotTier for ClusterShards {
 
     async fn page(&self, shard: ShardId, request: &HotRequest) -> Result<HotPage, HotTierError> {
         metrics::counter!("watershed_query_pages_total").increment(1);
-        tokio::time::sleep(pause()).await;
+        if let Some(pause) = pause() {
+            tokio::time::sleep(pause).await;
+        }
         let page = self
             .shard(shard)?
             .read(scan(request))
@@ -133,11 +135,12 @@ impl ClusterShards {
 }
 
 /// A test may have each page take its time.
-fn pause() -> Duration {
-    fail::fail_point!("hot_tier::page", |ms| Duration::from_millis(
-        ms.and_then(|ms| ms.parse().ok()).unwrap_or_default()
-    ));
-    Duration::ZERO
+fn pause() -> Option<Duration> {
+    fail::fail_point!("hot_tier::page", |ms| ms?
+        .parse()
+        .ok()
+        .map(Duration::from_millis));
+    None
 }
 
 fn head(first_seq: Seq, header: &BatchHeader) -> HotHead {
@@ -157,6 +160,7 @@ fn scan(request: &HotRequest) -> ScanRequest {
         types: request.event_types,
         keys: request.keys.clone(),
         names: request.names.clone(),
+        actors: request.actors.clone(),
         ..ScanRequest::from(request.from_seq)
     }
 }

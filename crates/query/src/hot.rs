@@ -100,6 +100,8 @@ pub struct HotRequest {
     pub keys: Vec<u64>,
     /// Hashes of event names, any of; empty = all.
     pub names: Vec<u64>,
+    /// Hashes of actor ids, any of; empty = all.
+    pub actors: Vec<u64>,
 }
 
 impl HotRequest {
@@ -115,6 +117,7 @@ impl HotRequest {
             event_types: 0,
             keys: Vec::new(),
             names: Vec::new(),
+            actors: Vec::new(),
         }
     }
 }

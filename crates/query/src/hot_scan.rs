@@ -88,6 +88,7 @@ pub(crate) fn request(tenant: &TenantId, predicates: &Predicates, range: &HotRan
         event_types: predicates.type_mask(),
         keys: predicates.keys.clone(),
         names: predicates.names.clone(),
+        actors: predicates.actors.clone(),
         ..HotRequest::all(tenant, range.trimmed, range.to)
     }
 }

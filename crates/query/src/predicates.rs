@@ -5,7 +5,7 @@
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::{BinaryExpr, Expr, Operator, expr::InList};
 use watershed_lake::FileFilter;
-use watershed_schema::{Column, EventType, key_hash, name_hash};
+use watershed_schema::{Column, EventType, actor_hash, key_hash, name_hash};
 
 /// Necessary conditions of a query's rows.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -16,6 +16,7 @@ pub(crate) struct Predicates {
     pub(crate) event_types: Vec<EventType>,
     pub(crate) keys: Vec<u64>,
     pub(crate) names: Vec<u64>,
+    pub(crate) actors: Vec<u64>,
     /// For each of these columns, one of the values.
     pub(crate) ids: Vec<(Column, Vec<String>)>,
 }
@@ -111,6 +112,8 @@ impl Predicates {
             self.keys = values.iter().map(|id| key_hash(id)).collect();
         } else if self.names.is_empty() && name == Column::EventName.name() {
             self.names = values.iter().map(|name| name_hash(name)).collect();
+        } else if self.actors.is_empty() && name == Column::ActorId.name() {
+            self.actors = values.iter().map(|id| actor_hash(id)).collect();
         }
     }
 

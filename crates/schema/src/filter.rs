@@ -1,4 +1,4 @@
-//! A compact membership filter: whether a batch may hold a trace, a session or an event name.
+//! A compact membership filter: whether a batch may hold a trace, a session, an actor or an event name.
 //!
 //! A binary fuse filter (Graf and Lemire, arXiv 2201.01174) with 16-bit fingerprints: about 18 bits a key, no false
 //! negatives, one false positive in 65 000. On disk: seed, three lengths, fingerprints, all little endian.
@@ -11,6 +11,7 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 const KEYS_MAX: usize = 1 << 16;
 const DESCRIPTOR_BYTES: usize = Descriptor::DMA_LEN;
 const NAME_SEED: u64 = 1;
+const ACTOR_SEED: u64 = 2;
 
 /// Hash of a trace or session id, as filters hold it.
 #[must_use]
@@ -22,6 +23,12 @@ pub fn key_hash(id: &str) -> u64 {
 #[must_use]
 pub fn name_hash(name: &str) -> u64 {
     xxh3_64_with_seed(name.as_bytes(), NAME_SEED)
+}
+
+/// Hash of an actor id, as filters hold it.
+#[must_use]
+pub fn actor_hash(id: &str) -> u64 {
+    xxh3_64_with_seed(id.as_bytes(), ACTOR_SEED)
 }
 
 /// The filter of a batch's header, opened.

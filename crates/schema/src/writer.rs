@@ -14,6 +14,7 @@ pub(crate) struct Facts {
     pub(crate) types: u32,
     pub(crate) trace: Option<u64>,
     pub(crate) session: Option<u64>,
+    pub(crate) actor: Option<u64>,
     pub(crate) name: Option<u64>,
     pub(crate) identity: Identity,
 }
@@ -145,6 +146,7 @@ impl EventWriter<'_> {
             Column::TraceId => self.facts.trace = Some(crate::key_hash(value)),
             Column::EventName => self.facts.name = Some(crate::name_hash(value)),
             Column::SessionId => self.facts.session = Some(crate::key_hash(value)),
+            Column::ActorId => self.facts.actor = Some(crate::actor_hash(value)),
             Column::EventType => {
                 self.facts.types =
                     crate::EventType::from_name(value).map_or(0, crate::EventType::mask);

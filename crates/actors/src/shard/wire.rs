@@ -57,6 +57,7 @@ pub(crate) fn scan(request: &ScanRequest) -> proto::PeerScan {
         types: request.types,
         keys: request.keys.clone(),
         names: request.names.clone(),
+        actors: request.actors.clone(),
         bytes_max: request.bytes_max as u64,
     }
 }
@@ -75,6 +76,7 @@ pub(crate) fn scan_of(requested: proto::PeerScan) -> Result<ScanRequest, ReadErr
         types: requested.types,
         keys: requested.keys,
         names: requested.names,
+        actors: requested.actors,
         bytes_max: usize::try_from(requested.bytes_max).unwrap_or(usize::MAX),
     })
 }

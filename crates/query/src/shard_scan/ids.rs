@@ -1,4 +1,4 @@
-//! Skips hot batches and rows by the ids that batch headers have no filter for.
+//! Skips hot batches and rows by `id` and `actor_id` before they become columns.
 
 use memchr::memmem;
 use watershed_schema::{Column, EventBatch, Row, Value};

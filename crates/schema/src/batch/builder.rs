@@ -196,12 +196,12 @@ fn note(header: &mut proto::BatchHeader, keys: &mut Vec<u64>, facts: &Facts) {
         header.max_timestamp_us = header.max_timestamp_us.max(timestamp);
     }
     header.event_types |= facts.types;
-    for key in [facts.trace, facts.session, facts.name]
+    for key in [facts.trace, facts.session, facts.actor, facts.name]
         .into_iter()
         .flatten()
     {
-        // Neighbours are often of one trace: most repeats are within the last row's three.
-        if !keys[keys.len().saturating_sub(3)..].contains(&key) {
+        // Neighbours are often of one trace: most repeats are within the last row's four.
+        if !keys[keys.len().saturating_sub(4)..].contains(&key) {
             keys.push(key);
         }
     }
@@ -220,6 +220,7 @@ fn close(
     header.rows = u32::try_from(rows).map_err(|_outside| BatchError::TooManyRows(rows))?;
     header.body_bytes = u32::try_from(bytes).map_err(|_outside| BatchError::TooManyBytes(bytes))?;
     header.filter = KeyFilter::build(keys);
+    header.filter_has_actors = true;
     Ok(())
 }
 
@@ -280,6 +281,7 @@ fn facts_of(row: usize, values: &[Option<Value<'_>>]) -> Result<Facts, BatchErro
         types: event_type.mask(),
         trace: text(Column::TraceId).ok().map(crate::key_hash),
         session: text(Column::SessionId).ok().map(crate::key_hash),
+        actor: text(Column::ActorId).ok().map(crate::actor_hash),
         name: Some(crate::name_hash(text(Column::EventName)?)),
         identity: Identity {
             id: Some(of_id(id)),

@@ -1,7 +1,7 @@
 //! A batch as it is stored and forwarded: header in the open, body in an LZ4 block.
 //!
-//! The uncompressed header holds a binary fuse filter (18 bits per key) of trace ids, session ids
-//! and event names, so a lookup decompresses only batches that may match. The filter's hashes are
+//! The uncompressed header holds a binary fuse filter (18 bits per key) of trace, session and actor
+//! ids and event names, so a lookup decompresses only batches that may match. The filter's hashes are
 //! on disk, so its library is pinned.
 
 use bytes::Bytes;
