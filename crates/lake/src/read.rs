@@ -14,12 +14,10 @@ pub(crate) mod view;
 
 use std::sync::Arc;
 
-use futures::{StreamExt, TryStreamExt, stream};
 use iceberg::spec::DataContentType;
 use iceberg::table::Table;
 use watershed_schema::Column;
 
-use crate::read::bloom::Wanted;
 use crate::read::manifests::Entry;
 use crate::storage::{Files, ObjectLocation};
 use crate::table::watermark_of;
@@ -27,9 +25,6 @@ use crate::write::encoding;
 use crate::{EventTable, FileStatistics, LakeError, Watermark};
 
 pub use by_seq::{FileOfShard, ShardRows};
-
-/// Files whose bloom filters are read at once.
-const FILTERS_AT_ONCE: usize = 32;
 
 /// Which files are wanted; what is empty means all.
 #[derive(Clone, Debug, Default)]
@@ -118,28 +113,5 @@ impl Pinned {
         let mut files = self.by_bloom_filters(files, &filter.ids).await?;
         files.sort_by(|a, b| a.path.cmp(&b.path));
         Ok(files)
-    }
-}
-
-impl Pinned {
-    /// Removes the files that have none of the ids, checking many concurrently.
-    async fn by_bloom_filters(
-        &self,
-        files: Vec<FileToRead>,
-        ids: &[(Column, Vec<String>)],
-    ) -> Result<Vec<FileToRead>, LakeError> {
-        let wanted: Arc<[Wanted]> = Wanted::of(ids).into();
-        if wanted.is_empty() {
-            return Ok(files);
-        }
-        let wanted = &wanted;
-        let request = stream::iter(files).map(|file| async move {
-            Ok::<_, LakeError>(self.may_hold(&file, wanted).await?.then_some(file))
-        });
-        let kept: Vec<Option<FileToRead>> = request
-            .buffer_unordered(FILTERS_AT_ONCE)
-            .try_collect()
-            .await?;
-        Ok(kept.into_iter().flatten().collect())
     }
 }

@@ -86,17 +86,16 @@ impl FilterCache {
         Some((found.modified().ok()?, name, found.len()))
     }
 
-    /// Whether a file may hold one value of each; none when that is not known here.
-    pub(crate) async fn may_hold(
+    /// Whether each file may hold one value of each column; none where that is not known here.
+    pub(crate) async fn probe(
         self: &Arc<Self>,
-        key: Key,
+        keys: Vec<Key>,
         wanted: &Arc<[Wanted]>,
-    ) -> Option<bool> {
-        let (cache, wanted) = (Arc::clone(self), Arc::clone(wanted));
-        spawn_blocking(move || cache.ask(&key, &wanted))
+    ) -> Vec<Option<bool>> {
+        let (cache, wanted, count) = (Arc::clone(self), Arc::clone(wanted), keys.len());
+        spawn_blocking(move || keys.iter().map(|key| cache.ask(key, &wanted)).collect())
             .await
-            .ok()
-            .flatten()
+            .unwrap_or_else(|_stopped| vec![None; count])
     }
 
     /// Stores a file's filters and returns whether that succeeded.

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use object_store::{OBJECT_STORE_COALESCE_DEFAULT, coalesce_ranges};
 use parquet::bloom_filter::Sbbf;
 use parquet::file::metadata::ParquetMetaData;
@@ -15,22 +16,59 @@ use crate::read::bloom::{self, OfColumn, OfFile, Wanted};
 use crate::read::cache::LOADED_KIB_MAX;
 use crate::read::filter_cache::{FilterCache, Key};
 
+/// Concurrent reads of the disk cache, and of the lake.
+const CONCURRENT_READS: usize = 32;
+/// Files per blocking task: starting one costs more than a probe of a cached page.
+const TASK_FILES: usize = 32;
+
 impl Pinned {
-    /// Whether the file may hold one value of each.
-    pub(super) async fn may_hold(
+    /// Removes the files that have none of the ids.
+    pub(super) async fn by_bloom_filters(
         &self,
-        file: &FileToRead,
-        wanted: &Arc<[Wanted]>,
-    ) -> Result<bool, LakeError> {
-        if let Some(disk) = &self.files.cache().disk {
-            if let Some(known) = disk.may_hold(key(file), wanted).await {
-                return Ok(known);
-            }
-            if !disk.rests() {
-                return self.load(file, disk, wanted).await;
-            }
+        files: Vec<FileToRead>,
+        ids: &[(Column, Vec<String>)],
+    ) -> Result<Vec<FileToRead>, LakeError> {
+        let wanted: &Arc<[Wanted]> = &Wanted::of(ids).into();
+        if wanted.is_empty() {
+            return Ok(files);
         }
-        for wanted in wanted.iter() {
+        let cached = self.probe_disk(&files, wanted).await;
+        let checks = stream::iter(files.into_iter().zip(cached)).map(|(file, cached)| async move {
+            let may_hold = match cached {
+                Some(known) => known,
+                None => self.may_hold(&file, wanted).boxed().await?,
+            };
+            Ok::<_, LakeError>(may_hold.then_some(file))
+        });
+        let kept: Vec<_> = checks
+            .buffer_unordered(CONCURRENT_READS)
+            .try_collect()
+            .await?;
+        Ok(kept.into_iter().flatten().collect())
+    }
+
+    async fn probe_disk(&self, files: &[FileToRead], wanted: &Arc<[Wanted]>) -> Vec<Option<bool>> {
+        let Some(disk) = &self.files.cache().disk else {
+            return vec![None; files.len()];
+        };
+        let probes: Vec<_> = files
+            .chunks(TASK_FILES)
+            .map(|some| disk.probe(some.iter().map(key).collect(), wanted))
+            .collect();
+        stream::iter(probes)
+            .buffered(CONCURRENT_READS)
+            .concat()
+            .await
+    }
+
+    /// Whether a file that is not in the disk cache may hold one value of each.
+    async fn may_hold(&self, file: &FileToRead, wanted: &[Wanted]) -> Result<bool, LakeError> {
+        if let Some(disk) = &self.files.cache().disk
+            && !disk.rests()
+        {
+            return self.load(file, disk, wanted).await;
+        }
+        for wanted in wanted {
             let filters = self.of_column(file, wanted.column).await?;
             if !wanted.may_be_in(filters.iter().map(Option::as_ref)) {
                 return Ok(false);

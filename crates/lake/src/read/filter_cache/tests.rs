@@ -41,6 +41,12 @@ fn wanted(column: Column, values: &[String]) -> Arc<[Wanted]> {
     Wanted::of(&[(column, values.to_vec())]).into()
 }
 
+impl FilterCache {
+    async fn may_hold(self: &Arc<Self>, key: Key, wanted: &Arc<[Wanted]>) -> Option<bool> {
+        self.probe(vec![key], wanted).await[0]
+    }
+}
+
 fn opened(folder: &Path, bytes_max: u64) -> Arc<FilterCache> {
     Arc::new(FilterCache::open(folder, bytes_max).unwrap())
 }
