@@ -5,6 +5,7 @@ pub(crate) mod bounded;
 mod checked_sum;
 mod cohort_retention;
 mod constants;
+pub(crate) mod contains;
 pub(crate) mod dates;
 mod exact_sum;
 mod has_word;

@@ -23,7 +23,7 @@ use datafusion::logical_expr::utils::merge_schema;
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use datafusion::optimizer::{Analyzer, AnalyzerRule};
 
-use crate::functions::bounded;
+use crate::functions::{bounded, contains};
 use crate::isolation::check_cancelled;
 pub(crate) use expansion::expanded_nodes;
 
@@ -80,6 +80,7 @@ impl AnalyzerRule for AfterCoercion {
                 times::compare_lengths(expr, schema);
                 numbers::correct(expr, schema)?;
                 conditions::keep_lists_apart(expr);
+                contains::apply(expr, schema);
                 bounded::apply(expr, schema);
                 Ok(())
             })?;

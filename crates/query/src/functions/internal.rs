@@ -39,6 +39,8 @@ pub(crate) enum Internal {
     SimilarPattern(char),
     /// `LIKE` or `~` that can be cancelled.
     Match(Operator),
+    /// `ILIKE '%text%'`.
+    Contains,
 }
 
 impl Internal {
@@ -64,6 +66,7 @@ impl ScalarUDFImpl for Internal {
             Self::Checked(_) => "checked_multiply",
             Self::SimilarPattern(_) => "similar_pattern",
             Self::Match(_) => "match",
+            Self::Contains => "contains_ignoring_case",
         }
     }
 
@@ -74,6 +77,7 @@ impl ScalarUDFImpl for Internal {
                 args[0].schema_name(),
                 args[1].schema_name()
             ),
+            Self::Contains => format!("{} ILIKE {}", args[0].schema_name(), args[1].schema_name()),
             // As join keys, these are projected next to their argument.
             Self::Canonical | Self::IntervalLength => {
                 format!("{}({})", self.name(), args[0].schema_name())
@@ -89,7 +93,7 @@ impl ScalarUDFImpl for Internal {
     fn return_type(&self, types: &[DataType]) -> Result<DataType> {
         Ok(match self {
             Self::SimilarPattern(_) => DataType::Utf8,
-            Self::Match(_) => DataType::Boolean,
+            Self::Match(_) | Self::Contains => DataType::Boolean,
             Self::IntervalLength => NANOSECONDS,
             _ => types[0].clone(),
         })
@@ -107,6 +111,7 @@ impl ScalarUDFImpl for Internal {
         match self {
             Self::Opaque | Self::Concatenation => Ok(first.clone()),
             Self::Match(operator) => super::pattern::invoke(*operator, &call),
+            Self::Contains => super::contains::invoke(&call.args),
             Self::Checked(Operator::Plus) => apply(first, &call.args[1], numeric::add),
             Self::Checked(Operator::Minus) => apply(first, &call.args[1], numeric::sub),
             Self::Checked(_) => apply(first, &call.args[1], numeric::mul),
