@@ -5,16 +5,56 @@
 //! or refused by the memory pool.
 
 use std::collections::HashMap;
+use std::ops::Index;
 use std::sync::Arc;
 
 use arrow::array::StringArray;
 use datafusion::common::{Result, resources_err};
 use datafusion::logical_expr::EmitTo;
 
+const CHUNK_ROWS: usize = 1 << 13;
+const READ_AHEAD_ROWS: usize = 512;
+
+/// A vector that grows without copying its rows or doubling its memory.
+#[derive(Debug)]
+pub(super) struct Chunks<T>(Vec<Vec<T>>);
+
+impl<T> Default for Chunks<T> {
+    fn default() -> Self {
+        Self(Vec::new())
+    }
+}
+
+impl<T> Chunks<T> {
+    fn push(&mut self, row: T) {
+        match self.0.last_mut() {
+            Some(last) if last.len() < CHUNK_ROWS => last.push(row),
+            Some(_) => {
+                let mut next = Vec::with_capacity(CHUNK_ROWS);
+                next.push(row);
+                self.0.push(next);
+            }
+            None => self.0.push(vec![row]),
+        }
+    }
+
+    fn capacity(&self) -> usize {
+        self.0.len() * self.0.first().map_or(0, Vec::capacity)
+    }
+}
+
+impl<T> Index<usize> for Chunks<T> {
+    type Output = T;
+
+    fn index(&self, index: usize) -> &T {
+        &self.0[index / CHUNK_ROWS][index % CHUNK_ROWS]
+    }
+}
+
 /// Places behind each group's in [`Grouped::order`].
 #[derive(Debug)]
 pub(super) struct Grouped<T> {
-    pub(super) rows: Vec<T>,
+    pub(super) rows: Chunks<T>,
     /// Indices of `rows`, group by group, as they came within a group.
     pub(super) order: Vec<u32>,
     /// Where each group begins in `order`, and where the last ends: one more than there are groups.
@@ -25,7 +65,7 @@ pub(super) struct Grouped<T> {
 #[derive(Debug)]
 pub(super) struct Arena<T> {
     groups: Vec<u32>,
-    rows: Vec<T>,
+    rows: Chunks<T>,
     total: usize,
 }
 
@@ -36,7 +76,7 @@ impl<T: Copy> Arena<T> {
     pub(super) fn new() -> Self {
         Self {
             groups: Vec::new(),
-            rows: Vec::new(),
+            rows: Chunks::default(),
             total: 0,
         }
     }
@@ -47,7 +87,7 @@ impl<T: Copy> Arena<T> {
     }
 
     pub(super) fn push(&mut self, group: usize, row: T) -> Result<()> {
-        if self.rows.len() >= ROWS_MAX {
+        if self.groups.len() >= ROWS_MAX {
             return resources_err!("more than {ROWS_MAX} events in one aggregate");
         }
         self.groups.push(narrow(group));
@@ -57,13 +97,13 @@ impl<T: Copy> Arena<T> {
 
     /// Bytes, with those that [`Self::take`] needs to put the rows in order.
     pub(super) fn size(&self) -> usize {
-        let order = self.rows.len() * size_of::<u32>() + (self.total + 1) * size_of::<u32>();
+        let order = self.groups.len() * size_of::<u32>() + (self.total + 1) * size_of::<u32>();
         self.groups.capacity() * size_of::<u32>() + self.rows.capacity() * size_of::<T>() + order
     }
 
     /// Bytes of one more copy of all rows: what working on the largest group may take.
     pub(super) fn longest_bytes(&self) -> usize {
-        self.rows.len() * size_of::<T>()
+        self.groups.len() * size_of::<T>()
     }
 
     /// Takes the rows of the first groups out; the others move to the front.
@@ -81,8 +121,8 @@ impl<T: Copy> Arena<T> {
             return grouped(&groups, rows, count);
         }
         self.total -= count;
-        let (mut out_groups, mut out_rows) = (Vec::new(), Vec::new());
-        for (group, row) in groups.into_iter().zip(rows) {
+        let (mut out_groups, mut out_rows) = (Vec::new(), Chunks::default());
+        for (group, row) in groups.into_iter().zip(rows.0.into_iter().flatten()) {
             match group.checked_sub(narrow(count)) {
                 Some(later) => {
                     self.groups.push(later);
@@ -99,13 +139,13 @@ impl<T: Copy> Arena<T> {
 }
 
 /// Counting sort by group; keeps the order within a group.
-fn grouped<T>(groups: &[u32], rows: Vec<T>, count: usize) -> Grouped<T> {
+fn grouped<T>(groups: &[u32], rows: Chunks<T>, count: usize) -> Grouped<T> {
     let mut bounds = vec![0_u32; count + 1];
     groups
         .iter()
         .for_each(|group| bounds[*group as usize + 1] += 1);
     (1..=count).for_each(|group| bounds[group] += bounds[group - 1]);
-    let (mut next, mut order) = (bounds.clone(), vec![0_u32; rows.len()]);
+    let (mut next, mut order) = (bounds.clone(), vec![0_u32; groups.len()]);
     for (index, group) in groups.iter().enumerate() {
         let place = &mut next[*group as usize];
         order[*place as usize] = narrow(index);
@@ -124,6 +164,27 @@ impl<T> Grouped<T> {
         self.bounds
             .windows(2)
             .map(|ends| &self.order[ends[0] as usize..ends[1] as usize])
+    }
+
+    /// Calls `visit` with a copy of each group's rows. Many groups are copied at once, so that their
+    /// cache misses overlap.
+    pub(super) fn for_each_group(&self, mut visit: impl FnMut(&mut [T]))
+    where
+        T: Copy,
+    {
+        let (mut copied, mut first) = (Vec::new(), 0);
+        for ends in self.bounds.windows(2) {
+            let (start, end) = (ends[0] as usize, ends[1] as usize);
+            if end > first + copied.len() {
+                let indices = self.order[start..]
+                    .iter()
+                    .take(end - start + READ_AHEAD_ROWS);
+                copied.clear();
+                copied.extend(indices.map(|index| self.rows[*index as usize]));
+                first = start;
+            }
+            visit(&mut copied[start - first..end - first]);
+        }
     }
 
     /// A column of all rows, group by group.
@@ -182,5 +243,29 @@ impl Texts {
 
     pub(super) fn size(&self) -> usize {
         self.bytes * 2
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn groups_keep_their_rows_across_chunks() {
+        let (mut arena, mut random) = (Arena::new(), fastrand::Rng::with_seed(1));
+        let mut expected = vec![Vec::new(); 5_000];
+        arena.grow(expected.len());
+        for row in 0..3 * CHUNK_ROWS + 1 {
+            let group = random.usize(..expected.len()) >> random.u8(..12);
+            arena.push(group, row).unwrap();
+            expected[group].push(row);
+        }
+        let mut found = Vec::new();
+        for emit in [EmitTo::First(40), EmitTo::All] {
+            arena
+                .take(emit)
+                .for_each_group(|rows| found.push(rows.to_vec()));
+        }
+        assert_eq!(found, expected);
     }
 }

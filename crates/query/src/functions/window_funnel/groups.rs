@@ -125,11 +125,8 @@ impl FunnelGroups {
 
     /// Each group's events in order, as moments, and the texts that they are split by.
     fn attempts(&self, grouped: &Grouped<Entry>, mut each: impl FnMut(&[i64], Option<&str>)) {
-        let (mut search, mut order, mut moments) =
-            (Search::new(self.rules), Vec::new(), Vec::new());
-        for group in grouped.groups() {
-            order.clear();
-            order.extend(group.iter().map(|index| grouped.rows[*index as usize]));
+        let (mut search, mut moments) = (Search::new(self.rules), Vec::new());
+        grouped.for_each_group(|order| {
             order.sort_unstable_by_key(|entry| (entry.at_us, entry.shard, entry.seq));
             moments.clear();
             moments.extend(order.iter().map(|entry| Moment {
@@ -142,7 +139,7 @@ impl FunnelGroups {
                 .filter(|_| !times.is_empty())
                 .and_then(|entry| self.texts.text(entry.split));
             each(times, split);
-        }
+        });
     }
 
     fn state_of(&self, grouped: &Grouped<Entry>) -> Vec<ArrayRef> {
