@@ -52,7 +52,7 @@ const MEASURED: Duration = Duration::from_secs(1);
 const REQUEST_SPANS: usize = 1_000;
 
 /// Names and statements. The sum of the column `n` and the number of rows identify a result.
-const OF_EVENTS: [(&str, &str); 8] = [
+const OF_EVENTS: [(&str, &str); 9] = [
     (
         "newest",
         "SELECT *, _seq AS n FROM events ORDER BY timestamp DESC LIMIT 100",
@@ -68,6 +68,11 @@ const OF_EVENTS: [(&str, &str); 8] = [
     (
         "newest_by_actor",
         "SELECT *, _seq AS n FROM events WHERE actor_id = 'user-000042' ORDER BY timestamp DESC LIMIT 100",
+    ),
+    // Page bounds exclude most pages for the smallest ids, but not for this one.
+    (
+        "newest_by_middle_actor",
+        "SELECT *, _seq AS n FROM events WHERE actor_id = 'user-150000' ORDER BY timestamp DESC LIMIT 100",
     ),
     (
         "count_by_day",

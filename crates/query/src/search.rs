@@ -9,9 +9,11 @@
 //! time bounds decide what is read, never the tier, so late events are found.
 
 mod candidates;
+mod matches;
 mod shape;
 mod source;
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -155,6 +157,15 @@ impl Search {
                 }
                 return Ok(());
             }
+            // A quick lookup that needs all of its sources would read each of them twice.
+            if self.sent_to.is_none()
+                && let Some(rest) = self.sources.few_remaining(self.examined.len())
+                && self.candidates.lock().are_rare(rest.start, rest.end)
+            {
+                self.running = FuturesOrdered::new();
+                self.state = State::Exhausted;
+                return self.start_output(Rank::LAST, rest).await;
+            }
             self.spawn(threshold);
             if let Ok(Some(joined)) = timeout_at(flush_at, self.running.next()).await {
                 let best =
@@ -185,14 +196,18 @@ impl Search {
     /// Starts the second step for the rows of rank `to` and above, unless all of them were sent.
     async fn flush(&mut self, to: Rank) -> Result<()> {
         if self.candidates.lock().has_any(to, self.sent_to) {
-            let matching =
-                (0..self.examined.len()).filter(|index| self.examined[*index] >= Some(to));
-            let plan = self.sources.shape.over(self.sources.select(matching), to)?;
-            self.output = Some(self.sources.planner.physical(&plan).await?.execute()?);
-            self.rows_to_skip = self.rows_sent;
+            self.start_output(to, 0..0).await?;
             self.flush_interval *= 2;
         }
         self.sent_to = Some(self.sent_to.map_or(to, |before| before.min(to)));
+        Ok(())
+    }
+
+    async fn start_output(&mut self, to: Rank, unexamined: Range<usize>) -> Result<()> {
+        let matching = (0..self.examined.len()).filter(|index| self.examined[*index] >= Some(to));
+        let indices = matching.chain(unexamined).collect();
+        self.output = Some(matches::execute(&self.sources, indices, to).await?);
+        self.rows_to_skip = self.rows_sent;
         Ok(())
     }
 

@@ -184,13 +184,23 @@ impl Planner {
     }
 
     pub(crate) async fn physical(&self, plan: &LogicalPlan) -> Result<Executable> {
-        let planning = self
-            .state
-            .query_planner()
-            .create_physical_plan(plan, &self.state);
+        self.physical_in(&self.state, plan).await
+    }
+
+    /// A plan with one partition, for few rows.
+    pub(crate) async fn serial(&self, plan: &LogicalPlan) -> Result<Executable> {
+        let mut state = self.state.clone();
+        let options = state.config_mut().options_mut();
+        options.execution.target_partitions = 1;
+        options.optimizer.enable_topk_dynamic_filter_pushdown = false;
+        self.physical_in(&state, plan).await
+    }
+
+    async fn physical_in(&self, state: &SessionState, plan: &LogicalPlan) -> Result<Executable> {
+        let planning = state.query_planner().create_physical_plan(plan, state);
         Ok(Executable {
             plan: single_phase::apply(threads::compute_async(self.is_large, planning).await?)?,
-            context: self.state.task_ctx(),
+            context: state.task_ctx(),
         })
     }
 }

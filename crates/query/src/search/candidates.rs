@@ -26,6 +26,11 @@ impl Candidates {
         self.capacity
     }
 
+    /// Whether `total` sources at the rate of the first `examined` would not fill the capacity.
+    pub(super) fn are_rare(&self, examined: usize, total: usize) -> bool {
+        self.best.len() * total < self.capacity * examined
+    }
+
     /// The rank below which no event is needed; `None` until there are enough candidates.
     pub(super) fn threshold(&self) -> Option<Rank> {
         let (worst, _) = self.best.first()?;

@@ -3,16 +3,16 @@
 //! Such a plan is a limited sort over one scan of `events`. Its first key is `timestamp`, or the
 //! only aggregate of groups by one string column: `max(timestamp)` descending or `min` ascending.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use arrow::datatypes::DataType;
+use arrow::datatypes::{DataType, SchemaRef};
+use datafusion::catalog::TableProvider;
 use datafusion::common::tree_node::{Transformed, TreeNode as _};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::datasource::{provider_as_source, source_as_provider};
 use datafusion::logical_expr::expr_rewriter::unnormalize_cols;
-use datafusion::logical_expr::{
-    Aggregate, Expr, FetchType, Filter, LogicalPlan, TableScan, col, lit,
-};
+use datafusion::logical_expr::{Aggregate, Expr, FetchType, LogicalPlan, TableScan, col, lit};
 use watershed_schema::Column;
 use watershed_schema::arrow::UTC;
 
@@ -36,6 +36,8 @@ impl Rank {
 pub(super) struct Shape {
     pub(super) plan: LogicalPlan,
     pub(super) events: Events,
+    /// The scanned columns.
+    pub(super) columns: SchemaRef,
     /// The conditions on single events.
     pub(super) filters: Vec<Expr>,
     /// The column of `GROUP BY`.
@@ -87,6 +89,7 @@ impl Shape {
                 .ok()?
                 .downcast_ref::<Events>()?
                 .clone(),
+            columns: Arc::clone(scan.projected_schema.inner()),
             filters: unnormalize_cols(scan.filters.iter().cloned()),
             group,
             is_descending: !key.asc,
@@ -107,6 +110,15 @@ impl Shape {
         self.rank(rank.0).0
     }
 
+    /// The times that have at least this rank.
+    pub(super) fn times_us(&self, rank: Rank) -> RangeInclusive<i64> {
+        if self.is_descending {
+            self.time_us(rank)..=i64::MAX
+        } else {
+            i64::MIN..=self.time_us(rank)
+        }
+    }
+
     /// The condition that an event has at least this rank.
     pub(super) fn at_least(&self, rank: Rank) -> Option<Expr> {
         let time = lit(ScalarValue::TimestampMicrosecond(
@@ -123,23 +135,19 @@ impl Shape {
         })
     }
 
-    /// The plan over those of `events` that have at least this rank.
-    pub(super) fn over(&self, events: Events, rank: Rank) -> Result<LogicalPlan> {
-        let source = provider_as_source(Arc::new(events));
+    /// The plan over another table, which has just the scanned columns.
+    pub(super) fn over(&self, table: Arc<dyn TableProvider>) -> Result<LogicalPlan> {
+        let source = provider_as_source(table);
         let plan = self.plan.clone().transform_up(|node| {
             let LogicalPlan::TableScan(scan) = node else {
                 return Ok(Transformed::no(node));
             };
-            let mut scan = TableScan {
+            Ok(Transformed::yes(LogicalPlan::TableScan(TableScan {
                 source: Arc::clone(&source),
+                projection: None,
+                filters: Vec::new(),
                 ..scan
-            };
-            scan.filters.extend(self.at_least(rank));
-            let scan = LogicalPlan::TableScan(scan);
-            Ok(Transformed::yes(match self.at_least(rank) {
-                Some(bound) => LogicalPlan::Filter(Filter::try_new(bound, Arc::new(scan))?),
-                None => scan,
-            }))
+            })))
         });
         Ok(plan?.data)
     }

@@ -3,9 +3,10 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher as _, RandomState};
+use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 
-use arrow::array::{Array as _, AsArray as _, BooleanArray, RecordBatch};
+use arrow::array::{Array as _, AsArray as _, BooleanArray, RecordBatch, new_null_array};
 use arrow::compute::filter_record_batch;
 use arrow::datatypes::{SchemaRef, TimestampMicrosecondType};
 use datafusion::catalog::TableProvider as _;
@@ -16,8 +17,8 @@ use datafusion::logical_expr::Expr;
 use datafusion::logical_expr::utils::conjunction;
 use datafusion::physical_plan::PhysicalExpr;
 use datafusion::physical_plan::filter::batch_filter;
-use futures::TryStreamExt as _;
 use futures::future::try_join_all;
+use futures::stream::{BoxStream, StreamExt as _, TryStreamExt as _};
 use parking_lot::Mutex;
 use watershed_lake::FileToRead;
 use watershed_schema::{Column, Seq};
@@ -26,13 +27,15 @@ use super::candidates::Candidates;
 use super::shape::{Rank, Shape};
 use crate::predicates::Predicates;
 use crate::session::{Executable, Planner};
-use crate::table::Events;
 use crate::{HotRange, hot_scan, lake_scan};
 
 /// Hot batches are combined into one source until it has this many events.
 const RUN_EVENTS_MIN: u64 = 2_048;
 /// Events whose batch headers are requested at once.
 const HEADER_EVENTS_MAX: u64 = 1 << 17;
+/// The most that is read without a way to report how far the search came.
+const FEW_SOURCES: usize = 32;
+const FEW_ROWS: u64 = 8 << 20;
 
 struct Source {
     /// No event in it has a greater rank.
@@ -50,6 +53,8 @@ pub(super) struct Sources {
     pub(super) planner: Planner,
     pub(super) shape: Shape,
     sorted: Vec<Source>,
+    /// Whether a condition names ids, so that nearly every source has a match.
+    is_lookup: bool,
     /// The columns of the first step.
     schema: SchemaRef,
     time_index: usize,
@@ -107,6 +112,10 @@ impl Sources {
             context: planner.state.task_ctx(),
             time_index: schema.index_of(Column::Timestamp.name())?,
             hasher: RandomState::new(),
+            is_lookup: predicates
+                .ids
+                .iter()
+                .any(|(column, _)| *column != Column::Id),
             planner,
             shape,
             sorted,
@@ -129,23 +138,60 @@ impl Sources {
         Some(self.sorted.get(index)?.best_possible)
     }
 
-    /// A table with these sources, and with the hot events between them.
-    pub(super) fn select(&self, indices: impl Iterator<Item = usize>) -> Events {
-        let mut files = vec![Vec::new(); self.shape.events.tables().len()];
-        let mut ranges = BTreeMap::new();
-        for index in indices {
-            match &self.sorted[index].data {
-                Data::Lake { table, file } => files[*table].push(file.clone()),
-                Data::Hot(run) => {
-                    let range = ranges.entry(run.shard).or_insert(*run);
-                    (range.trimmed, range.to) =
-                        (range.trimmed.min(run.trimmed), range.to.max(run.to));
-                }
+    /// The sources from `first` on, if id filters have left few enough to read them all at once.
+    pub(super) fn few_remaining(&self, first: usize) -> Option<Range<usize>> {
+        let rest = &self.sorted[first..];
+        let rows = rest.iter().map(|source| match &source.data {
+            Data::Hot(run) => run.to.0 - run.trimmed.0,
+            Data::Lake { file, .. } => file.rows,
+        });
+        (self.is_lookup && rest.len() <= FEW_SOURCES && rows.sum::<u64>() <= FEW_ROWS)
+            .then_some(first..self.sorted.len())
+    }
+
+    /// A source's rows of at least this rank. Some may not satisfy the conditions.
+    pub(super) async fn read(
+        &self,
+        index: usize,
+        schema: &SchemaRef,
+        to: Rank,
+    ) -> Result<BoxStream<'static, Result<RecordBatch>>> {
+        let (mut ranges, mut files) = (
+            Vec::new(),
+            vec![Vec::new(); self.shape.events.tables().len()],
+        );
+        let mut filled = Vec::from_iter(0..schema.fields().len());
+        match &self.sorted[index].data {
+            Data::Hot(run) => ranges.push(*run),
+            Data::Lake { table, file } => {
+                files[*table].push(file.clone());
+                filled.retain(|index| {
+                    Column::from_name(schema.field(*index).name()).is_none_or(|column| {
+                        column.required() || !file.statistics.is_all_null(column)
+                    })
+                });
             }
         }
-        self.shape
-            .events
-            .restricted(ranges.into_values().collect(), files)
+        let mut filters = Vec::from_iter(self.shape.at_least(to));
+        filters.extend_from_slice(&self.shape.filters);
+        let (events, predicates) = (
+            self.shape.events.restricted(ranges, files),
+            Predicates::of(&filters),
+        );
+        let (state, narrow) = (
+            self.planner.state.as_ref(),
+            Arc::new(schema.project(&filled)?),
+        );
+        let plan = events.plan(state, &narrow, &predicates, &filters).await?;
+        let batches = Executable {
+            plan,
+            context: Arc::clone(&self.context),
+        }
+        .execute()?;
+        let (schema, times) = (Arc::clone(schema), self.shape.times_us(to));
+        Ok(batches
+            .map(move |batch| with_nulls(&within(&batch?, &times)?, &filled, &schema))
+            .boxed())
     }
 
     /// Adds a source's matches to the candidates. Returns the best one that reached the threshold.
@@ -155,22 +201,7 @@ impl Sources {
         candidates: &Mutex<Candidates>,
     ) -> Result<Option<Rank>> {
         let threshold = || candidates.lock().threshold().unwrap_or(Rank::LAST);
-        let mut filters = Vec::from_iter(self.shape.at_least(threshold()));
-        filters.extend_from_slice(&self.shape.filters);
-        let (events, predicates) = (self.select([index].into_iter()), Predicates::of(&filters));
-        let plan = events
-            .plan(
-                self.planner.state.as_ref(),
-                &self.schema,
-                &predicates,
-                &filters,
-            )
-            .await?;
-        let mut batches = Executable {
-            plan,
-            context: Arc::clone(&self.context),
-        }
-        .execute()?;
+        let mut batches = self.read(index, &self.schema, threshold()).await?;
         let mut best = None;
         while let Some(batch) = batches.try_next().await? {
             let batch = self.matches(&batch, threshold())?;
@@ -201,16 +232,32 @@ impl Sources {
     }
 
     fn matches(&self, batch: &RecordBatch, threshold: Rank) -> Result<RecordBatch> {
-        let times = batch
-            .column(self.time_index)
-            .as_primitive::<TimestampMicrosecondType>();
-        let needed = BooleanArray::from_unary(times, |time| self.shape.rank(time) >= threshold);
-        let batch = filter_record_batch(batch, &needed)?;
+        let batch = within(batch, &self.shape.times_us(threshold))?;
         match &self.predicate {
             Some(predicate) if batch.num_rows() > 0 => batch_filter(&batch, predicate),
             _ => Ok(batch),
         }
     }
+}
+
+fn within(batch: &RecordBatch, times_us: &RangeInclusive<i64>) -> Result<RecordBatch> {
+    let times = batch[Column::Timestamp.name()].as_primitive::<TimestampMicrosecondType>();
+    let needed = BooleanArray::from_unary(times, |time| times_us.contains(&time));
+    Ok(filter_record_batch(batch, &needed)?)
+}
+
+/// Puts a batch's columns at the indices `filled` of the schema; the others are null.
+fn with_nulls(batch: &RecordBatch, filled: &[usize], schema: &SchemaRef) -> Result<RecordBatch> {
+    let mut nulls = BTreeMap::new();
+    let columns = schema.fields().iter().enumerate().map(|(index, field)| {
+        Arc::clone(match filled.binary_search(&index) {
+            Ok(position) => batch.column(position),
+            Err(_) => nulls
+                .entry(field.data_type())
+                .or_insert_with_key(|kind| new_null_array(kind, batch.num_rows())),
+        })
+    });
+    Ok(RecordBatch::try_new(Arc::clone(schema), columns.collect())?)
 }
 
 fn best_possible(shape: &Shape, predicates: &Predicates, min_us: i64, max_us: i64) -> Rank {

@@ -283,6 +283,20 @@ async fn only_the_needed_files_and_batches_are_read() {
     assert_eq!(scan.matches("needle").count(), 1, "{scan}");
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn rare_actor_is_read_in_one_pass() {
+    let (mut world, mut expected) = (World::new().await, Vec::new());
+    for shard in 0..10 {
+        let mut event = Event::random(&mut world.rng, TENANT, i64::from(shard));
+        event.actor = Some("rare".to_owned());
+        expected.push(event.id.clone());
+        world.hot.push(ShardId(shard), &[event]);
+    }
+    let sql = "SELECT id FROM events WHERE actor_id = 'rare' ORDER BY timestamp LIMIT 100";
+    assert_eq!(world.query(sql).await, expected);
+    assert_eq!(world.hot.batches_read.load(Ordering::Relaxed), 1 + 10);
+}
+
 const NEWEST: &str = "SELECT id FROM events ORDER BY timestamp DESC LIMIT 3";
 
 #[tokio::test(flavor = "multi_thread")]
