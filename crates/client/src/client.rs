@@ -18,7 +18,7 @@ use crate::services::query_service_client::QueryServiceClient;
 use crate::services::subscribe_service_client::SubscribeServiceClient;
 use crate::{
     ClusterAdmin, Credentials, Error, Filter, KeyAdmin, LiveQuery, LiveStream, OnLag, Service,
-    Start, Subscriber, Subscription, Subscriptions,
+    Start, Subscriber, Subscription, Subscriptions, publish,
 };
 
 /// A connection to a node; cheap to clone.
@@ -73,12 +73,6 @@ impl From<proto::PublishResponse> for Published {
             reasons,
         }
     }
-}
-
-fn request_of(batch: &EventBatch) -> proto::PublishRequest {
-    let batch = prost::Message::decode(batch.body().clone())
-        .expect("invariant: a batch is an encoded EventBatch");
-    proto::PublishRequest { batch: Some(batch) }
 }
 
 fn outcome(ack: proto::PublishAck) -> Result<Published, Error> {
@@ -137,11 +131,8 @@ impl Client {
     /// [`Error::Status`]; when [`Error::is_retryable`], publishing the same batch again is safe
     /// for events that have an id or a timestamp.
     pub async fn publish(&self, batch: EventBatch) -> Result<Published, Error> {
-        Ok(self
-            .ingest_service()
-            .publish(request_of(&batch))
+        Ok(publish::one(self.transport(), batch.body().clone())
             .await?
-            .into_inner()
             .into())
     }
 
@@ -158,12 +149,8 @@ impl Client {
         S: Stream<Item = EventBatch> + Send + 'static,
     {
         use futures::StreamExt as _;
-        let requests = batches.map(|batch| request_of(&batch));
-        let acks = self
-            .ingest_service()
-            .publish_stream(requests)
-            .await?
-            .into_inner();
+        let requests = batches.map(|batch| batch.body().clone());
+        let acks = publish::all(self.transport(), requests).await?;
         Ok(acks.map(|ack| outcome(ack?)))
     }
 

@@ -20,6 +20,7 @@ mod keys;
 mod lake;
 mod live;
 mod position;
+mod publish;
 mod query;
 mod refused;
 mod row;

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use tonic::codegen::http::uri::PathAndQuery;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Status};
 use watershed_schema::proto::PublishResponse;
@@ -14,18 +13,11 @@ use super::batch::Batch;
 use super::queue::Queue;
 use crate::backoff::Backoff;
 use crate::credentials::{Credentials, Service};
-use crate::{Error, Refused};
+use crate::{Error, Refused, publish};
 
 const COLLECT_INTERVAL: Duration = Duration::from_secs(10);
 /// A node that has not responded by then is frozen or gone: the request is retried.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// `PublishRequest` with a batch that is encoded already.
-#[derive(Clone, prost::Message)]
-struct EncodedRequest {
-    #[prost(bytes = "bytes", tag = "1")]
-    batch: Bytes,
-}
 
 struct Worker {
     queue: Arc<Queue>,
@@ -117,7 +109,7 @@ impl Worker {
     ) -> Result<PublishResponse, Status> {
         let mut backoff = Backoff::default();
         loop {
-            let attempt = attempt(
+            let attempt = publish::one(
                 Service::new(self.channel.clone(), credentials.clone()),
                 batch.clone(),
             );
@@ -147,19 +139,6 @@ impl Worker {
             }
         }
     }
-}
-
-async fn attempt(service: Service, batch: Bytes) -> Result<PublishResponse, Status> {
-    let mut grpc = tonic::client::Grpc::new(service);
-    grpc.ready()
-        .await
-        .map_err(|error| Status::unavailable(error.to_string()))?;
-    let path = PathAndQuery::from_static("/watershed.v1.IngestService/Publish");
-    let request = tonic::Request::new(EncodedRequest { batch });
-    Ok(grpc
-        .unary(request, path, tonic_prost::ProstCodec::default())
-        .await?
-        .into_inner())
 }
 
 /// Returns index and reason of every refused event, if the response names all of them.
