@@ -233,7 +233,11 @@ impl Store {
     ) -> Result<T, HotError> {
         let pooled = self.readers().pop();
         let connection = pooled.map_or_else(|| reader::open(&self.inner.files.main), Ok)?;
-        let result = with(&connection);
+        // One snapshot for all statements: a purge between two of them would hide events.
+        let result = connection
+            .unchecked_transaction()
+            .map_err(HotError::from)
+            .and_then(|snapshot| with(&snapshot));
         self.readers().push(connection);
         result
     }

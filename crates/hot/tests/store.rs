@@ -139,6 +139,34 @@ fn truncated_entries_give_their_numbers_back() {
 }
 
 #[test]
+fn concurrent_purge_hides_no_event() {
+    const ENTRIES: u64 = 500;
+    let folder = tempfile::tempdir().unwrap();
+    let store = open(folder.path());
+    write(&store, (1..=ENTRIES).map(simple).collect()).unwrap();
+    let read = |only_heads: bool| {
+        let mut request = ScanRequest::from(Seq::FIRST);
+        while request.from_seq.0 < 2 * ENTRIES {
+            request.to_seq_exclusive = request.from_seq.advanced_by(1);
+            let found = if only_heads {
+                store.heads(&request).map(|heads| heads.len())
+            } else {
+                store.scan(&request).map(|page| page.blocks.len())
+            };
+            match found {
+                Err(HotError::Trimmed { first }) => request.from_seq = first,
+                found => assert_eq!(found, Ok(1), "event {}", request.from_seq),
+            }
+        }
+    };
+    std::thread::scope(|scope| {
+        scope.spawn(|| read(true));
+        scope.spawn(|| read(false));
+        (1..=ENTRIES).for_each(|lsn| store.purge_upto_inclusive(Lsn(lsn)).unwrap());
+    });
+}
+
+#[test]
 fn numbers_go_on_after_everything_was_purged() {
     let folder = tempfile::tempdir().unwrap();
     let store = open(folder.path());
