@@ -22,9 +22,9 @@ pub(crate) fn open(path: &Path) -> Result<Connection, HotError> {
 }
 
 pub(crate) fn meta(connection: &Connection, key: &str) -> Result<Option<Bytes>, HotError> {
-    let value = connection.query_row("SELECT value FROM meta WHERE key = ?1", [key], |row| {
-        row.get::<_, Vec<u8>>(0)
-    });
+    let value = connection
+        .prepare_cached("SELECT value FROM meta WHERE key = ?1")?
+        .query_row([key], |row| row.get::<_, Vec<u8>>(0));
     Ok(value.optional()?.map(Bytes::from))
 }
 
@@ -56,7 +56,9 @@ pub(crate) fn next_seq(connection: &Connection) -> Result<Seq, HotError> {
 pub(crate) fn next_seq_after(connection: &Connection, lsn: Lsn) -> Result<Seq, HotError> {
     const LAST: &str =
         "SELECT first_seq + rows FROM heads WHERE lsn <= ?1 ORDER BY lsn DESC LIMIT 1";
-    let next = connection.query_row(LAST, [lsn.0.cast_signed()], |row| row.get::<_, i64>(0));
+    let next = connection
+        .prepare_cached(LAST)?
+        .query_row([lsn.0.cast_signed()], |row| row.get::<_, i64>(0));
     match next.optional()? {
         Some(next) => Ok(Seq(next.cast_unsigned())),
         None => first_seq(connection),
@@ -102,16 +104,13 @@ fn checked(row: &Row<'_>) -> Result<LogRecord, HotError> {
     })
 }
 
-const HEADS: &str = "
-    SELECT lsn, first_seq, rows, head FROM heads
-    WHERE lsn >= (SELECT coalesce(max(lsn), 0) FROM heads WHERE first_seq <= ?1 AND rows > 0)
-      AND first_seq < ?2 AND rows > 0
-    ORDER BY lsn";
+const HEADS: &str =
+    "SELECT lsn, first_seq, rows, head FROM heads WHERE lsn >= ?1 AND rows > 0 ORDER BY lsn";
 const PAYLOAD: &str = "SELECT lsn, term, kind, crc, payload FROM log WHERE lsn = ?1";
 
 pub(crate) fn scan(connection: &Connection, request: &ScanRequest) -> Result<ScanPage, HotError> {
     let mut statement = connection.prepare_cached(HEADS)?;
-    let mut rows = statement.query(range(connection, request)?)?;
+    let mut rows = statement.query([start(connection, request.from_seq)?])?;
     let mut page = ScanPage {
         blocks: Vec::new(),
         next_seq: request.from_seq,
@@ -119,6 +118,7 @@ pub(crate) fn scan(connection: &Connection, request: &ScanRequest) -> Result<Sca
     let mut bytes = 0;
     while request.from_seq < request.to_seq_exclusive
         && let Some(row) = rows.next()?
+        && first_of(row)? < request.to_seq_exclusive
     {
         if bytes > 0 && bytes >= request.bytes_max {
             return Ok(page);
@@ -128,16 +128,33 @@ pub(crate) fn scan(connection: &Connection, request: &ScanRequest) -> Result<Sca
     Ok(page)
 }
 
-/// The parameters of `HEADS`; an error if the start of the range was trimmed.
-fn range(connection: &Connection, request: &ScanRequest) -> Result<[i64; 2], HotError> {
+/// The last entry that begins at or before `from`; an error if that event was trimmed.
+///
+/// `first_seq` has no index, but it grows with the primary key, so a binary search finds it.
+fn start(connection: &Connection, from: Seq) -> Result<i64, HotError> {
+    const ENDS: &str = "SELECT coalesce((SELECT min(lsn) FROM heads), 0), coalesce((SELECT max(lsn) FROM heads), 0)";
+    const PROBE: &str = "SELECT lsn, first_seq FROM heads WHERE lsn >= ?1 ORDER BY lsn LIMIT 1";
     let first = first_seq(connection)?;
-    if request.from_seq < first {
+    if from < first {
         return Err(HotError::Trimmed { first });
     }
-    Ok([
-        request.from_seq.0.cast_signed(),
-        i64::try_from(request.to_seq_exclusive.0).unwrap_or(i64::MAX),
-    ])
+    let (mut low, mut high): (i64, i64) = connection
+        .prepare_cached(ENDS)?
+        .query_row([], |row| row.try_into())?;
+    let mut probe = connection.prepare_cached(PROBE)?;
+    while low < high {
+        let middle = high - (high - low) / 2;
+        if probe.query_row([middle], first_of)? <= from {
+            low = middle;
+        } else {
+            high = middle - 1;
+        }
+    }
+    Ok(low)
+}
+
+fn first_of(row: &Row<'_>) -> rusqlite::Result<Seq> {
+    Ok(Seq(row.get::<_, i64>(1)?.cast_unsigned()))
 }
 
 /// Headers of matching batches with the number of their first event; no payload is read.
@@ -146,9 +163,11 @@ pub(crate) fn heads(
     request: &ScanRequest,
 ) -> Result<Vec<(Seq, BatchHeader)>, HotError> {
     let mut statement = connection.prepare_cached(HEADS)?;
-    let mut rows = statement.query(range(connection, request)?)?;
+    let mut rows = statement.query([start(connection, request.from_seq)?])?;
     let mut heads = Vec::new();
-    while let Some(row) = rows.next()? {
+    while let Some(row) = rows.next()?
+        && first_of(row)? < request.to_seq_exclusive
+    {
         let (_, mut next, _, headers) = entry(row)?;
         for header in headers {
             let first_seq = next;
@@ -165,7 +184,7 @@ pub(crate) fn heads(
 /// Decodes a row of `HEADS`: entry, first event, exclusive end, headers.
 fn entry(row: &Row<'_>) -> Result<(Lsn, Seq, Seq, Vec<BatchHeader>), HotError> {
     let lsn = Lsn(row.get::<_, i64>(0)?.cast_unsigned());
-    let first = Seq(row.get::<_, i64>(1)?.cast_unsigned());
+    let first = first_of(row)?;
     let end = Seq(first.0 + row.get::<_, i64>(2)?.cast_unsigned());
     let headers = Head::decode(row.get_ref(3)?.as_blob().map_err(rusqlite::Error::from)?);
     Ok((lsn, first, end, headers.ok_or(HotError::Corrupt { lsn })?))
@@ -187,7 +206,7 @@ fn visit(
     let found = payload
         .query_row([lsn.0.cast_signed()], |row| Ok(checked(row)))
         .optional()?;
-    // Within one statement's snapshot this cannot happen; if it does, the entry was trimmed.
+    // Within one snapshot this cannot happen; if it does, the entry was trimmed.
     let Some(record) = found.transpose()? else {
         return Err(HotError::Trimmed { first: end });
     };
