@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, AsArray as _, BooleanArray, Decimal128Array, Int64Array};
 use arrow::datatypes::{DataType, Decimal128Type, Field, FieldRef, Int64Type};
-use datafusion::common::{Result, ScalarValue, exec_datafusion_err};
+use datafusion::common::{HashMap, Result, ScalarValue, exec_datafusion_err, internal_err};
 use datafusion::functions_aggregate::sum::Sum;
 use datafusion::logical_expr::function::{AccumulatorArgs, StateFieldsArgs};
 use datafusion::logical_expr::utils::AggregateOrderSensitivity;
@@ -56,8 +56,7 @@ impl AggregateUDFImpl for CheckedSum {
 
     fn create_sliding_accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {
         if args.is_distinct {
-            // DataFusion has this one for 64 bits only.
-            return self.0.create_sliding_accumulator(args);
+            return Ok(Box::<SlidingDistinct>::default());
         }
         Ok(Box::new(Widened(
             self.0.create_sliding_accumulator(wide_args(args))?,
@@ -93,6 +92,58 @@ fn widen(values: &[ArrayRef]) -> [ArrayRef; 1] {
 
 fn narrow(sum: i128) -> Result<i64> {
     i64::try_from(sum).map_err(|_overflow| exec_datafusion_err!("integer overflow: the sum {sum} does not fit into BIGINT; cast the values to DOUBLE or DECIMAL(38, 0)"))
+}
+
+/// `sum(DISTINCT x)` over a moving window frame, which DataFusion has for 64 bits only.
+#[derive(Debug, Default)]
+struct SlidingDistinct {
+    counts: HashMap<i64, usize>,
+    sum: i128,
+}
+
+impl Accumulator for SlidingDistinct {
+    fn update_batch(&mut self, values: &[ArrayRef]) -> Result<()> {
+        for value in values[0].as_primitive::<Int64Type>().iter().flatten() {
+            let count = self.counts.entry(value).or_default();
+            *count += 1;
+            if *count == 1 {
+                self.sum += i128::from(value);
+            }
+        }
+        Ok(())
+    }
+
+    fn retract_batch(&mut self, values: &[ArrayRef]) -> Result<()> {
+        for value in values[0].as_primitive::<Int64Type>().iter().flatten() {
+            match self.counts.remove(&value) {
+                Some(1) => self.sum -= i128::from(value),
+                Some(count) => drop(self.counts.insert(value, count - 1)),
+                None => return internal_err!("{value} is not in the window frame"),
+            }
+        }
+        Ok(())
+    }
+
+    fn supports_retract_batch(&self) -> bool {
+        true
+    }
+
+    fn merge_batch(&mut self, _: &[ArrayRef]) -> Result<()> {
+        internal_err!("window frames are not merged")
+    }
+
+    fn state(&mut self) -> Result<Vec<ScalarValue>> {
+        internal_err!("window frames are not merged")
+    }
+
+    fn evaluate(&mut self) -> Result<ScalarValue> {
+        let sum = (!self.counts.is_empty()).then(|| narrow(self.sum));
+        Ok(ScalarValue::Int64(sum.transpose()?))
+    }
+
+    fn size(&self) -> usize {
+        size_of::<Self>() + self.counts.capacity() * size_of::<(i64, usize)>()
+    }
 }
 
 #[derive(Debug)]

@@ -1,10 +1,12 @@
 //! Hides conditions from the optimizer where it would make them wrong or slow.
 
+use arrow::datatypes::DataType;
+use datafusion::common::DFSchema;
 use datafusion::common::tree_node::TreeNode as _;
 use datafusion::logical_expr::utils::{split_conjunction, split_conjunction_owned};
-use datafusion::logical_expr::{Expr, Operator};
+use datafusion::logical_expr::{Expr, ExprSchemable as _, Operator, lit};
 
-use super::replace;
+use super::{literal, replace};
 use crate::functions::Internal;
 use crate::syntax::balanced;
 
@@ -24,6 +26,32 @@ pub(super) fn keep_lists_apart(expr: &mut Expr) {
         if !is_union {
             replace(&mut binary.right, |right| Internal::Opaque.of(right));
         }
+    }
+}
+
+/// The optimizer turns a boolean `CASE` into `AND` and `OR`, which evaluate every branch for every
+/// row. It leaves the form `CASE true WHEN …` alone.
+pub(super) fn keep_branches_lazy(expr: &mut Expr, schema: &DFSchema) {
+    let Expr::Case(case) = expr else {
+        return;
+    };
+    let may_fail = |branch: &Expr| {
+        let fails = branch.exists(|part| {
+            Ok(match part {
+                Expr::Cast(_) => literal(part).is_none(),
+                Expr::BinaryExpr(binary) => binary.op.is_numerical_operators(),
+                _ => matches!(part, Expr::ScalarFunction(_)),
+            })
+        });
+        fails.unwrap_or(true)
+    };
+    let is_boolean = |result: &&Expr| matches!(result.get_type(schema), Ok(DataType::Boolean));
+    // A `CASE` of other constants becomes boolean when it is compared with one.
+    let conditions = case.when_then_expr.iter().skip(1).map(|(when, _)| &**when);
+    let results = case.when_then_expr.iter().map(|(_, then)| &**then);
+    let results = results.chain(case.else_expr.as_deref()).filter(is_boolean);
+    if case.expr.is_none() && conditions.chain(results).any(may_fail) {
+        case.expr = Some(Box::new(lit(true)));
     }
 }
 

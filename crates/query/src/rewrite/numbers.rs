@@ -10,8 +10,8 @@ use arrow::datatypes::DataType;
 use datafusion::common::{DFSchema, Result, ScalarValue};
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{
-    AggregateUDF, Distinct, Expr, ExprSchemable as _, LogicalPlan, Operator, Projection,
-    WindowFunctionDefinition,
+    AggregateUDF, Distinct, Expr, ExprSchemable as _, GroupingSet, LogicalPlan, Operator,
+    Projection, WindowFunctionDefinition,
 };
 
 use super::{compared, literal, replace};
@@ -95,6 +95,11 @@ pub(super) fn correct(expr: &mut Expr, schema: &DFSchema) -> Result<()> {
             if let WindowFunctionDefinition::AggregateUDF(function) = &mut call.fun {
                 correct_aggregate(function, &mut params.args, schema);
             }
+            if params.distinct {
+                for value in &mut params.args {
+                    canonicalize(value, schema);
+                }
+            }
             let order = params.order_by.iter_mut().map(|key| &mut key.expr);
             order
                 .chain(&mut params.partition_by)
@@ -146,8 +151,14 @@ fn correct_aggregate(function: &mut Arc<AggregateUDF>, args: &mut [Expr], schema
 pub(super) fn correct_keys(mut node: LogicalPlan) -> Result<LogicalPlan> {
     match &mut node {
         LogicalPlan::Aggregate(aggregate) => {
-            for key in &mut aggregate.group_expr {
+            for key in aggregate.group_expr.iter_mut().flat_map(keys_of) {
                 canonicalize_named(key, aggregate.input.schema());
+            }
+        }
+        LogicalPlan::Distinct(Distinct::On(distinct)) => {
+            let order = distinct.sort_expr.iter_mut().flatten();
+            for key in order.map(|key| &mut key.expr).chain(&mut distinct.on_expr) {
+                canonicalize(key, distinct.input.schema());
             }
         }
         LogicalPlan::Distinct(Distinct::All(input)) => canonicalize_columns(input)?,
@@ -166,6 +177,17 @@ pub(super) fn correct_keys(mut node: LogicalPlan) -> Result<LogicalPlan> {
         _ => {}
     }
     Ok(node)
+}
+
+/// The keys in one element of `GROUP BY`.
+fn keys_of(element: &mut Expr) -> Vec<&mut Expr> {
+    match element {
+        Expr::GroupingSet(GroupingSet::Rollup(keys) | GroupingSet::Cube(keys)) => {
+            keys.iter_mut().collect()
+        }
+        Expr::GroupingSet(GroupingSet::GroupingSets(sets)) => sets.iter_mut().flatten().collect(),
+        key => vec![key],
+    }
 }
 
 fn canonicalize_named(expr: &mut Expr, schema: &DFSchema) {
