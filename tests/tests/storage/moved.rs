@@ -152,6 +152,19 @@ async fn move_keeps_staged_files_own_tables_and_history_even_if_interrupted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn warehouse_that_is_set_too_late_is_reported() {
+    let root = Root::new();
+    let [early, late] = ["early", "late"].map(|name| root.path(name));
+    let location = format!("file://{}/", root.path("warehouse"));
+    let setting = [("WATERSHED_LAKE_WAREHOUSE", location.as_str())];
+    archive(&late, &[], 0..10).await;
+    let warning = format!("still archived to {late}/lake/warehouse/watershed/events,");
+    assert_contains(&doctor(0, &late, &setting), &warning);
+    archive(&early, &setting, 0..10).await;
+    assert!(!doctor(0, &early, &setting).contains("still archived"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn second_owner_of_an_external_lake_is_refused() {
     for (setting, scheme) in [
         ("WATERSHED_LAKE_DIR", ""),

@@ -218,7 +218,11 @@ impl Doctor<'_> {
         let files = Files::new(self.config.lake.buckets()?);
         let (mut tables, mut is_moved) = (Vec::new(), false);
         let name = if let Some(layout) = layout {
-            for (name, found) in layout.survey(&survey.expected)? {
+            let found = layout.survey(&survey.expected)?;
+            if let Some(warning) = layout.unused_warehouse(&found) {
+                self.report(Severity::Warn, "lake", warning);
+            }
+            for (name, found) in found {
                 let location = match found {
                     Found::Bucket(location) => location,
                     Found::Folder(table) => {

@@ -142,6 +142,9 @@ impl LakeFolder {
             .map_err(at(&lock_file))?;
         lock.lock().map_err(at(&lock_file))?;
         let tables = layout.survey(expected)?;
+        if let Some(warning) = layout.unused_warehouse(&tables) {
+            tracing::warn!("{warning}");
+        }
         runtime
             .block_on(catalog.connect(&layout.catalog_file()))
             .map_err(|error| layout.catalog_error(&error.message()))?;

@@ -170,6 +170,27 @@ impl Layout {
         Ok(tables)
     }
 
+    /// A warning if `lake.warehouse` was set after the shared table was created somewhere else.
+    pub(super) fn unused_warehouse(&self, tables: &BTreeMap<String, Found>) -> Option<String> {
+        let warehouse = self.warehouse.trim_end_matches('/');
+        let (is_inside, location) = match tables.get(SHARED_TABLE)? {
+            Found::Bucket(location) => (
+                location.starts_with(&format!("{warehouse}/")),
+                location.rsplitn(3, '/').last()?.to_owned(),
+            ),
+            Found::Folder(table) => (
+                self.metadata_folder(SHARED_TABLE).as_deref() == table.metadata.parent(),
+                table.folder.display().to_string(),
+            ),
+        };
+        (!is_inside && !self.has_default_warehouse).then(|| {
+            format!(
+                "lake.warehouse is {warehouse}, but events are still archived to {location}, where the table was created; \
+                 to move the lake, run `watershed backup` and `watershed restore`"
+            )
+        })
+    }
+
     /// Prefers the table inside this lake to the one at the recorded path, which may be the original of a copy.
     fn find(
         &self,
