@@ -4,16 +4,18 @@
 use std::convert::Infallible;
 
 use axum::Router;
+use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::response::sse::{Event, Sse};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::post;
-use futures::StreamExt as _;
+use futures::{StreamExt as _, TryStreamExt as _};
 use http::header::ACCEPT;
 use http::{HeaderMap, StatusCode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+use watershed_memory::Purpose;
 use watershed_schema::TenantId;
 
 use super::{Context, answer, body};
@@ -67,7 +69,12 @@ async fn requested(
         Err(refusal) => answer::refusal_json(&refusal),
         Ok((tenant, question)) if is_watched => {
             let reply = analytics::watched(&context.engine, tenant, question);
-            Sse::new(reply.map(|reply| Ok::<_, Infallible>(event(reply.as_ref())))).into_response()
+            let events = Sse::new(reply.map(|reply| Ok::<_, Infallible>(event(reply.as_ref()))));
+            let memory = context.engine.memory().clone();
+            events.into_response().map(|body| {
+                let chunks = body.into_data_stream();
+                Body::from_stream(chunks.map_ok(move |chunk| memory.charge(Purpose::Query, chunk)))
+            })
         }
         Ok((tenant, question)) => {
             let answered = analytics::answered(&context.engine, &tenant, &question).await;
