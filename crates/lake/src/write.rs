@@ -162,7 +162,9 @@ async fn write_part(
             &filled,
         )?;
         while let Some((slice, rest)) = next_slice(left).filter(|_| file.has_space()) {
-            columns.extend(slice.iter().map(|place| rows.row(*place)))?;
+            // In a loop of their own, the cache misses of finding the rows overlap.
+            let located = Vec::from_iter(slice.iter().map(|place| rows.row(*place)));
+            columns.extend(located)?;
             file.write(&columns.finish())?;
             left = rest;
         }

@@ -125,16 +125,11 @@ impl<'a> Row<'a> {
         self.own.len() + self.shared.map_or(0, <[u8]>::len)
     }
 
-    /// Brings the row's own part into the processor's cache: these reads do not wait for each other, while those of a walk
-    /// do, because each field determines where the next begins.
+    /// Starts to load the row's own part into the processor's cache. A walk would wait for one
+    /// cache line after the other, because each field determines where the next begins.
     #[inline]
     pub fn touch(&self) {
-        std::hint::black_box(
-            self.own
-                .iter()
-                .step_by(CACHE_LINE)
-                .fold(0, |sum, byte| sum ^ byte),
-        );
+        self.own.iter().step_by(CACHE_LINE).for_each(prefetch);
     }
 
     /// One column.
@@ -211,6 +206,21 @@ impl<'a> Row<'a> {
     ) -> Result<(), Malformed> {
         visit(self.own, projection, |_| (), take)
     }
+}
+
+#[cfg(target_arch = "x86_64")]
+#[inline(always)]
+#[expect(unsafe_code, reason = "`std::hint::prefetch_read` is not stable")]
+fn prefetch(byte: &u8) {
+    use std::arch::x86_64::{_MM_HINT_T0, _mm_prefetch};
+    // SAFETY: it needs SSE, which every x86-64 processor has.
+    unsafe { _mm_prefetch::<_MM_HINT_T0>(std::ptr::from_ref(byte).cast()) }
+}
+
+#[cfg(not(target_arch = "x86_64"))]
+#[inline(always)]
+fn prefetch(byte: &u8) {
+    std::hint::black_box(*byte);
 }
 
 /// Some columns.

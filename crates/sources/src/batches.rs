@@ -118,5 +118,6 @@ impl Batches {
 
 fn builder(tenant: &TenantId, expected_bytes: usize) -> BatchBuilder {
     let bytes = expected_bytes.min(SPLIT_BYTES);
-    BatchBuilder::new(tenant.clone(), bytes + bytes / 4)
+    // Columns repeat some attributes, so spans grow by a third or more.
+    BatchBuilder::new(tenant.clone(), bytes + bytes / 2)
 }
