@@ -9,6 +9,7 @@ use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::catalog::Session;
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::datasource::listing::PartitionedFile;
+use datafusion::datasource::physical_plan::parquet::ParquetAccessPlan;
 use datafusion::datasource::physical_plan::{FileGroup, FileScanConfigBuilder, ParquetSource};
 use datafusion::datasource::source::DataSourceExec;
 use datafusion::error::Result;
@@ -27,6 +28,7 @@ use watershed_schema::{Column, TenantId};
 use crate::dictionaries::Dictionaries;
 use crate::hot::TIER;
 use crate::lake_files::{LakeFiles, Location};
+use crate::lake_rows::{self, Selected};
 use crate::predicates::Predicates;
 use crate::{Progress, QueryError, lake_counts};
 
@@ -84,14 +86,27 @@ impl Scan<'_> {
             .pinned
             .files(&file_filter(self.tenant, self.predicates))
             .await?;
-        self.plan_files(state, files, filters)
+        self.plan_files(state, files, filters).await
     }
 
     /// The same of these files alone.
-    pub(crate) fn plan_files(
+    pub(crate) async fn plan_files(
         &self,
         state: &dyn Session,
         files: Vec<FileToRead>,
+        filters: &[Expr],
+    ) -> Result<Option<Arc<dyn ExecutionPlan>>, QueryError> {
+        let selected = lake_rows::select(self.pinned, &files, &self.predicates.ids);
+        let selected = Box::pin(selected).await;
+        self.plan_rows(state, files, selected, filters)
+    }
+
+    /// The same of these rows alone.
+    pub(crate) fn plan_rows(
+        &self,
+        state: &dyn Session,
+        files: Vec<FileToRead>,
+        mut selected: Selected,
         filters: &[Expr],
     ) -> Result<Option<Arc<dyn ExecutionPlan>>, QueryError> {
         if files.is_empty() {
@@ -109,7 +124,7 @@ impl Scan<'_> {
         for (files, tenancy) in [(mine, Tenancy::Single), (mixed, Tenancy::Mixed)] {
             let files = files
                 .into_iter()
-                .map(|file| self.partitioned(file))
+                .map(|file| self.partitioned(selected.remove(&file.path), file))
                 .collect::<Result<Vec<_>, QueryError>>()?;
             if !files.is_empty() {
                 let planned = self.part(state, store.clone(), files, filters, tenancy);
@@ -151,7 +166,11 @@ impl Scan<'_> {
         })
     }
 
-    fn partitioned(&self, file: FileToRead) -> Result<PartitionedFile, QueryError> {
+    fn partitioned(
+        &self,
+        rows: Option<ParquetAccessPlan>,
+        file: FileToRead,
+    ) -> Result<PartitionedFile, QueryError> {
         let location = self.pinned.place(&file.path)?.key;
         let meta = ObjectMeta {
             location,
@@ -163,6 +182,9 @@ impl Scan<'_> {
         let mut partitioned = PartitionedFile::from(meta);
         self.progress.plan_file(file.rows);
         partitioned.extensions.insert(Location::new(file));
+        if let Some(rows) = rows {
+            partitioned.extensions.insert(rows);
+        }
         Ok(partitioned)
     }
 
@@ -198,12 +220,14 @@ impl Scan<'_> {
             store,
             progress: self.progress.clone(),
         };
+        let is_selected =
+            |file: &PartitionedFile| file.extensions.get::<ParquetAccessPlan>().is_some();
         // Files without the ids are left out already; of those with several row groups, these filters leave out some.
         let mut source = ParquetSource::new(Arc::clone(&all))
             .with_parquet_file_reader_factory(Arc::new(opened))
             .with_pushdown_filters(true)
             .with_enable_page_index(true)
-            .with_bloom_filter_on_read(true);
+            .with_bloom_filter_on_read(!files.iter().all(is_selected));
         if let Some(predicate) = physical(state, &all, filters)? {
             source = source.with_predicate(predicate);
         }

@@ -22,6 +22,7 @@ mod hot_scan;
 mod isolation;
 mod lake_counts;
 mod lake_files;
+mod lake_rows;
 mod lake_scan;
 mod live;
 mod lookup;

@@ -72,7 +72,10 @@ impl Events {
                 progress: &self.progress,
             };
             let part = match &self.files {
-                Some(files) => scan.plan_files(state, files[table].clone(), parquet_filters),
+                Some(files) => {
+                    scan.plan_files(state, files[table].clone(), parquet_filters)
+                        .await
+                }
                 None => scan.plan(state, parquet_filters).await,
             };
             parts.extend(part.map_err(|error| DataFusionError::External(Box::new(error)))?);

@@ -4,16 +4,17 @@ use arrow::array::{AsArray as _, BooleanArray, RecordBatch};
 use arrow::compute::filter_record_batch;
 use arrow::datatypes::{Int32Type, Int64Type, SchemaRef, TimestampMicrosecondType};
 use datafusion::common::ScalarValue;
-use datafusion::execution::SendableRecordBatchStream;
+use datafusion::execution::{SendableRecordBatchStream, SessionStateBuilder};
 use datafusion::logical_expr::Expr;
 use datafusion::physical_plan::empty::EmptyExec;
 use datafusion::physical_plan::{ExecutionPlan, execute_stream};
-use datafusion::prelude::{SessionConfig, SessionContext, col, lit};
+use datafusion::prelude::{SessionConfig, col, lit};
 use std::sync::Arc;
 use watershed_lake::{FileOfShard, Pinned, ShardRows};
 use watershed_schema::arrow::{UTC, schema_of};
 use watershed_schema::{Column, Seq};
 
+use crate::lake_rows::Selected;
 use crate::predicates::Predicates;
 use crate::{Progress, QueryError, lake_scan};
 
@@ -67,10 +68,11 @@ impl Reader<'_> {
         let config = SessionConfig::new()
             .with_target_partitions(1)
             .with_batch_size(slice_rows(file));
-        let session = SessionContext::new_with_config(config);
-        let plan = scan.plan_files(
-            &session.state(),
+        let session = SessionStateBuilder::new().with_config(config).build();
+        let plan = scan.plan_rows(
+            &session,
             vec![file.file.clone()],
+            Selected::new(),
             &self.filters(wanted),
         )?;
         let plan = plan.unwrap_or_else(|| {

@@ -3,6 +3,7 @@
 use crate::support::cold;
 
 mod hot;
+mod lookups;
 mod model;
 mod search;
 mod statistics;
