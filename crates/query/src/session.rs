@@ -3,15 +3,16 @@
 use std::sync::Arc;
 
 use datafusion::common::Result;
+use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::execution::disk_manager::{DiskManagerBuilder, DiskManagerMode};
 use datafusion::execution::runtime_env::RuntimeEnvBuilder;
 use datafusion::execution::{
-    SendableRecordBatchStream, SessionState, SessionStateBuilder, TaskContext,
+    SendableRecordBatchStream, SessionState, SessionStateBuilder, SessionStateDefaults, TaskContext,
 };
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::optimizer::{Optimizer, OptimizerConfig, OptimizerRule};
-use datafusion::physical_optimizer::PhysicalOptimizerRule as _;
+use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_optimizer::combine_partial_final_agg::CombinePartialFinalAggregate;
 use datafusion::physical_optimizer::optimizer::PhysicalOptimizer;
 use datafusion::physical_plan::{ExecutionPlan, execute_stream};
@@ -35,7 +36,7 @@ const NODE_BYTES: usize = 512;
 
 impl Engine {
     pub(crate) fn session_context(&self) -> Result<SessionContext> {
-        let mut rules = PhysicalOptimizer::new().rules;
+        let mut rules = physical_rules();
         let distribution = rules
             .iter()
             .position(|rule| rule.name() == "EnforceDistribution");
@@ -49,7 +50,7 @@ impl Engine {
     /// A session that keeps partial aggregates even over one partition, so that other nodes can
     /// compute them.
     pub(crate) fn split_session(&self, partitions: usize) -> Result<SessionContext> {
-        let mut rules = PhysicalOptimizer::new().rules;
+        let mut rules = physical_rules();
         rules.retain(|rule| rule.name() != CombinePartialFinalAggregate::new().name());
         Ok(finish(
             self.session_state(partitions)?
@@ -82,6 +83,14 @@ impl Engine {
     }
 }
 
+/// DataFusion's rules, with a check for cancellation before each.
+fn physical_rules() -> Vec<Arc<dyn PhysicalOptimizerRule + Send + Sync>> {
+    let rules = PhysicalOptimizer::new().rules.into_iter();
+    rules
+        .flat_map(|rule| [Arc::new(StopIfCancelled) as _, rule])
+        .collect()
+}
+
 /// A session that compiles conditions and live queries. Its errors have a line and a column.
 pub(crate) fn for_streams() -> SessionContext {
     let mut config = SessionConfig::new();
@@ -100,9 +109,16 @@ fn finish(state: SessionStateBuilder) -> SessionContext {
         }
         rules.push(Arc::new(StopIfCancelled));
     }
+    let mut planners = SessionStateDefaults::default_expr_planners();
+    planners.insert(0, Arc::new(JsonOperators));
+    // The default features without file formats: SQL cannot use them, and they enlarge the binary.
     let state = state
-        .with_expr_planners(vec![Arc::new(JsonOperators)])
-        .with_default_features()
+        .with_expr_planners(planners)
+        .with_scalar_functions(SessionStateDefaults::default_scalar_functions())
+        .with_higher_order_functions(SessionStateDefaults::default_higher_order_functions())
+        .with_aggregate_functions(SessionStateDefaults::default_aggregate_functions())
+        .with_window_functions(SessionStateDefaults::default_window_functions())
+        .with_table_function_list(SessionStateDefaults::default_table_functions())
         .with_relation_planners(vec![Arc::new(ForgetWrongKeys::default())])
         .with_analyzer_rules(rewrite::rules())
         .with_optimizer_rules(rules);
@@ -125,6 +141,24 @@ impl OptimizerRule for StopIfCancelled {
         _: &dyn OptimizerConfig,
     ) -> Result<Transformed<LogicalPlan>> {
         check_cancelled().map(|()| Transformed::no(plan))
+    }
+}
+
+impl PhysicalOptimizerRule for StopIfCancelled {
+    fn optimize(
+        &self,
+        plan: Arc<dyn ExecutionPlan>,
+        _: &ConfigOptions,
+    ) -> Result<Arc<dyn ExecutionPlan>> {
+        check_cancelled().map(|()| plan)
+    }
+
+    fn name(&self) -> &'static str {
+        "stop_if_cancelled"
+    }
+
+    fn schema_check(&self) -> bool {
+        false
     }
 }
 
