@@ -148,6 +148,7 @@ class Grammar:
             f"SELECT id, {self.condition()} AS x, {self.value()} AS y FROM events",
             f"SELECT {extreme}({self.value()}) AS x, max({self.number()}) + 0 AS y {self.pick(other, 'FROM events')}",
             f"SELECT {self.value()} AS k, {self.aggregate()} AS x, {self.aggregate()} AS y {other} GROUP BY 1",
+            f"SELECT {self.value()} AS k, count(DISTINCT {self.value()}) AS n {other} GROUP BY 1",
             f"SELECT {a}, count(*) AS n FROM events GROUP BY {a} HAVING {a} <> {self.literal(a)}",
             f"SELECT DISTINCT {a}, {b} {rows}",
             f"SELECT id {other} ORDER BY {self.value()} {order}, id LIMIT 7",

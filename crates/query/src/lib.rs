@@ -11,6 +11,7 @@
 mod analytics;
 mod condition;
 mod dictionaries;
+mod distinct;
 mod engine;
 mod error;
 mod events;

@@ -20,6 +20,7 @@ use datafusion::prelude::{DataFrame, SessionConfig, SessionContext};
 use watershed_memory::Reservation;
 
 use crate::dictionaries::Dictionaries;
+use crate::distinct::SharedDistinct;
 use crate::engine::cores;
 use crate::functions::{self, JsonOperators};
 use crate::isolation::pool::QueryPool;
@@ -41,6 +42,7 @@ impl Engine {
             .iter()
             .position(|rule| rule.name() == "EnforceDistribution");
         rules.insert(distribution.unwrap_or(0), Arc::new(Dictionaries));
+        rules.insert(distribution.unwrap_or(0), Arc::new(SharedDistinct));
         Ok(finish(
             self.session_state(cores())?
                 .with_physical_optimizer_rules(rules),

@@ -2,6 +2,7 @@
 
 use crate::support::cold;
 
+mod distinct;
 mod hot;
 mod lookups;
 mod model;
