@@ -8,6 +8,7 @@ mod constants;
 pub(crate) mod contains;
 pub(crate) mod dates;
 mod exact_sum;
+pub(crate) mod frames;
 mod has_word;
 mod internal;
 mod json_get;

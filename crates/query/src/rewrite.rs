@@ -23,7 +23,7 @@ use datafusion::logical_expr::utils::merge_schema;
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use datafusion::optimizer::{Analyzer, AnalyzerRule};
 
-use crate::functions::{bounded, contains};
+use crate::functions::{bounded, contains, frames};
 use crate::isolation::check_cancelled;
 pub(crate) use expansion::expanded_nodes;
 
@@ -83,6 +83,7 @@ impl AnalyzerRule for AfterCoercion {
                 conditions::keep_branches_lazy(expr, schema);
                 contains::apply(expr, schema);
                 bounded::apply(expr, schema);
+                frames::apply(expr);
                 Ok(())
             })?;
             let mut node = multisets::correct(numbers::correct_keys(node)?)?;
