@@ -27,6 +27,7 @@ mod lake_rows;
 mod lake_scan;
 mod live;
 mod lookup;
+mod origin;
 mod params;
 mod parquet_writer;
 mod predicates;

@@ -6,11 +6,13 @@
 mod conditions;
 mod expansion;
 pub(crate) mod ids;
+pub(crate) mod join_filters;
 mod multisets;
 mod numbers;
 pub(crate) mod patterns;
 mod subqueries;
 mod times;
+pub(crate) mod top_groups;
 pub(crate) mod unique_keys;
 
 use std::sync::Arc;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use datafusion::common::Result;
 use datafusion::common::config::ConfigOptions;
-use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
+use datafusion::common::tree_node::Transformed;
 use datafusion::execution::disk_manager::{DiskManagerBuilder, DiskManagerMode};
 use datafusion::execution::runtime_env::RuntimeEnvBuilder;
 use datafusion::execution::{
@@ -25,11 +25,11 @@ use crate::engine::cores;
 use crate::functions::{self, JsonOperators};
 use crate::isolation::pool::QueryPool;
 use crate::isolation::{Scope, batch_size, check_cancelled, checkpoint, threads};
+use crate::rewrite::join_filters::BelowJoins;
+use crate::rewrite::top_groups;
 use crate::rewrite::unique_keys::{DEPENDENT_RULES, ForgetWrongKeys};
 use crate::{Engine, rewrite, single_phase};
 
-/// The largest `LIMIT` for which a grouped top-n is used: it allocates for all n at once.
-const TOP_GROUPS_MAX: usize = 10_000;
 /// Optimizing a larger plan keeps a thread busy for a noticeable time.
 const LARGE_NODES: usize = 1_000;
 /// The memory of one node of a plan, with the copies that the optimizer holds.
@@ -87,10 +87,20 @@ impl Engine {
 
 /// DataFusion's rules, with a check for cancellation before each.
 fn physical_rules() -> Vec<Arc<dyn PhysicalOptimizerRule + Send + Sync>> {
-    let rules = PhysicalOptimizer::new().rules.into_iter();
+    let mut rules = Vec::new();
+    for rule in PhysicalOptimizer::new().rules {
+        // It can take the value of an aggregate in a subquery for that of one with a `FILTER`.
+        if rule.name() == "aggregate_statistics" {
+            continue;
+        }
+        rules.push(Arc::new(StopIfCancelled) as _);
+        rules.push(if rule.name().starts_with("FilterPushdown") {
+            Arc::new(BelowJoins(rule))
+        } else {
+            rule
+        });
+    }
     rules
-        .flat_map(|rule| [Arc::new(StopIfCancelled) as _, rule])
-        .collect()
 }
 
 /// A session that compiles conditions and live queries. Its errors have a line and a column.
@@ -203,12 +213,7 @@ impl Planner {
         // exceed the query's memory.
         options.optimizer.enable_round_robin_repartition =
             options.execution.batch_size >= batch_size::WIDE_ROWS;
-        plan.apply_with_subqueries(|node| {
-            if matches!(node, LogicalPlan::Sort(sort) if sort.fetch > Some(TOP_GROUPS_MAX)) {
-                options.optimizer.enable_topk_aggregation = false;
-            }
-            Ok(TreeNodeRecursion::Continue)
-        })?;
+        options.optimizer.enable_topk_aggregation = top_groups::is_allowed(&plan)?;
         Ok((
             Self {
                 state: Box::new(state),

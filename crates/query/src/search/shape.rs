@@ -16,6 +16,7 @@ use datafusion::logical_expr::{Aggregate, Expr, FetchType, LogicalPlan, TableSca
 use watershed_schema::Column;
 use watershed_schema::arrow::UTC;
 
+use crate::origin::{origin, without_alias};
 use crate::table::Events;
 
 /// The largest `LIMIT` plus `OFFSET` of a search.
@@ -153,22 +154,6 @@ impl Shape {
     }
 }
 
-/// Follows a column down through filters and projections. Returns its producer and its index there.
-fn origin<'a>(expr: &Expr, mut input: &'a LogicalPlan) -> Option<(&'a LogicalPlan, usize)> {
-    let index = input
-        .schema()
-        .maybe_index_of_column(without_alias(expr).try_as_col()?)?;
-    loop {
-        match input {
-            LogicalPlan::Filter(_) | LogicalPlan::SubqueryAlias(_) => input = input.inputs()[0],
-            LogicalPlan::Projection(projection) => {
-                return origin(&projection.expr[index], &projection.input);
-            }
-            _ => return Some((input, index)),
-        }
-    }
-}
-
 /// The aggregate's argument and the name of the grouping column.
 fn grouping(aggregate: &Aggregate, is_ascending: bool) -> Option<(&Expr, String)> {
     let ([group], [value]) = (&aggregate.group_expr[..], &aggregate.aggr_expr[..]) else {
@@ -183,13 +168,6 @@ fn grouping(aggregate: &Aggregate, is_ascending: bool) -> Option<(&Expr, String)
         && call.params.filter.is_none()
         && field.data_type() == &DataType::Utf8;
     is_supported.then_some((call.params.args.first()?, field.name().clone()))
-}
-
-fn without_alias(mut expr: &Expr) -> &Expr {
-    while let Expr::Alias(alias) = expr {
-        expr = &alias.expr;
-    }
-    expr
 }
 
 /// Whether the plan can run more than once: it has no volatile function and no subquery.
