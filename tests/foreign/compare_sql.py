@@ -10,6 +10,8 @@ Known differences of dialect, which the grammar avoids:
 * `~` searches here and matches the whole text in DuckDB.
 * Aggregates skip NaN and infinity here; a sum of integers is 64 bits here and 128 in DuckDB.
 * Sums of doubles depend on the order of rows, so the doubles below are multiples of 1/4.
+* row_number() and rank() are unsigned here, so they cannot be negated.
+* substr returns a string view here; a correlated subquery fails on its UNION with other strings.
 * IN (SELECT ...) and EXISTS are supported in WHERE and HAVING only.
 """
 
@@ -136,6 +138,77 @@ class Grammar:
             f"sum(CASE WHEN {self.condition(1)} THEN 1 ELSE 0 END)",
         )
 
+    def formula(self, kind: str, depth: int) -> str:
+        """An expression of the kind `number`, `text` or `truth`, with the constants that optimizers look for."""
+        if depth == 0:
+            columns, constants = {
+                "number": (list(INTEGERS), ["0", "1", "(-1)", "5", "NULL::BIGINT"]),
+                "text": (list(TEXTS), ["''", "'/'", "'a1'", "NULL::TEXT"]),
+                "truth": (["bot_verified"], ["true", "false", "NULL::BOOLEAN"]),
+            }[kind]
+            return self.pick(*self.rng.choice([columns, columns, constants]))
+        level, compare, no = self.rng.randrange(depth), self.pick("=", "<>", "<", ">="), self.pick("", "NOT")
+        a, b, c = (self.formula(kind, level) for _ in range(3))
+        p, q = (self.formula("truth", level) for _ in range(2))
+        other = self.pick("number", "text")
+        x, y, z = (self.formula(other, level) for _ in range(3))
+        forms = {
+            "number": [f"{a} + {b}", f"{a} - {b}", f"{a} * 0", f"{a} % 2", f"abs({a})", f"{a} - {a}", f"length({x}::TEXT)", f"{p}::BIGINT"],
+            "text": [f"{a} || {b}", f"concat({a}, {b})", f"concat_ws('-', {a}, {b})", f"lower({a})", f"left({a}, 1)", f"{x}::TEXT"],
+            "truth": [
+                *(f"{a} AND {b}", f"{a} OR {b}", f"NOT {a}", f"{a} OR NOT {a}", f"{a} AND ({a} OR {b})", f"{a} = {b}", f"{a} IS {no} TRUE"),
+                *(f"{x} {compare} {y}", f"{x} {compare} {x}", f"{x} IS {no} NULL", f"{x} {no} IN ({y}, {z})", f"{x} {no} BETWEEN {y} AND {z}"),
+            ],
+        }[kind]
+        anywhere = [f"coalesce({a}, {b})", f"nullif({a}, {b})", f"CASE WHEN {p} THEN {a} END", f"CASE {x} WHEN {y} THEN {a} ELSE {b} END"]
+        return "(" + self.pick(*forms, *anywhere, f"CASE WHEN {p} THEN {a} WHEN {q} THEN {b} ELSE {c} END") + ")"
+
+    def order(self) -> str:
+        return f"{self.pick('ASC', 'DESC')} NULLS {self.pick('FIRST', 'LAST')}"
+
+    def relation(self, depth: int) -> str:
+        """A query with a unique key `u`, a text `k` and a number `n`, over `depth` levels of such queries."""
+        if depth == 0:
+            where = self.pick("true", self.condition(1), self.condition(0))
+            return f"SELECT id AS u, {self.pick(*TEXTS, 'upper(outcome)')} AS k, {self.number()} AS n FROM events WHERE {where}"
+        source, other = (f"({self.relation(level)})" for level in (depth - 1, self.rng.randrange(depth)))
+        test = self.pick("n > 1", "n IS NULL", "k IS NOT NULL", "k < 'b'", "n <= 2 OR k = 'success'", "coalesce(n, 0) = 0", "u < 'e1'")
+        order = f"ORDER BY {self.pick('n', 'k', '0 - n')} {self.order()}, u {self.order()}"
+        limit = f"LIMIT {self.pick('1', '3', '20')}{self.pick('', '', ' OFFSET 2')}"
+        total = self.pick("count(*)", "count(n)", "count(DISTINCT n)", "count(DISTINCT u)", "sum(n)", "min(n)", "max(n)")
+        total += self.pick("", "", f" FILTER (WHERE {test})")
+        frame = self.pick("", "ROWS 2 PRECEDING", "ROWS BETWEEN 1 FOLLOWING AND 3 FOLLOWING", "ROWS BETWEEN 1 PRECEDING AND UNBOUNDED FOLLOWING")
+        window = self.pick("row_number()", "rank()", "ntile(3)", "lag(n)", "lead(n, 2)", "first_value(n)", "last_value(n)", "sum(n)", "min(n)", "count(*)")
+        span = self.pick("5 PRECEDING AND 1 PRECEDING", "1 FOLLOWING AND 20 FOLLOWING", "1 PRECEDING AND CURRENT ROW")
+        partition, key = self.pick("", "PARTITION BY k"), "coalesce(k, '-')"
+        join = self.pick("", "LEFT", "RIGHT", "FULL")
+        match = self.pick("a.u = b.u", "a.u = b.u AND a.n < b.n", "a.u = b.u AND b.k IS NOT NULL", "a.u = b.u AND a.n > 1", "a.u = b.u AND a.k = b.k")
+        no = self.pick("", "NOT")
+        return self.pick(
+            f"SELECT u, k, n FROM {source} t WHERE {test}",
+            f"SELECT u, upper(k) AS k, 0 - n AS n FROM {source} t",
+            f"SELECT u, k, n FROM {source} t {order} {limit}",
+            f"SELECT u, k, n FROM {source} t ORDER BY u {self.order()} {limit}",
+            f"SELECT {key} AS u, k, {total} AS n FROM {source} t GROUP BY k {self.pick('', 'HAVING count(*) > 2')}",
+            f"SELECT {key} || grouping(k) AS u, k, {total} AS n FROM {source} t GROUP BY ROLLUP (k)",
+            f"SELECT 'all' AS u, {self.pick('min', 'max')}(k) AS k, {total} AS n FROM {source} t",
+            f"SELECT u, u AS k, {self.pick('count(*) OVER ()', 'length(u)')} AS n FROM (SELECT DISTINCT {key} AS u FROM {source} t) d",
+            f"SELECT DISTINCT ON (k) u, k, n FROM {source} t ORDER BY k {self.order()}, u {self.order()}",
+            f"SELECT u, k, {window} OVER ({partition} {order} {frame}) AS n FROM {source} t",
+            f"SELECT u, k, {self.pick('sum(n)', 'count(*)', 'max(n)')} OVER ({partition}) AS n FROM {source} t",
+            f"SELECT u, k, {total} OVER ({partition} ORDER BY n {self.order()} RANGE BETWEEN {span}) AS n FROM {source} t",
+            f"SELECT u, k, n FROM {source} t QUALIFY row_number() OVER ({partition} {order}) <= 2",
+            f"SELECT 'a' || u AS u, k, n FROM {source} t UNION {self.pick('', 'ALL')} SELECT u || 'b' || u, k, n FROM {other} t",
+            f"SELECT concat(a.u, '/', b.u) AS u, {self.pick('a', 'b')}.k, {self.pick('a.n', 'b.n', 'coalesce(b.n, a.n)')} AS n"
+            f" FROM {source} a {join} JOIN {other} b ON {match}",
+            f"SELECT u, k, n FROM {source} a WHERE {no} EXISTS (SELECT 1 FROM {other} b WHERE {match})",
+            f"SELECT u, k, n FROM {source} a WHERE k {no} IN (SELECT k FROM {other} b)",
+            f"SELECT u, k, n FROM {source} a WHERE {no} EXISTS (SELECT 1 FROM {other} b WHERE a.k = upper(b.k) AND a.u < b.u)",
+            f"SELECT a.u, b.k, {self.pick('a', 'b', 'c')}.n FROM {source} a {self.pick('', 'LEFT')} JOIN {other} b ON a.u = b.u"
+            f" JOIN ({self.relation(0)}) c ON a.u = c.u WHERE {self.pick('true', 'coalesce(b.n, a.n) > 1', 'a.n < b.n OR b.k IS NULL')}",
+            f"SELECT u, k, (SELECT {self.pick('count(*)', 'max(b.n)')} FROM {other} b WHERE b.k = a.k) AS n FROM {source} a",
+        )
+
     def statement(self) -> str:
         rows, other = (f"FROM events WHERE {self.condition(depth)}" for depth in (2, 1))
         a, b = self.rng.sample(list(VALUES), 2)
@@ -145,6 +218,7 @@ class Grammar:
         join, equals = self.pick("", "LEFT", "FULL"), self.pick("=", "IS NOT DISTINCT FROM")
         return self.pick(
             f"SELECT id {rows}",
+            f"SELECT id, {self.formula(self.pick('number', 'text', 'truth'), 3)} AS x FROM events WHERE {self.formula('truth', 3)}",
             f"SELECT id, {self.condition()} AS x, {self.value()} AS y FROM events",
             f"SELECT {extreme}({self.value()}) AS x, max({self.number()}) + 0 AS y {self.pick(other, 'FROM events')}",
             f"SELECT {self.value()} AS k, {self.aggregate()} AS x, {self.aggregate()} AS y {other} GROUP BY 1",
@@ -161,6 +235,7 @@ class Grammar:
             self.subquery(),
             self.subquery(),
             self.subquery(),
+            *(f"SELECT {self.pick('*', '*', 'n', 'count(*) AS n')} FROM ({self.relation(depth)}) t" for depth in (1, 2, 2, 3, 3)),
         )
 
 

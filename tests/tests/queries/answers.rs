@@ -126,6 +126,79 @@ async fn null_has_its_sql_meaning() {
     .await;
 }
 
+/// Spans `1` to `4`, each the parent of the next. Only the first two have a duration.
+fn chain() -> Vec<Value> {
+    let span = |(n, duration_ms): (i32, Option<i32>)| {
+        json!({
+            "id": n.to_string(), "event_name": format!("n{n}"), "duration_ms": duration_ms,
+            "bot_score": n * n, "actor_id": n.to_string(), "session_id": (n - 1).to_string(),
+        })
+    };
+    Vec::from_iter((1..).zip([Some(7), Some(3), None, None]).map(span))
+}
+
+#[tokio::test]
+async fn limits_keep_the_right_groups() {
+    let slowest = "SELECT event_name FROM events GROUP BY 1 ORDER BY max(duration_ms) DESC";
+    let names = "(SELECT DISTINCT bot_score AS k FROM events)";
+    in_both_tiers(&chain(), |node| node.expect_rows(&[
+        (&format!("{slowest} LIMIT 3"), "n1 n3 n4"),
+        (&format!("{slowest} NULLS LAST LIMIT 9"), "n1 n2 n3 n4"),
+        (&format!("SELECT k, count(*) OVER () FROM {names} ORDER BY k LIMIT 1"), "1,4"),
+        (&format!("SELECT k FROM (SELECT k % 8 AS k FROM {names}) ORDER BY k LIMIT 1"), "0"),
+        ("SELECT count(*) FILTER (WHERE n > 0) FROM (SELECT count(*) AS n FROM (VALUES (1), (2)))", "1"),
+    ])).await;
+}
+
+#[tokio::test]
+async fn conditions_on_self_joins_use_the_right_side() {
+    let join = "events p RIGHT JOIN events c ON p.actor_id = c.session_id";
+    in_both_tiers(&chain(), |node| {
+        node.expect_rows(&[
+            (
+                &format!(
+                    "SELECT c.id FROM {join} WHERE coalesce(c.duration_ms, p.duration_ms) < 5"
+                ),
+                "2 3",
+            ),
+            (
+                &format!(
+                    "SELECT c.id FROM {join} WHERE concat(p.event_name, c.event_name) = 'n2n3'"
+                ),
+                "3",
+            ),
+        ]);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn window_frames_forget_earlier_rows() {
+    let before = "OVER (ORDER BY bot_score RANGE BETWEEN 9 PRECEDING AND 1 PRECEDING)";
+    let gap = "OVER (ORDER BY n RANGE BETWEEN 3 PRECEDING AND 1 PRECEDING)";
+    in_both_tiers(&chain(), |node| {
+        node.expect_rows(&[
+            (
+                "SELECT id, min(duration_ms) OVER (ORDER BY id ROWS 1 PRECEDING) FROM events",
+                "1,7.0 2,3.0 3,3.0 4,",
+            ),
+            (
+                &format!("SELECT id, count(*) FILTER (WHERE id > '1') {before} FROM events"),
+                "1,0 2,0 3,1 4,1",
+            ),
+            (
+                "SELECT id, max(id) FILTER (WHERE id = '1') OVER (ORDER BY id ROWS 1 PRECEDING) FROM events",
+                "1,1 2,1 3, 4,",
+            ),
+            (
+                &format!("SELECT n, sum(n) {gap} FROM (VALUES (1), (4), (9), (10)) t(n)"),
+                "1, 10,9 4,1 9,",
+            ),
+        ]);
+    })
+    .await;
+}
+
 fn track(node: &Node, request: &Value) -> f64 {
     let body = node.post("/v1/analytics/track", request).body;
     let response: Value = serde_json::from_str(&body).expect("JSON");
