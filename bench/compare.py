@@ -1,7 +1,7 @@
 """Runs `watershed bench search`, then the same queries in ClickHouse and DuckDB over the same files.
 
     pip install chdb duckdb
-    python bench/compare.py target/release/watershed DATA_DIR [--events N] [--spans] [--only NAME]
+    python bench/compare.py target/release/watershed DATA_DIR [--events N] [--spans] [--only NAME] [--no-duckdb]
 
 An empty DATA_DIR is filled first. Prints JSON, and fails if the results differ.
 """
@@ -72,7 +72,7 @@ def cpu_ms(run: Callable[[str], list[int]], dialect: dict[str, str], ours: dict[
 
 def main() -> None:
     binary, folder, *flags = sys.argv[1:]
-    report = watershed(binary, folder, flags)
+    report = watershed(binary, folder, [flag for flag in flags if flag != "--no-duckdb"])
     files = f"{Path(folder).resolve()}/lake/**/*.parquet"
     clickhouse, duck = session.Session(), duckdb.connect()
     clickhouse.query("SET use_hive_partitioning = 0, session_timezone = 'UTC'")
@@ -88,7 +88,7 @@ def main() -> None:
 
     for query in report["queries"].values():
         query["clickhouse_cpu_ms"] = cpu_ms(in_clickhouse, CLICKHOUSE, query)
-        if "window_funnel" not in query["sql"]:
+        if "window_funnel" not in query["sql"] and "--no-duckdb" not in flags:
             query["duckdb_cpu_ms"] = cpu_ms(in_duckdb, DUCKDB, query)
     report["files"] = len(list(Path(folder).rglob("*.parquet")))
     report["settings"] = SETTINGS
