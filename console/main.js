@@ -1,5 +1,4 @@
 /** @file Entry point: shows the view that the URL names, and handles links and global keys. */
-import { sql } from "./lib/api.js";
 import { errorBox, loadStyle } from "./lib/dom.js";
 import { currentView, link, navigate, param } from "./lib/url.js";
 
@@ -27,7 +26,7 @@ async function route() {
   const { signal } = shown.lifetime;
   page.ariaBusy = "true";
   try {
-    await (name ? open(name, signal) : openFirstView(signal));
+    await open(name, signal);
   } catch (error) {
     if (signal.aborted) return;
     shown.key = "";
@@ -36,30 +35,14 @@ async function route() {
   if (!signal.aborted) page.ariaBusy = "false";
 }
 
-/** @param {string} name */
-const load = (name) => Promise.all([import(`./views/${name}/view.js`), loadStyle(`views/${name}/style.css`)]);
-
 /** @param {string} name @param {AbortSignal} signal */
 async function open(name, signal) {
   if (!tabs.has(name)) throw new Error(`There is no view "${name}".`);
-  const [view] = await load(name);
+  const [view] = await Promise.all([import(`./views/${name}/view.js`), loadStyle(`views/${name}/style.css`)]);
   signal.throwIfAborted();
   document.title = [tabs.get(name)?.textContent, param("tenant"), "Watershed"].filter(Boolean).join(" · ");
   shown.update = view.default(page, signal);
   shown.update();
-}
-
-/** @param {AbortSignal} signal */
-async function openFirstView(signal) {
-  const [stored] = await Promise.all([
-    sql("SELECT event_type FROM events LIMIT 1", signal),
-    load("explore"),
-    // The view imports these; requesting them now saves a round trip.
-    import("./charts/series.js"),
-    import("./views/explore/events.js"),
-  ]);
-  signal.throwIfAborted();
-  navigate(link(stored.length > 0 ? "explore" : "start"), { replace: true });
 }
 
 addEventListener("click", (event) => {
@@ -90,4 +73,6 @@ document
   ?.addEventListener("click", async () => (await import("./ui/dialogs.js")).editSettings());
 document.documentElement.dataset.theme = localStorage.getItem("theme") ?? "";
 addEventListener("popstate", route);
+// Explore leads on to the instructions if it finds that nothing is stored.
+if (!currentView()) history.replaceState({ isFirstView: true }, "", link("explore"));
 route();

@@ -41,7 +41,7 @@ export const percent = (share) => (share > 0 && share < 0.001 ? "<0.1%" : `${Num
 
 /** @param {unknown} ms */
 export function duration(ms) {
-  if (typeof ms !== "number") return "";
+  if (typeof ms !== "number" || !Number.isFinite(ms)) return "";
   if (ms >= 1000) return scaled(ms / 1000, 60, [" s", " min", " h"]);
   return ms > 0 && ms < 1 ? `${Math.round(ms * 1000)} µs` : `${rounded(ms)} ms`;
 }

@@ -30,20 +30,6 @@ export async function* lines(response) {
 }
 
 /**
- * Loads a trace or a session, parsing while the server is still sending.
- * @param {"traces" | "sessions"} kind @param {string} id @param {string} columns @param {AbortSignal} signal
- */
-export async function lookup(kind, id, columns, signal) {
-  const response = await request(`${kind}/${encodeURIComponent(id)}?format=ndjson&order=none&columns=${columns}`, {
-    signal,
-  });
-  /** @type {Row[]} */
-  const rows = [];
-  for await (const chunk of lines(response)) for (const row of JSON.parse(`[${chunk}]`)) rows.push(row);
-  return rows;
-}
-
-/**
  * Follows `/v1/stream` until the signal aborts. Reconnects after failures, disconnects while the tab is hidden, and
  * rejects only when a retry cannot help. Uses `fetch` because `EventSource` cannot send an API key.
  * @param {Record<string, string>} query

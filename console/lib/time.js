@@ -18,7 +18,7 @@ export function parseDuration(text) {
 /** Consecutive events mostly share their second, and `Date.parse` is slow. */
 let lastParsed = { second: "", time: 0 };
 
-/** Keeps microseconds. @param {string | number} value RFC 3339 in UTC from SQL, or microseconds from a stream */
+/** Keeps microseconds. @param {string | number} value RFC 3339 in UTC from SQL, or microseconds */
 export function parseTime(value) {
   if (typeof value === "number") return value / 1000;
   const second = value.slice(0, 19);

@@ -81,6 +81,7 @@ export class VirtualList extends HTMLElement {
   };
 
   #draw() {
+    if (!this.isConnected) return;
     const first = Math.max(0, Math.floor(this.scrollTop / ROW_HEIGHT) - OVERSCAN);
     const end = first + Math.ceil(this.clientHeight / ROW_HEIGHT) + 2 * OVERSCAN;
     const visible = this.items.slice(first, end);

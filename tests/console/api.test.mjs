@@ -4,6 +4,7 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { get } from "node:http";
 import { join } from "node:path";
 import { after, test } from "node:test";
+import { readArrow } from "../../console/lib/arrow.js";
 import { logs, seeded } from "./support/data.mjs";
 import { startServer, temporaryFolder } from "./support/server.mjs";
 
@@ -18,6 +19,51 @@ test("files have a content security policy and an ETag", async () => {
   for (const [path, status] of Object.entries({ explore: 304, "main.js": 200, "absent.js": 404 })) {
     assert.equal((await server.request(`/console/${path}`, undefined, cached)).status, status, path);
   }
+});
+
+test("a page preloads the files of its view", async () => {
+  /** @param {string} view */
+  const preloads = async (view) =>
+    [...(await (await server.request(`/console/${view}`)).text()).matchAll(/preload"[^>]* href="([^"]*)"/g)].map(
+      (match) => match[1],
+    );
+  const trace = await preloads("trace");
+  for (const name of ["views/trace/style.css", "views/trace/view.js", "lib/arrow.js"])
+    assert(trace.includes(name), name);
+  assert.equal(new Set(trace).size, trace.length);
+  assert(!trace.includes("ui/dialogs.js"), "it is imported on demand");
+  assert((await preloads("")).includes("views/explore/events.js"));
+  assert.deepEqual(await preloads("a%22%3E"), ["lib/dom.js", "lib/url.js"]);
+});
+
+test("the console reads the same rows from Arrow as from JSON", async () => {
+  const random = seeded(3);
+  const maybe = (/** @type {unknown} */ value) => (random(3) === 0 ? undefined : value);
+  const text = (/** @type {string[]} */ alphabet) =>
+    Array.from({ length: 1 + random(20) }, () => alphabet[random(alphabet.length)]).join("");
+  const events = Array.from({ length: 9000 }, (_, index) => ({
+    ...logs(`arrow-${index}`, 1, { session_id: "arrow" })[0],
+    log_message: maybe(text([...'\ufeffa"\nü😀'])),
+    service_name: maybe(text([..."ab "])),
+    duration_ms: maybe(random(1e6) / 7),
+    http_response_size: maybe((random(1e9) - 5e8) * 1e6),
+  }));
+  await server.send(events);
+  const names = ["_shard", "_seq", "log_message", "service_name", "duration_ms", "http_response_size", "geo_country"];
+  const path = `/v1/sessions/arrow?columns=timestamp,${names}`;
+  const read = async (/** @type {string} */ url) =>
+    readArrow(await (await server.request(`${url}&format=arrow`)).arrayBuffer());
+  /** @param {Record<string, any>[]} rows @param {(value: any) => number} time */
+  const values = (rows, time) =>
+    rows.map((row) => JSON.stringify([time(row.timestamp), ...names.map((name) => row[name])])).sort();
+  const rows = await read(path);
+  assert.equal(rows.length, events.length);
+  assert.deepEqual(
+    values(rows, (micros) => Math.floor(micros / 1000)),
+    values(await server.json(path), Date.parse),
+  );
+  assert.deepEqual(await read("/v1/sessions/absent?columns=id"), []);
+  await assert.rejects(read("/v1/sessions/arrow?columns=is_root"), /is_root has the unsupported type/);
 });
 
 test("console_dir serves the current files of that folder and nothing outside it", async (t) => {

@@ -5,7 +5,7 @@ import { LIST_COLUMNS, refOf, titleOf } from "../../lib/event.js";
 import { compact, duration, timestamp } from "../../lib/format.js";
 import { searchSql } from "../../lib/search.js";
 import { currentRange, parseTime, rangeSql } from "../../lib/time.js";
-import { link, param, setParams } from "../../lib/url.js";
+import { link, navigate, param, setParams } from "../../lib/url.js";
 import { watch } from "../../ui/controls.js";
 import { VirtualList } from "../../ui/list.js";
 import { empty, heading, linkButton, swatch, typeBadge } from "../../ui/parts.js";
@@ -48,6 +48,7 @@ export async function eventList(signal, onArrival) {
     }
   }
 
+  if (page.length === 0 && history.state?.isFirstView) await startIfNothingIsStored(signal);
   if (page.length === 0 && !tail) return empty("No events match", "Remove a filter or choose a longer time range.");
   list.show(page);
   tail?.start();
@@ -57,6 +58,12 @@ export async function eventList(signal, onArrival) {
     () => param("event") && list.select(list.items.find((event) => refOf(event) === param("event"))),
   );
   return [heading("Newest first", tail?.status, linkButton("Open in SQL", link("sql", { sql: statement() }))), list];
+}
+
+/** @param {AbortSignal} signal */
+async function startIfNothingIsStored(signal) {
+  const stored = await sql("SELECT event_type FROM events LIMIT 1", signal);
+  if (stored.length === 0) navigate(link("start"), { replace: true });
 }
 
 /** @param {Row} event */

@@ -3,7 +3,7 @@ import { flameLane, overview, ruler, spanAt, waterfallRow } from "../../charts/w
 import { h } from "../../lib/dom.js";
 import { isError, refOf, SUMMARY_COLUMNS, titleOf } from "../../lib/event.js";
 import { count, dateTime, duration, percent, plural } from "../../lib/format.js";
-import { lookup } from "../../lib/stream.js";
+import { lookup } from "../../lib/lookup.js";
 import { buildTrace, expanded, lanesOf, markCriticalPath, ownTimeShares } from "../../lib/trace.js";
 import { link, param, setParams } from "../../lib/url.js";
 import { detailsPanel, tabs, toggleButton, watch } from "../../ui/controls.js";

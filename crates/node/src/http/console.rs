@@ -3,6 +3,8 @@
 //! A path without a file extension is a view and gets `index.html`. All links are relative, so a reverse proxy may add
 //! a path prefix.
 
+mod preload;
+
 use std::path::Path;
 
 use axum::Router;
@@ -27,22 +29,27 @@ pub(super) fn routes() -> Router<Context> {
 
 async fn file(State(context): State<Context>, uri: Uri, request: HeaderMap) -> Response {
     let path = uri.path().strip_prefix("/console/").unwrap_or_default();
-    let name = if path.contains(['.', '/']) {
-        path
-    } else {
-        "index.html"
-    };
+    let is_view = !path.contains(['.', '/']);
+    let name = if is_view { "index.html" } else { path };
     let Some(content_type) = content_type(name) else {
         return StatusCode::NOT_FOUND.into_response();
     };
-    let Some(content) = read(&context.console_dir, name).await else {
+    let Some(mut content) = read(&context.console_dir, name).await else {
         return StatusCode::NOT_FOUND.into_response();
+    };
+    if is_view {
+        content = preload::add(&content, &context.console_dir, path).await;
+    }
+    // Browsers request the icon again whenever the URL changes.
+    let caching = match name {
+        "logo.svg" => "max-age=86400",
+        _ => "no-cache",
     };
     let etag = format!("\"{:016x}\"", xxhash_rust::xxh3::xxh3_64(&content));
     let headers = [
         (header::CONTENT_TYPE, content_type),
         (header::ETAG, &etag),
-        (header::CACHE_CONTROL, "no-cache"),
+        (header::CACHE_CONTROL, caching),
         (header::CONTENT_SECURITY_POLICY, security_policy(name)),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
         (header::X_FRAME_OPTIONS, "SAMEORIGIN"),
