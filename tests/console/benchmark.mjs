@@ -3,9 +3,10 @@ import assert from "node:assert/strict";
 import { availableParallelism } from "node:os";
 import { setTimeout as pause } from "node:timers/promises";
 import { parseArgs } from "node:util";
-import { listLength, settled, startBrowser, visit } from "./support/browser.mjs";
+import { listLength, startBrowser, visit } from "./support/browser.mjs";
 import { LARGE_TRACE, largeTrace, logs } from "./support/data.mjs";
 import { eventually, startServer } from "./support/server.mjs";
+import { startStopwatch } from "./support/stopwatch.mjs";
 
 const { values: options } = parseArgs({
   options: {
@@ -17,55 +18,26 @@ const { values: options } = parseArgs({
 });
 const server = await startServer({ flush_interval: "60s" });
 const { page, close } = await startBrowser();
+const stopwatch = await startStopwatch();
 
 /** @param {number[]} values @param {number} part */
 const percentile = (values, part) => Math.round(values.toSorted((a, b) => a - b)[Math.ceil(part * values.length) - 1]);
 
-// Marks the end of the first frame in which nothing is loading any more.
-await page.addInitScript(() => {
-  const observer = new MutationObserver(() => {
-    if (!document.querySelector("main") || document.querySelector('[aria-busy="true"]')) return;
-    observer.disconnect();
-    requestAnimationFrame(() => setTimeout(() => performance.mark("rendered")));
-  });
-  observer.observe(document, { subtree: true, attributeFilter: ["aria-busy"] });
-});
-
 /** From the start of the navigation until the data is on the screen, with an empty cache. @param {string} path */
 async function load(path) {
-  const times = [];
-  const devtools = await page.context().newCDPSession(page);
+  const loads = [];
   for (let run = 0; run < Number(options.runs); run++) {
-    await devtools.send("Network.clearBrowserCache");
     // The browser is still busy with its own start, or with the previous run.
     await pause(1000);
-    await page.goto(`${server.http}/console/${path}`);
-    times.push(
-      await page.evaluate(
-        () =>
-          new Promise((done) =>
-            new PerformanceObserver((marks) => done(marks.getEntries()[0].startTime)).observe({
-              type: "mark",
-              buffered: true,
-            }),
-          ),
-      ),
-    );
-    await settled(page);
+    loads.push(await stopwatch.load(`${server.http}/console/${path}`));
   }
-  return { median_ms: percentile(times, 0.5), max_ms: percentile(times, 1) };
+  const times = loads.map(({ ms }) => ms);
+  return { median_ms: percentile(times, 0.5), max_ms: percentile(times, 1), bytes: loads[0].bytes };
 }
 
 async function firstPage() {
   await server.send(logs("first", 200));
-  const times = await load("");
-  const bytes = await page.evaluate(() =>
-    performance
-      .getEntries()
-      .filter(({ name }) => name.includes("/console/"))
-      .reduce((sum, entry) => sum + entry.toJSON().transferSize, 0),
-  );
-  return { ...times, bytes };
+  return load("");
 }
 
 /** From before the request that sends an event until the end of the frame that adds it to the list. */
@@ -91,12 +63,15 @@ async function eventToScreen() {
   await Promise.all(requests);
   await eventually(async () => assert.equal(await latencies.evaluate((all) => all.length), requests.length * 20));
   const all = await latencies.jsonValue();
+  // The live tail would go on counting during the other measurements.
+  await page.goto("about:blank");
   return { events_per_second: 1000, events: all.length, p50_ms: percentile(all, 0.5), p99_ms: percentile(all, 0.99) };
 }
 
 async function trace() {
   await server.send(largeTrace(Number(options.spans)));
   const times = await load(`trace?id=${LARGE_TRACE}`);
+  await visit(page, server, "trace", { id: LARGE_TRACE });
   const framesPerSecond = await page.locator("ws-list").evaluate(async (list) => {
     const frames = 240;
     const start = await new Promise(requestAnimationFrame);
@@ -135,5 +110,5 @@ const result = {
   search: await search(),
 };
 console.log(JSON.stringify(result, null, 2));
-await close();
+await Promise.all([close(), stopwatch.close()]);
 await server.kill();

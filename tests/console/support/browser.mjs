@@ -11,15 +11,17 @@ const PACKAGES = join(TARGET, "foreign/browser/");
 /** @type {typeof import("playwright-core")} */
 const { chromium } = createRequire(PACKAGES)("playwright-core");
 
+export const CHROMIUM = {
+  executablePath: process.env.CHROMIUM ?? "/usr/bin/chromium",
+  args: ["--disable-gpu", "--disable-quic", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"],
+};
+
 /** @param {string} path of a file in an installed package */
 export const packaged = (path) => readFileSync(join(PACKAGES, "node_modules", path), "utf8");
 
 /** `close` fails if a script of the console threw or broke its content security policy. */
 export async function startBrowser() {
-  const browser = await chromium.launch({
-    executablePath: process.env.CHROMIUM ?? "/usr/bin/chromium",
-    args: ["--disable-gpu", "--disable-quic", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"],
-  });
+  const browser = await chromium.launch(CHROMIUM);
   const context = await browser.newContext({ viewport: { width: 1280, height: 800 }, timezoneId: "Europe/Berlin" });
   context.setDefaultTimeout(DEADLINE_MS);
   const page = await context.newPage();
