@@ -5,6 +5,7 @@
 //! `rewrite::expansion` bounds what the optimizer can make of that plan.
 
 mod dialect;
+mod positions;
 mod tokens;
 mod tree;
 

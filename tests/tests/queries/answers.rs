@@ -151,6 +151,30 @@ async fn limits_keep_the_right_groups() {
 }
 
 #[tokio::test]
+async fn groups_are_sorted_by_the_position_of_an_expression() {
+    let cases = [
+        (
+            "0 - sum(duration_ms) / count(*)",
+            "2 NULLS LAST LIMIT 1",
+            "n1,-7.0",
+        ),
+        ("max(upper(id)) || 'x'", "2 DESC, 1 LIMIT 1", "n4,4x"),
+        ("count(*) * 2", "2, 1 DESC LIMIT 1", "n4,2"),
+        (
+            "count(*) * 8 / sum(count(*)) OVER ()",
+            "2, 1 LIMIT 1",
+            "n1,2",
+        ),
+    ];
+    let cases = cases.map(|(value, order, expected)| {
+        let sql = format!("SELECT event_name, {value} FROM events GROUP BY 1 ORDER BY {order}");
+        (sql, expected)
+    });
+    let cases = Vec::from_iter(cases.iter().map(|(sql, rows)| (sql.as_str(), *rows)));
+    in_both_tiers(&chain(), |node| node.expect_rows(&cases)).await;
+}
+
+#[tokio::test]
 async fn conditions_on_self_joins_use_the_right_side() {
     let join = "events p RIGHT JOIN events c ON p.actor_id = c.session_id";
     in_both_tiers(&chain(), |node| {

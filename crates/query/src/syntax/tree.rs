@@ -85,7 +85,8 @@ impl VisitorMut for Normalizer {
         Flow::Continue(())
     }
 
-    fn post_visit_query(&mut self, _: &mut Query) -> Flow {
+    fn post_visit_query(&mut self, query: &mut Query) -> Flow {
+        super::positions::expand(query);
         let relations = self.queries.pop().map_or(0, |query| query.relations);
         let Some(name) = self.queries.last_mut().and_then(|outer| outer.names.pop()) else {
             return self.count_relations(relations);
