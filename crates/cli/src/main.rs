@@ -1,5 +1,6 @@
 //! The binary `watershed`: a node, and a client for everything else.
 
+mod allocator;
 mod columns;
 mod commands;
 mod hint;
@@ -26,19 +27,6 @@ use commands::{
 use commands::{manual, sql};
 use out::Failure;
 use target::Target;
-
-#[global_allocator]
-static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
-
-/// The allocator's settings; `MALLOC_CONF` overrides them. Archiving frees memory in blocks of all sizes: two arenas that return
-/// it within a second keep a small node small.
-#[expect(
-    unsafe_code,
-    reason = "jemalloc reads its settings from a symbol of this name"
-)]
-#[unsafe(export_name = "malloc_conf")]
-static ALLOCATOR_SETTINGS: &[u8; 70] =
-    b"narenas:2,dirty_decay_ms:1000,muzzy_decay_ms:0,background_thread:true\0";
 
 const EXAMPLES: &str = "Examples:
   watershed serve
