@@ -64,8 +64,10 @@ Description: store for traces, metrics, logs and product events
 /// The newest version of the C library whose symbols the binary uses.
 fn glibc_minor(binary: &Path) -> anyhow::Result<u32> {
     let headers = output(Command::new("objdump").arg("-p").arg(binary))?;
-    let versions = headers
-        .split_whitespace()
-        .filter_map(|name| name.strip_prefix("GLIBC_2.")?.parse().ok());
+    let versions = headers.split_whitespace().filter_map(|name| match name {
+        // Packed relocations.
+        "GLIBC_ABI_DT_RELR" => Some(36),
+        _ => name.strip_prefix("GLIBC_2.")?.parse().ok(),
+    });
     versions.max().context("the binary is not linked to glibc")
 }
