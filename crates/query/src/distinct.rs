@@ -3,7 +3,6 @@
 //! DataFusion groups by `x` in each partition, exchanges the groups and groups them again, so it
 //! stores and compares every string up to three times. Here a row passes when its hash is new.
 
-mod hashes;
 mod seen;
 
 use std::fmt;
@@ -28,7 +27,7 @@ use datafusion::physical_plan::{
 use futures::{StreamExt as _, TryStreamExt as _};
 use parking_lot::Mutex;
 
-use hashes::RowHasher;
+use crate::row_hashes::{self, RowHasher};
 use seen::Seen;
 
 type Plan = Arc<dyn ExecutionPlan>;
@@ -78,7 +77,7 @@ fn grouping(node: &Plan) -> Option<&AggregateExec> {
         && partial.limit_options().is_none()
         && partial.group_expr().is_single()
         && partial.schema() == last.schema()
-        && hashes::suits(&partial.schema());
+        && row_hashes::suits(&partial.schema());
     applies.then_some(partial)
 }
 

@@ -34,6 +34,7 @@ mod predicates;
 mod progress;
 mod remote;
 mod rewrite;
+mod row_hashes;
 mod search;
 mod session;
 mod shard_scan;

@@ -3,6 +3,9 @@
 //! A funnel keeps every event, so a partial aggregate reduces nothing: it only groups the events and
 //! copies them into lists. Partial aggregates remain where other nodes compute them.
 
+mod by_hash;
+mod groups;
+
 use std::sync::Arc;
 
 use datafusion::common::Result;
@@ -36,7 +39,7 @@ pub(crate) fn apply(plan: Plan) -> Result<Plan> {
             )?),
             partial.input_schema(),
         )?;
-        Ok(Transformed::yes(Arc::new(single) as Plan))
+        by_hash::or_unchanged(single).map(Transformed::yes)
     });
     Ok(plan?.data)
 }

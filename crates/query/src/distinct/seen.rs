@@ -5,14 +5,14 @@ use datafusion::common::Result;
 use datafusion::execution::memory_pool::MemoryReservation;
 use parking_lot::Mutex;
 
+use crate::row_hashes::Table;
+
 /// Threads rarely want the same table, and growing one needs little time and extra memory.
 const TABLES: usize = 64;
-/// Not zero: the kernel maps zeroed pages read-only at first, and a later write stalls all cores.
-const EMPTY: u128 = u128::MAX;
 
 #[derive(Debug)]
 pub(super) struct Seen {
-    tables: [Mutex<Table>; TABLES],
+    tables: [Mutex<Table<1>>; TABLES],
     memory: MemoryReservation,
 }
 
@@ -40,63 +40,15 @@ impl Seen {
                 continue;
             }
             let mut table = table.lock();
-            table.reserve(rows.len(), &self.memory)?;
-            // These loads do not depend on each other, so their cache misses overlap.
-            let first_slots = rows.iter().map(|row| table.slots[table.home(hashes[*row])]);
-            std::hint::black_box(first_slots.fold(0, |all, slot| all ^ slot));
+            table.prepare(rows.iter().map(|row| hashes[*row]), &self.memory)?;
             for row in rows {
                 // All hashes of a table have the same lowest bit, so clearing it loses nothing.
-                if table.insert(hashes[*row] & !1) {
+                if table.find_or_add(hashes[*row] & !1).is_none() {
                     is_new.set_bit(*row, true);
                 }
             }
         }
         Ok(BooleanArray::new(is_new.finish(), None))
-    }
-}
-
-/// Open addressing with linear probing. Slots are in the order of the hashes' high bits, so growing
-/// reads and writes memory sequentially.
-#[derive(Debug, Default)]
-struct Table {
-    /// A power of two, at most three quarters full.
-    slots: Vec<u128>,
-    len: usize,
-}
-
-impl Table {
-    fn home(&self, hash: u128) -> usize {
-        let home = ((hash >> 64) * self.slots.len() as u128) >> 64;
-        usize::try_from(home).expect("invariant: below the number of slots")
-    }
-
-    fn insert(&mut self, hash: u128) -> bool {
-        let mut index = self.home(hash);
-        while self.slots[index] != EMPTY {
-            if self.slots[index] == hash {
-                return false;
-            }
-            index = (index + 1) & (self.slots.len() - 1);
-        }
-        self.slots[index] = hash;
-        self.len += 1;
-        true
-    }
-
-    fn reserve(&mut self, more: usize, memory: &MemoryReservation) -> Result<()> {
-        let needed = (self.len + more) * 4 / 3 + 1;
-        if needed <= self.slots.len() {
-            return Ok(());
-        }
-        let count = needed.next_power_of_two();
-        memory.try_grow(count * size_of::<u128>())?;
-        let before = std::mem::replace(&mut self.slots, vec![EMPTY; count]);
-        self.len = 0;
-        for hash in before.iter().filter(|hash| **hash != EMPTY) {
-            self.insert(*hash);
-        }
-        memory.shrink(size_of_val(before.as_slice()));
-        Ok(())
     }
 }
 

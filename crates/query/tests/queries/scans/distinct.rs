@@ -3,9 +3,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use arrow::util::pretty::pretty_format_batches;
 use fastrand::Rng;
+use futures::TryStreamExt as _;
 use watershed_query::Engine;
-use watershed_schema::ShardId;
+use watershed_schema::{ShardId, TenantId};
 
 use super::cold::{Cold, LIMITS};
 use super::hot::Hot;
@@ -34,6 +36,11 @@ async fn distinct_values_are_counted_once() {
     let groups = pairs.chunk_by(|a, b| a.0 == b.0);
     let counts = Vec::from_iter(groups.map(|group| group.len().to_string()));
     let count = "SELECT count(DISTINCT actor_id) FROM events";
+    let explain = format!("EXPLAIN {count}");
+    let plans = engine.sql(&TenantId::default(), &explain, None).await;
+    let plans: Vec<_> = plans.unwrap().batches.try_collect().await.unwrap();
+    let plans = pretty_format_batches(&plans).unwrap().to_string();
+    assert!(plans.contains("SharedDistinct"), "{plans}");
     for (sql, expected) in [
         (
             "SELECT '' || count(DISTINCT actor_id) FROM events GROUP BY db_version ORDER BY db_version NULLS FIRST".to_owned(),

@@ -2,6 +2,8 @@
 //!
 //! Among a billion different rows, the chance that any two have the same hash is below 10⁻²⁰.
 
+mod table;
+
 use std::hash::{BuildHasher as _, RandomState};
 
 use arrow::array::{Array, AsArray as _, RecordBatch};
@@ -9,27 +11,29 @@ use arrow::datatypes::{DataType, Schema};
 use datafusion::common::{Result, internal_err};
 use xxhash_rust::xxh3::xxh3_128_with_seed;
 
+pub(crate) use table::Table;
+
 /// Whether rows can be hashed and have a string. Numbers alone are smaller than their hashes.
-pub(super) fn suits(schema: &Schema) -> bool {
+pub(crate) fn suits(schema: &Schema) -> bool {
     let is_text = |kind: &DataType| matches!(kind, DataType::Utf8 | DataType::Utf8View);
     let types = || schema.fields().iter().map(|field| field.data_type());
     types().any(is_text) && types().all(|kind| is_text(kind) || kind.primitive_width().is_some())
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct RowHasher {
+pub(crate) struct RowHasher {
     seed: u64,
 }
 
 impl RowHasher {
-    pub(super) fn random() -> Self {
+    pub(crate) fn random() -> Self {
         Self {
             seed: RandomState::new().hash_one(0),
         }
     }
 
     /// For each row, the sum of the hashes of its values. Each column has a seed of its own.
-    pub(super) fn of(self, rows: &RecordBatch) -> Result<Vec<u128>> {
+    pub(crate) fn of(self, rows: &RecordBatch) -> Result<Vec<u128>> {
         let mut sums = vec![0; rows.num_rows()];
         for (index, column) in rows.columns().iter().enumerate() {
             let seed = xxh3_128_with_seed(&index.to_le_bytes(), self.seed);
@@ -44,7 +48,7 @@ impl RowHasher {
                     &bytes[row * width..][..width]
                 });
             } else {
-                return internal_err!("DISTINCT cannot hash {}", column.data_type());
+                return internal_err!("cannot hash {}", column.data_type());
             }
         }
         Ok(sums)
