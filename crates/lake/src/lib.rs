@@ -24,9 +24,12 @@ pub use maintenance::orphans::{Logged, OrphanRule, Orphans};
 pub use read::cache::CACHE_BYTES_DEFAULT;
 pub use read::contents::{FileInfo, PartitionInfo, partitions};
 pub use read::filter_cache::FILTER_CACHE_BYTES_DEFAULT;
+pub use read::lookups::{FoundRows, RowLookup};
 pub use read::time_travel::{Moment, SnapshotInfo};
 pub use read::view::{FileOfView, View};
-pub use read::{FileFilter, FileOfShard, FileToRead, Pinned, ShardRows};
+pub use read::{
+    FileFilter, FileOfShard, FileToRead, ONLY_VALUE_KEY, Pinned, ShardRows, time_bounds,
+};
 pub use statistics::FileStatistics;
 pub use statistics::field_names::FieldNames;
 pub use storage::rest;

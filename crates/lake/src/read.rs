@@ -6,6 +6,7 @@ pub(crate) mod cache;
 pub(crate) mod contents;
 pub(crate) mod filter_cache;
 mod filters;
+pub(crate) mod lookups;
 pub(crate) mod manifests;
 mod parquet;
 mod scan_footer;
@@ -25,6 +26,7 @@ use crate::write::encoding;
 use crate::{EventTable, FileStatistics, LakeError, Watermark};
 
 pub use by_seq::{FileOfShard, ShardRows};
+pub use scan_footer::{ONLY_VALUE_KEY, time_bounds};
 
 /// Which files are wanted; what is empty means all.
 #[derive(Clone, Debug, Default)]

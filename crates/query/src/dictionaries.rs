@@ -2,6 +2,9 @@
 //!
 //! The lake marks such columns in each file's footer. Within a scan, any expression of one such
 //! column, `event_name ILIKE '%x%'` for example, is computed for the dictionary and looked up per row.
+//! A column with only one value in a file becomes a constant.
+
+mod repeated;
 
 use std::fmt;
 use std::hash::{Hash, Hasher};
@@ -10,11 +13,11 @@ use std::sync::Arc;
 use arrow::array::{Array as _, ArrayRef, AsArray as _, Int32Array, RecordBatch, new_null_array};
 use arrow::compute::{cast, concat, take};
 use arrow::datatypes::{DataType, FieldRef, Int32Type, Schema, SchemaRef};
-use datafusion::common::Result;
 use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::{Transformed, TreeNode as _, TreeNodeRecursion};
+use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::ColumnarValue;
-use datafusion::physical_expr::expressions::{CastExpr, Column};
+use datafusion::physical_expr::expressions::{CastExpr, Column, lit};
 use datafusion::physical_expr::utils::collect_columns;
 use datafusion::physical_expr_adapter::{
     DefaultPhysicalExprAdapter, PhysicalExprAdapter, PhysicalExprAdapterFactory,
@@ -22,19 +25,21 @@ use datafusion::physical_expr_adapter::{
 use datafusion::physical_expr_common::physical_expr::{is_dynamic_physical_expr, is_volatile};
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_optimizer::projection_pushdown::ProjectionPushdown;
-use datafusion::physical_plan::projection::{ProjectionExec, make_with_child};
+use datafusion::physical_plan::projection::{ProjectionExec, ProjectionExpr, make_with_child};
 use datafusion::physical_plan::union::UnionExec;
 use datafusion::physical_plan::{ExecutionPlan, PhysicalExpr};
 use parking_lot::Mutex;
+use watershed_lake::ONLY_VALUE_KEY;
 
 use crate::isolation::width;
+use crate::time_buckets;
 
 const RESULT_BYTES_MAX: usize = 256;
 
 type Expr = Arc<dyn PhysicalExpr>;
 type Plan = Arc<dyn ExecutionPlan>;
 
-/// Adapts expressions to each file, and moves casts to dictionaries into the scans.
+/// Adapts expressions to each file, and moves casts to dictionaries and rounded times into the scans.
 #[derive(Debug)]
 pub(crate) struct Dictionaries;
 
@@ -54,17 +59,31 @@ struct Adapter {
 
 impl PhysicalExprAdapter for Adapter {
     fn rewrite(&self, expr: Expr) -> Result<Expr> {
-        let rewritten = self.casts.rewrite(expr)?.transform_down(|part| {
+        let expr = expr.transform_down(|part| {
+            let text = self.only_value(&part).map(ScalarValue::from);
+            let value = text.or_else(|| time_buckets::only_bucket(&part, &self.file));
+            Ok(match value {
+                Some(value) => Transformed::yes(lit(value)),
+                None => Transformed::no(part),
+            })
+        })?;
+        let rewritten = self.casts.rewrite(expr.data)?.transform_down(|part| {
             Ok(match self.per_value(&part)? {
                 Some(faster) => Transformed::new(faster, true, TreeNodeRecursion::Jump),
                 None => Transformed::no(part),
             })
         });
-        Ok(rewritten?.data)
+        Ok(repeated::or_unchanged(rewritten?.data))
     }
 }
 
 impl Adapter {
+    fn only_value(&self, expr: &Expr) -> Option<&str> {
+        let name = expr.downcast_ref::<Column>()?.name();
+        let (_, field) = self.file.fields().find(name)?;
+        field.metadata().get(ONLY_VALUE_KEY).map(String::as_str)
+    }
+
     fn per_value(&self, expr: &Expr) -> Result<Option<Expr>> {
         let [column] = &Vec::from_iter(collect_columns(expr))[..] else {
             return Ok(None);
@@ -201,6 +220,7 @@ impl Hash for PerValue {
 /// DataFusion moves a projection below a union only if it removes columns.
 impl PhysicalOptimizerRule for Dictionaries {
     fn optimize(&self, plan: Plan, _: &ConfigOptions) -> Result<Plan> {
+        let plan = plan.transform_down(time_buckets::below_aggregate)?.data;
         Ok(plan.transform_down(below_union)?.data)
     }
 
@@ -215,7 +235,15 @@ impl PhysicalOptimizerRule for Dictionaries {
 
 fn below_union(node: Plan) -> Result<Transformed<Plan>> {
     let is_dictionary = |field: &FieldRef| matches!(field.data_type(), DataType::Dictionary(..));
-    if !node.is::<ProjectionExec>() || !node.schema().fields().iter().any(is_dictionary) {
+    let is_rounding =
+        |column: &ProjectionExpr| time_buckets::rounded_column(&column.expr).is_some();
+    let is_cheaper_in_scan = node
+        .downcast_ref::<ProjectionExec>()
+        .is_some_and(|projection| {
+            node.schema().fields().iter().any(is_dictionary)
+                || projection.expr().iter().any(is_rounding)
+        });
+    if !is_cheaper_in_scan {
         return Ok(Transformed::no(node));
     }
     let mut node = ProjectionPushdown::new().optimize(node, &ConfigOptions::new())?;

@@ -22,7 +22,7 @@ use datafusion::parquet::file::serialized_reader::SerializedPageReader;
 use futures::stream::{self, StreamExt as _};
 use object_store::ObjectStoreExt as _;
 use watershed_lake::storage::ObjectLocation;
-use watershed_lake::{FileToRead, Pinned};
+use watershed_lake::{FileToRead, FoundRows, Pinned, RowLookup};
 use watershed_memory::Reservation;
 use watershed_schema::Column;
 
@@ -64,10 +64,32 @@ pub(crate) async fn select(
             footer: &footer,
             values,
         };
-        Some((file.path.clone(), lookup.in_file().await?))
+        let key = RowLookup {
+            path: file.path.clone(),
+            column: *column,
+            values: values.clone(),
+        };
+        let found = pinned.rows_of(key, Box::pin(lookup.in_file())).await?;
+        Some((file.path.clone(), access_plan(&footer, &found)?))
     }));
     let found = stream::iter(lookups).buffer_unordered(CONCURRENT_FILES);
     found.filter_map(std::future::ready).collect().await
+}
+
+fn access_plan(footer: &ParquetMetaData, found: &FoundRows) -> Option<ParquetAccessPlan> {
+    let mut groups = Vec::new();
+    for (group, ranges) in footer.row_groups().iter().zip(found.iter()) {
+        let rows = usize::try_from(group.num_rows()).ok()?;
+        groups.push(match &ranges[..] {
+            [] => RowGroupAccess::Skip,
+            [all] if all.len() == rows => RowGroupAccess::Scan,
+            _ => RowGroupAccess::Selection(RowSelection::from_consecutive_ranges(
+                ranges.iter().cloned(),
+                rows,
+            )),
+        });
+    }
+    Some(ParquetAccessPlan::new(groups))
 }
 
 struct Lookup<'a> {
@@ -78,7 +100,7 @@ struct Lookup<'a> {
 }
 
 impl Lookup<'_> {
-    async fn in_file(&self) -> Option<ParquetAccessPlan> {
+    async fn in_file(&self) -> Option<FoundRows> {
         let mut groups = Vec::new();
         for (index, group) in self.footer.row_groups().iter().enumerate() {
             let chunk = group.column(self.leaf);
@@ -86,23 +108,17 @@ impl Lookup<'_> {
                 && chunk
                     .encodings()
                     .any(|used| used == Encoding::DELTA_BYTE_ARRAY);
+            let rows = usize::try_from(group.num_rows()).ok()?;
             // With one row group, the lake has already checked the Bloom filter.
             if self.footer.num_row_groups() > 1 && self.is_absent(chunk).await == Some(true) {
-                groups.push(RowGroupAccess::Skip);
+                groups.push(Vec::new());
             } else if is_prefixed {
-                let rows = usize::try_from(group.num_rows()).ok()?;
-                let ranges = self.in_group(index, rows).await?.into_iter();
-                let selection = RowSelection::from_consecutive_ranges(ranges, rows);
-                groups.push(if selection.selects_any() {
-                    RowGroupAccess::Selection(selection)
-                } else {
-                    RowGroupAccess::Skip
-                });
+                groups.push(self.in_group(index, rows).await?);
             } else {
-                groups.push(RowGroupAccess::Scan);
+                groups.push(Vec::from_iter(std::iter::once(0..rows)));
             }
         }
-        Some(ParquetAccessPlan::new(groups))
+        Some(groups.into())
     }
 
     async fn is_absent(&self, chunk: &ColumnChunkMetaData) -> Option<bool> {

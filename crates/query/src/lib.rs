@@ -42,6 +42,7 @@ mod single_phase;
 mod sql;
 mod syntax;
 mod table;
+mod time_buckets;
 mod time_travel;
 mod time_units;
 

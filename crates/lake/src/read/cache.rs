@@ -1,4 +1,5 @@
-//! In-memory caches of immutable files, by path: metadata, manifests, footers and Bloom filters.
+//! In-memory caches of immutable files, by path: metadata, manifests, footers, Bloom filters and
+//! the rows of ids.
 //!
 //! Paths contain an epoch or a UUID, so entries never become stale. Each kind has its own share, so
 //! that a large scan's footers do not evict the filters. Filters are here only if the
@@ -15,13 +16,14 @@ use tokio::sync::Semaphore;
 
 use crate::read::bloom::{BLOCK_BYTES, OfColumn, OfFile};
 use crate::read::filter_cache::{FilterCache, Key};
+use crate::read::lookups::{self, FoundRows, RowLookup};
 use crate::read::manifests::Entry;
 
 /// The default size.
 pub const CACHE_BYTES_DEFAULT: usize = 64 << 20;
 
-/// Of all bytes: a quarter for metadata, a quarter for footers, 3/16 for decoded manifests, the rest for filters.
-const SHARE: u64 = 4;
+/// The shares are counted in this many parts of the whole.
+const PARTS: u64 = 32;
 /// Beside the value: key, lists, counters.
 const ENTRY_BYTES: usize = 128;
 /// Approximate size of a decoded manifest list entry.
@@ -38,6 +40,7 @@ pub(crate) struct Cache {
     pub(crate) filters: Kept<(String, &'static str), Arc<OfColumn>>,
     pub(crate) manifest_lists: Kept<String, Arc<[ManifestFile]>>,
     pub(crate) manifests: Kept<String, Arc<[Entry]>>,
+    pub(crate) lookups: Kept<RowLookup, FoundRows>,
     pub(crate) disk: Option<Arc<FilterCache>>,
     /// Permits of a KiB each for filters that are read to be put onto the disk.
     pub(crate) loads: Arc<Semaphore>,
@@ -52,9 +55,7 @@ impl Default for Cache {
 impl Cache {
     /// Keeps about `bytes_max` at most; with 0, nothing.
     pub(crate) fn new(bytes_max: usize) -> Self {
-        let bytes_max = bytes_max as u64;
-        let quarter = bytes_max / SHARE;
-        let part = quarter / SHARE;
+        let part = bytes_max as u64 / PARTS;
         let metadata =
             Kept::builder().weigher(|path: &String, bytes: &Bytes| weight(path, bytes.len()));
         let footers = Kept::builder().weigher(|path: &String, footer: &Arc<ParquetMetaData>| {
@@ -71,14 +72,18 @@ impl Cache {
             .weigher(|path: &String, list: &Arc<[ManifestFile]>| {
                 weight(path, list.len() * LIST_ENTRY_BYTES)
             });
+        let lookups = Kept::builder()
+            .eviction_policy(EvictionPolicy::lru())
+            .weigher(|lookup: &RowLookup, rows: &FoundRows| {
+                weight(&lookup.path, lookups::bytes_of(lookup, rows))
+            });
         Self {
-            metadata: metadata.max_capacity(quarter).build(),
-            footers: footers.max_capacity(quarter).build(),
-            filters: filters
-                .max_capacity(bytes_max - 2 * quarter - 3 * part)
-                .build(),
-            manifest_lists: manifest_lists.max_capacity(part / 2).build(),
-            manifests: manifests.max_capacity(5 * part / 2).build(),
+            metadata: metadata.max_capacity(5 * part).build(),
+            footers: footers.max_capacity(14 * part).build(),
+            filters: filters.max_capacity(6 * part).build(),
+            manifest_lists: manifest_lists.max_capacity(part).build(),
+            manifests: manifests.max_capacity(5 * part).build(),
+            lookups: lookups.max_capacity(part).build(),
             disk: None,
             loads: Arc::new(Semaphore::new(LOADED_KIB_MAX as usize)),
         }
@@ -144,7 +149,7 @@ mod tests {
                 .await;
         }
         let held = cache.bytes().await;
-        assert!((20_000..=40_000).contains(&held), "{held}");
+        assert!((10_000..=40_000).contains(&held), "{held}");
         let none = Cache::new(0);
         none.metadata
             .insert("m".to_owned(), Bytes::from_static(b"x"))

@@ -2,7 +2,8 @@
 //!
 //! Nine of ten columns of a file are usually empty. Readers treat a missing column as null, and
 //! column chunks have absolute offsets, so a footer without them describes the same rows in a tenth
-//! of the memory. Its Arrow schema also marks the string columns to read as dictionaries.
+//! of the memory. Its Arrow schema also marks the string columns to read as dictionaries,
+//! and those with one value in all rows, which need not be read at all, and it has the time bounds.
 
 use std::sync::Arc;
 
@@ -14,6 +15,7 @@ use parquet::file::metadata::{
     ColumnChunkMetaData, FileMetaData, KeyValue, ParquetMetaData, ParquetMetaDataBuilder,
     RowGroupMetaData,
 };
+use parquet::file::statistics::Statistics;
 use parquet::schema::types::{SchemaDescriptor, Type};
 use watershed_schema::Column;
 use watershed_schema::arrow::schema_of;
@@ -21,6 +23,12 @@ use watershed_schema::arrow::schema_of;
 use crate::statistics::field_names::FOOTER_KEY;
 use crate::statistics::footer::is_all_null;
 use crate::write::encoding::FILTERED;
+
+/// The key, in the metadata of a field, of the string that all rows of the file have.
+pub const ONLY_VALUE_KEY: &str = "watershed.only_value";
+
+/// The key, in the metadata of the schema, of the first and the last `timestamp`.
+const TIME_BOUNDS_KEY: &str = "watershed.time_bounds";
 
 /// The compressed size up to which a dictionary is worth keeping.
 const DICTIONARY_BYTES_MAX: i64 = 16 << 10;
@@ -93,19 +101,62 @@ fn arrow_schema(schema: &SchemaDescriptor, groups: &[RowGroupMetaData]) -> Resul
                 .all(|group| has_small_dictionary(group.column(leaf)))
         {
             let (keys, values) = (DataType::Int32, DataType::Utf8);
-            *field = Arc::new(Field::new_dictionary(
-                column.name(),
-                keys,
-                values,
-                field.is_nullable(),
-            ));
-        } else if ours.data_type() == field.data_type() {
+            let only = only_value(groups, leaf).map(|value| (ONLY_VALUE_KEY.into(), value.into()));
+            let keyed = Field::new_dictionary(column.name(), keys, values, field.is_nullable());
+            *field = Arc::new(keyed.with_metadata(only.into_iter().collect()));
+        } else if is_same_type(ours.data_type(), field.data_type()) {
             // Any difference, even in metadata, would add a cast.
             *field = ours;
         }
     }
-    let encoded = encode_arrow_schema(&Schema::new(fields));
+    let time = schema_of(&[Column::Timestamp]);
+    let times = fields.iter().position(|field| *field == time.fields()[0]);
+    let times = times.and_then(|leaf| bounds(groups, leaf));
+    let times = times.map(|(first, last)| (TIME_BOUNDS_KEY.into(), format!("{first} {last}")));
+    let schema = Schema::new_with_metadata(fields, times.into_iter().collect());
+    let encoded = encode_arrow_schema(&schema);
     Ok(KeyValue::new(ARROW_SCHEMA_META_KEY.to_owned(), encoded))
+}
+
+/// The first and the last `timestamp` of a file in microseconds, if every row has one. The schema is
+/// that of [`crate::Pinned::scan_footer`].
+#[must_use]
+pub fn time_bounds(file: &Schema) -> Option<(i64, i64)> {
+    let (first, last) = file.metadata().get(TIME_BOUNDS_KEY)?.split_once(' ')?;
+    first.parse().ok().zip(last.parse().ok())
+}
+
+fn bounds(groups: &[RowGroupMetaData], leaf: usize) -> Option<(i64, i64)> {
+    let all = (i64::MAX, i64::MIN);
+    groups.iter().try_fold(all, |(first, last), group| {
+        match group.column(leaf).statistics()? {
+            Statistics::Int64(of) if of.null_count_opt() == Some(0) => {
+                Some((first.min(*of.min_opt()?), last.max(*of.max_opt()?)))
+            }
+            _ => None,
+        }
+    })
+}
+
+/// Equal bounds prove the value even if the writer truncates long ones.
+fn only_value(groups: &[RowGroupMetaData], leaf: usize) -> Option<&str> {
+    let mut values = groups.iter().map(|group| {
+        let statistics = group.column(leaf).statistics()?;
+        let min = statistics.min_bytes_opt()?;
+        (statistics.null_count_opt() == Some(0) && statistics.max_bytes_opt() == Some(min))
+            .then_some(min)
+    });
+    let first = values.next()??;
+    let is_same = values.all(|value| value == Some(first));
+    str::from_utf8(first).ok().filter(|_| is_same)
+}
+
+/// The two spell the time zone UTC differently.
+fn is_same_type(ours: &DataType, stored: &DataType) -> bool {
+    match (ours, stored) {
+        (DataType::Timestamp(unit, Some(_)), DataType::Timestamp(other, Some(_))) => unit == other,
+        _ => ours == stored,
+    }
 }
 
 fn has_small_dictionary(chunk: &ColumnChunkMetaData) -> bool {

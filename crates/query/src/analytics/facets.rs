@@ -22,7 +22,8 @@ const BUCKETS_MAX: u16 = 1000;
 /// The histogram counts one integer per event: its bucket times `FLAGS`, plus these bits.
 const ERROR: i64 = 1;
 const SUCCESS: i64 = 2;
-const FLAGS: i64 = 4;
+const FLAG_BITS: u32 = 2;
+const FLAGS: i64 = 1 << FLAG_BITS;
 const _: () = assert!(
     BUCKETS_MAX as i64 * FLAGS <= VALUES_MAX as i64,
     "the histogram must be exact"
@@ -197,9 +198,9 @@ impl Histogram {
     fn key(self) -> String {
         let Self { start_us, width_us } = self;
         format!(
-            "(CAST(timestamp AS BIGINT) - ({start_us})) / {width_us} * {FLAGS} \
-             + (({ERROR} * CAST((outcome = 'error') IS TRUE AS BIGINT) + {SUCCESS} * CAST((outcome = 'success') IS TRUE AS BIGINT)) \
-             | ({ERROR} * CAST((log_level IN ('error', 'fatal')) IS TRUE AS BIGINT)))"
+            "(((CAST(timestamp AS BIGINT) - ({start_us})) / {width_us}) << {FLAG_BITS}) \
+             | ({ERROR} * CAST((outcome = 'error') IS TRUE AS BIGINT) + {SUCCESS} * CAST((outcome = 'success') IS TRUE AS BIGINT)) \
+             | ({ERROR} * CAST((log_level IN ('error', 'fatal')) IS TRUE AS BIGINT))"
         )
     }
 

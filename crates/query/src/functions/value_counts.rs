@@ -23,6 +23,8 @@ use serde::{Deserialize, Serialize};
 pub(crate) const VALUES_MAX: usize = 4096;
 /// Longer values count in the total but are not listed.
 const VALUE_BYTES_MAX: usize = 1024;
+/// Counters per value while a batch is counted.
+const LANES: usize = 4;
 
 /// The frequent values of a field.
 #[derive(Debug, Serialize, Deserialize)]
@@ -128,20 +130,36 @@ fn tally<T: ArrowPrimitiveType>(
     size: usize,
     index: impl Fn(T::Native) -> usize,
 ) -> Vec<u64> {
-    let mut counts = vec![0; size];
-    let add = |value| counts[index(value)] += 1;
-    if values.null_count() == 0 {
-        values.values().iter().copied().for_each(add);
-    } else {
-        values.iter().flatten().for_each(add);
+    if size == 1 {
+        return vec![(values.len() - values.null_count()) as u64];
     }
-    counts
+    // Neighbours are often equal, and each addition to a counter waits for the one before.
+    let mut lanes = vec![[0_u64; LANES]; size];
+    if values.null_count() == 0 {
+        let (chunks, rest) = values.values().as_chunks::<LANES>();
+        for chunk in chunks {
+            (0..LANES).for_each(|lane| lanes[index(chunk[lane])][lane] += 1);
+        }
+        rest.iter().for_each(|value| lanes[index(*value)][0] += 1);
+    } else {
+        for (row, value) in values.iter().flatten().enumerate() {
+            lanes[index(value)][row % LANES] += 1;
+        }
+    }
+    lanes.iter().map(|lanes| lanes.iter().sum()).collect()
 }
 
 impl Accumulator for Counter {
     fn update_batch(&mut self, arguments: &[ArrayRef]) -> Result<()> {
         let values = &arguments[0];
-        let present = values.len() - values.logical_null_count();
+        let nulls = match values.as_any_dictionary_opt() {
+            // The general method looks up every key.
+            Some(dictionary) if dictionary.values().logical_null_count() == 0 => {
+                values.null_count()
+            }
+            _ => values.logical_null_count(),
+        };
+        let present = values.len() - nulls;
         if present == 0 {
             return Ok(());
         }

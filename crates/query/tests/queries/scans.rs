@@ -2,6 +2,7 @@
 
 use crate::support::cold;
 
+mod constants;
 mod distinct;
 mod hot;
 mod lookups;
