@@ -170,6 +170,7 @@ fn cpu_us(subject: &Subject) -> anyhow::Result<f64> {
 
 async fn measure(subject: &Subject, client: &Client, sql: &str) -> anyhow::Result<Value> {
     procfs::forget_peak(subject.pid)?;
+    let cold = cpu_us(subject)?;
     let result = client.query(sql).await?;
     let (began, before, mut runs) = (Instant::now(), cpu_us(subject)?, 0.0);
     while began.elapsed() < MEASURED {
@@ -178,6 +179,7 @@ async fn measure(subject: &Subject, client: &Client, sql: &str) -> anyhow::Resul
     }
     Ok(json!({
         "sql": sql,
+        "first_cpu_ms": (before - cold) / 1e3,
         "cpu_ms": (cpu_us(subject)? - before) / 1e3 / runs,
         "wall_ms": began.elapsed().as_secs_f64() * 1e3 / runs,
         "peak_bytes": procfs::peak_bytes(subject.pid),
