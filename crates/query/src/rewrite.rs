@@ -10,6 +10,7 @@ pub(crate) mod join_filters;
 mod multisets;
 mod numbers;
 pub(crate) mod patterns;
+pub(crate) mod projections;
 mod subqueries;
 mod times;
 pub(crate) mod top_groups;

@@ -15,6 +15,7 @@ use datafusion::optimizer::{Optimizer, OptimizerConfig, OptimizerRule};
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_optimizer::combine_partial_final_agg::CombinePartialFinalAggregate;
 use datafusion::physical_optimizer::optimizer::PhysicalOptimizer;
+use datafusion::physical_optimizer::projection_pushdown::ProjectionPushdown;
 use datafusion::physical_plan::{ExecutionPlan, execute_stream};
 use datafusion::prelude::{DataFrame, SessionConfig, SessionContext};
 use watershed_memory::Reservation;
@@ -26,6 +27,7 @@ use crate::functions::{self, JsonOperators};
 use crate::isolation::pool::QueryPool;
 use crate::isolation::{Scope, batch_size, check_cancelled, checkpoint, threads};
 use crate::rewrite::join_filters::BelowJoins;
+use crate::rewrite::projections::UnlessOneStream;
 use crate::rewrite::top_groups;
 use crate::rewrite::unique_keys::{DEPENDENT_RULES, ForgetWrongKeys};
 use crate::{Engine, rewrite, single_phase};
@@ -96,6 +98,8 @@ fn physical_rules() -> Vec<Arc<dyn PhysicalOptimizerRule + Send + Sync>> {
         rules.push(Arc::new(StopIfCancelled) as _);
         rules.push(if rule.name().starts_with("FilterPushdown") {
             Arc::new(BelowJoins(rule))
+        } else if rule.name() == ProjectionPushdown::new().name() {
+            Arc::new(UnlessOneStream)
         } else {
             rule
         });
