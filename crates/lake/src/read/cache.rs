@@ -136,7 +136,7 @@ mod tests {
 
     #[tokio::test]
     async fn cache_stays_within_its_limit() {
-        let cache = Cache::new(40_000);
+        let cache = Cache::new(64_000);
         for n in 0..100 {
             cache
                 .metadata
@@ -149,7 +149,8 @@ mod tests {
                 .await;
         }
         let held = cache.bytes().await;
-        assert!((10_000..=40_000).contains(&held), "{held}");
+        // The shares of these two kinds add up to 22 000 bytes.
+        assert!((20_000..=22_000).contains(&held), "{held}");
         let none = Cache::new(0);
         none.metadata
             .insert("m".to_owned(), Bytes::from_static(b"x"))
