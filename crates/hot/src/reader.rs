@@ -28,6 +28,12 @@ pub(crate) fn meta(connection: &Connection, key: &str) -> Result<Option<Bytes>, 
     Ok(value.optional()?.map(Bytes::from))
 }
 
+/// An entry's number that is kept in `meta`.
+pub(crate) fn meta_lsn(connection: &Connection, key: &str) -> Result<Option<Lsn>, HotError> {
+    let kept = meta(connection, key)?;
+    Ok(kept.and_then(|bytes| Some(Lsn(u64::from_le_bytes(*bytes.first_chunk()?)))))
+}
+
 pub(crate) fn last(connection: &Connection) -> Result<Option<(Lsn, Term)>, HotError> {
     let last = connection.query_row(
         "SELECT lsn, term FROM log ORDER BY lsn DESC LIMIT 1",

@@ -6,14 +6,20 @@
 //! A checkpoint needs space for a second copy of the write-ahead log, and one that fails keeps the
 //! space it has taken. On a nearly full disk the log is therefore kept short, and a checkpoint runs
 //! only if it fits.
+//!
+//! Purged rows stay in free pages and in the write-ahead log. After a deletion the file is therefore
+//! scrubbed: it is rebuilt, or if it is too large for that, all free pages are released. A
+//! checkpoint then truncates the write-ahead log.
 
-use std::time::Duration;
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
 
 use rusqlite::Connection;
 use rusqlite::config::DbConfig;
+use watershed_schema::Lsn;
 
-use crate::HotError;
 use crate::file::{Files, PAGE_BYTES};
+use crate::{HotError, reader, writer};
 
 /// A disk with less free space is nearly full.
 const TIGHT_BYTES: u64 = 256 << 20;
@@ -23,17 +29,26 @@ const TIGHT_WAL_BYTES: u64 = 128 << 10;
 const CHECKPOINT_PAGES: u32 = 1_000;
 /// Pages released in one step, which an append may have to wait for.
 const STEP_PAGES_MAX: u64 = 128;
-/// A file without `auto_vacuum` is rebuilt once, in memory, when it holds no more than this.
+/// A file is rebuilt in memory, and only if it holds no more than this.
 const REBUILD_BYTES_MAX: u64 = 64 << 20;
 /// The longest wait of a checkpoint for readers.
 const READER_WAIT: Duration = Duration::from_millis(50);
 const BUSY_WAIT: Duration = Duration::from_secs(5);
+/// The pause after a scrub that found no space, or readers in its way.
+const SCRUB_RETRY: Duration = Duration::from_secs(1);
+/// Name in `meta` of the last entry of which nothing remains.
+const SCRUBBED: &str = "hot.scrubbed";
 
 /// Space management of one file, run by its writer thread.
 pub(crate) struct Space {
     pub(crate) files: Files,
     is_tight: bool,
     is_shrinking: bool,
+    /// The entries up to which the file is to be scrubbed once they are purged.
+    scrubs: BTreeSet<Lsn>,
+    /// The last of them that is in no page any more, but may be in the write-ahead log.
+    released: Option<Lsn>,
+    scrub_at: Instant,
 }
 
 impl Space {
@@ -42,12 +57,22 @@ impl Space {
             files,
             is_tight: false,
             is_shrinking: false,
+            scrubs: BTreeSet::new(),
+            released: None,
+            scrub_at: Instant::now(),
         }
     }
 
-    /// Whether [`Space::step`] has more to do without another write.
-    pub(crate) fn is_shrinking(&self) -> bool {
-        self.is_shrinking
+    /// The time after which [`Space::step`] has more to do without another write.
+    pub(crate) fn pause(&self) -> Option<Duration> {
+        if self.is_shrinking {
+            return Some(Duration::ZERO);
+        }
+        (!self.scrubs.is_empty()).then_some(SCRUB_RETRY)
+    }
+
+    pub(crate) fn request_scrub(&mut self, lsn: Lsn) {
+        self.scrubs.insert(lsn);
     }
 
     /// Does a bounded amount of work. A failure changes no data; the next purge tries again.
@@ -81,7 +106,49 @@ impl Space {
                 self.checkpoint(connection)?;
             }
         }
+        let has_scrubs = !self.scrubs.is_empty() && !self.is_shrinking;
+        if has_scrubs && (has_purged || Instant::now() >= self.scrub_at) {
+            self.scrub_at = Instant::now() + SCRUB_RETRY;
+            self.scrub(connection)?;
+        }
         Ok(())
+    }
+
+    /// Advances the scrub of entries that are purged by now.
+    fn scrub(&mut self, connection: &Connection) -> Result<(), HotError> {
+        let done = reader::meta_lsn(connection, SCRUBBED)?;
+        self.scrubs.retain(|lsn| Some(*lsn) > done);
+        let last = reader::meta_lsn(connection, crate::store::PURGED)?;
+        let Some(&purged) = self.scrubs.iter().rfind(|lsn| Some(**lsn) <= last) else {
+            return Ok(());
+        };
+        if self.released != Some(purged) {
+            if !self.rebuild(connection)? && number(connection, "freelist_count")? > 0 {
+                self.is_shrinking = self.shrink(connection)?;
+                if number(connection, "freelist_count")? > 0 {
+                    return Ok(());
+                }
+            }
+            self.released = Some(purged);
+        }
+        if self.checkpoint(connection)? {
+            writer::put_meta(connection, SCRUBBED, &purged.0.to_le_bytes())?;
+            self.scrubs.retain(|lsn| *lsn > purged);
+        }
+        Ok(())
+    }
+
+    /// Writes the file again without anything that was deleted; `false` if it is too large for that.
+    fn rebuild(&self, connection: &Connection) -> Result<bool, HotError> {
+        let pages = number(connection, "page_count")? - number(connection, "freelist_count")?;
+        let bytes_max = REBUILD_BYTES_MAX.min(self.files.available_bytes() / 2);
+        let fits = pages * u64::from(PAGE_BYTES) <= bytes_max;
+        if fits {
+            connection.execute_batch(
+                "PRAGMA temp_store = MEMORY; PRAGMA auto_vacuum = INCREMENTAL; VACUUM",
+            )?;
+        }
+        Ok(fits)
     }
 
     /// Releases some free pages; returns whether more are left.
@@ -92,12 +159,7 @@ impl Space {
         }
         let available = self.files.available_bytes();
         if number(connection, "auto_vacuum")? == 0 {
-            let used = (number(connection, "page_count")? - free) * u64::from(PAGE_BYTES);
-            if used <= REBUILD_BYTES_MAX.min(available / 2) {
-                connection.execute_batch(
-                    "PRAGMA temp_store = MEMORY; PRAGMA auto_vacuum = INCREMENTAL; VACUUM",
-                )?;
-            }
+            self.rebuild(connection)?;
             return Ok(false);
         }
         // Pages that are moved pass through the write-ahead log.
@@ -108,16 +170,18 @@ impl Space {
         Ok(free > pages)
     }
 
-    /// Moves the write-ahead log into the file and truncates both, if there is space for that.
-    fn checkpoint(&self, connection: &Connection) -> Result<(), HotError> {
+    /// Moves the write-ahead log into the file and truncates both; `false` if space is short or readers are in the way.
+    fn checkpoint(&self, connection: &Connection) -> Result<bool, HotError> {
         let bytes = number(connection, "page_count")? * u64::from(PAGE_BYTES);
         if bytes.saturating_sub(self.files.main_bytes()) > self.files.available_bytes() {
-            return Ok(());
+            return Ok(false);
         }
         connection.busy_timeout(READER_WAIT)?;
-        let done = connection.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |_| Ok(()));
+        let is_busy = connection.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |row| {
+            row.get::<_, bool>(0)
+        });
         connection.busy_timeout(BUSY_WAIT)?;
-        Ok(done?)
+        Ok(!is_busy?)
     }
 }
 

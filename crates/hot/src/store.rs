@@ -23,6 +23,8 @@ const WAL_BYTES_MAX: u32 = 32 << 20;
 
 /// Name in `meta` of the first number that is still here.
 pub(crate) const FIRST_SEQ: &str = "hot.first_seq";
+/// Name in `meta` of the last entry that was purged. Earlier releases did not keep it.
+pub(crate) const PURGED: &str = "hot.purged";
 
 /// Heads have their own table: a lookup reads all of them (1.4 MB for a million events), and next to its
 /// payload each would cost a page or two.
@@ -132,6 +134,18 @@ impl Store {
     /// Like [`Store::purge_upto_inclusive`], without waiting.
     pub fn purge(&self, lsn: Lsn, done: Done) {
         self.inner.queue.push(Write::PurgeUpto(lsn), done);
+    }
+
+    /// Removes all remains of the entries up to and including `lsn` from the files, as soon as they
+    /// are purged. The request is not durable; repeating one that was carried out costs nothing.
+    pub fn scrub(&self, lsn: Lsn) {
+        self.inner.queue.push(Write::Scrub(lsn), Box::new(drop));
+    }
+
+    /// Free space on its disk.
+    #[must_use]
+    pub fn available_bytes(&self) -> u64 {
+        self.inner.files.available_bytes()
     }
 
     /// Installs a snapshot in one transaction: removes entries up to and including `base.lsn`, continues
@@ -288,6 +302,8 @@ fn prepare(connection: &Connection) -> Result<(), HotError> {
     }
     connection.pragma_update(None, "journal_mode", "WAL")?;
     connection.pragma_update(None, "synchronous", "FULL")?;
+    // Zeroes deleted rows in pages that are written anyway.
+    connection.pragma_update(None, "secure_delete", "FAST")?;
     connection.pragma_update(None, "journal_size_limit", WAL_BYTES_MAX)?;
     if is_new {
         let transaction = connection.unchecked_transaction()?;

@@ -8,6 +8,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::{Condvar, Mutex, MutexGuard};
@@ -27,6 +28,7 @@ pub(crate) enum Write {
     PurgeUpto(Lsn),
     PutMeta(String, Bytes),
     Install(Base, Vec<(String, Bytes)>),
+    Scrub(Lsn),
 }
 
 impl Write {
@@ -38,7 +40,7 @@ impl Write {
                 .iter()
                 .map(|(key, value)| key.len() + value.len())
                 .sum(),
-            Self::TruncateFrom(_) | Self::PurgeUpto(_) => 0,
+            Self::TruncateFrom(_) | Self::PurgeUpto(_) | Self::Scrub(_) => 0,
         }
     }
 }
@@ -90,7 +92,7 @@ impl Queue {
         if state.closed {
             return Some(HotError::Closed);
         }
-        let over = state.bytes > 0 && state.bytes + bytes > self.bytes_max;
+        let over = bytes > 0 && state.bytes > 0 && state.bytes + bytes > self.bytes_max;
         over.then_some(HotError::Busy {
             waiting: state.bytes,
             limit: self.bytes_max,
@@ -102,11 +104,15 @@ impl Queue {
         self.wake.notify_one();
     }
 
-    /// Takes all queued writes; `None` when the queue is closed and empty.
-    fn take(&self, wait: bool) -> Option<Vec<(Write, Done)>> {
+    /// Takes all queued writes, waiting for at most `pause`; `None` when the queue is closed and empty.
+    fn take(&self, pause: Option<Duration>) -> Option<Vec<(Write, Done)>> {
         let mut state = self.state();
-        let idle = |state: &mut State| wait && state.waiting.is_empty() && !state.closed;
-        self.wake.wait_while(&mut state, idle);
+        let idle = |state: &mut State| state.waiting.is_empty() && !state.closed;
+        if let Some(pause) = pause {
+            self.wake.wait_while_for(&mut state, idle, pause);
+        } else {
+            self.wake.wait_while(&mut state, idle);
+        }
         state.bytes = 0;
         let taken: Vec<_> = state.waiting.drain(..).collect();
         (!taken.is_empty() || !state.closed).then_some(taken)
@@ -125,7 +131,7 @@ pub(crate) fn run(
     queue: &Arc<Queue>,
 ) {
     space.step(&connection, true);
-    while let Some(group) = queue.take(!space.is_shrinking()) {
+    while let Some(group) = queue.take(space.pause()) {
         let (writes, dones): (Vec<_>, Vec<_>) = group.into_iter().unzip();
         let result = commit(&mut connection, &writes, next_seq)
             .and_then(|reached| space.files.check().map(|()| reached));
@@ -140,6 +146,11 @@ pub(crate) fn run(
         dones
             .into_iter()
             .for_each(|done| done(result.clone().map(drop)));
+        for write in &writes {
+            if let Write::Scrub(lsn) = write {
+                space.request_scrub(*lsn);
+            }
+        }
         let purges = |write: &Write| matches!(write, Write::PurgeUpto(_) | Write::Install(..));
         space.step(&connection, writes.iter().any(purges));
     }
@@ -162,6 +173,7 @@ fn commit(
             Write::PurgeUpto(lsn) => purge(&transaction, *lsn, next_seq)?,
             Write::PutMeta(key, value) => put_meta(&transaction, key, value)?,
             Write::Install(base, values) => next_seq = install(&transaction, *base, values)?,
+            Write::Scrub(_) => {}
         }
     }
     transaction.commit()?;
@@ -212,6 +224,9 @@ fn truncate(connection: &Connection, lsn: Lsn, next_seq: Seq) -> Result<Seq, Hot
 
 /// The numbering must survive an empty log, so the end of what is purged is kept.
 fn purge(connection: &Connection, lsn: Lsn, next_seq: Seq) -> Result<(), HotError> {
+    if reader::meta_lsn(connection, crate::store::PURGED)? < Some(lsn) {
+        put_meta(connection, crate::store::PURGED, &lsn.0.to_le_bytes())?;
+    }
     let lsn = lsn.0.cast_signed();
     connection.execute("DELETE FROM log WHERE lsn <= ?1", [lsn])?;
     connection.execute("DELETE FROM heads WHERE lsn <= ?1", [lsn])?;
@@ -246,7 +261,7 @@ fn install(
     reader::next_seq(connection)
 }
 
-fn put_meta(connection: &Connection, key: &str, value: &[u8]) -> Result<(), HotError> {
+pub(crate) fn put_meta(connection: &Connection, key: &str, value: &[u8]) -> Result<(), HotError> {
     let mut statement =
         connection.prepare_cached("INSERT OR REPLACE INTO meta (key, value) VALUES (?1, ?2)")?;
     statement.execute(params![key, value])?;

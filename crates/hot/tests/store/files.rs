@@ -131,3 +131,51 @@ fn inspect_reads_a_write_ahead_log_without_its_index() {
     assert_eq!(summary.unwrap().unwrap().next_seq, Seq(3));
     assert_eq!(copy.path().read_dir().unwrap().count(), 2);
 }
+
+/// Purges a marked entry before `later_bytes` of other entries, and waits until no file contains it.
+fn assert_scrubbed(later_bytes: usize) {
+    const MARKER: &str = "zQ7xK2vW9pL4mJ8r";
+    let folder = tempfile::tempdir().unwrap();
+    let has_marker = || {
+        let mut grep = Command::new("grep");
+        let found = grep.args(["-rqF", MARKER]).arg(folder.path()).status();
+        found.unwrap().success()
+    };
+    let record = |lsn, payload: String| LogRecord {
+        lsn: Lsn(lsn),
+        term: Term(1),
+        kind: EntryKind::Staged,
+        payload: payload.into(),
+    };
+    let store = open(folder.path());
+    let marked = [MARKER.repeat(10_000), MARKER.to_owned()];
+    write(
+        &store,
+        (1..)
+            .zip(marked)
+            .map(|(lsn, text)| record(lsn, text))
+            .collect(),
+    )
+    .unwrap();
+    store.scrub(Lsn(2));
+    let later = record(3, "-".repeat(later_bytes));
+    write(&store, vec![later.clone()]).unwrap();
+    assert!(has_marker());
+    store.purge_upto_inclusive(Lsn(2)).unwrap();
+    let deadline = Instant::now() + Duration::from_secs(60);
+    while has_marker() {
+        assert!(Instant::now() < deadline, "the marker stays");
+        std::thread::sleep(Duration::from_millis(50));
+    }
+    assert!(store.records(Lsn(0), Lsn(9), usize::MAX).unwrap() == [later]);
+}
+
+#[test]
+fn scrub_leaves_nothing_of_purged_entries() {
+    assert_scrubbed(1 << 20);
+}
+
+#[test]
+fn scrub_works_on_a_file_that_is_too_large_to_rebuild() {
+    assert_scrubbed(65 << 20);
+}
