@@ -43,6 +43,18 @@ impl Sender {
         method: Method,
         message: M,
     ) -> Result<R, Status> {
+        Ok(self.call(method, message).await?.into_inner())
+    }
+
+    /// Like [`Self::send`], with the metadata of the response.
+    ///
+    /// # Errors
+    /// The status of a refused request.
+    pub async fn call<M: Message + Default + 'static, R: Message + Default + 'static>(
+        &self,
+        method: Method,
+        message: M,
+    ) -> Result<tonic::Response<R>, Status> {
         let mut grpc = Grpc::new(self.channel.clone()).max_encoding_message_size(64 << 20);
         if let Some(compression) = self.compression {
             grpc = grpc.send_compressed(compression);
@@ -57,10 +69,8 @@ impl Sender {
                 .map_err(|_bad| Status::invalid_argument("tenant is not a valid header value"))?;
             request.metadata_mut().insert("x-scope-orgid", value);
         }
-        Ok(grpc
-            .unary(request, method.path(), tonic_prost::ProstCodec::default())
-            .await?
-            .into_inner())
+        grpc.unary(request, method.path(), tonic_prost::ProstCodec::default())
+            .await
     }
 }
 

@@ -33,7 +33,7 @@ pub struct Client {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[must_use = "some events may have been refused; call `check`"]
 pub struct Published {
-    /// Events that are durable now.
+    /// Events that are durable now, including retries; [`Client::publish_detailed`] counts those.
     pub accepted: u64,
     /// Events that were refused.
     pub rejected: u64,
@@ -65,6 +65,7 @@ impl From<proto::PublishResponse> for Published {
             accepted,
             rejected,
             reasons,
+            ..
         }: proto::PublishResponse,
     ) -> Self {
         Self {
@@ -131,9 +132,18 @@ impl Client {
     /// [`Error::Status`]; when [`Error::is_retryable`], publishing the same batch again is safe
     /// for events that have an id or a timestamp.
     pub async fn publish(&self, batch: EventBatch) -> Result<Published, Error> {
-        Ok(publish::one(self.transport(), batch.body().clone())
-            .await?
-            .into())
+        Ok(self.publish_detailed(batch).await?.into())
+    }
+
+    /// Like [`Self::publish`], and returns the whole response, which also counts `duplicates`.
+    ///
+    /// # Errors
+    /// As [`Self::publish`].
+    pub async fn publish_detailed(
+        &self,
+        batch: EventBatch,
+    ) -> Result<proto::PublishResponse, Error> {
+        Ok(publish::one(self.transport(), batch.body().clone()).await?)
     }
 
     /// Publishes batch after batch over one stream without waiting for each; the answers come in the order of the batches.
@@ -160,16 +170,23 @@ impl Client {
     /// [`Error::Status`]; when [`Error::is_retryable`], sending the same bytes again is safe for
     /// records that have an id or a timestamp.
     pub async fn send(&self, path: &str, body: Vec<u8>) -> Result<Published, Error> {
+        Ok(self.send_detailed(path, body).await?.into())
+    }
+
+    /// Like [`Self::send`], and returns the whole response, which also counts `duplicates`.
+    ///
+    /// # Errors
+    /// As [`Self::send`].
+    pub async fn send_detailed(
+        &self,
+        path: &str,
+        body: Vec<u8>,
+    ) -> Result<proto::PublishResponse, Error> {
         let request = proto::SendRequest {
             path: path.to_owned(),
             body: body.into(),
         };
-        Ok(self
-            .ingest_service()
-            .send(request)
-            .await?
-            .into_inner()
-            .into())
+        Ok(self.ingest_service().send(request).await?.into_inner())
     }
 
     /// Follows events; reconnects by itself.

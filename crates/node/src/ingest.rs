@@ -117,11 +117,20 @@ pub(crate) struct Intake {
 pub(crate) struct Receipt {
     /// Events that are durable, including recognised retries.
     pub(crate) accepted: u64,
+    /// The recognised retries.
+    pub(crate) duplicates: u64,
     pub(crate) rejects: Rejects,
     pub(crate) warnings: Warnings,
 }
 
 impl Receipt {
+    /// OTLP has no field for duplicates, and its clients report any `partial_success` as a problem.
+    pub(crate) fn otlp_headers(&self) -> HeaderMap {
+        let name = http::HeaderName::from_static("watershed-duplicates");
+        let header = (self.duplicates > 0).then(|| (name, self.duplicates.into()));
+        header.into_iter().collect()
+    }
+
     /// The responses of the three signals are the same on the wire.
     pub(crate) fn to_otlp(&self) -> ExportTraceServiceResponse {
         let rejects = (self.rejects.count > 0).then(|| self.rejects.summary());
@@ -214,6 +223,7 @@ impl Intake {
             None => {
                 let receipt = Receipt {
                     accepted: events,
+                    duplicates: ingested.appended.duplicates,
                     rejects,
                     warnings,
                 };

@@ -53,7 +53,11 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
         let response = response.map_err(|status| {
             Failure::refused(&format!("{:?}: {}", status.code(), status.message()))
         })?;
-        if let Some(partial) = response.partial_success {
+        if let Some(count) = response.metadata().get("watershed-duplicates") {
+            let count = count.to_str().unwrap_or_default();
+            out::print_note(&format!("{count} duplicates were not stored again"));
+        }
+        if let Some(partial) = response.into_inner().partial_success {
             out::print_note(&format!(
                 "{} refused: {}",
                 partial.rejected_spans, partial.error_message
@@ -81,18 +85,18 @@ async fn one(
     random: &mut Random,
     count: usize,
     trace: &mut Option<String>,
-) -> Result<ExportTraceServiceResponse, tonic::Status> {
+) -> Result<tonic::Response<ExportTraceServiceResponse>, tonic::Status> {
     match kind {
         Kind::Trace => {
             let request = sample::traces(random, count);
             let id = &request.resource_spans[0].scope_spans[0].spans[0].trace_id;
             *trace = Some(id.iter().map(|byte| format!("{byte:02x}")).collect());
-            sender.send(Method::Traces, request).await
+            sender.call(Method::Traces, request).await
         }
-        Kind::Log => sender.send(Method::Logs, sample::logs(random, count)).await,
+        Kind::Log => sender.call(Method::Logs, sample::logs(random, count)).await,
         Kind::Metric => {
             sender
-                .send(Method::Metrics, sample::metrics(random, count))
+                .call(Method::Metrics, sample::metrics(random, count))
                 .await
         }
     }

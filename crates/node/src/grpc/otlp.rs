@@ -7,7 +7,7 @@ use tonic::{Request, Status};
 use watershed_sources::otlp::Signal;
 
 use super::Context;
-use super::raw::unary;
+use super::raw::unary_with_headers;
 use crate::ingest::{self, Format, Sender};
 use crate::{admission, refusal::Refusal};
 
@@ -29,7 +29,7 @@ const METHODS: [(Signal, &str); 3] = [
 pub(super) fn routes(context: &Context) -> Router {
     let method = |(signal, path): (Signal, &str)| {
         let context = context.clone();
-        unary(path, move |request| {
+        unary_with_headers(path, move |request| {
             export(context.clone(), signal, request)
         })
     };
@@ -43,7 +43,7 @@ async fn export(
     context: Context,
     signal: Signal,
     request: Request<Bytes>,
-) -> Result<Bytes, Status> {
+) -> Result<(http::HeaderMap, Bytes), Status> {
     let refuse = |refusal: Refusal| {
         ingest::refused(signal.as_str(), &refusal);
         Status::from(refusal)
@@ -57,5 +57,6 @@ async fn export(
         .intake
         .ingest(Format::OtlpProtobuf(signal), body, sender, permit)
         .await?;
-    Ok(Bytes::from(receipt.to_otlp().encode_to_vec()))
+    let response = Bytes::from(receipt.to_otlp().encode_to_vec());
+    Ok((receipt.otlp_headers(), response))
 }

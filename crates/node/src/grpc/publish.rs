@@ -114,6 +114,7 @@ fn response(receipt: &Receipt) -> proto::PublishResponse {
     });
     proto::PublishResponse {
         accepted: receipt.accepted,
+        duplicates: receipt.duplicates,
         rejected: receipt.rejects.count,
         reasons: reasons
             .chain(

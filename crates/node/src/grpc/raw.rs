@@ -40,8 +40,20 @@ where
     F: Fn(Request<Bytes>) -> R + Clone + Send + Sync + 'static,
     R: Future<Output = Result<Bytes, Status>> + Send + 'static,
 {
-    server_streaming(path, move |request| {
-        handler(request).map_ok(|message| stream::iter([Ok(message)]))
+    unary_with_headers(path, move |request| {
+        handler(request).map_ok(|message| (HeaderMap::new(), message))
+    })
+}
+
+/// Like [`unary`], with metadata in the response.
+pub(super) fn unary_with_headers<F, R>(path: &str, handler: F) -> Router
+where
+    F: Fn(Request<Bytes>) -> R + Clone + Send + Sync + 'static,
+    R: Future<Output = Result<(HeaderMap, Bytes), Status>> + Send + 'static,
+{
+    method(path, move |request| {
+        let response = only_message(request).and_then(handler.clone());
+        response.map_ok(|(headers, message)| (headers, stream::iter([Ok(message)])))
     })
 }
 
@@ -71,6 +83,17 @@ where
     R: Future<Output = Result<S, Status>> + Send + 'static,
     S: Stream<Item = Result<Bytes, Status>> + Send + 'static,
 {
+    method(path, move |request| {
+        handler(request).map_ok(|responses| (HeaderMap::new(), responses))
+    })
+}
+
+fn method<F, R, S>(path: &str, handler: F) -> Router
+where
+    F: Fn(Request<Incoming>) -> R + Clone + Send + Sync + 'static,
+    R: Future<Output = Result<(HeaderMap, S), Status>> + Send + 'static,
+    S: Stream<Item = Result<Bytes, Status>> + Send + 'static,
+{
     let service = service_fn(move |request: http::Request<Body>| {
         let accepted = request.headers().get("grpc-accept-encoding");
         let accepts_zstd = accepted
@@ -79,7 +102,11 @@ where
         let responses = Box::pin(handler(Request::from_http(request.map(messages))));
         async move {
             Ok::<_, Infallible>(match responses.await {
-                Ok(responses) => respond(responses.boxed(), accepts_zstd),
+                Ok((headers, responses)) => {
+                    let mut response = respond(responses.boxed(), accepts_zstd);
+                    response.headers_mut().extend(headers);
+                    response
+                }
                 Err(status) => status.into_http(),
             })
         }

@@ -4,7 +4,7 @@
 
 use axum::Router;
 use axum::extract::{Request, State};
-use axum::response::Response;
+use axum::response::{IntoResponse as _, Response};
 use axum::routing::post;
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, StatusCode};
@@ -44,11 +44,14 @@ async fn export(context: Context, signal: Signal, request: Request) -> Response 
         ingest_body(&context, format, request, MESSAGE_BYTES_MAX).await,
     ) {
         (Format::OtlpJson(_), Ok(receipt)) => {
-            answer::json(StatusCode::OK, &to_json(signal, &receipt))
+            let response = answer::json(StatusCode::OK, &to_json(signal, &receipt));
+            (receipt.otlp_headers(), response).into_response()
         }
         (Format::OtlpJson(_), Err(refusal)) => answer::refusal_json(&refusal),
         (_, Ok(receipt)) => {
-            answer::respond(StatusCode::OK, PROTOBUF, receipt.to_otlp().encode_to_vec())
+            let body = receipt.to_otlp().encode_to_vec();
+            let response = answer::respond(StatusCode::OK, PROTOBUF, body);
+            (receipt.otlp_headers(), response).into_response()
         }
         (_, Err(refusal)) => {
             let status = tonic_types::Status {

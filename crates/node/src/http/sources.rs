@@ -159,6 +159,7 @@ fn to_json(protocol: Protocol, receipt: &Receipt) -> Value {
     );
     let mut response = json!({
         "accepted": receipt.accepted,
+        "duplicates": receipt.duplicates,
         "rejected": receipt.rejects.count,
         "rejects": rejects.collect::<Value>(),
     });
