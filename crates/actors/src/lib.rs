@@ -50,6 +50,8 @@ pub use node::{Membership, Node};
 pub use operator::Operator;
 pub use peers::{Aggregates, Alone, Method, PeerRequest, Peers};
 pub use settings::Settings;
-pub use shard::{AppendError, Appended, Page, ReadError, Replica, ShardHandle, StaleReplica};
+pub use shard::{
+    AppendError, Appended, Erased, Page, ReadError, Replica, ShardHandle, StaleReplica,
+};
 pub use storage::{DiskSpace, Storage, StorageSettings};
 pub use subscriber::{Cursor, Filter, FilterError, OnLag, Pages, Step, Subscriber};

@@ -43,6 +43,8 @@ pub enum Method {
     Stage = 44,
     /// A shard's dead letters; no body.
     DeadLetters = 48,
+    /// The ids by which a shard recognises retries; no body.
+    RecentIds = 52,
     /// Aggregate committed events; [`watershed_schema::proto::PeerPartial`]. Numbers below it, from 45 on, were others'.
     Partial = 47,
     /// Like `Scan`, from any replica and without a quorum.
@@ -64,7 +66,7 @@ impl Method {
         ];
         shards
             .into_iter()
-            .chain([Maintenance, Stage, Partial, DeadLetters])
+            .chain([Maintenance, Stage, Partial, DeadLetters, Self::RecentIds])
             .chain([Self::StaleScan, Self::StaleHeads])
             .find(|method| *method as u8 == number)
     }
@@ -86,6 +88,7 @@ impl Method {
                 | Maintenance
                 | DeadLetters
                 | Partial
+                | Self::RecentIds
                 | Self::StaleScan
                 | Self::StaleHeads
         )

@@ -92,6 +92,11 @@ impl Route {
         }
     }
 
+    /// The cluster as this node knows it.
+    pub(crate) fn view(&self) -> Arc<ControlView> {
+        self.view.borrow().clone()
+    }
+
     /// This node's replica.
     pub(crate) fn group(&self) -> Option<Group> {
         self.local.group(self.id)

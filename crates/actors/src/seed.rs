@@ -8,7 +8,7 @@ use prost::Message as _;
 use watershed_cluster::Seed;
 use watershed_hot::{Base, Done, HotError, Options, Store};
 use watershed_schema::proto::{
-    ControlState, DeadLetter, LogAppend, SealedBatch, ShardSnapshot, Staged,
+    ControlState, DeadLetter, LogAppend, RecentIds, SealedBatch, ShardSnapshot, Staged,
 };
 use watershed_schema::{EntryKind, LogRecord, Lsn, NodeId, Seq, ShardId};
 
@@ -59,6 +59,7 @@ impl SeededLog {
         archived: Seq,
         next_seq: Seq,
         dead_letters: Vec<DeadLetter>,
+        ids: Option<RecentIds>,
     ) -> Result<Self, HotError> {
         let gap = (archived < next_seq).then(|| Staged {
             from_seq_inclusive: archived.0,
@@ -71,6 +72,8 @@ impl SeededLog {
             staged_seq: next_seq.0,
             staged: gap.into_iter().collect(),
             dead_letters,
+            ids,
+            erased: None,
         };
         Self::create(
             file,
@@ -106,7 +109,7 @@ impl SeededLog {
         durable(|done| self.store.append(vec![record], done))
     }
 
-    /// Stores id hashes (16 bytes each, little endian) of earlier events, so that retries of them are recognised.
+    /// Stores id hashes as backups of earlier releases have them: 16 bytes each, little endian.
     ///
     /// # Errors
     /// When the file cannot be written.

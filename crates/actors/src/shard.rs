@@ -3,6 +3,7 @@
 mod actor;
 mod ages;
 mod dedupe;
+mod erasure;
 mod error;
 mod handle;
 pub(crate) mod machine;
@@ -10,7 +11,7 @@ mod mirror;
 mod recent;
 mod replica;
 mod stale;
-pub(crate) mod trim;
+mod trim;
 mod types;
 pub(crate) mod wire;
 
@@ -25,6 +26,8 @@ use watershed_cluster::{
 use watershed_hot::Store;
 use watershed_schema::{GroupId, NodeId, ShardId};
 
+pub(crate) use erasure::ERASURE_LEASE;
+pub use erasure::Erased;
 pub use error::{AppendError, ReadError};
 pub use handle::ShardHandle;
 pub use replica::Replica;
@@ -77,7 +80,15 @@ impl Opening {
             .group(GroupId::of_shard(id), &disk, state, is_founder)
             .await
             .map_err(|error| failed(error.to_string()))?;
+        let backlog = self.local.backlog().clone();
+        let limits = (self.storage.clone(), Arc::clone(&disk), backlog.clone());
+        let accepts_writes = Box::new(move || {
+            let (storage, disk, backlog) = &limits;
+            let is_full = disk.is_full() || storage.space().is_low() || backlog.is_full();
+            !is_full && storage.refusal().is_none()
+        });
         let arguments = actor::ShardArguments {
+            accepts_writes,
             id,
             me: self.me,
             group: group.clone(),
@@ -90,7 +101,6 @@ impl Opening {
             self.supervisor.clone(),
         )
         .await?;
-        let backlog = self.local.backlog().clone();
         self.local.open_replica(Replica {
             id,
             me: self.me,

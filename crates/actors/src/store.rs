@@ -16,7 +16,7 @@ use watershed_hot::{HotError, Store};
 use watershed_schema::{LogRecord, Lsn, Seq, Term};
 
 const RETRY: Duration = Duration::from_millis(200);
-/// Key of the id hashes of recent events that are not in the log.
+/// Key under which earlier releases kept id hashes of recent events that are not in the log.
 pub(crate) const SAVED_IDS: &str = "shard.saved_ids";
 
 /// Reads the id hashes under [`SAVED_IDS`].

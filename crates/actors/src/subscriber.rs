@@ -20,7 +20,7 @@ pub use filter::{Filter, FilterError};
 pub(crate) use hub::Hub;
 pub use pages::Pages;
 
-use crate::shard::{ReadError, ShardHandle};
+use crate::shard::{Erased, ReadError, ShardHandle};
 use hub::{Sleeper, SleeperPosition};
 
 /// The number of events skipped during a sleep at which the consumer gets an empty step.
@@ -50,7 +50,7 @@ pub enum Step {
         /// The batches.
         blocks: Vec<(Seq, Arc<EventBatch>)>,
     },
-    /// Events `[from, to)` are no longer in the hot tier.
+    /// Events `[from, to)` are no longer in the hot tier, or some of them were deleted from the lake.
     Trimmed {
         /// The shard.
         shard: ShardId,
@@ -103,6 +103,8 @@ pub struct Subscriber {
 struct Follow {
     shard: ShardHandle,
     next: Seq,
+    /// The last deletion that its steps take into account.
+    erased: Erased,
 }
 
 impl Subscriber {
@@ -121,6 +123,7 @@ impl Subscriber {
                 .find(|shard| shard.id() == cursor.shard)?
                 .clone();
             Some(Follow {
+                erased: shard.known_erasure(),
                 shard,
                 next: cursor.next,
             })
@@ -166,6 +169,26 @@ impl Subscriber {
             .iter()
             .find(|follow| follow.shard.id() == shard)
             .map(|follow| follow.next)
+    }
+
+    /// Returns to `from` if events of the shard were deleted since the last call, or since the start.
+    /// The caller must then discard what it has read from there on, from either tier.
+    ///
+    /// # Errors
+    /// [`ReadError`] when the shard has no leader.
+    pub async fn rewind_if_erased(&mut self, shard: ShardId, from: Seq) -> Result<bool, ReadError> {
+        let mut follows = self.follows.iter_mut();
+        let Some(follow) = follows.find(|follow| follow.shard.id() == shard) else {
+            return Ok(false);
+        };
+        let erased = follow.shard.erasure().await?;
+        if erased <= follow.erased {
+            return Ok(false);
+        }
+        (follow.erased, follow.next) = (erased, from);
+        self.passed
+            .retain(|step| !matches!(step, Step::Events { shard: of, .. } if *of == shard));
+        Ok(true)
     }
 
     /// Sleeps until an event matches. Returns at once if the hub has already read further.
@@ -234,6 +257,11 @@ impl Subscriber {
                 from,
                 to: tail,
                 reason: GapReason::PassedOver,
+            },
+            _ if from < follow.erased.below => Step::Trimmed {
+                shard,
+                from,
+                to: follow.erased.below,
             },
             // Boxed, to keep the future of a sleeping stream small.
             OnLag::CatchUp | OnLag::Drop { .. } => Box::pin(self.read(index)).await?,

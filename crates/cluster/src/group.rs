@@ -156,6 +156,8 @@ impl Group {
             transport,
             pulse,
         } = replica;
+        let log = log::Log::new(Arc::clone(&store));
+        log.finish_purge().map_err(|error| stopped(&error))?;
         let point = machine::SnapshotPoint::default();
         let opened = machine::RaftMachine::open(Arc::clone(&store), state, point.clone());
         let machine = opened.map_err(|error| stopped(&error))?;
@@ -166,7 +168,6 @@ impl Group {
             enable_elect: !catch_up.is_pending(),
             ..config(group)
         };
-        let log = log::Log::new(store);
         let writes = Arc::clone(&log.writes);
         let raft = Raft::new(node.0, Arc::new(config), peers, log, machine).await;
         let raft = raft.map_err(|error| stopped(&error))?;

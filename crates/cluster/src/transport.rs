@@ -24,7 +24,7 @@ pub enum RaftCall {
     Vote = 4,
     /// A node asks whether it would be elected.
     PreVote = 5,
-    /// The state at a purge point, a few KB.
+    /// The state at a purge point; with the ids of recent events it can have megabytes.
     Snapshot = 6,
     /// The leader names its successor.
     TransferLeader = 7,

@@ -6,7 +6,7 @@
 //! or twice for a compacted file of a million rows.
 //!
 //! A snapshot is held for half a minute; if its files are gone, the rest is read from a newer one.
-//! Events that are deleted meanwhile may still be delivered from the buffer.
+//! Neither it nor the buffer sees a later deletion, so a stream starts a new [`History`] after one.
 
 mod allowance;
 mod files;

@@ -15,6 +15,7 @@ pub(crate) struct Facts {
     pub(crate) trace: Option<u64>,
     pub(crate) session: Option<u64>,
     pub(crate) actor: Option<u64>,
+    pub(crate) has_anonymous_id: bool,
     pub(crate) name: Option<u64>,
     pub(crate) identity: Identity,
 }
@@ -147,6 +148,7 @@ impl EventWriter<'_> {
             Column::EventName => self.facts.name = Some(crate::name_hash(value)),
             Column::SessionId => self.facts.session = Some(crate::key_hash(value)),
             Column::ActorId => self.facts.actor = Some(crate::actor_hash(value)),
+            Column::AnonymousId => self.facts.has_anonymous_id = true,
             Column::EventType => {
                 self.facts.types =
                     crate::EventType::from_name(value).map_or(0, crate::EventType::mask);

@@ -101,7 +101,12 @@ impl LakeReader {
     pub(super) fn is_reading(&self, shard: ShardId) -> bool {
         self.reading
             .as_ref()
-            .is_some_and(|reading| reading.shard == shard)
+            .is_some_and(|reading| reading.shard == shard && reading.from < reading.to)
+    }
+
+    /// Discards the snapshot and the events that it holds of a shard.
+    pub(super) fn discard(&mut self, shard: ShardId) {
+        self.reading.take_if(|reading| reading.shard == shard);
     }
 
     /// The next step, or `None` when the hot tier takes over. Events that the lake lacks are a gap.

@@ -259,21 +259,24 @@ impl Stream {
     async fn message<E: Events>(&mut self) -> Result<Message<E>, StreamError> {
         if let Some(unsent) = self.unsent.take() {
             self.pages.take_turn().await;
-            return self.deliver(unsent).await;
+            if let Some(message) = self.deliver(unsent).await? {
+                return Ok(message);
+            }
         }
         loop {
-            match self.step().await? {
-                Step::Trimmed { shard, from, to } => self.history.begin(shard, from, to).await?,
+            let unsent = match self.step().await? {
+                Step::Trimmed { shard, from, to } => {
+                    self.history.begin(shard, from, to).await?;
+                    continue;
+                }
                 // The positions before the gap had no match and are not lost.
                 gap @ Step::Gap { shard, from, .. } if self.at(shard) != from => {
                     self.waiting = Some(gap);
-                    return self
-                        .deliver(Unsent {
-                            shard,
-                            to: from,
-                            found: Vec::new(),
-                        })
-                        .await;
+                    Unsent {
+                        shard,
+                        to: from,
+                        found: Vec::new(),
+                    }
                 }
                 Step::Gap {
                     shard,
@@ -302,10 +305,14 @@ impl Stream {
                         .wanted
                         .select(&self.engine, shard, from..to, blocks)
                         .await?;
-                    if !found.is_empty() || to.0 - self.at(shard).0 >= PASSED_OVER_MAX {
-                        return self.deliver(Unsent { shard, to, found }).await;
+                    if found.is_empty() && to.0 - self.at(shard).0 < PASSED_OVER_MAX {
+                        continue;
                     }
+                    Unsent { shard, to, found }
                 }
+            };
+            if let Some(message) = self.deliver(unsent).await? {
+                return Ok(message);
             }
         }
     }
@@ -392,14 +399,42 @@ impl Stream {
         if let Some(step) = self.waiting.take() {
             return Ok(step);
         }
-        if let Some(step) = self.history.next().await? {
+        loop {
+            let step = match self.history.next().await? {
+                Some(step) => step,
+                None => self.subscriber.next().await?,
+            };
+            // Not even a condition may see deleted events: its error could quote them.
+            if let Step::Events {
+                shard,
+                from,
+                blocks,
+                ..
+            } = &step
+                && !blocks.is_empty()
+                && self.rewind_if_erased(*shard, *from).await?
+            {
+                continue;
+            }
             return Ok(step);
         }
-        self.subscriber.next().await.map_err(StreamError::from)
+    }
+
+    /// After a deletion, discards what was read of the shard and returns to `from`.
+    async fn rewind_if_erased(&mut self, shard: ShardId, from: Seq) -> Result<bool, StreamError> {
+        let is_erased = self.subscriber.rewind_if_erased(shard, from).await?;
+        if is_erased {
+            self.history.discard(shard);
+        }
+        Ok(is_erased)
     }
 
     /// A message that continues the shard with as many of the events as fit. The rest stays unsent.
-    async fn deliver<E: Events>(&mut self, mut unsent: Unsent) -> Result<Message<E>, StreamError> {
+    /// `None` if a deletion makes it necessary to read them again.
+    async fn deliver<E: Events>(
+        &mut self,
+        mut unsent: Unsent,
+    ) -> Result<Option<Message<E>>, StreamError> {
         let (shard, from) = (unsent.shard, self.at(unsent.shard));
         let tail = self.node.shards()[usize::from(shard.0)].positions().tail();
         if tail.0.saturating_sub(from.0) > REPLAY_BEHIND {
@@ -416,10 +451,14 @@ impl Stream {
         let (events, count) = E::encode(shard, &unsent.found)?;
         let rest = matching::remove_first(&mut unsent.found, count);
         let to = rest.unwrap_or(unsent.to);
-        self.unsent = rest.map(|_| unsent);
+        let unsent = rest.map(|_| unsent);
         self.pace.take(count).await;
+        if count > 0 && self.rewind_if_erased(shard, from).await? {
+            return Ok(None);
+        }
+        self.unsent = unsent;
         self.advance(shard, to);
-        Ok(Message {
+        Ok(Some(Message {
             content: Content::Events {
                 shard,
                 from,
@@ -427,7 +466,7 @@ impl Stream {
                 events,
             },
             token: self.token(),
-        })
+        }))
     }
 
     fn at(&self, shard: ShardId) -> Seq {

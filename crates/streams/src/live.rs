@@ -7,7 +7,8 @@
 //! have ended close.
 //!
 //! Every update has a token, from which any node computes the open windows again. Each window is
-//! delivered once, with all its events.
+//! delivered once, with all its events. After a deletion the query resumes from its own token, so that
+//! no window contains deleted events.
 
 mod place;
 mod start;
@@ -33,6 +34,7 @@ use crate::interruptions::Source;
 use crate::matching::Found;
 use crate::{PASSED_OVER_MAX, Streams, Tokens};
 use place::ResumePoints;
+use start::Origin;
 
 pub(crate) use place::{LivePlace, ShardPlace};
 
@@ -40,6 +42,7 @@ pub(crate) use place::{LivePlace, ShardPlace};
 const TICK: Duration = Duration::from_millis(100);
 
 /// The request for a live query.
+#[derive(Clone)]
 pub struct LiveRequest {
     pub sql: String,
     pub every: Duration,
@@ -87,6 +90,9 @@ pub struct Live {
     /// Windows that have closed and are not sent yet.
     closed: VecDeque<RecordBatch>,
     closed_memory: Reservation,
+    origin: Box<Origin>,
+    /// The end of the windows that had closed before a deletion; they close as soon as they are read again.
+    reclose_us: Option<i64>,
 }
 
 /// A step, and the shards that still read their backlog.
@@ -148,6 +154,27 @@ impl Live {
 
     async fn rows(&mut self) -> Result<LiveUpdate, StreamError> {
         self.came += self.paused_at.elapsed();
+        self.wait_for_news().await?;
+        while !self.closed.is_empty() && self.origin.is_erased().await? {
+            Box::pin(self.start_again()).await?;
+            self.wait_for_news().await?;
+        }
+        // One window per update, so that a client can resume after any window.
+        let rows = Vec::from_iter(self.closed.pop_front());
+        self.closed_memory
+            .shrink(rows.iter().map(RecordBatch::get_array_memory_size).sum());
+        let late = self.windows.lock().late();
+        self.paused_at = Instant::now();
+        Ok(LiveUpdate {
+            rows,
+            late,
+            lost: self.lost,
+            token: self.token(),
+        })
+    }
+
+    /// Reads until a window closes or a counter changes.
+    async fn wait_for_news(&mut self) -> Result<(), StreamError> {
         while self.closed.is_empty() {
             let closed = tokio::select! {
                 step = self.steps.next() => self.folded(step.expect("invariant: a subscription ends with a refusal")?).await?,
@@ -171,18 +198,7 @@ impl Live {
                 break;
             }
         }
-        // One window per update, so that a client can resume after any window.
-        let rows = Vec::from_iter(self.closed.pop_front());
-        self.closed_memory
-            .shrink(rows.iter().map(RecordBatch::get_array_memory_size).sum());
-        let late = self.windows.lock().late();
-        self.paused_at = Instant::now();
-        Ok(LiveUpdate {
-            rows,
-            late,
-            lost: self.lost,
-            token: self.token(),
-        })
+        Ok(())
     }
 
     async fn folded(
@@ -223,6 +239,9 @@ impl Live {
     }
 
     async fn ticked(&mut self) -> Result<Vec<RecordBatch>, StreamError> {
+        if let Some(until_us) = self.reclose_us.take_if(|_| !self.is_resuming) {
+            return self.close(until_us).await;
+        }
         let is_idle = self.time.behind.is_empty()
             && self.came.elapsed()
                 >= self.every + Duration::from_micros(self.lateness_us.cast_unsigned());

@@ -14,11 +14,14 @@ use crate::common::*;
 const BATCH: u64 = 20;
 
 /// A file system of 40 MiB.
-struct SmallDisk(String);
+pub(crate) struct SmallDisk(String);
 
 impl SmallDisk {
     fn mount(root: &Root) -> Option<Self> {
-        let path = root.path("disk");
+        Self::mount_at(root.path("disk"))
+    }
+
+    pub(crate) fn mount_at(path: String) -> Option<Self> {
         fs::create_dir(&path).expect("a folder");
         let mounted = Command::new("mount")
             .args(["-t", "tmpfs", "-o", "size=40m", "tmpfs", &path])
@@ -29,7 +32,7 @@ impl SmallDisk {
     }
 
     /// Takes all free space, as another program would.
-    fn fill(&self) {
+    pub(crate) fn fill(&self) {
         let mut file = fs::File::create(format!("{}/ballast", self.0)).expect("a file");
         while file.write_all(&[1; 4096]).is_ok() {}
     }

@@ -5,5 +5,7 @@ use watershed_test_support::servers;
 mod backup;
 mod common;
 mod disk;
+mod erasure;
 mod lost;
 mod moved;
+mod retries;

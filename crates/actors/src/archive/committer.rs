@@ -221,6 +221,10 @@ impl ArchiverHandle {
             .jobs(vec![Job::Deletion(DeleteFilter::Tenant { ns, actor })])
             .await?;
         steps.extend(dead_letters);
+        if !self.control.others().is_empty() {
+            // Until then another node may not know of the deletion.
+            tokio::time::sleep(crate::shard::ERASURE_LEASE).await;
+        }
         Ok(steps)
     }
 

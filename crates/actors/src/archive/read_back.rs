@@ -5,12 +5,14 @@
 
 use std::time::{Duration, Instant};
 
+use futures::future::join_all;
 use tokio::time::sleep;
 use watershed_lake::Watermark;
 use watershed_lake::integrity::{archived_below, describe_missing};
+use watershed_schema::Seq;
 
 use super::check::LakeCheck;
-use crate::shard::{Replica, ShardHandle, trim};
+use crate::shard::{Replica, ShardHandle};
 use crate::storage::Topic;
 
 const TICK: Duration = Duration::from_secs(1);
@@ -35,13 +37,9 @@ impl LakeCheck {
             if !is_usable || read_at.elapsed() > VALID_FOR {
                 readable.clear();
             }
-            let retention = if self.storage.space().is_low() {
-                Duration::ZERO
-            } else {
-                trim::retention(hot_retention)
-            };
             let is_uncovered = |replica: Replica| {
-                replica.trimmable(retention) > Some(archived_below(&readable, replica.id()))
+                let last = replica.trimmable(hot_retention, Seq(u64::MAX));
+                last.is_some_and(|last| last.tail > archived_below(&readable, replica.id()))
             };
             if is_usable && self.replicas().any(is_uncovered) {
                 let Some(watermark) = self.readable().await else {
@@ -51,8 +49,22 @@ impl LakeCheck {
                 };
                 (readable, read_at) = (watermark, Instant::now());
             }
-            for replica in self.replicas() {
-                replica.trim(retention, archived_below(&readable, replica.id()));
+            let trim = |replica: Replica| {
+                let limit = archived_below(&readable, replica.id());
+                async move {
+                    if let Some(last) = replica.trimmable(hot_retention, limit) {
+                        replica.trim(last).await;
+                    }
+                }
+            };
+            let trims: Vec<_> = self.replicas().map(trim).collect();
+            if self.storage.space().is_low() {
+                // Each snapshot may need a large part of the free space.
+                for trim in trims {
+                    trim.await;
+                }
+            } else {
+                join_all(trims).await;
             }
         }
     }

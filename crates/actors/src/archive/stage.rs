@@ -63,7 +63,9 @@ impl Archiver {
         if self.check.storage.space().is_low() {
             return (waiting > 0 && staged == here.positions().archived()).then_some(staged);
         }
-        (waiting > 0 && (everything || waiting >= self.due.rows || old())).then_some(staged)
+        (waiting > 0
+            && (everything || waiting >= self.due.rows || old() || here.holds_up_erasure()))
+        .then_some(staged)
     }
 
     /// Writes the files of a run. Rows that are permanently refused often enough become a dead letter.

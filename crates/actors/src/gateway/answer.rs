@@ -78,6 +78,7 @@ impl Gateway {
             Method::Maintenance => self.maintenance(body).await,
             Method::Stage => self.stage().await,
             Method::DeadLetters => self.dead_letters(group).await,
+            Method::RecentIds => self.recent_ids(group).await,
             // The controller gives no work to a node that reports no replicas.
             Method::Replicas if self.local.is_stopping() => Ok(PeerAnswer::default()),
             Method::Replicas => Ok(PeerAnswer {
@@ -144,9 +145,12 @@ impl Gateway {
 
     async fn read_index(&self, group: GroupId) -> Result<PeerAnswer, PeerRefusal> {
         if group != GroupId::CONTROL {
-            return Ok(positions(
-                &self.leading(group)?.read_index().await.map_err(of_read)?,
-            ));
+            let replica = self.leading(group)?;
+            let now = replica.read_index().await.map_err(of_read)?;
+            return Ok(PeerAnswer {
+                erased: Some(replica.erased().into()),
+                ..positions(&now)
+            });
         }
         let here = self.grouped(group)?;
         here.read_index().await.map_err(of_group)?;
@@ -313,6 +317,15 @@ impl Gateway {
         Ok(PeerAnswer {
             staged,
             ..positions(&now)
+        })
+    }
+
+    async fn recent_ids(&self, group: GroupId) -> Result<PeerAnswer, PeerRefusal> {
+        let replica = self.leading(group)?;
+        replica.read_index().await.map_err(of_read)?;
+        Ok(PeerAnswer {
+            ids: Some(replica.recent_ids()),
+            ..PeerAnswer::default()
         })
     }
 

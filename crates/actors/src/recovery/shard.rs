@@ -137,6 +137,7 @@ impl ShardPlan {
                 self.shared,
                 self.highest,
                 dead_letters.unwrap_or_default(),
+                None,
             )
             .map(drop)
             .map_err(io::Error::other);

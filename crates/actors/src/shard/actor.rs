@@ -15,7 +15,7 @@ use watershed_cluster::{Group, GroupError};
 use watershed_schema::limits::ENTRY_COALESCED_BYTES_MAX;
 use watershed_schema::{EntryKind, EventBatch, NodeId, ShardId, Term, proto};
 
-use super::dedupe::Dedupe;
+use super::dedupe::{Dedupe, tick_interval};
 use super::error::AppendError;
 use super::machine::{Committed, Hashed, hashed};
 use super::types::Appended;
@@ -36,6 +36,8 @@ pub(crate) enum ShardMessage {
     Elsewhere,
     /// Leadership could not be confirmed.
     NotReady,
+    /// A part of the deduplication window has passed.
+    Tick,
     /// The entry in flight came to an end.
     Proposed {
         waiting: Vec<Waiting>,
@@ -71,6 +73,9 @@ pub(crate) struct ShardState {
     /// between: a retry of that would not be recognised.
     term: Term,
     pending: Vec<(Arc<EventBatch>, Arc<Permit>, Reply)>,
+    accepts_writes: Box<dyn Fn() -> bool + Send + Sync>,
+    /// The term in which this node led and accepted writes at the last tick, if it did.
+    served_in: Option<Term>,
 }
 
 pub(crate) struct ShardArguments {
@@ -78,6 +83,7 @@ pub(crate) struct ShardArguments {
     pub(crate) me: NodeId,
     pub(crate) group: Group,
     pub(crate) committed: Arc<Committed>,
+    pub(crate) accepts_writes: Box<dyn Fn() -> bool + Send + Sync>,
 }
 
 impl Actor for ShardActor {
@@ -95,6 +101,7 @@ impl Actor for ShardActor {
             me,
             group,
             committed,
+            accepts_writes,
         } = arguments;
         let state = ShardState {
             id,
@@ -104,7 +111,10 @@ impl Actor for ShardActor {
             phase: Phase::Confirming,
             term: Term(0),
             pending: Vec::new(),
+            accepts_writes,
+            served_in: None,
         };
+        drop(myself.cast(ShardMessage::Tick));
         state.confirm(myself);
         Ok(state)
     }
@@ -127,6 +137,7 @@ impl Actor for ShardActor {
                 state.refuse_all();
                 state.confirm(myself.clone());
             }
+            ShardMessage::Tick => state.tick(&myself),
             ShardMessage::Proposed { waiting, result } => state.answer(waiting, result, &myself),
         }
         state.propose_next(myself);
@@ -162,6 +173,25 @@ impl ShardState {
             }
             drop(myself.cast(message));
         });
+    }
+
+    /// Ages the remembered ids if senders could retry since the last tick. A lost tick only keeps them longer.
+    fn tick(&mut self, myself: &ActorRef<ShardMessage>) {
+        drop(myself.send_after(tick_interval(), || ShardMessage::Tick));
+        let is_serving = self.group.live_leader() == Some(self.me) && (self.accepts_writes)();
+        let term = is_serving.then(|| self.group.term());
+        let has_served = std::mem::replace(&mut self.served_in, term) == term && is_serving;
+        let state = self.committed.state();
+        if !has_served || state.dedupe.start().is_none() {
+            return;
+        }
+        let tick = proto::Archived {
+            to_seq_exclusive: state.positions.archived().0,
+            is_tick: true,
+            ..proto::Archived::default()
+        };
+        let (group, payload) = (self.group.clone(), Bytes::from(tick.encode_to_vec()));
+        tokio::spawn(async move { drop(group.propose(EntryKind::Archived, payload).await) });
     }
 
     /// Refuses an append at once while another node leads. A leader that has only just been

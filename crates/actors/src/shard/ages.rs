@@ -22,6 +22,8 @@ pub(crate) struct Age {
     pub(crate) tail: Seq,
     /// Of their payloads.
     bytes: u64,
+    /// Whether this is the entry of a deletion alone.
+    is_erasure: bool,
 }
 
 /// Those of the log, oldest first.
@@ -31,8 +33,9 @@ pub(crate) struct Ages(VecDeque<Age>);
 impl Ages {
     /// One more entry was applied now.
     pub(crate) fn push(&mut self, lsn: Lsn, tail: Seq, bytes: u64) {
-        let is_together =
-            |age: &&mut Age| age.bytes + bytes <= BYTES_MAX && age.applied.elapsed() < TOGETHER;
+        let is_together = |age: &&mut Age| {
+            !age.is_erasure && age.bytes + bytes <= BYTES_MAX && age.applied.elapsed() < TOGETHER
+        };
         match self.0.back_mut().filter(is_together) {
             Some(age) => {
                 *age = Age {
@@ -47,8 +50,27 @@ impl Ages {
                 lsn,
                 tail,
                 bytes,
+                is_erasure: false,
             }),
         }
+    }
+
+    /// The entry of a deletion was applied now.
+    pub(crate) fn push_erasure(&mut self, lsn: Lsn, tail: Seq) {
+        self.0.push_back(Age {
+            applied: Instant::now(),
+            lsn,
+            tail,
+            bytes: 0,
+            is_erasure: true,
+        });
+    }
+
+    /// The last deletion that is older than `delay` and follows no event at or after `archived`.
+    pub(crate) fn erasure(&self, delay: Duration, archived: Seq) -> Option<Age> {
+        let is_due =
+            |age: &&Age| age.is_erasure && age.tail <= archived && age.applied.elapsed() >= delay;
+        self.0.iter().rfind(is_due).copied()
     }
 
     /// The time when the oldest entry with rows at or after `seq` was applied.
@@ -69,18 +91,18 @@ impl Ages {
             .sum()
     }
 
-    /// Forgets entries that are all older than `kept` and end at or before `archived`: the last of them.
-    pub(crate) fn forget(&mut self, kept: Duration, archived: Seq) -> Option<Age> {
-        let count = self.expired(kept, archived).count();
-        self.0.drain(..count).next_back()
+    /// Forgets the entries up to and including `lsn`.
+    pub(crate) fn forget(&mut self, lsn: Lsn) {
+        self.0.drain(..self.0.partition_point(|age| age.lsn <= lsn));
     }
 
-    /// The entries that [`Ages::forget`] would forget.
-    pub(crate) fn expired(&self, kept: Duration, archived: Seq) -> impl Iterator<Item = &Age> {
+    /// The entries that are all older than `kept` and end at or before `archived`.
+    pub(crate) fn expired(&self, kept: Duration, archived: Seq) -> impl Iterator<Item = Age> {
         // The last entry of an age is younger than the first.
         self.0
             .iter()
             .take_while(move |age| age.applied.elapsed() >= kept + TOGETHER && age.tail <= archived)
+            .copied()
     }
 }
 
@@ -112,27 +134,31 @@ mod tests {
     #[test]
     fn nothing_goes_that_is_young_or_not_archived() {
         let mut ages = three();
-        assert_eq!(ages.forget(Duration::from_secs(3_600), Seq(31)), None);
+        assert_eq!(
+            ages.expired(Duration::from_secs(3_600), Seq(31)).last(),
+            None
+        );
         ages.0
             .iter_mut()
             .for_each(|age| age.applied -= 2 * TOGETHER);
         assert_eq!(
-            ages.forget(TOGETHER, Seq(20)),
+            ages.expired(TOGETHER, Seq(20)).last(),
             None,
             "a part of the first is not archived"
         );
         assert_eq!(
-            ages.forget(2 * TOGETHER, Seq(31)),
+            ages.expired(2 * TOGETHER, Seq(31)).last(),
             None,
             "its last entry may be younger than its first"
         );
         assert_eq!(
-            ages.forget(TOGETHER, Seq(30))
+            ages.expired(TOGETHER, Seq(30))
+                .last()
                 .map(|age| (age.lsn, age.tail)),
             Some((Lsn(2), Seq(21)))
         );
         assert_eq!(
-            ages.forget(TOGETHER, Seq(31)).map(|age| age.lsn),
+            ages.expired(TOGETHER, Seq(31)).last().map(|age| age.lsn),
             Some(Lsn(3))
         );
     }

@@ -1,27 +1,57 @@
-//! Ids of recent events, to recognise a retry.
+//! Ids of recent events, to recognise a retry. Every replica keeps them from the log and its snapshot.
 //!
-//! Two generations: a bounded window without a queue of ages. Every replica keeps it from the log.
+//! An id is remembered with its event's position, so the window is a range of positions. Its start
+//! advances by count and by time. Time is the number of ticks in the log: it is the same on all
+//! replicas and after a restart, and it does not advance while a sender cannot retry.
 
-use std::collections::HashSet;
+mod owner;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{HashMap, VecDeque};
 use std::hash::{BuildHasherDefault, Hash, Hasher};
+use std::time::Duration;
 
 use watershed_schema::limits::DEDUPE_IDS_MAX;
+use watershed_schema::proto::{Erasure, RecentIds};
+use watershed_schema::{Lsn, Seq};
 
-/// 96 bits of an id's hash: of a million, none is taken for another in the age of the universe, and all shards of a node
-/// remember a third less than with 128.
+pub(crate) use owner::Owner;
+
+/// The time for which an id is remembered. It is forgotten within two more ticks.
+pub(crate) const WINDOW: Duration = Duration::from_secs(600);
+const TICKS: usize = 60;
+const GENERATION: u64 = DEDUPE_IDS_MAX as u64 / 2;
+const KEY_BYTES: usize = 12;
+const RUN_BYTES: usize = 16;
+/// The most that one id adds to a snapshot.
+pub(crate) const ID_BYTES_MAX: u64 = (KEY_BYTES + RUN_BYTES) as u64;
+
+/// The time between two ticks.
+pub(crate) fn tick_interval() -> Duration {
+    fail::fail_point!("dedupe::tick_ms", |ms| Duration::from_millis(
+        ms.and_then(|ms| ms.parse().ok()).unwrap_or(1)
+    ));
+    WINDOW / u32::try_from(TICKS).expect("invariant: a small constant")
+}
+
+/// 96 bits of an id's hash: enough to rule out collisions among a million, and smaller than 128.
 #[derive(Clone, Copy, PartialEq, Eq)]
-struct Key([u32; 3]);
+struct Key([u8; KEY_BYTES]);
 
 impl Key {
-    #[expect(clippy::cast_possible_truncation, reason = "the bits are taken apart")]
-    const fn of(id: u128) -> Self {
-        Self([id as u32, (id >> 32) as u32, (id >> 64) as u32])
+    /// Marks a position without an id in [`RecentIds`].
+    const NONE: Self = Self([0; KEY_BYTES]);
+
+    fn of(id: u128) -> Self {
+        let bytes = id.to_le_bytes();
+        Self(std::array::from_fn(|at| bytes[at]))
     }
 }
 
 impl Hash for Key {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        state.write_u64(u64::from(self.0[1]) << 32 | u64::from(self.0[0]));
+        state.write_u64(u64::from_le_bytes(std::array::from_fn(|at| self.0[at])));
     }
 }
 
@@ -45,62 +75,206 @@ impl Hasher for AsIs {
     }
 }
 
-type Ids = HashSet<Key, BuildHasherDefault<AsIs>>;
+/// The low 32 bits of a position. The window is far shorter than their range.
+#[derive(Clone, Copy)]
+struct ShortSeq(u32);
 
-/// The window: at least `DEDUPE_IDS_MAX / 2`, at most `DEDUPE_IDS_MAX` ids.
+impl ShortSeq {
+    #[expect(
+        clippy::cast_possible_truncation,
+        reason = "only the low bits are kept"
+    )]
+    const fn of(seq: Seq) -> Self {
+        Self(seq.0 as u32)
+    }
+
+    /// The position with these bits that is at or just before `end`.
+    fn before(self, end: Seq) -> Seq {
+        Seq(end.0 - u64::from(Self::of(end).0.wrapping_sub(self.0)))
+    }
+}
+
+type Ids = HashMap<Key, ShortSeq, BuildHasherDefault<AsIs>>;
+
+/// The ids of the positions `[start, end)`, in two generations of at most [`GENERATION`] positions.
 #[derive(Default)]
 pub(crate) struct Dedupe {
     young: Ids,
     old: Ids,
+    start: Seq,
+    young_start: Seq,
+    end: Seq,
+    /// The first position of each run of events with one owner.
+    runs: VecDeque<(ShortSeq, Owner)>,
+    /// The entry of each recent tick, and the window's end at that time.
+    ticks: VecDeque<(Lsn, Seq)>,
 }
 
 impl Dedupe {
     pub(crate) fn contains(&self, id: u128) -> bool {
         let key = Key::of(id);
-        self.young.contains(&key) || self.old.contains(&key)
+        let Some(seq) = self.young.get(&key).or_else(|| self.old.get(&key)) else {
+            return false;
+        };
+        let seq = seq.before(self.end);
+        seq >= self.start && self.runs[self.run_of(seq)].1 != Owner::ERASED
     }
 
-    pub(crate) fn insert(&mut self, id: u128) {
-        if self.young.len() >= DEDUPE_IDS_MAX / 2 {
+    /// The oldest position whose id is remembered.
+    pub(crate) fn start(&self) -> Option<Seq> {
+        (self.start < self.end).then_some(self.start)
+    }
+
+    /// Remembers the id of the event at `seq`, which follows all earlier ones.
+    pub(crate) fn insert(&mut self, seq: Seq, id: u128, owner: Owner) {
+        self.insert_key(seq, Key::of(id), owner);
+    }
+
+    fn insert_key(&mut self, seq: Seq, key: Key, owner: Owner) {
+        if self.start().is_none() || seq.0 - self.end.0 > 2 * GENERATION {
+            *self = Self {
+                start: seq,
+                young_start: seq,
+                end: seq,
+                ..Self::default()
+            };
+        } else if seq.0 - self.young_start.0 >= GENERATION {
             std::mem::swap(&mut self.old, &mut self.young);
             self.young.clear();
+            let start = std::mem::replace(&mut self.young_start, seq);
+            self.forget(start);
         }
-        self.young.insert(Key::of(id));
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn each_of_the_bits_that_are_kept_tells_ids_apart() {
-        let mut dedupe = Dedupe::default();
-        dedupe.insert(0);
-        assert!((0..96).all(|bit| !dedupe.contains(1 << bit)) && dedupe.contains(0));
-    }
-
-    #[test]
-    fn a_generation_is_as_large_as_its_table() {
-        let mut dedupe = Dedupe::default();
-        (0..DEDUPE_IDS_MAX as u128 / 2).for_each(|id| dedupe.insert(id << 57 | id));
-        assert_eq!(
-            dedupe.young.capacity(),
-            DEDUPE_IDS_MAX / 2,
-            "one more would double it"
-        );
-    }
-
-    #[test]
-    fn the_last_half_window_is_always_known() {
-        let mut dedupe = Dedupe::default();
-        let half = u128::try_from(DEDUPE_IDS_MAX / 2).expect("small");
-        for id in 0..3 * half {
-            dedupe.insert(id << 64 | id);
+        self.end = Seq(seq.0 + 1);
+        self.young.insert(key, ShortSeq::of(seq));
+        if self.runs.back().is_none_or(|(_, last)| *last != owner) {
+            self.runs.push_back((ShortSeq::of(seq), owner));
         }
-        let last = 3 * half - 1;
-        assert!((last - half + 1..=last).all(|id| dedupe.contains(id << 64 | id)));
-        assert!(!dedupe.contains(0));
-        assert!(dedupe.young.len() + dedupe.old.len() <= DEDUPE_IDS_MAX);
+    }
+
+    /// Counts the tick at `lsn`, and forgets the ids that are older than the window.
+    pub(crate) fn tick(&mut self, lsn: Lsn) {
+        self.ticks.push_back((lsn, self.end));
+        if self.ticks.len() > TICKS
+            && let Some((_, end)) = self.ticks.pop_front()
+        {
+            self.forget(end);
+            if self.start().is_none() {
+                *self = Self::default();
+            } else if self.start >= self.young_start {
+                self.old = Ids::default();
+            }
+        }
+    }
+
+    /// Forgets the ids of the deleted events before `below`.
+    pub(crate) fn erase(&mut self, erasure: &Erasure, below: Seq) {
+        if self.start().is_none_or(|start| below <= start) {
+            return;
+        }
+        let count = if below < self.end {
+            self.split_run(below)
+        } else {
+            self.runs.len()
+        };
+        let is_deleted = Owner::matcher(erasure);
+        for (_, owner) in self.runs.range_mut(..count) {
+            if is_deleted(*owner) {
+                *owner = Owner::ERASED;
+            }
+        }
+    }
+
+    fn forget(&mut self, below: Seq) {
+        self.start = self.start.max(below);
+        self.runs.drain(..self.run_of(self.start));
+        if let Some((first, _)) = self.runs.front_mut() {
+            *first = ShortSeq::of(self.start);
+        }
+    }
+
+    /// The index of the run that contains `seq`.
+    fn run_of(&self, seq: Seq) -> usize {
+        self.runs
+            .partition_point(|(first, _)| first.before(self.end) <= seq)
+            .saturating_sub(1)
+    }
+
+    /// Makes a run start at `seq`, and returns its index.
+    fn split_run(&mut self, seq: Seq) -> usize {
+        let at = self.run_of(seq);
+        let (first, owner) = self.runs[at];
+        if first.before(self.end) == seq {
+            return at;
+        }
+        self.runs.insert(at + 1, (ShortSeq::of(seq), owner));
+        at + 1
+    }
+
+    /// The newest `count_max` ids before `end`, with the ticks up to the entry `at`.
+    ///
+    /// Later ticks and erasures may have had their effect already. Applying them again changes nothing.
+    pub(crate) fn export(&self, at: Lsn, end: Seq, count_max: u64) -> RecentIds {
+        let end = end.min(self.end);
+        let start = self.start.max(Seq(end.0.saturating_sub(count_max)));
+        if start >= end {
+            return RecentIds::default();
+        }
+        let offset = |seq: Seq| ShortSeq::of(Seq(seq.clamp(start, end).0 - start.0)).0;
+        let mut keys = vec![Key::NONE.0; offset(end) as usize];
+        for (key, seq) in self.old.iter().chain(&self.young) {
+            let seq = seq.before(self.end);
+            if (start..end).contains(&seq) {
+                keys[offset(seq) as usize] = key.0;
+            }
+        }
+        let mut owners = Vec::new();
+        for run in self.run_of(start)..=self.run_of(Seq(end.0 - 1)) {
+            let first_of = |run: usize| {
+                let first = self.runs.get(run).map(|(first, _)| first.before(self.end));
+                offset(first.unwrap_or(end))
+            };
+            let owner = self.runs[run].1;
+            if owner == Owner::ERASED {
+                keys[first_of(run) as usize..first_of(run + 1) as usize].fill(Key::NONE.0);
+            }
+            let words = [first_of(run), owner.tenant, owner.actor, owner.anonymous];
+            owners.extend(words.into_iter().flat_map(u32::to_le_bytes));
+        }
+        let ticks = self.ticks.iter().take_while(|(lsn, _)| *lsn <= at);
+        RecentIds {
+            first_seq: start.0,
+            keys: keys.into_flattened().into(),
+            owners: owners.into(),
+            ticks: ticks.map(|(_, end)| end.0).collect(),
+        }
+    }
+
+    /// The exported ids before `end`.
+    pub(crate) fn import(ids: &RecentIds, end: Seq) -> Self {
+        let mut runs = ids.owners.as_chunks::<RUN_BYTES>().0.iter().map(|run| {
+            let words = run.as_chunks().0;
+            let [offset, tenant, actor, anonymous] =
+                std::array::from_fn(|at| u32::from_le_bytes(words[at]));
+            let owner = Owner {
+                tenant,
+                actor,
+                anonymous,
+            };
+            (ids.first_seq + u64::from(offset), owner)
+        });
+        let (mut dedupe, mut owner, mut next) = (Self::default(), Owner::UNKNOWN, runs.next());
+        for (seq, key) in (ids.first_seq..end.0).zip(ids.keys.as_chunks().0) {
+            while let Some((_, of_run)) = next.filter(|(first, _)| *first <= seq) {
+                (owner, next) = (of_run, runs.next());
+            }
+            if Key(*key) != Key::NONE {
+                dedupe.insert_key(Seq(seq), Key(*key), owner);
+            }
+        }
+        let ticks = ids.ticks.iter();
+        dedupe.ticks = ticks
+            .map(|seq| (Lsn(0), Seq(*seq).min(dedupe.end)))
+            .collect();
+        dedupe
     }
 }

@@ -18,6 +18,7 @@ use watershed_schema::proto::{
 };
 use watershed_schema::{EntryKind, EventBatch, NodeId, Positions, Seq, ShardId, proto};
 
+use super::erasure::Lease;
 use super::error::{AppendError, ReadError};
 use super::machine::ACCEPTED;
 use super::mirror::Mirror;
@@ -37,6 +38,7 @@ pub struct ShardHandle {
     /// Shared: every stream has a handle for each of its shards.
     route: Arc<Route>,
     mirror: Arc<Mirror>,
+    pub(super) lease: Arc<Lease>,
 }
 
 impl std::fmt::Debug for ShardHandle {
@@ -51,6 +53,7 @@ impl ShardHandle {
             id,
             route: Arc::new(route),
             mirror: Mirror::new(),
+            lease: Arc::default(),
         }
     }
 
@@ -383,8 +386,22 @@ impl ShardHandle {
         ))
     }
 
+    /// The ids by which it recognises retries, at least those of the last [`Self::read_index`].
+    ///
+    /// # Errors
+    /// [`ReadError`].
+    pub async fn recent_ids(&self) -> Result<proto::RecentIds, ReadError> {
+        if let Some(replica) = self.here()
+            && replica.erased() >= self.erasure().await?
+        {
+            return Ok(replica.recent_ids());
+        }
+        let attempt = |leader, left| self.call(leader, Method::RecentIds, Bytes::new(), left);
+        Ok(self.of_leader(attempt).await?.ids.unwrap_or_default())
+    }
+
     /// Repeats a read until the leader answers it.
-    async fn of_leader<T, F>(
+    pub(super) async fn of_leader<T, F>(
         &self,
         attempt: impl FnMut(NodeId, Duration) -> F,
     ) -> Result<T, ReadError>
@@ -399,12 +416,12 @@ impl ShardHandle {
             .await
     }
 
-    fn at_home(&self) -> Result<Replica, ReadError> {
+    pub(super) fn at_home(&self) -> Result<Replica, ReadError> {
         self.replica()
             .ok_or_else(|| ReadError::NoLeader("the replica was closed".to_owned()))
     }
 
-    async fn call(
+    pub(super) async fn call(
         &self,
         to: NodeId,
         method: Method,
@@ -440,6 +457,7 @@ impl ShardHandle {
         let archived = proto::Archived {
             to_seq_exclusive: to_seq_exclusive.0,
             snapshot_id,
+            ..proto::Archived::default()
         };
         self.propose(EntryKind::Archived, archived.encode_to_vec())
             .await

@@ -17,7 +17,8 @@ use watershed_schema::proto::DeadLetter;
 use watershed_schema::{EntryKind, EventBatch, Lsn, Positions, Seq, proto};
 
 use super::ages::Ages;
-use super::dedupe::Dedupe;
+use super::dedupe::{Dedupe, ID_BYTES_MAX, Owner};
+use super::erasure::Erased;
 use super::recent::Recent;
 use super::types::StagedFiles;
 use crate::Backlog;
@@ -25,6 +26,9 @@ use crate::backlog::Share;
 
 /// Answer to a command that the state accepted; anything else was refused.
 pub(crate) const ACCEPTED: &[u8] = b"accepted";
+
+/// The ids that a snapshot keeps however full the disk is.
+const SNAPSHOT_IDS_MIN: u64 = 16_384;
 
 /// A decoded batch and the hashes of its events' ids.
 pub(crate) type Hashed = (Arc<EventBatch>, Vec<u128>);
@@ -45,6 +49,7 @@ pub(crate) struct State {
     /// The dead letters, in order. Shared with the marks of earlier positions.
     pub(crate) dead_letters: Arc<Vec<DeadLetter>>,
     pub(crate) ages: Ages,
+    pub(crate) erased: Erased,
     /// The staged and archived ranges after earlier entries, oldest first.
     marks: VecDeque<Mark>,
     no_files: Arc<watershed_lake::Staged>,
@@ -62,6 +67,7 @@ struct Mark {
     staged: Seq,
     files: Vec<StagedFiles>,
     dead_letters: Arc<Vec<DeadLetter>>,
+    erased: Erased,
 }
 
 impl State {
@@ -73,6 +79,7 @@ impl State {
             staged: VecDeque::new(),
             dead_letters: Arc::default(),
             ages: Ages::default(),
+            erased: Erased::default(),
             marks: VecDeque::new(),
             no_files: Arc::default(),
             floor: Seq::default(),
@@ -97,6 +104,7 @@ impl State {
             staged,
             files,
             dead_letters,
+            erased: self.erased,
         });
     }
 
@@ -107,6 +115,12 @@ impl State {
         files
             .filter(|range| range.to_seq <= archived)
             .for_each(|range| range.files = Arc::clone(&self.no_files));
+    }
+
+    fn remember(&mut self, first: Seq, ids: Vec<u128>, owners: Vec<Owner>) {
+        for ((seq, id), owner) in (first.0..).zip(ids).zip(owners) {
+            self.dedupe.insert(Seq(seq), id, owner);
+        }
     }
 
     fn raise_trimmed(&mut self) {
@@ -166,7 +180,12 @@ impl Committed {
 
     /// The hot tier lets go of everything below.
     pub(crate) fn trimmed(&self, below: Seq) {
-        self.state().positions.set_trimmed(below);
+        let mut state = self.state();
+        // A snapshot may have replaced the state since the caller looked.
+        let (trimmed, archived) = (state.positions.trimmed(), state.positions.archived());
+        state.positions.set_trimmed(below.clamp(trimmed, archived));
+        state.recent.forget(below);
+        drop(state);
         self.publish();
     }
 }
@@ -197,18 +216,22 @@ impl StateMachine for ShardMachine {
 
     fn snapshot(&self, at: Lsn) -> io::Result<Bytes> {
         let tail = self.store.next_seq_after(at).map_err(io::Error::other)?;
+        // The ids pass through the write-ahead log, so they need their space twice.
+        let ids_max = (self.store.available_bytes() / 2 / ID_BYTES_MAX).max(SNAPSHOT_IDS_MIN);
         let mut state = self.committed.state();
         let (archived_seq, staged_seq) = (Seq::FIRST.0, Seq::FIRST.0);
         let mut snapshot = proto::ShardSnapshot {
             tail_seq: tail.0,
             archived_seq,
             staged_seq,
+            ids: Some(state.dedupe.export(at, tail, ids_max)),
             ..proto::ShardSnapshot::default()
         };
         if let Some(mark) = state.marked(at) {
             (snapshot.archived_seq, snapshot.staged_seq) = (mark.archived.0, mark.staged.0);
             snapshot.staged = mark.files.iter().map(StagedFiles::to_proto).collect();
             snapshot.dead_letters = mark.dead_letters.to_vec();
+            snapshot.erased = Some(mark.erased.into());
         }
         Ok(Bytes::from(snapshot.encode_to_vec()))
     }
@@ -228,11 +251,22 @@ impl StateMachine for ShardMachine {
             .map(StagedFiles::from_proto)
             .collect();
         state.dead_letters = Arc::new(snapshot.dead_letters);
+        state.erased = snapshot.erased.map(Erased::from).unwrap_or_default();
         state.mark(Lsn(0));
-        for id in crate::store::saved_ids(&self.store)? {
-            state.dedupe.insert(id);
+        match &snapshot.ids {
+            Some(ids) => state.dedupe = Dedupe::import(ids, state.positions.tail()),
+            None => {
+                let saved = crate::store::saved_ids(&self.store)?;
+                let mut placed: Vec<_> = (Seq::FIRST.0..first.0).rev().zip(saved).collect();
+                while let Some((seq, id)) = placed.pop() {
+                    state.dedupe.insert(Seq(seq), id, Owner::UNKNOWN);
+                }
+            }
         }
-        self.recollect(&mut state, first)?;
+        self.recollect(&mut state, first, snapshot.ids.is_none())?;
+        if state.erased.lsn > Lsn(0) {
+            self.store.scrub(state.erased.lsn);
+        }
         state.weigh_backlog();
         *self.committed.state() = state;
         self.committed.publish();
@@ -241,30 +275,34 @@ impl StateMachine for ShardMachine {
 }
 
 impl ShardMachine {
-    /// A snapshot holds no ids: those of the entries that it covers and that are still in the log are read again.
-    fn recollect(&self, state: &mut State, first: Seq) -> io::Result<()> {
+    /// Reads the entries that the snapshot covers and that are still in the log, so that they get purged.
+    /// A snapshot of an earlier release also `lacks_ids`.
+    fn recollect(&self, state: &mut State, first: Seq, lacks_ids: bool) -> io::Result<()> {
         const STEP_BYTES: usize = 4 * 1024 * 1024;
+        let (end, erasure) = (state.positions.tail(), state.erased.lsn);
         let (mut next, mut tail) = (Lsn(0), first);
-        while tail < state.positions.tail() {
+        while tail < end || next <= erasure {
             let records = self
                 .store
                 .records(next, Lsn(i64::MAX.cast_unsigned()), STEP_BYTES)
                 .map_err(io::Error::other)?;
             let Some(last) = records.last() else { break };
             next = Lsn(last.lsn.0 + 1);
-            for record in records
-                .iter()
-                .filter(|record| record.kind == EntryKind::Append)
-            {
+            for record in records {
+                if record.kind == EntryKind::Archived && record.lsn == erasure {
+                    state.ages.push_erasure(erasure, tail);
+                }
+                if record.kind != EntryKind::Append || tail >= end {
+                    continue;
+                }
                 for (batch, ids) in open_all(&record.payload) {
-                    ids.into_iter().for_each(|id| state.dedupe.insert(id));
+                    if lacks_ids {
+                        state.remember(tail, ids, Owner::of_events(&batch));
+                    }
                     tail = tail.advanced_by(batch.header().rows);
                 }
-                if tail <= state.positions.tail() {
-                    state
-                        .ages
-                        .push(record.lsn, tail, record.payload.len() as u64);
-                }
+                let bytes = record.payload.len() as u64;
+                state.ages.push(record.lsn, tail, bytes);
             }
         }
         Ok(())
@@ -275,10 +313,14 @@ impl ShardMachine {
             .committed
             .recall(payload)
             .unwrap_or_else(|| open_all(payload));
+        let owners: Vec<_> = batches
+            .iter()
+            .map(|(batch, _)| Owner::of_events(batch))
+            .collect();
         let mut state = self.committed.state();
-        for (batch, ids) in batches {
+        for ((batch, ids), owners) in batches.into_iter().zip(owners) {
             let first = state.positions.tail();
-            ids.into_iter().for_each(|id| state.dedupe.insert(id));
+            state.remember(first, ids, owners);
             state
                 .positions
                 .set_tail(first.advanced_by(batch.header().rows));
@@ -343,6 +385,17 @@ impl ShardMachine {
             state.staged.retain(|range| range.to_seq > to);
             state.let_go_of_files(to);
             state.mark(lsn);
+        }
+        if archived.is_tick {
+            state.dedupe.tick(lsn);
+        }
+        if let Some(erasure) = &archived.erasure {
+            let (below, tail) = (state.positions.archived(), state.positions.tail());
+            state.dedupe.erase(erasure, below);
+            state.erased = Erased { lsn, below };
+            state.ages.push_erasure(lsn, tail);
+            state.mark(lsn);
+            self.store.scrub(lsn);
         }
         forward
     }

@@ -30,13 +30,13 @@ impl Recent {
         }
     }
 
-    /// The batches whose first event is in `range`, oldest first.
-    pub(crate) fn starting_in(&self, range: std::ops::Range<Seq>) -> Vec<Arc<EventBatch>> {
-        let inside = self
+    /// Drops the batches that end at or before `below`.
+    pub(crate) fn forget(&mut self, below: Seq) {
+        let count = self
             .blocks
-            .iter()
-            .filter(|(first, _)| range.contains(first));
-        inside.map(|(_, batch)| Arc::clone(batch)).collect()
+            .partition_point(|(first, batch)| end(*first, batch) <= below);
+        let gone = self.blocks.drain(..count);
+        self.bytes -= gone.map(|(_, batch)| batch.memory_bytes()).sum::<usize>();
     }
 
     /// A page, when everything from `request.from_seq` on is here; else it must come from the disk.

@@ -11,9 +11,10 @@ use ractor::rpc::CallResult;
 use tokio::sync::watch;
 use watershed_cluster::{Group, GroupError, Status};
 use watershed_hot::{ScanRequest, Store};
-use watershed_schema::{EventBatch, NodeId, Positions, Seq, ShardId, Term, proto};
+use watershed_schema::{EventBatch, Lsn, NodeId, Positions, Seq, ShardId, Term, proto};
 
 use super::actor::ShardMessage;
+use super::erasure::Erased;
 use super::error::{AppendError, ReadError};
 use super::machine::Committed;
 use super::types::{Appended, Page, StagedFiles};
@@ -113,6 +114,18 @@ impl Replica {
     #[must_use]
     pub fn dead_letters(&self) -> Arc<Vec<proto::DeadLetter>> {
         Arc::clone(&self.committed.state().dead_letters)
+    }
+
+    /// The last deletion that is applied here.
+    pub(crate) fn erased(&self) -> Erased {
+        self.committed.state().erased
+    }
+
+    /// The ids by which it recognises retries.
+    pub(crate) fn recent_ids(&self) -> proto::RecentIds {
+        let state = self.committed.state();
+        let tail = state.positions.tail();
+        state.dedupe.export(Lsn(u64::MAX), tail, u64::MAX)
     }
 
     /// The term in which this node leads, if it does. A term has only one leader.

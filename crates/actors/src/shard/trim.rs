@@ -1,75 +1,69 @@
-//! Removes entries from a replica's log that are archived and older than the hot retention.
+//! Removes archived entries from a replica's log.
 //!
-//! Snapshots hold no event ids: after a restart the ids that recognise retries are read from the log.
-//! Entries therefore stay for the deduplication window, whatever `hot_retention` is. Only a full
-//! disk shortens that time, and then the ids of the newest events are saved beside the log.
+//! A snapshot carries the remembered ids of the entries that it replaces. To keep snapshots small,
+//! entries normally stay until their ids are forgotten, whatever `hot_retention` is. A deletion and a
+//! full disk do not wait for that.
 
 use std::time::Duration;
 
 use watershed_schema::Seq;
 
 use super::Replica;
-use super::machine::hashed;
-use crate::store::{SAVED_IDS, saved_ids};
+use super::ages::Age;
+use super::dedupe::{ID_BYTES_MAX, WINDOW};
+use super::machine::State;
 
-const DEDUPE_WINDOW: Duration = Duration::from_secs(600);
-const SAVED_IDS_MAX: usize = 16_384;
-
-/// The time for which archived entries stay while the disk has space.
-pub(crate) fn retention(hot_retention: Duration) -> Duration {
-    fail::fail_point!("trim::without_dedupe_window", |_| hot_retention);
-    hot_retention.max(DEDUPE_WINDOW)
-}
+/// Queries and backups that started before a deletion get this time to read the log.
+const ERASURE_DELAY: Duration = Duration::from_secs(30);
 
 impl Replica {
-    /// The end of the archived events that are older than `retention`, if there are any.
-    pub(crate) fn trimmable(&self, retention: Duration) -> Option<Seq> {
+    /// The last entry that may be purged if the lake has the events before `limit`.
+    pub(crate) fn trimmable(&self, hot_retention: Duration, limit: Seq) -> Option<Age> {
+        let free_bytes = (self.storage.space().is_low()).then(|| self.store.available_bytes());
         let state = self.committed.state();
-        let expired = state.ages.expired(retention, state.positions.archived());
-        expired.last().map(|age| age.tail)
+        let end = state.positions.archived().min(limit);
+        if let Some(free_bytes) = free_bytes {
+            return on_full_disk(&state, end, free_bytes);
+        }
+        let erasure = state.ages.erasure(hot_retention.min(ERASURE_DELAY), end);
+        let expired = expired(&state, hot_retention, end);
+        expired.into_iter().chain(erasure).max_by_key(|age| age.lsn)
     }
 
-    /// Purges archived events below `limit` in the background; readers learn of it first.
-    pub(crate) fn trim(&self, retention: Duration, limit: Seq) {
-        let last = {
-            let mut state = self.committed.state();
-            let archived = state.positions.archived();
-            state.ages.forget(retention, archived.min(limit))
-        };
-        let Some(last) = last else { return };
-        if self.storage.space().is_low() {
-            self.save_ids(last.tail);
-        }
+    /// Purges the log up to `last`; readers learn of it first.
+    pub(crate) async fn trim(&self, last: Age) {
         self.committed.trimmed(last.tail);
-        let group = self.group.clone();
-        tokio::spawn(async move {
-            if let Err(error) = group.purge_upto(last.lsn).await {
-                tracing::warn!(%error, lsn = %last.lsn, "trimming failed, the entries stay");
+        match self.group.purge_upto(last.lsn).await {
+            Ok(()) => self.committed.state().ages.forget(last.lsn),
+            Err(error) => {
+                tracing::warn!(%error, lsn = %last.lsn, "trimming failed and will be retried");
             }
-        });
+        }
     }
 
-    /// Saves the ids of the most recent events below `end`: their senders may still be retrying.
-    fn save_ids(&self, end: Seq) {
-        let trimmed = self.positions().trimmed();
-        let batches = self.committed.state().recent.starting_in(trimmed..end);
-        if batches.is_empty() {
-            return;
-        }
-        let newest = batches.into_iter().rev().flat_map(|batch| hashed(batch).1);
-        let ids = newest.chain(saved_ids(&self.store).unwrap_or_default());
-        let ids = ids
-            .take(SAVED_IDS_MAX)
-            .flat_map(u128::to_le_bytes)
-            .collect();
-        self.store.put_meta(
-            SAVED_IDS,
-            ids,
-            Box::new(|result| {
-                if let Err(error) = result {
-                    tracing::warn!(%error, "cannot save event ids to recognise retries");
-                }
-            }),
-        );
+    /// Whether events before a deletion are not staged yet, so that the log cannot be purged up to it.
+    pub(crate) fn holds_up_erasure(&self) -> bool {
+        let state = self.committed.state();
+        let last = state.ages.erasure(Duration::ZERO, Seq(u64::MAX));
+        last.is_some_and(|age| age.tail > state.positions.staged())
     }
+}
+
+fn expired(state: &State, hot_retention: Duration, end: Seq) -> Option<Age> {
+    fail::fail_point!("trim::without_dedupe_window", |_| state
+        .ages
+        .expired(hot_retention, end)
+        .last());
+    let end = state.dedupe.start().map_or(end, |start| start.min(end));
+    state.ages.expired(hot_retention.max(WINDOW), end).last()
+}
+
+/// A step whose ids fit into the free space. It frees the space for a larger one.
+fn on_full_disk(state: &State, end: Seq, free_bytes: u64) -> Option<Age> {
+    let fitting = state.dedupe.start().map_or(end, |start| {
+        Seq(start.0.saturating_add(free_bytes / 4 / ID_BYTES_MAX))
+    });
+    let archived = || state.ages.expired(Duration::ZERO, end);
+    let step = archived().take_while(|age| age.tail <= fitting).last();
+    step.or_else(|| archived().next())
 }

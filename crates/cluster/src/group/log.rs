@@ -45,6 +45,18 @@ impl Log {
         }
     }
 
+    /// Deletes the entries that a crash left between saving the purge point and purging.
+    pub(super) fn finish_purge(&self) -> io::Result<()> {
+        let Some(purged) = self.stored::<Position>(PURGED)? else {
+            return Ok(());
+        };
+        let left = self.store.records(Lsn(0), Lsn(purged.index + 1), 0)?;
+        if left.is_empty() {
+            return Ok(());
+        }
+        self.store.purge_upto(Lsn(purged.index))
+    }
+
     /// Entries `[from, to)`, up to `bytes_max`, at least one: from memory what is there.
     fn read(&self, from: u64, to: u64, bytes_max: usize) -> io::Result<Vec<LogEntry>> {
         let fresh = self.fresh.range(from, to);

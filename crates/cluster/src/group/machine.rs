@@ -37,6 +37,25 @@ pub(super) struct StoredSnapshot {
 }
 
 impl StoredSnapshot {
+    /// JSON, followed by the state: that may have megabytes, and JSON would triple them.
+    pub(super) fn encode(&self) -> Bytes {
+        let head = Self {
+            state: Bytes::new(),
+            ..self.clone()
+        };
+        [json(&head), self.state.clone()].concat().into()
+    }
+
+    /// Earlier releases have the state inside the JSON.
+    fn decode(bytes: &Bytes) -> io::Result<Self> {
+        let mut values = serde_json::Deserializer::from_slice(bytes).into_iter::<Self>();
+        let mut snapshot = values.next().ok_or(io::ErrorKind::UnexpectedEof)??;
+        if snapshot.state.is_empty() {
+            snapshot.state = bytes.slice(values.byte_offset()..);
+        }
+        Ok(snapshot)
+    }
+
     /// As it travels: the number, then the state.
     fn snapshot(self, store: &dyn ReplicaStore) -> io::Result<Snapshot> {
         let next_seq = match (self.next_seq, self.last) {
@@ -208,7 +227,7 @@ pub(super) fn restore_stored(
 fn kept(store: &dyn ReplicaStore) -> io::Result<Option<StoredSnapshot>> {
     store
         .meta(SNAPSHOT)?
-        .map(|bytes| serde_json::from_slice(&bytes).map_err(io::Error::other))
+        .map(|bytes| StoredSnapshot::decode(&bytes))
         .transpose()
 }
 
@@ -266,7 +285,7 @@ impl RaftStateMachine<Types> for RaftMachine {
                 next_seq,
             };
             let values = vec![
-                (SNAPSHOT.to_owned(), json(&kept)),
+                (SNAPSHOT.to_owned(), kept.encode()),
                 (PURGED.to_owned(), json(&last)),
             ];
             durable(|done| self.store.install(base, values, done)).await?;
@@ -299,7 +318,7 @@ impl RaftSnapshotBuilder<Types> for Builder {
         let _one_at_a_time = self.keeping.lock().await;
         let newer = kept(&*self.store)?.filter(|kept| kept.last > new.last);
         let kept = newer.unwrap_or(new);
-        put(&*self.store, SNAPSHOT, json(&kept)).await?;
+        put(&*self.store, SNAPSHOT, kept.encode()).await?;
         kept.snapshot(&*self.store)
     }
 }

@@ -28,6 +28,8 @@ use crate::transport::{Call, RaftCall, SHARED_BODY_BYTES_MAX, Transport, Transpo
 
 /// An append waits for the other side's disk, so openraft's own limit (one heartbeat) would be too short.
 const APPEND_DEADLINE: Duration = Duration::from_secs(1);
+/// The slowest transfer of a snapshot that does not time out.
+const SNAPSHOT_BYTES_PER_SECOND: usize = 512 * 1024;
 
 type RpcError = RPCError<Types>;
 /// The results of a stream of appends, as openraft expects them.
@@ -250,8 +252,9 @@ impl RaftNetworkV2<Types> for Peer {
             last,
             ..install
         });
-        let request =
-            std::pin::pin!(self.exchange::<Voted>(RaftCall::Snapshot, body, option.soft_ttl()));
+        let transfer = Duration::from_secs((body.len() / SNAPSHOT_BYTES_PER_SECOND) as u64);
+        let deadline = option.soft_ttl() + transfer;
+        let request = std::pin::pin!(self.exchange::<Voted>(RaftCall::Snapshot, body, deadline));
         match futures::future::select(request, std::pin::pin!(cancel)).await {
             futures::future::Either::Left((answer, _)) => {
                 Ok(SnapshotResponse::new(self::vote(answer?.vote.as_ref())?))

@@ -38,7 +38,7 @@ impl Seed {
         Self {
             base: Base { lsn, next_seq },
             values: vec![
-                (SNAPSHOT.to_owned(), json(&snapshot)),
+                (SNAPSHOT.to_owned(), snapshot.encode()),
                 (PURGED.to_owned(), json(&last)),
                 (VOTE.to_owned(), json(&Vote::new(Self::TERM.0, node.0))),
             ],

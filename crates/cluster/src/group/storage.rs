@@ -79,7 +79,7 @@ pub trait StateMachine: Send + Sync + 'static {
     /// Applies a committed entry.
     fn apply(&mut self, lsn: Lsn, kind: EntryKind, payload: &Bytes) -> Bytes;
 
-    /// The state as it was behind the entry `at`, a few KB: all that must outlive a purge of the log up to there.
+    /// The state as it was behind the entry `at`: all that must outlive a purge of the log up to there.
     /// Later entries MUST NOT be included; they are applied again. `at` never decreases.
     ///
     /// # Errors

@@ -16,7 +16,7 @@ use prost::Message as _;
 use tokio::sync::{Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
-use watershed_actors::{Node, ReadError, ShardHandle};
+use watershed_actors::{Node, ShardHandle};
 use watershed_client::services::backup_service_server::{BackupService, BackupServiceServer};
 use watershed_hot::ScanRequest;
 use watershed_lake::backup::{Export, ExportedFile};
@@ -26,7 +26,7 @@ use watershed_schema::limits::MESSAGE_BYTES_MAX;
 use watershed_schema::proto::{BackupRequest, BackupResponse, DeadLetter, LogAppend};
 use watershed_schema::{Positions, Seq};
 
-use super::manifest::{self, FORMAT, MANIFEST, Manifest, key_of, name_of};
+use super::manifest::{self, FORMAT, MANIFEST, Manifest, RECENT_IDS, key_of, name_of};
 use super::repository::READ_BYTES;
 use crate::drain::Drain;
 
@@ -35,8 +35,6 @@ const CHUNK_BYTES: usize = 1 << 20;
 const CHUNKS_QUEUED: usize = 2;
 /// The longest time that a client may take to accept a chunk.
 const SEND_TIMEOUT: Duration = Duration::from_secs(300);
-/// Archived events per shard whose retries are still recognised after a restore.
-const IDS_KEPT: u64 = 4_096;
 const PIN_ATTEMPTS: usize = 20;
 const PIN_PAUSE: Duration = Duration::from_millis(250);
 
@@ -233,17 +231,12 @@ impl Job {
                 }
             }
         }
-        let ids = ids_between(
-            shard,
-            Seq(from.0.saturating_sub(IDS_KEPT)).max(end.trimmed()),
-            from,
-        )
-        .await?;
+        let ids = shard.recent_ids().await?.encode_to_vec();
         Ok(manifest::Shard {
             from_seq: from.0,
             to_seq_exclusive: next.0,
             segments,
-            ids: self.small("ids", ids).await?,
+            ids: self.small(RECENT_IDS, ids.into()).await?,
         })
     }
 
@@ -331,25 +324,4 @@ impl Job {
 
 fn file_name(path: &str) -> &str {
     path.rsplit('/').next().unwrap_or(path)
-}
-
-async fn ids_between(shard: &ShardHandle, mut next: Seq, end: Seq) -> anyhow::Result<Bytes> {
-    let mut ids = Vec::new();
-    while next < end {
-        let page = match shard
-            .read(ScanRequest {
-                to_seq_exclusive: end,
-                ..ScanRequest::from(next)
-            })
-            .await
-        {
-            Err(ReadError::Trimmed { .. }) => break,
-            page => page?,
-        };
-        for (_, batch) in page.blocks {
-            ids.extend(batch.id_hashes()?.into_iter().flat_map(u128::to_le_bytes));
-        }
-        next = page.next;
-    }
-    Ok(ids.into())
 }

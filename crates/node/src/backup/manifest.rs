@@ -5,6 +5,8 @@ use serde::{Deserialize, Serialize};
 
 /// The name of the manifest in the stream.
 pub(super) const MANIFEST: &str = "manifest";
+/// The label of a file with the ids that a shard remembers.
+pub(super) const RECENT_IDS: &str = "recent-ids";
 /// Enough for about two million files.
 pub(super) const MANIFEST_BYTES_MAX: usize = 256 << 20;
 pub(super) const FORMAT: u32 = 1;
@@ -34,7 +36,8 @@ pub(super) struct Shard {
     pub(super) to_seq_exclusive: u64,
     /// Files with a `LogAppend` each: the events of this range, in order.
     pub(super) segments: Vec<String>,
-    /// A file with the id hashes of the last events before this range.
+    /// A file with the ids that recognise retries: a `RecentIds` message if its label is [`RECENT_IDS`],
+    /// otherwise the hashes of the last events before this range.
     pub(super) ids: String,
 }
 

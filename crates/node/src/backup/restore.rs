@@ -13,10 +13,10 @@ use uuid::Uuid;
 use watershed_actors::seed::{SeededLog, control_file, shard_file};
 use watershed_lake::integrity::{Owner, archived_below};
 use watershed_lake::{Lake, Watermark};
-use watershed_schema::proto::{ControlNode, ControlState, DeadLetter, LogAppend};
+use watershed_schema::proto::{ControlNode, ControlState, DeadLetter, LogAppend, RecentIds};
 use watershed_schema::{NodeId, Seq, ShardId, TenantId};
 
-use super::manifest::{Manifest, Summary};
+use super::manifest::{Manifest, RECENT_IDS, Summary};
 use super::repository::Repository;
 use crate::Config;
 use crate::serve::write_durably;
@@ -281,14 +281,19 @@ impl Job<'_> {
             archived == start || shard.to_seq_exclusive <= archived.0,
             "the lake has an unfinished commit of events in the backup: restore into an empty lake"
         );
+        let ids = self.repository.read(&shard.ids).await?;
+        let is_recent = shard.ids.ends_with(RECENT_IDS);
         let mut log = SeededLog::shard(
             &shard_file(&self.config.data_dir.join("shards"), id),
             NODE,
             archived,
             start,
             dead_letters,
+            is_recent.then(|| RecentIds::decode(&*ids)).transpose()?,
         )?;
-        log.remember_ids(self.repository.read(&shard.ids).await?)?;
+        if !is_recent {
+            log.remember_ids(ids)?;
+        }
         let mut next = Seq(shard.from_seq);
         for segment in &shard.segments {
             let mut batches = Vec::new();

@@ -186,6 +186,7 @@ fn empty_header(tenant: &TenantId) -> proto::BatchHeader {
         tenant: tenant.as_str().to_owned(),
         min_timestamp_us: i64::MAX,
         max_timestamp_us: i64::MIN,
+        is_without_actors: true,
         ..Default::default()
     }
 }
@@ -196,6 +197,7 @@ fn note(header: &mut proto::BatchHeader, keys: &mut Vec<u64>, facts: &Facts) {
         header.max_timestamp_us = header.max_timestamp_us.max(timestamp);
     }
     header.event_types |= facts.types;
+    header.is_without_actors &= facts.actor.is_none() && !facts.has_anonymous_id;
     for key in [facts.trace, facts.session, facts.actor, facts.name]
         .into_iter()
         .flatten()
@@ -282,6 +284,7 @@ fn facts_of(row: usize, values: &[Option<Value<'_>>]) -> Result<Facts, BatchErro
         trace: text(Column::TraceId).ok().map(crate::key_hash),
         session: text(Column::SessionId).ok().map(crate::key_hash),
         actor: text(Column::ActorId).ok().map(crate::actor_hash),
+        has_anonymous_id: text(Column::AnonymousId).is_ok(),
         name: Some(crate::name_hash(text(Column::EventName)?)),
         identity: Identity {
             id: Some(of_id(id)),

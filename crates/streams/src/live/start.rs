@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
-use watershed_actors::Cursor;
+use watershed_actors::{Cursor, Erased};
 use watershed_memory::Purpose;
 use watershed_query::{LiveLimits, LiveQuery, Windows};
 use watershed_schema::proto::subscribe_request::Start;
-use watershed_schema::{TenantId, proto};
+use watershed_schema::{ShardId, TenantId, proto};
 
 use super::place::{LivePlace, ResumePoints, ShardPlace};
 use super::{EventTime, Live, LiveRequest, TICK, micros};
@@ -26,6 +26,42 @@ const LATENESS_MAX: Duration = Duration::from_hours(24);
 /// The time that this node gets to catch up with a token.
 const CATCH_UP: Duration = Duration::from_secs(5);
 
+/// The request of a running query, and the last deletion of each of its shards at its start.
+pub(super) struct Origin {
+    streams: Streams,
+    tenant: TenantId,
+    request: LiveRequest,
+    erased: Vec<(ShardId, Erased)>,
+}
+
+impl Origin {
+    /// Whether events were deleted since the start.
+    pub(super) async fn is_erased(&self) -> Result<bool, StreamError> {
+        for (shard, erased) in &self.erased {
+            let shard = &self.streams.node.shards()[usize::from(shard.0)];
+            if shard.erasure().await? > *erased {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+}
+
+impl Live {
+    /// Computes all windows that were not sent again.
+    pub(super) async fn start_again(&mut self) -> Result<(), StreamError> {
+        let mut live = self.origin.request.clone();
+        live.request.start = Some(Start::ResumeToken(self.token().into()));
+        let reclose_us = self.reclose_us.max(Some(self.windows.lock().closed_us()));
+        // Frees its slot among the tenant's subscriptions.
+        self.steps = Box::pin(futures::stream::empty());
+        let (streams, tenant) = (self.origin.streams.clone(), self.origin.tenant.clone());
+        *self = streams.live(tenant, live).await?;
+        self.reclose_us = reclose_us;
+        Ok(())
+    }
+}
+
 impl Streams {
     /// Starts or resumes a live query.
     ///
@@ -38,7 +74,7 @@ impl Streams {
             every,
             lateness,
             mut request,
-        } = live;
+        } = live.clone();
         within("every", every, EVERY_MIN, EVERY_MAX)?;
         within("lateness", lateness, Duration::ZERO, LATENESS_MAX)?;
         let compile = Box::pin(async move {
@@ -57,7 +93,17 @@ impl Streams {
                 self.token_of_events(&tenant, &request, &resumed).into(),
             ));
         }
-        let mut stream = self.open(tenant, request).await?;
+        let mut stream = self.open(tenant.clone(), request).await?;
+        let erased = |cursor: &Cursor| {
+            let shard = &self.node.shards()[usize::from(cursor.shard.0)];
+            (cursor.shard, shard.known_erasure())
+        };
+        let origin = Box::new(Origin {
+            streams: self.clone(),
+            tenant,
+            request: live,
+            erased: stream.cursors.iter().map(erased).collect(),
+        });
         // Its limit is for events that go out.
         stream.pace = Pace::new(0, 1);
         let behind = stream.behind(&self.node);
@@ -88,6 +134,8 @@ impl Streams {
             is_resuming: !resumed.shards.is_empty() && !behind.is_empty(),
             tokens: self.tokens.clone(),
             query_hash,
+            origin,
+            reclose_us: None,
             reported: (resumed.late, resumed.lost),
             steps: Box::pin(stream.steps(behind)),
         })

@@ -82,6 +82,8 @@ enum Failed {
     Lake(#[from] LakeError),
     #[error("reading the staged files: {0}")]
     Logs(#[from] ReadError),
+    #[error("shard {0}: {1}: streams may still deliver the deleted rows; repeat the deletion")]
+    Erasure(watershed_schema::ShardId, watershed_cluster::GroupError),
 }
 
 /// The context of a round.
@@ -197,13 +199,27 @@ impl Work {
         }))
     }
 
+    /// Records a finished deletion in the shards' logs. Commits wait for this round, so it covers
+    /// exactly the events that are archived now.
+    async fn erase(&self, delete_filter: &DeleteFilter) -> Result<(), Failed> {
+        let DeleteFilter::Tenant { ns, actor } = delete_filter else {
+            return Ok(());
+        };
+        let mut result = Ok(());
+        for shard in &self.shards {
+            let recorded = shard.erase(ns, actor.as_deref()).await;
+            result = result.and(recorded.map_err(|error| Failed::Erasure(shard.id(), error)));
+        }
+        result
+    }
+
     async fn delete(&self, delete_filter: &DeleteFilter) -> Result<Option<UpkeepStep>, Failed> {
         let Some(done) = self
             .lake
             .delete(delete_filter, &self.maintenance.compaction, self.epoch)
             .await?
         else {
-            return Ok(None);
+            return self.erase(delete_filter).await.map(|()| None);
         };
         metrics::counter!("watershed_lake_rows_deleted_total").increment(done.rows);
         Ok(Some(UpkeepStep {

@@ -59,7 +59,7 @@ impl World {
             EntryKind::Archived,
             &proto::Archived {
                 to_seq_exclusive: to,
-                snapshot_id: 0,
+                ..proto::Archived::default()
             },
         )
     }

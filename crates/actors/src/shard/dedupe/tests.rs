@@ -1,0 +1,108 @@
+//! The limits of the window, deletions, and snapshots.
+
+use std::ops::Range;
+
+use watershed_schema::{BatchBuilder, Column, TenantId, actor_hash};
+
+use super::*;
+
+fn id(seq: u64) -> u128 {
+    u128::from(seq).wrapping_mul(0x9E37_79B9_7F4A_7C15_F39C_C060_5CED_C835)
+}
+
+fn owner(tenant: &str, column: Column, actor: &str) -> Owner {
+    let mut batch = BatchBuilder::new(TenantId::new(tenant).unwrap(), 0);
+    let shared = batch.shared(|row| row.str(column, actor));
+    batch.row(Some(shared), |_| {});
+    Owner::of_events(&batch.finish().unwrap())[0]
+}
+
+fn insert(dedupe: &mut Dedupe, seqs: Range<u64>, owner: Owner) {
+    seqs.for_each(|seq| dedupe.insert(Seq(seq), id(seq), owner));
+}
+
+fn known(dedupe: &Dedupe, seqs: Range<u64>) -> Vec<u64> {
+    seqs.filter(|seq| dedupe.contains(id(*seq))).collect()
+}
+
+fn erasure(tenant: &str, actor: Option<&str>) -> Erasure {
+    Erasure {
+        tenant: tenant.to_owned(),
+        actor_hash: actor.map(actor_hash),
+    }
+}
+
+fn restored(dedupe: &Dedupe) -> Dedupe {
+    let end = Seq(u64::MAX);
+    Dedupe::import(&dedupe.export(Lsn(u64::MAX), end, u64::MAX), end)
+}
+
+#[test]
+fn each_of_96_bits_distinguishes_ids() {
+    let mut dedupe = Dedupe::default();
+    dedupe.insert(Seq(1), 0, Owner::UNKNOWN);
+    assert!((0..96).all(|bit| !dedupe.contains(1 << bit)) && dedupe.contains(0));
+}
+
+#[test]
+fn newest_generation_is_always_known() {
+    let (mut dedupe, first) = (Dedupe::default(), (1 << 32) - 2 * GENERATION - 7);
+    let end = first + 3 * GENERATION;
+    insert(&mut dedupe, first..end, Owner::UNKNOWN);
+    assert_eq!(dedupe.young.capacity() as u64, GENERATION, "it is full");
+    insert(&mut dedupe, end..end + 1, Owner::UNKNOWN);
+    for dedupe in [restored(&dedupe), dedupe] {
+        assert!((end - GENERATION..=end).all(|seq| dedupe.contains(id(seq))));
+        assert!(!dedupe.contains(id(end - GENERATION - 1)));
+    }
+}
+
+#[test]
+fn id_is_forgotten_after_the_window_also_across_snapshots() {
+    let mut dedupe = Dedupe::default();
+    insert(&mut dedupe, 1..3, Owner::UNKNOWN);
+    dedupe.tick(Lsn(1));
+    insert(&mut dedupe, 3..5, Owner::UNKNOWN);
+    for _ in 0..TICKS {
+        assert_eq!(known(&dedupe, 1..9), [1, 2, 3, 4]);
+        dedupe = restored(&dedupe);
+        dedupe.tick(Lsn(2));
+    }
+    assert_eq!(known(&dedupe, 1..9), [3, 4]);
+    dedupe.tick(Lsn(3));
+    assert_eq!((known(&dedupe, 1..9), dedupe.start()), (vec![], None));
+    dedupe.insert(Seq(5), id(1), Owner::UNKNOWN);
+    assert_eq!(known(&dedupe, 1..9), [1]);
+}
+
+#[test]
+fn erasure_forgets_only_the_deleted_ids() {
+    let (mut dedupe, ann) = (Dedupe::default(), owner("a", Column::ActorId, "ann"));
+    insert(&mut dedupe, 1..2, ann);
+    insert(&mut dedupe, 2..3, owner("a", Column::AnonymousId, "ann"));
+    insert(&mut dedupe, 3..4, owner("a", Column::ActorId, "bob"));
+    insert(&mut dedupe, 4..5, owner("a", Column::ActorName, "ann"));
+    insert(&mut dedupe, 5..6, owner("b", Column::ActorId, "ann"));
+    insert(&mut dedupe, 6..9, ann);
+    dedupe.erase(&erasure("a", Some("ann")), Seq(7));
+    assert_eq!(known(&dedupe, 1..9), [3, 4, 5, 7, 8]);
+    dedupe = restored(&dedupe);
+    assert_eq!(known(&dedupe, 1..9), [3, 4, 5, 7, 8]);
+    dedupe.erase(&erasure("a", None), Seq(9));
+    assert_eq!(known(&dedupe, 1..9), [5]);
+    dedupe.insert(Seq(9), id(8), ann);
+    assert_eq!(known(&restored(&dedupe), 1..9), [5, 8]);
+}
+
+#[test]
+fn export_has_no_later_ids_or_ticks() {
+    let mut dedupe = Dedupe::default();
+    insert(&mut dedupe, 1..5, Owner::UNKNOWN);
+    dedupe.tick(Lsn(2));
+    insert(&mut dedupe, 5..9, Owner::UNKNOWN);
+    dedupe.tick(Lsn(4));
+    let exported = dedupe.export(Lsn(2), Seq(5), 3);
+    assert_eq!(exported.ticks, [5]);
+    assert_eq!(known(&Dedupe::import(&exported, Seq(9)), 1..9), [2, 3, 4]);
+    assert_eq!(known(&Dedupe::import(&exported, Seq(4)), 1..9), [2, 3]);
+}
