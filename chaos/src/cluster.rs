@@ -102,6 +102,8 @@ impl Cluster {
                 ("GRPC_ADDR", format!("{address}:4317")),
                 ("HTTP_ADDR", format!("{address}:4318")),
                 ("SHARDS", settings.shards.to_string()),
+                // Shortens only the delay of trimming after a deletion.
+                ("HOT_RETENTION", "2s".to_owned()),
                 ("HIGH_VOLUME_TENANTS", settings.high_volume.join(",")),
                 ("LAKE_OWN_TABLES", listed(&settings.own_tables, place)),
                 (

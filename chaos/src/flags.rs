@@ -51,6 +51,9 @@ pub(crate) struct Flags {
     /// Tenants with tables of their own in the lake, of `default`, `acme` and `globex`; each node leaves another of them out.
     #[arg(long, value_delimiter = ',')]
     own_tables: Vec<String>,
+    /// Delete an actor without events every few seconds, so that logs are trimmed and replicas catch up by snapshots.
+    #[arg(long)]
+    deletions: bool,
     /// The program `watershed`; for `committer` and `prove` it must be built with fail points.
     #[arg(
         long,
@@ -183,6 +186,7 @@ impl Flags {
                 events_max,
                 again_once_in: 10,
                 give_up_once_in: 4,
+                deletes: self.deletions,
             },
             plan: day.map_or_else(|| plan(seed, &bounds), |_| Vec::new()),
             day,

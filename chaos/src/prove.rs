@@ -203,6 +203,7 @@ fn scenario(proof: &Proof, is_broken: bool, run: String, tools: &Tools) -> Scena
             events_max: 20_000,
             again_once_in: 10,
             give_up_once_in: 4,
+            deletes: false,
         },
         plan: (proof.plan)(),
         duration: DURATION,

@@ -1,5 +1,6 @@
 //! The load: senders of all tenants, a subscriber for each, and a reader that looks while things break.
 
+mod eraser;
 pub(crate) mod otlp;
 mod probe;
 mod reader;
@@ -33,6 +34,8 @@ pub struct Load {
     pub again_once_in: u64,
     /// One batch in so many is given up when its outcome is unknown.
     pub give_up_once_in: u64,
+    /// Whether an actor without events is deleted every few seconds.
+    pub deletes: bool,
 }
 
 /// Events of a batch.
@@ -117,6 +120,9 @@ impl Workload {
                 Arc::clone(shared),
             ));
             subscribers.push(followed);
+        }
+        if load.deletes {
+            following.spawn(eraser::run(load.tenants.clone(), Arc::clone(shared)));
         }
         let reader = tokio::spawn(reader::read_on(load.tenants.clone(), Arc::clone(shared)));
         Self {

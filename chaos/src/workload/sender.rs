@@ -1,9 +1,10 @@
 //! One sender: batch after batch, to any node; what is unknown is sent again, or given up.
 
+use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tokio::time::sleep;
 
@@ -14,6 +15,8 @@ use crate::random::Random;
 const STREAM: u64 = 1 << 8;
 const DEADLINE: Duration = Duration::from_secs(5);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
+/// The greatest age of a batch that is sent once more; well within the deduplication window.
+const LATE_RETRY_MAX: Duration = Duration::from_secs(120);
 
 pub(super) struct Sender {
     tenant: String,
@@ -24,6 +27,8 @@ pub(super) struct Sender {
     again_once_in: u64,
     give_up_once_in: u64,
     shared: Arc<Shared>,
+    /// Recently acknowledged batches, and when they were first sent.
+    recent: VecDeque<(Instant, Range<u64>)>,
 }
 
 impl Sender {
@@ -42,6 +47,7 @@ impl Sender {
             again_once_in: load.again_once_in,
             give_up_once_in: load.give_up_once_in,
             shared,
+            recent: VecDeque::new(),
         }
     }
 
@@ -63,6 +69,7 @@ impl Sender {
             .shared
             .history
             .sent(&self.tenant, ids.clone(), self.shared.clock.us());
+        let sent_at = Instant::now();
         let gives_up = self.random.once_in(self.give_up_once_in);
         while !self.send(ids.clone()).await {
             if gives_up || self.has_to_stop() {
@@ -73,8 +80,12 @@ impl Sender {
         self.shared
             .history
             .acknowledged(number, self.shared.clock.us());
+        self.recent.retain(|(at, _)| at.elapsed() < LATE_RETRY_MAX);
+        self.recent.push_back((sent_at, ids.clone()));
         if self.random.once_in(self.again_once_in) {
             self.shared.resent.fetch_add(1, Ordering::Relaxed);
+            let earlier = self.recent[self.random.place(self.recent.len())].1.clone();
+            let ids = if self.random.once_in(2) { ids } else { earlier };
             self.send(ids).await;
         }
     }
