@@ -2,6 +2,7 @@
 
 pub(crate) mod compact;
 pub(crate) mod delete;
+pub(crate) mod erasure;
 pub(crate) mod expire;
 pub(crate) mod orphans;
 pub(crate) mod referenced;

@@ -4,6 +4,7 @@ pub(crate) mod bloom;
 mod by_seq;
 pub(crate) mod cache;
 pub(crate) mod contents;
+pub(crate) mod file_columns;
 pub(crate) mod filter_cache;
 mod filters;
 pub(crate) mod lookups;

@@ -1,6 +1,7 @@
 //! One table of events, shared or a tenant's own, and the numbers kept in its properties.
 
 pub(crate) mod evolve;
+pub(crate) mod fit;
 pub(crate) mod lake;
 pub(crate) mod own;
 pub(crate) mod partitioning;
@@ -13,6 +14,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use backon::Retryable;
+use iceberg::spec::TableMetadata;
 use iceberg::table::Table;
 use iceberg::transaction::{ApplyTransactionAction, Transaction};
 use iceberg::{Catalog, ErrorKind, TableCreation, TableIdent};
@@ -58,7 +60,8 @@ impl EventTable {
             .retry(backoff::commit())
             .when(LakeError::is_retryable)
             .await?;
-        self.evolve().await
+        self.evolve(&schema::fields()).await?;
+        fit::partitioning(self.load().await?.metadata()).map(drop)
     }
 
     async fn create(&self, by: Partitioning) -> Result<(), LakeError> {
@@ -82,8 +85,12 @@ impl EventTable {
 
     /// Properties that the table gets unless it has a value of its own.
     fn default_properties(&self) -> Vec<(&'static str, &'static str)> {
-        // Without this, every commit would leave a metadata file behind.
-        let mut properties = vec![("write.metadata.delete-after-commit.enabled", "true")];
+        let mut properties = vec![
+            // Without this, every commit would leave a metadata file behind.
+            ("write.metadata.delete-after-commit.enabled", "true"),
+            // Without this, Java engines write no bounds beyond the 100th column, such as `_seq`.
+            ("write.metadata.metrics.default", "truncate(64)"),
+        ];
         if self.files.layout().encodings == Encodings::Compact {
             // Spark's vectorized reader (Iceberg 1.10) fails on these encodings; its row reader works.
             properties.push(("read.parquet.vectorization.enabled", "false"));
@@ -178,6 +185,17 @@ impl EventTable {
             .await?;
         Ok(())
     }
+}
+
+/// The table with other metadata, to show to a transaction.
+pub(crate) fn with_metadata(table: &Table, metadata: TableMetadata) -> Result<Table, LakeError> {
+    let shown = Table::builder()
+        .metadata(metadata)
+        .file_io(table.file_io().clone())
+        .identifier(table.identifier().clone())
+        .runtime(iceberg::Runtime::try_current()?)
+        .metadata_location(table.metadata_location_result()?);
+    Ok(shown.build()?)
 }
 
 /// Another node may create it at the same time: that is as good.

@@ -29,8 +29,8 @@ use watershed_schema::arrow::ColumnsBuilder;
 
 use crate::read::filter_cache::Key;
 use crate::storage::Files;
+use crate::table::fit;
 use crate::table::own::table_name;
-use crate::table::partitioning::Partitioning;
 use crate::write::data_file::ParquetFile;
 use crate::write::part_file::PartFile;
 use crate::write::paths::{Folders, Names};
@@ -120,14 +120,13 @@ impl Lake {
 
 impl EventTable {
     async fn write(&self, rows: &Rows, name: FileName) -> Result<Vec<StagedFile>, LakeError> {
-        let table = self.load().await?;
-        let mut staged = Vec::new();
-        let by = Partitioning::of_spec(table.metadata().default_partition_spec());
-        let by =
-            by.ok_or_else(|| LakeError::Foreign("its partitioning is not supported".to_owned()))?;
+        let table = self.load_complete().await?;
+        fit::check_identity(table.metadata())?;
+        fit::check_required(table.metadata().current_schema())?;
+        let by = fit::partitioning(table.metadata())?;
+        let (kind, mut staged) = (&by.staged_type()?, Vec::new());
         for (partition, part) in rows.partitions(by)? {
             for file in write_part(&table, &self.files, partition, rows, &part, name).await? {
-                let kind = table.metadata().default_partition_type();
                 staged.push(StagedFile(serialize_data_file_to_json(
                     file,
                     kind,
@@ -217,5 +216,5 @@ async fn put(
         footer,
         nans,
     }
-    .into_data_file(schema, spec, values)
+    .into_data_file(table.metadata(), spec, values)
 }

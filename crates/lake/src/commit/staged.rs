@@ -10,6 +10,7 @@ use iceberg::spec::{DataFile, deserialize_data_file_from_json};
 use iceberg::table::Table;
 
 use crate::table::partitioning::Partitioning;
+use crate::table::{fit, with_metadata};
 use crate::{LakeError, StagedFile};
 
 /// The table as the append is to see it, and the files.
@@ -20,9 +21,7 @@ pub(crate) fn under_one_spec<'a>(
     let staged = staged
         .map(Staged::read)
         .collect::<Result<Vec<_>, LakeError>>()?;
-    let own = Partitioning::of_spec(table.metadata().default_partition_spec());
-    let own =
-        own.ok_or_else(|| LakeError::Foreign("its partitioning is not supported".to_owned()))?;
+    let own = fit::partitioning(table.metadata())?;
     let coarsest = staged.iter().map(|file| file.by).fold(own, Ord::max);
     let table = if coarsest == own {
         table
@@ -32,7 +31,7 @@ pub(crate) fn under_one_spec<'a>(
     let metadata = table.metadata();
     let (spec, kind, schema) = (
         metadata.default_partition_spec_id(),
-        metadata.default_partition_type(),
+        &coarsest.staged_type()?,
         metadata.current_schema(),
     );
     let listed = |file: &Staged<'_>| {
@@ -109,12 +108,5 @@ fn with_default(table: &Table, by: Partitioning) -> Result<Table, LakeError> {
         .set_default_partition_spec(spec.spec_id())?
         .build()?
         .metadata;
-    let shown = Table::builder()
-        .metadata(shown)
-        .file_io(table.file_io().clone())
-        .identifier(table.identifier().clone());
-    let shown = shown
-        .runtime(iceberg::Runtime::try_current()?)
-        .metadata_location(table.metadata_location_result()?);
-    Ok(shown.build()?)
+    with_metadata(table, shown)
 }

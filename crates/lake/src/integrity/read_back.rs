@@ -52,14 +52,11 @@ impl Lake {
     }
 
     async fn read_back_once(&self, since: Option<&Watermark>) -> Result<ReadBack, LakeError> {
-        let shared = self.pin().await?;
-        let mut missing = shared.missing_files(since).await?;
-        for own in self.shared.own_tables(&shared.table)? {
-            match own.pin().await {
-                Err(dropped) if dropped.is_no_table() => {}
-                pinned => missing.extend(pinned?.missing_files(since).await?),
-            }
+        let (mut tables, mut missing) = (self.pin_all().await?, BTreeSet::new());
+        for table in &tables {
+            missing.extend(table.missing_files(since).await?);
         }
+        let shared = tables.swap_remove(0);
         Ok(ReadBack {
             is_local: super::local_path(shared.table.metadata().location()).is_some(),
             watermark: shared.watermark,

@@ -14,7 +14,7 @@ mod memory;
 pub(crate) mod order;
 mod pick;
 mod publish;
-mod reader;
+pub(crate) mod reader;
 pub(crate) mod replace;
 pub(crate) mod rewrite;
 mod source;
@@ -105,7 +105,7 @@ impl EventTable {
         epoch: Epoch,
     ) -> Result<Option<Compacted>, LakeError> {
         let updates = self.updates()?;
-        let table = self.load().await?;
+        let table = self.load_complete().await?;
         fence(&table, epoch)?;
         let groups = pick::groups(
             live::small_files(&table, limits.target_bytes / 2).await?,

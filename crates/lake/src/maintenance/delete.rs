@@ -2,7 +2,7 @@
 //!
 //! Statistics decide first, then the few columns of the filter; only files that match in part are
 //! decoded fully. A rewritten file keeps its partition spec. Replaced files are deleted when their
-//! snapshots expire.
+//! snapshots expire ([`erasure`]).
 
 mod delete_filter;
 mod rewrite;
@@ -16,8 +16,9 @@ use watershed_schema::Epoch;
 use crate::maintenance::compact::files::Written;
 use crate::maintenance::compact::live::{self, LiveFile};
 use crate::maintenance::compact::replace::Replacement;
+use crate::maintenance::erasure;
 use crate::read::manifests::spec_of;
-use crate::table::fence;
+use crate::table::{fence, fit};
 use crate::{CompactionLimits, EventTable, FileStatistics, LakeError};
 
 pub use delete_filter::DeleteFilter;
@@ -60,10 +61,18 @@ impl EventTable {
         epoch: Epoch,
     ) -> Result<Option<Deleted>, LakeError> {
         let updates = self.updates()?;
-        let table = self.load().await?;
+        let table = self.load_complete().await?;
         fence(&table, epoch)?;
         let hits = hits(&table, delete_filter, limits).await?;
-        if hits.is_empty() {
+        let tenant = match delete_filter {
+            DeleteFilter::Tenant { ns, .. } => Some(ns.as_str()),
+            DeleteFilter::Older { .. } => None,
+        };
+        let is_needed = match tenant {
+            Some(tenant) if hits.is_empty() => erasure::has_remains(&table, tenant).await?,
+            _ => !hits.is_empty(),
+        };
+        if !is_needed {
             return Ok(None);
         }
         let written = Written::new(&table, "compacted", &self.files);
@@ -78,6 +87,7 @@ impl EventTable {
         };
         let taken: BTreeSet<String> = hits.into_iter().map(|hit| hit.file.path).collect();
         let next = match Replacement::new(&table, taken, added, &written)
+            .erasing(tenant)
             .snapshot(operation)
             .await
         {
@@ -85,7 +95,7 @@ impl EventTable {
             Err(error) => return Err(written.remove_after(error).await),
         };
         self.publish(updates, &next, Some(epoch), &written).await?;
-        Ok(Some(round))
+        Ok((round.files_before > 0).then_some(round))
     }
 }
 
@@ -95,10 +105,10 @@ async fn hits(
     delete_filter: &DeleteFilter,
     limits: &CompactionLimits,
 ) -> Result<Vec<Hit>, LakeError> {
-    live::check_format(table)?;
+    fit::check_format(table.metadata())?;
     let (mut hits, mut bytes_left) = (Vec::new(), limits.bytes_max);
     for manifest in live::manifests(table).await? {
-        live::check(&manifest)?;
+        fit::check_deletes(&manifest)?;
         let spec = spec_of(table, &manifest)?;
         for entry in manifest
             .load_manifest(table.file_io())

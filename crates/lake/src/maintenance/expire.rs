@@ -4,7 +4,7 @@
 //! deletes nothing and leaves the files to the removal of orphans.
 
 pub(crate) mod gone;
-mod history;
+pub(crate) mod history;
 
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ use crate::{EventTable, LakeError, Updates, storage::backoff};
 pub struct SnapshotRetention {
     /// A snapshot that was current within this time is kept, because a reader may have pinned it.
     pub age: Duration,
-    /// As many of the newest stay, whatever their age; at least one.
+    /// As many of the newest stay, whatever their age, but none from before rows were deleted; at least one.
     pub count: usize,
 }
 

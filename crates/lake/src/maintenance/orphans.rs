@@ -3,7 +3,10 @@
 //! The order of reading leaves no gap: the logs' staged files, then the table's files, then the
 //! listing. A file staged before the first read is in one of the first two; a later one is too
 //! young to be removed. A listing that lacks a file of the table is not trusted.
+//!
+//! After a deletion, our own abandoned files are removed early, because they may have the rows.
 
+mod abandoned;
 mod listing;
 
 use std::collections::BTreeMap;
@@ -16,11 +19,13 @@ use object_store::path::Path;
 use watershed_schema::Epoch;
 use watershed_schema::proto::DeadLetter;
 
+use crate::maintenance::erasure;
 use crate::maintenance::expire::collectable;
 use crate::storage::ObjectLocation;
 use crate::table::fence;
 use crate::{EventTable, LakeError, StagedFile, commit::dead_letters, maintenance::referenced};
 
+use abandoned::Abandoned;
 use listing::Listing;
 
 /// The maximum number of file names reported.
@@ -100,12 +105,16 @@ impl EventTable {
         for other in tables.iter().filter(|other| other.ident != self.ident) {
             names.of_other(&other.load().await?).await?;
         }
-        let found = Listing {
+        let abandoned = match erasure::recorded(table.metadata()).count() {
+            0 => None,
+            _ => Abandoned::of(&table, &self.files).await?,
+        };
+        let listing = Listing {
             root: &names.root,
             rule,
-        }
-        .orphans(&mut names.known)
-        .await?;
+            abandoned,
+        };
+        let found = listing.orphans(&mut names.known).await?;
         names.check_seen()?;
         let shown = |key: &Path| {
             let name = key
@@ -130,6 +139,10 @@ impl EventTable {
         };
         if !rule.dry_run {
             orphans.files_left = remove(&names.root, found).await;
+            listing.remove_partial_files();
+            if orphans.files_left == 0 {
+                self.finish_erasures(&table).await;
+            }
         }
         Ok(orphans)
     }

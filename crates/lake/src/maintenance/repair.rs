@@ -11,12 +11,12 @@ use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use iceberg::spec::{DataFile, ManifestFile, Operation, PartitionSpec};
 
 use super::compact::files::Written;
-use super::compact::live;
 use super::compact::manifests::Manifests;
 use super::compact::replace::{Next, new_snapshot_id};
 use super::compact::summary::Changes;
 use crate::read::manifests::{is_repairable, spec_of};
 use crate::storage::backoff;
+use crate::table::fit;
 use crate::write::data_file::ParquetFile;
 use crate::{EventTable, Lake, LakeError, Pinned};
 
@@ -89,7 +89,7 @@ impl EventTable {
         if files == 0 {
             return Ok(0);
         }
-        live::check_format(&pinned.table)?;
+        fit::check_format(pinned.table.metadata())?;
         let updates = self.updates()?;
         let written = Written::new(&pinned.table, "repaired", &self.files);
         match snapshot(&pinned, &affected, unchanged, corrections, &written).await {
@@ -149,12 +149,11 @@ async fn corrected(
     let (path, bytes) = (file.file_path().to_owned(), file.file_size_in_bytes());
     let (_, footer) = pinned.open_uncached(&path, bytes).await?;
     let nans = file.nan_value_counts().clone();
-    let schema = pinned.table.metadata().current_schema();
     ParquetFile {
         path,
         bytes,
         footer,
         nans,
     }
-    .into_data_file(schema, spec, file.partition().clone())
+    .into_data_file(pinned.table.metadata(), spec, file.partition().clone())
 }

@@ -159,11 +159,13 @@ pub(crate) fn ranges(footer: &ParquetMetaData) -> Vec<Range<u64>> {
         .collect()
 }
 
-/// The byte range of a column's filter. Old writers do not record its length.
+/// The byte range of a column's filter. Old writers do not record its length, and a file without
+/// field ids counts as having no filters.
 pub(crate) fn range_in(columns: &[ColumnChunkMetaData], column: Column) -> Option<Range<u64>> {
-    let chunk = columns
-        .iter()
-        .find(|chunk| chunk.column_path().string() == column.name())?;
+    let chunk = columns.iter().find(|chunk| {
+        let field = chunk.column_descr().self_type().get_basic_info();
+        field.has_id() && field.id() == crate::schema::id(column)
+    })?;
     let from = u64::try_from(chunk.bloom_filter_offset()?).ok()?;
     let bytes = u64::try_from(chunk.bloom_filter_length()?).ok()?;
     Some(from..from + bytes)

@@ -12,6 +12,7 @@ mod entry;
 mod pages;
 mod uses;
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -111,6 +112,14 @@ impl FilterCache {
         let (cache, name) = (Arc::clone(self), name(path));
         // Dropped with the process, or not at all.
         drop(spawn_blocking(move || cache.remove(name)).await);
+    }
+
+    /// Removes the entries of all other data files.
+    pub(crate) async fn retain(self: &Arc<Self>, paths: &[String]) {
+        let kept: BTreeSet<u64> = paths.iter().map(|path| name(path)).collect();
+        let (cache, mut names) = (Arc::clone(self), lock(&self.uses).names());
+        names.retain(|name| !kept.contains(name));
+        drop(spawn_blocking(move || names.into_iter().for_each(|name| cache.remove(name))).await);
     }
 
     /// Whether writing failed a moment ago.

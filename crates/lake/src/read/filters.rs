@@ -10,16 +10,36 @@ use parquet::file::metadata::ParquetMetaData;
 use tokio::sync::SemaphorePermit;
 use watershed_schema::Column;
 
-use super::{FileToRead, Pinned};
-use crate::LakeError;
+use super::{FileFilter, FileToRead, Pinned};
 use crate::read::bloom::{self, OfColumn, OfFile, Wanted};
 use crate::read::cache::LOADED_KIB_MAX;
 use crate::read::filter_cache::{FilterCache, Key};
+use crate::{Lake, LakeError};
 
 /// Concurrent reads of the disk cache, and of the lake.
 const CONCURRENT_READS: usize = 32;
 /// Files per blocking task: starting one costs more than a probe of a cached page.
 const TASK_FILES: usize = 32;
+
+impl Lake {
+    /// Removes the filters of files that no table lists any more from this node's disk. They contain
+    /// hashes of ids, and only the node that deletes a file removes its filters by itself.
+    ///
+    /// # Errors
+    /// When the catalog or the storage fails.
+    pub async fn prune_disk_cache(&self) -> Result<(), LakeError> {
+        let Some(disk) = &self.shared.files.cache().disk else {
+            return Ok(());
+        };
+        let (all, mut paths) = (FileFilter::default(), Vec::new());
+        for table in self.pin_all().await? {
+            let listed = table.select(&all, |entry| Some(entry.file.path.clone()));
+            paths.extend(listed.await?);
+        }
+        disk.retain(&paths).await;
+        Ok(())
+    }
+}
 
 impl Pinned {
     /// Removes the files that have none of the ids.

@@ -29,7 +29,7 @@ impl Pinned {
         ))
     }
 
-    /// The footer without the file's empty columns. It is cached.
+    /// The footer with only our columns that have values, under our names. It is cached.
     ///
     /// # Errors
     /// When the file cannot be read or is no Parquet.
@@ -42,8 +42,8 @@ impl Pinned {
         if let Some(footer) = kept.get(path).await {
             return Ok(footer);
         }
-        let whole = Arc::unwrap_or_clone(self.footer(path, size).await?);
-        let footer = Arc::new(super::scan_footer::reduce(whole)?);
+        let whole = self.footer(path, size).await?;
+        let footer = Arc::new(super::scan_footer::reduce(&whole, self.table.metadata())?);
         kept.insert(path.to_owned(), Arc::clone(&footer)).await;
         Ok(footer)
     }

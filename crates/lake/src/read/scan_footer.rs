@@ -1,4 +1,5 @@
-//! Reduces a Parquet footer to what queries need.
+//! Reduces a Parquet footer to what queries need. They find columns by name, so each gets the name
+//! that its field id has in the registry, and those of other engines are left out.
 //!
 //! Nine of ten columns of a file are usually empty. Readers treat a missing column as null, and
 //! column chunks have absolute offsets, so a footer without them describes the same rows in a tenth
@@ -8,6 +9,7 @@
 use std::sync::Arc;
 
 use arrow::datatypes::{DataType, Field, Schema};
+use iceberg::spec::TableMetadata;
 use parquet::arrow::{ARROW_SCHEMA_META_KEY, encode_arrow_schema, parquet_to_arrow_schema};
 use parquet::basic::Encoding;
 use parquet::errors::Result;
@@ -16,10 +18,12 @@ use parquet::file::metadata::{
     RowGroupMetaData,
 };
 use parquet::file::statistics::Statistics;
-use parquet::schema::types::{SchemaDescriptor, Type};
+use parquet::schema::types::{ColumnDescriptor, SchemaDescriptor, Type, TypePtr};
 use watershed_schema::Column;
 use watershed_schema::arrow::schema_of;
 
+use super::file_columns;
+use crate::LakeError;
 use crate::statistics::field_names::FOOTER_KEY;
 use crate::statistics::footer::is_all_null;
 use crate::write::encoding::FILTERED;
@@ -33,16 +37,22 @@ const TIME_BOUNDS_KEY: &str = "watershed.time_bounds";
 /// The compressed size up to which a dictionary is worth keeping.
 const DICTIONARY_BYTES_MAX: i64 = 16 << 10;
 
-pub(super) fn reduce(footer: ParquetMetaData) -> Result<ParquetMetaData> {
+pub(super) fn reduce(
+    footer: &ParquetMetaData,
+    table: &TableMetadata,
+) -> std::result::Result<ParquetMetaData, LakeError> {
     let (file, groups) = (footer.file_metadata(), footer.row_groups());
-    let fields = file.schema().get_fields();
-    if file.num_rows() == 0 || !fields.iter().all(|field| field.is_primitive()) {
-        return Ok(footer);
+    let (mut kept, mut fields) = (Vec::new(), Vec::new());
+    for (id, found) in file_columns::by_id(table, file.schema_descr())? {
+        let leaf = found.leaves.start;
+        if let Some(column) = crate::schema::column(id).filter(|_| !found.is_nested)
+            && (kept.is_empty() || !groups.iter().all(|group| is_all_null(group.column(leaf))))
+        {
+            kept.push(leaf);
+            fields.push(renamed(&file.schema_descr().column(leaf), column.name())?);
+        }
     }
-    let kept: Vec<usize> = (0..fields.len())
-        .filter(|leaf| *leaf == 0 || !groups.iter().all(|group| is_all_null(group.column(*leaf))))
-        .collect();
-    let root = Type::group_type_builder(file.schema().name()).with_fields(select(fields, &kept));
+    let root = Type::group_type_builder(file.schema().name()).with_fields(fields);
     let schema = Arc::new(SchemaDescriptor::new(Arc::new(root.build()?)));
     let reduced = |(group, ordinal): (&RowGroupMetaData, i16)| {
         RowGroupMetaData::builder(Arc::clone(&schema))
@@ -72,6 +82,18 @@ pub(super) fn reduce(footer: ParquetMetaData) -> Result<ParquetMetaData> {
         .set_column_index(footer.column_index().map(|index| select_each(index, &kept)))
         .set_offset_index(footer.offset_index().map(|index| select_each(index, &kept)))
         .build())
+}
+
+fn renamed(leaf: &ColumnDescriptor, name: &str) -> Result<TypePtr> {
+    if leaf.name() == name {
+        return Ok(leaf.self_type_ptr());
+    }
+    let builder = Type::primitive_type_builder(name, leaf.physical_type())
+        .with_repetition(leaf.self_type().get_basic_info().repetition())
+        .with_logical_type(leaf.logical_type_ref().cloned())
+        .with_converted_type(leaf.converted_type())
+        .with_length(leaf.type_length());
+    builder.build().map(Arc::new)
 }
 
 fn select<T: Clone>(all: &[T], leaves: &[usize]) -> Vec<T> {

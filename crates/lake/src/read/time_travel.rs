@@ -1,7 +1,9 @@
 //! Time travel: finds and describes earlier snapshots.
 
 use iceberg::spec::Snapshot;
+use watershed_schema::TenantId;
 
+use crate::maintenance::erasure;
 use crate::read::Pinned;
 use crate::table::{WATERMARK, Watermark, made_ms};
 use crate::{EventTable, LakeError};
@@ -16,6 +18,15 @@ pub enum Moment {
     },
     /// The snapshot of this number.
     Snapshot(i64),
+}
+
+impl Moment {
+    fn describe(self) -> String {
+        match self {
+            Self::Snapshot(id) => format!("with the number {id}"),
+            Self::Time { at_ms } => format!("at {}", time(at_ms)),
+        }
+    }
 }
 
 /// A snapshot's summary. Counts that its writer omitted are `None`.
@@ -107,11 +118,32 @@ impl Pinned {
             || first.is_some_and(|first| at_ms < first.timestamp_ms())
     }
 
+    /// Refuses a snapshot that may have rows which the tenant has deleted since.
+    pub(crate) fn check_not_erased(
+        &self,
+        tenant: &TenantId,
+        moment: Moment,
+    ) -> Result<(), LakeError> {
+        let metadata = self.table.metadata();
+        let is_erased =
+            |snapshot: &Snapshot| erasure::precedes(metadata, snapshot, tenant.as_str());
+        let pinned = self.snapshot_id.and_then(|id| metadata.snapshot_by_id(id));
+        if !pinned.is_some_and(|snapshot| is_erased(snapshot)) {
+            return Ok(());
+        }
+        let later = metadata.snapshots().filter(|snapshot| !is_erased(snapshot));
+        let since = later.map(|snapshot| snapshot.timestamp_ms()).min();
+        Err(LakeError::NoSnapshot {
+            request: moment.describe(),
+            oldest: format!(
+                "rows of this tenant were deleted, so its history begins at {}",
+                time(since.unwrap_or(metadata.last_updated_ms()))
+            ),
+        })
+    }
+
     fn unknown(&self, moment: Moment) -> LakeError {
-        let request = match moment {
-            Moment::Snapshot(id) => format!("with the number {id}"),
-            Moment::Time { at_ms } => format!("at {}", time(at_ms)),
-        };
+        let request = moment.describe();
         let oldest = self
             .table
             .metadata()

@@ -20,6 +20,7 @@ pub struct View {
     pub watermark: Watermark,
     /// The shared table, then the tenant's own.
     pub tables: Vec<Pinned>,
+    tenant: TenantId,
 }
 
 /// A file of a shard, and the table that it is of.
@@ -40,16 +41,16 @@ impl Lake {
         let mut shared = self.shared.pin().await?;
         loop {
             let Some(own) = self.shared.own_of(&shared.table, tenant)? else {
-                return Ok(View::of(vec![shared]));
+                return Ok(View::of(tenant, vec![shared]));
             };
             fail::fail_point!("lake::between_pins");
             let own = own.pin().await?;
             if !is_ahead(&own.watermark, &shared.watermark) {
-                return Ok(View::of(vec![shared, own]));
+                return Ok(View::of(tenant, vec![shared, own]));
             }
             let again = self.shared.pin().await?;
             if again.watermark == shared.watermark {
-                return Ok(View::of(vec![shared, own]));
+                return Ok(View::of(tenant, vec![shared, own]));
             }
             shared = again;
         }
@@ -63,13 +64,17 @@ fn is_ahead(own: &Watermark, shared: &Watermark) -> bool {
 }
 
 impl View {
-    fn of(tables: Vec<Pinned>) -> Self {
+    fn of(tenant: &TenantId, tables: Vec<Pinned>) -> Self {
         let mut watermark = Watermark::new();
         for (shard, seq) in tables.iter().flat_map(|table| &table.watermark) {
             let at = watermark.entry(*shard).or_insert(*seq);
             *at = (*at).max(*seq);
         }
-        Self { watermark, tables }
+        Self {
+            watermark,
+            tables,
+            tenant: tenant.clone(),
+        }
     }
 
     /// Whether no table has a snapshot.
@@ -82,7 +87,8 @@ impl View {
     /// snapshot, whichever of the tables has it.
     ///
     /// # Errors
-    /// [`LakeError::NoSnapshot`] when there was none yet or one that is needed is expired.
+    /// [`LakeError::NoSnapshot`] when there was none yet, one that is needed is expired, or rows of
+    /// the tenant were deleted since.
     pub fn at(&self, moment: Moment) -> Result<Self, LakeError> {
         let at_ms = match moment {
             Moment::Time { at_ms } => Some(at_ms),
@@ -95,17 +101,19 @@ impl View {
             }
             _ => table.at(moment),
         };
-        let found = self
+        let mut found = self
             .tables
             .iter()
             .filter(there)
             .map(at)
             .collect::<Result<Vec<_>, LakeError>>()?;
         if found.is_empty() {
-            Ok(Self::of(vec![self.tables[0].at(moment)?]))
-        } else {
-            Ok(Self::of(found))
+            found.push(self.tables[0].at(moment)?);
         }
+        for table in &found {
+            table.check_not_erased(&self.tenant, moment)?;
+        }
+        Ok(Self::of(&self.tenant, found))
     }
 
     /// Files that may hold these rows, by their lowest number ([`Pinned::files_of_shard`]).

@@ -7,7 +7,7 @@
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
-use iceberg::spec::{Datum, PrimitiveType, Schema};
+use iceberg::spec::{Datum, PrimitiveType, TableMetadata};
 use parquet::arrow::arrow_writer::ArrowColumnChunk;
 use parquet::basic::Type as Physical;
 use parquet::errors::ParquetError;
@@ -16,6 +16,8 @@ use parquet::file::page_index::column_index::ColumnIndexMetaData;
 use parquet::file::statistics::Statistics;
 
 use super::FileStatistics;
+use crate::LakeError;
+use crate::read::file_columns;
 
 /// Iceberg's column metrics of one file, by field id.
 #[derive(Clone, Debug, Default)]
@@ -29,19 +31,19 @@ pub(crate) struct Metrics {
 
 impl Metrics {
     /// A bound or count is present only if it covers every row group.
-    pub(crate) fn of(footer: &ParquetMetaData, schema: &Schema) -> Self {
+    pub(crate) fn of(footer: &ParquetMetaData, table: &TableMetadata) -> Result<Self, LakeError> {
         let mut metrics = Self::default();
-        let leaves = footer.file_metadata().schema_descr().columns();
-        for (leaf, column) in leaves.iter().enumerate() {
-            if let Some(field) = schema.field_by_name(&column.path().string())
+        for (id, column) in file_columns::by_id(table, footer.file_metadata().schema_descr())? {
+            if let Some(field) = table.current_schema().field_by_id(id)
                 && let Some(kind) = field.field_type.as_primitive_type()
+                && !column.is_nested
             {
                 let groups = footer.row_groups().iter();
-                let chunks: Vec<_> = groups.map(|group| group.column(leaf)).collect();
-                metrics.add(field.id, kind, &chunks);
+                let chunks = Vec::from_iter(groups.map(|group| group.column(column.leaves.start)));
+                metrics.add(id, kind, &chunks);
             }
         }
-        metrics
+        Ok(metrics)
     }
 
     fn add(&mut self, id: i32, kind: &PrimitiveType, chunks: &[&ColumnChunkMetaData]) {

@@ -1,34 +1,51 @@
-//! Adds missing columns and properties to an older table, and rejects an incompatible one. Columns
-//! of a newer release stay empty.
-//!
-//! Iceberg assigns the ids of new columns in order, while ours are fixed. They are checked to match
-//! first, which holds as long as the registry only grows at its end.
+//! Adds the columns and properties that a table lacks: those of a newer release, and columns that
+//! another engine dropped. A column keeps its field id, so the values in existing files return.
+
+use std::sync::Arc;
 
 use backon::Retryable;
-use iceberg::spec::Type;
+use iceberg::spec::{NestedField, NestedFieldRef, Schema, TableMetadata};
 use iceberg::table::Table;
-use iceberg::transaction::{AddColumn, ApplyTransactionAction, Transaction};
-use watershed_schema::Column;
+use iceberg::transaction::{ApplyTransactionAction, Transaction};
 
-use crate::table::partitioning::Partitioning;
+use crate::table::{fit, with_metadata};
 use crate::{EventTable, LakeError, schema, storage::backoff};
 
 /// Earlier releases set this property to 0, which also turned off the retries of other engines.
 const RETRIES: &str = "commit.retry.num-retries";
 
 impl EventTable {
-    /// Adds what is missing. Several nodes may do so concurrently.
-    pub(crate) async fn evolve(&self) -> Result<(), LakeError> {
-        (|| self.add_missing())
+    /// Adds the fields whose ids the table lacks, and missing properties. Several nodes may do so concurrently.
+    ///
+    /// # Errors
+    /// [`LakeError::Foreign`] for a table that is not ours; when the catalog fails.
+    pub async fn evolve(&self, fields: &[NestedFieldRef]) -> Result<(), LakeError> {
+        (|| self.add_missing(fields))
             .retry(backoff::commit())
             .when(LakeError::is_retryable)
             .await
     }
 
-    pub(super) async fn add_missing(&self) -> Result<(), LakeError> {
+    /// Loads the table for writing files: it has all of our columns.
+    pub(crate) async fn load_complete(&self) -> Result<Table, LakeError> {
         let table = self.load().await?;
-        check_partitions(&table)?;
-        let (missing, current) = (missing(&table)?, table.metadata().properties());
+        if fit::dropped(table.metadata().current_schema()).is_none() {
+            return Ok(table);
+        }
+        // The catalog's refusal is not a defect of the rows that are being written.
+        Box::pin(self.evolve(&schema::fields()))
+            .await
+            .map_err(|error| {
+                LakeError::Foreign(format!("cannot add a dropped column again: {error}"))
+            })?;
+        self.load().await
+    }
+
+    pub(super) async fn add_missing(&self, fields: &[NestedFieldRef]) -> Result<(), LakeError> {
+        let mut table = self.load().await?;
+        fit::check_identity(table.metadata())?;
+        let missing = missing(table.metadata().current_schema(), fields);
+        let current = table.metadata().properties();
         let mut properties = self.default_properties();
         properties.retain(|(key, _)| !current.contains_key(*key));
         let obsolete = current
@@ -38,15 +55,14 @@ impl EventTable {
         if missing.is_empty() && properties.is_empty() && obsolete.is_none() {
             return Ok(());
         }
-        tracing::info!(table = self.name(), added_columns = ?missing, added_properties = ?properties, removed_property = obsolete, "upgrading the table");
+        let names = Vec::from_iter(missing.iter().map(|field| &field.name));
+        tracing::info!(table = self.name(), added_columns = ?names, added_properties = ?properties, removed_property = obsolete, "upgrading the table");
         let mut transaction = Transaction::new(&table);
         if !missing.is_empty() {
-            let columns = missing
-                .into_iter()
-                .fold(transaction.update_schema(), |update, column| {
-                    update.add_column(added(column))
-                });
-            transaction = columns.apply(transaction)?;
+            // iceberg-rust chooses the ids of added columns. An empty update commits the schema that it is shown.
+            table = with_metadata(&table, with_fields(table.metadata(), &missing)?)?;
+            transaction = Transaction::new(&table);
+            transaction = transaction.update_schema().apply(transaction)?;
         }
         let mut update = transaction.update_table_properties();
         for (key, value) in properties {
@@ -60,61 +76,35 @@ impl EventTable {
     }
 }
 
-fn added(column: Column) -> AddColumn {
-    let kind = Type::Primitive(schema::primitive(column.kind()));
-    AddColumn::builder()
-        .name(column.name())
-        .field_type(kind)
-        .doc(column.spec().doc)
-        .build()
+/// The fields to add. One whose name another column has taken gets a prefix.
+fn missing(table: &Schema, fields: &[NestedFieldRef]) -> Vec<NestedFieldRef> {
+    let added = |field: &NestedFieldRef| {
+        let mut field = NestedField::clone(field);
+        while table.field_by_name_case_insensitive(&field.name).is_some() {
+            field.name.insert_str(0, "watershed_");
+        }
+        field.required = false;
+        Arc::new(field)
+    };
+    (fields.iter())
+        .filter(|field| table.field_by_id(field.id).is_none())
+        .map(added)
+        .collect()
 }
 
-/// Columns that the table lacks, in the order of their numbers.
-fn missing(table: &Table) -> Result<Vec<Column>, LakeError> {
-    let (fields, mut last) = (
-        table.metadata().current_schema(),
-        table.metadata().last_column_id(),
-    );
-    let mut missing = Vec::new();
-    for column in Column::ALL {
-        let Some(field) = fields.field_by_name(column.name()) else {
-            last += 1;
-            expect(*column, "field id", &last, &schema::id(*column))?;
-            missing.push(*column);
-            continue;
-        };
-        expect(*column, "field id", &field.id, &schema::id(*column))?;
-        expect(
-            *column,
-            "type",
-            field.field_type.as_ref(),
-            &Type::Primitive(schema::primitive(column.kind())),
-        )?;
-    }
-    Ok(missing)
-}
-
-fn expect<T: PartialEq + std::fmt::Display>(
-    column: Column,
-    what: &str,
-    theirs: &T,
-    ours: &T,
-) -> Result<(), LakeError> {
-    if theirs == ours {
-        return Ok(());
-    }
-    let column = column.name();
-    Err(LakeError::Foreign(format!(
-        "column {column}: {what} in the table is or would be {theirs}, ours is {ours}"
-    )))
-}
-
-fn check_partitions(table: &Table) -> Result<(), LakeError> {
-    let theirs = table.metadata().default_partition_spec();
-    match Partitioning::of_spec(theirs) {
-        Some(_) => Ok(()),
-        None => Err(LakeError::Foreign(format!(
-            "partitions: {theirs:?} instead of time and event_type"
-        ))),
-    }
+/// The same metadata with more fields in its current schema, which keeps its id.
+fn with_fields(
+    metadata: &TableMetadata,
+    fields: &[NestedFieldRef],
+) -> Result<TableMetadata, LakeError> {
+    let current = Schema::clone(metadata.current_schema()).into_builder();
+    let extended = current.with_fields(fields.iter().cloned()).build()?;
+    let others = (metadata.schemas_iter().map(AsRef::as_ref))
+        .filter(|schema| schema.schema_id() != extended.schema_id());
+    let mut json = serde_json::to_value(metadata)?;
+    json["schemas"] = serde_json::to_value(Vec::from_iter(others.chain([&extended])))?;
+    json["last-column-id"] = (metadata.last_column_id())
+        .max(extended.highest_field_id())
+        .into();
+    Ok(serde_json::from_value(json)?)
 }

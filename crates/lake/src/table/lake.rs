@@ -82,7 +82,7 @@ impl Lake {
         lake.shared.open(by).await?;
         lake.preparation.lock().await.is_complete = true;
         for table in lake.tables().await? {
-            table.evolve().await?;
+            table.evolve(&crate::schema::fields()).await?;
         }
         Ok(lake)
     }
@@ -174,6 +174,39 @@ impl Lake {
     /// When the catalog or the storage fails.
     pub async fn pin(&self) -> Result<Pinned, LakeError> {
         self.shared.pin().await
+    }
+
+    /// Pins the newest snapshots of all tables that the catalog has, the shared one first.
+    ///
+    /// # Errors
+    /// When the catalog or the storage fails.
+    pub async fn pin_all(&self) -> Result<Vec<Pinned>, LakeError> {
+        let mut tables = vec![self.pin().await?];
+        for own in self.shared.own_tables(&tables[0].table)? {
+            match own.pin().await {
+                Err(dropped) if dropped.is_no_table() => {}
+                pinned => tables.push(pinned?),
+            }
+        }
+        Ok(tables)
+    }
+
+    /// The [`Pinned::problems`] of all tables.
+    ///
+    /// # Errors
+    /// When the catalog or the storage fails.
+    pub async fn problems(&self) -> Result<Vec<String>, LakeError> {
+        let mut problems = Vec::new();
+        for table in self.pin_all().await? {
+            problems.extend(table.problems().await?);
+        }
+        Ok(problems)
+    }
+
+    /// Whether the catalog is a file, so that loading a table costs no request to a server.
+    #[must_use]
+    pub fn has_local_catalog(&self) -> bool {
+        self.shared.files.guard().is_some()
     }
 }
 

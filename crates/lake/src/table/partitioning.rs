@@ -7,7 +7,7 @@ use std::str::FromStr;
 
 use chrono::{DateTime, Datelike, NaiveDate};
 use iceberg::spec::UnboundPartitionSpec;
-use iceberg::spec::{PartitionSpec, Transform};
+use iceberg::spec::{NestedField, PartitionSpec, PrimitiveType, StructType, Transform, Type};
 use watershed_schema::Column;
 
 use crate::schema;
@@ -47,6 +47,15 @@ impl Partitioning {
                 Transform::Identity,
             )?;
         Ok(spec.build())
+    }
+
+    /// The partition of a staged file. It has our field names, which another engine may change in the table.
+    pub(crate) fn staged_type(self) -> iceberg::Result<StructType> {
+        let time = Type::Primitive(PrimitiveType::Timestamptz);
+        Ok(StructType::new(vec![
+            NestedField::optional(1000, self.field(), self.transform().result_type(&time)?).into(),
+            NestedField::optional(1001, "event_type", PrimitiveType::String.into()).into(),
+        ]))
     }
 
     /// All there are.

@@ -47,7 +47,7 @@ impl Lake {
     }
 
     async fn upgrade(&self, table: &EventTable) -> Result<(), LakeError> {
-        table.add_missing().await?;
+        table.add_missing(&crate::schema::fields()).await?;
         table.change_to(self.by).await
     }
 }

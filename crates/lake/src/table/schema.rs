@@ -1,16 +1,50 @@
-//! Iceberg's view of the column registry: field ids are column ids.
+//! Iceberg's view of the column registry.
+//!
+//! A table is created with the first [`INITIAL_COLUMNS`], whose field ids are their numbers. Other
+//! engines give a new column the highest id so far plus one. The ids of our later columns therefore
+//! count down from [`FIRST_LATER_ID`]: they are the same in every table, and never taken.
 
 use std::sync::Arc;
 
+use arrow::datatypes::{Field, SchemaRef};
 use iceberg::Result;
+use iceberg::arrow::schema_to_arrow_schema;
 use iceberg::spec::{
-    NestedField, NullOrder, PrimitiveType, Schema, SortDirection, SortField, SortOrder, Transform,
-    Type,
+    NestedField, NestedFieldRef, NullOrder, PrimitiveType, Schema, SortDirection, SortField,
+    SortOrder, Transform, Type,
 };
 use watershed_schema::{Column, Kind};
 
+use crate::LakeError;
+use crate::table::fit;
+
+/// The columns of a new table. This number must never change.
+pub const INITIAL_COLUMNS: u16 = 177;
+/// The field id of the column after them.
+pub const FIRST_LATER_ID: i32 = 1_000_000;
+
+/// The field id of the column with this number in the registry.
+#[must_use]
+pub fn field_id(number: u16) -> i32 {
+    match number.checked_sub(INITIAL_COLUMNS + 1) {
+        Some(later) => FIRST_LATER_ID - i32::from(later),
+        None => i32::from(number),
+    }
+}
+
 pub(crate) fn id(column: Column) -> i32 {
-    i32::from(column.id())
+    field_id(column.id())
+}
+
+/// The column of ours that has this field id.
+pub(crate) fn column(field_id: i32) -> Option<Column> {
+    let initial = i32::from(INITIAL_COLUMNS);
+    let number = if field_id <= initial {
+        field_id
+    } else {
+        FIRST_LATER_ID - field_id + initial + 1
+    };
+    Column::from_id(number.try_into().ok()?).filter(|column| id(*column) == field_id)
 }
 
 pub(crate) fn primitive(kind: Kind) -> PrimitiveType {
@@ -25,11 +59,9 @@ pub(crate) fn primitive(kind: Kind) -> PrimitiveType {
     }
 }
 
-/// Schema of `events`.
-///
-/// # Errors
-/// Only when the registry is inconsistent.
-pub fn events() -> Result<Schema> {
+/// The fields of all columns.
+#[must_use]
+pub fn fields() -> Vec<NestedFieldRef> {
     let field = |column: &Column| {
         let kind = Type::Primitive(primitive(column.kind()));
         Arc::new(
@@ -37,9 +69,44 @@ pub fn events() -> Result<Schema> {
                 .with_doc(column.spec().doc),
         )
     };
-    Schema::builder()
-        .with_fields(Column::ALL.iter().map(field))
-        .build()
+    Column::ALL.iter().map(field).collect()
+}
+
+/// The schema that a table is created with. Catalogs renumber the fields of a new table, so later
+/// columns are added afterwards.
+///
+/// # Errors
+/// Only when the registry is inconsistent.
+pub fn events() -> Result<Schema> {
+    let initial = fields().into_iter().take(INITIAL_COLUMNS.into());
+    Schema::builder().with_fields(initial).build()
+}
+
+/// The field ids and the columns of a new data file: ours under their own names, whatever the table
+/// calls them, and the other ones that are `wanted`.
+pub(crate) fn of_file(
+    table: &Schema,
+    wanted: impl Fn(i32) -> bool,
+) -> std::result::Result<(Vec<i32>, SchemaRef), LakeError> {
+    if let Some(column) = fit::dropped(table) {
+        let name = column.name();
+        return Err(LakeError::Foreign(format!("column {name} was dropped")));
+    }
+    let all = schema_to_arrow_schema(table)?;
+    let ids = table.as_struct().fields().iter().map(|field| field.id);
+    let (ids, fields): (Vec<_>, Vec<_>) = (ids.zip(all.fields()))
+        .filter_map(|(id, field)| {
+            let renamed = |name: &str| Arc::new(Field::clone(field).with_name(name));
+            let field = match (column(id), Column::from_name(field.name())) {
+                (Some(ours), named) if named != Some(ours) => renamed(ours.name()),
+                (None, _) if !wanted(id) => return None,
+                (None, Some(taken)) => renamed(&format!("{}_{id}", taken.name())),
+                _ => Arc::clone(field),
+            };
+            Some((id, field))
+        })
+        .unzip();
+    Ok((ids, Arc::new(arrow::datatypes::Schema::new(fields))))
 }
 
 /// ns, trace_id, timestamp.

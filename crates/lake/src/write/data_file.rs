@@ -4,7 +4,8 @@
 use std::collections::HashMap;
 
 use iceberg::spec::{
-    DataContentType, DataFile, DataFileBuilder, DataFileFormat, PartitionSpec, Schema, Struct,
+    DataContentType, DataFile, DataFileBuilder, DataFileFormat, PartitionSpec, Struct,
+    TableMetadata,
 };
 use iceberg::{Error, ErrorKind};
 use parquet::file::metadata::{ParquetMetaData, RowGroupMetaData};
@@ -25,11 +26,11 @@ pub(crate) struct ParquetFile {
 impl ParquetFile {
     pub(crate) fn into_data_file(
         self,
-        schema: &Schema,
+        table: &TableMetadata,
         spec: &PartitionSpec,
         partition: Struct,
     ) -> Result<DataFile, LakeError> {
-        let metrics = Metrics::of(&self.footer, schema);
+        let metrics = Metrics::of(&self.footer, table)?;
         let groups = self.footer.row_groups().iter();
         DataFileBuilder::default()
             .content(DataContentType::Data)

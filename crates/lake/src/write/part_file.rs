@@ -7,7 +7,6 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, AsArray as _, RecordBatch, new_null_array};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Field, Float64Type, SchemaRef};
-use iceberg::arrow::schema_to_arrow_schema;
 use iceberg::spec::{Schema, TableProperties};
 use parquet::arrow::ArrowWriter;
 use parquet::arrow::arrow_writer::{ArrowColumnWriter, compute_leaves};
@@ -18,7 +17,7 @@ use watershed_schema::Column;
 use crate::statistics::footer::remove_bounds;
 use crate::write::empty_column;
 use crate::write::encoding::{self, Encodings, GROUP_ROWS_MAX};
-use crate::{FieldNames, LakeError};
+use crate::{FieldNames, LakeError, schema};
 
 /// Longest file of the archiver; Iceberg's default.
 const TARGET_BYTES: usize = TableProperties::PROPERTY_WRITE_TARGET_FILE_SIZE_BYTES_DEFAULT;
@@ -31,7 +30,7 @@ pub(crate) type Closed = (Vec<u8>, ParquetMetaData, HashMap<i32, u64>);
 
 pub(crate) struct PartFile {
     file: SerializedFileWriter<Vec<u8>>,
-    /// Of the table, which has Iceberg's field ids and its own types for bytes.
+    /// Our columns, with Iceberg's field ids and its own types for bytes.
     schema: SchemaRef,
     writers: Vec<ArrowColumnWriter>,
     /// Where the columns that rows have are in the table.
@@ -49,7 +48,7 @@ impl PartFile {
         rows_max: usize,
         filled: &[Column],
     ) -> Result<Self, LakeError> {
-        let schema = Arc::new(schema_to_arrow_schema(table)?);
+        let (_, schema) = schema::of_file(table, |_| false)?;
         let settings = encoding::settings(encodings, rows_max as u64, PAGE_BYTES, |column| {
             filled.contains(&column)
         });
@@ -62,9 +61,7 @@ impl PartFile {
         let fractions = Column::ALL
             .iter()
             .filter(|column| is_fraction(&schema, **column));
-        let nans = fractions
-            .map(|column| (i32::from(column.id()), 0))
-            .collect();
+        let nans = fractions.map(|column| (schema::id(*column), 0)).collect();
         Ok(Self {
             file,
             writers: groups.create_column_writers(0)?,
@@ -81,14 +78,14 @@ impl PartFile {
         for (place, column) in self.places.iter().zip(rows.columns()) {
             let field = self.schema.field(*place);
             write(
-                &mut self.writers[*place],
+                std::slice::from_mut(&mut self.writers[*place]),
                 field,
                 &cast(column, field.data_type())?,
             )?;
             if field.data_type() == &DataType::Float64
                 && let Some(known) = Column::from_name(field.name())
             {
-                *self.nans.entry(i32::from(known.id())).or_default() += nans_of(column);
+                *self.nans.entry(schema::id(known)).or_default() += nans_of(column);
             }
         }
         self.fields.add_rows(rows);
@@ -117,7 +114,7 @@ impl PartFile {
                     continue;
                 }
                 write(
-                    &mut writer,
+                    std::slice::from_mut(&mut writer),
                     field,
                     &new_null_array(field.data_type(), self.rows),
                 )?;
@@ -125,7 +122,7 @@ impl PartFile {
             let mut chunk = writer.close()?;
             if field.data_type() == &DataType::Float64
                 && let Some(column) = Column::from_name(field.name())
-                && self.nans.get(&i32::from(column.id())) != Some(&0)
+                && self.nans.get(&schema::id(column)) != Some(&0)
             {
                 remove_bounds(&mut chunk)?;
             }
@@ -139,13 +136,13 @@ impl PartFile {
     }
 }
 
-/// Adds values to a column.
+/// Adds values to a column, which has a writer for each leaf.
 pub(crate) fn write(
-    writer: &mut ArrowColumnWriter,
+    writers: &mut [ArrowColumnWriter],
     field: &Field,
     values: &ArrayRef,
 ) -> Result<(), LakeError> {
-    for leaf in compute_leaves(field, values)? {
+    for (writer, leaf) in writers.iter_mut().zip(compute_leaves(field, values)?) {
         writer.write(&leaf)?;
     }
     Ok(())

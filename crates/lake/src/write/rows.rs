@@ -78,6 +78,15 @@ impl Rows {
             .sum()
     }
 
+    /// The number of rows that match.
+    pub fn count(&self, matches: impl Fn(&Row<'_>) -> bool) -> usize {
+        let of_block = |(first, batch): &(Seq, Arc<EventBatch>)| {
+            let rows = self.inside(*first, batch);
+            rows.filter(|row| matches(&batch.row(*row))).count()
+        };
+        self.blocks.iter().map(of_block).sum()
+    }
+
     /// Whether there is none.
     #[must_use]
     pub fn is_empty(&self) -> bool {

@@ -4,7 +4,8 @@ use std::collections::HashMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use iceberg::spec::{Schema, UnboundPartitionSpec};
+use iceberg::spec::{NestedField, PrimitiveType, Schema, UnboundPartitionSpec};
+use iceberg::transaction::{AddColumn, ApplyTransactionAction as _, Transaction};
 use iceberg::{Catalog, NamespaceIdent, TableCreation, TableIdent};
 use serde_json::json;
 use watershed_lake::{Lake, LakeError, schema};
@@ -17,6 +18,8 @@ use support::{request, rows, rows_in};
 
 /// A property that a user has changed.
 const CHANGED: &str = "read.parquet.vectorization.enabled";
+
+const INITIAL: usize = schema::INITIAL_COLUMNS as usize;
 
 /// Makes the table with these fields.
 async fn made(
@@ -75,12 +78,7 @@ fn seen_by_pyiceberg(dir: &Path) -> serde_json::Value {
 async fn an_older_table_gets_the_columns_it_lacks() {
     let dir = tempfile::tempdir().expect("a folder");
     let catalog = support::catalog(dir.path()).await;
-    made(
-        catalog.as_ref(),
-        fields(Column::ALL.len() - 4),
-        partitions(),
-    )
-    .await;
+    made(catalog.as_ref(), fields(INITIAL - 4), partitions()).await;
     // Two nodes of the newer build at once.
     let (one, other) = tokio::join!(
         Lake::open(Arc::clone(&catalog)),
@@ -93,7 +91,7 @@ async fn an_older_table_gets_the_columns_it_lacks() {
     for column in Column::ALL {
         assert_eq!(
             seen["fields"][column.name()],
-            json!(column.id()),
+            json!(schema::field_id(column.id())),
             "{}",
             column.name()
         );
@@ -111,9 +109,10 @@ async fn an_older_table_gets_the_columns_it_lacks() {
     assert_eq!(
         (
             property("write.metadata.delete-after-commit.enabled"),
+            property("write.metadata.metrics.default"),
             property(CHANGED)
         ),
-        (Some("true"), Some("true"))
+        (Some("true"), Some("truncate(64)"), Some("true"))
     );
 }
 
@@ -126,16 +125,12 @@ async fn files_of_before_stay_readable() {
     // The table of a build that has one column more: ours leaves it empty.
     let ident = TableIdent::from_strs(["watershed", "events"]).expect("a name");
     let table = catalog.load_table(&ident).await.expect("loads");
-    let transaction = iceberg::transaction::Transaction::new(&table);
-    let kind = iceberg::spec::Type::Primitive(iceberg::spec::PrimitiveType::String);
+    let transaction = Transaction::new(&table);
+    let kind = iceberg::spec::Type::Primitive(PrimitiveType::String);
     let update = transaction
         .update_schema()
-        .add_column(iceberg::transaction::AddColumn::optional(
-            "of_tomorrow",
-            kind,
-        ));
-    let transaction =
-        iceberg::transaction::ApplyTransactionAction::apply(update, transaction).expect("applies");
+        .add_column(AddColumn::optional("of_tomorrow", kind));
+    let transaction = update.apply(transaction).expect("applies");
     transaction.commit(catalog.as_ref()).await.expect("commits");
     let lake = Lake::open(catalog).await.expect("opens");
     commit(&lake, (6, 9)).await;
@@ -146,7 +141,45 @@ async fn files_of_before_stay_readable() {
         (&json!(8), &json!(8), &json!(8)),
         "{seen}"
     );
-    assert_eq!(seen["fields"]["of_tomorrow"], json!(Column::ALL.len() + 1));
+    assert!(seen["fields"]["of_tomorrow"].is_number());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn columns_of_users_do_not_block_those_of_later_releases() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let catalog = support::catalog(dir.path()).await;
+    let lake = Lake::open(Arc::clone(&catalog)).await.expect("opens");
+    commit(&lake, (1, 6)).await;
+    let ident = TableIdent::from_strs(["watershed", "events"]).expect("a name");
+    let user_changes = async |name: &str, is_added: bool| {
+        let transaction = Transaction::new(&catalog.load_table(&ident).await.expect("loads"));
+        let update = if is_added {
+            let column = AddColumn::optional(name, PrimitiveType::Long.into());
+            transaction.update_schema().add_column(column)
+        } else {
+            transaction.update_schema().delete_column(name)
+        };
+        let transaction = update.apply(transaction).expect("applies");
+        transaction.commit(catalog.as_ref()).await.expect("commits");
+    };
+    let (table, mut fields) = (lake.table("").await.expect("exists"), schema::fields());
+    let mut release_adds = async |name: &str| {
+        let id = schema::field_id(u16::try_from(fields.len() + 1).expect("few"));
+        fields.push(NestedField::optional(id, name, PrimitiveType::String.into()).into());
+        table.evolve(&fields).await.expect("adds");
+        id
+    };
+    user_changes("dropped", true).await;
+    user_changes("dropped", false).await;
+    let first = release_adds("first").await;
+    user_changes("second", true).await;
+    let second = release_adds("second").await;
+    commit(&lake, (6, 9)).await;
+    let seen = seen_by_pyiceberg(dir.path());
+    assert_eq!(seen["rows"], 8);
+    assert_eq!(seen["fields"]["first"], first);
+    assert_eq!(seen["fields"]["watershed_second"], second);
+    assert!(seen["fields"]["second"].as_i64() > Some(schema::FIRST_LATER_ID.into()));
 }
 
 async fn refusal(
@@ -163,7 +196,7 @@ async fn refusal(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_table_that_does_not_fit_is_refused_by_column() {
-    let mut hole = fields(Column::ALL.len());
+    let mut hole = fields(INITIAL);
     hole.remove(99);
     let refused = refusal(hole, partitions()).await;
     let column = Column::ALL[99].name();
@@ -171,9 +204,5 @@ async fn a_table_that_does_not_fit_is_refused_by_column() {
         refused.contains(column) && refused.contains("field id"),
         "{refused}"
     );
-    assert!(
-        refusal(fields(Column::ALL.len()), None)
-            .await
-            .contains("partitions")
-    );
+    assert!(refusal(fields(INITIAL), None).await.contains("partitions"));
 }

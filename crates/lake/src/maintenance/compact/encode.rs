@@ -29,14 +29,15 @@ pub(crate) struct Window<'a> {
 
 /// A column on its way into the file.
 pub(crate) struct Encoded {
-    pub(crate) chunk: ArrowColumnChunk,
+    /// One for each leaf.
+    pub(crate) chunks: Vec<ArrowColumnChunk>,
     /// Values that are not a number, in a column of fractions.
     pub(crate) nans: Option<u64>,
     pub(crate) decoded_bytes_peak: usize,
 }
 
-/// A column and its writer.
-type Job<'a> = (&'a (i32, FieldRef), ArrowColumnWriter);
+/// A column and the writers of its leaves.
+type Job<'a> = (&'a (i32, FieldRef), Vec<ArrowColumnWriter>);
 
 impl Window<'_> {
     /// Encodes these columns; they come back in their order.
@@ -78,12 +79,12 @@ impl Window<'_> {
 
     fn encode_one(
         &self,
-        (column, mut writer): Job<'_>,
+        (column, mut writers): Job<'_>,
         memory: &Memory,
     ) -> Result<Encoded, LakeError> {
         let (id, field) = column;
         if let Some(value) = self.only_value(column)? {
-            return self.encode_same(field, &value, writer);
+            return self.encode_same(field, &value, writers);
         }
         let plan = Plan::of(
             self.inputs.iter().map(|(source, _)| *source),
@@ -97,14 +98,14 @@ impl Window<'_> {
         );
         while let Some(slice) = values.next()? {
             nans.iter_mut().for_each(|nans| *nans += nans_of(&slice));
-            write(&mut writer, field, &slice)?;
+            write(&mut writers, field, &slice)?;
         }
-        let mut chunk = writer.close()?;
+        let mut chunks = closed(writers)?;
         if nans.is_some_and(|nans| nans > 0) {
-            remove_bounds(&mut chunk)?;
+            chunks.iter_mut().try_for_each(remove_bounds)?;
         }
         Ok(Encoded {
-            chunk,
+            chunks,
             nans,
             decoded_bytes_peak: values.decoded_bytes_peak(),
         })
@@ -144,7 +145,7 @@ impl Window<'_> {
         &self,
         field: &FieldRef,
         row: &ArrayRef,
-        mut writer: ArrowColumnWriter,
+        mut writers: Vec<ArrowColumnWriter>,
     ) -> Result<Encoded, LakeError> {
         if row.null_count() > 0 && !field.is_nullable() {
             return Err(LakeError::NotCompactable(format!(
@@ -158,17 +159,21 @@ impl Window<'_> {
         )?;
         for from in (0..self.part.rows).step_by(SAME_ROWS) {
             write(
-                &mut writer,
+                &mut writers,
                 field,
                 &rows.slice(0, SAME_ROWS.min(self.part.rows - from)),
             )?;
         }
         Ok(Encoded {
-            chunk: writer.close()?,
+            chunks: closed(writers)?,
             nans: is_fraction(field).then_some(0),
             decoded_bytes_peak: 0,
         })
     }
+}
+
+fn closed(writers: Vec<ArrowColumnWriter>) -> parquet::errors::Result<Vec<ArrowColumnChunk>> {
+    writers.into_iter().map(ArrowColumnWriter::close).collect()
 }
 
 fn is_fraction(field: &FieldRef) -> bool {

@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use arrow::array::{Array, ArrayRef};
+use arrow::array::{Array, ArrayData, ArrayRef};
 
 #[derive(Debug, Default)]
 pub(crate) struct Held {
@@ -19,7 +19,13 @@ impl Held {
     }
 
     pub(crate) fn add(&mut self, column: &ArrayRef) {
-        let data = column.to_data();
+        self.add_data(&column.to_data());
+    }
+
+    fn add_data(&mut self, data: &ArrayData) {
+        for child in data.child_data() {
+            self.add_data(child);
+        }
         for buffer in data
             .buffers()
             .iter()

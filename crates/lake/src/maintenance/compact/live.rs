@@ -2,13 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use iceberg::spec::{
-    DataFile, DataFileFormat, FormatVersion, ManifestContentType, ManifestFile, PartitionSpec,
-    Struct,
-};
+use iceberg::spec::{DataFile, DataFileFormat, ManifestFile, PartitionSpec, Struct};
 use iceberg::table::Table;
 
 use crate::LakeError;
+use crate::table::fit;
 
 /// A data file of the snapshot.
 #[derive(Clone, Debug)]
@@ -35,16 +33,6 @@ impl LiveFile {
     }
 }
 
-/// Manifests are written as those of version 2.
-pub(crate) fn check_format(table: &Table) -> Result<(), LakeError> {
-    match table.metadata().format_version() {
-        FormatVersion::V2 => Ok(()),
-        other => Err(LakeError::NotCompactable(format!(
-            "format version is {other}, not 2"
-        ))),
-    }
-}
-
 /// Manifests of the current snapshot that list files which are in it.
 pub(crate) async fn manifests(table: &Table) -> Result<Vec<ManifestFile>, LakeError> {
     let Some(snapshot) = table.metadata().current_snapshot() else {
@@ -62,11 +50,11 @@ pub(crate) async fn small_files(
     table: &Table,
     bytes_below: u64,
 ) -> Result<Vec<LiveFile>, LakeError> {
-    check_format(table)?;
+    fit::check_format(table.metadata())?;
     let spec = table.metadata().default_partition_spec();
     let mut small = Vec::new();
     for manifest in manifests(table).await? {
-        check(&manifest)?;
+        fit::check_deletes(&manifest)?;
         if manifest.partition_spec_id != spec.spec_id() {
             continue;
         }
@@ -80,17 +68,6 @@ pub(crate) async fn small_files(
         }
     }
     Ok(small)
-}
-
-/// Rejects delete files: they apply only to older data files, so a rewrite would bring rows back.
-pub(crate) fn check(manifest: &ManifestFile) -> Result<(), LakeError> {
-    match manifest.content {
-        ManifestContentType::Data => Ok(()),
-        ManifestContentType::Deletes => Err(LakeError::NotCompactable(format!(
-            "the table has deletes, in {}",
-            manifest.manifest_path
-        ))),
-    }
 }
 
 /// Whether the current snapshot holds one of these files, data or manifest.

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
 use iceberg::spec::{
-    DataFile, ManifestEntry, ManifestFile, ManifestWriter, ManifestWriterBuilder, PartitionSpecRef,
-    UNASSIGNED_SEQUENCE_NUMBER,
+    DataFile, DataFileBuilder, ManifestEntry, ManifestFile, ManifestWriter, ManifestWriterBuilder,
+    PartitionSpecRef, UNASSIGNED_SEQUENCE_NUMBER,
 };
 use iceberg::table::Table;
 
@@ -63,17 +63,27 @@ impl<'a> Manifests<'a> {
         )?)
     }
 
-    /// A file that the snapshot takes away.
+    /// A file that the snapshot takes away. Its entry has no column metrics, because bounds are values of its rows.
     pub(crate) async fn deleted(
         &mut self,
         entry: &ManifestEntry,
         spec: &PartitionSpecRef,
     ) -> Result<(), LakeError> {
         let (data, file) = sequence(entry)?;
+        let bare = DataFileBuilder::default()
+            .content(entry.content_type())
+            .file_path(entry.file_path().to_owned())
+            .file_format(entry.file_format())
+            .partition(entry.data_file().partition().clone())
+            .partition_spec_id(spec.spec_id())
+            .record_count(entry.record_count())
+            .file_size_in_bytes(entry.file_size_in_bytes())
+            .build()
+            .expect("invariant: all required fields are set");
         Ok(self
             .writer(spec)
             .await?
-            .add_delete_file(entry.data_file().clone(), data, Some(file))?)
+            .add_delete_file(bare, data, Some(file))?)
     }
 
     /// All manifests that were written.

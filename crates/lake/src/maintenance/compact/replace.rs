@@ -3,11 +3,11 @@
 //! Manifests that list a replaced file are rewritten: that entry as deleted, the others as
 //! existing, with their sequence numbers. Nothing is visible before [`super::publish`].
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 
 use iceberg::spec::{
-    DataFile, MAIN_BRANCH, ManifestFile, ManifestListWriter, Operation, PartitionSpecRef, Snapshot,
-    SnapshotReference, SnapshotRetention, Summary,
+    DataFile, MAIN_BRANCH, ManifestContentType, ManifestEntryRef, ManifestFile, ManifestListWriter,
+    Operation, PartitionSpecRef, Snapshot, SnapshotReference, SnapshotRetention, Summary,
 };
 use iceberg::table::Table;
 use iceberg::{TableRequirement, TableUpdate};
@@ -19,6 +19,7 @@ use super::manifests::Manifests;
 use super::summary::Changes;
 use crate::LakeError;
 use crate::commit::pinned_catalog::unchanged;
+use crate::maintenance::erasure;
 use crate::read::manifests::spec_of;
 
 /// Files that take the place of others.
@@ -27,12 +28,15 @@ pub(crate) struct Replacement<'a> {
     replaced: BTreeSet<String>,
     added: Vec<(PartitionSpecRef, DataFile)>,
     written: &'a Written,
+    /// The tenant whose rows are deleted.
+    erased: Option<&'a str>,
 }
 
 /// A snapshot whose files are written, and which no table has yet.
 pub(crate) struct Next {
     pub(crate) snapshot: Snapshot,
     requirements: Vec<TableRequirement>,
+    properties: HashMap<String, String>,
 }
 
 impl Next {
@@ -75,13 +79,14 @@ impl Next {
         Ok(Self {
             snapshot,
             requirements: unchanged(table),
+            properties: changes.properties.clone(),
         })
     }
 
     /// The requirements and updates for the catalog.
     pub(crate) fn commit(&self) -> (Vec<TableRequirement>, Vec<TableUpdate>) {
         let retention = SnapshotRetention::branch(None, None, None);
-        let updates = vec![
+        let mut updates = vec![
             TableUpdate::AddSnapshot {
                 snapshot: self.snapshot.clone(),
             },
@@ -90,6 +95,11 @@ impl Next {
                 reference: SnapshotReference::new(self.snapshot.snapshot_id(), retention),
             },
         ];
+        if !self.properties.is_empty() {
+            updates.push(TableUpdate::SetProperties {
+                updates: self.properties.clone(),
+            });
+        }
         (self.requirements.clone(), updates)
     }
 }
@@ -107,13 +117,25 @@ impl<'a> Replacement<'a> {
             replaced,
             added,
             written,
+            erased: None,
         }
+    }
+
+    /// Records the snapshot as the tenant's last deletion.
+    pub(crate) fn erasing(self, erased: Option<&'a str>) -> Self {
+        Self { erased, ..self }
     }
 
     /// Writes the manifests and the manifest list.
     pub(crate) async fn snapshot(mut self, operation: Operation) -> Result<Next, LakeError> {
         let id = new_snapshot_id(self.table);
         let mut changes = Changes::new(self.table);
+        if let Some(tenant) = self.erased {
+            let number = self.table.metadata().next_sequence_number();
+            changes
+                .properties
+                .insert(erasure::key(tenant), number.to_string());
+        }
         let manifests = self.manifests(id, &mut changes).await?;
         if let Some(missing) = self.replaced.first() {
             return Err(LakeError::NotCompactable(format!(
@@ -133,10 +155,10 @@ impl<'a> Replacement<'a> {
         for manifest in live::manifests(self.table).await? {
             let entries = manifest.load_manifest(self.table.file_io()).await?;
             let alive = entries.entries().iter().filter(|entry| entry.is_alive());
-            if !alive
-                .clone()
-                .any(|entry| self.replaced.contains(entry.file_path()))
-            {
+            let is_stale = manifest.content == ManifestContentType::Data
+                && (entries.entries().iter()).any(|entry| erasure::has_stale_bounds(entry));
+            let is_replaced = |entry: &ManifestEntryRef| self.replaced.contains(entry.file_path());
+            if !is_stale && !alive.clone().any(is_replaced) {
                 kept.push(manifest);
                 continue;
             }

@@ -11,7 +11,6 @@ use std::sync::Arc;
 use arrow::datatypes::{DataType, FieldRef};
 use bytes::Bytes;
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
-use iceberg::arrow::schema_to_arrow_schema;
 use iceberg::io::FileWrite;
 use iceberg::spec::{DataFile, PartitionKey, PartitionSpecRef, Struct};
 use iceberg::table::Table;
@@ -73,10 +72,8 @@ impl<'a> Rewrite<'a> {
                 .map(|file| Source::open(table, file).boxed())
                 .collect::<Vec<_>>(),
         );
-        let sources = sources.buffered(FETCHES).try_collect().await?;
-        let to = Target::new(&Arc::new(schema_to_arrow_schema(
-            table.metadata().current_schema(),
-        )?))?;
+        let sources: Vec<_> = sources.buffered(FETCHES).try_collect().await?;
+        let to = Target::new(table.metadata().current_schema(), &sources)?;
         Ok(Self {
             table,
             written,
@@ -116,11 +113,10 @@ impl<'a> Rewrite<'a> {
             .written
             .generate_location(Some(&key), &self.written.names().generate_file_name());
         let mut out = Out::new(self.table.file_io().new_output(&path)?.writer().await?);
-        let columns = Arc::new(schema_to_arrow_schema(schema)?);
         let layout = self.written.files().layout();
         let writer = ArrowWriter::try_new(
             out.buffer.clone(),
-            columns,
+            Arc::clone(&self.to.schema),
             Some(encoding::settings(
                 layout.encodings,
                 rows.min(layout.group_rows_max) as u64,
@@ -160,7 +156,7 @@ impl<'a> Rewrite<'a> {
             footer,
             nans,
         }
-        .into_data_file(schema, spec, partition)?;
+        .into_data_file(self.table.metadata(), spec, partition)?;
         Ok(Some(Rewritten {
             file,
             decoded_bytes_peak,
@@ -188,7 +184,15 @@ impl<'a> Rewrite<'a> {
         groups: &ArrowRowGroupWriterFactory,
         out: &mut Out,
     ) -> Result<(), LakeError> {
-        let mut writers = groups.create_column_writers(number)?.into_iter();
+        let mut writers = Vec::from_iter(self.to.fields().iter().map(|_| Vec::new()));
+        for (leaf, writer) in groups
+            .create_column_writers(number)?
+            .into_iter()
+            .enumerate()
+        {
+            writers[file.schema_descr().get_column_root_idx(leaf)].push(writer);
+        }
+        let mut writers = writers.into_iter();
         let mut group = file.next_row_group()?;
         for columns in self.windows() {
             let chunks = self
@@ -212,7 +216,9 @@ impl<'a> Rewrite<'a> {
                     }
                 } else if let Some(encoded) = encoded.next() {
                     out.note(*id, &encoded);
-                    encoded.chunk.append_to_row_group(&mut group)?;
+                    for chunk in encoded.chunks {
+                        chunk.append_to_row_group(&mut group)?;
+                    }
                 }
             }
             // Other writers must not wait for the upload.
@@ -233,7 +239,7 @@ impl<'a> Rewrite<'a> {
     fn holds(&self, column: Column) -> bool {
         self.sources
             .iter()
-            .any(|source| source.holds(i32::from(column.id())))
+            .any(|source| source.holds(schema::id(column)))
     }
 
     fn is_all_null(&self, (id, field): &(i32, FieldRef)) -> bool {

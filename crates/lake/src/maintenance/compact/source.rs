@@ -1,6 +1,6 @@
 //! An input file of a rewrite: its non-empty columns and their byte ranges.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -24,6 +24,7 @@ use parquet::file::reader::{ChunkReader, Length};
 
 use super::live::LiveFile;
 use crate::LakeError;
+use crate::read::file_columns::{self, FileColumn};
 use crate::statistics::footer::{is_all_null, only_value};
 
 /// Read from a file's end at first: what our footers take, for a row group or two.
@@ -39,8 +40,8 @@ pub(crate) struct Source {
     bytes: u64,
     file: Box<dyn FileRead>,
     footer: ArrowReaderMetadata,
-    /// Leaves that hold anything, by Iceberg's numbers.
-    leaves: HashMap<i32, usize>,
+    /// The columns that may have values, by field id.
+    columns: BTreeMap<i32, FileColumn>,
 }
 
 impl Source {
@@ -57,35 +58,37 @@ impl Source {
             .with_prefetch_hint(Some(TAIL_BYTES))
             .with_page_index_policy(PageIndexPolicy::Skip);
         let footer = Arc::new(footer.load_and_finish(&mut reader, file.bytes).await?);
-        let footer = ArrowReaderMetadata::try_new(footer, ArrowReaderOptions::new())?;
+        let options = ArrowReaderOptions::new().with_skip_arrow_metadata(true);
+        let footer = ArrowReaderMetadata::try_new(footer, options)?;
         // Texts stay where they were decoded to: what moves is their places.
         let options = ArrowReaderOptions::new().with_schema(as_views(footer.schema()));
         let footer = ArrowReaderMetadata::try_new(Arc::clone(footer.metadata()), options)?;
-        let leaves = footer.parquet_schema().columns().iter().enumerate();
-        let numbered = leaves.filter(|(_, leaf)| {
-            leaf.path().parts().len() == 1 && leaf.self_type().get_basic_info().has_id()
-        });
-        let numbered =
-            numbered.map(|(leaf, column)| (column.self_type().get_basic_info().id(), leaf));
         let groups = footer.metadata().row_groups();
-        let leaves = numbered
-            .filter(|(_, leaf)| !groups.iter().all(|group| is_all_null(group.column(*leaf))))
-            .collect();
+        let mut columns = file_columns::by_id(table.metadata(), footer.parquet_schema())?;
+        // An empty list has only null leaves, but is not null.
+        columns.retain(|_, column| {
+            let is_empty =
+                |group: &RowGroupMetaData| is_all_null(group.column(column.leaves.start));
+            column.is_nested || !groups.iter().all(is_empty)
+        });
         Ok(Self {
             bytes: file.bytes,
             file: input.reader().await?,
             footer,
-            leaves,
+            columns,
         })
     }
 
-    fn groups(&self) -> &[RowGroupMetaData] {
-        self.footer.metadata().row_groups()
+    /// The chunks of a column, of all row groups and leaves.
+    fn chunks(&self, id: i32) -> impl Iterator<Item = &ColumnChunkMetaData> {
+        let leaves = self.columns.get(&id).map_or(0..0, |of| of.leaves.clone());
+        let groups = self.footer.metadata().row_groups().iter();
+        groups.flat_map(move |group| &group.columns()[leaves.clone()])
     }
 
     /// Whether a column holds anything.
     pub(crate) fn holds(&self, id: i32) -> bool {
-        self.leaves.contains_key(&id)
+        self.columns.contains_key(&id)
     }
 
     /// Rows of the file.
@@ -95,22 +98,13 @@ impl Source {
 
     /// Bytes of a column in the file.
     pub(crate) fn column_bytes(&self, id: i32) -> u64 {
-        let Some(leaf) = self.leaves.get(&id) else {
-            return 0;
-        };
-        self.groups()
-            .iter()
-            .map(|group| group.column(*leaf).byte_range().1)
-            .sum()
+        self.chunks(id).map(|chunk| chunk.byte_range().1).sum()
     }
 
     /// The value that every row has, if the statistics prove one.
     pub(crate) fn only_value(&self, id: i32) -> Option<&[u8]> {
-        let leaf = self.leaves.get(&id)?;
-        let mut values = self
-            .groups()
-            .iter()
-            .map(|group| only_value(group.column(*leaf)));
+        self.columns.get(&id).filter(|column| !column.is_nested)?;
+        let mut values = self.chunks(id).map(only_value);
         let first = values.next()??;
         values.all(|value| value == Some(first)).then_some(first)
     }
@@ -118,9 +112,6 @@ impl Source {
     /// About how long a page of a column is when it is decoded, at most. Parquet's writers look at a page's length once in so
     /// many rows.
     pub(crate) fn page_bytes(&self, id: i32) -> usize {
-        let Some(leaf) = self.leaves.get(&id) else {
-            return 0;
-        };
         let page = |chunk: &ColumnChunkMetaData| {
             let rows_at_once = chunk.uncompressed_size() / chunk.num_values().max(1)
                 * DEFAULT_WRITE_BATCH_SIZE as i64;
@@ -128,11 +119,7 @@ impl Source {
                 .uncompressed_size()
                 .min(rows_at_once + DEFAULT_PAGE_SIZE as i64)
         };
-        let longest = self
-            .groups()
-            .iter()
-            .map(|group| page(group.column(*leaf)))
-            .max();
+        let longest = self.chunks(id).map(page).max();
         longest
             .and_then(|bytes| usize::try_from(bytes).ok())
             .unwrap_or(0)
@@ -140,12 +127,8 @@ impl Source {
 
     /// Reads what the file has of these columns.
     pub(crate) async fn fetch(&self, ids: &[i32]) -> Result<Chunks, LakeError> {
-        let leaves = ids.iter().filter_map(|id| self.leaves.get(id));
-        let chunks = leaves.flat_map(|leaf| {
-            self.groups()
-                .iter()
-                .map(|group| group.column(*leaf).byte_range())
-        });
+        let chunks =
+            (ids.iter().flat_map(|id| self.chunks(*id))).map(ColumnChunkMetaData::byte_range);
         let ranges = joined(chunks.map(|(from, bytes)| from..from + bytes).collect());
         let reads: Vec<_> = ranges
             .into_iter()
@@ -169,28 +152,23 @@ impl Source {
         ids: &[i32],
         batch: Batch,
     ) -> Result<(Vec<Option<usize>>, Batches), LakeError> {
-        let mut leaves: Vec<usize> = ids
-            .iter()
-            .filter_map(|id| self.leaves.get(id).copied())
-            .collect();
-        leaves.sort_unstable();
-        let place = |id: &i32| leaves.binary_search(self.leaves.get(id)?).ok();
+        let root = |id: &i32| Some(self.columns.get(id)?.root);
+        let mut roots: Vec<usize> = ids.iter().filter_map(root).collect();
+        roots.sort_unstable();
+        let place = |id: &i32| roots.binary_search(&root(id)?).ok();
         let places = ids.iter().map(place).collect();
-        let mask = ProjectionMask::leaves(self.footer.parquet_schema(), leaves.iter().copied());
+        let mask = ProjectionMask::roots(self.footer.parquet_schema(), roots.iter().copied());
         let reader =
             ParquetRecordBatchReaderBuilder::new_with_metadata(chunks.clone(), self.footer.clone());
         let reader = reader
             .with_projection(mask)
-            .with_batch_size(self.batch_rows(&leaves, batch))
+            .with_batch_size(self.batch_rows(ids, batch))
             .with_offset(batch.from_row);
         Ok((places, reader.build()?))
     }
 
-    fn batch_rows(&self, leaves: &[usize], batch: Batch) -> usize {
-        let chunks = self
-            .groups()
-            .iter()
-            .flat_map(|group| leaves.iter().map(|leaf| group.column(*leaf)));
+    fn batch_rows(&self, ids: &[i32], batch: Batch) -> usize {
+        let chunks = ids.iter().flat_map(|id| self.chunks(*id));
         let bytes: i64 = chunks
             .map(|chunk| decoded(chunk) + chunk.num_values() * VALUE_BYTES)
             .sum();
@@ -220,7 +198,7 @@ fn decoded(column: &ColumnChunkMetaData) -> i64 {
 pub(crate) fn as_views(schema: &SchemaRef) -> SchemaRef {
     let field = |field: &FieldRef| {
         let kind = match field.data_type() {
-            DataType::Utf8 | DataType::LargeUtf8 => DataType::Utf8View,
+            DataType::Utf8 => DataType::Utf8View,
             DataType::Binary | DataType::LargeBinary => DataType::BinaryView,
             other => other.clone(),
         };

@@ -32,6 +32,8 @@ const TOTALS: [(&str, &str, &str); 6] = [
 pub(crate) struct Changes<'a> {
     table: &'a Table,
     collector: SnapshotSummaryCollector,
+    /// Table properties that are set together with the snapshot; its summary has them too.
+    pub(crate) properties: HashMap<String, String>,
 }
 
 impl<'a> Changes<'a> {
@@ -39,6 +41,7 @@ impl<'a> Changes<'a> {
         Self {
             table,
             collector: SnapshotSummaryCollector::default(),
+            properties: HashMap::new(),
         }
     }
 
@@ -84,7 +87,7 @@ impl<'a> Changes<'a> {
         let marks = [WATERMARK, EPOCH, COMMIT_ID]
             .into_iter()
             .filter_map(|mark| Some((mark.to_owned(), kept.get(mark)?.clone())));
-        summary.extend(marks);
+        summary.extend(marks.chain(self.properties.clone()));
         summary
     }
 }

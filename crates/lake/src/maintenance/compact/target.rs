@@ -3,38 +3,27 @@
 use std::sync::Arc;
 
 use arrow::datatypes::{FieldRef, SchemaRef};
-use arrow::error::ArrowError;
-use parquet::arrow::PARQUET_FIELD_ID_META_KEY;
+use iceberg::spec::Schema;
 
-use super::source::as_views;
+use super::source::{Source, as_views};
+use crate::{LakeError, schema};
 
-/// The output columns: the table's current schema, by field id.
+/// The output columns: ours, and those of other engines that an input has values in.
 pub(crate) struct Target {
+    /// As the file declares them.
+    pub(crate) schema: SchemaRef,
+    /// As they are decoded, by field id.
     fields: Vec<(i32, FieldRef)>,
 }
 
 impl Target {
-    /// # Errors
-    /// When a column has no number.
-    pub(crate) fn new(schema: &SchemaRef) -> Result<Self, ArrowError> {
-        let numbered = |field: &FieldRef| {
-            let id = field
-                .metadata()
-                .get(PARQUET_FIELD_ID_META_KEY)
-                .and_then(|id| id.parse().ok());
-            Ok((
-                id.ok_or_else(|| {
-                    ArrowError::SchemaError(format!("column {} has no number", field.name()))
-                })?,
-                Arc::clone(field),
-            ))
-        };
+    pub(crate) fn new(table: &Schema, sources: &[Source]) -> Result<Self, LakeError> {
+        let (ids, schema) =
+            schema::of_file(table, |id| sources.iter().any(|source| source.holds(id)))?;
+        let fields = as_views(&schema).fields().to_vec();
         Ok(Self {
-            fields: as_views(schema)
-                .fields()
-                .iter()
-                .map(numbered)
-                .collect::<Result<_, ArrowError>>()?,
+            fields: ids.into_iter().zip(fields).collect(),
+            schema,
         })
     }
 

@@ -9,9 +9,10 @@ use iceberg::spec::{MAIN_BRANCH, SnapshotReference, SnapshotRetention as OfRef, 
 
 use super::SnapshotRetention;
 use crate::LakeError;
+use crate::maintenance::erasure::removes_rows;
 
 /// Branches and tags by name. The `iceberg` crate keeps them to itself, but writes them.
-pub(super) fn refs(
+pub(crate) fn refs(
     metadata: &TableMetadata,
 ) -> Result<BTreeMap<String, SnapshotReference>, LakeError> {
     let mut written = serde_json::to_value(metadata)?;
@@ -36,13 +37,11 @@ pub(super) fn unneeded(
     let oldest_ms =
         now_ms.saturating_sub(i64::try_from(retention.age.as_millis()).unwrap_or(i64::MAX));
     let mut kept: BTreeSet<i64> = metadata.current_snapshot_id().into_iter().collect();
-    for (name, reference) in refs {
-        kept.insert(reference.snapshot_id);
-        if name != MAIN_BRANCH && matches!(reference.retention, OfRef::Branch { .. }) {
-            kept.extend(lineage(metadata, reference.snapshot_id));
-        }
+    for (_, reference) in refs.iter().filter(|(name, _)| *name != MAIN_BRANCH) {
+        kept.extend(held_by(metadata, reference));
     }
     let (mut superseded_ms, mut of_main) = (i64::MAX, BTreeSet::new());
+    let mut has_deleted_rows = false;
     for (place, id) in metadata
         .current_snapshot_id()
         .into_iter()
@@ -50,12 +49,12 @@ pub(super) fn unneeded(
         .enumerate()
     {
         of_main.insert(id);
-        if place < retention.count || superseded_ms >= oldest_ms {
+        if place < retention.count && !has_deleted_rows || superseded_ms >= oldest_ms {
             kept.insert(id);
         }
-        superseded_ms = metadata
-            .snapshot_by_id(id)
-            .map_or(i64::MAX, |snapshot| snapshot.timestamp_ms());
+        let snapshot = metadata.snapshot_by_id(id);
+        superseded_ms = snapshot.map_or(i64::MAX, |snapshot| snapshot.timestamp_ms());
+        has_deleted_rows |= snapshot.is_some_and(|snapshot| removes_rows(snapshot));
     }
     let left_behind = |id: i64| !of_main.contains(&id) && superseded(metadata, id) >= oldest_ms;
     let all = metadata
@@ -65,6 +64,15 @@ pub(super) fn unneeded(
     all.into_iter()
         .filter(|id| !kept.contains(id) && !left_behind(*id))
         .collect()
+}
+
+/// The snapshots that a tag or a branch of another engine keeps.
+pub(crate) fn held_by(
+    metadata: &TableMetadata,
+    reference: &SnapshotReference,
+) -> impl Iterator<Item = i64> {
+    let count = if reference.is_branch() { usize::MAX } else { 1 };
+    lineage(metadata, reference.snapshot_id).take(count)
 }
 
 /// The main branch's own retention settings apply too.

@@ -1,10 +1,13 @@
 //! Lists the files in a table's location.
 
-use chrono::{TimeDelta, Utc};
+use std::path::PathBuf;
+
+use chrono::{DateTime, TimeDelta, Utc};
 use futures::TryStreamExt as _;
 use object_store::path::Path;
 use object_store::{ObjectMeta, ObjectStore as _};
 
+use super::abandoned::Abandoned;
 use super::{Known, OrphanRule, Seen, hash};
 use crate::LakeError;
 use crate::commit::dead_letters::{ENDING, FOLDER};
@@ -13,14 +16,13 @@ use crate::storage::{ObjectLocation, failed};
 pub(super) struct Listing<'a> {
     pub(super) root: &'a ObjectLocation,
     pub(super) rule: &'a OrphanRule,
+    /// Files that are removed whatever their age.
+    pub(super) abandoned: Option<Abandoned>,
 }
 
 impl Listing<'_> {
     /// Files that are not known, of the kinds that the lake writes, with their bytes; marks the known ones that it has seen.
     pub(super) async fn orphans(&self, known: &mut Known) -> Result<Vec<(Path, u64)>, LakeError> {
-        let age = TimeDelta::from_std(self.rule.age).unwrap_or(TimeDelta::MAX);
-        // A time before all times: nothing is so old.
-        let newest = Utc::now().checked_sub_signed(age);
         let mut found = Vec::new();
         let mut files = self.root.store.list(Some(&self.root.key));
         while let Some(ObjectMeta {
@@ -36,16 +38,45 @@ impl Listing<'_> {
             match known.get_mut(&hash(location.as_ref())) {
                 Some(Seen::Whatever | Seen::Yes) => {}
                 Some(seen) => *seen = Seen::Yes,
-                None if newest.is_some_and(|newest| last_modified < newest)
-                    && self.is_ours(&location) =>
-                {
-                    found.push((location, size));
-                }
+                None if self.is_removable(&location, last_modified) => found.push((location, size)),
                 None => {}
             }
         }
         found.sort();
         Ok(found)
+    }
+
+    /// Removes the partial files, `NAME#1`, that a killed node left in a folder. The object store
+    /// neither lists nor deletes them.
+    pub(super) fn remove_partial_files(&self) {
+        if self.root.bucket.is_some() {
+            return;
+        }
+        let mut folders = vec![PathBuf::from(format!("/{}", self.root.key))];
+        while let Some(folder) = folders.pop() {
+            for entry in folder.read_dir().into_iter().flatten().flatten() {
+                let path = entry.path();
+                if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+                    folders.push(path);
+                } else if let Some((whole, number)) = path.to_string_lossy().rsplit_once('#')
+                    && number.parse::<u32>().is_ok()
+                    && let Ok(whole) = Path::parse(whole)
+                    && let Ok(modified) = entry.metadata().and_then(|file| file.modified())
+                    && self.is_removable(&whole, modified.into())
+                    && let Err(error) = std::fs::remove_file(&path)
+                {
+                    tracing::warn!(path = %path.display(), %error, "cannot delete a partial file");
+                }
+            }
+        }
+    }
+
+    fn is_removable(&self, location: &Path, modified: DateTime<Utc>) -> bool {
+        let age = TimeDelta::from_std(self.rule.age).unwrap_or(TimeDelta::MAX);
+        let name = location.filename().unwrap_or_default();
+        let is_abandoned = |abandoned: &Abandoned| abandoned.includes(name, modified);
+        (Utc::now() - modified > age || self.abandoned.as_ref().is_some_and(is_abandoned))
+            && self.is_ours(location)
     }
 
     /// Whether a file is of a kind that the lake writes.

@@ -66,6 +66,10 @@ impl Uses {
         self.bytes -= self.files.remove(&name).map_or(0, |used| used.bytes);
     }
 
+    pub(super) fn names(&self) -> Vec<u64> {
+        self.files.iter().map(|(name, _)| *name).collect()
+    }
+
     pub(super) fn has(&self, name: u64) -> bool {
         self.files.contains_key(&name)
     }

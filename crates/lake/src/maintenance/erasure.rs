@@ -1,0 +1,114 @@
+//! The record of a deletion in the table, from its commit until the older snapshots have expired.
+//!
+//! A table property has the sequence number of a tenant's last deletion. Time travel refuses the
+//! tenant's earlier snapshots, and orphan removal does not wait for `orphan_age`.
+
+use std::collections::BTreeSet;
+
+use iceberg::TableUpdate;
+use iceberg::spec::{ManifestEntry, Operation, Snapshot, TableMetadata};
+use iceberg::table::Table;
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::commit::pinned_catalog::unchanged;
+use crate::{EventTable, Lake, LakeError};
+
+/// The prefix of the table property, and of the same entry in the deletion's snapshot summary.
+const ERASED: &str = "watershed.erased.";
+
+/// The tenant is hashed, because old metadata files keep their properties.
+pub(crate) fn key(tenant: &str) -> String {
+    format!("{ERASED}{:016x}", xxh3_64(tenant.as_bytes()))
+}
+
+/// The recorded deletions: property and sequence number.
+pub(crate) fn recorded(metadata: &TableMetadata) -> impl Iterator<Item = (&String, i64)> {
+    (metadata.properties().iter())
+        .filter(|(key, _)| key.starts_with(ERASED))
+        .filter_map(|(key, number)| Some((key, number.parse().ok()?)))
+}
+
+/// Whether a snapshot is older than the tenant's last deletion.
+pub(crate) fn precedes(metadata: &TableMetadata, snapshot: &Snapshot, tenant: &str) -> bool {
+    let ours = key(tenant);
+    recorded(metadata).any(|(key, number)| *key == ours && snapshot.sequence_number() < number)
+}
+
+/// Whether the snapshot may lack rows of its parent.
+pub(crate) fn removes_rows(snapshot: &Snapshot) -> bool {
+    matches!(
+        snapshot.summary().operation,
+        Operation::Delete | Operation::Overwrite
+    )
+}
+
+/// Whether the entry of a removed file still has values of that file.
+pub(crate) fn has_stale_bounds(entry: &ManifestEntry) -> bool {
+    let file = entry.data_file();
+    !(entry.is_alive() || file.lower_bounds().is_empty() && file.upper_bounds().is_empty())
+}
+
+/// Whether rows of the tenant that the current snapshot lacks may still be readable in its history
+/// or in its manifests: after retention, a rollback, or a deletion by another engine or an earlier release.
+pub(crate) async fn has_remains(table: &Table, tenant: &str) -> Result<bool, LakeError> {
+    let (metadata, ours) = (table.metadata(), key(tenant));
+    let Some(current) = metadata.current_snapshot() else {
+        return Ok(false);
+    };
+    let parent_with_same_rows = |child: &&Snapshot| {
+        let mut keys = child.summary().additional_properties.keys();
+        let is_of_others = keys.any(|key| key.starts_with(ERASED) && *key != ours);
+        let parent = metadata.snapshot_by_id(child.parent_snapshot_id()?)?;
+        (is_of_others || !removes_rows(child)).then_some(parent.as_ref())
+    };
+    let covered: BTreeSet<i64> =
+        std::iter::successors(Some(current.as_ref()), parent_with_same_rows)
+            .map(Snapshot::snapshot_id)
+            .collect();
+    if metadata.snapshots().any(|snapshot| {
+        !covered.contains(&snapshot.snapshot_id()) && !precedes(metadata, snapshot, tenant)
+    }) {
+        return Ok(true);
+    }
+    let list = table.manifest_list_reader(current).load().await?;
+    for manifest in list.entries().iter().filter(|one| one.has_deleted_files()) {
+        let loaded = manifest.load_manifest(table.file_io()).await?;
+        if loaded.entries().iter().any(|entry| has_stale_bounds(entry)) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+impl Lake {
+    /// Whether files with deleted rows may remain, so that orphans should be removed after each expiry.
+    ///
+    /// # Errors
+    /// When the catalog or the storage fails.
+    pub async fn is_erasing(&self) -> Result<bool, LakeError> {
+        let tables = self.pin_all().await?;
+        Ok(tables
+            .iter()
+            .any(|pinned| recorded(pinned.table.metadata()).next().is_some()))
+    }
+}
+
+impl EventTable {
+    /// Removes the records of deletions that no snapshot precedes. After a concurrent commit they
+    /// stay until the next call.
+    pub(crate) async fn finish_erasures(&self, table: &Table) {
+        let metadata = table.metadata();
+        let oldest = metadata.snapshots().map(|one| one.sequence_number()).min();
+        let removals: Vec<String> = recorded(metadata)
+            .filter(|(_, number)| oldest.is_none_or(|oldest| *number <= oldest))
+            .map(|(key, _)| key.clone())
+            .collect();
+        let Some(updates) = self.updates.as_deref().filter(|_| !removals.is_empty()) else {
+            return;
+        };
+        let changes = vec![TableUpdate::RemoveProperties { removals }];
+        if let Err(error) = updates.update(&self.ident, unchanged(table), changes).await {
+            tracing::debug!(%error, "the records of finished deletions stay");
+        }
+    }
+}

@@ -1,0 +1,68 @@
+//! Unreferenced files of Watershed's own writers that no later commit can use.
+//!
+//! A merge or a commit is based on the snapshot that was current before it wrote its files, and
+//! fails once another one is committed. A staged range fails once the watermark is past its start.
+//! Times are compared on the store's clock only.
+
+use chrono::{DateTime, Utc};
+use iceberg::table::Table;
+use object_store::ObjectStoreExt as _;
+use uuid::Uuid;
+use uuid::fmt::Hyphenated;
+use watershed_schema::{Seq, ShardId};
+
+use crate::integrity::archived_below;
+use crate::storage::{Files, failed};
+use crate::table::watermark_of;
+use crate::{LakeError, Watermark};
+
+pub(super) struct Abandoned {
+    /// The time at which the oldest snapshot was written.
+    before: DateTime<Utc>,
+    watermark: Watermark,
+}
+
+impl Abandoned {
+    /// `None` for a table without snapshots.
+    pub(super) async fn of(table: &Table, files: &Files) -> Result<Option<Self>, LakeError> {
+        let snapshots = table.metadata().snapshots();
+        let Some(oldest) = snapshots.min_by_key(|one| one.sequence_number()) else {
+            return Ok(None);
+        };
+        let list = files.find(table.file_io(), oldest.manifest_list())?;
+        let head = list.store.head(&list.key).await;
+        let head = head.map_err(|error| failed(oldest.manifest_list(), error))?;
+        Ok(Some(Self {
+            before: head.last_modified,
+            watermark: watermark_of(table)?,
+        }))
+    }
+
+    pub(super) fn includes(&self, name: &str, modified: DateTime<Utc>) -> bool {
+        let is_passed = |(shard, from)| from < archived_below(&self.watermark, shard);
+        modified < self.before && (is_of_commit(name) || staged_from(name).is_some_and(is_passed))
+    }
+}
+
+/// Merged files and manifests have a UUID of version 7; those of other engines are random.
+fn is_of_commit(name: &str) -> bool {
+    let id = match name.split_once('-') {
+        Some(("compacted" | "joined" | "manifest", rest)) => rest,
+        _ if name.ends_with("-m0.avro") => name,
+        _ => return false,
+    };
+    let id = id.get(..Hyphenated::LENGTH).map(Uuid::try_parse);
+    matches!(id, Some(Ok(id)) if id.get_version_num() == 7)
+}
+
+/// The start of the range in the name of a staged file, `SHARD-FROM-TO-EPOCH….parquet`. Other engines
+/// pad their numbers with zeros.
+fn staged_from(name: &str) -> Option<(ShardId, Seq)> {
+    let mut parts = name.strip_suffix(".parquet")?.split('-');
+    let mut number = || {
+        let part = parts.next()?;
+        part.parse::<u64>().ok().filter(|n| n.to_string() == part)
+    };
+    let (shard, from, _to, _epoch) = (number()?, number()?, number()?, number()?);
+    Some((ShardId(shard.try_into().ok()?), Seq(from)))
+}
