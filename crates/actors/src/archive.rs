@@ -14,6 +14,7 @@ mod read_back;
 mod read_dead_letters;
 mod reconcile;
 mod stage;
+mod watch;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -48,6 +49,8 @@ const LOW_DISK_BACKOFF_MAX: Duration = Duration::from_secs(4);
 const ROUNDS_PER_WARNING: u32 = 60;
 /// The lake is checked before every commit, and at least this often.
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
+/// Consecutive failed rounds after which requested maintenance fails instead of waiting.
+const FAILURES_BEFORE_REFUSAL: u32 = 3;
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
 const STOPPING: &str = "the archiver is stopping";
 
@@ -166,7 +169,7 @@ impl Actor for ArchiverActor {
 
 impl Archiver {
     async fn tick(&mut self) {
-        if Instant::now() >= self.retry_at {
+        if Instant::now() >= self.retry_at || self.maintenance.is_requested() {
             self.round(false).await;
         }
     }
@@ -186,6 +189,12 @@ impl Archiver {
         self.failures += 1;
         metrics::counter!("watershed_archive_failures_total").increment(1);
         backlog.failed(error.to_string());
+        // Collects a round that has ended or is overdue.
+        self.maintenance.hold_commits().await;
+        if self.failures >= FAILURES_BEFORE_REFUSAL {
+            self.maintenance
+                .refuse_requested(&format!("maintenance waits while archiving fails: {error}"));
+        }
         if self.lake.check_folder().is_err() || matches!(error, ArchiveError::Folder(_)) {
             // Looking for the folder costs nothing, so there is no backoff.
             if self.failures % ROUNDS_PER_WARNING == 1 {
@@ -275,7 +284,7 @@ impl Archiver {
 /// The archiver of a node.
 pub(crate) struct ArchiverHandle {
     actor: ActorRef<ArchiverMessage>,
-    /// Trimming and the audit of the lake.
+    /// Trimming, and the checks of the lake.
     tasks: Mutex<JoinSet<()>>,
     shards: Vec<ShardHandle>,
     control: ControlHandle,
@@ -335,6 +344,7 @@ impl ArchiverHandle {
             .map_err(StartError::storage)?;
         let mut tasks = JoinSet::new();
         tasks.spawn(check.clone().trim(settings.hot_retention));
+        tasks.spawn(check.clone().watch(settings.maintenance.expiry_interval));
         tasks.spawn(check.audit());
         let (actor, _joined) =
             ArchiverActor::spawn_linked(None, ArchiverActor, archiver, supervisor.clone()).await?;

@@ -57,6 +57,7 @@ pub(crate) enum Topic {
     LostShard(ShardId),
     MissingFiles,
     Trimming,
+    Tables,
 }
 
 impl Storage {

@@ -14,6 +14,8 @@ use crate::sender::{ErrorHandler, Options, Sender};
 use crate::{Client, Credentials, Error};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// Nodes recognise the clients of earlier releases by its absence.
+const USER_AGENT: &str = concat!("watershed-client/", env!("CARGO_PKG_VERSION"));
 
 /// Builds a [`Client`]; see [`Client::builder`].
 #[derive(Clone)]
@@ -168,6 +170,7 @@ impl ClientBuilder {
             format!("http://{}", self.endpoint)
         };
         let endpoint = Endpoint::from_shared(address)
+            .and_then(|endpoint| endpoint.user_agent(USER_AGENT))
             .map_err(|_invalid| invalid())?
             .connect_timeout(self.connect_timeout)
             .tcp_nodelay(true);

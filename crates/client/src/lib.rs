@@ -58,9 +58,10 @@ pub use watershed_schema::proto::{
     TrackResponse,
 };
 pub use watershed_schema::proto::{
-    DeadLetter, DeadLetterRow, DescribeClusterResponse, DescribeLakeResponse, Event, Filter,
-    GapReason, LakeFile, LakePartition, LakeRange, LakeSnapshot, ListFilesResponse, NodeStatus,
-    OnLag, Purged, Replayed, ReplicaStatus, ShardStatus, StatusResponse, UpkeepStep,
+    CountRowsToDeleteResponse, DeadLetter, DeadLetterRow, DescribeClusterResponse,
+    DescribeLakeResponse, Event, Filter, GapReason, LakeFile, LakePartition, LakeRange,
+    LakeSnapshot, ListFilesResponse, NodeStatus, OnLag, Purged, Replayed, ReplicaStatus,
+    ShardStatus, StatusResponse, UpkeepStep,
 };
 pub use watershed_schema::{self as schema, Column};
 pub use {arrow, bytes, futures, metrics, serde_json, tonic, tracing, tracing_subscriber};

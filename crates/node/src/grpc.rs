@@ -7,6 +7,7 @@ mod discovery;
 mod follow;
 mod lake;
 mod lake_contents;
+mod lake_deletion;
 mod live;
 mod lookup;
 mod otlp;
@@ -56,7 +57,7 @@ pub(crate) fn routes(context: &Context) -> anyhow::Result<Routes> {
         .merge(lookup::routes(context));
     let query = QueryServiceServer::new(query::Query(context.clone()))
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
-    let lake = LakeServiceServer::new(lake::LakeApi(context.node.clone(), context.lake.clone()));
+    let lake = LakeServiceServer::new(lake::LakeApi(context.clone()));
     let analytics = AnalyticsServiceServer::new(analytics::Analytics(context.engine.clone()));
     let cluster = ClusterServiceServer::new(cluster::Cluster(context.node.clone()));
     let routes = discovery::with_reflection(Routes::from(router))?

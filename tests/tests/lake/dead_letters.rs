@@ -271,6 +271,11 @@ async fn what_is_deleted_does_not_come_back_from_a_dead_letter() {
         server.client().await,
         server.client().await.with_tenant("acme").expect("a name"),
     );
+    let counted = theirs.count_rows_to_delete(None).await.expect("counts");
+    assert_eq!(
+        counted.lake_rows + counted.hot_rows + counted.dead_letter_rows,
+        40
+    );
     let steps = theirs.delete_rows(None).await.expect("deletes");
     let reported: Vec<_> = steps
         .iter()

@@ -2,6 +2,7 @@
 
 mod crash;
 mod dead_letters;
+mod erasure;
 mod history;
 mod lake_compat;
 mod lake_contents;
@@ -9,6 +10,8 @@ mod lake_faults;
 mod lake_lookup;
 mod lake_unreachable;
 mod maintenance;
+mod other_engines;
 mod own_tables;
+mod people;
 mod restart;
 mod world;

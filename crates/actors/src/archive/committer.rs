@@ -184,20 +184,28 @@ impl ArchiverHandle {
             PeerMaintenance {
                 purge: Some(purge), ..
             } => done.purged = self.purge_here(purge.names).await?,
-            PeerMaintenance { dry_run: true, .. } => {
-                done.steps = self.jobs(vec![Job::Orphans { dry_run: true }]).await?;
-            }
-            PeerMaintenance { dry_run: false, .. } => {
-                done.steps = self
-                    .jobs(vec![
-                        Job::Compaction,
-                        Job::Expiry,
-                        Job::Orphans { dry_run: false },
-                    ])
-                    .await?;
-            }
+            PeerMaintenance { dry_run, .. } => done.steps = self.maintain_here(dry_run).await?,
         }
         Ok(done)
+    }
+
+    /// Runs the jobs, and adds a failed step for each problem of the tables.
+    async fn maintain_here(&self, dry_run: bool) -> Result<Vec<UpkeepStep>, MaintenanceError> {
+        let mut jobs = if dry_run {
+            Vec::new()
+        } else {
+            vec![Job::Compaction, Job::Expiry]
+        };
+        jobs.push(Job::Orphans { dry_run });
+        let mut steps = self.jobs(jobs).await?;
+        let problems = Box::pin(self.lake.problems()).await;
+        let problems = problems.unwrap_or_else(|error| vec![error.to_string()]);
+        steps.extend(problems.into_iter().map(|failed| UpkeepStep {
+            job: "check".to_owned(),
+            failed,
+            ..UpkeepStep::default()
+        }));
+        Ok(steps)
     }
 
     /// Archives everything first. Dead letters are cleaned before the lake, so that no later replay brings
@@ -209,9 +217,11 @@ impl ArchiverHandle {
         let wanted = self.tails().await?;
         let refused = self.stage_elsewhere().await;
         if !self.flush().await {
-            return Err(MaintenanceError::Failed(
-                "committed events could not be archived first, so nothing is deleted".to_owned(),
-            ));
+            let failing = self.control.route().local.backlog().failing();
+            return Err(MaintenanceError::Failed(format!(
+                "committed events could not be archived first, so nothing is deleted: {}",
+                failing.map_or_else(|| super::STOPPING.to_owned(), |failing| failing.reason)
+            )));
         }
         self.all_archived(&wanted, &refused).await?;
         let ns = delete_filter.tenant.clone();

@@ -257,7 +257,7 @@ async fn change(
 }
 
 /// Whether a row matches. An unreadable column counts as a match.
-fn matches_filter(row: &Row<'_>, delete_filter: &PeerDeleteFilter) -> bool {
+pub(super) fn matches_filter(row: &Row<'_>, delete_filter: &PeerDeleteFilter) -> bool {
     let is = |column, wanted: &str| match row.get(column) {
         Ok(value) => value.and_then(Value::as_str) == Some(wanted),
         Err(_) => true,

@@ -88,6 +88,12 @@ impl Rounds {
         self.requested.push_back((job, steps));
     }
 
+    /// Whether a client waits for a job.
+    pub(super) fn is_requested(&self) -> bool {
+        let running = self.running.as_ref();
+        !self.requested.is_empty() || running.is_some_and(|round| round.steps.is_some())
+    }
+
     /// Fails all requested jobs that have not started.
     pub(super) fn refuse_requested(&mut self, reason: &str) {
         for (job, steps) in self.requested.drain(..) {
@@ -232,6 +238,6 @@ fn report_failure(job: &Job, steps: &Steps, why: &str) {
 }
 
 /// The longest time from the start to a job's first round.
-const FIRST_MAX: Duration = Duration::from_secs(600);
+pub(super) const FIRST_MAX: Duration = Duration::from_secs(600);
 /// The longest time until a failed job is retried.
 const RETRY_MAX: Duration = Duration::from_secs(300);

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use watershed_lake::Rows;
-use watershed_schema::proto::DeadLetter;
+use watershed_schema::proto::{DeadLetter, PeerDeleteFilter};
 use watershed_schema::{Seq, ShardId, TenantId};
 
 use super::{ArchiveError, ArchiverHandle, dead_letters};
@@ -33,6 +33,22 @@ impl ArchiverHandle {
         };
         let rows = self.lake.dead_letter(&dead_letter).await?;
         Ok(Some((dead_letter, rows)))
+    }
+
+    /// The number of matching rows that are only in dead letters.
+    pub(crate) async fn dead_letter_rows(
+        &self,
+        filter: &PeerDeleteFilter,
+    ) -> Result<u64, ArchiveError> {
+        let mut count = 0;
+        for (shard, dead_letter) in dead_letters::of_all(&self.shards).await? {
+            // Queries find the rows in the hot tier until their run is archived.
+            if dead_letter.to_seq_exclusive <= shard.read_index().await?.archived().0 {
+                let rows = self.lake.dead_letter(&dead_letter).await?;
+                count += rows.count(|row| dead_letters::matches_filter(row, filter)) as u64;
+            }
+        }
+        Ok(count)
     }
 
     /// The number of dead letters in this node's replicas.

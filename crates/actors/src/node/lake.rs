@@ -1,7 +1,7 @@
 //! A node's operations on the lake.
 
 use watershed_lake::Rows;
-use watershed_schema::proto::{DeadLetter, Purged, Replayed, UpkeepStep};
+use watershed_schema::proto::{DeadLetter, PeerDeleteFilter, Purged, Replayed, UpkeepStep};
 use watershed_schema::{Seq, ShardId, TenantId};
 
 use super::Node;
@@ -62,6 +62,25 @@ impl Node {
             return Ok(Vec::new());
         };
         archiver.dead_letter_ranges(tenant, shard, from, to).await
+    }
+
+    /// The number of rows of a tenant, or of one of its actors, in dead letters.
+    ///
+    /// # Errors
+    /// When the dead letters cannot be read.
+    pub async fn dead_letter_rows(
+        &self,
+        tenant: &TenantId,
+        actor: Option<String>,
+    ) -> Result<u64, ArchiveError> {
+        let Some(archiver) = &self.inner.archiver else {
+            return Ok(0);
+        };
+        let filter = PeerDeleteFilter {
+            tenant: tenant.as_str().to_owned(),
+            actor: actor.unwrap_or_default(),
+        };
+        archiver.dead_letter_rows(&filter).await
     }
 
     /// The number of dead letters in this node's replicas.

@@ -4,7 +4,7 @@ mod contents;
 mod dead_letters;
 
 use clap::{Args, Subcommand};
-use watershed_client::UpkeepStep;
+use watershed_client::{CountRowsToDeleteResponse, UpkeepStep};
 
 use crate::Target;
 use crate::out::{self, Failure};
@@ -19,6 +19,7 @@ pub(crate) const EXAMPLES: &str = "Examples:
   watershed lake dead-letters replay
   watershed lake dead-letters purge 0-32769-65537
   watershed lake maintain --dry-run
+  watershed lake delete --tenant acme --actor user-17 --dry-run
   watershed lake delete --tenant acme --actor user-17";
 
 #[derive(Args)]
@@ -42,13 +43,16 @@ enum What {
         #[arg(long)]
         dry_run: bool,
     },
-    /// Delete the rows of a tenant or of one actor. Their files are removed when the snapshots expire.
+    /// Delete the rows of a tenant or of one actor. Their files are removed after `lake.snapshot_retention`.
     Delete {
         #[command(flatten)]
         target: Target,
         /// `actor_id` or `anonymous_id`. Default: all rows of the tenant.
         #[arg(long, value_name = "ID")]
         actor: Option<String>,
+        /// Only count the rows.
+        #[arg(long)]
+        dry_run: bool,
     },
 }
 
@@ -56,14 +60,18 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
     match flags.what {
         What::Contents(what) => contents::run(what).await,
         What::DeadLetters(dead_letters) => dead_letters::run(dead_letters).await,
-        What::Delete { target, actor } => delete(&target, actor.as_deref()).await,
+        What::Delete {
+            target,
+            actor,
+            dry_run,
+        } => delete(&target, actor.as_deref(), dry_run).await,
         What::Maintain { target, dry_run } => {
             print_steps(&target.connect().await?.maintain(dry_run).await?)
         }
     }
 }
 
-async fn delete(target: &Target, actor: Option<&str>) -> Result<(), Failure> {
+async fn delete(target: &Target, actor: Option<&str>, dry_run: bool) -> Result<(), Failure> {
     if target.tenant.is_none() {
         return Err(Failure::usage(
             "--tenant must be given: there is no default for deletion",
@@ -72,7 +80,20 @@ async fn delete(target: &Target, actor: Option<&str>) -> Result<(), Failure> {
     if actor == Some("") {
         return Err(Failure::usage("--actor must not be empty"));
     }
-    print_steps(&target.connect().await?.delete_rows(actor).await?)
+    let client = target.connect().await?;
+    if !dry_run {
+        return print_steps(&client.delete_rows(actor).await?);
+    }
+    let CountRowsToDeleteResponse {
+        lake_rows,
+        hot_rows,
+        dead_letter_rows,
+    } = client.count_rows_to_delete(actor).await?;
+    out::data(&format!(
+        "{} rows would be deleted: {lake_rows} in the lake, {hot_rows} in the hot tier, {dead_letter_rows} in dead letters\n",
+        lake_rows + hot_rows + dead_letter_rows
+    ))?;
+    Ok(())
 }
 
 /// Prints one line for each step, followed by its file names.

@@ -95,6 +95,7 @@ const TABLE: &[Endpoint] = &[
     rpc("/watershed.v1.KeyService/RevokeKey", KeyAdmin).audited("key.revoked"),
     rpc("/watershed.v1.KeyService/RotateKey", KeyAdmin).audited("key.rotated"),
     rpc("/watershed.v1.LakeService/DeleteRows", Admin).audited("rows.deleted"),
+    rpc("/watershed.v1.LakeService/CountRowsToDelete", Admin),
     rpc("/watershed.v1.LakeService/ListDeadLetters", ClusterAdmin),
     rpc("/watershed.v1.LakeService/GetDeadLetter", ClusterAdmin),
     rpc("/watershed.v1.LakeService/ReplayDeadLetters", ClusterAdmin).audited("dead_letters.replayed"),

@@ -67,7 +67,7 @@ pub struct LakeConfig {
     pub compaction_memory: SizeSetting,
     /// Time for which a replaced snapshot and its files are kept. Must exceed the longest query.
     pub snapshot_retention: DurationSetting,
-    /// Number of newest snapshots that are kept regardless of age.
+    /// Number of newest snapshots that are kept regardless of age, unless rows were deleted since.
     pub snapshots_kept: u32,
     /// Minimum age at which an unreferenced file is deleted.
     pub orphan_age: DurationSetting,

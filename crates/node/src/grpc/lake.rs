@@ -1,18 +1,14 @@
 //! `LakeService`: what is in the lake, what it refused, and once more.
 
-use std::sync::Arc;
-
 use tonic::{Request, Response, Status};
-use watershed_actors::Node;
 use watershed_client::services::lake_service_server::LakeService;
-use watershed_lake::Lake;
 use watershed_schema::proto;
 
-use super::{dead_letters, lake_contents as contents};
+use super::{Context, dead_letters, lake_contents as contents, lake_deletion};
+use crate::auth;
 use crate::refusal::Refusal;
-use crate::{auth, tenant};
 
-pub(super) struct LakeApi(pub(super) Node, pub(super) Option<Arc<Lake>>);
+pub(super) struct LakeApi(pub(super) Context);
 
 #[tonic::async_trait]
 impl LakeService for LakeApi {
@@ -20,7 +16,7 @@ impl LakeService for LakeApi {
         &self,
         _: Request<proto::ListDeadLettersRequest>,
     ) -> Result<Response<proto::ListDeadLettersResponse>, Status> {
-        Ok(Response::new(dead_letters::list(&self.0).await?))
+        Ok(Response::new(dead_letters::list(&self.0.node).await?))
     }
 
     async fn get_dead_letter(
@@ -28,7 +24,7 @@ impl LakeService for LakeApi {
         request: Request<proto::GetDeadLetterRequest>,
     ) -> Result<Response<proto::GetDeadLetterResponse>, Status> {
         Ok(Response::new(
-            dead_letters::get(&self.0, request.into_inner()).await?,
+            dead_letters::get(&self.0.node, request.into_inner()).await?,
         ))
     }
 
@@ -37,7 +33,7 @@ impl LakeService for LakeApi {
         request: Request<proto::PurgeDeadLettersRequest>,
     ) -> Result<Response<proto::PurgeDeadLettersResponse>, Status> {
         auth::audit_detail("names", request.get_ref().names.clone());
-        let response = dead_letters::purge(&self.0, request.into_inner().names).await?;
+        let response = dead_letters::purge(&self.0.node, request.into_inner().names).await?;
         auth::audit_failure(response.purged.iter().map(|one| &one.refused));
         Ok(Response::new(response))
     }
@@ -49,6 +45,7 @@ impl LakeService for LakeApi {
         auth::audit_detail("names", request.get_ref().names.clone());
         let replayed = self
             .0
+            .node
             .replay_dead_letters(request.into_inner().names)
             .await
             .map_err(|error| Refusal::Unavailable(error.to_string()))?;
@@ -63,6 +60,7 @@ impl LakeService for LakeApi {
         auth::audit_detail("dry_run", request.get_ref().dry_run);
         let steps = self
             .0
+            .node
             .maintain(request.into_inner().dry_run)
             .await
             .map_err(|error| Refusal::Unavailable(error.to_string()))?;
@@ -74,11 +72,11 @@ impl LakeService for LakeApi {
         &self,
         request: Request<proto::DeleteRowsRequest>,
     ) -> Result<Response<proto::DeleteRowsResponse>, Status> {
-        let tenant = tenant::of(&request.metadata().clone().into_headers())?;
-        let actor = Some(request.into_inner().actor).filter(|actor| !actor.is_empty());
+        let (tenant, actor) = lake_deletion::selection(request)?;
         auth::audit_detail("actor", actor.clone());
         let steps = self
             .0
+            .node
             .delete(&tenant, actor)
             .await
             .map_err(|error| Refusal::Unavailable(error.to_string()))?;
@@ -90,12 +88,21 @@ impl LakeService for LakeApi {
         Ok(Response::new(proto::DeleteRowsResponse { steps }))
     }
 
+    async fn count_rows_to_delete(
+        &self,
+        request: Request<proto::DeleteRowsRequest>,
+    ) -> Result<Response<proto::CountRowsToDeleteResponse>, Status> {
+        let (tenant, actor) = lake_deletion::selection(request)?;
+        let counted = Box::pin(lake_deletion::count(&self.0, tenant, actor)).await?;
+        Ok(Response::new(counted))
+    }
+
     async fn list_snapshots(
         &self,
         request: Request<proto::ListSnapshotsRequest>,
     ) -> Result<Response<proto::ListSnapshotsResponse>, Status> {
         Ok(Response::new(
-            contents::snapshots(self.1.as_deref(), &request.into_inner()).await?,
+            contents::snapshots(self.0.lake.as_deref(), &request.into_inner()).await?,
         ))
     }
 
@@ -104,7 +111,7 @@ impl LakeService for LakeApi {
         request: Request<proto::ListFilesRequest>,
     ) -> Result<Response<proto::ListFilesResponse>, Status> {
         Ok(Response::new(
-            contents::files(self.1.as_deref(), request.into_inner()).await?,
+            contents::files(self.0.lake.as_deref(), request.into_inner()).await?,
         ))
     }
 
@@ -113,7 +120,7 @@ impl LakeService for LakeApi {
         request: Request<proto::DescribeLakeRequest>,
     ) -> Result<Response<proto::DescribeLakeResponse>, Status> {
         Ok(Response::new(
-            contents::partitions(self.1.as_deref(), &request.into_inner()).await?,
+            contents::partitions(self.0.lake.as_deref(), &request.into_inner()).await?,
         ))
     }
 }

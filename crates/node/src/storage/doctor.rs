@@ -314,6 +314,12 @@ impl Doctor<'_> {
     async fn files(&mut self, tables: &[Pinned]) {
         for table in tables {
             let location = table.table.metadata().location();
+            // The next check reports a manifest list that cannot be read.
+            if let Ok(Ok(problems)) = timeout(CATALOG_TIMEOUT, table.problems()).await {
+                for problem in problems {
+                    self.report(Severity::Fail, "lake", problem);
+                }
+            }
             match timeout(FILES_TIMEOUT, table.missing_files(None)).await {
                 Ok(Ok(missing)) => match describe_missing(&missing) {
                     Some(problem) => self.report(Severity::Fail, "lake", problem),

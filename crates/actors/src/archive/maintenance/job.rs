@@ -182,11 +182,18 @@ impl Work {
         if let Err(error) = self.lake.repair_statistics().await {
             tracing::warn!(%error, "cannot repair column bounds, retrying with the next snapshot expiry");
         }
-        let Some(done) = self
+        let done = self
             .lake
             .expire(&self.maintenance.snapshots, self.epoch)
-            .await?
-        else {
+            .await;
+        // Orphans may have deleted rows too. A requested expiry is followed by their removal anyway.
+        if self.steps.is_none()
+            && self.maintenance.orphan_interval.is_some()
+            && self.lake.is_erasing().await?
+        {
+            self.remove_orphans(false).await?;
+        }
+        let Some(done) = done? else {
             return Ok(None);
         };
         metrics::counter!("watershed_snapshots_expired_total").increment(count(done.snapshots));

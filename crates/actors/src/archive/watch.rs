@@ -1,0 +1,48 @@
+//! A background task of every node that follows what others do to the tables: it reports changes of
+//! other engines that need attention, and removes the cached filters of replaced files.
+
+use std::time::{Duration, Instant};
+
+use tokio::time::sleep;
+
+use super::check::LakeCheck;
+use super::maintenance::FIRST_MAX;
+use crate::storage::Topic;
+
+/// The shortest pause between checks. A catalog server may charge for each request.
+const LOCAL_PAUSE: Duration = Duration::from_secs(2);
+const REMOTE_PAUSE: Duration = Duration::from_secs(30);
+/// The pause as a multiple of the time that a check took, and its limit.
+const PAUSE_FACTOR: u32 = 50;
+const PAUSE_MAX: Duration = Duration::from_secs(60);
+
+impl LakeCheck {
+    /// Runs until the task is cancelled. The archiver reports a lake that is unavailable.
+    pub(super) async fn watch(self, prune_interval: Option<Duration>) {
+        let mut prune_in = prune_interval.map(|interval| interval.min(FIRST_MAX));
+        let is_local = self.lake.has_local_catalog();
+        let shortest = if is_local { LOCAL_PAUSE } else { REMOTE_PAUSE };
+        let (mut pruned_at, mut pause) = (Instant::now(), shortest);
+        loop {
+            sleep(pause).await;
+            if self.lake.check_folder().is_err() {
+                continue;
+            }
+            let started = Instant::now();
+            match Box::pin(self.lake.problems()).await {
+                Ok(problems) => {
+                    let warning = (!problems.is_empty()).then(|| problems.join("\n"));
+                    self.storage.warn(Topic::Tables, warning);
+                }
+                Err(error) => tracing::debug!(%error, "cannot check the tables"),
+            }
+            pause = (started.elapsed() * PAUSE_FACTOR).clamp(shortest, PAUSE_MAX);
+            if prune_in.is_some_and(|wait| pruned_at.elapsed() >= wait) {
+                match Box::pin(self.lake.prune_disk_cache()).await {
+                    Ok(()) => (pruned_at, prune_in) = (Instant::now(), prune_interval),
+                    Err(error) => tracing::debug!(%error, "cannot prune the disk cache"),
+                }
+            }
+        }
+    }
+}
