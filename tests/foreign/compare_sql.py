@@ -152,12 +152,14 @@ class Grammar:
         p, q = (self.formula("truth", level) for _ in range(2))
         other = self.pick("number", "text")
         x, y, z = (self.formula(other, level) for _ in range(3))
+        constant = {"number": "5", "text": "'a1'"}[other]
         forms = {
             "number": [f"{a} + {b}", f"{a} - {b}", f"{a} * 0", f"{a} % 2", f"abs({a})", f"{a} - {a}", f"length({x}::TEXT)", f"{p}::BIGINT"],
             "text": [f"{a} || {b}", f"concat({a}, {b})", f"concat_ws('-', {a}, {b})", f"lower({a})", f"left({a}, 1)", f"{x}::TEXT"],
             "truth": [
                 *(f"{a} AND {b}", f"{a} OR {b}", f"NOT {a}", f"{a} OR NOT {a}", f"{a} AND ({a} OR {b})", f"{a} = {b}", f"{a} IS {no} TRUE"),
                 *(f"{x} {compare} {y}", f"{x} {compare} {x}", f"{x} IS {no} NULL", f"{x} {no} IN ({y}, {z})", f"{x} {no} BETWEEN {y} AND {z}"),
+                f"{x} {no} IN (CASE WHEN {p} THEN {constant} ELSE {y} END, {constant}, {self.formula(other, 0)}, {z})",
             ],
         }[kind]
         anywhere = [f"coalesce({a}, {b})", f"nullif({a}, {b})", f"CASE WHEN {p} THEN {a} END", f"CASE {x} WHEN {y} THEN {a} ELSE {b} END"]

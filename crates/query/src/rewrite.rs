@@ -83,6 +83,7 @@ impl AnalyzerRule for AfterCoercion {
                 times::compare_lengths(expr, schema);
                 numbers::correct(expr, schema)?;
                 conditions::keep_lists_apart(expr);
+                conditions::keep_elements_variable(expr);
                 conditions::keep_branches_lazy(expr, schema);
                 contains::apply(expr, schema);
                 bounded::apply(expr, schema);

@@ -175,6 +175,25 @@ async fn groups_are_sorted_by_the_position_of_an_expression() {
 }
 
 #[tokio::test]
+async fn elements_of_in_are_computed_for_each_row() {
+    let event = |n: i32| json!({ "id": n.to_string(), "event_name": "a", "actor_id": format!("u{n}"), "http_status": n });
+    let case = "CASE WHEN http_status < 12 THEN 'x' ELSE actor_id END";
+    let cases = [
+        (format!("actor_id IN ({case}, 'a1', 'b', 'c')"), "18"),
+        (format!("actor_id NOT IN ({case}, 'a1', 'b', 'c')"), "12"),
+        (format!("lower(actor_id) IN (lower({case}), 'u0')"), "19"),
+        (format!("'x' IN ({case}, 'a1')"), "12"),
+    ];
+    let cases =
+        cases.map(|(test, count)| (format!("SELECT count(*) FROM events WHERE {test}"), count));
+    let cases = Vec::from_iter(cases.iter().map(|(sql, count)| (sql.as_str(), *count)));
+    in_both_tiers(&Vec::from_iter((0..30).map(event)), |node| {
+        node.expect_rows(&cases)
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn conditions_on_self_joins_use_the_right_side() {
     let join = "events p RIGHT JOIN events c ON p.actor_id = c.session_id";
     in_both_tiers(&chain(), |node| {

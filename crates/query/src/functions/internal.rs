@@ -23,6 +23,8 @@ static SIGNATURE: LazyLock<Signature> =
 pub(crate) enum Internal {
     /// Its argument, which the optimizer cannot combine with the expression around it.
     Opaque,
+    /// Its argument as an array, even if it is the same in all rows of a batch.
+    PerRow,
     /// Its argument, the result of `||`, whose size is to be checked.
     Concatenation,
     /// A double with only one zero and one NaN.
@@ -57,6 +59,7 @@ impl ScalarUDFImpl for Internal {
     fn name(&self) -> &'static str {
         match self {
             Self::Opaque => "opaque",
+            Self::PerRow => "per_row",
             Self::Concatenation => "concatenation",
             Self::Canonical | Self::DistinctValue => "canonical",
             Self::Finite => "finite",
@@ -110,6 +113,7 @@ impl ScalarUDFImpl for Internal {
         let first = &call.args[0];
         match self {
             Self::Opaque | Self::Concatenation => Ok(first.clone()),
+            Self::PerRow => Ok(first.to_array(call.number_rows)?.into()),
             Self::Match(operator) => super::pattern::invoke(*operator, &call),
             Self::Contains => super::contains::invoke(&call.args),
             Self::Checked(Operator::Plus) => apply(first, &call.args[1], numeric::add),

@@ -29,6 +29,21 @@ pub(super) fn keep_lists_apart(expr: &mut Expr) {
     }
 }
 
+/// The planner evaluates the elements of `IN (…)` for no rows, and takes them for constants if all
+/// results are scalars. A `CASE` over columns can give such a result.
+pub(super) fn keep_elements_variable(expr: &mut Expr) {
+    let Expr::InList(list) = expr else {
+        return;
+    };
+    for element in &mut list.list {
+        let is_variable =
+            element.any_column_refs() || element.contains_outer() || element.is_volatile();
+        if is_variable && !matches!(element, Expr::Column(_) | Expr::OuterReferenceColumn(..)) {
+            replace(element, |element| Internal::PerRow.of(element));
+        }
+    }
+}
+
 /// The optimizer turns a boolean `CASE` into `AND` and `OR`, which evaluate every branch for every
 /// row. It leaves the form `CASE true WHEN …` alone.
 pub(super) fn keep_branches_lazy(expr: &mut Expr, schema: &DFSchema) {
