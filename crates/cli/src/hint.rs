@@ -31,12 +31,9 @@ pub(crate) fn command(arguments: &[&str]) -> String {
 /// Returns the running `tail` command, continuing from `token`.
 pub(crate) fn resume(token: &str) -> String {
     let (_, mut arguments) = split_arguments(&["--from", "--since"]);
-    let at = arguments
-        .iter()
-        .position(|argument| argument == "tail")
-        .map_or(0, |at| at + 1);
-    arguments.splice(at..at, ["--from".to_owned(), token.to_owned()]);
-    line(arguments.iter().map(String::as_str))
+    arguments.push("--from".to_owned());
+    // Scripts take the last word. A token needs no quotes, because its `~` is never at the start.
+    format!("{} {token}", line(arguments.iter().map(String::as_str)))
 }
 
 /// Separates `flags` with their values from the other arguments of this process.

@@ -27,7 +27,7 @@ pub enum Start {
 #[error("`{0}` is neither now, earliest, a time like 2026-11-24T12:00:00Z nor a resume token")]
 pub struct NoStart(pub(crate) String);
 
-/// `now`, `earliest`, a time (RFC 3339), or a resume token in base64url.
+/// `now`, `earliest`, a time (RFC 3339), or the text of a resume token.
 impl FromStr for Start {
     type Err = NoStart;
 
@@ -36,6 +36,9 @@ impl FromStr for Start {
             "now" => return Ok(Self::Now),
             "earliest" => return Ok(Self::Earliest),
             _ => {}
+        }
+        if is_cursor(text) {
+            return Ok(Self::Token(Bytes::copy_from_slice(text.as_bytes())));
         }
         if let Ok(at) = humantime::parse_rfc3339_weak(text) {
             let since = at.duration_since(UNIX_EPOCH).unwrap_or_default();
@@ -50,6 +53,11 @@ impl FromStr for Start {
     }
 }
 
+/// Whether this is a token followed by positions, as [`crate::Cursor`] writes it. The node reads that text.
+fn is_cursor(text: &str) -> bool {
+    text.starts_with('A') && text.contains('~')
+}
+
 /// The text that [`FromStr`] reads. Times are limited to the years 1970 to 9999.
 impl std::fmt::Display for Start {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -61,7 +69,10 @@ impl std::fmt::Display for Start {
                 let at = UNIX_EPOCH + Duration::from_micros(micros);
                 write!(formatter, "{}", humantime::format_rfc3339_micros(at))
             }
-            Self::Token(token) => formatter.write_str(&URL_SAFE_NO_PAD.encode(token)),
+            Self::Token(token) => match str::from_utf8(token) {
+                Ok(text) if is_cursor(text) => formatter.write_str(text),
+                _ => formatter.write_str(&URL_SAFE_NO_PAD.encode(token)),
+            },
         }
     }
 }

@@ -2,9 +2,15 @@
 //!
 //! The seal is a keyed checksum, not a signature: a token opens nothing (the tenant comes from the credential), it
 //! must only not be mixed up with another filter's, another cluster's or a damaged one.
+//!
+//! A token is also accepted as text: base64, and `~SHARD:SEQ` for each shard in which the client has consumed events
+//! beyond it.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use watershed_actors::Cursor;
 use watershed_schema::{Seq, ShardId};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -20,6 +26,7 @@ const SEAL_BYTES: usize = 8;
 const CURSOR_BYTES: usize = 2 + 8;
 const LIVE_HEAD_BYTES: usize = 3 * 8;
 const SHARD_BYTES: usize = 2 + 2 * 8;
+const TEXT_BYTES_MAX: usize = 64 << 10;
 const OTHER_VERSION: &str =
     "not a token of this version, or of a live query for events, or the other way round";
 
@@ -47,11 +54,19 @@ impl Tokens {
     }
 
     pub(crate) fn read(&self, token: &[u8], filter_hash: u64) -> Result<Vec<Cursor>, StreamError> {
-        let body = self.opened(VERSION, token, filter_hash)?;
+        let (token, consumed) = from_text(token)?;
+        let body = self.opened(VERSION, &token, filter_hash)?;
         if !body.len().is_multiple_of(CURSOR_BYTES) {
             return Err(invalid(OTHER_VERSION));
         }
-        Ok(body.chunks_exact(CURSOR_BYTES).map(cursor).collect())
+        let mut cursors: Vec<_> = body.chunks_exact(CURSOR_BYTES).map(cursor).collect();
+        for later in consumed {
+            match cursors.iter_mut().find(|known| known.shard == later.shard) {
+                Some(known) => known.next = known.next.max(later.next),
+                None => cursors.push(later),
+            }
+        }
+        Ok(cursors)
     }
 
     pub(crate) fn write_live(&self, place: &LivePlace, query_hash: u64) -> Vec<u8> {
@@ -72,7 +87,8 @@ impl Tokens {
         token: &[u8],
         query_hash: u64,
     ) -> Result<LivePlace, StreamError> {
-        let body = self.opened(LIVE_VERSION, token, query_hash)?;
+        let (token, _) = from_text(token)?;
+        let body = self.opened(LIVE_VERSION, &token, query_hash)?;
         let Some((head, shards)) = body.split_first_chunk::<LIVE_HEAD_BYTES>() else {
             return Err(invalid(OTHER_VERSION));
         };
@@ -131,6 +147,36 @@ impl Tokens {
             ),
         )
     }
+}
+
+/// The bytes of a token, and the positions after the events that its text names as consumed.
+fn from_text(token: &[u8]) -> Result<(Cow<'_, [u8]>, Vec<Cursor>), StreamError> {
+    // Both versions begin with this letter in base64.
+    let Some(text) = str::from_utf8(token)
+        .ok()
+        .filter(|text| text.starts_with('A'))
+    else {
+        return Ok((token.into(), Vec::new()));
+    };
+    if text.len() > TEXT_BYTES_MAX {
+        return Err(invalid(&format!(
+            "has {} bytes, limit {TEXT_BYTES_MAX}",
+            text.len()
+        )));
+    }
+    let mut parts = text.split('~');
+    let bytes = URL_SAFE_NO_PAD
+        .decode(parts.next().unwrap_or_default())
+        .ok();
+    let after = |part: &str| {
+        let (shard, seq) = part.split_once(':')?;
+        Some(Cursor {
+            shard: ShardId(shard.parse().ok()?),
+            next: Seq(seq.parse::<u64>().ok()?.checked_add(1)?),
+        })
+    };
+    let both = bytes.map(Cow::Owned).zip(parts.map(after).collect());
+    both.ok_or_else(|| invalid("is damaged"))
 }
 
 fn invalid(reason: &str) -> StreamError {
@@ -204,6 +250,23 @@ mod tests {
             assert!(tokens.read(&token[..place], 5).is_err(), "cut at {place}");
         }
         assert!(tokens.read_live(&token, 5).is_err());
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn text_adds_consumed_events(next in 1..99_u64, seq in 0..99_u64, rest in "[~:0-9x]{0,8}") {
+            let tokens = Tokens::new(7);
+            let cursor = Cursor { shard: ShardId(3), next: Seq(next) };
+            let text = URL_SAFE_NO_PAD.encode(tokens.write(&[cursor], 5));
+            let read = |text: String| {
+                let cursors = tokens.read(text.as_bytes(), 5).ok()?.into_iter();
+                Some(Vec::from_iter(cursors.map(|cursor| (cursor.shard.0, cursor.next.0))))
+            };
+            assert_eq!(read(text.clone()), Some(vec![(3, next)]));
+            let both = vec![(3, next.max(seq + 1)), (4, 9)];
+            assert_eq!(read(format!("{text}~3:{seq}~4:8")), Some(both));
+            assert_eq!(read(format!("{text}{rest}~")), None);
+        }
     }
 
     #[test]

@@ -78,7 +78,7 @@ fn sample_telemetry_is_sent_followed_queried_and_drawn() {
         (2, Some("orders")),
         "{followed}"
     );
-    assert!(String::from_utf8_lossy(&ended.stderr).contains("go on with:  watershed tail --from "));
+    assert!(String::from_utf8_lossy(&ended.stderr).contains("go on with:  watershed tail "));
 
     let status: serde_json::Value =
         serde_json::from_str(&server.cli(&["status", "--json"]).0).expect("JSON");

@@ -7,3 +7,4 @@ mod live_resume;
 mod sql;
 mod stream;
 mod subscribe;
+mod tokens;
