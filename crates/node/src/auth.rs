@@ -29,7 +29,9 @@ use watershed_actors::Node;
 use watershed_actors::now_us;
 use watershed_client::services::key_service_server::KeyServiceServer;
 
-pub(crate) use caller::{access_ended, audit_detail, audit_failure, check_quota, quota};
+pub(crate) use caller::{
+    access_ended, audit_detail, audit_failure, check_quota, disclose, is_operator, quota,
+};
 pub(crate) use denial::Denial;
 pub(crate) use rights::AUDIT_TENANT;
 pub(crate) use settings::AuthSettings;

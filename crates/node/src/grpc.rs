@@ -31,7 +31,7 @@ use watershed_streams::Streams;
 
 pub(crate) use discovery::set_health;
 pub(crate) use lake_contents::snapshots;
-pub(crate) use query::shard_status;
+pub(crate) use query::{archive_failing, shard_status};
 
 use crate::drain::Drain;
 use crate::ingest::Intake;

@@ -5,6 +5,7 @@
 //! A column with only one value in a file becomes a constant.
 
 mod repeated;
+mod used_values;
 
 use std::fmt;
 use std::hash::{Hash, Hasher};
@@ -33,6 +34,7 @@ use watershed_lake::ONLY_VALUE_KEY;
 
 use crate::isolation::width;
 use crate::time_buckets;
+use used_values::UsedValues;
 
 const RESULT_BYTES_MAX: usize = 256;
 
@@ -47,6 +49,39 @@ impl PhysicalExprAdapterFactory for Dictionaries {
     fn create(&self, table: SchemaRef, file: SchemaRef) -> Result<Arc<dyn PhysicalExprAdapter>> {
         let casts = DefaultPhysicalExprAdapter::new(table, Arc::clone(&file));
         Ok(Arc::new(Adapter { casts, file }))
+    }
+}
+
+/// The same for a file with rows of other tenants, whose values are removed from the dictionaries.
+#[derive(Debug)]
+pub(crate) struct SharedDictionaries;
+
+impl PhysicalExprAdapterFactory for SharedDictionaries {
+    fn create(&self, table: SchemaRef, file: SchemaRef) -> Result<Arc<dyn PhysicalExprAdapter>> {
+        let adapter = Dictionaries.create(table, Arc::clone(&file))?;
+        Ok(Arc::new(SharedAdapter { adapter, file }))
+    }
+}
+
+#[derive(Debug)]
+struct SharedAdapter {
+    adapter: Arc<dyn PhysicalExprAdapter>,
+    file: SchemaRef,
+}
+
+impl PhysicalExprAdapter for SharedAdapter {
+    fn rewrite(&self, expr: Expr) -> Result<Expr> {
+        let is_dictionary = |column: &Column| {
+            let stored = self.file.field(column.index()).data_type();
+            matches!(stored, DataType::Dictionary(keys, _) if **keys == DataType::Int32)
+        };
+        let expr = self.adapter.rewrite(expr)?.transform_up(|part| {
+            Ok(match part.downcast_ref() {
+                Some(column) if is_dictionary(column) => Transformed::yes(UsedValues::of(part)),
+                _ => Transformed::no(part),
+            })
+        });
+        Ok(expr?.data)
     }
 }
 

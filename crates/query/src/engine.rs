@@ -39,6 +39,8 @@ pub struct Engine {
     /// A permit for each query that may run.
     pub(crate) slots: Arc<Semaphore>,
     pub(crate) shutdown: CancellationToken,
+    /// Whether `EXPLAIN` may show files and metrics, which describe the rows of all tenants.
+    pub(crate) shows_storage: bool,
 }
 
 impl Engine {
@@ -56,6 +58,7 @@ impl Engine {
             concurrency,
             slots: Arc::new(Semaphore::new(concurrency)),
             shutdown: CancellationToken::new(),
+            shows_storage: false,
         }
     }
 
@@ -88,6 +91,15 @@ impl Engine {
     #[must_use]
     pub fn with_hot_tier(self, hot: Arc<dyn HotTier>) -> Self {
         Self { hot, ..self }
+    }
+
+    /// The same engine for a caller who may see all tenants: `EXPLAIN` shows files and metrics.
+    #[must_use]
+    pub fn showing_storage(self, shows_storage: bool) -> Self {
+        Self {
+            shows_storage,
+            ..self
+        }
     }
 
     /// The same engine, for one analytics request that counts what it reads in `progress`.

@@ -23,7 +23,7 @@ use crate::Progress;
 
 /// A file as the lake knows it; goes along with its key in the store.
 pub(crate) struct Location {
-    file: FileToRead,
+    pub(crate) file: FileToRead,
     /// Where the parts begin that were read already: there may be two readers for one, the first for its filters.
     read: Mutex<BTreeSet<u64>>,
 }
@@ -35,6 +35,11 @@ impl Location {
             read: Mutex::default(),
         }
     }
+
+    pub(crate) fn of(file: &PartitionedFile) -> Result<Arc<Self>> {
+        let missing = || DataFusionError::Internal("a scanned file has no location".to_owned());
+        file.extensions.get_arc().ok_or_else(missing)
+    }
 }
 
 /// Opens files of one pinned snapshot.
@@ -45,6 +50,25 @@ pub(crate) struct LakeFiles {
     pub(crate) progress: Progress,
 }
 
+impl LakeFiles {
+    /// Counts a file as read without opening it.
+    pub(crate) fn skip(&self, file: &PartitionedFile) -> Result<()> {
+        self.part(file).map(drop)
+    }
+
+    fn part(&self, file: &PartitionedFile) -> Result<Part> {
+        let size = file.object_meta.size;
+        Ok(Part {
+            progress: self.progress.clone(),
+            location: Location::of(file)?,
+            size,
+            range: file.range.as_ref().map_or(0..size, |range| {
+                range.start.cast_unsigned()..range.end.cast_unsigned()
+            }),
+        })
+    }
+}
+
 impl ParquetFileReaderFactory for LakeFiles {
     fn create_reader(
         &self,
@@ -53,37 +77,24 @@ impl ParquetFileReaderFactory for LakeFiles {
         _footer_bytes: Option<usize>,
         metrics: &ExecutionPlanMetricsSet,
     ) -> Result<Box<dyn AsyncFileReader + Send>> {
+        let part = self.part(&file)?;
         let (key, size) = (file.object_meta.location, file.object_meta.size);
-        let unnamed =
-            || DataFusionError::Internal(format!("{key}: the scan does not say where it is"));
-        let location = file.extensions.get_arc::<Location>().ok_or_else(unnamed)?;
         let metrics = ParquetFileMetrics::new(partition, key.as_ref(), metrics);
-        let range = file.range.map_or(0..size, |range| {
-            range.start.cast_unsigned()..range.end.cast_unsigned()
-        });
-        let part = Part {
-            progress: self.progress.clone(),
-            location: Arc::clone(&location),
-            size,
-            range,
-        };
         let bytes = ParquetObjectReader::new(Arc::clone(&self.store), key).with_file_size(size);
         Ok(Box::new(LakeFile {
             pinned: self.pinned.clone(),
-            location,
             bytes,
             metrics,
-            _part: part,
+            part,
         }))
     }
 }
 
 struct LakeFile {
     pinned: Pinned,
-    location: Arc<Location>,
     bytes: ParquetObjectReader,
     metrics: ParquetFileMetrics,
-    _part: Part,
+    part: Part,
 }
 
 /// The part of a file that a reader is for: it was read when the reader is gone.
@@ -134,7 +145,7 @@ impl AsyncFileReader for LakeFile {
         &'a mut self,
         _: Option<&'a ArrowReaderOptions>,
     ) -> BoxFuture<'a, ParquetResult<Arc<ParquetMetaData>>> {
-        let (pinned, file) = (&self.pinned, &self.location.file);
+        let (pinned, file) = (&self.pinned, &self.part.location.file);
         async move {
             let footer = pinned.scan_footer(&file.path, file.size).await;
             let footer = footer.map_err(|error| ParquetError::External(Box::new(error)))?;

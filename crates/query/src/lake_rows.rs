@@ -69,14 +69,18 @@ pub(crate) async fn select(
             column: *column,
             values: values.clone(),
         };
-        let found = pinned.rows_of(key, Box::pin(lookup.in_file())).await?;
+        let search = Box::pin(async { lookup.in_file().await.ok_or(()) });
+        let found = pinned.rows_of(key, search).await.ok()?;
         Some((file.path.clone(), access_plan(&footer, &found)?))
     }));
     let found = stream::iter(lookups).buffer_unordered(CONCURRENT_FILES);
     found.filter_map(std::future::ready).collect().await
 }
 
-fn access_plan(footer: &ParquetMetaData, found: &FoundRows) -> Option<ParquetAccessPlan> {
+pub(crate) fn access_plan(
+    footer: &ParquetMetaData,
+    found: &FoundRows,
+) -> Option<ParquetAccessPlan> {
     let mut groups = Vec::new();
     for (group, ranges) in footer.row_groups().iter().zip(found.iter()) {
         let rows = usize::try_from(group.num_rows()).ok()?;
@@ -90,6 +94,25 @@ fn access_plan(footer: &ParquetMetaData, found: &FoundRows) -> Option<ParquetAcc
         });
     }
     Some(ParquetAccessPlan::new(groups))
+}
+
+/// The first row of each page of a column chunk, and then `rows`.
+pub(crate) fn page_starts(
+    footer: &ParquetMetaData,
+    group: usize,
+    leaf: usize,
+    rows: usize,
+) -> Option<Vec<usize>> {
+    let index = footer.offset_index()?.get(group)?.get(leaf)?;
+    let starts = index
+        .page_locations()
+        .iter()
+        .map(|page| page.first_row_index);
+    let starts = starts
+        .map(|row| usize::try_from(row).ok())
+        .chain([Some(rows)]);
+    let starts: Vec<_> = starts.collect::<Option<_>>()?;
+    (starts[0] == 0 && starts.is_sorted()).then_some(starts)
 }
 
 struct Lookup<'a> {
@@ -129,18 +152,7 @@ impl Lookup<'_> {
     }
 
     async fn in_group(&self, group: usize, rows: usize) -> Option<Vec<Range<usize>>> {
-        let index = self.footer.offset_index()?.get(group)?.get(self.leaf)?;
-        let starts = index
-            .page_locations()
-            .iter()
-            .map(|page| page.first_row_index);
-        let starts = starts
-            .map(|row| usize::try_from(row).ok())
-            .chain([Some(rows)]);
-        let starts: Vec<_> = starts.collect::<Option<_>>()?;
-        if starts[0] != 0 || !starts.is_sorted() {
-            return None;
-        }
+        let starts = page_starts(self.footer, group, self.leaf, rows)?;
         let chunk = self.footer.row_group(group).column(self.leaf);
         let offset = u64::try_from(chunk.data_page_offset()).ok()?;
         let length = u64::try_from(chunk.compressed_size()).ok()?;

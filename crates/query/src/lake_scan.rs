@@ -1,7 +1,10 @@
 //! The lake side of a scan: the lake selects the files, DataFusion's Parquet source reads them.
 //!
-//! The tenant is a condition below the SQL. It is checked row by row, unless a file's statistics
-//! prove that all rows are the tenant's.
+//! [`source`] restricts every scan to the tenant's rows.
+
+pub(crate) mod conditions;
+mod source;
+mod tenant_rows;
 
 use std::sync::Arc;
 
@@ -14,9 +17,8 @@ use datafusion::datasource::physical_plan::{FileGroup, FileScanConfigBuilder, Pa
 use datafusion::datasource::source::DataSourceExec;
 use datafusion::error::Result;
 use datafusion::execution::object_store::ObjectStoreUrl;
-use datafusion::logical_expr::{Expr, Operator, utils::conjunction};
-use datafusion::physical_expr::expressions::{BinaryExpr, Column as ColumnExpr, Literal};
-use datafusion::physical_plan::filter::FilterExec;
+use datafusion::logical_expr::{Expr, utils::conjunction};
+use datafusion::physical_expr::expressions::{Column as ColumnExpr, Literal};
 use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::union::UnionExec;
 use datafusion::physical_plan::{ExecutionPlan, PhysicalExpr};
@@ -25,21 +27,12 @@ use watershed_lake::{FileFilter, FileToRead, Pinned};
 use watershed_schema::arrow::schema_of;
 use watershed_schema::{Column, TenantId};
 
-use crate::dictionaries::Dictionaries;
 use crate::hot::TIER;
 use crate::lake_files::{LakeFiles, Location};
 use crate::lake_rows::{self, Selected};
 use crate::predicates::Predicates;
 use crate::{Progress, QueryError, lake_counts};
-
-/// The tenants in a file.
-#[derive(Clone, Copy)]
-enum Tenancy {
-    /// Only the querying tenant, so `ns` is neither decoded nor compared.
-    Single,
-    /// Perhaps others', too.
-    Mixed,
-}
+use source::TenantSource;
 
 /// A scan of each of these snapshots, all in one; `None` when no file of any can hold a wanted row.
 pub(crate) async fn plan<'a>(
@@ -113,40 +106,24 @@ impl Scan<'_> {
             return Ok(None);
         }
         let store = self.store(state, &files[0].path)?;
-        let (mut mine, mixed): (Vec<_>, Vec<_>) = files
+        let is_count = self.schema.fields().is_empty() && filters.is_empty();
+        let (counted, read): (Vec<_>, Vec<_>) = files
             .into_iter()
-            .partition(|file| file.owner.as_deref() == Some(self.tenant.as_str()));
+            .partition(|file| is_count && file.owner.as_deref() == Some(self.tenant.as_str()));
+        let read = read
+            .into_iter()
+            .map(|file| self.partitioned(selected.remove(&file.path), file))
+            .collect::<Result<Vec<_>, QueryError>>()?;
         let mut parts = Vec::new();
-        if self.schema.fields().is_empty() && filters.is_empty() && !mine.is_empty() {
-            let counted = lake_counts::plan(self.schema, &std::mem::take(&mut mine), self.progress);
-            parts.push(counted.map_err(|error| QueryError::of(error, 0))?);
+        if !counted.is_empty() {
+            parts.push(lake_counts::plan(self.schema, &counted, self.progress));
         }
-        for (files, tenancy) in [(mine, Tenancy::Single), (mixed, Tenancy::Mixed)] {
-            let files = files
-                .into_iter()
-                .map(|file| self.partitioned(selected.remove(&file.path), file))
-                .collect::<Result<Vec<_>, QueryError>>()?;
-            if !files.is_empty() {
-                let planned = self.part(state, store.clone(), files, filters, tenancy);
-                parts.push(planned.map_err(|error| QueryError::of(error, 0))?);
-            }
+        if !read.is_empty() {
+            let rows = self.read(state, store, read, filters);
+            parts.push(rows.and_then(|rows| self.project(rows)));
         }
-        union(parts)
-    }
-
-    fn part(
-        &self,
-        state: &dyn Session,
-        store: Store,
-        files: Vec<PartitionedFile>,
-        filters: &[Expr],
-        tenancy: Tenancy,
-    ) -> Result<Arc<dyn ExecutionPlan>> {
-        let rows = self.read(state, store, files, filters, tenancy)?;
-        self.project(match tenancy {
-            Tenancy::Single => rows,
-            Tenancy::Mixed => self.of_tenant(rows)?,
-        })
+        let parts = parts.into_iter().collect::<Result<_>>();
+        union(parts.map_err(|error| QueryError::of(error, 0))?)
     }
 
     /// Makes the store of this file known to the query; all files of a table are in one.
@@ -188,14 +165,13 @@ impl Scan<'_> {
         Ok(partitioned)
     }
 
-    /// Wanted columns, and `ns` where it has to be looked at.
+    /// The wanted columns of the tenant's rows.
     fn read(
         &self,
         state: &dyn Session,
         Store { url, store }: Store,
         files: Vec<PartitionedFile>,
         filters: &[Expr],
-        tenancy: Tenancy,
     ) -> Result<Arc<dyn ExecutionPlan>> {
         // Planning and opening each file take time for every column of this schema.
         let filtered = filters
@@ -224,49 +200,29 @@ impl Scan<'_> {
             |file: &PartitionedFile| file.extensions.get::<ParquetAccessPlan>().is_some();
         // Files without the ids are left out already; of those with several row groups, these filters leave out some.
         let mut source = ParquetSource::new(Arc::clone(&all))
-            .with_parquet_file_reader_factory(Arc::new(opened))
             .with_pushdown_filters(true)
             .with_enable_page_index(true)
             .with_bloom_filter_on_read(!files.iter().all(is_selected));
         if let Some(predicate) = physical(state, &all, filters)? {
             source = source.with_predicate(predicate);
         }
+        let source = TenantSource::new(source, opened, self.tenant.clone());
         let groups = grouped(files, state.config().target_partitions());
         let config = FileScanConfigBuilder::new(url, Arc::new(source))
             .with_file_groups(groups)
-            .with_expr_adapter(Some(Arc::new(Dictionaries)))
-            .with_projection_indices(Some(self.indices(&all, tenancy)?))?
+            .with_projection_indices(Some(self.indices(&all)?))?
             .build();
         Ok(DataSourceExec::from_data_source(config))
     }
 
-    fn indices(&self, all: &Schema, tenancy: Tenancy) -> Result<Vec<usize>> {
+    fn indices(&self, all: &Schema) -> Result<Vec<usize>> {
         let wanted = self
             .schema
             .fields()
             .iter()
             .map(|field| field.name().as_str())
             .filter(|name| *name != TIER);
-        let mut indices = wanted
-            .map(|name| all.index_of(name))
-            .collect::<Result<Vec<_>, _>>()?;
-        let ns = all.index_of(Column::Ns.name())?;
-        if matches!(tenancy, Tenancy::Mixed) && !indices.contains(&ns) {
-            indices.push(ns);
-        }
-        Ok(indices)
-    }
-
-    /// The tenant's rows alone, whatever the SQL says.
-    fn of_tenant(&self, rows: Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionPlan>> {
-        let ns = ColumnExpr::new_with_schema(Column::Ns.name(), &rows.schema())?;
-        let tenant = Literal::new(ScalarValue::Utf8(Some(self.tenant.as_str().to_owned())));
-        let mine = Arc::new(BinaryExpr::new(
-            Arc::new(ns),
-            Operator::Eq,
-            Arc::new(tenant),
-        ));
-        Ok(Arc::new(FilterExec::try_new(mine, rows)?))
+        wanted.map(|name| Ok(all.index_of(name)?)).collect()
     }
 
     fn project(&self, rows: Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionPlan>> {

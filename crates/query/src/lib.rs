@@ -5,8 +5,8 @@
 //! through the [`HotTier`] trait; this crate does not know where they are stored.
 //!
 //! **Invariant:** the tails of the hot tier are read before the lake's snapshots are pinned. Rows
-//! below the watermark come from the lake, all others from the hot tier. The tenant is a condition
-//! of both scans, below the SQL.
+//! below the watermark come from the lake, all others from the hot tier. Both scans return the
+//! tenant's rows alone, before any expression of the statement is evaluated.
 
 mod analytics;
 mod condition;
@@ -15,6 +15,7 @@ mod distinct;
 mod engine;
 mod error;
 mod events;
+mod explain;
 mod functions;
 mod guard;
 mod history;

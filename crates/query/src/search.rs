@@ -7,8 +7,13 @@
 //! The extra filter is inclusive, so the second step always yields a prefix of the full result. A
 //! slow search runs it several times and sends only the new rows. Both steps use one snapshot. Only
 //! time bounds decide what is read, never the tier, so late events are found.
+//!
+//! The first step may examine rows that are not among the first n, depending on the time bounds of
+//! other tenants' rows. An error in them must not fail the search. So after an error it starts again
+//! and counts the rows that fail as matches: the second step reports those that are in the result.
 
 mod candidates;
+mod conditions;
 mod matches;
 mod shape;
 mod source;
@@ -31,6 +36,7 @@ use crate::SearchIncomplete;
 use crate::engine::cores;
 use crate::session::Planner;
 use candidates::Candidates;
+use conditions::{OnError, is_caused_by_a_value};
 use shape::{Rank, Shape};
 use source::Sources;
 
@@ -67,6 +73,7 @@ pub(crate) async fn execute(
         flush_interval: FIRST_FLUSH,
         stop_at: deadline - (deadline.saturating_duration_since(now) / 5).min(DEADLINE_MARGIN_MAX),
         state: State::Searching,
+        on_error: OnError::Fail,
     };
     let batches = stream::try_unfold(Box::new(search), |mut search| async move {
         Ok(Box::pin(search.next()).await?.map(|batch| (batch, search)))
@@ -102,10 +109,30 @@ struct Search {
     flush_interval: Duration,
     stop_at: Instant,
     state: State,
+    on_error: OnError,
 }
 
 impl Search {
     async fn next(&mut self) -> Result<Option<RecordBatch>> {
+        loop {
+            match self.step().await {
+                Err(error) if self.on_error == OnError::Fail && is_caused_by_a_value(&error) => {
+                    (self.on_error, self.output, self.sent_to) = (OnError::Match, None, None);
+                    self.restart(self.sources.shape.candidates);
+                }
+                result => return result,
+            }
+        }
+    }
+
+    fn restart(&mut self, capacity: usize) {
+        self.running = FuturesOrdered::new();
+        self.candidates = Arc::new(Mutex::new(Candidates::new(capacity)));
+        self.examined.clear();
+        self.state = State::Searching;
+    }
+
+    async fn step(&mut self) -> Result<Option<RecordBatch>> {
         while self.rows_sent < self.sources.shape.rows {
             if let Some(output) = &mut self.output {
                 if let Some(batch) = output.try_next().await? {
@@ -159,6 +186,7 @@ impl Search {
             }
             // A quick lookup that needs all of its sources would read each of them twice.
             if self.sent_to.is_none()
+                && self.on_error == OnError::Fail
                 && let Some(rest) = self.sources.few_remaining(self.examined.len())
                 && self.candidates.lock().are_rare(rest.start, rest.end)
             {
@@ -187,8 +215,9 @@ impl Search {
                 return;
             }
             let (sources, candidates) = (Arc::clone(&self.sources), Arc::clone(&self.candidates));
+            let on_error = self.on_error;
             self.running.push_back(SpawnedTask::spawn(async move {
-                sources.examine(index, &candidates).await
+                sources.examine(index, &candidates, on_error).await
             }));
         }
     }
@@ -220,9 +249,7 @@ impl Search {
             self.rows_to_skip = self.rows_sent;
             self.state = State::Exhausted;
         } else {
-            self.candidates = Arc::new(Mutex::new(Candidates::new(capacity)));
-            self.examined.clear();
-            self.state = State::Searching;
+            self.restart(capacity);
         }
         Ok(())
     }

@@ -26,7 +26,7 @@ use crate::isolation::{Attempts, Scope, threads, width};
 use crate::search;
 use crate::table::Events;
 use crate::time_travel::{EVENTS_AT, EventsAt};
-use crate::{Engine, Param, QueryError, guard, params, syntax, time_units};
+use crate::{Engine, Param, QueryError, explain, guard, params, syntax, time_units};
 
 /// The size of the rows in one piece of a result, unless a single row is larger.
 const PIECE_BYTES: usize = 1 << 20;
@@ -231,7 +231,12 @@ impl Engine {
         read_only.verify_plan(&plan).map_err(failed)?;
         let bound = params::bind(DataFrame::new(*state, plan), &query.params)?;
         let declared = Arc::clone(bound.schema().inner());
-        let mut rows = search::execute(bound, end).await.map_err(failed)?;
+        let rows = if self.shows_storage {
+            Box::pin(search::execute(bound, end)).await
+        } else {
+            Box::pin(explain::execute(bound, end)).await
+        };
+        let mut rows = rows.map_err(failed)?;
         if is_typed {
             rows = time_units::as_declared(&declared, rows)
                 .await

@@ -6,8 +6,9 @@ use std::time::Duration;
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use async_trait::async_trait;
 use datafusion::catalog::{Session, TableProvider};
+use datafusion::datasource::source_as_provider;
 use datafusion::error::{DataFusionError, Result};
-use datafusion::logical_expr::{Expr, TableProviderFilterPushDown, TableType};
+use datafusion::logical_expr::{Expr, TableProviderFilterPushDown, TableScan, TableType};
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::union::UnionExec;
 use watershed_lake::{FileToRead, Lake, Pinned, View};
@@ -40,6 +41,14 @@ pub(crate) struct Events {
 }
 
 impl Events {
+    /// The events that a scan reads; `None` for another table.
+    pub(crate) fn of(scan: &TableScan) -> Option<Self> {
+        source_as_provider(&scan.source)
+            .ok()?
+            .downcast_ref::<Self>()
+            .cloned()
+    }
+
     /// The pinned tables of the lake.
     pub(crate) fn tables(&self) -> &[Pinned] {
         self.pinned.as_ref().map_or(&[], |view| &view.tables)

@@ -1,4 +1,4 @@
-//! Remembers the rows of a file in which an id was found. A search page asks for the same id
+//! Remembers the rows of a file that have a tenant or an id. A search page asks for the same id
 //! several times: for its list, its facets and each further page.
 
 use std::ops::Range;
@@ -24,18 +24,21 @@ pub type FoundRows = Arc<[Vec<Range<usize>>]>;
 
 impl Pinned {
     /// The cached result of a lookup, or that of `find`, which is then cached.
-    pub async fn rows_of(
+    ///
+    /// # Errors
+    /// Those of `find`.
+    pub async fn rows_of<E>(
         &self,
         lookup: RowLookup,
-        find: impl Future<Output = Option<FoundRows>>,
-    ) -> Option<FoundRows> {
+        find: impl Future<Output = Result<FoundRows, E>>,
+    ) -> Result<FoundRows, E> {
         let kept = &self.files.cache().lookups;
         if let Some(rows) = kept.get(&lookup).await {
-            return Some(rows);
+            return Ok(rows);
         }
         let rows = find.await?;
         kept.insert(lookup, Arc::clone(&rows)).await;
-        Some(rows)
+        Ok(rows)
     }
 }
 

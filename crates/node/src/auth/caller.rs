@@ -14,7 +14,9 @@ use watershed_schema::TenantId;
 
 use super::audit::Event;
 use super::denial::Denial;
+use super::endpoints::Access;
 use super::keyring::{Keyring, Usage};
+use super::rights;
 use crate::rate::Rates;
 use crate::refusal::Refusal;
 
@@ -39,6 +41,20 @@ impl Caller {
 
 fn with_caller<T>(read: impl FnOnce(&Caller) -> Option<T>) -> Option<T> {
     CALLER.try_with(|caller| read(caller)).ok().flatten()
+}
+
+/// Whether the caller may see the server's storage: an admin of all tenants, or anyone on an open node.
+pub(crate) fn is_operator() -> bool {
+    let is_admin = |key: &Arc<Key>| rights::check_access(&key.record, Access::ClusterAdmin).is_ok();
+    with_caller(|caller| Some(caller.key.as_ref().is_none_or(is_admin))).unwrap_or(false)
+}
+
+/// The cause of a storage failure, which may name files and other tenants. Only operators get it.
+pub(crate) fn disclose(summary: &str, cause: String) -> String {
+    if cause.is_empty() || is_operator() {
+        return cause;
+    }
+    format!("{summary}; the node's log has the cause")
 }
 
 /// A key has a limiter of its own with a single account, whichever tenant it writes to.

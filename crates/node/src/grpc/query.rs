@@ -9,6 +9,7 @@ use watershed_query::{ErrorKind, QueryError, SqlQuery};
 use watershed_schema::proto;
 
 use super::{Context, live};
+use crate::auth;
 use crate::hot_tier::stale;
 use crate::refusal::Refusal;
 use crate::{sql, tenant};
@@ -20,7 +21,11 @@ pub(super) struct Query(pub(super) Context);
 
 impl From<QueryError> for Refusal {
     fn from(error: QueryError) -> Self {
-        let reason = error.to_string();
+        let mut reason = error.to_string();
+        if matches!(error, QueryError::Lake(_) | QueryError::Internal(_)) {
+            tracing::warn!(%error, "a query failed");
+            reason = auth::disclose("the query failed on the server", reason);
+        }
         let refusal = match error.kind() {
             ErrorKind::InvalidArgument => Self::Invalid(reason),
             ErrorKind::ResourceExhausted => Self::Overloaded {
@@ -61,6 +66,7 @@ impl QueryService for Query {
             deadline: sql::deadline(request.deadline_ms),
         };
         let pieces = stale::engine(&self.0.engine, &self.0.node, request.allow_stale)
+            .showing_storage(auth::is_operator())
             .sql_encoded(query, Box::<sql::ArrowStream>::default())
             .await
             .map_err(status)?;
@@ -125,11 +131,17 @@ impl QueryService for Query {
             control_leader_node: leader.map_or(0, |node| node.0),
             archive_backlog_bytes: backlog.used(),
             archive_backlog_max_bytes: backlog.max(),
-            archive_failing: failing.map_or_else(String::new, |failing| failing.reason),
+            archive_failing: archive_failing(&self.0.node),
             archive_failing_ms: u64::try_from(failing_for.as_millis()).unwrap_or(u64::MAX),
         };
         Ok(Response::new(response))
     }
+}
+
+/// The reason why archiving fails, or nothing.
+pub(crate) fn archive_failing(node: &watershed_actors::Node) -> String {
+    let reason = node.backlog().failing().map(|failing| failing.reason);
+    auth::disclose("archiving fails", reason.unwrap_or_default())
 }
 
 pub(crate) fn shard_status(replica: &watershed_actors::Replica) -> proto::ShardStatus {

@@ -74,7 +74,8 @@ async fn run(context: &Context, request: Request) -> Result<Response, Refusal> {
         params: sql::params(request.params.into_iter().map(RawValue::get))?,
         deadline: sql::deadline(request.deadline_ms),
     };
-    let engine = stale::engine(&context.engine, &context.node, request.allow_stale);
+    let engine = stale::engine(&context.engine, &context.node, request.allow_stale)
+        .showing_storage(crate::auth::is_operator());
     let mut response = respond(&engine, query, request.format).await?;
     if request.allow_stale {
         response

@@ -12,6 +12,29 @@ const MESSAGE_BYTES_MAX: usize = 1_000;
 
 const ONLY_TABLE: &str = "the only table is events, and DESCRIBE events lists its columns";
 
+/// The error of a condition inside the Parquet reader, which turns it into text with `Debug`.
+#[derive(thiserror::Error)]
+#[error("{0}")]
+pub(crate) struct InScan(String);
+
+impl InScan {
+    pub(crate) fn of(error: &DataFusionError) -> Self {
+        Self(error.find_root().message().into_owned())
+    }
+
+    /// The original message, if `text` is the reader's.
+    fn find(text: &str) -> Option<&str> {
+        let (_, rest) = text.split_once("Error evaluating filter predicate: External(")?;
+        Some(rest.rsplit_once(')')?.0)
+    }
+}
+
+impl std::fmt::Debug for InScan {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
 /// The message for an error in `sql`, which is empty if the text is not known.
 pub(super) fn of(error: &DataFusionError, sql: &str) -> String {
     let root = error.find_root();
@@ -27,10 +50,11 @@ pub(super) fn of(error: &DataFusionError, sql: &str) -> String {
         DataFusionError::NotImplemented(what) => format!("not supported: {what}"),
         _ => {
             let text = root.message();
-            unknown_function(&text)
-                .or_else(|| unknown_table(&text))
-                .or_else(|| wrong_arguments(&text, sql))
-                .unwrap_or_else(|| without_bug_report(&text))
+            let text = InScan::find(&text).unwrap_or(&text);
+            unknown_function(text)
+                .or_else(|| unknown_table(text))
+                .or_else(|| wrong_arguments(text, sql))
+                .unwrap_or_else(|| without_bug_report(text))
         }
     };
     if message.len() > MESSAGE_BYTES_MAX {

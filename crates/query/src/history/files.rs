@@ -85,7 +85,6 @@ impl Reader<'_> {
     fn filters(&self, wanted: &ShardRows) -> Vec<Expr> {
         let seq = || col(Column::Sequence.name());
         let mut filters = vec![
-            col(Column::Ns.name()).eq(lit(wanted.tenant.as_str())),
             col(Column::Shard.name()).eq(lit(i32::from(wanted.shard.0))),
             seq().gt_eq(lit(wanted.from.0.cast_signed())),
             seq().lt(lit(i64::try_from(wanted.to.0).unwrap_or(i64::MAX))),

@@ -91,6 +91,11 @@ impl Scope {
         self.is_cancelled.store(true, Relaxed);
     }
 
+    /// Whether the query was cancelled or has exceeded a limit.
+    pub(crate) fn is_ending(&self) -> bool {
+        self.is_cancelled.load(Relaxed) || self.failure.lock().is_some()
+    }
+
     /// An empty reservation in the node's budget.
     pub(crate) fn reservation(&self) -> Reservation {
         self.budget.empty(self.purpose)

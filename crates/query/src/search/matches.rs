@@ -55,7 +55,12 @@ impl PartitionStream for Matches {
         let batches =
             stream::iter(self.indices.clone()).flat_map_unordered(cores(), move |index| {
                 let sources = Arc::clone(&sources);
-                let open = async move { sources.read(index, &sources.shape.columns, to).await };
+                let open = async move {
+                    let shape = &sources.shape;
+                    sources
+                        .read(index, &shape.columns, to, &shape.filters)
+                        .await
+                };
                 stream::once(open).try_flatten().boxed()
             });
         Box::pin(RecordBatchStreamAdapter::new(

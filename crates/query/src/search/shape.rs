@@ -10,7 +10,7 @@ use arrow::datatypes::{DataType, SchemaRef};
 use datafusion::catalog::TableProvider;
 use datafusion::common::tree_node::{Transformed, TreeNode as _};
 use datafusion::common::{Result, ScalarValue};
-use datafusion::datasource::{provider_as_source, source_as_provider};
+use datafusion::datasource::provider_as_source;
 use datafusion::logical_expr::expr_rewriter::unnormalize_cols;
 use datafusion::logical_expr::{Aggregate, Expr, FetchType, LogicalPlan, TableScan, col, lit};
 use watershed_schema::Column;
@@ -86,10 +86,7 @@ impl Shape {
         }
         Some(Self {
             plan: plan.clone(),
-            events: source_as_provider(&scan.source)
-                .ok()?
-                .downcast_ref::<Events>()?
-                .clone(),
+            events: Events::of(scan)?,
             columns: Arc::clone(scan.projected_schema.inner()),
             filters: unnormalize_cols(scan.filters.iter().cloned()),
             group,

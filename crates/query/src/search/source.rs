@@ -10,13 +10,9 @@ use arrow::array::{Array as _, AsArray as _, BooleanArray, RecordBatch, new_null
 use arrow::compute::filter_record_batch;
 use arrow::datatypes::{SchemaRef, TimestampMicrosecondType};
 use datafusion::catalog::TableProvider as _;
-use datafusion::common::DFSchema;
 use datafusion::error::{DataFusionError, Result};
 use datafusion::execution::TaskContext;
 use datafusion::logical_expr::Expr;
-use datafusion::logical_expr::utils::conjunction;
-use datafusion::physical_plan::PhysicalExpr;
-use datafusion::physical_plan::filter::batch_filter;
 use futures::future::try_join_all;
 use futures::stream::{BoxStream, StreamExt as _, TryStreamExt as _};
 use parking_lot::Mutex;
@@ -24,6 +20,7 @@ use watershed_lake::FileToRead;
 use watershed_schema::{Column, Seq};
 
 use super::candidates::Candidates;
+use super::conditions::{Conditions, OnError};
 use super::shape::{Rank, Shape};
 use crate::predicates::Predicates;
 use crate::session::{Executable, Planner};
@@ -58,7 +55,7 @@ pub(super) struct Sources {
     /// The columns of the first step.
     schema: SchemaRef,
     time_index: usize,
-    predicate: Option<Arc<dyn PhysicalExpr>>,
+    conditions: Conditions,
     context: Arc<TaskContext>,
     hasher: RandomState,
 }
@@ -104,10 +101,7 @@ impl Sources {
             .map(|name| all.index_of(name))
             .collect::<Result<BTreeSet<_>, _>>()?;
         let schema = Arc::new(all.project(&Vec::from_iter(indices))?);
-        let logical = DFSchema::try_from(Arc::clone(&schema))?;
-        let predicate = conjunction(shape.filters.iter().cloned())
-            .map(|filter| planner.state.create_physical_expr(filter, &logical))
-            .transpose()?;
+        let conditions = Conditions::new(&planner.state, &shape.filters, &schema)?;
         Ok(Self {
             context: planner.state.task_ctx(),
             time_index: schema.index_of(Column::Timestamp.name())?,
@@ -120,7 +114,7 @@ impl Sources {
             shape,
             sorted,
             schema,
-            predicate,
+            conditions,
         })
     }
 
@@ -155,6 +149,7 @@ impl Sources {
         index: usize,
         schema: &SchemaRef,
         to: Rank,
+        conditions: &[Expr],
     ) -> Result<BoxStream<'static, Result<RecordBatch>>> {
         let (mut ranges, mut files) = (
             Vec::new(),
@@ -173,7 +168,7 @@ impl Sources {
             }
         }
         let mut filters = Vec::from_iter(self.shape.at_least(to));
-        filters.extend_from_slice(&self.shape.filters);
+        filters.extend_from_slice(conditions);
         let (events, predicates) = (
             self.shape.events.restricted(ranges, files),
             Predicates::of(&filters),
@@ -199,12 +194,18 @@ impl Sources {
         &self,
         index: usize,
         candidates: &Mutex<Candidates>,
+        on_error: OnError,
     ) -> Result<Option<Rank>> {
         let threshold = || candidates.lock().threshold().unwrap_or(Rank::LAST);
-        let mut batches = self.read(index, &self.schema, threshold()).await?;
+        let in_scan = match on_error {
+            OnError::Fail => &self.shape.filters,
+            OnError::Match => &self.conditions.comparisons,
+        };
+        let mut batches = self.read(index, &self.schema, threshold(), in_scan).await?;
         let mut best = None;
         while let Some(batch) = batches.try_next().await? {
-            let batch = self.matches(&batch, threshold())?;
+            let batch = within(&batch, &self.shape.times_us(threshold()))?;
+            let batch = self.conditions.matches(&batch, on_error)?;
             let times = batch
                 .column(self.time_index)
                 .as_primitive::<TimestampMicrosecondType>();
@@ -229,14 +230,6 @@ impl Sources {
             }
         }
         Ok(best)
-    }
-
-    fn matches(&self, batch: &RecordBatch, threshold: Rank) -> Result<RecordBatch> {
-        let batch = within(batch, &self.shape.times_us(threshold))?;
-        match &self.predicate {
-            Some(predicate) if batch.num_rows() > 0 => batch_filter(&batch, predicate),
-            _ => Ok(batch),
-        }
     }
 }
 

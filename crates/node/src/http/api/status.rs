@@ -30,7 +30,7 @@ pub(super) async fn status(State(context): State<Context>) -> Json<Value> {
         "grpc_port": context.grpc_port,
         "archive_backlog_bytes": backlog.used(),
         "archive_backlog_max_bytes": backlog.max(),
-        "archive_failing": backlog.failing().map(|failing| failing.reason).unwrap_or_default(),
+        "archive_failing": crate::grpc::archive_failing(&context.node),
         "shards": shards,
     }))
 }

@@ -30,7 +30,7 @@ async fn distinct_values_are_counted_once() {
         let pair = |event: Event| Some((event.number, event.actor?));
         pairs.extend(events.into_iter().filter_map(pair));
     }
-    let engine = Engine::new(hot, Some(Arc::new(cold.lake.clone())), LIMITS);
+    let engine = Engine::new(hot, Some(Arc::new(cold.lake.clone())), LIMITS).showing_storage(true);
     let actors = BTreeSet::from_iter(pairs.iter().map(|(_, actor)| actor)).len();
     let pairs = Vec::from_iter(&pairs);
     let groups = pairs.chunk_by(|a, b| a.0 == b.0);

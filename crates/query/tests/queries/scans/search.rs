@@ -270,6 +270,7 @@ async fn only_the_needed_files_and_batches_are_read() {
     let sql = "EXPLAIN SELECT id FROM events WHERE event_name LIKE '%needle%'";
     let rows = world
         .engine()
+        .showing_storage(true)
         .sql(&TenantId::default(), sql, None)
         .await
         .unwrap();

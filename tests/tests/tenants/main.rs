@@ -1,0 +1,89 @@
+//! Non-interference: a tenant's responses do not depend on the rows of other tenants.
+//!
+//! Two deployments get the same events of one tenant, and one of them also those of others, in the
+//! same shards and files. Seeded random requests must have the same responses in both, errors
+//! included. Every protocol that reads events has a variant in [`requests::Request`].
+//!
+//! Only this may differ, as in `docs/security.md`:
+//! * timings: `ingested_at`, `batch_id`, `complete_to`, and `Duration` in `EXPLAIN ANALYZE`
+//! * positions: `_shard`, `_seq`, resume tokens, `coverage.shards`, and where messages end
+//! * progress reports
+//! * the order of rows without `ORDER BY`, and which error is reported if several rows fail
+
+mod events;
+mod requests;
+mod responses;
+mod storage;
+mod world;
+
+use events::{SECRET, Stage};
+use requests::Grammar;
+use world::World;
+
+/// `TENANTS_SEED` and `TENANTS_REQUESTS` select other and longer runs.
+fn setting(name: &str, default: u64) -> u64 {
+    std::env::var(name).map_or(default, |value| value.parse().expect("a number"))
+}
+
+async fn compare(worlds: &[World; 2], grammar: &mut Grammar, tier: &str, count: u64) {
+    let (mut differences, mut failed) = (Vec::new(), 0);
+    let random = Vec::from_iter((0..count).map(|_| grammar.request()));
+    for (number, request) in requests::known().iter().chain(&random).enumerate() {
+        let (alone, shared) = tokio::join!(
+            responses::of(&worlds[0], number, request),
+            responses::of(&worlds[1], number, request)
+        );
+        let dir = worlds[1].dir.path().to_str().expect("UTF-8");
+        // Only a value of the tenant's own may fail a request.
+        let is_error = alone.starts_with(responses::ERROR);
+        failed += u64::from(is_error);
+        if alone != shared
+            || shared.contains(SECRET)
+            || shared.contains(&dir[1..])
+            || (is_error && !alone.contains("'mistake'"))
+        {
+            differences.push(format!(
+                "{request:?}\n  alone:  {alone:.700}\n  shared: {shared:.700}"
+            ));
+        }
+    }
+    assert!(
+        differences.is_empty(),
+        "{tier}: {} responses differ\n{}",
+        differences.len(),
+        differences.join("\n")
+    );
+    assert!((1..count / 2).contains(&failed), "{tier}: {failed} errors");
+}
+
+async fn responses_are_the_same(nodes: usize, seed: u64, count: u64) {
+    let mut grammar = Grammar::new(setting("TENANTS_SEED", seed));
+    let count = setting("TENANTS_REQUESTS", count);
+    let mut worlds = [World::start(nodes).await, World::start(nodes).await];
+    worlds[1].send_others(Stage::First).await;
+    for world in &mut worlds {
+        world.send_own(Stage::First).await;
+    }
+    compare(&worlds, &mut grammar, "hot", count).await;
+
+    tokio::join!(worlds[0].archive(), worlds[1].archive());
+    worlds[1].expect_shared_files().await;
+    grammar.has_snapshot = true;
+    compare(&worlds, &mut grammar, "lake", 2 * count).await;
+
+    worlds[1].send_others(Stage::Second).await;
+    for world in &mut worlds {
+        world.send_own(Stage::Second).await;
+    }
+    compare(&worlds, &mut grammar, "both tiers", count).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn other_tenants_change_no_response_on_one_node() {
+    responses_are_the_same(1, 1, 60).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn other_tenants_change_no_response_on_three_nodes() {
+    responses_are_the_same(3, 2, 30).await;
+}

@@ -1,0 +1,239 @@
+//! Random requests of every shape, on every protocol that reads events.
+
+use serde_json::{Value, json};
+
+use crate::events::trace_id;
+
+#[derive(Debug)]
+pub(crate) enum Request {
+    Sql(String),
+    Arrow(String),
+    GrpcSql(String),
+    GrpcTrace(String),
+    GrpcSession(String),
+    Get(String),
+    Post(&'static str, Value),
+    /// A subscription with this condition, as server-sent events.
+    Stream(String),
+    GrpcStream(String),
+    Live(String),
+}
+
+/// These fail on values of the other tenants only.
+const FAIL_ON_OTHERS: [&str; 9] = [
+    "CAST(actor_name AS INT) = 1",
+    "CAST(service_version AS INT) = 0",
+    "CAST(arrow_cast(service_version, 'Dictionary(Int32, Utf8)') AS INT) >= 0",
+    "CAST(properties.total AS INT) > 2",
+    "CAST(http_status AS TINYINT) > 10",
+    "CAST(http_path AS INT) IS NULL",
+    "100 / (http_status - 7003) < 1",
+    "regexp_like('123', actor_name)",
+    "CASE WHEN service_name = 'shop' OR service_name IS NULL THEN true ELSE CAST(id AS INT) = 1 END",
+];
+const FAILS_ON_OWN: &str = "CAST(outcome_reason AS INT) = 1";
+/// Bounds, Bloom filters or constant columns skip the tenant's files for these, unless they are shared.
+const TRUE_FOR_OTHERS: [&str; 9] = [
+    "actor_id = 'u9'",
+    "session_id IN ('s12', 's13')",
+    "id = 'e0-300'",
+    "http_status >= 7070",
+    "http_path IS NOT NULL",
+    "lower(http_path) LIKE '/s%'",
+    "service_name <> 'shop'",
+    "upper(service_name) <> 'SHOP'",
+    "timestamp BETWEEN '2025-03-01T01:50:00Z' AND '2025-03-01T01:59:59Z'",
+];
+const ORDINARY: [&str; 9] = [
+    "actor_id = 'u3'",
+    "actor_id IN ('u0', 'u9')",
+    "session_id = 's7'",
+    "trace_id = '00000000000000000000000000000012'",
+    "event_name = 'Signup'",
+    "event_name ILIKE '%s%'",
+    "http_status > 15",
+    "json_number(properties, 'total') < 5",
+    "timestamp < '2025-03-01T02:00:00Z'",
+];
+const VALUES: [&str; 7] = [
+    "event_name",
+    "service_name",
+    "service_version",
+    "CAST(actor_name AS INT)",
+    "CAST(service_version AS INT)",
+    "arrow_cast(event_name, 'Utf8View')",
+    "date_trunc('hour', timestamp)",
+];
+const FIELDS: [&str; 4] = [
+    "event_name",
+    "service_version",
+    "http_status",
+    "properties.total",
+];
+
+/// Requests that once revealed something, and are part of every run.
+pub(crate) fn known() -> Vec<Request> {
+    let newest = "ORDER BY timestamp DESC LIMIT 5";
+    let statements = [
+        format!("SELECT id FROM events WHERE CAST(actor_name AS INT) = 1 {newest}"),
+        format!("SELECT id FROM events WHERE {FAILS_ON_OWN} {newest}"),
+        format!("SELECT id FROM events WHERE {FAILS_ON_OWN} ORDER BY timestamp LIMIT 5"),
+        format!("SELECT count(*) FROM events WHERE {FAILS_ON_OWN}"),
+        format!("SELECT count(*) FROM events WHERE {FAILS_ON_OWN} AND actor_id = 'u9'"),
+        format!("SELECT count(*) FROM events WHERE {FAILS_ON_OWN} AND http_status >= 7070"),
+        format!("SELECT count(*) FROM events WHERE {FAILS_ON_OWN} AND lower(http_path) = '/'"),
+        "SELECT count(*) FROM events".to_owned(),
+        "SELECT count(*) FROM (SELECT id FROM events LIMIT 120)".to_owned(),
+        "EXPLAIN SELECT id FROM events WHERE actor_id = 'u9'".to_owned(),
+        "EXPLAIN ANALYZE SELECT id FROM events WHERE http_status >= 7070".to_owned(),
+    ];
+    let dictionary = "SELECT arrow_cast(event_name, 'Dictionary(Int32, Utf8)') AS x FROM events";
+    let others = [
+        Request::Arrow(dictionary.to_owned()),
+        Request::Get("/v1/fields?from=2025-01-01T00:00:00Z".to_owned()),
+    ];
+    statements
+        .into_iter()
+        .map(Request::Sql)
+        .chain(others)
+        .collect()
+}
+
+pub(crate) struct Grammar {
+    random: fastrand::Rng,
+    pub(crate) has_snapshot: bool,
+}
+
+impl Grammar {
+    pub(crate) fn new(seed: u64) -> Self {
+        Self {
+            random: fastrand::Rng::with_seed(seed),
+            has_snapshot: false,
+        }
+    }
+
+    fn pick(&mut self, choices: &[&'static str]) -> &'static str {
+        choices[self.random.usize(..choices.len())]
+    }
+
+    fn test(&mut self) -> &'static str {
+        match self.random.u8(..5) {
+            0 | 1 => self.pick(&FAIL_ON_OTHERS),
+            2 => self.pick(&TRUE_FOR_OTHERS),
+            _ => self.pick(&ORDINARY),
+        }
+    }
+
+    fn condition(&mut self) -> String {
+        let (a, b) = (self.test(), self.test());
+        let probe = self.pick(&TRUE_FOR_OTHERS);
+        match self.random.u8(..12) {
+            0..3 => a.to_owned(),
+            3 | 4 => format!("{a} AND {b}"),
+            5 | 6 => format!("({a} OR {b})"),
+            7 => format!("NOT ({a} AND {b})"),
+            8 => format!("{FAILS_ON_OWN} AND {a}"),
+            9 => format!("{FAILS_ON_OWN} AND {probe}"),
+            10 => format!("{a} AND {FAILS_ON_OWN}"),
+            _ => format!("(({FAILS_ON_OWN} AND {probe}) OR http_status < 0)"),
+        }
+    }
+
+    /// Streams do not have `arrow_cast`.
+    fn stream_condition(&mut self) -> String {
+        let mut conditions = std::iter::repeat_with(|| self.condition());
+        conditions
+            .find(|text| !text.contains("arrow_cast"))
+            .expect("is endless")
+    }
+
+    fn statement(&mut self) -> String {
+        let is_past = self.has_snapshot && self.random.u8(..4) == 0;
+        let table = if is_past {
+            "events_at('2100-01-01T00:00:00Z')"
+        } else {
+            "events"
+        };
+        let rows = format!("FROM {table} WHERE {}", self.condition());
+        let (value, limit) = (self.pick(&VALUES), self.pick(&["1", "5", "100"]));
+        let (order, extreme) = [("DESC", "max"), ("ASC", "min")][self.random.usize(..2)];
+        let other = self.test();
+        match self.random.u8(..10) {
+            0 => format!("SELECT id, {value} AS x {rows}"),
+            1..4 => {
+                format!("SELECT id, {value} AS x {rows} ORDER BY timestamp {order} LIMIT {limit}")
+            }
+            4 => format!(
+                "SELECT trace_id, {extreme}(timestamp) AS t {rows} GROUP BY 1 ORDER BY t {order} LIMIT {limit}"
+            ),
+            5 => {
+                format!("SELECT {value} AS k, count(*), count(DISTINCT actor_id) {rows} GROUP BY 1")
+            }
+            6 => format!(
+                "SELECT count(*), min(http_status), max(http_status), max(timestamp) {rows}"
+            ),
+            7 => format!(
+                "SELECT id FROM events WHERE {other} ORDER BY {value} {order}, id LIMIT {limit}"
+            ),
+            8 => format!("SELECT id, rank() OVER (ORDER BY {value}) AS x {rows}"),
+            _ => format!(
+                "SELECT count(*) {rows} AND actor_id IN (SELECT actor_id FROM events UNION SELECT 'u0')"
+            ),
+        }
+    }
+
+    fn analytics(&mut self) -> Request {
+        let (filters, by) = ([self.condition()], self.pick(&FIELDS));
+        let (view, signup) = (json!({ "event": "View" }), json!({ "event": "Signup" }));
+        let (path, mut body) = match self.random.u8(..6) {
+            0 => (
+                "/v1/analytics/track",
+                json!({ "event": "View", "by": by, "every": "hour" }),
+            ),
+            1 => (
+                "/v1/analytics/funnel",
+                json!({ "steps": [view, signup], "within": "1h", "by": by }),
+            ),
+            2 => (
+                "/v1/analytics/cohort",
+                json!({ "anchor": signup, "activity": view, "periods": 2, "granularity": "day" }),
+            ),
+            3 => ("/v1/analytics/ratio", json!({ "a": signup, "b": view })),
+            _ => (
+                "/v1/facets",
+                json!({ "fields": FIELDS, "limit": 100, "bucket_ms": 3_600_000 }),
+            ),
+        };
+        body["filters"] = json!(filters);
+        body["from"] = json!("2025-03-01T00:00:00Z");
+        body["to"] = json!("2025-03-04T00:00:00Z");
+        Request::Post(path, body)
+    }
+
+    pub(crate) fn request(&mut self) -> Request {
+        let (trace, session) = (trace_id(self.random.usize(..30)), self.random.u8(..15));
+        let columns = "columns=id,event_name,service_name,properties";
+        match self.random.u8(..30) {
+            0..10 => Request::Sql(self.statement()),
+            10 | 11 => Request::Arrow(self.statement()),
+            12 | 13 => Request::GrpcSql(self.statement()),
+            14..17 => {
+                let explain =
+                    self.pick(&["", "VERBOSE", "FORMAT TREE", "ANALYZE", "ANALYZE VERBOSE"]);
+                Request::Sql(format!("EXPLAIN {explain} {}", self.statement()))
+            }
+            17 => Request::GrpcTrace(trace),
+            18 => Request::GrpcSession(format!("s{session}")),
+            19 if self.random.bool() => Request::Get(format!("/v1/traces/{trace}?{columns}")),
+            19 => Request::Get(format!("/v1/sessions/s{session}?{columns}")),
+            20..26 => self.analytics(),
+            26 => Request::Stream(self.stream_condition()),
+            27 => Request::GrpcStream(self.stream_condition()),
+            _ => Request::Live(format!(
+                "SELECT count(*) AS n, max({}) AS x FROM events WHERE event_name = 'View' OR ({})",
+                self.pick(&VALUES[..5]),
+                self.stream_condition()
+            )),
+        }
+    }
+}

@@ -1,0 +1,189 @@
+//! Sends a request with the tenant's key, and returns all of the response that must not differ.
+
+use arrow::array::RecordBatch;
+use arrow::ipc::reader::StreamReader;
+use arrow::util::pretty::pretty_format_batches;
+use reqwest::RequestBuilder;
+use serde_json::{Value, json};
+use watershed_client::{Client, Error, Event, Filter, Start};
+
+use crate::events::{HOURS, SECRET};
+use crate::requests::Request;
+use crate::world::World;
+
+/// The start of the text for a failed request.
+pub(crate) const ERROR: &str = "error";
+const TIMINGS_AND_POSITIONS: [&str; 7] = [
+    "ingested_at",
+    "batch_id",
+    "complete_to",
+    "_shard",
+    "_seq",
+    "shards",
+    "token",
+];
+
+pub(crate) async fn of(world: &World, node: usize, request: &Request) -> String {
+    let url = |path: &str| format!("{}{path}", world.nodes[node % world.nodes.len()].http);
+    let get = |path: &str| world.http.get(url(path)).bearer_auth(&world.key);
+    let post = |path: &str, body: &Value| {
+        world
+            .http
+            .post(url(path))
+            .bearer_auth(&world.key)
+            .json(body)
+    };
+    let sql = |sql: &str, format: &str| post("/v1/sql", &json!({ "sql": sql, "format": format }));
+    let (client, last) = (world.client(node, &world.key), world.stage.last_id());
+    let until_last = |condition: &str| format!("id = '{last}' OR ({condition})");
+    let stream = || get("/v1/stream?from=earliest");
+    let response = match request {
+        Request::Sql(text) => body(sql(text, "json")).await.map(|body| rows(text, &body)),
+        Request::Arrow(text) => body(sql(text, "arrow"))
+            .await
+            .map(|body| arrow(text, &body)),
+        Request::GrpcSql(text) => grpc(client.query(text).await).map(|rows| table(text, &rows)),
+        Request::GrpcTrace(id) => grpc(client.get_trace(id).await).map(events),
+        Request::GrpcSession(id) => grpc(client.get_session(id).await).map(events),
+        Request::Get(path) => body(get(path)).await.map(|body| json(&body).to_string()),
+        Request::Post(path, request) => body(post(path, request))
+            .await
+            .map(|body| json(&body).to_string()),
+        Request::Stream(condition) => {
+            let request = stream().query(&[("where", until_last(condition))]);
+            let is_complete =
+                |events: &[Value]| events.last().is_some_and(|event| event["id"] == *last);
+            server_sent(request, "events", is_complete).await
+        }
+        Request::GrpcStream(condition) => {
+            grpc(follow(&client, until_last(condition), &last).await).map(events)
+        }
+        Request::Live(sql) => {
+            let request =
+                stream().query(&[("sql", sql.as_str()), ("every", "1h"), ("lateness", "1s")]);
+            server_sent(request, "rows", |rows| rows.len() == HOURS).await
+        }
+    };
+    response.unwrap_or_else(|error| format!("{ERROR} {error}"))
+}
+
+fn grpc<T>(result: Result<T, Error>) -> Result<T, String> {
+    result.map_err(|error| error.to_string())
+}
+
+async fn body(request: RequestBuilder) -> Result<Vec<u8>, String> {
+    let response = request.send().await.expect("a response");
+    let status = response.status();
+    let body = response.bytes().await.expect("a whole body");
+    if status.is_success() {
+        return Ok(body.into());
+    }
+    Err(format!("{status} {}", String::from_utf8_lossy(&body)))
+}
+
+fn json(body: &[u8]) -> Value {
+    fn clean(value: &mut Value) {
+        if let Some(members) = value.as_object_mut() {
+            members.retain(|name, _| !TIMINGS_AND_POSITIONS.contains(&name.as_str()));
+            members.values_mut().for_each(clean);
+        } else if let Some(elements) = value.as_array_mut() {
+            elements.retain(|row| row["plan_type"] != "Duration");
+            elements.iter_mut().for_each(clean);
+        }
+    }
+    let mut value = serde_json::from_slice(body).expect("JSON");
+    clean(&mut value);
+    value
+}
+
+fn in_order(sql: &str, mut rows: Vec<String>) -> String {
+    if !sql.contains(" LIMIT ") {
+        rows.sort_unstable();
+    }
+    rows.join("\n")
+}
+
+fn rows(sql: &str, body: &[u8]) -> String {
+    let rows = json(body);
+    in_order(
+        sql,
+        rows.as_array()
+            .expect("rows")
+            .iter()
+            .map(Value::to_string)
+            .collect(),
+    )
+}
+
+fn table(sql: &str, batches: &[RecordBatch]) -> String {
+    let table = pretty_format_batches(batches).expect("formats").to_string();
+    in_order(sql, table.lines().map(str::to_owned).collect())
+}
+
+/// Buffers and dictionaries can hold values that no row has.
+fn arrow(sql: &str, body: &[u8]) -> String {
+    if String::from_utf8_lossy(body).contains(SECRET) {
+        return format!("{SECRET} is in the bytes");
+    }
+    let reader = StreamReader::try_new(body, None).expect("Arrow");
+    table(sql, &reader.collect::<Result<Vec<_>, _>>().expect("Arrow"))
+}
+
+fn events(events: Vec<Event>) -> String {
+    let fields = |mut event: Event| {
+        (event.ingested_at, event.batch_id, event.shard, event.seq) = (None, None, None, None);
+        format!("{event:?}")
+    };
+    events.into_iter().map(fields).collect()
+}
+
+async fn follow(client: &Client, where_sql: String, last: &str) -> Result<Vec<Event>, Error> {
+    let filter = Filter {
+        where_sql,
+        ..Filter::default()
+    };
+    let mut following = client.follow_filter(filter).start(Start::Earliest).events();
+    let mut events: Vec<Event> = Vec::new();
+    while events.last().is_none_or(|event| event.id() != last) {
+        events.push(*following.next().await.expect("continues")?.event);
+    }
+    Ok(events)
+}
+
+/// The elements of `member` in the messages of a stream, and all its other messages.
+async fn server_sent(
+    request: RequestBuilder,
+    member: &str,
+    is_complete: impl Fn(&[Value]) -> bool,
+) -> Result<String, String> {
+    let mut response = request.send().await.expect("a response");
+    if !response.status().is_success() {
+        return Err(response.text().await.expect("a body"));
+    }
+    let (mut text, mut elements, mut others) = (String::new(), Vec::new(), Vec::new());
+    while !is_complete(&elements) {
+        let Some((line, rest)) = text.split_once('\n') else {
+            let chunk = response.chunk().await.expect("reads").expect("continues");
+            text += str::from_utf8(&chunk).expect("ASCII");
+            continue;
+        };
+        if let Some(data) = line.strip_prefix("data: ") {
+            let mut message = json(data.as_bytes());
+            match message[member].take() {
+                _ if message["type"] == "error" => return Err(data.to_owned()),
+                Value::Array(more) => {
+                    assert!(
+                        ["late", "lost"]
+                            .iter()
+                            .all(|name| message[name].as_u64().unwrap_or(0) == 0),
+                        "{message}"
+                    );
+                    elements.extend(more);
+                }
+                _ => others.push(message),
+            }
+        }
+        text = rest.to_owned();
+    }
+    Ok(json!([others, elements]).to_string())
+}
