@@ -46,7 +46,7 @@ async fn time_travel_ends_at_the_tenants_deletion() {
         node.archive(tenant, &["ann", VICTIM]).await;
         let (id, time) = newest_snapshot(&client, table).await;
         let (shared_id, _) = newest_snapshot(&client, "").await;
-        assert_eq!(node.delete(tenant, "nobody").await, 0);
+        assert_eq!(node.delete(tenant, "absent").await, 0);
         let before = format!("SELECT count(*) FROM events_at({id})");
         assert_eq!(number(&client, &before).await, 2, "nothing was deleted");
         assert_eq!(node.delete(tenant, VICTIM).await, 1);
