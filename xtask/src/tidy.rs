@@ -68,7 +68,7 @@ const LAYERS: &[Layer] = &[
     layer(
         "pump",
         &[],
-        &["postgres-protocol", "rustls", "tokio-rustls"],
+        &["postgres-protocol", "rustls", "tokio-rustls", "aws-lc-rs"],
     ),
     layer(
         "node",

@@ -6,6 +6,7 @@ use percent_encoding::percent_decode_str;
 use url::Url;
 
 use crate::PumpError;
+use crate::channel_binding::ChannelBinding;
 use crate::ssl::Ssl;
 
 const PORT: u16 = 5432;
@@ -17,6 +18,7 @@ pub(crate) struct Address {
     pub(crate) password: Option<String>,
     pub(crate) database: String,
     pub(crate) ssl: Ssl,
+    pub(crate) channel_binding: ChannelBinding,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,6 +55,7 @@ impl Address {
         Ok(Self {
             place: place(&url)?,
             ssl: Ssl::parse(&url)?,
+            channel_binding: ChannelBinding::parse(&url)?,
             password: url.password().map(decoded).transpose()?,
             database: database.unwrap_or_else(|| user.clone()),
             user,
@@ -74,7 +77,7 @@ fn place(url: &Url) -> Result<Host, PumpError> {
                     .parse()
                     .map_err(|error| wrong(format!("port: {error}")))?;
             }
-            "sslmode" | "sslrootcert" | "sslcert" | "sslkey" => {}
+            "sslmode" | "sslrootcert" | "sslcert" | "sslkey" | "channel_binding" => {}
             "application_name" | "connect_timeout" => {}
             _ => return Err(wrong(format!("parameter `{name}` is not known"))),
         }
@@ -148,6 +151,7 @@ mod tests {
             ("db", "relative URL"),
             ("postgres://db?sslmode=required", "is not one of"),
             ("postgres://db?sslmode=verify-ca", "needs sslrootcert"),
+            ("postgres://db?channel_binding=on", "is not one of"),
             ("postgres://db?ssl=1", "`ssl` is not known"),
             ("postgres://db?port=x", "port"),
             ("postgres://%ff@db", "UTF-8"),

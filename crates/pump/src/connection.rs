@@ -9,6 +9,7 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::{TcpStream, UnixStream};
 
 use crate::address::{Address, Host};
+use crate::channel_binding::Channel;
 use crate::ssl::Transport;
 use crate::{PumpError, ServerError};
 
@@ -58,8 +59,9 @@ impl Connection {
     }
 
     async fn open_with(address: &Address, transport: Transport) -> Result<Self, PumpError> {
+        let (stream, channel) = Box::pin(dial(address, transport)).await?;
         let mut connection = Self {
-            stream: Box::pin(dial(address, transport)).await?,
+            stream,
             inbox: BytesMut::new(),
         };
         let parameters = [
@@ -73,20 +75,30 @@ impl Connection {
         connection
             .send(|out| frontend::startup_message(parameters, out))
             .await?;
-        connection.authenticate(address).await?;
+        connection.authenticate(address, &channel).await?;
         connection.until_ready().await?;
         Ok(connection)
     }
 
-    async fn authenticate(&mut self, address: &Address) -> Result<(), PumpError> {
+    async fn authenticate(
+        &mut self,
+        address: &Address,
+        channel: &Channel,
+    ) -> Result<(), PumpError> {
         let password = || {
             address
                 .password
                 .as_deref()
                 .ok_or(PumpError::Authentication("a password; the URL has none"))
         };
+        let mut has_used_scram = false;
         loop {
-            match self.message().await? {
+            let message = self.message().await?;
+            if !has_used_scram && !matches!(message, Message::AuthenticationSasl(_)) {
+                let reason = "the server does not use SCRAM authentication for this role";
+                address.channel_binding.allow_without(reason)?;
+            }
+            match message {
                 Message::AuthenticationOk => return Ok(()),
                 Message::AuthenticationCleartextPassword => {
                     let password = password()?.as_bytes();
@@ -99,7 +111,15 @@ impl Connection {
                     self.send(|out| frontend::password_message(hash.as_bytes(), out))
                         .await?;
                 }
-                Message::AuthenticationSasl(_) => self.scram(password()?).await?,
+                Message::AuthenticationSasl(body) => {
+                    let is_offered = body
+                        .mechanisms()
+                        .any(|name| Ok(name == sasl::SCRAM_SHA_256_PLUS))?;
+                    let (mechanism, binding) =
+                        address.channel_binding.select(channel, is_offered)?;
+                    self.scram(password()?, mechanism, binding).await?;
+                    has_used_scram = true;
+                }
                 _ => {
                     return Err(PumpError::Authentication(
                         "an unsupported authentication method",
@@ -109,11 +129,14 @@ impl Connection {
         }
     }
 
-    /// SCRAM-SHA-256 without channel binding.
-    async fn scram(&mut self, password: &str) -> Result<(), PumpError> {
-        let mut scram =
-            sasl::ScramSha256::new(password.as_bytes(), sasl::ChannelBinding::unsupported());
-        self.send(|out| frontend::sasl_initial_response(sasl::SCRAM_SHA_256, scram.message(), out))
+    async fn scram(
+        &mut self,
+        password: &str,
+        mechanism: &str,
+        binding: sasl::ChannelBinding,
+    ) -> Result<(), PumpError> {
+        let mut scram = sasl::ScramSha256::new(password.as_bytes(), binding);
+        self.send(|out| frontend::sasl_initial_response(mechanism, scram.message(), out))
             .await?;
         let Message::AuthenticationSaslContinue(body) = self.message().await? else {
             return Err(unexpected("SCRAM"));
@@ -248,15 +271,22 @@ impl Connection {
 }
 
 /// As in libpq, a Unix socket is never encrypted.
-async fn dial(address: &Address, transport: Transport) -> Result<Box<dyn Stream>, PumpError> {
+async fn dial(
+    address: &Address,
+    transport: Transport,
+) -> Result<(Box<dyn Stream>, Channel), PumpError> {
     match &address.place {
-        Host::Socket(path) => Ok(Box::new(UnixStream::connect(path).await?)),
+        Host::Socket(path) => Ok((Box::new(UnixStream::connect(path).await?), Channel::Plain)),
         Host::Tcp(host, port) => {
             let stream = TcpStream::connect((host.as_str(), *port)).await?;
             stream.set_nodelay(true)?;
             Ok(match transport {
-                Transport::Plain => Box::new(stream),
-                Transport::Tls => Box::new(address.ssl.upgrade(stream, host).await?),
+                Transport::Plain => (Box::new(stream), Channel::Plain),
+                Transport::Tls => {
+                    let stream = address.ssl.upgrade(stream, host).await?;
+                    let channel = Channel::of(stream.get_ref().1);
+                    (Box::new(stream), channel)
+                }
             })
         }
     }

@@ -30,6 +30,9 @@ pub enum PumpError {
     /// PostgreSQL requires a password, or an unsupported authentication method.
     #[error("PostgreSQL wants {0}")]
     Authentication(&'static str),
+    /// The URL requires channel binding, and the connection cannot have it.
+    #[error("PostgreSQL: channel_binding=require, but {0}")]
+    ChannelBinding(&'static str),
     /// JSON is UTF-8.
     #[error("the database's encoding is {0}, must be UTF8")]
     Encoding(String),

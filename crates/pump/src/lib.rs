@@ -22,6 +22,7 @@
 
 mod address;
 mod batch;
+mod channel_binding;
 mod connection;
 mod error;
 mod lsn;
