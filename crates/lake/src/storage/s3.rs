@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use object_store::aws::{AmazonS3, AmazonS3Builder};
+use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey as ConfigKey};
 use object_store::limit::LimitStore;
 use object_store::{BackoffConfig, ClientOptions, ObjectStore, Result, RetryConfig};
 
@@ -123,32 +123,54 @@ impl S3 {
     }
 
     fn build(&self, bucket: &str) -> Result<AmazonS3> {
+        self.builder(bucket, AmazonS3Builder::from_env()).build()
+    }
+
+    /// `environment` has the `AWS_*` variables.
+    fn builder(&self, bucket: &str, environment: AmazonS3Builder) -> AmazonS3Builder {
+        let variable = |key| {
+            let value = environment.get_config_value(&key);
+            value.filter(|value| !value.is_empty())
+        };
+        let region = self.region.clone().or_else(|| variable(ConfigKey::Region));
+        let endpoint = match &self.endpoint {
+            Some(endpoint) if self.path_style => Some(endpoint.clone()),
+            Some(endpoint) => Some(hosted(endpoint, bucket)),
+            None => variable(ConfigKey::S3Endpoint)
+                .or_else(|| variable(ConfigKey::Endpoint))
+                .map(|endpoint| {
+                    if self.path_style || endpoint.contains(&format!("://{bucket}.")) {
+                        endpoint
+                    } else {
+                        hosted(&endpoint, bucket)
+                    }
+                }),
+        };
         let mut builder = self
-            .start()
+            .with_keys(environment)
             .with_bucket_name(bucket)
             .with_retry(self.retry())
             .with_http_connector(Connector {
                 delay_max: self.retry_timeout,
             })
-            .with_client_options(self.client());
-        builder = builder.with_virtual_hosted_style_request(!self.path_style);
-        if let Some(endpoint) = &self.endpoint {
-            let address = if self.path_style {
-                endpoint.clone()
-            } else {
-                hosted(endpoint, bucket)
-            };
-            builder = builder.with_endpoint(address);
+            .with_client_options(self.client(endpoint.as_deref()))
+            .with_virtual_hosted_style_request(!self.path_style);
+        // Of the builder's two endpoints, this one wins.
+        for (key, value) in [
+            (ConfigKey::S3Endpoint, endpoint),
+            (ConfigKey::Region, region),
+        ] {
+            if let Some(value) = value {
+                builder = builder.with_config(key, value);
+            }
         }
-        if let Some(region) = &self.region {
-            builder = builder.with_region(region);
-        }
-        builder.build()
+        builder
     }
 
-    fn start(&self) -> AmazonS3Builder {
+    /// Configured keys are never combined with a session token of the environment.
+    fn with_keys(&self, environment: AmazonS3Builder) -> AmazonS3Builder {
         match &self.keys {
-            Keys::Found => AmazonS3Builder::from_env(),
+            Keys::Found => environment,
             Keys::Static {
                 id,
                 secret,
@@ -184,11 +206,8 @@ impl S3 {
     }
 
     /// Allows plain HTTP only if the endpoint asks for it.
-    fn client(&self) -> ClientOptions {
-        let plain = self
-            .endpoint
-            .as_ref()
-            .is_some_and(|address| address.starts_with("http://"));
+    fn client(&self, endpoint: Option<&str>) -> ClientOptions {
+        let plain = endpoint.is_some_and(|address| address.starts_with("http://"));
         ClientOptions::new()
             .with_allow_http(plain || matches!(self.keys, Keys::Found))
             .with_timeout(self.request_timeout)
@@ -242,6 +261,57 @@ mod tests {
         };
         let kept = set.vended(&properties());
         assert_eq!((kept.endpoint, kept.keys), (set.endpoint, set.keys));
+    }
+
+    #[test]
+    fn environment_fills_what_the_settings_leave_out() {
+        let environment = || {
+            AmazonS3Builder::new()
+                .with_config("aws_endpoint_url".parse().unwrap(), "http://localhost:1")
+                .with_config("aws_region".parse().unwrap(), "eu-west-3")
+                .with_token("of-other-keys")
+        };
+        let resolved = |s3: &S3, environment| {
+            let builder = s3.builder("lake", environment);
+            let http = ConfigKey::Client(object_store::ClientConfigKey::AllowHttp);
+            [
+                ConfigKey::S3Endpoint,
+                ConfigKey::Region,
+                http,
+                ConfigKey::Token,
+            ]
+            .map(|key| builder.get_config_value(&key).unwrap_or_default())
+        };
+        let file = Keys::File {
+            path: "credentials".into(),
+            profile: "default".to_owned(),
+        };
+        for keys in [Keys::of("id", "secret"), file] {
+            let mut s3 = S3 {
+                keys,
+                ..S3::default()
+            };
+            assert_eq!(
+                resolved(&s3, environment()),
+                ["http://localhost:1", "eu-west-3", "true", ""]
+            );
+            s3.path_style = false;
+            assert_eq!(resolved(&s3, environment())[0], "http://lake.localhost:1");
+        }
+        let set = S3 {
+            endpoint: Some("http://localhost:2".to_owned()),
+            region: Some("auto".to_owned()),
+            ..S3::default()
+        };
+        let specific = environment().with_config(ConfigKey::S3Endpoint, "http://localhost:3");
+        assert_eq!(
+            resolved(&S3::default(), specific.clone())[0],
+            "http://localhost:3"
+        );
+        assert_eq!(
+            resolved(&set, specific)[..2],
+            ["http://localhost:2", "auto"]
+        );
     }
 
     #[test]
