@@ -60,6 +60,22 @@ async fn body_below_the_minimum_rate_gets_408() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn slow_otlp_body_gets_a_status_that_exporters_retry() {
+    let (_dir, node) = start(&["connections_body_timeout=1s"]).await;
+    let stalled = async |path| {
+        let head = post_head(path, 1_000) + "{";
+        let mut socket = send(&node.http, head.as_bytes()).await.unwrap();
+        read_until(&mut socket, None).await
+    };
+    for response in join_all(["/v1/traces", "/v1/metrics", "/v1/logs"].map(stalled)).await {
+        assert!(
+            response.starts_with("HTTP/1.1 503") && response.contains("retry-after: 1"),
+            "{response}"
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn unfinished_grpc_messages_stay_within_the_budget() {
     let (_dir, node) = start(&["memory_budget=32MiB", "connections_body_timeout=3s"]).await;
     let (channel, before) = (channel(&node).await, node.peak_memory_mib().unwrap());

@@ -16,7 +16,7 @@ pub struct ConnectionsConfig {
     pub header_timeout: DurationSetting,
     /// Time after which a connection without a request or stream is closed.
     pub idle_timeout: DurationSetting,
-    /// Time that a request body may pause or lag behind `body_min_rate` before it is refused with 408.
+    /// Time that a request body may pause or lag behind `body_min_rate` before it is refused with 408, or 503 for OTLP.
     pub body_timeout: DurationSetting,
     /// Minimum transfer rate of a request body, per second. `0B`: no minimum.
     pub body_min_rate: SizeSetting,

@@ -13,6 +13,7 @@ use http::{HeaderMap, HeaderValue, StatusCode, Version};
 use hyper::body::{Body as _, Incoming};
 use tonic::Status;
 use tower::ServiceExt as _;
+use watershed_sources::registry::{self, Protocol};
 
 use super::activity::Activity;
 use super::endpoint::{Port, Shared};
@@ -58,6 +59,7 @@ impl Dispatcher {
         );
         Box::pin(async move {
             let (encoding, version) = (Encoding::of(request.headers()), request.version());
+            let uri = request.uri().clone();
             let handled = this
                 .handle(request.map(Body::new), encoding, &mut progress)
                 .await;
@@ -66,6 +68,10 @@ impl Dispatcher {
                 response.status(),
                 StatusCode::REQUEST_TIMEOUT | StatusCode::PAYLOAD_TOO_LARGE
             );
+            // OTLP forbids exporters to retry after 408.
+            if response.status() == StatusCode::REQUEST_TIMEOUT && is_otlp(uri.path()) {
+                *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
+            }
             if version < Version::HTTP_2 && (is_cut_off || this.is_excess) {
                 response
                     .headers_mut()
@@ -222,6 +228,10 @@ impl Dispatcher {
         }
         Ok(response)
     }
+}
+
+fn is_otlp(path: &str) -> bool {
+    registry::by_path(path).is_some_and(|(source, _)| matches!(source.protocol, Protocol::Otlp))
 }
 
 fn check_single_headers(headers: &HeaderMap) -> Result<(), Problem> {
