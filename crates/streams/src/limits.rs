@@ -16,7 +16,7 @@ const RETRY_AFTER: Duration = Duration::from_secs(5);
 /// The limits of streams.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// Streams of a node.
+    /// Streams of a node, without the reserve for other tenants.
     pub per_node: u32,
     /// Streams of one tenant on a node.
     pub per_tenant: u32,
@@ -51,6 +51,15 @@ impl Limits {
     pub(super) fn pace(&self) -> Pace {
         Pace::new(self.rate, self.burst)
     }
+
+    /// Streams above `per_node`, for a node that one tenant is allowed to fill.
+    fn reserve(&self) -> u32 {
+        if self.per_tenant < self.per_node {
+            0
+        } else {
+            self.per_node.div_ceil(2)
+        }
+    }
 }
 
 impl Slots {
@@ -77,9 +86,11 @@ impl Slots {
             per_tenant,
             ..
         } = self.0.limits;
+        // The reserve is for tenants that have fewer streams than it has free places.
+        let reserve = self.0.limits.reserve().saturating_sub(own);
         for (open, limit, whose) in [
             (own, per_tenant, "this tenant"),
-            (all, per_node, "this node"),
+            (all, per_node.saturating_add(reserve), "this node"),
         ] {
             if open >= limit {
                 let reason = format!(
@@ -119,16 +130,31 @@ fn gauge(open: u32) {
 mod tests {
     use super::*;
 
-    #[test]
-    fn a_place_is_free_again() {
-        let slots = Slots::new(Limits {
-            per_node: 3,
-            per_tenant: 2,
+    fn slots(per_node: u32, per_tenant: u32) -> Slots {
+        Slots::new(Limits {
+            per_node,
+            per_tenant,
             rate: 0,
             burst: 0,
             window_bytes: 0,
             ping_interval: Duration::ZERO,
-        });
+        })
+    }
+
+    #[test]
+    fn take_leaves_streams_for_other_tenants() {
+        let slots = slots(100, 10_000);
+        let take_all = |name| {
+            let tenant = TenantId::new(name).unwrap();
+            std::iter::from_fn(|| slots.take(&tenant).ok()).collect::<Vec<_>>()
+        };
+        let taken = ["a", "b", "c", "d", "e", "f", "g", "h"].map(take_all);
+        assert_eq!(taken.each_ref().map(Vec::len), [100, 25, 13, 6, 3, 2, 1, 0]);
+    }
+
+    #[test]
+    fn a_place_is_free_again() {
+        let slots = slots(3, 2);
         let (a, b) = (TenantId::new("a").unwrap(), TenantId::new("b").unwrap());
         let first = slots.take(&a).unwrap();
         let _second = slots.take(&a).unwrap();

@@ -9,7 +9,8 @@ use super::{ConnectionsConfig, SizeSetting};
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct StreamsConfig {
-    /// Open subscriptions on this node. Further ones are refused with 429.
+    /// Open subscriptions on this node. Further ones are refused with 429. Unless `max_per_tenant`
+    /// is lower, tenants with few subscriptions share a reserve of half as many again.
     pub max: u32,
     /// Streams of one tenant on this node.
     pub max_per_tenant: u32,
