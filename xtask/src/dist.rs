@@ -102,6 +102,10 @@ fn stage(release: &Release, binary: &Path) -> anyhow::Result<()> {
             "lib/systemd/system/watershed.service",
         ),
         (
+            "deploy/package/sysusers.conf",
+            "lib/sysusers.d/watershed.conf",
+        ),
+        (
             "deploy/package/watershed.toml",
             "share/doc/watershed/watershed.toml",
         ),

@@ -114,6 +114,7 @@ pub(crate) fn node(pins: &Path, folder: &Path) -> anyhow::Result<()> {
 /// would have to be downloaded.
 const PROGRAMS: &[(&str, &[&str])] = &[
     ("/usr/bin/umoci", &["umoci"]),
+    ("/usr/bin/systemd-sysusers", &["systemd"]),
     ("/usr/bin/ip", &["iproute2"]),
     ("/usr/bin/chromium", &["chromium", "fonts-dejavu-core"]),
     ("/usr/lib/postgresql/15/bin/postgres", &["postgresql-15"]),

@@ -32,12 +32,14 @@ fn archive_deb_and_image_work_in_an_empty_root() {
     );
     let deb = format!(
         "mkdir -p root/var/lib/dpkg; {LIBRARIES}
-        dpkg --root=$PWD/root --log=dpkg.log --force-depends --path-include='*' --install watershed_*.deb
+        dpkg --root=$PWD/root --log=dpkg.log --force-depends --force-script-chrootless --path-include='*' --install watershed_*.deb
         zgrep -q vertical root/usr/share/man/man1/watershed-query.1.gz
-        grep -q ExecStart root/usr/lib/systemd/system/watershed.service
+        user=$(sed -n s/^User=//p root/usr/lib/systemd/system/watershed.service)
+        grep -q ^$user:.*:/var/lib/watershed: root/etc/passwd
         source root/usr/share/bash-completion/completions/watershed; complete -p watershed"
     );
     let image = "mkdir oci; tar -xf watershed-*.oci.tar -C oci
+        grep -q 'io.containerd.image.name.:.docker.io/library/watershed:' oci/index.json
         umoci raw unpack --image oci:$(umoci list --layout oci) root";
     for (install, user) in [(&*archive, 0), (&deb, 0), (image, 65_532)] {
         shell.ok(&format!("rm -rf root\n{install}"));

@@ -1,5 +1,5 @@
-//! The Debian package. It has no maintainer scripts: systemd creates the user and the data folder,
-//! and the operator decides when each node of a cluster restarts.
+//! The Debian package. It creates the service's user and restarts nothing:
+//! the operator decides when each node of a cluster restarts.
 
 use std::path::Path;
 use std::process::Command;
@@ -45,6 +45,9 @@ Description: store for traces, metrics, logs and product events
     );
     write(&tree.join("DEBIAN/control"), &control)?;
     write(&tree.join("DEBIAN/conffiles"), &format!("/{SETTINGS}\n"))?;
+    let script = tree.join("DEBIAN/postinst");
+    copy(&release.root.join("deploy/package/postinst"), &script)?;
+    output(Command::new("chmod").arg("+x").arg(script))?;
     output(Command::new("chmod").args(["-R", files::MODE]).arg(&tree))?;
     let mut dpkg = Command::new("dpkg-deb");
     dpkg.args([

@@ -60,7 +60,11 @@ pub(super) fn build(release: &Release, file: &Path) -> anyhow::Result<()> {
     });
     let mut manifest = add_json("manifest.v1+json", manifest)?;
     let tag = format!("watershed:{VERSION}");
-    manifest["annotations"] = json!({ "org.opencontainers.image.ref.name": tag });
+    manifest["annotations"] = json!({
+        "org.opencontainers.image.ref.name": tag,
+        // The kubelet looks for the fully qualified name, and containerd does not complete the other.
+        "io.containerd.image.name": format!("docker.io/library/{tag}"),
+    });
     // `docker load` reads `manifest.json` instead of the index.
     let docker = json!([{ "Config": path(&config), "RepoTags": [tag], "Layers": [path(&layer)] }]);
     write(&layout.join("manifest.json"), &docker.to_string())?;
