@@ -4,22 +4,32 @@
 //! tables and appends them with their recorded statistics, so it works with every kind of catalog
 //! and storage. Older snapshots are not backed up.
 
-use std::collections::{BTreeMap, HashMap};
+mod checked_file;
+mod import;
 
-use iceberg::spec::{
-    FormatVersion, Manifest, ManifestContentType, ManifestFile, SnapshotRef,
-    serialize_data_file_to_json,
-};
+use iceberg::spec::{DataFileFormat, ManifestContentType, ManifestFile, Schema, SnapshotRef};
+use serde::{Deserialize, Serialize};
 use watershed_schema::TenantId;
 use watershed_schema::proto::DeadLetter;
 
+pub use checked_file::CheckedFile;
+pub use import::Import;
+
 use crate::commit::dead_letters;
 use crate::integrity::{archived_below, has_live_files, watermark_at};
-use crate::table::WATERMARK;
-use crate::{EventTable, Lake, LakeError, Partitioning, Pinned, StagedFile, Watermark};
+use crate::{Lake, LakeError, Pinned, Watermark};
 
-/// Bytes of file descriptions that a restore collects for one commit.
-const COMMIT_BYTES_MAX: usize = 32 << 20;
+const NAME_MAPPING: &str = "schema.name-mapping.default";
+
+/// The columns of a table that is not as it was created.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Columns {
+    schema: Schema,
+    /// Files may still have the values of dropped columns up to this id.
+    last_column_id: i32,
+    /// For files without field ids.
+    name_mapping: Option<String>,
+}
 
 /// One table of a backup.
 #[derive(Debug)]
@@ -41,6 +51,8 @@ pub struct ExportedFile {
     pub bytes: u64,
     /// Its rows.
     pub rows: u64,
+    /// Other engines can also write Avro and ORC.
+    pub is_parquet: bool,
     /// Identifies its content, also after the table was moved.
     pub identity: String,
 }
@@ -69,28 +81,6 @@ impl Lake {
             }
         }
         Ok(tables)
-    }
-
-    /// Starts restoring the table of `tenant`, or the shared one, creating it if necessary.
-    ///
-    /// # Errors
-    /// When the catalog or the storage fails.
-    pub async fn import(
-        &self,
-        tenant: Option<TenantId>,
-        watermark: &Watermark,
-    ) -> Result<Import, LakeError> {
-        self.clone().with_own_tables(tenant.clone()).await?;
-        let table = match tenant {
-            Some(tenant) => self.shared.beside(&crate::table_name(&tenant)?, tenant),
-            None => self.shared.clone(),
-        };
-        Ok(Import {
-            table,
-            watermark: serde_json::to_string(watermark)?,
-            pending: BTreeMap::new(),
-            pending_bytes: 0,
-        })
     }
 }
 
@@ -121,6 +111,21 @@ impl Export {
         })
     }
 
+    /// The table's columns, if they have changed since it was created.
+    #[must_use]
+    pub fn columns(&self) -> Option<Columns> {
+        let metadata = self.pinned.table.metadata();
+        let columns = Columns {
+            schema: Schema::clone(metadata.current_schema()),
+            last_column_id: metadata.last_column_id(),
+            name_mapping: metadata.properties().get(NAME_MAPPING).cloned(),
+        };
+        let is_original = metadata
+            .schemas_iter()
+            .all(|schema| schema.schema_id() == 0);
+        (!is_original || columns.name_mapping.is_some()).then_some(columns)
+    }
+
     /// Lists the live data files of a manifest, in the manifest's order.
     ///
     /// # Errors
@@ -128,11 +133,19 @@ impl Export {
     pub async fn files(&self, manifest: &ManifestFile) -> Result<Vec<ExportedFile>, LakeError> {
         let loaded = manifest.load_manifest(self.pinned.table.file_io()).await?;
         let live = loaded.entries().iter().filter(|entry| entry.is_alive());
+        let location = self.pinned.table.metadata().location();
         let files = live.map(|entry| {
             let (path, bytes) = (entry.file_path(), entry.file_size_in_bytes());
             let added_by = entry.snapshot_id().unwrap_or(manifest.added_snapshot_id);
+            // Files that were added from other folders may have equal names.
+            let name = if path.starts_with(location) {
+                inside_data(path)
+            } else {
+                path
+            };
             ExportedFile {
-                identity: format!("{added_by}/{bytes}/{}", inside_data(path)),
+                identity: format!("{added_by}/{bytes}/{name}"),
+                is_parquet: entry.file_format() == DataFileFormat::Parquet,
                 path: path.to_owned(),
                 bytes,
                 rows: entry.record_count(),
@@ -182,81 +195,5 @@ impl Pinned {
     #[must_use]
     pub fn dead_letter_path(&self, dead_letter: &DeadLetter) -> String {
         dead_letters::path(self.table.metadata().location(), dead_letter)
-    }
-}
-
-/// A table that is being restored.
-#[derive(Debug)]
-pub struct Import {
-    table: EventTable,
-    watermark: String,
-    pending: BTreeMap<Partitioning, Vec<StagedFile>>,
-    pending_bytes: usize,
-}
-
-impl Import {
-    /// The table.
-    #[must_use]
-    pub fn table(&self) -> &EventTable {
-        &self.table
-    }
-
-    /// Adds the live files of a manifest and returns their new locations, in the manifest's order.
-    /// The caller copies the files there before the next call.
-    ///
-    /// # Errors
-    /// When the manifest is unreadable, or the catalog or the storage fails.
-    pub async fn add(&mut self, manifest: &[u8]) -> Result<Vec<String>, LakeError> {
-        if self.pending_bytes > COMMIT_BYTES_MAX {
-            self.commit().await?;
-        }
-        let table = self.table.load().await?;
-        let location = table.metadata().location().trim_end_matches('/');
-        let manifest = Manifest::parse_avro(manifest)?;
-        let spec = manifest.metadata().partition_spec();
-        let by = Partitioning::of_spec(spec).ok_or_else(|| {
-            LakeError::Foreign("a manifest has an unknown partitioning".to_owned())
-        })?;
-        let partition_type = spec.partition_type(manifest.metadata().schema())?;
-        let mut paths = Vec::new();
-        for entry in manifest.entries().iter().filter(|entry| entry.is_alive()) {
-            let path = format!("{location}/data/{}", inside_data(entry.file_path()));
-            let json = serialize_data_file_to_json(
-                entry.data_file().clone(),
-                &partition_type,
-                FormatVersion::V2,
-            )?;
-            let json = json.replacen(
-                &serde_json::to_string(entry.file_path())?,
-                &serde_json::to_string(&path)?,
-                1,
-            );
-            self.pending_bytes += json.len();
-            self.pending.entry(by).or_default().push(StagedFile(json));
-            paths.push(path);
-        }
-        Ok(paths)
-    }
-
-    /// Commits the remaining files and the watermark.
-    ///
-    /// # Errors
-    /// When the catalog or the storage fails.
-    pub async fn finish(mut self) -> Result<(), LakeError> {
-        self.commit().await?;
-        let table = self.table.load().await?;
-        self.table.set(table, &[(WATERMARK, &self.watermark)]).await
-    }
-
-    async fn commit(&mut self) -> Result<(), LakeError> {
-        self.pending_bytes = 0;
-        for (by, files) in std::mem::take(&mut self.pending) {
-            self.table.partition_by(by).await?;
-            let marks = HashMap::from([(WATERMARK.to_owned(), self.watermark.clone())]);
-            self.table
-                .append(self.table.load().await?, files.iter(), marks)
-                .await?;
-        }
-        Ok(())
     }
 }

@@ -9,6 +9,7 @@ pub(crate) mod export;
 mod manifest;
 mod repository;
 mod restore;
+mod retention;
 
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
@@ -19,11 +20,20 @@ use watershed_client::services::backup_service_client::BackupServiceClient;
 use watershed_schema::proto::BackupRequest;
 
 pub use manifest::Summary;
-pub use restore::{RestoreOptions, restore};
+pub use restore::{RestoreOptions, Restored, restore};
 
 use crate::Config;
 use manifest::{MANIFEST, MANIFEST_BYTES_MAX, Manifest, key_of};
 use repository::Repository;
+
+/// Options of [`create`].
+#[derive(Clone, Copy, Debug, Default)]
+pub struct BackupOptions {
+    /// Afterwards, deletes all but so many backups of the cluster.
+    pub keep: Option<NonZeroUsize>,
+    /// First reads the destination, so that damaged files are copied again.
+    pub verify: bool,
+}
 
 /// The result of [`create`].
 #[derive(Clone, Debug, serde::Serialize)]
@@ -37,10 +47,18 @@ pub struct Created {
     pub bytes_copied: u64,
     /// Older backups that were deleted.
     pub backups_deleted: usize,
+    /// Files of earlier backups that were read.
+    pub files_verified: usize,
+    /// Those of them that were damaged.
+    pub files_damaged: usize,
+    /// Those of them that were copied again.
+    pub files_replaced: usize,
+    /// Problems of other backups in the destination.
+    pub warnings: Vec<String>,
 }
 
-/// Backs up the cluster of `client` to a folder or an `s3://` address, then deletes all but the
-/// newest `keep` backups there. `config` supplies the S3 settings and the umask.
+/// Backs up the cluster of `client` to a folder or an `s3://` address.
+/// `config` supplies the S3 settings and the umask.
 ///
 /// # Errors
 /// When the node or the destination fails. Files that were copied are reused by the next attempt.
@@ -48,10 +66,15 @@ pub async fn create(
     client: &Client,
     config: &Config,
     destination: &str,
-    keep: Option<NonZeroUsize>,
+    options: BackupOptions,
 ) -> anyhow::Result<Created> {
     crate::storage::apply_umask(config)?;
     let mut repository = Repository::open(config, destination).await?;
+    let files_verified = match options.verify {
+        true => repository.verify().await?,
+        false => 0,
+    };
+    let files_damaged = repository.damaged();
     let known_keys = repository
         .names()
         .filter_map(key_of)
@@ -94,16 +117,40 @@ pub async fn create(
             break;
         }
     }
-    let backup = repository.commit(&Manifest::parse(&manifest)?).await?;
-    let backups_deleted = match keep {
-        Some(keep) => repository.prune(keep.get(), &backup.id).await?,
-        None => 0,
+    let manifest = Manifest::parse(&manifest)?;
+    let backup = repository.commit(&manifest).await?;
+    let mut pruned = match options.keep {
+        Some(keep) => retention::prune(&mut repository, keep.get(), &backup.id, &manifest).await?,
+        None => retention::Pruned::default(),
     };
+    if options.verify {
+        let summaries = repository.summaries().await?;
+        pruned
+            .warnings
+            .extend(summaries.into_iter().filter_map(defect));
+    }
     Ok(Created {
         backup,
         files_copied: copied.len(),
         bytes_copied: copied.values().sum(),
-        backups_deleted,
+        backups_deleted: pruned.deleted,
+        files_verified,
+        files_damaged,
+        files_replaced: files_damaged - repository.damaged(),
+        warnings: pruned.warnings,
+    })
+}
+
+fn defect(backup: Summary) -> Option<String> {
+    let (id, files) = (backup.id, backup.files_missing);
+    let lacks = || {
+        format!("{files} of its files are missing or damaged, and the cluster no longer has them")
+    };
+    (files > 0).then(|| {
+        format!(
+            "backup {id} is damaged: {}",
+            backup.damage.unwrap_or_else(lacks)
+        )
     })
 }
 
@@ -112,10 +159,5 @@ pub async fn create(
 /// # Errors
 /// When the location cannot be read.
 pub async fn list(config: &Config, location: &str) -> anyhow::Result<Vec<Summary>> {
-    let repository = Repository::open(config, location).await?;
-    let mut backups = Vec::new();
-    for id in repository.backups().await? {
-        backups.push(repository.summary(&id, &repository.manifest(&id).await?));
-    }
-    Ok(backups)
+    Repository::open(config, location).await?.summaries().await
 }

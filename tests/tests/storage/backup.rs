@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use serde_json::Value;
 use watershed_tests::otlp::{Exporter, spans};
 use watershed_tests::pyiceberg::read_lake;
 use watershed_tests::server::Server;
@@ -17,11 +16,6 @@ use crate::common::*;
 use crate::servers::{BUCKET, Moto, Rustberg};
 
 const TENANTS: [&str; 2] = ["default", "acme"];
-
-fn backup(server: &Server, arguments: &[&str], environment: &Environment<'_>) -> Value {
-    let command = [&["backup", "--json", "--endpoint", &server.grpc], arguments].concat();
-    serde_json::from_str(&watershed(0, &command, environment)).expect("JSON")
-}
 
 /// Starts three nodes in `NAME-0` to `NAME-2`, with their lake in `NAME-lake`.
 async fn start_cluster(root: &Root, name: &str, environment: &Environment<'_>) -> Vec<Server> {

@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use serde_json::Value;
 use watershed_client::ShardStatus;
 pub(crate) use watershed_test_support::assert_contains;
 use watershed_tests::otlp::{Exporter, spans};
@@ -77,6 +78,35 @@ pub(crate) fn watershed(code: i32, arguments: &[&str], environment: &Environment
     let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     assert_eq!(output.status.code(), Some(code), "{arguments:?}: {text}");
     text
+}
+
+/// Takes a backup and returns its JSON result.
+#[track_caller]
+pub(crate) fn backup(server: &Server, arguments: &[&str], environment: &Environment<'_>) -> Value {
+    let command = [&["backup", "--json", "--endpoint", &server.grpc], arguments].concat();
+    json_of(&watershed(0, &command, environment))
+}
+
+/// The result of a command with `--json`, which warnings may follow.
+pub(crate) fn json_of(output: &str) -> Value {
+    serde_json::from_str(output.lines().next().unwrap_or_default()).expect("JSON")
+}
+
+/// Unpacks a `.tar.zst` beside this file.
+pub(crate) fn unpack(name: &str, folder: &str) {
+    let file = format!("{}/tests/storage/{name}", env!("CARGO_MANIFEST_DIR"));
+    let archive = zstd::decode_all(std::fs::File::open(file).expect("the sample")).expect("zstd");
+    let tar = format!("{folder}/sample.tar");
+    std::fs::write(&tar, archive).expect("writes");
+    run("tar", &["-xf", &tar, "-C", folder]);
+}
+
+/// Removes a SQLite file with its write-ahead log.
+pub(crate) fn remove_database(file: &str) {
+    run(
+        "rm",
+        &["-f", file, &format!("{file}-wal"), &format!("{file}-shm")],
+    );
 }
 
 /// Runs `doctor` on a stopped node and checks that it changes no file.

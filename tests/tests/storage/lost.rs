@@ -8,14 +8,6 @@ use watershed_tests::until;
 
 use crate::common::*;
 
-/// Removes a SQLite file with its write-ahead log.
-fn remove_database(file: &str) {
-    run(
-        "rm",
-        &["-f", file, &format!("{file}-wal"), &format!("{file}-shm")],
-    );
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn archiving_waits_while_the_lake_is_away() {
     let root = Root::new();

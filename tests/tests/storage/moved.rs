@@ -13,18 +13,13 @@ use watershed_tests::{number, target, until};
 use crate::common::*;
 
 /// Written by release 0ec39cf in [`SAMPLE_ORIGIN`], and ended by `kill -9`.
-const SAMPLE: &str = concat!(
-    env!("CARGO_MANIFEST_DIR"),
-    "/tests/storage/data-format-1.tar.zst"
-);
+const SAMPLE: &str = "data-format-1.tar.zst";
 const SAMPLE_ORIGIN: &str = "/var/tmp/watershed-format-1";
 const SAMPLE_ROWS: u64 = 87;
 
 async fn open_sample(folder: &str) {
-    let archive = zstd::decode_all(fs::File::open(SAMPLE).expect("the sample")).expect("zstd");
-    let (tar, data) = (format!("{folder}/sample.tar"), format!("{folder}/data"));
-    fs::write(&tar, archive).expect("writes");
-    run("tar", &["-xf", &tar, "-C", folder]);
+    unpack(SAMPLE, folder);
+    let data = format!("{folder}/data");
     assert_refused(&data, &[], "was made with 2");
     let environment = [("WATERSHED_SHARDS", "2"), NO_ARCHIVING];
     doctor(0, &data, &environment);

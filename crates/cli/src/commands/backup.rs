@@ -4,7 +4,7 @@ use std::num::NonZeroUsize;
 
 use bytesize::ByteSize;
 use clap::Args;
-use watershed_node::backup::{self, RestoreOptions, Summary};
+use watershed_node::backup::{self, BackupOptions, RestoreOptions, Summary};
 
 use super::settings;
 use crate::Target;
@@ -12,6 +12,7 @@ use crate::out::{self, Failure};
 
 pub(crate) const BACKUP_EXAMPLES: &str = "Examples:
   watershed backup /mnt/backups/watershed
+  watershed backup /mnt/backups/watershed --verify
   watershed backup s3://backups/watershed --keep 7 --endpoint http://node-1:4317
 
 A bucket is reached with the lake.s3 settings, or else with the AWS_* variables.";
@@ -28,9 +29,12 @@ pub(crate) struct BackupFlags {
     /// A folder on this machine, or s3://bucket/prefix. Files of earlier backups there are reused.
     #[arg(value_name = "DIR|URL")]
     destination: String,
-    /// After a successful backup, delete all but the newest N backups in the destination.
+    /// After a successful backup, delete all but the newest N backups of this cluster.
     #[arg(long, value_name = "N")]
     keep: Option<NonZeroUsize>,
+    /// First read all files in the destination, and copy damaged ones again.
+    #[arg(long)]
+    verify: bool,
     /// Print the result as JSON.
     #[arg(long)]
     json: bool,
@@ -72,7 +76,10 @@ pub(crate) async fn backup(flags: BackupFlags) -> Result<(), Failure> {
         &client,
         &config,
         &flags.destination,
-        flags.keep,
+        BackupOptions {
+            keep: flags.keep,
+            verify: flags.verify,
+        },
     ))
     .await;
     let created = created.map_err(|error| {
@@ -80,8 +87,15 @@ pub(crate) async fn backup(flags: BackupFlags) -> Result<(), Failure> {
             .downcast::<watershed_client::Error>()
             .map_or_else(Failure::from, Failure::from)
     })?;
+    warn(&created.warnings);
     if flags.json {
         return print_json(&created);
+    }
+    if flags.verify {
+        out::print_note(&format!(
+            "verified {} files: {} damaged, {} replaced",
+            created.files_verified, created.files_damaged, created.files_replaced
+        ));
     }
     if created.backups_deleted > 0 {
         out::print_note(&format!(
@@ -107,9 +121,13 @@ pub(crate) async fn restore(flags: RestoreFlags) -> Result<(), Failure> {
         if backups.is_empty() {
             out::print_note(&format!("{} has no backup", flags.source));
         }
-        return Ok(backups
-            .iter()
-            .try_for_each(|backup| out::data(&format!("{}\n", describe(backup))))?);
+        for backup in &backups {
+            out::data(&match &backup.damage {
+                Some(damage) => format!("backup {}: DAMAGED: {damage}\n", backup.id),
+                None => format!("{}; cluster {}\n", describe(backup), backup.cluster_id),
+            })?;
+        }
+        return Ok(());
     }
     let options = RestoreOptions {
         backup: flags.backup,
@@ -117,16 +135,23 @@ pub(crate) async fn restore(flags: RestoreFlags) -> Result<(), Failure> {
     };
     let data_dir = config.data_dir.clone();
     let restored = Box::pin(backup::restore(config, &flags.source, &options)).await?;
+    warn(&restored.warnings);
     if flags.json {
         return print_json(&restored);
     }
-    out::data(&format!("restored {}\n", describe(&restored)))?;
+    out::data(&format!("restored {}\n", describe(&restored.backup)))?;
     out::print_note(&format!(
         "start `watershed serve` with the same --config and --set, the data folder {} and --shards {}",
         data_dir.display(),
-        restored.shards
+        restored.backup.shards
     ));
     Ok(())
+}
+
+fn warn(warnings: &[String]) {
+    for warning in warnings {
+        out::print_note(&format!("warning: {warning}"));
+    }
 }
 
 fn describe(backup: &Summary) -> String {
@@ -143,7 +168,7 @@ fn describe(backup: &Summary) -> String {
     );
     match backup.files_missing {
         0 => text,
-        missing => format!("{text}; INCOMPLETE: {missing} files are missing"),
+        missing => format!("{text}; INCOMPLETE: {missing} files are missing or damaged"),
     }
 }
 

@@ -11,7 +11,6 @@ use std::time::Duration;
 use anyhow::Context as _;
 use bytes::Bytes;
 use futures::future::try_join_all;
-use object_store::ObjectStoreExt as _;
 use prost::Message as _;
 use tokio::sync::{Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
@@ -19,7 +18,7 @@ use tonic::{Request, Response, Status};
 use watershed_actors::{Node, ShardHandle};
 use watershed_client::services::backup_service_server::{BackupService, BackupServiceServer};
 use watershed_hot::ScanRequest;
-use watershed_lake::backup::{Export, ExportedFile};
+use watershed_lake::backup::{CheckedFile, Export, ExportedFile};
 use watershed_lake::integrity::archived_below;
 use watershed_lake::{Lake, Pinned};
 use watershed_schema::limits::MESSAGE_BYTES_MAX;
@@ -27,7 +26,6 @@ use watershed_schema::proto::{BackupRequest, BackupResponse, DeadLetter, LogAppe
 use watershed_schema::{Positions, Seq};
 
 use super::manifest::{self, FORMAT, MANIFEST, Manifest, RECENT_IDS, key_of, name_of};
-use super::repository::READ_BYTES;
 use crate::drain::Drain;
 
 const BACKUPS_MAX: usize = 2;
@@ -148,6 +146,10 @@ impl Job {
             let is_archived = manifest.shards[dead_letter.shard as usize].from_seq
                 >= dead_letter.to_seq_exclusive;
             if let Some(shared) = shared.filter(|_| is_archived) {
+                if let Some(lake) = &self.source.lake {
+                    // Fails if its checksum is wrong.
+                    lake.dead_letter(&dead_letter).await?;
+                }
                 manifest.dead_letters.push(manifest::DeadLetter {
                     rows: self
                         .whole(shared, &shared.dead_letter_path(&dead_letter))
@@ -247,7 +249,8 @@ impl Job {
                 self.whole(&table.pinned, &manifest.manifest_path).await?,
                 Vec::new(),
             );
-            for data_file in table.files(manifest).await? {
+            let listed = table.files(manifest).await;
+            for data_file in listed.with_context(|| manifest.manifest_path.clone())? {
                 backup.events += data_file.rows;
                 data_files.push(self.data_file(&table.pinned, &data_file).await?);
             }
@@ -255,6 +258,7 @@ impl Job {
         }
         backup.tables.push(manifest::Table {
             tenant: table.tenant.as_ref().map(ToString::to_string),
+            columns: table.columns(),
             manifests,
         });
         Ok(())
@@ -264,15 +268,17 @@ impl Job {
         let name = name_of(file.identity.as_bytes(), file_name(&file.path));
         if self.is_new(&name) {
             let place = table.place(&file.path)?;
-            for start in (0..file.bytes).step_by(READ_BYTES) {
-                let end = file.bytes.min(start + READ_BYTES as u64);
-                let part = place.store.get_range(&place.key, start..end).await?;
-                anyhow::ensure!(
-                    part.len() as u64 == end - start,
-                    "{} is truncated",
-                    file.path
-                );
-                self.send(&name, part, end == file.bytes).await?;
+            let mut checked = CheckedFile::open(place, file.bytes, file.is_parquet).await?;
+            while !checked.is_finished() {
+                let part = checked.next_part().await?;
+                if let Some(damage) = checked.damage() {
+                    anyhow::bail!(
+                        "{} is damaged in the lake ({damage}): put a good copy back, or delete it and start once \
+                         with --set adopt_lake=true to give up its events",
+                        file.path
+                    );
+                }
+                self.send(&name, part, checked.is_finished()).await?;
             }
         }
         Ok(name)

@@ -2,6 +2,7 @@
 
 use anyhow::Context as _;
 use serde::{Deserialize, Serialize};
+use watershed_lake::backup::Columns;
 
 /// The name of the manifest in the stream.
 pub(super) const MANIFEST: &str = "manifest";
@@ -44,6 +45,8 @@ pub(super) struct Shard {
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Table {
     pub(super) tenant: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) columns: Option<Columns>,
     pub(super) manifests: Vec<TableManifest>,
 }
 
@@ -62,7 +65,7 @@ pub(super) struct DeadLetter {
 }
 
 /// One backup.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Default, Serialize)]
 pub struct Summary {
     /// Its name: the time at which it was completed.
     pub id: String,
@@ -76,8 +79,11 @@ pub struct Summary {
     pub files: usize,
     /// The bytes of these files.
     pub bytes: u64,
-    /// Files that are missing or truncated; a restore needs all.
+    /// Files that are missing, truncated or known to be damaged; a restore needs all.
     pub files_missing: usize,
+    /// The reason why its manifest cannot be read. That is then the only file that is counted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub damage: Option<String>,
 }
 
 impl Manifest {

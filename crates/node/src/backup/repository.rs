@@ -11,9 +11,10 @@ use std::time::SystemTime;
 
 use anyhow::Context as _;
 use bytes::Bytes;
-use futures::TryStreamExt as _;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 use object_store::{ObjectStore as _, ObjectStoreExt as _};
 use watershed_lake::Pinned;
+use watershed_lake::backup::CheckedFile;
 use watershed_lake::storage::{Files, ObjectLocation};
 use watershed_schema::proto::BackupResponse;
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
@@ -21,8 +22,8 @@ use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 use super::manifest::{MANIFEST_BYTES_MAX, Manifest, Summary, key_of};
 use crate::Config;
 
-/// Bytes of a large file that are read with one request.
-pub(super) const READ_BYTES: usize = 8 << 20;
+/// Files that a verification reads at once.
+const CONCURRENT_READS: usize = 4;
 
 #[derive(Clone, Copy)]
 struct Checksum {
@@ -30,11 +31,24 @@ struct Checksum {
     hash: u64,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum FileState {
+    Good,
+    /// Its checksum is wrong.
+    Changed,
+    /// It was damaged in the lake. It keeps its checksum, so that the rest of its backups can be restored.
+    CopiedDamaged,
+}
+
 pub(super) struct Repository {
     root: String,
     files: Files,
     /// Files and manifests that are complete, by name.
     complete: BTreeMap<String, Checksum>,
+    /// The names in `checksums`.
+    markers: BTreeSet<String>,
+    /// Files that [`Repository::verify`] found damaged and that are not replaced yet.
+    damaged: BTreeSet<String>,
 }
 
 impl Repository {
@@ -60,6 +74,8 @@ impl Repository {
             root,
             files: Files::new(config.lake.buckets()?),
             complete: BTreeMap::new(),
+            markers: BTreeSet::new(),
+            damaged: BTreeSet::new(),
         };
         repository.scan().await?;
         Ok(repository)
@@ -68,9 +84,13 @@ impl Repository {
     async fn scan(&mut self) -> anyhow::Result<()> {
         let mut lengths = self.list("files").await?;
         lengths.extend(self.list("backups").await?);
-        let markers = self.list("checksums").await?;
-        let checksums = markers.keys().filter_map(|marker| parse_marker(marker));
+        self.markers = self.list("checksums").await?.into_keys().collect();
+        let checksums = self
+            .markers
+            .iter()
+            .filter_map(|marker| parse_marker(marker));
         self.complete = checksums
+            .filter(|(name, _)| !self.damaged.contains(name))
             .filter(|(name, checksum)| lengths.get(name) == Some(&checksum.bytes))
             .collect();
         Ok(())
@@ -113,13 +133,76 @@ impl Repository {
         .await
     }
 
+    async fn unmark(&mut self, name: &str) -> anyhow::Result<()> {
+        // `/` follows `.` in ASCII.
+        let candidates = self.markers.range(format!("{name}.")..format!("{name}/"));
+        let is_own = |marker: &&String| parse_marker(marker).is_some_and(|(of, _)| of == name);
+        for marker in Vec::from_iter(candidates.filter(is_own).cloned()) {
+            self.delete(&format!("checksums/{marker}")).await?;
+            self.markers.remove(&marker);
+        }
+        Ok(())
+    }
+
+    async fn delete(&self, path: &str) -> anyhow::Result<()> {
+        let place = self.place(path)?;
+        Ok(place.store.delete(&place.key).await?)
+    }
+
+    /// Reads all files and returns their number. Damaged ones count as missing from then on.
+    pub(super) async fn verify(&mut self) -> anyhow::Result<usize> {
+        let files = self
+            .complete
+            .iter()
+            .filter(|(name, _)| key_of(name).is_some());
+        let files: Vec<_> = files
+            .map(|(name, checksum)| (name.clone(), *checksum))
+            .collect();
+        let examined = files
+            .iter()
+            .map(|(name, checksum)| self.examine(name, *checksum));
+        let states: Vec<_> = stream::iter(examined)
+            .buffered(CONCURRENT_READS)
+            .try_collect()
+            .await?;
+        for ((name, _), state) in files.iter().zip(states) {
+            if state == FileState::Changed {
+                self.unmark(name).await?;
+            }
+            if state != FileState::Good {
+                self.complete.remove(name);
+                self.damaged.insert(name.clone());
+            }
+        }
+        Ok(files.len())
+    }
+
+    async fn examine(&self, name: &str, checksum: Checksum) -> anyhow::Result<FileState> {
+        let place = self.place(&format!("files/{name}"))?;
+        let mut file = CheckedFile::open(place, checksum.bytes, name.ends_with(".parquet")).await?;
+        let mut hash = Box::new(Xxh3::new());
+        while !file.is_finished() {
+            hash.update(&file.next_part().await?);
+        }
+        Ok(match file.damage() {
+            _ if hash.digest() != checksum.hash => FileState::Changed,
+            Some(_) => FileState::CopiedDamaged,
+            None => FileState::Good,
+        })
+    }
+
+    /// The number of files that are known to be damaged.
+    pub(super) fn damaged(&self) -> usize {
+        self.damaged.len()
+    }
+
     pub(super) fn names(&self) -> impl Iterator<Item = &str> {
         self.complete.keys().map(String::as_str)
     }
 
     /// Stores the file that starts with `chunk`, and returns its length.
     pub(super) async fn store(
-        &self,
+        &mut self,
         mut chunk: BackupResponse,
         next: &mut impl AsyncFnMut() -> anyhow::Result<BackupResponse>,
     ) -> anyhow::Result<u64> {
@@ -145,6 +228,8 @@ impl Repository {
             chunk = next().await?;
         }
         file.close().await?;
+        self.unmark(&name).await?;
+        self.damaged.remove(&name);
         self.mark(
             &name,
             Checksum {
@@ -201,7 +286,26 @@ impl Repository {
             files: files.len(),
             files_missing: files.len() - present.clone().count(),
             bytes: present.map(|checksum| checksum.bytes).sum(),
+            damage: None,
         }
+    }
+
+    /// Describes all backups, oldest first.
+    pub(super) async fn summaries(&self) -> anyhow::Result<Vec<Summary>> {
+        let mut summaries = Vec::new();
+        for id in self.backups().await? {
+            summaries.push(match self.manifest(&id).await {
+                Ok(manifest) => self.summary(&id, &manifest),
+                Err(error) => Summary {
+                    id,
+                    files: 1,
+                    files_missing: 1,
+                    damage: Some(format!("{error:#}")),
+                    ..Summary::default()
+                },
+            });
+        }
+        Ok(summaries)
     }
 
     /// The ids of the backups, oldest first.
@@ -214,7 +318,6 @@ impl Repository {
 
     pub(super) async fn manifest(&self, id: &str) -> anyhow::Result<Manifest> {
         Manifest::parse(&self.read_in("backups", &format!("{id}.json")).await?)
-            .with_context(|| format!("backup {id}"))
     }
 
     /// Reads a small file and verifies it.
@@ -256,59 +359,44 @@ impl Repository {
             self.place(&format!("{folder}/{name}"))?,
         );
         let mut hash = Box::new(Xxh3::new());
-        for start in (0..checksum.bytes).step_by(READ_BYTES) {
-            let part = place
-                .store
-                .get_range(
-                    &place.key,
-                    start..checksum.bytes.min(start + READ_BYTES as u64),
-                )
-                .await?;
+        let mut file = CheckedFile::open(place, checksum.bytes, false).await?;
+        while !file.is_finished() {
+            let part = file.next_part().await?;
             hash.update(&part);
             sink(part).await?;
         }
         anyhow::ensure!(
             hash.digest() == checksum.hash,
-            "{}/{folder}/{name} is damaged: its checksum is wrong; delete it so that the next backup copies it again",
-            self.root
+            "{}/{folder}/{name} is damaged: its checksum is wrong{}",
+            self.root,
+            if folder == "files" {
+                "; `watershed backup --verify` replaces it if the cluster still has it"
+            } else {
+                ""
+            }
         );
         Ok(())
     }
 
-    /// Deletes all but `keep` backups, and the files that only they need; returns their number.
-    /// `current` always stays, even if a clock was wrong.
-    pub(super) async fn prune(&self, keep: usize, current: &str) -> anyhow::Result<usize> {
-        let mut ids = self.backups().await?;
-        ids.sort_by_key(|id| id == current);
-        let (old, kept) = ids.split_at(ids.len().saturating_sub(keep));
-        let mut needed = BTreeSet::new();
-        for id in kept {
-            needed.extend(
-                self.manifest(id)
-                    .await?
-                    .files()
-                    .cloned()
-                    .chain([format!("{id}.json")]),
-            );
+    /// Deletes the manifest of a backup.
+    pub(super) async fn delete_backup(&mut self, id: &str) -> anyhow::Result<()> {
+        self.delete(&format!("backups/{id}.json")).await?;
+        self.unmark(&format!("{id}.json")).await
+    }
+
+    /// Deletes all other files and manifests' checksums.
+    pub(super) async fn retain(&self, needed: &BTreeSet<String>) -> anyhow::Result<()> {
+        for marker in &self.markers {
+            if parse_marker(marker).is_some_and(|(name, _)| !needed.contains(&name)) {
+                self.delete(&format!("checksums/{marker}")).await?;
+            }
         }
-        let manifests = old.iter().map(|id| format!("backups/{id}.json"));
-        let markers =
-            self.list("checksums").await?.into_keys().filter(|marker| {
-                parse_marker(marker).is_some_and(|(name, _)| !needed.contains(&name))
-            });
-        let files = self
-            .list("files")
-            .await?
-            .into_keys()
-            .filter(|name| key_of(name).is_some() && !needed.contains(name));
-        for path in manifests
-            .chain(markers.map(|name| format!("checksums/{name}")))
-            .chain(files.map(|name| format!("files/{name}")))
-        {
-            let place = self.place(&path)?;
-            place.store.delete(&place.key).await?;
+        for name in self.list("files").await?.into_keys() {
+            if key_of(&name).is_some() && !needed.contains(&name) {
+                self.delete(&format!("files/{name}")).await?;
+            }
         }
-        Ok(old.len())
+        Ok(())
     }
 }
 

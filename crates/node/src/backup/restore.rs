@@ -13,12 +13,13 @@ use uuid::Uuid;
 use watershed_actors::seed::{SeededLog, control_file, shard_file};
 use watershed_lake::integrity::{Owner, archived_below};
 use watershed_lake::{Lake, Watermark};
-use watershed_schema::proto::{ControlNode, ControlState, DeadLetter, LogAppend, RecentIds};
+use watershed_schema::proto::{ControlNode, ControlState, DeadLetter, LogAppend, RecentIds, RestoredBackup};
 use watershed_schema::{NodeId, Seq, ShardId, TenantId};
 
 use super::manifest::{Manifest, RECENT_IDS, Summary};
 use super::repository::Repository;
 use crate::Config;
+use crate::auth::lost_keys::{self, Marker};
 use crate::serve::write_durably;
 use crate::storage::{DataFolder, RESTORING_FILE};
 
@@ -27,6 +28,8 @@ const NOT_EMPTY: &str = "the configured lake is not empty: restore into an empty
      or use --keep-lake if it is the backup's own lake and the old cluster is gone";
 /// A table is loaded again after this time, because vended credentials expire.
 const PIN_LIFETIME: Duration = Duration::from_secs(60);
+/// Earlier restores that a cluster remembers.
+const ANCESTORS_MAX: usize = 64;
 
 /// Options of [`restore`].
 #[derive(Clone, Debug, Default)]
@@ -35,6 +38,16 @@ pub struct RestoreOptions {
     pub backup: Option<String>,
     /// Whether the configured lake is the backup's own, which survived and is kept as it is.
     pub keep_lake: bool,
+}
+
+/// The result of [`restore`].
+#[derive(Clone, Debug, serde::Serialize)]
+pub struct Restored {
+    /// The backup.
+    #[serde(flatten)]
+    pub backup: Summary,
+    /// Messages for the operator.
+    pub warnings: Vec<String>,
 }
 
 /// Restores a backup from a folder or an `s3://` address into the data folder and lake of `config`.
@@ -46,20 +59,9 @@ pub async fn restore(
     mut config: Config,
     source: &str,
     options: &RestoreOptions,
-) -> anyhow::Result<Summary> {
+) -> anyhow::Result<Restored> {
     let repository = Repository::open(&config, source).await?;
-    let mut ids = repository.backups().await?;
-    let id = match &options.backup {
-        Some(id) => ids
-            .into_iter()
-            .find(|known| known == id)
-            .with_context(|| format!("{source} has no backup {id}; --list shows the ids"))?,
-        None => ids
-            .pop()
-            .with_context(|| format!("{source} has no backup"))?,
-    };
-    let manifest = repository.manifest(&id).await?;
-    repository.check(&manifest)?;
+    let (restored, manifest) = choose(&repository, source, options.backup.as_deref()).await?;
     anyhow::ensure!(
         entries(&config.data_dir).next().is_none(),
         "data_dir {} is not empty: restore into a new folder",
@@ -72,6 +74,7 @@ pub async fn restore(
         config: &config,
         repository: &repository,
         manifest: &manifest,
+        backup_id: &restored.backup.id,
         cluster_id: Uuid::new_v4().to_string(),
     };
     if let Err(error) = Box::pin(job.run(&folder, options.keep_lake)).await {
@@ -85,7 +88,56 @@ pub async fn restore(
         }
         return Err(error);
     }
-    Ok(repository.summary(&id, &manifest))
+    Ok(restored)
+}
+
+/// Never falls back to an older backup by itself, which would lose events unnoticed.
+async fn choose(
+    repository: &Repository,
+    source: &str,
+    wanted: Option<&str>,
+) -> anyhow::Result<(Restored, Manifest)> {
+    let mut ids = repository.backups().await?;
+    let id = match wanted {
+        Some(id) => ids
+            .into_iter()
+            .find(|known| known == id)
+            .with_context(|| format!("{source} has no backup {id}; --list shows the ids"))?,
+        None => ids
+            .pop()
+            .with_context(|| format!("{source} has no backup"))?,
+    };
+    let manifest = repository.manifest(&id).await;
+    let manifest =
+        match manifest.and_then(|manifest| repository.check(&manifest).map(|()| manifest)) {
+            Ok(manifest) => manifest,
+            Err(error) => {
+                let mut all = repository.summaries().await?.into_iter();
+                let advice = match all.rfind(|other| other.files_missing == 0) {
+                    Some(other) => {
+                        format!("restore the newest complete one with --backup {}", other.id)
+                    }
+                    None => "there is no complete backup".to_owned(),
+                };
+                anyhow::bail!("backup {id} cannot be restored: {error:#}; {advice}");
+            }
+        };
+    let mut restored = Restored {
+        backup: repository.summary(&id, &manifest),
+        warnings: Vec::new(),
+    };
+    if wanted.is_none() {
+        let mut all = repository.summaries().await?.into_iter();
+        let other =
+            all.rfind(|other| other.damage.is_none() && other.cluster_id != manifest.cluster_id);
+        restored.warnings.extend(other.map(|other| {
+            format!(
+                "this is the newest backup, but {source} also has backups of another cluster, such as {} with {} events; --list shows all",
+                other.id, other.events
+            )
+        }));
+    }
+    Ok((restored, manifest))
 }
 
 fn entries(folder: &Path) -> impl Iterator<Item = std::path::PathBuf> {
@@ -102,6 +154,7 @@ struct Job<'a> {
     config: &'a Config,
     repository: &'a Repository,
     manifest: &'a Manifest,
+    backup_id: &'a str,
     cluster_id: String,
 }
 
@@ -167,7 +220,7 @@ impl Job<'_> {
             .await
             .with_context(|| format!("shard {shard}"))?;
         }
-        self.control().await?;
+        self.control(lake.as_ref().filter(|_| keep_lake)).await?;
         if let Some(lake) = lake.filter(|_| keep_lake) {
             lake.take_over(&owner).await?;
         }
@@ -184,6 +237,7 @@ impl Job<'_> {
             let mut import = lake
                 .import(
                     table.tenant.as_deref().map(TenantId::new).transpose()?,
+                    table.columns.as_ref(),
                     &watermark,
                 )
                 .await?;
@@ -319,10 +373,25 @@ impl Job<'_> {
     }
 
     /// Keeps the control state except for the members: this node holds every shard until others join.
-    async fn control(&self) -> anyhow::Result<()> {
+    async fn control(&self, kept_lake: Option<&Lake>) -> anyhow::Result<()> {
         let (config, join_id) = (self.config, Uuid::new_v4().simple().to_string());
         let mut state = ControlState::decode(self.repository.read(&self.manifest.control).await?)?;
-        state.cluster_id.clone_from(&self.cluster_id);
+        let origin = RestoredBackup {
+            cluster_id: std::mem::replace(&mut state.cluster_id, self.cluster_id.clone()),
+            backup_id: self.backup_id.to_owned(),
+        };
+        state.restored_from.insert(0, origin);
+        state.restored_from.truncate(ANCESTORS_MAX);
+        let marker = Marker::of(&config.data_dir);
+        if !state.keys.is_empty() {
+            marker.write()?;
+        } else if let Some(lake) = kept_lake {
+            // The first key may be newer than the backup.
+            marker.recover_from(lake).await?;
+            state
+                .keys
+                .extend(marker.exists().then(lost_keys::placeholder));
+        }
         state.nodes = vec![ControlNode {
             node: NODE.0,
             join_id: join_id.clone(),

@@ -1,0 +1,92 @@
+//! A data folder and a backup that release 6210f52 wrote. The node was ended by `kill -9`.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::Path;
+
+use watershed_tests::curl;
+use watershed_tests::pyiceberg::read_table;
+use watershed_tests::server::Server;
+
+use crate::common::*;
+
+const ADMIN: &str = "the-admin-key-of-a-test";
+const TWO_SHARDS: (&str, &str) = ("WATERSHED_SHARDS", "2");
+const WITH_ADMIN: [(&str, &str); 3] = [
+    TWO_SHARDS,
+    ("WATERSHED_ADMIN_KEY", ADMIN),
+    ("WATERSHED_KEY", ADMIN),
+];
+
+fn sample() -> Root {
+    let root = Root::new();
+    unpack("data-format-2.tar.zst", &root.path(""));
+    root
+}
+
+/// Compares a tenant's events with `expected.txt`.
+fn assert_tenant(root: &Root, server: &Server, tenant: &str, key: &str) {
+    let sql = "SELECT event_type, count(*) AS n, count(DISTINCT id) AS ids FROM events GROUP BY 1";
+    let rows = watershed(
+        0,
+        &["query", "--tenant", tenant, "--format", "ndjson", sql],
+        &[("WATERSHED_ENDPOINT", &server.grpc), ("WATERSHED_KEY", key)],
+    );
+    let all = fs::read_to_string(root.path("expected.txt")).expect("reads");
+    let expected: BTreeSet<_> = all
+        .lines()
+        .filter_map(|line| line.strip_prefix(tenant)?.strip_prefix(' '))
+        .collect();
+    let found: BTreeSet<_> = rows.lines().filter(|row| row.starts_with('{')).collect();
+    assert!(!expected.is_empty());
+    assert_eq!(found, expected, "{tenant}");
+}
+
+/// Checks the events as they were left, then after archiving, and that the stored key works alone.
+fn assert_complete(root: &Root, data: &str) {
+    doctor(0, data, &WITH_ADMIN);
+    for _ in 0..2 {
+        let server = start(data, &[&WITH_ADMIN[..], &[NO_ARCHIVING]].concat());
+        for tenant in ["default", "acme", "globex", "initech"] {
+            assert_tenant(root, &server, tenant, ADMIN);
+        }
+        stop(server);
+    }
+    assert_eq!(
+        read_table(Path::new(data), "events_globex")["iceberg"]["tenants"],
+        serde_json::json!(["globex"])
+    );
+    let server = start(data, &[TWO_SHARDS]);
+    let key = fs::read_to_string(root.path("acme-query.key")).expect("reads");
+    assert_tenant(root, &server, "acme", key.trim());
+    assert_eq!(curl::get(&format!("{}/v1/stream", server.http)).status, 401);
+}
+
+#[test]
+fn released_folder_opens_with_its_key() {
+    let root = sample();
+    assert_complete(&root, &root.path("data"));
+}
+
+#[test]
+fn released_backup_is_restored_and_continued() {
+    let root = sample();
+    let [backups, restored] = ["backup", "restored"].map(|name| root.path(name));
+    watershed(0, &["restore", &backups, "--data-dir", &restored], &[]);
+    assert_complete(&root, &restored);
+    let server = start(&restored, &WITH_ADMIN);
+    let created = backup(&server, &[&backups, "--verify", "--keep", "1"], &WITH_ADMIN);
+    assert!(created["files_verified"].as_u64() > Some(20), "{created}");
+    assert_eq!(created["files_damaged"], 0);
+    assert_eq!(created["backups_deleted"], 1);
+}
+
+#[test]
+fn released_folder_needs_an_admin_key_after_losing_its_control_log() {
+    let root = sample();
+    let data = root.path("data");
+    remove_database(&root.path("data/shards/control.db"));
+    assert_refused(&data, &[TWO_SHARDS, ADOPT], "start with an admin key");
+    let server = start(&data, &[&WITH_ADMIN[..], &[ADOPT]].concat());
+    assert_tenant(&root, &server, "acme", ADMIN);
+}
