@@ -121,12 +121,14 @@ impl ControlHandle {
             .await
     }
 
-    /// Announces this node's address once there is a leader, if it has changed.
+    /// Announces this node's address, zone and revision once there is a leader, if they have changed.
     pub(crate) fn announce_address(&self, me: NodeId, member: JoinNode) {
         let known = |view: &ControlView| {
-            view.nodes
-                .get(&me)
-                .is_some_and(|node| node.address == member.address && node.zone == member.zone)
+            view.nodes.get(&me).is_some_and(|node| {
+                node.address == member.address
+                    && node.zone == member.zone
+                    && node.revision == member.revision
+            })
         };
         if known(&self.view()) {
             return;

@@ -53,6 +53,7 @@ impl Membership {
             join_id: cluster_id.to_owned(),
             address: String::new(),
             zone: String::new(),
+            revision: watershed_cluster::CONTROL_REVISION,
         };
         let founding = FoundCluster {
             cluster_id: cluster_id.to_owned(),

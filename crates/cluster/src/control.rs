@@ -10,5 +10,5 @@ mod text;
 
 pub use keys::{KEYS_MAX, Key, Keys};
 pub use plan::{Seen, Step, next_step};
-pub use state::{Control, ControlView, Node};
+pub use state::{CONTROL_REVISION, Control, ControlView, Node};
 pub use text::group_name;

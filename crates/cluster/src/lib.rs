@@ -10,7 +10,8 @@ mod ring;
 mod transport;
 
 pub use control::{
-    Control, ControlView, KEYS_MAX, Key, Keys, Node, Seen, Step, group_name, next_step,
+    CONTROL_REVISION, Control, ControlView, KEYS_MAX, Key, Keys, Node, Seen, Step, group_name,
+    next_step,
 };
 pub use group::offline;
 pub use group::{

@@ -1,5 +1,6 @@
 //! Checks that the lake is in place, complete and ours, and the repairs for when it is not.
 
+mod find_event;
 mod owner;
 mod read_back;
 mod relocate;

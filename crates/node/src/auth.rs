@@ -13,21 +13,25 @@ mod caller;
 mod credential;
 mod denial;
 mod endpoints;
+mod grant;
 mod keyring;
+pub(crate) mod lost_keys;
 mod middleware;
+mod new_lake;
 mod rights;
 mod service;
 mod settings;
 mod token;
 
-use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Router;
 use tokio_util::task::AbortOnDropHandle;
 use watershed_actors::Node;
 use watershed_actors::now_us;
 use watershed_client::services::key_service_server::KeyServiceServer;
+use watershed_lake::Lake;
 
 pub(crate) use caller::{
     access_ended, audit_detail, audit_failure, check_quota, disclose, is_operator, quota,
@@ -41,19 +45,24 @@ pub(crate) use token::Redacting;
 use crate::listen::Port;
 use audit::Audit;
 use keyring::Keyring;
+use lost_keys::Marker;
 use middleware::Guard;
+use new_lake::NewLake;
+
+const MARK_AGAIN: Duration = Duration::from_secs(60);
 
 /// The access control of a node. Cheap to clone; its tasks end with the last clone.
 #[derive(Clone)]
 pub(crate) struct Auth {
     keyring: Arc<Keyring>,
     audit: Arc<Audit>,
+    new_lake: Option<NewLake>,
     _tasks: Arc<AbortOnDropHandle<()>>,
 }
 
 impl Auth {
-    /// The node must have read the control log.
-    pub(crate) fn start(settings: AuthSettings, node: &Node) -> Self {
+    /// The node must have read the control log. `new_lake` is one that its folder has not used before.
+    pub(crate) fn start(settings: AuthSettings, node: &Node, new_lake: Option<Arc<Lake>>) -> Self {
         let marker = settings.marker.clone();
         let keyring = Arc::new(Keyring::new(settings, node.key_log()));
         let audit = Arc::new(Audit::new(node.clone()));
@@ -71,6 +80,10 @@ impl Auth {
         let auth = Self {
             keyring,
             audit,
+            new_lake: new_lake.map(|lake| NewLake {
+                lake,
+                node: node.clone(),
+            }),
             _tasks: Arc::new(AbortOnDropHandle::new(tasks)),
         };
         if let Some(warning) = auth.warning() {
@@ -85,6 +98,7 @@ impl Auth {
             port,
             keyring: Arc::clone(&self.keyring),
             audit: Arc::clone(&self.audit),
+            new_lake: self.new_lake.clone(),
         });
         router.route_layer(axum::middleware::from_fn_with_state(
             guard,
@@ -108,8 +122,8 @@ impl Auth {
     }
 }
 
-/// Leaves a file for `doctor`, which cannot read the control log. No access decision uses it.
-async fn mark_first_key(keyring: &Keyring, marker: PathBuf) {
+/// Records outside the control log that the cluster has a key.
+async fn mark_first_key(keyring: &Keyring, marker: Marker) {
     let required = metrics::gauge!("watershed_auth_required");
     required.set(u8::from(!keyring.is_open()));
     let mut view = keyring.log.watch();
@@ -117,8 +131,9 @@ async fn mark_first_key(keyring: &Keyring, marker: PathBuf) {
         return;
     }
     required.set(u8::from(!keyring.is_open()));
-    if let Err(error) = tokio::fs::write(&marker, "").await {
-        tracing::warn!(%error, file = %marker.display(), "cannot record that API keys exist");
+    while let Err(error) = marker.write() {
+        tracing::warn!("cannot record that API keys exist: {error:#}");
+        tokio::time::sleep(MARK_AGAIN).await;
     }
 }
 

@@ -162,6 +162,7 @@ fn member(config: &Config, join_id: &str) -> JoinNode {
         join_id: join_id.to_owned(),
         address: config.advertise_addr.clone(),
         zone: config.zone.clone(),
+        revision: watershed_cluster::CONTROL_REVISION,
     }
 }
 

@@ -7,9 +7,11 @@ use std::time::{Duration, UNIX_EPOCH};
 use anyhow::{Context as _, ensure};
 use tokio::net::TcpStream;
 use watershed_actors::recovery::{Plan, ShardPlan, Survivor, Watermarks};
+use watershed_lake::Lake;
 use watershed_schema::NodeId;
 
 use crate::Config;
+use crate::auth::lost_keys::Marker;
 use crate::cluster::identity::{FolderState, Identity};
 use crate::storage::{self, DataFolder};
 
@@ -20,6 +22,7 @@ pub struct Recovery {
     plan: Plan,
     /// The first one continues.
     folders: Vec<(PathBuf, Identity)>,
+    lake: Option<Lake>,
     _target: DataFolder,
     _locks: Vec<File>,
 }
@@ -40,9 +43,9 @@ impl Recovery {
             .iter()
             .map(|folder| storage::lock(folder))
             .collect::<Result<_, _>>()?;
-        let watermarks = Box::pin(watermarks(config, &target))
-            .await
-            .context("lake")?;
+        let lake = Box::pin(crate::serve::lake::connect(config, &target));
+        let lake = lake.await.context("lake")?;
+        let watermarks = Box::pin(watermarks(lake.as_ref())).await.context("lake")?;
         let survivors: Vec<_> = folders
             .iter()
             .map(|(folder, identity)| Survivor {
@@ -66,6 +69,7 @@ impl Recovery {
         Ok(Self {
             plan,
             folders,
+            lake,
             _target: target,
             _locks: locks,
         })
@@ -103,6 +107,15 @@ impl Recovery {
     /// When a file cannot be written; the node does not start until a recovery has completed.
     pub async fn execute(mut self) -> anyhow::Result<()> {
         let (folder, mut identity) = self.folders.remove(0);
+        // The surviving control logs may end before the first key.
+        let (marker, mut others) = (Marker::of(&folder), self.folders.iter());
+        if !self.plan.control.view.keys.is_empty()
+            || others.any(|(other, _)| Marker::of(other).exists())
+        {
+            marker.write()?;
+        } else if let Some(lake) = &self.lake {
+            marker.recover_from(lake).await?;
+        }
         identity.state = FolderState::Recovering;
         identity
             .fenced
@@ -148,8 +161,8 @@ fn identify<'a>(
     Ok(folders)
 }
 
-async fn watermarks(config: &Config, folder: &DataFolder) -> anyhow::Result<Watermarks> {
-    let Some(lake) = crate::serve::lake::connect(config, folder).await? else {
+async fn watermarks(lake: Option<&Lake>) -> anyhow::Result<Watermarks> {
+    let Some(lake) = lake else {
         return Ok(Watermarks::default());
     };
     Ok(Watermarks {

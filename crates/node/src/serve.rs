@@ -89,10 +89,10 @@ async fn run(
     let opening = async {
         presence.enter("opening the lake");
         let lake = lake::open(&config, &folder).await.context("lake")?;
-        anyhow::Ok((
-            start(&config, &folder, lake.clone(), &presence).await?,
-            lake,
-        ))
+        auth::lost_keys::before_start(&config, &access, lake.as_deref()).await?;
+        let node = start(&config, &folder, lake.clone(), &presence).await?;
+        auth::lost_keys::after_start(&access, &node).await?;
+        anyhow::Ok((node, lake))
     };
     let (node, lake) = tokio::select! {
         opened = Box::pin(opening) => opened?,
@@ -118,7 +118,8 @@ async fn run(
         config.streams.limits(&config.connections),
         drain.token(),
     );
-    let auth = auth::Auth::start(access, &node);
+    let new_lake = lake.clone().filter(|_| folder.is_lake_new());
+    let auth = auth::Auth::start(access, &node, new_lake);
     let http = http::Context {
         auth: auth.clone(),
         node: node.clone(),

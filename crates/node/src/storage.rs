@@ -95,6 +95,11 @@ impl DataFolder {
         &self.survey.expected
     }
 
+    /// Whether the folder had not used its lake before this start.
+    pub(crate) fn is_lake_new(&self) -> bool {
+        !self.survey.expected.exists
+    }
+
     /// Supervises both folders; returns when the data folder is gone and the node must stop.
     pub(crate) async fn watch(&self, node: &Node, lake: Option<&Lake>) -> anyhow::Error {
         let lake_folder = async {

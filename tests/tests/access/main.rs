@@ -1,9 +1,11 @@
 //! Access control and TLS, against the real binary.
 
 mod audit;
+mod channel_binding;
 mod clients;
 mod cluster;
 mod common;
+mod grants;
 mod keys;
 mod matrix;
 mod modes;

@@ -124,3 +124,25 @@ async fn a_node_refuses_before_its_disk_is_full_and_goes_on_when_the_catalog_is_
     let rows: usize = world.in_iceberg().iter().map(|read| read.rows.len()).sum();
     assert_eq!(rows as u64, taken * BATCH, "PyIceberg");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn new_node_does_not_serve_the_lake_of_a_lost_folder() {
+    let (mut world, dir) = (World::start().await, tempfile::tempdir().expect("a folder"));
+    let lost = world.node(&dir.path().join("lost"), &[]);
+    let exporter = Exporter::connect(&lost.grpc).await;
+    exporter.until_taken(spans(0, 10)).await;
+    lost.terminate();
+    assert!(lost.ended().success());
+    world.rest.close().await;
+    let node = world.node(&dir.path().join("new"), &[]);
+    world.rest.open().await;
+    let (url, json) = (
+        format!("{}/v1/sql", node.http),
+        "Content-Type: application/json",
+    );
+    let response = curl::post(&url, &[json], br#"{"sql":"SELECT span_id FROM events"}"#);
+    assert!(
+        response.status == 503 && response.body.contains("belongs to another owner"),
+        "{response:?}"
+    );
+}

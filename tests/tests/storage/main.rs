@@ -3,9 +3,12 @@
 use watershed_test_support::servers;
 
 mod backup;
+mod backup_damage;
 mod common;
 mod disk;
 mod erasure;
 mod lost;
+mod lost_keys;
 mod moved;
+mod released;
 mod retries;

@@ -80,7 +80,7 @@ struct Create {
     /// Label shown in the list and in audit events.
     #[arg(long)]
     name: Option<String>,
-    /// Lifetime, for example 90d. By default the key does not expire.
+    /// Lifetime, for example 90d. By default the key expires with the one that creates it.
     #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
     expires: Option<Duration>,
     /// Create a public key (wsp_) for web pages of this origin. Can be repeated.
@@ -191,6 +191,7 @@ fn to_json(key: &ApiKey) -> Value {
         "events_per_second": key.events_per_second,
         "bytes_per_second": key.bytes_per_second,
         "created_at": time(key.created_at_ms),
+        "created_by": Some(&key.created_by).filter(|id| !id.is_empty()),
         "expires_at": time(key.expires_at_ms),
         "last_used_at": time(key.last_used_at_ms),
         "revoked_at": time(key.revoked_at_ms),
@@ -209,6 +210,7 @@ fn table(keys: &[ApiKey]) -> String {
         "expires",
         "last used",
         "origins",
+        "created by",
     ];
     let when = |at_ms| time(at_ms).unwrap_or_else(|| "never".to_owned());
     let mut rows = vec![header.map(str::to_owned)];
@@ -223,6 +225,7 @@ fn table(keys: &[ApiKey]) -> String {
             when(key.expires_at_ms),
             when(key.last_used_at_ms),
             key.origins.join(","),
+            key.created_by.clone(),
         ]
     }));
     let width = |column: usize| rows.iter().map(|row| row[column].width()).max();

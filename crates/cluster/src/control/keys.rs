@@ -11,7 +11,7 @@ use bytes::Bytes;
 use watershed_schema::proto::key_change::Change;
 use watershed_schema::proto::{AddKey, ApiKey, KeyChange, StoredKey};
 
-/// Most keys of a cluster.
+/// Up to this number of keys in a cluster, any tenant can add one.
 pub const KEYS_MAX: usize = 10_000;
 /// A revoked or expired key stays listed for this long, unless its place is needed.
 const ENDED_KEPT_MS: i64 = 30 * 24 * 3_600_000;
@@ -31,6 +31,12 @@ impl Key {
         [self.record.revoked_at_ms, self.record.expires_at_ms]
             .iter()
             .any(|end| (1..=at_ms).contains(end))
+    }
+
+    /// `*` counts as a tenant of its own.
+    fn shares_tenant(&self, other: &Self) -> bool {
+        let is_shared = |tenant| other.record.tenants.contains(tenant);
+        self.record.tenants.iter().any(is_shared)
     }
 }
 
@@ -96,8 +102,16 @@ impl Keys {
             0
         };
         keys.retain(|_, key| !key.ended_by(at_ms - kept_ms));
+        let fits = match add.capacity as usize {
+            0 => keys.len() < KEYS_MAX,
+            // A tenant takes at most half of what the others leave, so it never takes the last place.
+            capacity => {
+                let own = keys.values().filter(|other| other.shares_tenant(&key));
+                keys.len() + own.count() < capacity
+            }
+        };
         keys.insert(id, key);
-        (keys.len() <= KEYS_MAX).then_some(())
+        fits.then_some(())
     }
 
     fn record_mut(&mut self, id: &str) -> Option<&mut ApiKey> {
@@ -123,4 +137,48 @@ fn entry(stored: StoredKey) -> Option<(Arc<str>, Arc<Key>)> {
     // A slice would keep the whole network buffer alive.
     let sha256 = Bytes::copy_from_slice(&stored.sha256);
     Some((record.id.as_str().into(), Arc::new(Key { record, sha256 })))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn key(tenant: &str, number: usize) -> StoredKey {
+        let record = ApiKey {
+            id: format!("{tenant}-{number}"),
+            tenants: vec![tenant.to_owned()],
+            ..ApiKey::default()
+        };
+        StoredKey {
+            record: Some(record),
+            sha256: Bytes::new(),
+        }
+    }
+
+    fn accepts(counts: &[(&str, usize)], tenant: &str, capacity: u32) -> bool {
+        let stored = counts
+            .iter()
+            .flat_map(|(tenant, count)| (1..=*count).map(move |number| key(tenant, number)));
+        let add = AddKey {
+            key: Some(key(tenant, 0)),
+            capacity,
+            ..AddKey::default()
+        };
+        Keys::from_proto(stored.collect()).add(add, 1).is_some()
+    }
+
+    #[test]
+    fn add_leaves_keys_for_other_tenants() {
+        assert!(accepts(&[("a", 9_999)], "a", 20_000));
+        assert!(!accepts(&[("a", 10_000)], "a", 20_000));
+        assert!(accepts(&[("a", 10_000), ("b", 4_999)], "b", 20_000));
+        assert!(!accepts(&[("a", 10_000), ("b", 5_000)], "b", 20_000));
+        assert!(accepts(&[("a", 10_000), ("b", 5_000)], "c", 20_000));
+    }
+
+    #[test]
+    fn add_without_capacity_follows_the_released_rule() {
+        assert!(accepts(&[("a", 9_999)], "b", 0));
+        assert!(!accepts(&[("a", 10_000)], "b", 0));
+    }
 }

@@ -259,6 +259,7 @@ mod tests {
                 address: String::new(),
                 zone: String::new(),
                 state: NodeState::Active,
+                revision: 0,
             };
             self.view.nodes.insert(NodeId(node), new);
             self.alive.insert(NodeId(node));

@@ -10,11 +10,18 @@ use tokio::sync::watch;
 use watershed_schema::proto::control_command::Command;
 use watershed_schema::proto::{
     AssignShard, ControlCommand, ControlNode, ControlState, FoundCluster, JoinNode, NodeState,
+    RestoredBackup,
 };
 use watershed_schema::{EntryKind, Lsn, NodeId, ShardId, TenantId};
 
 use super::Keys;
 use crate::{Member, StateMachine};
+
+/// The revision of the rules by which this release applies the control log. A command that earlier
+/// rules would apply differently is proposed only when [`ControlView::revision`] allows it.
+///
+/// 1: `AddKey::capacity`.
+pub const CONTROL_REVISION: u32 = 1;
 
 /// A node of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,6 +34,8 @@ pub struct Node {
     pub zone: String,
     /// Whether it may hold replicas.
     pub state: NodeState,
+    /// The [`CONTROL_REVISION`] that it last announced.
+    pub revision: u32,
 }
 
 /// The current state of the cluster.
@@ -44,9 +53,19 @@ pub struct ControlView {
     pub spread: BTreeSet<TenantId>,
     /// API keys.
     pub keys: Keys,
+    /// The backups that the cluster descends from, the latest restore first.
+    pub restored_from: Vec<RestoredBackup>,
 }
 
 impl ControlView {
+    /// The highest [`CONTROL_REVISION`] that all nodes apply.
+    #[must_use]
+    pub fn revision(&self) -> u32 {
+        let nodes = self.nodes.values();
+        let members = nodes.filter(|node| node.state != NodeState::Removed);
+        members.map(|node| node.revision).min().unwrap_or(0)
+    }
+
     /// The nodes of a shard; none when there is no such shard.
     #[must_use]
     pub fn replicas_of(&self, shard: ShardId) -> &[NodeId] {
@@ -121,6 +140,7 @@ impl ControlView {
             join_id: request.join_id,
             address: request.address,
             zone: request.zone,
+            revision: request.revision,
             state,
         };
         self.nodes.insert(id, node);
@@ -170,6 +190,7 @@ impl ControlView {
             address: node.address.clone(),
             zone: node.zone.clone(),
             state: node.state.into(),
+            revision: node.revision,
         };
         let shard = |(shard, nodes): (u32, &Vec<NodeId>)| AssignShard {
             shard,
@@ -181,6 +202,7 @@ impl ControlView {
             nodes: self.nodes.iter().map(node).collect(),
             shards: (0..).zip(&self.shards).map(shard).collect(),
             keys: self.keys.to_proto(),
+            restored_from: self.restored_from.clone(),
             spread_tenants: self
                 .spread
                 .iter()
@@ -198,6 +220,7 @@ impl ControlView {
                     join_id: kept.join_id,
                     address: kept.address,
                     zone: kept.zone,
+                    revision: kept.revision,
                     state,
                 },
             )
@@ -212,6 +235,7 @@ impl ControlView {
                 .map(|shard| shard.nodes.into_iter().map(NodeId).collect())
                 .collect(),
             keys: Keys::from_proto(kept.keys),
+            restored_from: kept.restored_from,
             spread: kept
                 .spread_tenants
                 .iter()
@@ -315,6 +339,7 @@ mod tests {
             join_id: name.into(),
             address: format!("{name}:4319"),
             zone: String::new(),
+            revision: CONTROL_REVISION,
         }
     }
 
@@ -398,6 +423,19 @@ mod tests {
                 .collect::<Vec<_>>(),
             [1, 3]
         );
+    }
+
+    #[test]
+    fn revision_is_that_of_the_oldest_member() {
+        let (mut control, view) = founded();
+        let released = JoinNode {
+            revision: 0,
+            ..join("b")
+        };
+        applied(&mut control, Command::Join(released));
+        assert_eq!(view.borrow().revision(), 0);
+        applied(&mut control, Command::Join(join("b")));
+        assert_eq!(view.borrow().revision(), CONTROL_REVISION);
     }
 
     #[test]

@@ -107,7 +107,7 @@ impl Event {
 }
 
 fn shortened(text: &str) -> String {
-    text.chars().take(DETAIL_CHARS_MAX).collect()
+    redact(text).chars().take(DETAIL_CHARS_MAX).collect()
 }
 
 /// A group of refused requests.

@@ -194,16 +194,7 @@ impl Keyring {
     }
 
     fn quota(&self, key: &ApiKey) -> Option<Rates> {
-        let default = if key.origins.is_empty() {
-            self.settings.key_rate
-        } else {
-            self.settings.public_key_rate
-        };
-        let or_default = |own, default| if own == 0 { default } else { own };
-        let rate = Rate {
-            events: or_default(key.events_per_second, default.events),
-            bytes: or_default(key.bytes_per_second, default.bytes),
-        };
+        let rate = self.settings.rate_of(key);
         (rate != Rate::default()).then(|| Rates::new(rate, BTreeMap::new(), self.settings.burst))
     }
 

@@ -22,6 +22,7 @@ use super::caller::{CALLER, Caller};
 use super::denial::Denial;
 use super::endpoints::{self, Access, Endpoint};
 use super::keyring::Keyring;
+use super::new_lake::NewLake;
 use super::{body, credential, now_ms, rights, token};
 use crate::listen::Port;
 use crate::refusal::Refusal;
@@ -31,6 +32,7 @@ pub(super) struct Guard {
     pub(super) port: Port,
     pub(super) keyring: Arc<Keyring>,
     pub(super) audit: Arc<Audit>,
+    pub(super) new_lake: Option<NewLake>,
 }
 
 pub(super) async fn handle(
@@ -122,6 +124,9 @@ impl Guard {
                 keyring.confirm().await?;
             }
             if keyring.is_open() {
+                if let Some(lake) = &self.new_lake {
+                    lake.check(endpoint).await?;
+                }
                 return Ok(None);
             }
         }

@@ -14,6 +14,7 @@ use watershed_schema::proto::{
 
 use super::caller::{CALLER, audit_detail};
 use super::endpoints::Access;
+use super::grant::Grantor;
 use super::keyring::Keyring;
 use super::rights::{self, ADMIN, ALL, AUDIT_TENANT, INGEST, QUERY};
 use super::{now_ms, token};
@@ -23,6 +24,11 @@ const NAME_BYTES_MAX: usize = 128;
 /// Of the scopes, the tenants or the origins of one key, with one byte between entries.
 const LIST_BYTES_MAX: usize = 4_096;
 const DURATION_MS_MAX: i64 = 100 * 366 * 24 * 3_600_000;
+/// See `AddKey::capacity`. A lone tenant gets half of it.
+const CAPACITY: u32 = 20_000;
+/// For admins of `*`, who can thus rotate the keys of a tenant that is at its limit.
+const CLUSTER_ADMIN_CAPACITY: u32 = 21_000;
+const _: () = assert!(CAPACITY as usize == 2 * KEYS_MAX);
 
 pub(crate) struct KeyApi(pub(super) Arc<Keyring>);
 
@@ -32,13 +38,18 @@ impl KeyService for KeyApi {
         &self,
         request: Request<CreateKeyRequest>,
     ) -> Result<Response<CreatedKey>, Status> {
-        let record = validate(request.into_inner(), now_ms())?;
+        let mut record = validate(request.into_inner(), now_ms())?;
         if !may_manage(&record) {
             return Err(Status::permission_denied(
                 "tenants: an API key can create keys only for its own tenants",
             ));
         }
-        self.add(record, AddKey::default()).await.map(Response::new)
+        let grantor = self.grantor();
+        let inherited = grantor.fill_limits(&mut record);
+        grantor.check(&record)?;
+        let mut created = self.add(record, AddKey::default()).await?;
+        created.warnings.extend(inherited);
+        Ok(Response::new(created))
     }
 
     async fn list_keys(
@@ -72,13 +83,15 @@ impl KeyService for KeyApi {
         let old = self.find(&request.get_ref().id).await?.record.clone();
         audit_detail("replaces", old.id.as_str());
         check_rotatable(&old)?;
+        let grantor = self.grantor();
+        grantor.check(&old)?;
         let now = now_ms();
         let add = AddKey {
-            key: None,
             replaces: old.id.clone(),
             overlap_until_ms: now + overlap_ms,
+            ..AddKey::default()
         };
-        let record = ApiKey {
+        let mut record = ApiKey {
             created_at_ms: now,
             expires_at_ms: match old.expires_at_ms {
                 0 => 0,
@@ -87,11 +100,18 @@ impl KeyService for KeyApi {
             last_used_at_ms: 0,
             ..old
         };
-        self.add(record, add).await.map(Response::new)
+        let shortened = grantor.limit_expiry(&mut record);
+        let mut created = self.add(record, add).await?;
+        created.warnings.extend(shortened);
+        Ok(Response::new(created))
     }
 }
 
 impl KeyApi {
+    fn grantor(&self) -> Grantor<'_> {
+        Grantor::new(caller_key().as_deref(), &self.0.settings)
+    }
+
     async fn read(&self) -> Result<Keys, Refusal> {
         self.0.confirm().await?;
         Ok(self.0.log.watch().borrow().keys.clone())
@@ -123,21 +143,37 @@ impl KeyApi {
 
     async fn add(&self, mut record: ApiKey, mut add: AddKey) -> Result<CreatedKey, Status> {
         let new = token::generate(!record.origins.is_empty());
+        let caller = caller_key();
+        let caller = caller.as_ref().map(|key| &key.record);
         record.id = new.id;
+        record.created_by = caller.map(|key| key.id.clone()).unwrap_or_default();
+        add.capacity = match caller {
+            _ if self.0.log.watch().borrow().revision() == 0 => 0,
+            Some(key) if !rights::has_tenant(key, ALL) => CAPACITY,
+            _ => CLUSTER_ADMIN_CAPACITY,
+        };
         audit_key(&record);
         add.key = Some(StoredKey {
             record: Some(record.clone()),
             sha256: token::hash(&new.text).as_ref().to_vec().into(),
         });
         let (replaces, was_open) = (add.replaces.clone(), self.0.is_open());
+        let capacity = add.capacity;
         let keys = self.change(Change::Add(add)).await?;
         if keys.get(&record.id).is_none() {
             if let Some(old) = keys.get(&replaces) {
                 check_rotatable(&old.record)?;
             }
-            return Err(Status::failed_precondition(format!(
-                "the cluster has reached its limit of {KEYS_MAX} valid keys; revoke one"
-            )));
+            return Err(Status::failed_precondition(match capacity {
+                0 => format!(
+                    "the cluster has reached its limit of {KEYS_MAX} valid keys; revoke one, or upgrade all nodes"
+                ),
+                _ => format!(
+                    "tenants: {} has reached its limit of valid keys, which is {} minus half of the other tenants' keys; revoke one",
+                    record.tenants.join(","),
+                    capacity / 2
+                ),
+            }));
         }
         Ok(CreatedKey {
             key: Some(record),
@@ -162,6 +198,11 @@ impl KeyApi {
         }
         warnings
     }
+}
+
+/// `None` on an open node.
+fn caller_key() -> Option<Arc<Key>> {
+    CALLER.with(|caller| caller.key.clone())
 }
 
 fn may_manage(record: &ApiKey) -> bool {

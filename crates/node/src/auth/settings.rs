@@ -1,11 +1,12 @@
 //! The access settings of a node, with the admin key loaded.
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use watershed_schema::proto::ApiKey;
 
+use super::lost_keys::{self, Marker};
 use super::token::{self, Hash};
 use crate::Config;
 use crate::config::AuthMode;
@@ -20,11 +21,10 @@ pub(crate) struct AuthSettings {
     mode: AuthMode,
     pub(super) admin_key: Option<Hash>,
     pub(super) metrics_public: bool,
-    pub(super) key_rate: Rate,
-    pub(super) public_key_rate: Rate,
+    key_rate: Rate,
+    public_key_rate: Rate,
     pub(super) burst: Duration,
-    /// A file that exists once the cluster has a key.
-    pub(super) marker: PathBuf,
+    pub(super) marker: Marker,
     /// A client address that is not loopback.
     exposed: Option<SocketAddr>,
 }
@@ -45,11 +45,25 @@ impl AuthSettings {
                 bytes: limits.public_key_bytes_per_second.0 as u64,
             },
             burst: limits.burst.0,
-            marker: config.data_dir.join("has-api-keys"),
+            marker: Marker::of(&config.data_dir),
             exposed: [config.grpc_addr, config.http_addr]
                 .into_iter()
                 .find(|address| !address.ip().to_canonical().is_loopback()),
         })
+    }
+
+    /// The rate limits of a key: its own, or else the defaults.
+    pub(super) fn rate_of(&self, key: &ApiKey) -> Rate {
+        let default = if key.origins.is_empty() {
+            self.key_rate
+        } else {
+            self.public_key_rate
+        };
+        let or_default = |own, default| if own == 0 { default } else { own };
+        Rate {
+            events: or_default(key.events_per_second, default.events),
+            bytes: or_default(key.bytes_per_second, default.bytes),
+        }
     }
 
     pub(super) fn is_off(&self) -> bool {
@@ -103,6 +117,7 @@ fn admin_key(config: &Config) -> anyhow::Result<Option<Hash>> {
         key.len() >= ADMIN_KEY_CHARS_MIN && key.bytes().all(|byte| byte.is_ascii_graphic()),
         "{name}: must be at least {ADMIN_KEY_CHARS_MIN} printable ASCII characters without spaces; generate one with `openssl rand -hex 32`"
     );
+    token::hide(key);
     Ok(Some(token::hash(key)))
 }
 
@@ -112,6 +127,7 @@ fn admin_key(config: &Config) -> anyhow::Result<Option<Hash>> {
 /// When the node would not start with them.
 pub fn check_access(config: &Config) -> anyhow::Result<Vec<String>> {
     let settings = AuthSettings::load(config)?;
+    lost_keys::check_adoption(config, &settings)?;
     let has_tls = Tls::load(config)?.is_some();
     let has_keys = settings.marker.exists();
     let unencrypted = settings

@@ -9,11 +9,15 @@ use std::borrow::Cow;
 use std::io::{self, Write};
 
 use aws_lc_rs::{constant_time, digest, rand};
+use parking_lot::RwLock;
 
 const ALPHABET: &[u8; 62] = b"0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
 pub(super) const ID_CHARS: usize = 12;
 const SECRET_CHARS: usize = 43;
 const CHECKSUM_CHARS: usize = 6;
+
+/// Admin keys, which have no recognisable form. The log belongs to the process, so this does too.
+static ADMIN_KEYS: RwLock<Vec<String>> = RwLock::new(Vec::new());
 
 pub(super) type Hash = digest::Digest;
 
@@ -81,8 +85,34 @@ pub(super) fn matches(hash: &Hash, stored: &[u8]) -> bool {
     constant_time::verify_slices_are_equal(hash.as_ref(), stored).is_ok()
 }
 
-/// Hides the secret part of every key in a text, also of a truncated or mistyped one.
+/// Makes [`redact`] hide an admin key, also in lower case, as SQL writes names, and inside nested
+/// quoted strings.
+pub(super) fn hide(admin_key: &str) {
+    const NESTING_MAX: usize = 4;
+    let escape = |text: &String| Some(text.replace('\\', r"\\").replace('"', r#"\""#));
+    let mut hidden = ADMIN_KEYS.write();
+    for key in [admin_key.to_owned(), admin_key.to_ascii_lowercase()] {
+        hidden.extend(std::iter::successors(Some(key), escape).take(NESTING_MAX));
+    }
+    // The longest first: a shorter form may be part of it.
+    hidden.sort_by(|a, b| (b.len(), b).cmp(&(a.len(), a)));
+    hidden.dedup();
+}
+
+/// Hides the admin key and the secret part of every stored key in a text.
 pub(crate) fn redact(text: &str) -> Cow<'_, str> {
+    let mut text = redact_stored(text);
+    // Only whole keys: hiding a prefix would confirm a guess character by character.
+    for key in ADMIN_KEYS.read().iter() {
+        if text.contains(key) {
+            text = Cow::Owned(text.replace(key, "***"));
+        }
+    }
+    text
+}
+
+/// Also finds a truncated or mistyped key.
+fn redact_stored(text: &str) -> Cow<'_, str> {
     const HIDDEN_CHARS_MIN: usize = 16;
     let (mut redacted, mut copied) = (String::new(), 0);
     for (at, _) in text.match_indices("ws") {

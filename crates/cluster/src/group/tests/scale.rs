@@ -75,6 +75,7 @@ impl Simulation {
                     address,
                     zone,
                     state: NodeState::Active,
+                    revision: 0,
                 },
             );
         }
