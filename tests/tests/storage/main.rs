@@ -4,9 +4,11 @@ use watershed_test_support::servers;
 
 mod backup;
 mod backup_damage;
+mod backup_foreign;
 mod common;
 mod disk;
 mod erasure;
+mod key_limit;
 mod lost;
 mod lost_keys;
 mod moved;

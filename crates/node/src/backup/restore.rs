@@ -13,7 +13,9 @@ use uuid::Uuid;
 use watershed_actors::seed::{SeededLog, control_file, shard_file};
 use watershed_lake::integrity::{Owner, archived_below};
 use watershed_lake::{Lake, Watermark};
-use watershed_schema::proto::{ControlNode, ControlState, DeadLetter, LogAppend, RecentIds, RestoredBackup};
+use watershed_schema::proto::{
+    ControlNode, ControlState, DeadLetter, LogAppend, RecentIds, RestoredBackup,
+};
 use watershed_schema::{NodeId, Seq, ShardId, TenantId};
 
 use super::manifest::{Manifest, RECENT_IDS, Summary};

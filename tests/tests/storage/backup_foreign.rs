@@ -1,0 +1,55 @@
+//! Backups of tables that PyIceberg has changed.
+
+use std::process::Command;
+
+use serde_json::Value;
+use watershed_tests::target;
+
+use crate::common::*;
+
+fn pyiceberg(data_dir: &str, step: &str) -> Value {
+    let output = Command::new(target().join("foreign/python/bin/python"))
+        .arg(concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/foreign/change_lake.py"
+        ))
+        .args([&format!("{data_dir}/lake"), step])
+        .output()
+        .expect("PyIceberg is installed");
+    assert!(output.status.success(), "{step}: {output:?}");
+    serde_json::from_slice(&output.stdout).expect("JSON")
+}
+
+/// Returns the folder that is restored from a backup after these changes.
+async fn restored_after(root: &Root, steps: &[&str]) -> String {
+    let [data, backups, restored] = ["data", "backups", "restored"].map(|name| root.path(name));
+    archive(&data, &[], 0..10).await;
+    let server = start(&data, &[]);
+    for step in steps {
+        pyiceberg(&data, step);
+    }
+    backup(&server, &[&backups], &[]);
+    watershed(0, &["restore", &backups, "--data-dir", &restored], &[]);
+    archive(&restored, &[], 10..20).await;
+    assert_stored(&start(&restored, &[]), 0..20).await;
+    restored
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restore_keeps_other_partitions_and_added_columns() {
+    let root = Root::new();
+    let restored = restored_after(&root, &["partition_by_tenant", "add_columns"]).await;
+    assert_eq!(pyiceberg(&restored, "rows_with_own_values"), 10);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restore_keeps_renamed_columns() {
+    let root = Root::new();
+    let restored = restored_after(&root, &["rename_columns"]).await;
+    assert!(pyiceberg(&restored, "renamed_values")["person"].is_array());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restore_keeps_files_without_field_ids() {
+    restored_after(&Root::new(), &["add_file_without_ids"]).await;
+}
