@@ -90,6 +90,8 @@ impl Export {
         pinned: Pinned,
         watermark: &Watermark,
     ) -> Result<Self, LakeError> {
+        // A node would refuse the restored table.
+        crate::table::fit::check_identity(pinned.table.metadata())?;
         let mut manifests = Vec::new();
         if let Some(snapshot) = snapshot_at(&pinned, watermark)? {
             let list = pinned.table.manifest_list_reader(snapshot).load().await?;

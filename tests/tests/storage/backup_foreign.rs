@@ -1,23 +1,12 @@
 //! Backups of tables that PyIceberg has changed.
 
-use std::process::Command;
-
 use serde_json::Value;
-use watershed_tests::target;
 
 use crate::common::*;
 
 fn pyiceberg(data_dir: &str, step: &str) -> Value {
-    let output = Command::new(target().join("foreign/python/bin/python"))
-        .arg(concat!(
-            env!("CARGO_MANIFEST_DIR"),
-            "/foreign/change_lake.py"
-        ))
-        .args([&format!("{data_dir}/lake"), step])
-        .output()
-        .expect("PyIceberg is installed");
-    assert!(output.status.success(), "{step}: {output:?}");
-    serde_json::from_slice(&output.stdout).expect("JSON")
+    let lake = format!("{data_dir}/lake");
+    watershed_tests::pyiceberg::run("change_lake.py", [lake.as_ref(), step.as_ref()])
 }
 
 /// Returns the folder that is restored from a backup after these changes.
