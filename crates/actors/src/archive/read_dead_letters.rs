@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use watershed_lake::Rows;
+use watershed_lake::integrity::archived_below;
 use watershed_schema::proto::{DeadLetter, PeerDeleteFilter};
 use watershed_schema::{Seq, ShardId, TenantId};
 
@@ -40,10 +41,14 @@ impl ArchiverHandle {
         &self,
         filter: &PeerDeleteFilter,
     ) -> Result<u64, ArchiveError> {
-        let mut count = 0;
-        for (shard, dead_letter) in dead_letters::of_all(&self.shards).await? {
-            // Queries find the rows in the hot tier until their run is archived.
-            if dead_letter.to_seq_exclusive <= shard.read_index().await?.archived().0 {
+        let all = dead_letters::of_all(&self.shards).await?;
+        if all.is_empty() {
+            return Ok(0);
+        }
+        let (watermark, mut count) = (self.lake.pin().await?.watermark, 0);
+        for (shard, dead_letter) in all {
+            // Queries find the rows in the hot tier until their run is committed.
+            if dead_letter.to_seq_exclusive <= archived_below(&watermark, shard.id()).0 {
                 let rows = self.lake.dead_letter(&dead_letter).await?;
                 count += rows.count(|row| dead_letters::matches_filter(row, filter)) as u64;
             }

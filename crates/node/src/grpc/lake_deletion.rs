@@ -3,7 +3,7 @@
 use arrow::array::AsArray as _;
 use arrow::datatypes::Int64Type;
 use arrow::ipc::reader::StreamReader;
-use futures::TryStreamExt as _;
+use futures::{TryFutureExt as _, TryStreamExt as _};
 use tonic::Request;
 use watershed_query::{Param, SqlQuery};
 use watershed_schema::{TenantId, proto};
@@ -11,6 +11,8 @@ use watershed_schema::{TenantId, proto};
 use super::Context;
 use crate::refusal::Refusal;
 use crate::{sql, tenant};
+
+const ATTEMPTS: usize = 3;
 
 /// The tenant, and its actor unless all rows are meant.
 pub(super) fn selection(
@@ -46,8 +48,33 @@ pub(super) async fn count(
     tenant: TenantId,
     actor: Option<String>,
 ) -> Result<proto::CountRowsToDeleteResponse, Refusal> {
-    let dead_letter_rows = (context.node.dead_letter_rows(&tenant, actor.clone()).await)
-        .map_err(|error| Refusal::Unavailable(error.to_string()))?;
+    let in_dead_letters = || {
+        let rows = context.node.dead_letter_rows(&tenant, actor.clone());
+        rows.map_err(|error| Refusal::Unavailable(error.to_string()))
+    };
+    for _ in 0..ATTEMPTS {
+        let dead_letter_rows = in_dead_letters().await?;
+        let (rows, hot_rows) = query(context, tenant.clone(), actor.clone()).await?;
+        // Rows that moved into or out of a dead letter meanwhile were counted twice or not at all.
+        if in_dead_letters().await? == dead_letter_rows {
+            return Ok(proto::CountRowsToDeleteResponse {
+                lake_rows: rows - hot_rows,
+                hot_rows,
+                dead_letter_rows,
+            });
+        }
+    }
+    Err(Refusal::Unavailable(
+        "the dead letters keep changing: try again".to_owned(),
+    ))
+}
+
+/// The number of rows in both tiers, and of those in the hot tier.
+async fn query(
+    context: &Context,
+    tenant: TenantId,
+    actor: Option<String>,
+) -> Result<(u64, u64), Refusal> {
     let mut sql = "SELECT count(*), count(nullif(_tier, 'lake')) FROM events".to_owned();
     if actor.is_some() {
         sql.push_str(" WHERE actor_id = $1 OR anonymous_id = $1");
@@ -61,13 +88,7 @@ pub(super) async fn count(
     let encoder = Box::<sql::ArrowStream>::default();
     let pieces = context.engine.sql_encoded(query, encoder).await?;
     let result = pieces.try_collect::<Vec<_>>().await?.concat();
-    let (rows, hot_rows) = counts(&result)
-        .ok_or_else(|| Refusal::Internal("the count has no readable result".to_owned()))?;
-    Ok(proto::CountRowsToDeleteResponse {
-        lake_rows: rows - hot_rows,
-        hot_rows,
-        dead_letter_rows,
-    })
+    counts(&result).ok_or_else(|| Refusal::Internal("the count has no readable result".to_owned()))
 }
 
 fn counts(arrow_ipc: &[u8]) -> Option<(u64, u64)> {
