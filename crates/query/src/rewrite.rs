@@ -14,6 +14,7 @@ pub(crate) mod projections;
 mod subqueries;
 mod times;
 pub(crate) mod top_groups;
+pub(crate) mod unions;
 pub(crate) mod unique_keys;
 
 use std::sync::Arc;

@@ -22,6 +22,7 @@ use futures::{TryStreamExt as _, stream};
 use watershed_memory::Reservation;
 
 use super::{Scope, check_cancelled, width};
+use crate::rewrite::unions;
 
 /// The time after which a task lets other tasks run.
 const TIME_SLICE: Duration = Duration::from_millis(10);
@@ -71,7 +72,7 @@ fn above(plan: Plan, consumer: Consumer) -> Result<Plan> {
         input.name(),
         "UnionExec" | "CooperativeExec" | "CoalescePartitionsExec"
     );
-    if only_forwards && matches!(consumer, Consumer::Passes) {
+    if only_forwards && matches!(consumer, Consumer::Passes) && !unions::is_uneven(input.as_ref()) {
         return Ok(input);
     }
     Ok(Arc::new(Checkpoint { input, consumer }))
@@ -158,9 +159,14 @@ impl ExecutionPlan for Checkpoint {
         context: Arc<TaskContext>,
     ) -> Result<SendableRecordBatchStream> {
         let scope = Scope::current();
+        let batch_rows = context.session_config().batch_size();
+        let mut input = self.input.execute(partition, context)?;
+        if unions::is_uneven(self.input.as_ref()) {
+            input = unions::relabel(input, self.schema());
+        }
         let batches = Batches {
-            batch_rows: context.session_config().batch_size(),
-            input: self.input.execute(partition, context)?,
+            batch_rows,
+            input,
             consumer: self.consumer,
             is_window: self.input.name().ends_with("WindowAggExec"),
             reader_bytes: self.reader_bytes(partition).unwrap_or(0),
