@@ -41,6 +41,11 @@ async fn plans_and_errors_name_files_to_operators_only() {
         assert_eq!(plan.contains("pruned"), *is_operator, "{plan}");
     }
 
+    let admin = world.client(0, &tenants_admin);
+    let steps = admin.delete_rows(Some("u1")).await.expect("deletes");
+    assert!(steps.iter().any(|step| step.rows_removed > 0), "{steps:?}");
+    assert!(steps.iter().all(|step| step.bytes_added == 0), "{steps:?}");
+
     let mut folders = vec![world.dir.path().to_owned()];
     while let Some(folder) = folders.pop() {
         for path in fs::read_dir(folder)

@@ -74,17 +74,23 @@ impl LakeService for LakeApi {
     ) -> Result<Response<proto::DeleteRowsResponse>, Status> {
         let (tenant, actor) = lake_deletion::selection(request)?;
         auth::audit_detail("actor", actor.clone());
-        let steps = self
-            .0
-            .node
-            .delete(&tenant, actor)
-            .await
-            .map_err(|error| Refusal::Unavailable(error.to_string()))?;
+        let deleted = self.0.node.delete(&tenant, actor).await;
+        let mut steps = deleted.map_err(|error| {
+            tracing::warn!(%error, "a deletion failed");
+            Refusal::Unavailable(auth::disclose("the deletion failed", error.to_string()))
+        })?;
         auth::audit_detail(
             "rows",
             steps.iter().map(|step| step.rows_removed).sum::<u64>(),
         );
         auth::audit_failure(steps.iter().map(|step| &step.failed));
+        if !auth::is_operator() {
+            // The rewritten files have the rows of other tenants too.
+            for step in &mut steps {
+                (step.bytes_removed, step.bytes_added) = (0, 0);
+                step.failed = auth::disclose("this step failed", std::mem::take(&mut step.failed));
+            }
+        }
         Ok(Response::new(proto::DeleteRowsResponse { steps }))
     }
 
