@@ -6,7 +6,7 @@ use std::thread::JoinHandle;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use rusqlite::Connection;
+use rusqlite::{Connection, ErrorCode};
 use watershed_schema::proto::BatchHeader;
 use watershed_schema::{LogRecord, Lsn, Seq};
 
@@ -276,7 +276,13 @@ impl Drop for Inner {
 /// Whether the database is empty; an error if it is neither empty nor a shard file.
 pub(crate) fn is_new(connection: &Connection) -> Result<bool, HotError> {
     let number = |name| connection.pragma_query_value(None, name, |row| row.get::<_, i32>(0));
-    let foreign = |error: rusqlite::Error| HotError::Foreign(error.to_string());
+    let foreign = |error: rusqlite::Error| match error.sqlite_error_code() {
+        // A full disk says nothing about the file.
+        Some(ErrorCode::SystemIoFailure | ErrorCode::DiskFull) => {
+            HotError::Sqlite(format!("{error}; check the disk and its free space first"))
+        }
+        _ => HotError::Foreign(error.to_string()),
+    };
     let (id, version) = (
         number("application_id").map_err(foreign)?,
         number("user_version").map_err(foreign)?,
