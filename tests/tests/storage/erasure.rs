@@ -1,5 +1,7 @@
 //! After `lake delete`, no route delivers the rows and no file contains them.
 
+#![expect(clippy::unwrap_used, reason = "helpers of tests")]
+
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -12,14 +14,13 @@ use tokio_tungstenite::{MaybeTlsStream, WebSocketStream, connect_async};
 use watershed_client::{Filter, Start};
 use watershed_tests::cluster::Cluster;
 use watershed_tests::server::Server;
-use watershed_tests::{answered, curl, number, until};
+use watershed_tests::{answered, curl, number, pyiceberg, until};
 
 use crate::common::*;
 
 /// The deleted person's name. It sorts last, so it is also in column bounds, and LZ4 finds nothing
 /// to shorten in it.
 const MARKER: &str = "zQ7xK2vW9pL4mJ8r";
-const ZSTD_MAGIC: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
 const OTHERS: usize = 400;
 const OF_PERSON: usize = 5;
 const SETTINGS: [(&str, &str); 5] = [
@@ -63,27 +64,20 @@ fn delete(server: &Server, actor: &str) {
     watershed(0, &command, &[("WATERSHED_ENDPOINT", &server.grpc)]);
 }
 
-/// The files that contain the marker: as it is, in hexadecimal, or in a compressed page of a Parquet file.
+/// The files that contain the marker, as it is or in hexadecimal like the bounds of staged files.
 fn files_with_marker(folder: impl AsRef<Path>) -> Vec<PathBuf> {
     let hex: String = MARKER.bytes().map(|byte| format!("{byte:02x}")).collect();
     let mut grep = Command::new("grep");
     grep.args(["-rlaiF", "--exclude=reserve", "-e", MARKER, "-e", &hex]);
     let found = grep.arg(folder.as_ref()).env("LC_ALL", "C").output();
     let found = String::from_utf8(found.unwrap().stdout).unwrap();
-    let is_in_frame = |bytes: &[u8]| {
-        let mut plain = Vec::new();
-        let mut frame = zstd::Decoder::with_buffer(bytes).unwrap().single_frame();
-        drop(std::io::copy(&mut frame, &mut plain));
-        String::from_utf8_lossy(&plain).contains(MARKER)
-    };
-    let is_in_page = |path: &PathBuf| {
-        let bytes = std::fs::read(path).unwrap_or_default();
-        let mut starts = (0..bytes.len()).filter(|at| bytes[*at] == ZSTD_MAGIC[0]);
-        starts.any(|at| bytes[at..].starts_with(&ZSTD_MAGIC) && is_in_frame(&bytes[at..]))
-    };
-    let parquet = parquet_files(folder.as_ref().to_str().unwrap());
-    let compressed = parquet.into_iter().filter(is_in_page);
-    found.lines().map(PathBuf::from).chain(compressed).collect()
+    found.lines().map(PathBuf::from).collect()
+}
+
+/// The files that contain the marker once Parquet and Avro are decoded.
+fn decoded_with_marker(folder: &str) -> Vec<PathBuf> {
+    let found = pyiceberg::run("find_in_files.py", [folder.as_ref(), MARKER.as_ref()]);
+    serde_json::from_value(found).unwrap()
 }
 
 async fn until_scrubbed(folder: impl AsRef<Path>) {
@@ -125,7 +119,7 @@ impl Socket {
         }
     }
 
-    /// The names in the next window of a live query.
+    /// The rows of the next window of a live query.
     async fn window(&mut self) -> Value {
         self.next("rows").await["rows"].take()
     }
@@ -222,7 +216,7 @@ async fn deleted_person_is_on_no_route_and_in_no_file() {
         Socket::subscribe(&server, json!({ "sql": BY_NAME, "every": "1h" })).await;
     watershed(0, &["backup", &before, "--endpoint", &server.grpc], &[]);
     for folder in [format!("{data}/lake"), before] {
-        let found = files_with_marker(&folder);
+        let found = decoded_with_marker(&folder);
         let kinds: BTreeSet<_> = found
             .iter()
             .filter_map(|path| path.extension()?.to_str())
@@ -242,8 +236,12 @@ async fn deleted_person_is_on_no_route_and_in_no_file() {
     assert_only_others(&open_window.window().await);
     assert_not_delivered(&server).await;
 
-    until_scrubbed(format!("{data}/shards")).await;
+    until_scrubbed(&data).await;
     server.kill();
+    for folder in [&data, &after] {
+        let found = [files_with_marker(folder), decoded_with_marker(folder)].concat();
+        assert!(found.is_empty(), "{found:?}");
+    }
     let server = start(&data, &SETTINGS);
     assert_not_delivered(&server).await;
     assert_eq!(post(&server, &events("successor", "New")).await, OTHERS);

@@ -1,5 +1,7 @@
 //! The deduplication window, and the responses that report duplicates.
 
+#![expect(clippy::unwrap_used, reason = "helpers of tests")]
+
 use std::path::Path;
 
 use prost::Message as _;
@@ -77,10 +79,10 @@ async fn replica_that_caught_up_by_a_snapshot_recognises_retries() {
     let mut cluster = Cluster::start_with(root.path("").as_ref(), 3, &[("WATERSHED_SHARDS", "4")]);
     cluster.settled(0).await;
     cluster.kill(2);
-    let tenants = "a b c d e f g h i j k l m n o p".split(' ');
+    let tenants = || "a b c d e f g h i j k l m n o p".split(' ');
     let send_all = async |server: &Server| {
         let exporter = Exporter::connect(&server.grpc).await;
-        for tenant in tenants.clone() {
+        for tenant in tenants() {
             let exporter = exporter.clone().with_tenant(tenant);
             exporter.until_taken(spans(0, 5)).await;
         }
@@ -107,7 +109,7 @@ async fn replica_that_caught_up_by_a_snapshot_recognises_retries() {
     })
     .await;
     send_all(cluster.node(2)).await;
-    for tenant in tenants.clone() {
+    for tenant in tenants() {
         assert_eq!(stored(cluster.node(2), tenant).await, (0..5).collect());
     }
 }
