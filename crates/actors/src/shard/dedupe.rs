@@ -249,6 +249,14 @@ impl Dedupe {
         }
     }
 
+    /// The part of `ids` before `end`, without ticks, so that it does not change from one backup to the next.
+    pub(crate) fn for_backup(ids: &RecentIds, end: Seq) -> RecentIds {
+        RecentIds {
+            ticks: Vec::new(),
+            ..Self::import(ids, end).export(Lsn(0), end, u64::MAX)
+        }
+    }
+
     /// The exported ids before `end`.
     pub(crate) fn import(ids: &RecentIds, end: Seq) -> Self {
         let mut runs = ids.owners.as_chunks::<RUN_BYTES>().0.iter().map(|run| {

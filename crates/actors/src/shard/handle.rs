@@ -18,6 +18,7 @@ use watershed_schema::proto::{
 };
 use watershed_schema::{EntryKind, EventBatch, NodeId, Positions, Seq, ShardId, proto};
 
+use super::dedupe::Dedupe;
 use super::erasure::Lease;
 use super::error::{AppendError, ReadError};
 use super::machine::ACCEPTED;
@@ -386,18 +387,19 @@ impl ShardHandle {
         ))
     }
 
-    /// The ids by which it recognises retries, at least those of the last [`Self::read_index`].
+    /// The remembered ids before `end`, which is not beyond the last [`Self::read_index`].
     ///
     /// # Errors
     /// [`ReadError`].
-    pub async fn recent_ids(&self) -> Result<proto::RecentIds, ReadError> {
+    pub async fn recent_ids(&self, end: Seq) -> Result<proto::RecentIds, ReadError> {
         if let Some(replica) = self.here()
             && replica.erased() >= self.erasure().await?
         {
-            return Ok(replica.recent_ids());
+            return Ok(Dedupe::for_backup(&replica.recent_ids(), end));
         }
         let attempt = |leader, left| self.call(leader, Method::RecentIds, Bytes::new(), left);
-        Ok(self.of_leader(attempt).await?.ids.unwrap_or_default())
+        let ids = self.of_leader(attempt).await?.ids.unwrap_or_default();
+        Ok(Dedupe::for_backup(&ids, end))
     }
 
     /// Repeats a read until the leader answers it.

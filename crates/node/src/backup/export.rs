@@ -233,7 +233,7 @@ impl Job {
                 }
             }
         }
-        let ids = shard.recent_ids().await?.encode_to_vec();
+        let ids = shard.recent_ids(from).await?.encode_to_vec();
         Ok(manifest::Shard {
             from_seq: from.0,
             to_seq_exclusive: next.0,
