@@ -188,7 +188,7 @@ async fn elements_of_in_are_computed_for_each_row() {
         cases.map(|(test, count)| (format!("SELECT count(*) FROM events WHERE {test}"), count));
     let cases = Vec::from_iter(cases.iter().map(|(sql, count)| (sql.as_str(), *count)));
     in_both_tiers(&Vec::from_iter((0..30).map(event)), |node| {
-        node.expect_rows(&cases)
+        node.expect_rows(&cases);
     })
     .await;
 }

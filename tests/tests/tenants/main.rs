@@ -21,6 +21,7 @@ use requests::Grammar;
 use world::World;
 
 /// `TENANTS_SEED` and `TENANTS_REQUESTS` select other and longer runs.
+#[expect(clippy::disallowed_methods, reason = "a setting of the test")]
 fn setting(name: &str, default: u64) -> u64 {
     std::env::var(name).map_or(default, |value| value.parse().expect("a number"))
 }
