@@ -151,7 +151,7 @@ impl Tokens {
 
 /// The bytes of a token, and the positions after the events that its text names as consumed.
 fn from_text(token: &[u8]) -> Result<(Cow<'_, [u8]>, Vec<Cursor>), StreamError> {
-    // Both versions begin with this letter in base64.
+    // Both versions begin with `A` in base64.
     let Some(text) = str::from_utf8(token)
         .ok()
         .filter(|text| text.starts_with('A'))
