@@ -176,7 +176,7 @@ impl SqliteCatalog {
         let metadata = built.metadata;
         let next = MetadataLocation::from_str(&previous)?
             .with_next_version()
-            .with_new_metadata(&metadata);
+            .try_with_new_metadata(&metadata)?;
         metadata.write_to(&self.io, &next).await?;
         self.swap(ident, previous, next.to_string()).await?;
         if deletes_metadata(&metadata) {
@@ -353,12 +353,11 @@ impl Catalog for SqliteCatalog {
                 ident.name()
             )
         };
-        let location = creation.location.clone().unwrap_or_else(default);
-        creation.location = Some(location.clone());
+        creation.location.get_or_insert_with(default);
         let metadata = TableMetadataBuilder::from_table_creation(creation)?
             .build()?
             .metadata;
-        let at = MetadataLocation::new_with_metadata(location, &metadata);
+        let at = MetadataLocation::try_new_with_metadata(&metadata)?;
         metadata.write_to(&self.io, &at).await?;
         self.insert(&ident, at.to_string()).await?;
         self.table(&ident, metadata, at.to_string())

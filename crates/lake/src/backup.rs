@@ -133,7 +133,7 @@ impl Export {
     /// # Errors
     /// When the storage fails.
     pub async fn files(&self, manifest: &ManifestFile) -> Result<Vec<ExportedFile>, LakeError> {
-        let loaded = manifest.load_manifest(self.pinned.table.file_io()).await?;
+        let loaded = self.pinned.table.manifest_reader().read(manifest).await?;
         let live = loaded.entries().iter().filter(|entry| entry.is_alive());
         let location = self.pinned.table.metadata().location();
         let files = live.map(|entry| {

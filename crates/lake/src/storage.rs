@@ -256,7 +256,7 @@ impl Storage for ObjectStorage {
     async fn write(&self, path: &str, bytes: Bytes) -> Result<()> {
         let mut writer = self.writer(path).await?;
         writer.write(bytes).await?;
-        writer.close().await
+        writer.close().await.map(drop)
     }
 
     async fn writer(&self, path: &str) -> Result<Box<dyn FileWrite>> {

@@ -217,10 +217,7 @@ impl World {
             .load()
             .await;
         for manifest in list.expect("reads").entries() {
-            let manifest = manifest
-                .load_manifest(table.file_io())
-                .await
-                .expect("reads");
+            let manifest = table.manifest_reader().read(manifest).await.expect("reads");
             for entry in manifest.entries().iter().filter(|entry| entry.is_alive()) {
                 let pair = entry
                     .sequence_number()

@@ -127,7 +127,7 @@ impl Pinned {
                 missing.insert(manifest.manifest_path.clone());
                 continue;
             }
-            let loaded = manifest.load_manifest(self.table.file_io()).await?;
+            let loaded = self.table.manifest_reader().read(manifest).await?;
             let files = loaded
                 .entries()
                 .iter()

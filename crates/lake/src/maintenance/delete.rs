@@ -110,8 +110,9 @@ async fn hits(
     for manifest in live::manifests(table).await? {
         fit::check_deletes(&manifest)?;
         let spec = spec_of(table, &manifest)?;
-        for entry in manifest
-            .load_manifest(table.file_io())
+        for entry in table
+            .manifest_reader()
+            .read(&manifest)
             .await?
             .entries()
             .iter()

@@ -72,7 +72,7 @@ pub(crate) async fn has_remains(table: &Table, tenant: &str) -> Result<bool, Lak
     }
     let list = table.manifest_list_reader(current).load().await?;
     for manifest in list.entries().iter().filter(|one| one.has_deleted_files()) {
-        let loaded = manifest.load_manifest(table.file_io()).await?;
+        let loaded = table.manifest_reader().read(manifest).await?;
         if loaded.entries().iter().any(|entry| has_stale_bounds(entry)) {
             return Ok(true);
         }

@@ -41,8 +41,8 @@ pub(crate) async fn files(
     mut each: impl FnMut(&str),
 ) -> Result<(), LakeError> {
     let manifests: Vec<_> = manifests.into_iter().cloned().collect();
-    let io = table.file_io();
-    let load = |manifest: ManifestFile| async move { manifest.load_manifest(io).await };
+    let load =
+        |manifest: ManifestFile| async move { table.manifest_reader().read(&manifest).await };
     let mut loaded = stream::iter(manifests).map(load).buffer_unordered(READS);
     while let Some(manifest) = loaded.try_next().await? {
         manifest

@@ -111,7 +111,7 @@ async fn snapshot(
     let mut rewritten = Manifests::new(table, written, id);
     for manifest in affected {
         let spec = spec_of(table, manifest)?;
-        let (mut entries, _) = manifest.load_manifest(table.file_io()).await?.into_parts();
+        let (mut entries, _) = table.manifest_reader().read(manifest).await?.into_parts();
         entries.retain(|entry| entry.is_alive());
         let reads: Vec<_> = (entries.iter().map(|entry| entry.data_file()))
             .filter(|file| is_repairable(file) && !corrections.contains_key(file.file_path()))

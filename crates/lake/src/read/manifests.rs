@@ -119,7 +119,7 @@ impl Pinned {
             return Ok(entries);
         }
         let spec = spec_of(&self.table, manifest)?;
-        let decoded = manifest.load_manifest(self.table.file_io()).await?;
+        let decoded = self.table.manifest_reader().read(manifest).await?;
         let entries: Arc<[_]> = (decoded.entries().iter())
             .filter(|entry| entry.is_alive())
             .map(|entry| Entry::of(entry.data_file(), spec))

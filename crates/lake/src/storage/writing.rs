@@ -8,7 +8,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use bytes::Bytes;
 use iceberg::Result;
-use iceberg::io::FileWrite;
+use iceberg::io::{FileMetadata, FileWrite};
 use object_store::buffered::BufWriter;
 use object_store::path::Path;
 use tokio::io::AsyncWriteExt;
@@ -27,6 +27,7 @@ pub(super) struct Writer {
     key: Path,
     is_local: bool,
     upload: BufWriter,
+    size: u64,
     guard: Option<Arc<dyn Guard>>,
 }
 
@@ -39,6 +40,7 @@ impl Writer {
             .with_max_concurrency(PARTS_IN_FLIGHT);
         Self {
             upload,
+            size: 0,
             key,
             is_local: bucket.is_none(),
             guard,
@@ -50,20 +52,22 @@ impl Writer {
 impl FileWrite for Writer {
     async fn write(&mut self, bytes: Bytes) -> Result<()> {
         check(self.guard.clone()).await?;
+        self.size += bytes.len() as u64;
         self.upload
             .put(bytes)
             .await
             .map_err(|error| failed(self.key.as_ref(), error))
     }
 
-    async fn close(&mut self) -> Result<()> {
+    async fn close(&mut self) -> Result<FileMetadata> {
         check(self.guard.clone()).await?;
         self.upload
             .shutdown()
             .await
             .map_err(|error| failed(self.key.as_ref(), error))?;
+        let written = FileMetadata { size: self.size };
         if !self.is_local {
-            return Ok(());
+            return Ok(written);
         }
         check(self.guard.clone()).await?;
         let path = PathBuf::from(format!("/{}", self.key));
@@ -71,7 +75,8 @@ impl FileWrite for Writer {
         synced
             .map_err(io::Error::other)
             .flatten()
-            .map_err(|error| failed(self.key.as_ref(), error))
+            .map_err(|error| failed(self.key.as_ref(), error))?;
+        Ok(written)
     }
 }
 

@@ -345,7 +345,8 @@ impl Repository {
         let mut file = table.table.file_io().new_output(path)?.writer().await?;
         self.stream("files", name, async |part| Ok(file.write(part).await?))
             .await?;
-        Ok(file.close().await?)
+        file.close().await?;
+        Ok(())
     }
 
     async fn stream(

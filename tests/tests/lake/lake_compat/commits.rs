@@ -98,6 +98,7 @@ async fn uploads_obey_retry_after_and_leave_no_parts() {
             writer
                 .close()
                 .await
+                .map(drop)
                 .expect_err("the second part is refused");
         }
         drop(writer);

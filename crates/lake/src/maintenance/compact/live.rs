@@ -58,7 +58,7 @@ pub(crate) async fn small_files(
         if manifest.partition_spec_id != spec.spec_id() {
             continue;
         }
-        for entry in manifest.load_manifest(table.file_io()).await?.entries() {
+        for entry in table.manifest_reader().read(&manifest).await?.entries() {
             let file = entry.data_file();
             let is_small = file.file_size_in_bytes() < bytes_below
                 && file.file_format() == DataFileFormat::Parquet;
@@ -76,7 +76,7 @@ pub(crate) async fn holds_any(table: &Table, paths: &BTreeSet<String>) -> Result
         if paths.contains(&manifest.manifest_path) {
             return Ok(true);
         }
-        let manifest = manifest.load_manifest(table.file_io()).await?;
+        let manifest = table.manifest_reader().read(&manifest).await?;
         if manifest
             .entries()
             .iter()

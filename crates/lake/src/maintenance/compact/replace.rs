@@ -153,7 +153,7 @@ impl<'a> Replacement<'a> {
     ) -> Result<Vec<ManifestFile>, LakeError> {
         let (mut kept, mut rewritten) = (Vec::new(), Manifests::new(self.table, self.written, id));
         for manifest in live::manifests(self.table).await? {
-            let entries = manifest.load_manifest(self.table.file_io()).await?;
+            let entries = self.table.manifest_reader().read(&manifest).await?;
             let alive = entries.entries().iter().filter(|entry| entry.is_alive());
             let is_stale = manifest.content == ManifestContentType::Data
                 && (entries.entries().iter()).any(|entry| erasure::has_stale_bounds(entry));

@@ -24,8 +24,9 @@ pub(crate) async fn add(world: &World) {
         .expect("reads")
         .entries()
         .to_vec();
-    let first = manifests[0]
-        .load_manifest(io)
+    let first = table
+        .manifest_reader()
+        .read(&manifests[0])
         .await
         .expect("reads")
         .entries()[0]
