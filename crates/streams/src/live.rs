@@ -36,8 +36,6 @@ use crate::{PASSED_OVER_MAX, Streams, Tokens};
 use place::ResumePoints;
 use start::Origin;
 
-pub(crate) use place::{LivePlace, ShardPlace};
-
 /// The time between checks of the wall clock.
 const TICK: Duration = Duration::from_millis(100);
 

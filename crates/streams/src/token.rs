@@ -16,7 +16,6 @@ use watershed_schema::{Seq, ShardId};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::error::StreamError;
-use crate::live::{LivePlace, ShardPlace};
 
 const VERSION: u8 = 1;
 /// Of a live query.
@@ -29,6 +28,26 @@ const SHARD_BYTES: usize = 2 + 2 * 8;
 const TEXT_BYTES_MAX: usize = 64 << 10;
 const OTHER_VERSION: &str =
     "not a token of this version, or of a live query for events, or the other way round";
+
+/// The content of the token of a live query.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct LivePlace {
+    /// Windows that begin before are closed.
+    pub(crate) closed_us: i64,
+    /// Events so far that came after their window was closed, and those that no tier has any longer.
+    pub(crate) late: u64,
+    pub(crate) lost: u64,
+    pub(crate) shards: Vec<ShardPlace>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct ShardPlace {
+    pub(crate) shard: ShardId,
+    /// From here on events are read again.
+    pub(crate) from: Seq,
+    /// Events before were read.
+    pub(crate) read: Seq,
+}
 
 /// Writes and reads the tokens of a cluster. Cheap to clone.
 #[derive(Clone, Debug)]

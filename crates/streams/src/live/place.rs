@@ -9,28 +9,10 @@ use std::ops::Range;
 
 use watershed_schema::{Seq, ShardId};
 
+use crate::token::{LivePlace, ShardPlace};
+
 /// The number of windows whose first events are tracked. Beyond it, the oldest two are merged.
 const WINDOWS_MAX: usize = 4_096;
-
-/// The content of a resume token.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct LivePlace {
-    /// Windows that begin before are closed.
-    pub(crate) closed_us: i64,
-    /// Events so far that came after their window was closed, and those that no tier has any longer.
-    pub(crate) late: u64,
-    pub(crate) lost: u64,
-    pub(crate) shards: Vec<ShardPlace>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct ShardPlace {
-    pub(crate) shard: ShardId,
-    /// From here on events are read again.
-    pub(crate) from: Seq,
-    /// Events before were read.
-    pub(crate) read: Seq,
-}
 
 /// The read position of each shard, and the first events of the open windows.
 #[derive(Debug)]

@@ -12,10 +12,11 @@ use watershed_query::{LiveLimits, LiveQuery, Windows};
 use watershed_schema::proto::subscribe_request::Start;
 use watershed_schema::{ShardId, TenantId, proto};
 
-use super::place::{LivePlace, ResumePoints, ShardPlace};
+use super::place::ResumePoints;
 use super::{EventTime, Live, LiveRequest, TICK, micros};
 use crate::error::StreamError;
 use crate::pace::Pace;
+use crate::token::{LivePlace, ShardPlace};
 use crate::{Streams, hash};
 
 /// Shortest and longest window.
