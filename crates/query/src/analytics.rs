@@ -3,21 +3,19 @@
 //! Requests are the messages of `analytics.proto`. A client's text becomes a literal or, for conditions, an
 //! expression, never a part of SQL.
 
-pub(crate) mod attempt;
-pub(crate) mod calendar;
-pub(crate) mod cohort;
-pub(crate) mod duration;
+mod cohort;
 pub(crate) mod facets;
 mod field;
 mod filter;
-pub(crate) mod funnel;
+mod funnel;
 pub(crate) mod paths;
 mod range;
-pub(crate) mod ratio;
-pub(crate) mod run;
-pub(crate) mod source;
+mod ratio;
+mod run;
+mod source;
+mod states;
 mod step;
-pub(crate) mod track;
+mod track;
 
 use futures::future::BoxFuture;
 use watershed_schema::proto::analytics_request::Question;

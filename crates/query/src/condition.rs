@@ -19,8 +19,12 @@ use watershed_memory::Reservation;
 use watershed_schema::arrow::{ColumnsBuilder, schema_of};
 use watershed_schema::{Column, Row, Seq, ShardId};
 
-use crate::isolation::{Scope, batch_size, check_cancelled};
-use crate::{QueryError, guard, rewrite, session};
+use crate::QueryError;
+use crate::limits::{batch_size, expansion};
+use crate::runtime::{Scope, check_cancelled};
+use crate::semantics::ids;
+use crate::session;
+use crate::sql::guard;
 
 /// Longest text of a condition, bytes.
 const TEXT_BYTES_MAX: usize = 8 << 10;
@@ -56,7 +60,7 @@ impl Condition {
         let memory = Scope::current()
             .reserve(COMPILED_BYTES * text.len())
             .map_err(|error| located(&error))?;
-        let context = session::for_streams();
+        let context = session::for_streams().map_err(QueryError::internal)?;
         let expression = planned(text, &context, &described(Column::ALL)?)?;
         let columns: Vec<_> = Column::ALL
             .iter()
@@ -65,7 +69,7 @@ impl Condition {
             .collect();
         let compile = || {
             let with_ids = expression.clone().transform_up(|mut part| {
-                rewrite::ids::ignore_case(&mut part);
+                ids::ignore_case(&mut part);
                 Ok(Transformed::yes(part))
             })?;
             let schema = Arc::new(DFSchema::try_from(schema_of(&columns))?);
@@ -74,7 +78,7 @@ impl Condition {
                 schema: Arc::clone(&schema),
             });
             let filter = LogicalPlan::Filter(Filter::try_new(expression, Arc::new(rows))?);
-            rewrite::expanded_nodes(&filter)?;
+            expansion::expanded_nodes(&filter)?;
             let state = context.state();
             let filter =
                 state

@@ -1,6 +1,8 @@
 //! The query engine of a node, and its limits.
 
-use std::sync::{Arc, LazyLock};
+mod running;
+
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::Semaphore;
@@ -8,7 +10,8 @@ use tokio_util::sync::CancellationToken;
 use watershed_lake::Lake;
 use watershed_memory::MemoryBudget;
 
-use crate::history::Allowances;
+use crate::limits::allowance::Allowances;
+use crate::runtime::cores;
 use crate::{HotTier, Progress};
 
 /// The default number of queries that run at once, for each core.
@@ -115,11 +118,4 @@ impl Engine {
     pub fn shut_down(&self) {
         self.shutdown.cancel();
     }
-}
-
-pub(crate) fn cores() -> usize {
-    // Each call of `available_parallelism` reads several cgroup files.
-    static CORES: LazyLock<usize> =
-        LazyLock::new(|| std::thread::available_parallelism().map_or(1, usize::from));
-    *CORES
 }

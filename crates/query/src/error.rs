@@ -1,9 +1,7 @@
 //! Why a query is refused or fails.
 
-pub(crate) mod messages;
 mod search;
 
-use datafusion::error::DataFusionError;
 use watershed_lake::LakeError;
 use watershed_memory::Exhausted;
 
@@ -150,64 +148,4 @@ impl QueryError {
     pub(crate) fn internal(cause: impl std::fmt::Display) -> Self {
         Self::Internal(cause.to_string())
     }
-
-    /// An error that the client's `text` caused, with its position if that is known.
-    pub(crate) fn in_text(error: &DataFusionError, text: &str) -> Self {
-        let message = messages::of(error, text);
-        let span = error.diagnostic().and_then(|diagnostic| diagnostic.span);
-        match span.filter(|_| !message.contains(" at Line: ")) {
-            Some(span) => Self::sql(format!(
-                "{message} (at Line: {}, Column: {})",
-                span.start.line, span.start.column
-            )),
-            None => Self::sql(message),
-        }
-    }
-
-    pub(crate) fn of(error: DataFusionError, memory_bytes: usize) -> Self {
-        Self::classify(&error, memory_bytes, "")
-    }
-
-    /// Decides whether the statement `sql` or the node is at fault.
-    pub(crate) fn classify(error: &DataFusionError, memory_bytes: usize, sql: &str) -> Self {
-        let message = messages::of(error, sql);
-        match error.find_root() {
-            DataFusionError::External(inner)
-                if let Some(hot) = inner.downcast_ref::<HotTierError>() =>
-            {
-                Self::Hot(hot.clone())
-            }
-            DataFusionError::External(inner)
-                if let Some(search) = inner.downcast_ref::<SearchIncomplete>() =>
-            {
-                Self::SearchIncomplete(search.clone())
-            }
-            DataFusionError::ResourcesExhausted(_) => Self::Memory {
-                limit: memory_bytes,
-                message: "sorting, joining or grouping holds too much".to_owned(),
-            },
-            DataFusionError::SQL(..)
-            | DataFusionError::Plan(_)
-            | DataFusionError::SchemaError(..)
-            | DataFusionError::NotImplemented(_)
-            | DataFusionError::Configuration(_)
-            | DataFusionError::Execution(_)
-            | DataFusionError::ArrowError(..) => Self::sql(message),
-            _ if is_caused_by_sql(error) => Self::sql(message),
-            _ => Self::Internal(message),
-        }
-    }
-}
-
-/// Recognizes mistakes in SQL that DataFusion reports as internal, external or Parquet errors.
-fn is_caused_by_sql(error: &DataFusionError) -> bool {
-    let text = error.to_string();
-    let marks = [
-        "regex parse error",
-        "Compiled regex exceeds",
-        "Regular expression did not compile",
-        "Error evaluating filter predicate",
-        "type_coercion\n",
-    ];
-    marks.iter().any(|mark| text.contains(mark))
 }

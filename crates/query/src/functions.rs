@@ -1,34 +1,32 @@
 //! SQL functions of our own, in every session of the engine.
 
 mod arena;
-pub(crate) mod bounded;
-mod checked_sum;
+pub(crate) mod calendar;
 mod cohort_retention;
 mod constants;
 pub(crate) mod contains;
-pub(crate) mod dates;
+pub(crate) mod duration;
 mod exact_sum;
-pub(crate) mod frames;
 mod has_word;
-mod internal;
+pub(crate) mod internal;
 mod json_get;
 mod json_syntax;
 pub(crate) mod pattern;
 pub(crate) mod percentile;
 mod single;
-mod time_bucket;
+pub(crate) mod time_bucket;
 pub(crate) mod value_counts;
-mod window_funnel;
+pub(crate) mod window_funnel;
 
 use std::sync::{Arc, LazyLock};
 
+use datafusion::execution::{SessionStateBuilder, SessionStateDefaults};
 use datafusion::functions::math::signum;
 use datafusion::logical_expr::{AggregateUDF, ScalarUDF};
 use datafusion::prelude::SessionContext;
 
 pub(crate) use cohort_retention::{CohortRetention, CohortRule};
 pub(crate) use internal::Internal;
-pub(crate) use json_syntax::JsonOperators;
 pub(crate) use window_funnel::WindowFunnel;
 
 /// Text of a value inside a JSON text.
@@ -43,17 +41,24 @@ pub(crate) static TIME_BUCKET: LazyLock<Arc<ScalarUDF>> =
 pub(crate) static EXACT_SUM: LazyLock<Arc<AggregateUDF>> =
     LazyLock::new(|| Arc::new(exact_sum::function()));
 
-/// Replaces `sum` of integers.
-pub(crate) static CHECKED_SUM: LazyLock<Arc<AggregateUDF>> =
-    LazyLock::new(|| Arc::new(checked_sum::CheckedSum::default().into()));
-
 static WINDOW_FUNNEL: LazyLock<Arc<AggregateUDF>> =
     LazyLock::new(|| Arc::new(WindowFunnel::for_sql().into()));
 static COHORT_RETENTION: LazyLock<Arc<AggregateUDF>> =
     LazyLock::new(|| Arc::new(CohortRetention::for_sql().into()));
 
-/// Makes them known to a session.
-pub(crate) fn register(session: &SessionContext) {
+/// A session with DataFusion's functions and ours. It has no file formats: SQL cannot use them, and
+/// they enlarge the binary.
+pub(crate) fn session(state: SessionStateBuilder) -> SessionContext {
+    let mut planners = SessionStateDefaults::default_expr_planners();
+    planners.insert(0, Arc::new(json_syntax::JsonOperators));
+    let state = state
+        .with_expr_planners(planners)
+        .with_scalar_functions(SessionStateDefaults::default_scalar_functions())
+        .with_higher_order_functions(SessionStateDefaults::default_higher_order_functions())
+        .with_aggregate_functions(SessionStateDefaults::default_aggregate_functions())
+        .with_window_functions(SessionStateDefaults::default_window_functions())
+        .with_table_function_list(SessionStateDefaults::default_table_functions());
+    let session = SessionContext::new_with_state(state.build());
     for function in [
         &JSON_GET,
         &JSON_NUMBER,
@@ -68,13 +73,14 @@ pub(crate) fn register(session: &SessionContext) {
     for function in [&EXACT_SUM, &WINDOW_FUNNEL, &COHORT_RETENTION] {
         session.register_udaf(function.as_ref().clone());
     }
+    session
 }
 
 /// The names of all SQL functions, sorted.
 #[must_use]
 pub fn function_names() -> &'static [String] {
     static NAMES: LazyLock<Vec<String>> = LazyLock::new(|| {
-        let state = crate::session::for_streams().state();
+        let state = session(SessionStateBuilder::new()).state();
         let names = state
             .scalar_functions()
             .keys()

@@ -8,7 +8,6 @@
 //! A snapshot is held for half a minute; if its files are gone, the rest is read from a newer one.
 //! Neither it nor the buffer sees a later deletion, so a stream starts a new [`History`] after one.
 
-mod allowance;
 mod files;
 mod gather;
 mod kept;
@@ -22,13 +21,13 @@ use tokio::time::Instant;
 use watershed_lake::{FileOfView, Lake, ShardRows, View};
 use watershed_schema::{Column, Seq};
 
+use crate::limits::allowance::Allowances;
 use crate::{Engine, QueryError};
 use files::Reader;
 use gather::Gather;
 use kept::Kept;
 use page::Page;
 
-pub(crate) use allowance::Allowances;
 pub use page::HistoryStep;
 
 /// The time for which a snapshot is held; deletions and compactions are seen afterwards.

@@ -1,8 +1,14 @@
 //! SQL over the hot tier and the lake as one table.
 //!
-//! A statement passes through `syntax` (parser, complexity), `guard` (read-only), `rewrite`
-//! (corrections of DataFusion) and `session` (planning), and runs in `isolation`. Hot rows come
-//! through the [`HotTier`] trait; this crate does not know where they are stored.
+//! Each module uses only those that are listed after it:
+//!
+//! * requests: `analytics`, `live`, `condition`, `history`, `lookup`, `sql`, `search`, `engine`
+//! * planning: `session`, `optimizer`, `scan`
+//! * changes to DataFusion: `limits`, `upstream` (its defects), `semantics` (our rules),
+//!   `messages`, `functions`
+//! * shared by all: `runtime`, `plans`, `encode`, `error`, `optimization`, `progress`, `hot`
+//!
+//! Hot rows come through the [`HotTier`] trait; this crate does not know where they are stored.
 //!
 //! **Invariant:** the tails of the hot tier are read before the lake's snapshots are pinned. Rows
 //! below the watermark come from the lake, all others from the hot tier. Both scans return the
@@ -10,55 +16,36 @@
 
 mod analytics;
 mod condition;
-mod dictionaries;
-mod distinct;
+mod encode;
 mod engine;
 mod error;
-mod events;
-mod explain;
 mod functions;
-mod guard;
 mod history;
 mod hot;
-mod hot_scan;
-mod isolation;
-mod lake_counts;
-mod lake_files;
-mod lake_rows;
-mod lake_scan;
+mod limits;
 mod live;
 mod lookup;
-mod origin;
-mod params;
-mod parquet_writer;
-mod predicates;
+mod messages;
+mod optimizer;
+mod plans;
 mod progress;
-mod remote;
-mod rewrite;
-mod row_hashes;
+mod runtime;
+mod scan;
 mod search;
+mod semantics;
 mod session;
-mod shard_scan;
-mod single_phase;
 mod sql;
-mod syntax;
-mod table;
-mod time_buckets;
-mod time_travel;
-mod time_units;
+mod upstream;
 
 pub use analytics::facets::{FacetsRequest, FacetsResponse};
 pub use analytics::paths::PathsRequest;
 pub use condition::Condition;
 pub use engine::{Engine, Limits};
-pub use error::SearchIncomplete;
-pub use error::{ErrorKind, QueryError};
+pub use error::{ErrorKind, QueryError, SearchIncomplete};
 pub use functions::function_names;
 pub use history::{History, HistoryStep};
 pub use hot::{HotHead, HotPage, HotRange, HotRequest, HotTier, HotTierError, HotTimeBounds};
 pub use live::{LiveLimits, LiveQuery, Windows};
 pub use lookup::Lookup;
-pub use params::Param;
-pub use parquet_writer::ParquetWriter;
 pub use progress::Progress;
-pub use sql::{Encoder, Rows, SqlQuery};
+pub use sql::{Encoder, Param, ParquetWriter, Rows, SqlQuery};

@@ -19,7 +19,7 @@ use arrow::datatypes::{SchemaRef, TimestampMicrosecondType};
 use watershed_memory::Reservation;
 use watershed_schema::{Column, Row, Seq, ShardId};
 
-use crate::isolation::Scope;
+use crate::runtime::Scope;
 use crate::{QueryError, condition};
 use compile::internal;
 use window::Window;

@@ -18,11 +18,13 @@ use watershed_memory::{Purpose, Reservation};
 use watershed_schema::arrow::{ColumnsBuilder, schema_of};
 use watershed_schema::{Column, Row, Seq, TenantId, Value, key_hash, proto, wire};
 
-use crate::isolation::{Attempts, Scope, batch_size};
-use crate::predicates::Predicates;
-use crate::session::Executable;
-use crate::table::Events;
-use crate::{Engine, HotRange, HotRequest, Limits, QueryError, events, lake_scan};
+use crate::limits::batch_size;
+use crate::runtime::{Attempts, Scope, cores};
+use crate::scan::events::Events;
+use crate::scan::lake;
+use crate::scan::predicates::Predicates;
+use crate::session::{self, Executable};
+use crate::{Engine, HotRange, HotRequest, Limits, QueryError, encode};
 
 /// The field number of `GetTraceResponse.events`.
 const EVENTS_FIELD: u32 = 1;
@@ -143,16 +145,16 @@ impl Engine {
         let filter = [col(wanted.column.name()).eq(lit(wanted.id))];
         let (predicates, schema) = (Predicates::of(&filter), schema_of(Column::ALL));
         let (tenant, progress) = (wanted.tenant, &events.progress);
-        let scan = |pinned| lake_scan::Scan {
+        let scan = |pinned| lake::Scan {
             pinned,
             tenant,
             predicates: &predicates,
             schema: &schema,
             progress,
         };
-        let session = self.session_context().map_err(of)?;
+        let session = session::for_queries(self.limits.memory_bytes, cores()).map_err(of)?;
         let plan: Option<Arc<dyn ExecutionPlan>> =
-            lake_scan::plan(&pinned.tables, scan, &session.state(), &filter).await?;
+            lake::plan(&pinned.tables, scan, &session.state(), &filter).await?;
         let Some(plan) = plan else { return Ok(()) };
         let mut rows = Executable {
             plan,
@@ -230,7 +232,7 @@ impl Wanted<'_> {
 
 impl Found {
     async fn add(&mut self, wanted: Wanted<'_>, rows: &RecordBatch) -> Result<(), QueryError> {
-        let encoded = events::of(wanted.tenant, rows)?;
+        let encoded = encode::of(wanted.tenant, rows)?;
         let bytes: usize = encoded
             .iter()
             .map(|event| event.len() + size_of::<Event>())

@@ -33,7 +33,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, timeout_at};
 
 use crate::SearchIncomplete;
-use crate::engine::cores;
+use crate::runtime::cores;
 use crate::session::Planner;
 use candidates::Candidates;
 use conditions::{OnError, is_caused_by_a_value};

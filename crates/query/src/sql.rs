@@ -4,6 +4,12 @@
 //! pieces through a queue of one piece, so a client that does not read stops the query. Until the
 //! first row, a query can still start again, and its error is returned in place of a result.
 
+mod explain;
+pub(crate) mod guard;
+mod params;
+mod parquet_writer;
+pub(crate) mod syntax;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,11 +28,14 @@ use tokio::time::Instant;
 use watershed_memory::{Purpose, Reservation};
 use watershed_schema::TenantId;
 
-use crate::isolation::{Attempts, Scope, threads, width};
-use crate::search;
-use crate::table::Events;
-use crate::time_travel::{EVENTS_AT, EventsAt};
-use crate::{Engine, Param, QueryError, explain, guard, params, syntax, time_units};
+use crate::runtime::{Attempts, Scope, cores, threads, width};
+use crate::scan::events::Events;
+use crate::scan::time_travel::{EVENTS_AT, EventsAt};
+use crate::semantics::time_units;
+use crate::{Engine, QueryError, search, session};
+
+pub use params::Param;
+pub use parquet_writer::ParquetWriter;
 
 /// The size of the rows in one piece of a result, unless a single row is larger.
 const PIECE_BYTES: usize = 1 << 20;
@@ -196,7 +205,7 @@ impl Engine {
         let failed = |error| self.failure(error, query);
         let is_long = query.sql.len() > LONG_TEXT_BYTES;
         let statement = threads::compute(is_long, || guard::check(&query.sql))?;
-        let session = self.session_context().map_err(failed)?;
+        let session = session::for_queries(self.limits.memory_bytes, cores()).map_err(failed)?;
         let mut state = Box::new(session.state());
         let tables = state.resolve_table_references(&statement).map_err(failed)?;
         // A statement that does not read `events` works while the hot tier is unavailable.

@@ -9,7 +9,6 @@ use datafusion::logical_expr::{AggregateUDF, Expr};
 use datafusion::prelude::{DataFrame, col};
 use watershed_schema::{Column, proto};
 
-use super::calendar::Grain;
 use super::field::actor;
 use super::range::{self, Range};
 use super::run::Analysis;
@@ -17,6 +16,7 @@ use super::source::Source;
 use super::step::{Step, any_name};
 use super::{POINTS_MAX, filter};
 use crate::QueryError;
+use crate::functions::calendar::Grain;
 use crate::functions::{CohortRetention, CohortRule};
 
 #[derive(Debug)]

@@ -7,8 +7,8 @@ use watershed_schema::{Column, Kind};
 
 use super::FIELD_BYTES_MAX;
 use crate::QueryError;
-use crate::error::messages::closest;
 use crate::functions::{JSON_GET, JSON_NUMBER};
+use crate::messages::closest;
 
 /// Payloads that a path may begin with.
 const PAYLOADS: [Column; 5] = [

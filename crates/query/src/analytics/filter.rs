@@ -4,7 +4,8 @@ use datafusion::logical_expr::Expr;
 
 use super::source::Source;
 use super::{FILTER_BYTES_MAX, FILTERS_MAX};
-use crate::{QueryError, condition, guard};
+use crate::sql::guard;
+use crate::{QueryError, condition};
 
 /// Checks what can be checked without a session. `what` is the field of the request.
 pub(crate) fn check(what: &str, filters: &[String]) -> Result<Vec<String>, QueryError> {

@@ -9,16 +9,16 @@ use datafusion::logical_expr::{AggregateUDF, Expr};
 use datafusion::prelude::{DataFrame, col};
 use watershed_schema::{Column, proto};
 
-use super::attempt::{Mode, Rules, STEPS_MAX, Window};
 use super::field::{Field, actor};
 use super::range::Range;
 use super::run::Analysis;
 use super::source::Source;
 use super::step::{Step, any_name};
-use super::{POINTS_MAX, duration, filter};
+use super::{POINTS_MAX, filter};
 use crate::QueryError;
-use crate::functions::WindowFunnel;
 use crate::functions::percentile::percentile;
+use crate::functions::window_funnel::attempt::{Mode, Rules, STEPS_MAX, Window};
+use crate::functions::{WindowFunnel, duration};
 
 #[derive(Debug)]
 pub(crate) struct Funnel {

@@ -6,8 +6,8 @@ use datafusion::logical_expr::Expr;
 use datafusion::prelude::col;
 use watershed_schema::Column;
 
-use super::duration;
 use crate::QueryError;
+use crate::functions::duration;
 
 /// Bounds are inclusive, microseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -13,9 +13,10 @@ use watershed_schema::{TenantId, proto};
 
 use super::range::Range;
 use super::source::{EVENTS, HOT, Source};
-use crate::isolation::Attempts;
+use crate::runtime::Attempts;
+use crate::scan::remote;
 use crate::session::Executable;
-use crate::{Engine, QueryError, remote};
+use crate::{Engine, QueryError};
 
 /// A request with its tenant and time.
 pub(crate) struct Invocation<'a> {

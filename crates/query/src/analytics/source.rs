@@ -8,10 +8,10 @@ use watershed_schema::{Seq, TenantId, proto};
 
 use super::field::is_hot;
 use super::range::{self, Range};
-use crate::engine::cores;
-use crate::remote::Slice;
-use crate::table::Events;
-use crate::{Engine, HotRange, QueryError};
+use crate::runtime::cores;
+use crate::scan::events::Events;
+use crate::scan::hot::slice::Slice;
+use crate::{Engine, HotRange, QueryError, session};
 
 /// Names of the columns that count what was read.
 pub(crate) const EVENTS: &str = "_events";
@@ -40,7 +40,7 @@ impl Source {
         events.progress = engine.progress.clone();
         events.progress.begin();
         let of = |error| QueryError::of(error, engine.limits.memory_bytes);
-        let session = engine.split_session(cores()).map_err(of)?;
+        let session = session::for_analytics(engine.limits.memory_bytes, cores()).map_err(of)?;
         let has_lake = events
             .pinned
             .as_ref()
@@ -69,7 +69,7 @@ impl Source {
     ) -> Result<(Self, Arc<Slice>), QueryError> {
         let of = |error| QueryError::of(error, engine.limits.memory_bytes);
         let slice = Arc::new(Slice::new(range.trimmed));
-        let session = engine.split_session(1).map_err(of)?;
+        let session = session::for_analytics(engine.limits.memory_bytes, 1).map_err(of)?;
         let events = Arc::new(Events::slice(
             tenant,
             &engine.hot,

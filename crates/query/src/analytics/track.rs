@@ -9,7 +9,6 @@ use datafusion::logical_expr::Expr;
 use datafusion::prelude::{DataFrame, col, lit};
 use watershed_schema::{Column, proto};
 
-use super::calendar::Grain;
 use super::field::Field;
 use super::range::{self, Range};
 use super::run::Analysis;
@@ -17,6 +16,7 @@ use super::source::Source;
 use super::{POINTS_MAX, filter, step};
 use crate::QueryError;
 use crate::functions::TIME_BUCKET;
+use crate::functions::calendar::Grain;
 use measure::Measure;
 
 #[derive(Debug)]

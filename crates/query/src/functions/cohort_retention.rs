@@ -15,10 +15,10 @@ use datafusion::logical_expr::{
     Accumulator, AggregateUDFImpl, GroupsAccumulator, Signature, Volatility,
 };
 
+use super::calendar::Grain;
 use super::constants;
 use super::single::Single;
 use super::time_bucket::time_type;
-use crate::analytics::calendar::Grain;
 use groups::CohortGroups;
 
 /// The definition of cohorts and their periods.

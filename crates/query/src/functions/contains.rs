@@ -5,31 +5,18 @@ use std::sync::Arc;
 
 use arrow::array::{AsArray as _, BooleanArray, StringArray};
 use arrow::datatypes::DataType;
-use datafusion::common::{DFSchema, Result, ScalarValue, internal_err};
-use datafusion::logical_expr::{ColumnarValue, Expr, ExprSchemable as _};
+use datafusion::common::{Result, ScalarValue, internal_err};
+use datafusion::logical_expr::ColumnarValue;
 use memchr::memmem::Finder;
 
-use super::internal::{Internal, map_values};
+use super::internal::map_values;
 
 /// The only other characters that equal an ASCII one when case is ignored.
 const KELVIN_SIGN: &str = "\u{212a}";
 const LONG_S: &str = "\u{17f}";
 
-/// Replaces `expr` if it is such an `ILIKE`.
-pub(crate) fn apply(expr: &mut Expr, schema: &DFSchema) {
-    if let Expr::Like(like) = expr
-        && like.case_insensitive
-        && !like.negated
-        && like.escape_char.is_none()
-        && like.pattern.as_literal().and_then(substring).is_some()
-        && matches!(like.expr.get_type(schema), Ok(DataType::Utf8))
-    {
-        let operands = [&mut *like.expr, &mut *like.pattern].map(std::mem::take);
-        *expr = Internal::Contains.call(operands.into());
-    }
-}
-
-fn substring(pattern: &ScalarValue) -> Option<&str> {
+/// The text that an `ILIKE` pattern searches for, if that is all it does.
+pub(crate) fn substring(pattern: &ScalarValue) -> Option<&str> {
     let text = pattern
         .try_as_str()??
         .strip_prefix('%')?

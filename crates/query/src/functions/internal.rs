@@ -1,4 +1,4 @@
-//! Functions that `rewrite` puts into plans. SQL cannot call them, and column names hide them.
+//! Functions that the analyzer puts into plans. SQL cannot call them, and column names hide them.
 
 use std::sync::{Arc, LazyLock};
 
@@ -158,7 +158,7 @@ impl ScalarUDFImpl for Internal {
 }
 
 /// Applies a function of arrays; a constant stays a constant.
-pub(super) fn map_values(
+pub(crate) fn map_values(
     values: &ColumnarValue,
     function: impl FnOnce(&ArrayRef) -> Result<ArrayRef>,
 ) -> Result<ColumnarValue> {

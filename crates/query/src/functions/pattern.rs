@@ -13,7 +13,8 @@ use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::{BinaryExpr, Column, Literal};
 use regex_syntax::hir::{Hir, HirKind};
 
-use crate::isolation::{check_cancelled, threads, width};
+use crate::plans::is_regex;
+use crate::runtime::{check_cancelled, threads, width};
 
 /// Up to this many positions, all states of the engine fit into its cache.
 const QUICK_POSITIONS_MAX: usize = 12;
@@ -50,14 +51,6 @@ pub(crate) fn take_if_slow(expr: &mut Expr) -> Option<(Operator, Vec<Expr>)> {
             vec![std::mem::take(&mut **text), std::mem::take(&mut **pattern)],
         )
     })
-}
-
-pub(crate) fn is_regex(operator: Operator) -> bool {
-    use Operator::{RegexIMatch, RegexMatch, RegexNotIMatch, RegexNotMatch};
-    matches!(
-        operator,
-        RegexMatch | RegexIMatch | RegexNotMatch | RegexNotIMatch
-    )
 }
 
 fn is_like(operator: Operator) -> bool {

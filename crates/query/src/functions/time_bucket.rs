@@ -1,13 +1,17 @@
 //! `time_bucket(interval, timestamp)`: the beginning of a minute, hour, day, week (Monday) or month, UTC.
 
-use arrow::datatypes::{DataType, TimeUnit};
+use std::sync::Arc;
+
+use arrow::array::{Array as _, AsArray as _, TimestampMicrosecondArray};
+use arrow::compute::{max, min};
+use arrow::datatypes::{DataType, TimeUnit, TimestampMicrosecondType};
 use datafusion::common::{Result, ScalarValue, exec_err};
 use datafusion::logical_expr::{
     ColumnarValue, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
 };
 
-use super::dates::map_times;
-use crate::analytics::calendar::Grain;
+use super::calendar::Grain;
+use super::internal::map_values;
 
 pub(super) fn function() -> ScalarUDF {
     TimeBucket {
@@ -53,4 +57,20 @@ impl ScalarUDFImpl for TimeBucket {
         };
         map_times(times, |at| Some(grain.start(grain.index(at))))?.cast_to(&time_type(), None)
     }
+}
+
+/// Rounds each time down. A batch is often within one period, which its two ends then show.
+pub(crate) fn map_times(
+    times: &ColumnarValue,
+    round: impl Fn(i64) -> Option<i64>,
+) -> Result<ColumnarValue> {
+    map_values(times, |times| {
+        let times = times.as_primitive::<TimestampMicrosecondType>();
+        let rounded: TimestampMicrosecondArray =
+            match [min(times), max(times)].map(|end| round(end?)) {
+                [Some(first), Some(last)] if first == last => times.unary(|_| first),
+                _ => times.unary_opt(round),
+            };
+        Ok(Arc::new(rounded.with_data_type(times.data_type().clone())))
+    })
 }

@@ -2,6 +2,7 @@
 //!
 //! The duration may be followed by a mode (`strict_order`, `strict_increase`) and by `step`, for a window from step to step.
 
+pub(crate) mod attempt;
 mod groups;
 
 use std::sync::Arc;
@@ -14,11 +15,10 @@ use datafusion::logical_expr::{
     Accumulator, AggregateUDFImpl, GroupsAccumulator, Signature, Volatility,
 };
 
-use super::constants;
 use super::single::Single;
 use super::time_bucket::time_type;
-use crate::analytics::attempt::{Mode, Rules, STEPS_MAX, Window};
-use crate::analytics::duration;
+use super::{constants, duration};
+use attempt::{Mode, Rules, STEPS_MAX, Window};
 use groups::{FunnelGroups, Layout};
 
 /// The aggregate, for SQL and, with rules that are checked already, for funnels.

@@ -14,9 +14,10 @@ use watershed_lake::{FileOfShard, Pinned, ShardRows};
 use watershed_schema::arrow::{UTC, schema_of};
 use watershed_schema::{Column, Seq};
 
-use crate::lake_rows::Selected;
-use crate::predicates::Predicates;
-use crate::{Progress, QueryError, lake_scan};
+use crate::scan::lake;
+use crate::scan::lake::pages::Selected;
+use crate::scan::predicates::Predicates;
+use crate::{Progress, QueryError};
 
 /// Compressed bytes of a file that become columns at a time: some ten times as much is decoded.
 const SLICE_BYTES: u64 = 1 << 20;
@@ -58,7 +59,7 @@ impl Reader<'_> {
     ) -> Result<SendableRecordBatchStream, QueryError> {
         let (tenant, predicates, progress) =
             (&wanted.tenant, Predicates::default(), Progress::default());
-        let scan = lake_scan::Scan {
+        let scan = lake::Scan {
             pinned: self.pinned,
             tenant,
             predicates: &predicates,

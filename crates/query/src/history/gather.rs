@@ -4,10 +4,10 @@ use arrow::array::RecordBatch;
 use watershed_lake::ShardRows;
 use watershed_schema::{BatchBuilder, Column, Seq};
 
-use super::allowance::Allowance;
 use super::files;
 use super::kept::{Kept, Sealed};
-use crate::{QueryError, events};
+use crate::limits::allowance::Allowance;
+use crate::{QueryError, encode};
 
 /// Bytes that are encoded together. Events take a third of what they take as columns, most of which are empty.
 const SLICE_BYTES: usize = 1 << 20;
@@ -46,14 +46,14 @@ impl Gather {
         let rows = files::exactly(rows, &self.wanted)?;
         let seqs: Vec<_> = files::numbers(&rows)?.collect();
         // The position is not part of an event: rows of the hot tier have no such columns.
-        let columns = events::columns(&rows, |column| {
+        let columns = encode::columns(&rows, |column| {
             !matches!(column, Column::Shard | Column::Sequence)
         });
         let mut at = 0;
         while at < seqs.len() {
             let (from, mut batch) = (at, BatchBuilder::new(self.wanted.tenant.clone(), 1024));
             while at < seqs.len() && batch.bytes() < SLICE_BYTES {
-                events::add(&mut batch, &columns, at);
+                encode::add(&mut batch, &columns, at);
                 at += 1;
             }
             let events = batch
@@ -111,8 +111,8 @@ mod tests {
     use watershed_schema::arrow::ColumnsBuilder;
     use watershed_schema::{ShardId, TenantId};
 
-    use super::super::allowance::Allowances;
     use super::*;
+    use crate::limits::allowance::Allowances;
 
     /// Ten kilobytes that are kept as long as they are.
     fn incompressible(seed: u64) -> String {

@@ -4,9 +4,9 @@
 use watershed_schema::proto::SealedBatch;
 use watershed_schema::{EventBatch, Seq};
 
-use super::allowance::Allowance;
 use super::page::{Page, Slice};
 use crate::QueryError;
+use crate::limits::allowance::Allowance;
 
 /// The metadata of a buffered event.
 const PLACE_BYTES: usize = size_of::<Seq>();

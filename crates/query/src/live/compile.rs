@@ -18,8 +18,9 @@ use watershed_schema::arrow::{data_type, schema_of};
 use watershed_schema::{Column, Kind};
 
 use super::shape;
-use crate::isolation::batch_size;
-use crate::{QueryError, condition, rewrite, session};
+use crate::limits::{batch_size, expansion};
+use crate::session;
+use crate::{QueryError, condition};
 
 /// Longest text of a live query, bytes.
 const TEXT_BYTES_MAX: usize = 16 << 10;
@@ -58,7 +59,7 @@ impl LiveQuery {
                     sql.len()
                 )));
             }
-            let session = session::for_streams();
+            let session = session::for_streams().map_err(QueryError::internal)?;
             let planned = planned(sql, &session).await?;
             let LogicalPlan::Projection(Projection {
                 expr,
@@ -169,7 +170,7 @@ async fn planned(sql: &str, session: &SessionContext) -> Result<LogicalPlan, Que
     session.register_table("events", events).map_err(located)?;
     let state = session.state();
     let plan = state.statement_to_plan(statement).await.map_err(located)?;
-    rewrite::expanded_nodes(&plan).map_err(located)?;
+    expansion::expanded_nodes(&plan).map_err(located)?;
     state
         .analyzer()
         .execute_and_check(plan, state.config_options(), |_, _| {})

@@ -8,7 +8,8 @@ use datafusion::sql::sqlparser::ast::{
     TableWithJoins, Visit, Visitor,
 };
 
-use crate::{QueryError, syntax};
+use crate::QueryError;
+use crate::sql::syntax;
 
 /// Checks that `sql` is one `SELECT … FROM events [WHERE …] [GROUP BY …]`.
 ///

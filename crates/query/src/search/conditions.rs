@@ -14,8 +14,8 @@ use datafusion::physical_plan::PhysicalExpr;
 use datafusion::physical_plan::filter::batch_filter;
 
 use crate::QueryError;
-use crate::isolation::Scope;
-use crate::lake_scan::conditions::cannot_fail;
+use crate::runtime::Scope;
+use crate::scan::lake::conditions::cannot_fail;
 
 /// The treatment of a row for which a condition fails.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -15,7 +15,7 @@ use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 
 use super::shape::Rank;
 use super::source::Sources;
-use crate::engine::cores;
+use crate::runtime::cores;
 
 /// Runs the original plan over the rows of these sources that have at least the rank `to`.
 pub(super) async fn execute(

@@ -16,8 +16,8 @@ use datafusion::logical_expr::{Aggregate, Expr, FetchType, LogicalPlan, TableSca
 use watershed_schema::Column;
 use watershed_schema::arrow::UTC;
 
-use crate::origin::{origin, without_alias};
-use crate::table::Events;
+use crate::plans::{origin, without_alias};
+use crate::scan::events::Events;
 
 /// The largest `LIMIT` plus `OFFSET` of a search.
 const ROWS_MAX: usize = 10_000;

@@ -22,9 +22,10 @@ use watershed_schema::{Column, Seq};
 use super::candidates::Candidates;
 use super::conditions::{Conditions, OnError};
 use super::shape::{Rank, Shape};
-use crate::predicates::Predicates;
+use crate::HotRange;
+use crate::scan::predicates::Predicates;
+use crate::scan::{hot, lake};
 use crate::session::{Executable, Planner};
-use crate::{HotRange, hot_scan, lake_scan};
 
 /// Hot batches are combined into one source until it has this many events.
 const RUN_EVENTS_MIN: u64 = 2_048;
@@ -68,7 +69,7 @@ impl Sources {
             .iter()
             .map(|range| hot_runs(&shape, &predicates, *range));
         let mut sorted: Vec<_> = try_join_all(hot).await?.into_iter().flatten().collect();
-        let filter = lake_scan::file_filter(&events.tenant, &predicates);
+        let filter = lake::file_filter(&events.tenant, &predicates);
         for (table, pinned) in events.tables().iter().enumerate() {
             for file in pinned
                 .files(&filter)
@@ -265,7 +266,7 @@ fn best_possible(shape: &Shape, predicates: &Predicates, min_us: i64, max_us: i6
 
 async fn hot_runs(shape: &Shape, predicates: &Predicates, range: HotRange) -> Result<Vec<Source>> {
     let (mut runs, mut run_events) = (Vec::new(), 0);
-    let mut request = hot_scan::request(&shape.events.tenant, predicates, &range);
+    let mut request = hot::request(&shape.events.tenant, predicates, &range);
     while request.from_seq < range.to {
         request.to_seq_exclusive = range.to.min(Seq(request.from_seq.0 + HEADER_EVENTS_MAX));
         for batch in shape

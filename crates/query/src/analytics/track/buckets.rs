@@ -5,8 +5,8 @@ use std::collections::HashMap;
 use super::Point;
 use crate::QueryError;
 use crate::analytics::POINTS_MAX;
-use crate::analytics::calendar::Grain;
 use crate::analytics::range::Range;
+use crate::functions::calendar::Grain;
 
 /// Times that are to be covered where no event is.
 #[derive(Clone, Copy, Debug, Default)]

@@ -11,8 +11,8 @@ use arrow::datatypes::{DataType, Field, Int64Type, TimestampMicrosecondType};
 use datafusion::common::Result;
 use datafusion::logical_expr::{EmitTo, GroupsAccumulator};
 
-use super::super::arena::{Arena, Grouped};
 use super::{CohortRule, fields};
+use crate::functions::arena::{Arena, Grouped};
 
 pub(super) struct CohortGroups {
     rule: CohortRule,

@@ -11,9 +11,9 @@ use arrow::datatypes::{Field, Int32Type, Int64Type, TimestampMicrosecondType, UI
 use datafusion::common::Result;
 use datafusion::logical_expr::{EmitTo, GroupsAccumulator};
 
-use super::super::arena::{Arena, Grouped, Texts};
+use super::attempt::{Mode, Moment, Rules, Search};
 use super::attempt_fields;
-use crate::analytics::attempt::{Mode, Moment, Rules, Search};
+use crate::functions::arena::{Arena, Grouped, Texts};
 
 /// Which arguments there are.
 #[derive(Clone, Copy, Debug)]

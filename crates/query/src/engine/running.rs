@@ -1,0 +1,128 @@
+//! Admits queries, starts them on the query threads, and ends them at their deadline.
+//!
+//! The deadline is watched on the caller's runtime, so the client gets its response on time even if
+//! the work is slow to stop.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+use watershed_memory::Purpose;
+
+use super::Engine;
+use crate::QueryError;
+use crate::runtime::{Scope, threads};
+
+/// The time that a query waits for one of the running queries to end.
+const QUEUE_WAIT: Duration = Duration::from_secs(5);
+/// The time that a query has to finish when the node shuts down.
+const SHUTDOWN_GRACE: Duration = Duration::from_millis(500);
+
+/// Work on the query threads. Dropping it cancels the work.
+pub(crate) struct Running<T> {
+    supervisor: JoinHandle<Result<T, QueryError>>,
+}
+
+impl<T> Running<T> {
+    pub(crate) async fn result(mut self) -> Result<T, QueryError> {
+        (&mut self.supervisor).await.map_err(QueryError::internal)?
+    }
+}
+
+impl<T> Drop for Running<T> {
+    fn drop(&mut self) {
+        self.supervisor.abort();
+    }
+}
+
+struct CancelOnDrop<T> {
+    task: JoinHandle<T>,
+    scope: Arc<Scope>,
+}
+
+impl<T> Drop for CancelOnDrop<T> {
+    fn drop(&mut self) {
+        self.scope.cancel();
+        self.task.abort();
+    }
+}
+
+impl Engine {
+    /// Starts `work`. It ends at the deadline, even if its result is never awaited.
+    pub(crate) fn spawn<T: Send + 'static>(
+        &self,
+        purpose: Purpose,
+        deadline: Duration,
+        work: impl Future<Output = Result<T, QueryError>> + Send + 'static,
+    ) -> Running<T> {
+        let work: BoxFuture<'static, _> = Box::pin(work);
+        let end = Instant::now() + deadline;
+        let scope = Scope::new(self.memory.clone(), purpose, self.limits.memory_bytes);
+        let task = threads::runtime(purpose).spawn(Arc::clone(&scope).enter(work));
+        let work = CancelOnDrop { task, scope };
+        let shutdown = self.shutdown.clone();
+        let supervisor = tokio::spawn(async move {
+            let mut work = work;
+            let shutting_down = async {
+                shutdown.cancelled().await;
+                sleep(SHUTDOWN_GRACE).await;
+            };
+            tokio::select! {
+                biased;
+                () = sleep_until(end) => Err(QueryError::Deadline { ms: deadline.as_millis() }),
+                () = shutting_down => Err(QueryError::ShuttingDown),
+                result = &mut work.task => {
+                    result.map_err(QueryError::internal)?.map_err(|error| work.scope.cause_of(error))
+                }
+            }
+        });
+        Running { supervisor }
+    }
+
+    /// Runs a query whose result is returned in one piece.
+    pub(crate) fn run_query<T, F>(
+        &self,
+        query: impl FnOnce(Self) -> F,
+    ) -> BoxFuture<'static, Result<T, QueryError>>
+    where
+        T: Send + 'static,
+        F: Future<Output = Result<T, QueryError>> + Send + 'static,
+    {
+        let query: BoxFuture<'static, _> = Box::pin(query(self.clone()));
+        let engine = self.clone();
+        let work = async move {
+            let _slot = engine.admit().await?;
+            query.await
+        };
+        Box::pin(
+            self.spawn(Purpose::Query, self.limits.deadline, work)
+                .result(),
+        )
+    }
+
+    /// Runs one step of a subscription or live query that compiles or evaluates SQL. It has the
+    /// deadline of a query, but does not wait for running queries.
+    ///
+    /// # Errors
+    /// Those of `step`, or a limit that it exceeds.
+    pub async fn run_stream_step<T: Send + 'static>(
+        &self,
+        step: impl Future<Output = Result<T, QueryError>> + Send + 'static,
+    ) -> Result<T, QueryError> {
+        self.spawn(Purpose::Stream, self.limits.deadline, step)
+            .result()
+            .await
+    }
+
+    /// Waits until fewer than the maximum number of queries are running.
+    pub(crate) async fn admit(&self) -> Result<OwnedSemaphorePermit, QueryError> {
+        let slot = timeout(QUEUE_WAIT, Arc::clone(&self.slots).acquire_owned()).await;
+        let busy = QueryError::Busy {
+            limit: self.concurrency,
+        };
+        slot.ok().and_then(Result::ok).ok_or(busy)
+    }
+}

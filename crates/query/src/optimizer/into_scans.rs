@@ -1,0 +1,60 @@
+//! Moves casts to dictionaries and rounded times into the scans, where files make them cheap.
+
+use std::sync::Arc;
+
+use arrow::datatypes::{DataType, FieldRef};
+use datafusion::common::Result;
+use datafusion::common::config::ConfigOptions;
+use datafusion::common::tree_node::{Transformed, TreeNode as _};
+use datafusion::physical_optimizer::PhysicalOptimizerRule;
+use datafusion::physical_optimizer::projection_pushdown::ProjectionPushdown;
+use datafusion::physical_plan::ExecutionPlan;
+use datafusion::physical_plan::projection::{ProjectionExec, ProjectionExpr, make_with_child};
+use datafusion::physical_plan::union::UnionExec;
+
+use super::time_buckets;
+use crate::scan::lake::buckets::rounded_column;
+
+type Plan = Arc<dyn ExecutionPlan>;
+
+/// DataFusion moves a projection below a union only if it removes columns.
+#[derive(Debug)]
+pub(crate) struct IntoScans;
+
+impl PhysicalOptimizerRule for IntoScans {
+    fn optimize(&self, plan: Plan, _: &ConfigOptions) -> Result<Plan> {
+        let plan = plan.transform_down(time_buckets::below_aggregate)?.data;
+        Ok(plan.transform_down(below_union)?.data)
+    }
+
+    fn name(&self) -> &'static str {
+        "into_scans"
+    }
+
+    fn schema_check(&self) -> bool {
+        true
+    }
+}
+
+fn below_union(node: Plan) -> Result<Transformed<Plan>> {
+    let is_dictionary = |field: &FieldRef| matches!(field.data_type(), DataType::Dictionary(..));
+    let is_rounding = |column: &ProjectionExpr| rounded_column(&column.expr).is_some();
+    let is_cheaper_in_scan = node
+        .downcast_ref::<ProjectionExec>()
+        .is_some_and(|projection| {
+            node.schema().fields().iter().any(is_dictionary)
+                || projection.expr().iter().any(is_rounding)
+        });
+    if !is_cheaper_in_scan {
+        return Ok(Transformed::no(node));
+    }
+    let mut node = ProjectionPushdown::new().optimize(node, &ConfigOptions::new())?;
+    if let Some(projection) = node.downcast_ref::<ProjectionExec>()
+        && projection.input().is::<UnionExec>()
+    {
+        let inputs = projection.input().children().into_iter();
+        let inputs = inputs.map(|input| make_with_child(projection, input));
+        node = UnionExec::try_new(inputs.collect::<Result<_>>()?)?;
+    }
+    Ok(Transformed::yes(node))
+}

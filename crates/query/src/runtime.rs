@@ -1,0 +1,15 @@
+//! The threads of queries, and the state that the tasks of one query share.
+//!
+//! All work that a client's SQL causes runs on separate [`threads`], inside a [`Scope`] that
+//! carries its cancellation flag and its memory limits. The work checks the flag between operators,
+//! between optimizer rules and in functions.
+//!
+//! Nothing spills to disk: a query that needs more memory than it may use is refused.
+
+pub(crate) mod pool;
+mod scope;
+pub(crate) mod threads;
+pub(crate) mod width;
+
+pub(crate) use scope::{Attempts, BATCH_BYTES_MAX, BATCH_ROWS_MAX, Scope, check_cancelled};
+pub(crate) use threads::cores;

@@ -1,0 +1,229 @@
+//! The state that all tasks of one query share: cancellation, memory limits, batch size.
+//!
+//! It is a task-local because DataFusion passes no context to the parser, to constant folding or
+//! to accumulators.
+
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
+use std::sync::{Arc, Weak};
+
+use arrow::array::{Array, ArrayRef};
+use datafusion::common::{DataFusionError, Result, exec_err};
+use parking_lot::Mutex;
+use watershed_memory::{Exhausted, MemoryBudget, Purpose, Reservation};
+
+use crate::QueryError;
+
+pub(crate) const BATCH_ROWS_MAX: usize = 8192;
+pub(crate) const BATCH_BYTES_MAX: usize = 32 << 20;
+/// The total size of function results that become constants of a plan, which copies them often.
+const FOLDED_BYTES_MAX: usize = 4 << 20;
+/// The number of attempts of a query whose rows are trimmed from the hot tier while it runs.
+const TRIMMED_ATTEMPTS: usize = 3;
+
+tokio::task_local! {
+    static SCOPE: Arc<Scope>;
+}
+
+#[derive(Debug)]
+pub(crate) struct Scope {
+    budget: MemoryBudget,
+    purpose: Purpose,
+    memory_bytes: usize,
+    is_cancelled: AtomicBool,
+    /// True until the first row is sent.
+    can_restart: AtomicBool,
+    /// The largest batch of the next attempt.
+    batch_rows: AtomicUsize,
+    /// While the optimizer runs: the size of the constants that it has computed.
+    folded_bytes: Mutex<Option<usize>>,
+    /// Output of window functions since a window operator last returned a batch.
+    pub(crate) window_bytes: AtomicUsize,
+    /// Large function results that may still be in use.
+    results: Mutex<Vec<(Weak<dyn Array>, Reservation)>>,
+    /// Kept here because the Parquet reader turns errors into text.
+    failure: Mutex<Option<QueryError>>,
+    /// The last refusal of an operator's memory, if it came from the node's budget.
+    pub(super) exhausted: Mutex<Option<Exhausted>>,
+}
+
+/// Fails once the current query is cancelled.
+pub(crate) fn check_cancelled() -> Result<()> {
+    match SCOPE.try_with(|scope| scope.is_cancelled.load(Relaxed)) {
+        Ok(true) => exec_err!("the query was cancelled"),
+        _ => Ok(()),
+    }
+}
+
+impl Scope {
+    pub(crate) fn new(budget: MemoryBudget, purpose: Purpose, memory_bytes: usize) -> Arc<Self> {
+        Arc::new(Self {
+            budget,
+            purpose,
+            memory_bytes,
+            is_cancelled: AtomicBool::new(false),
+            can_restart: AtomicBool::new(false),
+            batch_rows: AtomicUsize::new(BATCH_ROWS_MAX),
+            folded_bytes: Mutex::default(),
+            window_bytes: AtomicUsize::new(0),
+            results: Mutex::default(),
+            failure: Mutex::default(),
+            exhausted: Mutex::default(),
+        })
+    }
+
+    pub(crate) fn enter<F: Future>(self: Arc<Self>, task: F) -> impl Future<Output = F::Output> {
+        SCOPE.scope(self, task)
+    }
+
+    pub(super) fn entered() -> Option<Arc<Self>> {
+        SCOPE.try_with(Arc::clone).ok()
+    }
+
+    /// The scope of the current query; outside a query, one that only limits single results.
+    pub(crate) fn current() -> Arc<Self> {
+        Self::entered().unwrap_or_else(|| {
+            Self::new(MemoryBudget::unlimited(), Purpose::Query, BATCH_BYTES_MAX)
+        })
+    }
+
+    pub(crate) fn cancel(&self) {
+        self.is_cancelled.store(true, Relaxed);
+    }
+
+    /// Whether the query was cancelled or has exceeded a limit.
+    pub(crate) fn is_ending(&self) -> bool {
+        self.is_cancelled.load(Relaxed) || self.failure.lock().is_some()
+    }
+
+    /// An empty reservation in the node's budget.
+    pub(crate) fn reservation(&self) -> Reservation {
+        self.budget.empty(self.purpose)
+    }
+
+    /// Lowers the batch size to at most `rows`, and returns it.
+    pub(crate) fn limit_batch_rows(&self, rows: usize) -> usize {
+        self.batch_rows.fetch_min(rows, Relaxed).min(rows)
+    }
+
+    pub(crate) fn forbid_restart(&self) {
+        self.can_restart.store(false, Relaxed);
+    }
+
+    /// Ends this attempt if `rows` rows of `bytes` are too much for a batch and a restart with
+    /// smaller batches is still possible.
+    pub(crate) fn restart_if_too_wide(&self, rows: usize, bytes: usize) -> Result<()> {
+        if bytes <= BATCH_BYTES_MAX || rows <= 1 || !self.can_restart.load(Relaxed) {
+            return Ok(());
+        }
+        self.limit_batch_rows((BATCH_BYTES_MAX / 4 / bytes.div_ceil(rows)).max(1));
+        Err(self.fail(QueryError::Memory {
+            limit: BATCH_BYTES_MAX,
+            message: format!("a batch of {rows} rows has {bytes} bytes"),
+        }))
+    }
+
+    /// Runs the optimizer, which evaluates constant expressions.
+    pub(crate) fn while_folding<T>(&self, optimize: impl FnOnce() -> T) -> T {
+        *self.folded_bytes.lock() = Some(0);
+        let plan = optimize();
+        *self.folded_bytes.lock() = None;
+        plan
+    }
+
+    /// Checks that `function` may return `bytes` for `rows` rows.
+    pub(crate) fn allow_result(&self, function: &str, rows: usize, bytes: usize) -> Result<()> {
+        if let Some(folded) = self.folded_bytes.lock().as_mut() {
+            if folded.saturating_add(bytes) > FOLDED_BYTES_MAX {
+                // The optimizer ignores this and leaves the call in the plan.
+                return exec_err!("{function} is too large for a constant");
+            }
+            *folded += bytes;
+        }
+        if bytes / rows.max(1) <= self.memory_bytes {
+            self.restart_if_too_wide(rows, bytes)?;
+        }
+        if bytes <= self.memory_bytes {
+            return Ok(());
+        }
+        Err(self.fail(QueryError::Memory {
+            limit: self.memory_bytes,
+            message: format!("the result of {function} would have up to {bytes} bytes"),
+        }))
+    }
+
+    /// Reserves memory in the node's budget without waiting.
+    pub(crate) fn reserve(&self, bytes: usize) -> Result<Reservation> {
+        self.results
+            .lock()
+            .retain(|(result, _)| result.strong_count() > 0);
+        let reserved = self.budget.try_reserve(self.purpose, bytes);
+        reserved.map_err(|exhausted| self.fail(exhausted.into()))
+    }
+
+    /// Counts a function result for as long as it exists.
+    pub(crate) fn track(&self, result: &ArrayRef, bytes: usize) -> Result<()> {
+        let reservation = self.reserve(bytes)?;
+        self.results
+            .lock()
+            .push((Arc::downgrade(result), reservation));
+        Ok(())
+    }
+
+    /// Records why the query ends, and returns an error that ends it.
+    pub(crate) fn fail(&self, cause: QueryError) -> DataFusionError {
+        let error = DataFusionError::Execution(cause.to_string());
+        *self.failure.lock() = Some(cause);
+        error
+    }
+
+    /// The error to report for a query that ended with `error`.
+    pub(crate) fn cause_of(&self, error: QueryError) -> QueryError {
+        match (self.failure.lock().take(), *self.exhausted.lock()) {
+            (Some(cause), _) => cause,
+            (None, Some(exhausted)) if matches!(error, QueryError::Memory { .. }) => {
+                exhausted.into()
+            }
+            (None, _) => error,
+        }
+    }
+}
+
+/// Decides whether a query that has not sent a row starts again: against a newer snapshot when
+/// its rows were trimmed from the hot tier, or with smaller batches when its rows are very wide.
+pub(crate) struct Attempts {
+    scope: Arc<Scope>,
+    trimmed: usize,
+    batch_rows: usize,
+}
+
+impl Attempts {
+    pub(crate) fn begin() -> Self {
+        let scope = Scope::current();
+        scope.can_restart.store(true, Relaxed);
+        Self {
+            scope,
+            trimmed: 0,
+            batch_rows: BATCH_ROWS_MAX,
+        }
+    }
+
+    pub(crate) fn should_retry(&mut self, error: &QueryError) -> bool {
+        if error.is_trimmed() {
+            self.trimmed += 1;
+            return self.trimmed < TRIMMED_ATTEMPTS;
+        }
+        let rows = self.scope.batch_rows.load(Relaxed);
+        let is_smaller = rows < std::mem::replace(&mut self.batch_rows, rows);
+        let is_too_wide = |cause: &mut QueryError| {
+            matches!(
+                cause,
+                QueryError::Memory {
+                    limit: BATCH_BYTES_MAX,
+                    ..
+                }
+            )
+        };
+        is_smaller && self.scope.failure.lock().take_if(is_too_wide).is_some()
+    }
+}

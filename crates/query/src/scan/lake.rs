@@ -1,0 +1,321 @@
+//! The lake side of a scan: the lake selects the files, DataFusion's Parquet source reads them.
+//!
+//! [`source`] restricts every scan to the tenant's rows.
+
+mod adapter;
+pub(crate) mod buckets;
+pub(crate) mod conditions;
+mod counts;
+mod files;
+pub(crate) mod pages;
+mod repeated;
+mod source;
+mod tenant_rows;
+mod used_values;
+
+use std::sync::Arc;
+
+use arrow::datatypes::{Schema, SchemaRef};
+use datafusion::catalog::Session;
+use datafusion::common::{DFSchema, ScalarValue};
+use datafusion::datasource::listing::PartitionedFile;
+use datafusion::datasource::physical_plan::parquet::ParquetAccessPlan;
+use datafusion::datasource::physical_plan::{FileGroup, FileScanConfigBuilder, ParquetSource};
+use datafusion::datasource::source::DataSourceExec;
+use datafusion::error::Result;
+use datafusion::execution::object_store::ObjectStoreUrl;
+use datafusion::logical_expr::{Expr, utils::conjunction};
+use datafusion::physical_expr::expressions::{Column as ColumnExpr, Literal};
+use datafusion::physical_plan::projection::ProjectionExec;
+use datafusion::physical_plan::union::UnionExec;
+use datafusion::physical_plan::{ExecutionPlan, PhysicalExpr};
+use object_store::{ObjectMeta, ObjectStore};
+use watershed_lake::{FileFilter, FileToRead, Pinned};
+use watershed_schema::arrow::schema_of;
+use watershed_schema::{Column, TenantId};
+
+use super::predicates::Predicates;
+use crate::hot::TIER;
+use crate::{Progress, QueryError};
+use files::{LakeFiles, Location};
+use pages::Selected;
+use source::TenantSource;
+
+/// A scan of each of these snapshots, all in one; `None` when no file of any can hold a wanted row.
+pub(crate) async fn plan<'a>(
+    tables: &'a [Pinned],
+    scan: impl Fn(&'a Pinned) -> Scan<'a>,
+    state: &dyn Session,
+    filters: &[Expr],
+) -> Result<Option<Arc<dyn ExecutionPlan>>, QueryError> {
+    let mut parts = Vec::new();
+    for pinned in tables {
+        parts.extend(scan(pinned).plan(state, filters).await?);
+    }
+    union(parts)
+}
+
+fn union(
+    mut parts: Vec<Arc<dyn ExecutionPlan>>,
+) -> Result<Option<Arc<dyn ExecutionPlan>>, QueryError> {
+    if parts.len() < 2 {
+        return Ok(parts.pop());
+    }
+    UnionExec::try_new(parts)
+        .map(Some)
+        .map_err(|error| QueryError::of(error, 0))
+}
+
+/// A scan of a pinned snapshot.
+pub(crate) struct Scan<'a> {
+    pub(crate) pinned: &'a Pinned,
+    pub(crate) tenant: &'a TenantId,
+    pub(crate) predicates: &'a Predicates,
+    pub(crate) schema: &'a SchemaRef,
+    pub(crate) progress: &'a Progress,
+}
+
+impl Scan<'_> {
+    /// `None` when no file can hold a wanted row.
+    pub(crate) async fn plan(
+        &self,
+        state: &dyn Session,
+        filters: &[Expr],
+    ) -> Result<Option<Arc<dyn ExecutionPlan>>, QueryError> {
+        let files = self
+            .pinned
+            .files(&file_filter(self.tenant, self.predicates))
+            .await?;
+        self.plan_files(state, files, filters).await
+    }
+
+    /// The same of these files alone.
+    pub(crate) async fn plan_files(
+        &self,
+        state: &dyn Session,
+        files: Vec<FileToRead>,
+        filters: &[Expr],
+    ) -> Result<Option<Arc<dyn ExecutionPlan>>, QueryError> {
+        let selected = pages::select(self.pinned, &files, &self.predicates.ids);
+        let selected = Box::pin(selected).await;
+        self.plan_rows(state, files, selected, filters)
+    }
+
+    /// The same of these rows alone.
+    pub(crate) fn plan_rows(
+        &self,
+        state: &dyn Session,
+        files: Vec<FileToRead>,
+        mut selected: Selected,
+        filters: &[Expr],
+    ) -> Result<Option<Arc<dyn ExecutionPlan>>, QueryError> {
+        if files.is_empty() {
+            return Ok(None);
+        }
+        let store = self.store(state, &files[0].path)?;
+        let is_count = self.schema.fields().is_empty() && filters.is_empty();
+        let (counted, read): (Vec<_>, Vec<_>) = files
+            .into_iter()
+            .partition(|file| is_count && file.owner.as_deref() == Some(self.tenant.as_str()));
+        let read = read
+            .into_iter()
+            .map(|file| self.partitioned(selected.remove(&file.path), file))
+            .collect::<Result<Vec<_>, QueryError>>()?;
+        let mut parts = Vec::new();
+        if !counted.is_empty() {
+            parts.push(counts::plan(self.schema, &counted, self.progress));
+        }
+        if !read.is_empty() {
+            let rows = self.read(state, store, read, filters);
+            parts.push(rows.and_then(|rows| self.project(rows)));
+        }
+        let parts = parts.into_iter().collect::<Result<_>>();
+        union(parts.map_err(|error| QueryError::of(error, 0))?)
+    }
+
+    /// Makes the store of this file known to the query; all files of a table are in one.
+    fn store(&self, state: &dyn Session, path: &str) -> Result<Store, QueryError> {
+        let place = self.pinned.place(path)?;
+        let url = match place.bucket {
+            Some(bucket) => ObjectStoreUrl::parse(format!("s3://{bucket}"))
+                .map_err(|error| QueryError::of(error, 0))?,
+            None => ObjectStoreUrl::local_filesystem(),
+        };
+        state
+            .runtime_env()
+            .register_object_store(url.as_ref(), Arc::clone(&place.store));
+        Ok(Store {
+            url,
+            store: place.store,
+        })
+    }
+
+    fn partitioned(
+        &self,
+        rows: Option<ParquetAccessPlan>,
+        file: FileToRead,
+    ) -> Result<PartitionedFile, QueryError> {
+        let location = self.pinned.place(&file.path)?.key;
+        let meta = ObjectMeta {
+            location,
+            last_modified: Default::default(),
+            size: file.size,
+            e_tag: None,
+            version: None,
+        };
+        let mut partitioned = PartitionedFile::from(meta);
+        self.progress.plan_file(file.rows);
+        partitioned.extensions.insert(Location::new(file));
+        if let Some(rows) = rows {
+            partitioned.extensions.insert(rows);
+        }
+        Ok(partitioned)
+    }
+
+    /// The wanted columns of the tenant's rows.
+    fn read(
+        &self,
+        state: &dyn Session,
+        Store { url, store }: Store,
+        files: Vec<PartitionedFile>,
+        filters: &[Expr],
+    ) -> Result<Arc<dyn ExecutionPlan>> {
+        // Planning and opening each file take time for every column of this schema.
+        let filtered = filters
+            .iter()
+            .flat_map(Expr::column_refs)
+            .map(|column| column.name());
+        let selected = self
+            .schema
+            .fields()
+            .iter()
+            .map(|field| field.name().as_str());
+        let mut columns: Vec<_> = selected
+            .chain(filtered)
+            .filter_map(Column::from_name)
+            .chain([Column::Ns])
+            .collect();
+        columns.sort_unstable_by_key(|column| column.id());
+        columns.dedup();
+        let all = schema_of(&columns);
+        let opened = LakeFiles {
+            pinned: self.pinned.clone(),
+            store,
+            progress: self.progress.clone(),
+        };
+        let is_selected =
+            |file: &PartitionedFile| file.extensions.get::<ParquetAccessPlan>().is_some();
+        // Files without the ids are left out already; of those with several row groups, these filters leave out some.
+        let mut source = ParquetSource::new(Arc::clone(&all))
+            .with_pushdown_filters(true)
+            .with_enable_page_index(true)
+            .with_bloom_filter_on_read(!files.iter().all(is_selected));
+        if let Some(predicate) = physical(state, &all, filters)? {
+            source = source.with_predicate(predicate);
+        }
+        let source = TenantSource::new(source, opened, self.tenant.clone());
+        let groups = grouped(files, state.config().target_partitions());
+        let config = FileScanConfigBuilder::new(url, Arc::new(source))
+            .with_file_groups(groups)
+            .with_projection_indices(Some(self.indices(&all)?))?
+            .build();
+        Ok(DataSourceExec::from_data_source(config))
+    }
+
+    fn indices(&self, all: &Schema) -> Result<Vec<usize>> {
+        let wanted = self
+            .schema
+            .fields()
+            .iter()
+            .map(|field| field.name().as_str())
+            .filter(|name| *name != TIER);
+        wanted.map(|name| Ok(all.index_of(name)?)).collect()
+    }
+
+    fn project(&self, rows: Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionPlan>> {
+        let input = rows.schema();
+        let column =
+            |field: &Arc<arrow::datatypes::Field>| -> Result<(Arc<dyn PhysicalExpr>, String)> {
+                let expr: Arc<dyn PhysicalExpr> = if field.name() == TIER {
+                    Arc::new(Literal::new(ScalarValue::Utf8(Some("lake".to_owned()))))
+                } else {
+                    Arc::new(ColumnExpr::new_with_schema(field.name(), &input)?)
+                };
+                Ok((expr, field.name().clone()))
+            };
+        let columns = self
+            .schema
+            .fields()
+            .iter()
+            .map(column)
+            .collect::<Result<Vec<_>>>()?;
+        Ok(Arc::new(ProjectionExec::try_new(columns, rows)?))
+    }
+}
+
+/// The conditions that manifests and Bloom filters can check.
+pub(crate) fn file_filter(tenant: &TenantId, predicates: &Predicates) -> FileFilter {
+    let Predicates {
+        from_us,
+        to_us,
+        event_types,
+        ids,
+        ..
+    } = predicates;
+    let event_types = event_types
+        .iter()
+        .map(|kind| kind.as_str().to_owned())
+        .collect();
+    let tenant = Some(tenant.as_str().to_owned());
+    FileFilter {
+        from_us: *from_us,
+        to_us: *to_us,
+        event_types,
+        tenant,
+        ids: ids.clone(),
+    }
+}
+
+/// The filters that Parquet can check: those without `_tier`.
+fn physical(
+    state: &dyn Session,
+    all: &SchemaRef,
+    filters: &[Expr],
+) -> Result<Option<Arc<dyn PhysicalExpr>>> {
+    let known = |filter: &&Expr| {
+        !filter
+            .column_refs()
+            .iter()
+            .any(|column| column.name == TIER)
+    };
+    let Some(all_of) = conjunction(filters.iter().filter(known).cloned()) else {
+        return Ok(None);
+    };
+    let schema = DFSchema::try_from(all.as_ref().clone())?;
+    let unqualified = datafusion::common::tree_node::TreeNode::transform(all_of, |expr| {
+        Ok(match expr {
+            Expr::Column(column) => datafusion::common::tree_node::Transformed::yes(Expr::Column(
+                datafusion::common::Column::new_unqualified(column.name),
+            )),
+            other => datafusion::common::tree_node::Transformed::no(other),
+        })
+    })?;
+    state
+        .create_physical_expr(unqualified.data, &schema)
+        .map(Some)
+}
+
+#[derive(Clone)]
+struct Store {
+    url: ObjectStoreUrl,
+    store: Arc<dyn ObjectStore>,
+}
+
+fn grouped(files: Vec<PartitionedFile>, groups: usize) -> Vec<FileGroup> {
+    let mut out = vec![Vec::new(); groups.clamp(1, files.len())];
+    let count = out.len();
+    for (index, file) in files.into_iter().enumerate() {
+        out[index % count].push(file);
+    }
+    out.into_iter().map(FileGroup::new).collect()
+}

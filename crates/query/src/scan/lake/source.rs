@@ -1,0 +1,214 @@
+//! The tenant's boundary in the lake. Queries, searches, lookups and streams all read Parquet here.
+//!
+//! The tenant is not a condition that an optimizer could move or drop. When a file is opened, the
+//! reader is given the numbers of the tenant's rows and returns no others, so the conditions and
+//! projections that were pushed into the scan never see them.
+
+use std::fmt;
+use std::sync::Arc;
+
+use datafusion::common::config::ConfigOptions;
+use datafusion::common::{Result, internal_datafusion_err, internal_err};
+use datafusion::datasource::listing::PartitionedFile;
+use datafusion::datasource::physical_plan::parquet::{ParquetAccessPlan, RowGroupAccess};
+use datafusion::datasource::physical_plan::{
+    FileOpener, FileScanConfig, FileScanConfigBuilder, FileSource, ParquetSource,
+};
+use datafusion::datasource::table_schema::TableSchema;
+use datafusion::physical_expr::projection::ProjectionExprs;
+use datafusion::physical_expr::{EquivalenceProperties, PhysicalSortExpr};
+use datafusion::physical_expr_adapter::PhysicalExprAdapterFactory;
+use datafusion::physical_plan::filter_pushdown::FilterPushdownPropagation;
+use datafusion::physical_plan::metrics::ExecutionPlanMetricsSet;
+use datafusion::physical_plan::{DisplayFormatType, PhysicalExpr, SortOrderPushdownResult};
+use datafusion_datasource::morsel::{MorselPlan, MorselPlanner, Morselizer};
+use object_store::ObjectStore;
+use watershed_schema::TenantId;
+
+use super::adapter::{Dictionaries, SharedDictionaries};
+use super::files::{LakeFiles, Location};
+use super::{conditions, pages, tenant_rows};
+
+/// DataFusion's Parquet source, restricted to one tenant.
+#[derive(Clone)]
+pub(super) struct TenantSource {
+    parquet: Arc<dyn FileSource>,
+    files: Arc<LakeFiles>,
+    tenant: TenantId,
+}
+
+impl TenantSource {
+    pub(super) fn new(parquet: ParquetSource, files: LakeFiles, tenant: TenantId) -> Self {
+        let files = Arc::new(files);
+        Self {
+            parquet: Arc::new(parquet.with_parquet_file_reader_factory(Arc::clone(&files) as _)),
+            files,
+            tenant,
+        }
+    }
+
+    fn around(&self, parquet: Arc<dyn FileSource>) -> Arc<dyn FileSource> {
+        Arc::new(Self {
+            parquet,
+            ..self.clone()
+        })
+    }
+}
+
+impl FileSource for TenantSource {
+    fn create_morselizer(
+        &self,
+        store: Arc<dyn ObjectStore>,
+        config: &FileScanConfig,
+        partition: usize,
+    ) -> Result<Box<dyn Morselizer>> {
+        let parquet = self.parquet.downcast_ref::<ParquetSource>();
+        let parquet = parquet.ok_or_else(|| internal_datafusion_err!("not a Parquet source"))?;
+        let parquet: Arc<dyn FileSource> = match parquet.filter() {
+            Some(predicate) => Arc::new(parquet.with_predicate(conditions::ordered(&predicate))),
+            None => Arc::clone(&self.parquet),
+        };
+        let opener = |adapter: Arc<dyn PhysicalExprAdapterFactory>, is_ordered| {
+            let url = config.object_store_url.clone();
+            let config = FileScanConfigBuilder::new(url, Arc::clone(&parquet))
+                .with_limit(config.limit)
+                .with_preserve_order(is_ordered)
+                .with_expr_adapter(Some(adapter))
+                .build();
+            parquet.create_morselizer(Arc::clone(&store), &config, partition)
+        };
+        Ok(Box::new(Opener {
+            own: opener(Arc::new(Dictionaries), config.preserve_order)?.into(),
+            // Without an order, a limit would skip row groups by their rows of all tenants.
+            shared: opener(Arc::new(SharedDictionaries), true)?.into(),
+            files: Arc::clone(&self.files),
+            tenant: self.tenant.clone(),
+        }))
+    }
+
+    fn create_file_opener(
+        &self,
+        _: Arc<dyn ObjectStore>,
+        _: &FileScanConfig,
+        _: usize,
+    ) -> Result<Arc<dyn FileOpener>> {
+        internal_err!("lake files are opened by a morselizer")
+    }
+
+    fn table_schema(&self) -> &TableSchema {
+        self.parquet.table_schema()
+    }
+
+    fn with_batch_size(&self, rows: usize) -> Arc<dyn FileSource> {
+        self.around(self.parquet.with_batch_size(rows))
+    }
+
+    fn filter(&self) -> Option<Arc<dyn PhysicalExpr>> {
+        self.parquet.filter()
+    }
+
+    fn projection(&self) -> Option<&ProjectionExprs> {
+        self.parquet.projection()
+    }
+
+    fn metrics(&self) -> &ExecutionPlanMetricsSet {
+        self.parquet.metrics()
+    }
+
+    fn file_type(&self) -> &str {
+        self.parquet.file_type()
+    }
+
+    fn fmt_extra(&self, format: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.parquet.fmt_extra(format, f)
+    }
+
+    fn try_pushdown_filters(
+        &self,
+        filters: Vec<Arc<dyn PhysicalExpr>>,
+        options: &ConfigOptions,
+    ) -> Result<FilterPushdownPropagation<Arc<dyn FileSource>>> {
+        let mut result = self.parquet.try_pushdown_filters(filters, options)?;
+        result.updated_node = result.updated_node.map(|parquet| self.around(parquet));
+        Ok(result)
+    }
+
+    fn try_pushdown_projection(
+        &self,
+        projection: &ProjectionExprs,
+    ) -> Result<Option<Arc<dyn FileSource>>> {
+        let result = self.parquet.try_pushdown_projection(projection)?;
+        Ok(result.map(|parquet| self.around(parquet)))
+    }
+
+    fn try_pushdown_sort(
+        &self,
+        order: &[PhysicalSortExpr],
+        known: &EquivalenceProperties,
+    ) -> Result<SortOrderPushdownResult<Arc<dyn FileSource>>> {
+        let result = self.parquet.try_pushdown_sort(order, known)?;
+        Ok(result.map(|parquet| self.around(parquet)))
+    }
+}
+
+/// Opens the files of one partition of a scan.
+#[derive(Clone, Debug)]
+struct Opener {
+    /// For files whose statistics prove that all rows are the tenant's.
+    own: Arc<dyn Morselizer>,
+    shared: Arc<dyn Morselizer>,
+    files: Arc<LakeFiles>,
+    tenant: TenantId,
+}
+
+impl Morselizer for Opener {
+    fn plan_file(&self, file: PartitionedFile) -> Result<Box<dyn MorselPlanner>> {
+        if Location::of(&file)?.file.owner.as_deref() == Some(self.tenant.as_str()) {
+            return self.own.plan_file(file);
+        }
+        Ok(Box::new(Step::Select(self.clone(), Box::new(file))))
+    }
+}
+
+impl Opener {
+    async fn open_shared(self, mut file: PartitionedFile) -> Result<Box<dyn MorselPlanner>> {
+        let location = Location::of(&file)?;
+        let (footer, found) =
+            tenant_rows::find(&self.files.pinned, &location.file, &self.tenant).await?;
+        let mut rows = pages::access_plan(&footer, &found)
+            .ok_or_else(|| internal_datafusion_err!("a row group has a negative length"))?;
+        let wanted = file.extensions.get::<ParquetAccessPlan>();
+        for (group, access) in wanted.iter().flat_map(|plan| plan.inner()).enumerate() {
+            match access {
+                RowGroupAccess::Scan => {}
+                RowGroupAccess::Skip => rows.skip(group),
+                RowGroupAccess::Selection(some) => rows.scan_selection(group, some.clone()),
+            }
+        }
+        if rows.row_group_index_iter().next().is_none() {
+            self.files.skip(&file)?;
+            return Ok(Box::new(Step::Done));
+        }
+        file.extensions.insert(rows);
+        self.shared.plan_file(file)
+    }
+}
+
+/// The work on a shared file before DataFusion opens it.
+#[derive(Debug)]
+enum Step {
+    Select(Opener, Box<PartitionedFile>),
+    /// It has no row of the tenant.
+    Done,
+}
+
+impl MorselPlanner for Step {
+    fn plan(self: Box<Self>) -> Result<Option<MorselPlan>> {
+        Ok(match *self {
+            Self::Select(opener, file) => {
+                Some(MorselPlan::new().with_pending_planner(opener.open_shared(*file)))
+            }
+            Self::Done => None,
+        })
+    }
+}

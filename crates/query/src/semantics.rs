@@ -1,0 +1,8 @@
+//! Our rules for numbers, times and ids, where DataFusion has others. `docs/sql.md` lists them.
+
+mod checked_sum;
+mod dates;
+pub(crate) mod ids;
+pub(crate) mod numbers;
+pub(crate) mod time_units;
+pub(crate) mod times;

@@ -1,0 +1,173 @@
+//! Keeps timestamps in microseconds, the unit of all time columns.
+//!
+//! DataFusion converts them to nanoseconds in many places. Those cover only the years 1677 to
+//! 2262, so one event with Go's zero time (the year 1) would fail the whole query.
+
+use arrow::datatypes::DataType::{self, Timestamp};
+use arrow::datatypes::IntervalUnit::MonthDayNano;
+use arrow::datatypes::TimeUnit::{Microsecond, Nanosecond};
+use datafusion::common::DFSchema;
+use datafusion::logical_expr::{Expr, ExprSchemable as _, Operator, cast, try_cast};
+
+use super::dates;
+use crate::functions::Internal;
+use crate::plans::{compared, replace};
+
+fn is_microseconds(expr: &Expr, schema: &DFSchema) -> bool {
+    matches!(expr.get_type(schema), Ok(Timestamp(Microsecond, _)))
+}
+
+/// Rewrites what the statement itself asks for. Returns whether a type may have changed.
+pub(crate) fn keep_microseconds(expr: &mut Expr, schema: &DFSchema) -> bool {
+    match expr {
+        Expr::ScalarFunction(call)
+            if matches!(
+                call.name(),
+                "to_timestamp" | "to_timestamp_nanos" | "to_local_time"
+            ) =>
+        {
+            // They convert to nanoseconds themselves. The two casts make NULL of other years.
+            if let Some(time) = call.args.first_mut()
+                && let Ok(Timestamp(Microsecond, zone)) = time.get_type(schema)
+            {
+                replace(time, |time| {
+                    cast(
+                        try_cast(time, Timestamp(Nanosecond, zone.clone())),
+                        Timestamp(Microsecond, zone),
+                    )
+                });
+            }
+        }
+        Expr::ScalarFunction(call) => {
+            let Some(function) = dates::replacement(call.name()) else {
+                return false;
+            };
+            if !call
+                .args
+                .get(usize::from(call.name() != "to_char"))
+                .is_some_and(|time| is_microseconds(time, schema))
+            {
+                return false;
+            }
+            call.func = function;
+        }
+        Expr::Cast(outer) => match outer.field.data_type().clone() {
+            Timestamp(Nanosecond, zone) => {
+                let is_out_of_range = outer
+                    .expr
+                    .as_literal()
+                    .is_some_and(|value| value.cast_to(outer.field.data_type()).is_err());
+                if !is_out_of_range && !is_microseconds(&outer.expr, schema) {
+                    return false;
+                }
+                *expr = cast(
+                    std::mem::take(&mut outer.expr),
+                    Timestamp(Microsecond, zone),
+                );
+            }
+            // As a number, the result of `date_bin` or of a cast to TIMESTAMP is nanoseconds.
+            number if number.is_numeric() && was_nanoseconds(&outer.expr, schema) => {
+                replace(&mut outer.expr, |time| {
+                    try_cast(time, Timestamp(Nanosecond, None))
+                });
+            }
+            _ => return false,
+        },
+        _ => return false,
+    }
+    true
+}
+
+fn was_nanoseconds(expr: &Expr, schema: &DFSchema) -> bool {
+    let is_rewritten = match expr {
+        Expr::ScalarFunction(call) => call.name() == "date_bin",
+        Expr::Cast(inner) => is_microseconds(&inner.expr, schema),
+        _ => false,
+    };
+    is_rewritten && is_microseconds(expr, schema)
+}
+
+/// The type in microseconds, if the expression is a cast to nanoseconds that may overflow.
+fn narrowed(expr: &Expr, schema: &DFSchema) -> Option<DataType> {
+    let Expr::Cast(outer) = expr else { return None };
+    let Timestamp(Nanosecond, zone) = outer.field.data_type() else {
+        return None;
+    };
+    let is_wider = matches!(
+        outer.expr.get_type(schema),
+        Ok(Timestamp(Microsecond, _) | DataType::Date32)
+    );
+    is_wider.then(|| Timestamp(Microsecond, zone.clone()))
+}
+
+/// Rewrites the casts that type coercion has added.
+pub(crate) fn avoid_nanoseconds(expr: &mut Expr, schema: &DFSchema) {
+    let operands = compared(expr);
+    if let Some(common) = operands
+        .iter()
+        .find_map(|operand| narrowed(operand, schema))
+    {
+        for operand in operands {
+            replace(operand, |operand| match operand {
+                Expr::Cast(outer)
+                    if !outer
+                        .expr
+                        .get_type(schema)
+                        .is_ok_and(|kind| kind.is_numeric()) =>
+                {
+                    cast(*outer.expr, common.clone())
+                }
+                other => cast(other, common.clone()),
+            });
+        }
+        return;
+    }
+    // Anything else that needs nanoseconds yields NULL for the years that they do not cover.
+    let operands: Vec<&mut Expr> = match expr {
+        Expr::ScalarFunction(call) => call.args.iter_mut().collect(),
+        Expr::BinaryExpr(binary) if binary.op == Operator::Minus => {
+            vec![&mut binary.left, &mut binary.right]
+        }
+        _ => return,
+    };
+    for operand in operands {
+        if narrowed(operand, schema).is_some()
+            && let Expr::Cast(outer) = operand
+        {
+            let time = std::mem::take(&mut *outer.expr);
+            // Arrow does not check for overflow when it casts a date.
+            let time = if is_microseconds(&time, schema) {
+                time
+            } else {
+                cast(time, Timestamp(Microsecond, None))
+            };
+            *operand = try_cast(time, outer.field.data_type().clone());
+        }
+    }
+}
+
+/// Arrow compares intervals field by field, so that any number of hours is less than one day.
+pub(crate) fn compare_lengths(expr: &mut Expr, schema: &DFSchema) {
+    let operands = compared(expr);
+    let is_interval = |operand: &Expr| {
+        matches!(
+            operand.get_type(schema),
+            Ok(DataType::Interval(MonthDayNano))
+        )
+    };
+    if !operands.iter().rev().all(|operand| is_interval(operand)) {
+        return;
+    }
+    for operand in operands {
+        replace(operand, |operand| {
+            Internal::IntervalLength.of(match operand {
+                Expr::Cast(outer)
+                    if matches!(outer.expr.get_type(schema), Ok(DataType::Duration(_))) =>
+                {
+                    *outer.expr
+                }
+                other => other,
+            })
+        });
+    }
+}

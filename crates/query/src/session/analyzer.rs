@@ -1,0 +1,124 @@
+//! The analyzer rules that apply our semantics, corrections and limits to a logical plan.
+//!
+//! They apply to statements, analytics, live queries and conditions alike, and never change the
+//! name of a result column.
+
+use std::sync::Arc;
+
+use datafusion::common::config::ConfigOptions;
+use datafusion::common::tree_node::{Transformed, TreeNode as _};
+use datafusion::common::{DFSchema, DFSchemaRef, Result};
+use datafusion::logical_expr::expr_rewriter::NamePreserver;
+use datafusion::logical_expr::utils::merge_schema;
+use datafusion::logical_expr::{Expr, LogicalPlan};
+use datafusion::optimizer::{Analyzer, AnalyzerRule};
+
+use crate::limits::{bounded, conjunctions, expansion};
+use crate::optimizer::substring;
+use crate::runtime::check_cancelled;
+use crate::semantics::{ids, numbers, times};
+use crate::upstream::{
+    case_branches, in_elements, in_lists, in_subqueries, multisets, regexes, similar_to,
+    window_frames,
+};
+
+/// DataFusion's analyzer rules between ours.
+pub(super) fn rules() -> Vec<Arc<dyn AnalyzerRule + Send + Sync>> {
+    let mut rules = Analyzer::new().rules;
+    rules.insert(0, Arc::new(BeforeCoercion));
+    rules.push(Arc::new(AfterCoercion));
+    rules
+}
+
+/// Rewrites that may change types.
+#[derive(Debug)]
+struct BeforeCoercion;
+
+impl AnalyzerRule for BeforeCoercion {
+    fn name(&self) -> &'static str {
+        "before_coercion"
+    }
+
+    fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
+        let mut types_changed = false;
+        let plan = plan.transform_up_with_subqueries(|node| {
+            let node = rewrite_expressions(node, &mut |expr, schema| {
+                expansion::check_sizes(expr, schema)?;
+                ids::ignore_case(expr);
+                regexes::correct(expr);
+                similar_to::correct(expr);
+                types_changed |= times::keep_microseconds(expr, schema);
+                Ok(())
+            })?;
+            Ok(Transformed::yes(if types_changed {
+                node.recompute_schema()?
+            } else {
+                node
+            }))
+        })?;
+        Ok(plan.data)
+    }
+}
+
+/// Rewrites that need the final types, and keep them.
+#[derive(Debug)]
+struct AfterCoercion;
+
+impl AnalyzerRule for AfterCoercion {
+    fn name(&self) -> &'static str {
+        "after_coercion"
+    }
+
+    fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
+        let plan = plan.transform_up_with_subqueries(|node| {
+            let node = rewrite_expressions(node, &mut |expr, schema| {
+                times::avoid_nanoseconds(expr, schema);
+                times::compare_lengths(expr, schema);
+                numbers::correct(expr, schema)?;
+                in_lists::correct(expr);
+                in_elements::correct(expr);
+                case_branches::correct(expr, schema);
+                substring::apply(expr, schema);
+                bounded::apply(expr, schema);
+                window_frames::correct(expr);
+                Ok(())
+            })?;
+            let mut node = multisets::correct(numbers::correct_keys(node)?)?;
+            if let LogicalPlan::Filter(filter) = &mut node {
+                in_subqueries::correct(&mut filter.predicate, filter.input.schema())?;
+                conjunctions::keep_balanced(&mut filter.predicate);
+            }
+            Ok(Transformed::yes(node))
+        })?;
+        Ok(plan.data)
+    }
+}
+
+type Rule<'a> = dyn FnMut(&mut Expr, &DFSchema) -> Result<()> + 'a;
+
+/// Applies `rule` to all parts of the expressions of one node, from the leaves up.
+fn rewrite_expressions(node: LogicalPlan, rule: &mut Rule<'_>) -> Result<LogicalPlan> {
+    let schema: DFSchemaRef = match node.inputs().as_slice() {
+        [input] => Arc::clone(input.schema()),
+        _ if matches!(node, LogicalPlan::Union(_)) => return Ok(node),
+        inputs => Arc::new(merge_schema(inputs)),
+    };
+    let names = NamePreserver::new(&node);
+    let mut rewrite = |expr: Expr| {
+        if matches!(expr, Expr::Column(_) | Expr::Literal(..)) {
+            return Ok(Transformed::no(expr));
+        }
+        let name = names.save(&expr);
+        let rewritten = expr.transform_up(|mut part| {
+            check_cancelled()?;
+            rule(&mut part, &schema)?;
+            Ok(Transformed::yes(part))
+        })?;
+        Ok(rewritten.update_data(|expr| name.restore(expr)))
+    };
+    let node = node.map_expressions(|expr| match expr {
+        Expr::GroupingSet(_) => expr.map_children(&mut rewrite),
+        _ => rewrite(expr),
+    })?;
+    Ok(node.data)
+}

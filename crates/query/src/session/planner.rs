@@ -1,0 +1,91 @@
+//! Optimizes a logical plan, creates physical plans for it, and starts them.
+
+use std::sync::Arc;
+
+use datafusion::common::Result;
+use datafusion::execution::{SendableRecordBatchStream, SessionState, TaskContext};
+use datafusion::logical_expr::LogicalPlan;
+use datafusion::physical_plan::{ExecutionPlan, execute_stream};
+use datafusion::prelude::DataFrame;
+use watershed_memory::Reservation;
+
+use crate::limits::{batch_size, checkpoint, expansion};
+use crate::runtime::{Scope, threads};
+use crate::upstream::top_groups;
+
+/// Optimizing a larger plan keeps a thread busy for a noticeable time.
+const LARGE_NODES: usize = 1_000;
+/// The memory of one node of a plan, with the copies that the optimizer holds.
+const NODE_BYTES: usize = 512;
+
+/// A physical plan and the context to run it in.
+pub(crate) struct Executable {
+    pub(crate) plan: Arc<dyn ExecutionPlan>,
+    pub(crate) context: Arc<TaskContext>,
+}
+
+impl Executable {
+    /// Optimizes a query and chooses its batch size.
+    pub(crate) async fn of(query: DataFrame) -> Result<Self> {
+        let (planner, plan) = Planner::optimize(query)?;
+        planner.physical(&plan).await
+    }
+
+    pub(crate) fn execute(self) -> Result<SendableRecordBatchStream> {
+        execute_stream(checkpoint::insert(self.plan)?, self.context)
+    }
+}
+
+/// Creates physical plans for an optimized query, or for variants of it.
+pub(crate) struct Planner {
+    pub(crate) state: Box<SessionState>,
+    is_large: bool,
+    _memory: Reservation,
+}
+
+impl Planner {
+    pub(crate) fn optimize(query: DataFrame) -> Result<(Self, LogicalPlan)> {
+        let (mut state, plan) = query.into_parts();
+        let scope = Scope::current();
+        let nodes = expansion::expanded_nodes(&plan)?;
+        let _memory = scope.reserve(nodes * NODE_BYTES)?;
+        let is_large = nodes > LARGE_NODES;
+        let plan = threads::compute(is_large, || scope.while_folding(|| state.optimize(&plan)))?;
+        let options = state.config_mut().options_mut();
+        options.execution.batch_size = scope.limit_batch_rows(batch_size::of(&plan)?);
+        // A round-robin queue grows while one thread is slow, and a few batches of very wide rows would
+        // exceed the query's memory.
+        options.optimizer.enable_round_robin_repartition =
+            options.execution.batch_size >= batch_size::WIDE_ROWS;
+        options.optimizer.enable_topk_aggregation = top_groups::is_allowed(&plan)?;
+        Ok((
+            Self {
+                state: Box::new(state),
+                is_large,
+                _memory,
+            },
+            plan,
+        ))
+    }
+
+    pub(crate) async fn physical(&self, plan: &LogicalPlan) -> Result<Executable> {
+        self.physical_in(&self.state, plan).await
+    }
+
+    /// A plan with one partition, for few rows.
+    pub(crate) async fn serial(&self, plan: &LogicalPlan) -> Result<Executable> {
+        let mut state = self.state.clone();
+        let options = state.config_mut().options_mut();
+        options.execution.target_partitions = 1;
+        options.optimizer.enable_topk_dynamic_filter_pushdown = false;
+        self.physical_in(&state, plan).await
+    }
+
+    async fn physical_in(&self, state: &SessionState, plan: &LogicalPlan) -> Result<Executable> {
+        let planning = state.query_planner().create_physical_plan(plan, state);
+        Ok(Executable {
+            plan: threads::compute_async(self.is_large, planning).await?,
+            context: state.task_ctx(),
+        })
+    }
+}

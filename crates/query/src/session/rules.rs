@@ -1,0 +1,163 @@
+//! DataFusion's optimizer rules with ours among them.
+//!
+//! Its rules can only be found by name. One that is missing is an error, so that an upgrade cannot
+//! silently drop a correction or move a rule.
+
+use std::sync::Arc;
+
+use datafusion::common::config::ConfigOptions;
+use datafusion::common::tree_node::Transformed;
+use datafusion::common::{Result, internal_err};
+use datafusion::logical_expr::LogicalPlan;
+use datafusion::optimizer::{Optimizer, OptimizerConfig, OptimizerRule};
+use datafusion::physical_optimizer::PhysicalOptimizerRule;
+use datafusion::physical_optimizer::combine_partial_final_agg::CombinePartialFinalAggregate;
+use datafusion::physical_optimizer::enforce_distribution::EnforceDistribution;
+use datafusion::physical_optimizer::filter_pushdown::FilterPushdown;
+use datafusion::physical_optimizer::optimizer::PhysicalOptimizer;
+use datafusion::physical_optimizer::projection_pushdown::ProjectionPushdown;
+use datafusion::physical_plan::ExecutionPlan;
+
+use crate::optimizer::distinct::SharedDistinct;
+use crate::optimizer::into_scans::IntoScans;
+use crate::optimizer::projections::UnlessOneStream;
+use crate::optimizer::single_phase::SinglePhase;
+use crate::runtime::check_cancelled;
+use crate::upstream::aggregate_statistics;
+use crate::upstream::join_filters::BelowJoins;
+use crate::upstream::unique_keys::{DEPENDENT_RULES, ForgetWrongKeys};
+
+pub(super) type LogicalRule = Arc<dyn OptimizerRule + Send + Sync>;
+pub(super) type PhysicalRule = Arc<dyn PhysicalOptimizerRule + Send + Sync>;
+
+/// The logical rules, with a check for cancellation after every few.
+pub(super) fn logical() -> Result<Vec<LogicalRule>> {
+    let mut rules = Vec::new();
+    for some in Optimizer::new().rules.chunks(4) {
+        rules.extend_from_slice(some);
+        rules.push(Arc::new(StopIfCancelled));
+    }
+    for name in DEPENDENT_RULES {
+        for at in positions(rules.iter().map(|rule| rule.name()), name)? {
+            rules.insert(at, Arc::new(ForgetWrongKeys::default()));
+        }
+    }
+    Ok(rules)
+}
+
+/// The physical rules for a plan that runs on this node alone.
+pub(super) fn local() -> Result<Vec<PhysicalRule>> {
+    let mut rules = physical()?;
+    replace(&mut rules, &EnforceDistribution::new(), |rule| {
+        vec![Arc::new(SharedDistinct), Arc::new(IntoScans), rule]
+    })?;
+    Ok(rules)
+}
+
+/// The physical rules that keep partial aggregates even over one partition.
+pub(super) fn split() -> Result<Vec<PhysicalRule>> {
+    let mut rules = physical()?;
+    replace(&mut rules, &CombinePartialFinalAggregate::new(), |_| {
+        Vec::new()
+    })?;
+    Ok(rules)
+}
+
+/// The physical rules of all sessions, with a check for cancellation before each of DataFusion's.
+fn physical() -> Result<Vec<PhysicalRule>> {
+    let mut rules: Vec<PhysicalRule> = Vec::new();
+    for rule in PhysicalOptimizer::new().rules {
+        rules.extend([Arc::new(StopIfCancelled), rule]);
+    }
+    replace(&mut rules, &aggregate_statistics::rule(), |_| Vec::new())?;
+    for filters in [
+        FilterPushdown::new(),
+        FilterPushdown::new_post_optimization(),
+    ] {
+        replace(&mut rules, &filters, |rule| {
+            vec![Arc::new(BelowJoins(rule))]
+        })?;
+    }
+    replace(&mut rules, &ProjectionPushdown::new(), |_| {
+        vec![Arc::new(UnlessOneStream)]
+    })?;
+    rules.push(Arc::new(SinglePhase));
+    Ok(rules)
+}
+
+/// Replaces each rule that has the name of `like`.
+fn replace(
+    rules: &mut Vec<PhysicalRule>,
+    like: &dyn PhysicalOptimizerRule,
+    with: impl Fn(PhysicalRule) -> Vec<PhysicalRule>,
+) -> Result<()> {
+    for at in positions(rules.iter().map(|rule| rule.name()), like.name())? {
+        let others = with(Arc::clone(&rules[at]));
+        rules.splice(at..=at, others);
+    }
+    Ok(())
+}
+
+/// The positions of a name, last first. There is at least one.
+fn positions<'a>(names: impl Iterator<Item = &'a str>, wanted: &str) -> Result<Vec<usize>> {
+    let found = names.enumerate().filter(|(_, name)| *name == wanted);
+    let mut found = Vec::from_iter(found.map(|(at, _)| at));
+    if found.is_empty() {
+        return internal_err!("the optimizer has no rule {wanted}");
+    }
+    found.reverse();
+    Ok(found)
+}
+
+#[derive(Debug)]
+struct StopIfCancelled;
+
+impl OptimizerRule for StopIfCancelled {
+    fn name(&self) -> &'static str {
+        "stop_if_cancelled"
+    }
+
+    fn rewrite(
+        &self,
+        plan: LogicalPlan,
+        _: &dyn OptimizerConfig,
+    ) -> Result<Transformed<LogicalPlan>> {
+        check_cancelled().map(|()| Transformed::no(plan))
+    }
+}
+
+impl PhysicalOptimizerRule for StopIfCancelled {
+    fn optimize(
+        &self,
+        plan: Arc<dyn ExecutionPlan>,
+        _: &ConfigOptions,
+    ) -> Result<Arc<dyn ExecutionPlan>> {
+        check_cancelled().map(|()| plan)
+    }
+
+    fn name(&self) -> &'static str {
+        "stop_if_cancelled"
+    }
+
+    fn schema_check(&self) -> bool {
+        false
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn replacing_a_missing_rule_is_an_error() {
+        let combine = CombinePartialFinalAggregate::new();
+        replace(&mut local().unwrap(), &combine, |_| Vec::new()).unwrap();
+        let error = replace(&mut split().unwrap(), &combine, |_| Vec::new()).unwrap_err();
+        assert!(
+            error
+                .to_string()
+                .contains("no rule CombinePartialFinalAggregate"),
+            "{error}"
+        );
+    }
+}

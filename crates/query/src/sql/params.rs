@@ -1,0 +1,98 @@
+//! Values for `$1`, `$2`, … in a statement: what comes from a form or a variable need not be written into SQL.
+
+use datafusion::common::tree_node::{TreeNode as _, TreeNodeRecursion};
+use datafusion::common::{ParamValues, ScalarValue};
+use datafusion::prelude::{DataFrame, Expr};
+
+use super::syntax;
+use crate::QueryError;
+
+const BOUND_BYTES_MAX: usize = 8 << 20;
+
+/// A value; it takes the type that the statement wants in its place, if it can.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Param {
+    /// No value.
+    Null,
+    /// True or false.
+    Bool(bool),
+    /// A whole number.
+    Int(i64),
+    /// A number.
+    Float(f64),
+    /// A text, also where a time is wanted.
+    Text(String),
+}
+
+impl From<&Param> for ScalarValue {
+    fn from(param: &Param) -> Self {
+        match param {
+            Param::Null => Self::Null,
+            Param::Bool(value) => Self::Boolean(Some(*value)),
+            Param::Int(value) => Self::Int64(Some(*value)),
+            Param::Float(value) => Self::Float64(Some(*value)),
+            Param::Text(value) => Self::Utf8(Some(value.clone())),
+        }
+    }
+}
+
+/// The memory that values take.
+pub(crate) fn bytes(params: &[Param]) -> usize {
+    let text_bytes = |param: &Param| match param {
+        Param::Text(text) => text.len(),
+        _ => 0,
+    };
+    size_of_val(params) + params.iter().map(text_bytes).sum::<usize>()
+}
+
+/// Puts the values in; there must be one for each place, and none left over.
+pub(crate) fn bind(planned: DataFrame, params: &[Param]) -> Result<DataFrame, QueryError> {
+    let of = |error| QueryError::of(error, 0);
+    let request = planned.logical_plan().get_parameter_names().map_err(of)?;
+    let given = |name: &String| {
+        name.strip_prefix('$')?
+            .parse()
+            .ok()
+            .filter(|number| (1..=params.len()).contains(number))
+    };
+    if let Some(missing) = request.iter().filter(|name| given(name).is_none()).min() {
+        return Err(QueryError::invalid(
+            "params",
+            format!("{missing} has no value; {} were given", params.len()),
+        ));
+    }
+    if let Some(surplus) =
+        (1..=params.len()).find(|number| !request.contains(&format!("${number}")))
+    {
+        return Err(QueryError::invalid(
+            "params",
+            format!("{} were given, but the SQL has no ${surplus}", params.len()),
+        ));
+    }
+    if params.is_empty() {
+        return Ok(planned);
+    }
+    let mut bound_bytes = 0;
+    let mut count = |expr: &Expr| {
+        if let Expr::Placeholder(place) = expr
+            && let Some(number) = given(&place.id)
+        {
+            bound_bytes += bytes(&params[number - 1..number]);
+        }
+        Ok(TreeNodeRecursion::Continue)
+    };
+    planned
+        .logical_plan()
+        .apply_with_subqueries(|node| node.apply_expressions(|expr| expr.apply(&mut count)))
+        .map_err(of)?;
+    syntax::within(
+        bound_bytes,
+        BOUND_BYTES_MAX,
+        "bytes of parameters, counting each use",
+    )?;
+    planned
+        .with_param_values(ParamValues::from(
+            params.iter().map(ScalarValue::from).collect::<Vec<_>>(),
+        ))
+        .map_err(of)
+}

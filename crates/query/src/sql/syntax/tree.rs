@@ -1,0 +1,232 @@
+//! Prepares a syntax tree for planning: balances long chains and limits the size of the plan.
+
+use std::collections::HashMap;
+use std::ops::ControlFlow;
+
+use datafusion::sql::sqlparser::ast::{
+    BinaryOperator, Expr, ObjectName, Query, Select, SetExpr, SetOperator, SetQuantifier, Value,
+    Values, VisitMut, VisitorMut,
+};
+
+use super::within;
+use crate::QueryError;
+use crate::plans::balanced;
+use crate::upstream::{distinct_from, order_by_position};
+
+/// Shorter chains keep the shape in which they were written.
+const BALANCED_FROM: usize = 32;
+/// The most tables and subqueries that are read, counting a `WITH` query each time it is used.
+const RELATIONS_MAX: usize = 1_000;
+const FROM_TABLES_MAX: usize = 64;
+const SELECT_ITEMS_MAX: usize = 2_000;
+const CUBE_COLUMNS_MAX: usize = 12;
+const ROLLUP_COLUMNS_MAX: usize = 64;
+/// Arrow parses the names of types recursively.
+const TYPE_NAME_BYTES_MAX: usize = 2_048;
+
+pub(super) fn normalize(tree: &mut impl VisitMut) -> Result<(), QueryError> {
+    tree.visit(&mut Normalizer::default())
+        .break_value()
+        .map_or(Ok(()), Err)
+}
+
+#[derive(Default)]
+struct Normalizer {
+    /// The queries around the current position.
+    queries: Vec<OpenQuery>,
+    /// The relations that each `WITH` query reads.
+    named: HashMap<String, usize>,
+}
+
+struct OpenQuery {
+    /// Its `WITH` queries that have not been visited, last first. They are visited before its body.
+    names: Vec<String>,
+    relations: usize,
+}
+
+type Flow = ControlFlow<QueryError>;
+
+fn limit(count: usize, limit: usize, what: &str) -> Flow {
+    within(count, limit, what).map_or_else(ControlFlow::Break, ControlFlow::Continue)
+}
+
+impl Normalizer {
+    fn count_relations(&mut self, relations: usize) -> Flow {
+        let Some(query) = self.queries.last_mut() else {
+            return Flow::Continue(());
+        };
+        query.relations += relations;
+        limit(
+            query.relations,
+            RELATIONS_MAX,
+            "table references, counting each use of a WITH query",
+        )
+    }
+}
+
+impl VisitorMut for Normalizer {
+    type Break = QueryError;
+
+    fn pre_visit_query(&mut self, query: &mut Query) -> Flow {
+        balance_unions(&mut query.body);
+        let named = query.with.iter().flat_map(|with| &with.cte_tables);
+        let names: Vec<_> = named
+            .rev()
+            .map(|table| table.alias.name.value.to_lowercase())
+            .collect();
+        limit(
+            names.len() + self.named.len(),
+            RELATIONS_MAX,
+            "WITH queries",
+        )?;
+        self.queries.push(OpenQuery {
+            names,
+            relations: 0,
+        });
+        Flow::Continue(())
+    }
+
+    fn post_visit_query(&mut self, query: &mut Query) -> Flow {
+        order_by_position::expand(query);
+        let relations = self.queries.pop().map_or(0, |query| query.relations);
+        let Some(name) = self.queries.last_mut().and_then(|outer| outer.names.pop()) else {
+            return self.count_relations(relations);
+        };
+        let known = self.named.entry(name).or_default();
+        *known = relations.max(*known);
+        Flow::Continue(())
+    }
+
+    fn pre_visit_relation(&mut self, name: &mut ObjectName) -> Flow {
+        let name = name.0.last().and_then(|part| part.as_ident());
+        let inner = name.and_then(|name| self.named.get(&name.value.to_lowercase()));
+        self.count_relations(1 + inner.copied().unwrap_or(0))
+    }
+
+    fn pre_visit_select(&mut self, select: &mut Select) -> Flow {
+        let tables = select.from.iter().map(|table| 1 + table.joins.len());
+        limit(tables.sum(), FROM_TABLES_MAX, "tables in one FROM")?;
+        limit(
+            select.projection.len(),
+            SELECT_ITEMS_MAX,
+            "columns in one SELECT",
+        )
+    }
+
+    fn pre_visit_expr(&mut self, expr: &mut Expr) -> Flow {
+        distinct_from::restore(expr);
+        match expr {
+            Expr::BinaryOp {
+                op: op @ (BinaryOperator::And | BinaryOperator::Or),
+                ..
+            } => {
+                let operator = op.clone();
+                balance_conditions(expr, &operator);
+            }
+            Expr::Cube(sets) => limit(sets.len(), CUBE_COLUMNS_MAX, "columns in CUBE")?,
+            Expr::Rollup(sets) => limit(sets.len(), ROLLUP_COLUMNS_MAX, "columns in ROLLUP")?,
+            _ => {}
+        }
+        Flow::Continue(())
+    }
+
+    fn post_visit_expr(&mut self, expr: &mut Expr) -> Flow {
+        if let Expr::Function(call) = expr
+            && let name = call.name.to_string().to_lowercase()
+            && name.contains("arrow_")
+            && name.contains("cast")
+        {
+            limit(
+                call.args.to_string().len(),
+                TYPE_NAME_BYTES_MAX,
+                "bytes in the arguments of arrow_cast",
+            )?;
+        }
+        Flow::Continue(())
+    }
+}
+
+fn take(expr: &mut Expr) -> Expr {
+    std::mem::replace(expr, Expr::value(Value::Null))
+}
+
+fn balance_conditions(chain: &mut Expr, operator: &BinaryOperator) {
+    let links = std::iter::successors(Some(&*chain), |expr| match expr {
+        Expr::BinaryOp { left, op, .. } if op == operator => Some(left),
+        _ => None,
+    });
+    if links.count() < BALANCED_FROM {
+        return;
+    }
+    let (mut rest, mut terms) = (take(chain), Vec::new());
+    loop {
+        match rest {
+            Expr::BinaryOp { left, op, right } if op == *operator => {
+                terms.push(right);
+                rest = *left;
+            }
+            first => break terms.push(Box::new(first)),
+        }
+    }
+    terms.reverse();
+    *chain = *balanced(terms, &|left, right| {
+        Box::new(Expr::BinaryOp {
+            left,
+            op: operator.clone(),
+            right,
+        })
+    });
+}
+
+fn balance_unions(chain: &mut SetExpr) {
+    let SetExpr::SetOperation {
+        set_quantifier: quantifier,
+        ..
+    } = *chain
+    else {
+        return;
+    };
+    let is_link =
+        |op: SetOperator, other: SetQuantifier| op == SetOperator::Union && other == quantifier;
+    let links = std::iter::successors(Some(&*chain), |set| match set {
+        SetExpr::SetOperation {
+            left,
+            op,
+            set_quantifier,
+            ..
+        } if is_link(*op, *set_quantifier) => Some(left),
+        _ => None,
+    });
+    if links.count() < BALANCED_FROM {
+        return;
+    }
+    let nothing = SetExpr::Values(Values {
+        explicit_row: false,
+        value_keyword: false,
+        rows: Vec::new(),
+    });
+    let (mut rest, mut terms) = (std::mem::replace(chain, nothing), Vec::new());
+    loop {
+        match rest {
+            SetExpr::SetOperation {
+                left,
+                op,
+                set_quantifier,
+                right,
+            } if is_link(op, set_quantifier) => {
+                terms.push(right);
+                rest = *left;
+            }
+            first => break terms.push(Box::new(first)),
+        }
+    }
+    terms.reverse();
+    *chain = *balanced(terms, &|left, right| {
+        Box::new(SetExpr::SetOperation {
+            left,
+            op: SetOperator::Union,
+            set_quantifier: quantifier,
+            right,
+        })
+    });
+}

@@ -1,0 +1,26 @@
+//! Corrections of defects in DataFusion and its parser, one in each file.
+//!
+//! The tests of a file show the defect in plain DataFusion. When they fail after an upgrade, delete
+//! the file: the cases in `tests/sql` keep checking the results.
+
+pub(crate) mod aggregate_filters;
+pub(crate) mod aggregate_schema;
+pub(crate) mod aggregate_statistics;
+pub(crate) mod case_branches;
+pub(crate) mod distinct_from;
+pub(crate) mod in_elements;
+pub(crate) mod in_lists;
+pub(crate) mod in_subqueries;
+pub(crate) mod join_filters;
+pub(crate) mod join_keys;
+pub(crate) mod multisets;
+pub(crate) mod order_by_position;
+pub(crate) mod regexes;
+pub(crate) mod similar_to;
+pub(crate) mod top_groups;
+pub(crate) mod unions;
+pub(crate) mod unique_keys;
+pub(crate) mod window_frames;
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,84 @@
+//! Runs a statement in plain DataFusion and in our session, over the same four rows.
+//!
+//! The table `t` has them in memory, and `files` in two Parquet files with one row in each row group.
+
+use std::path::Path;
+
+use arrow::util::display::{ArrayFormatter, FormatOptions};
+use datafusion::common::Result;
+use datafusion::execution::SendableRecordBatchStream;
+use datafusion::prelude::{DataFrame, ParquetReadOptions, SessionConfig, SessionContext};
+use futures::TryStreamExt as _;
+
+use crate::session::{self, Executable};
+use crate::sql::guard;
+
+const TABLE: &str = "CREATE TABLE t (id BIGINT, name VARCHAR, n BIGINT, parent BIGINT) AS \
+    VALUES (1, 'a', 7, 0), (2, 'b', 3, 1), (3, 'b', NULL, 2), (4, NULL, NULL, 3)";
+const FIXED: &str = "DataFusion no longer has this defect: remove the correction";
+
+/// Checks that we return the rows `right`, and plain DataFusion others.
+pub(super) async fn expect_wrong_rows(sql: &str, right: &str) {
+    let plain = in_both(sql, right).await.expect("DataFusion runs it");
+    assert_ne!(plain, right, "{FIXED}");
+}
+
+/// Checks that we return the rows `right`, and that plain DataFusion fails with `message`.
+pub(super) async fn expect_error(sql: &str, message: &str, right: &str) {
+    let error = in_both(sql, right).await.expect_err(FIXED).to_string();
+    assert!(error.contains(message), "{error}");
+}
+
+/// Checks our result, and returns that of plain DataFusion.
+async fn in_both(sql: &str, right: &str) -> Result<String> {
+    let folder = tempfile::tempdir().unwrap();
+    let plain = SessionContext::new_with_config(SessionConfig::new().with_target_partitions(2));
+    let ours = session::for_queries(64 << 20, 2).unwrap();
+    for session in [&plain, &ours] {
+        fill(session, &plain, folder.path()).await.unwrap();
+    }
+    let state = ours.state();
+    let plan = state.statement_to_plan(guard::check(sql).unwrap()).await;
+    let corrected = Executable::of(DataFrame::new(state, plan.unwrap())).await;
+    let corrected = text(corrected.unwrap().execute().unwrap()).await;
+    assert_eq!(corrected.unwrap(), right, "with the correction");
+    text(plain.sql(sql).await?.execute_stream().await?).await
+}
+
+/// Only `writer` knows file formats, so it has to be filled first.
+async fn fill(session: &SessionContext, writer: &SessionContext, folder: &Path) -> Result<()> {
+    // As in the scans of the lake.
+    let pushdown = "SET datafusion.execution.parquet.pushdown_filters = true";
+    for statement in [pushdown, TABLE] {
+        session.sql(statement).await?.collect().await?;
+    }
+    let folder = folder.display();
+    for file in 0..2 {
+        let copy = format!(
+            "COPY (SELECT * FROM t WHERE id % 2 = {file}) TO '{folder}/{file}.parquet' \
+             OPTIONS ('format.max_row_group_size' 1)"
+        );
+        writer.sql(&copy).await?.collect().await?;
+    }
+    let options = ParquetReadOptions::default();
+    session
+        .register_parquet("files", format!("{folder}/"), options)
+        .await
+}
+
+/// The rows, sorted and joined by spaces.
+async fn text(mut batches: SendableRecordBatchStream) -> Result<String> {
+    let (options, mut rows) = (FormatOptions::new().with_null("NULL"), Vec::new());
+    while let Some(batch) = batches.try_next().await? {
+        let columns = batch.columns().iter();
+        let columns = Vec::from_iter(
+            columns.map(|values| ArrayFormatter::try_new(values, &options).unwrap()),
+        );
+        for row in 0..batch.num_rows() {
+            let values = columns.iter().map(|values| values.value(row).to_string());
+            rows.push(Vec::from_iter(values).join(","));
+        }
+    }
+    rows.sort();
+    Ok(rows.join(" "))
+}

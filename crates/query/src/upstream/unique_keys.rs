@@ -1,0 +1,116 @@
+//! Removes wrong knowledge of unique keys from plans.
+//!
+//! After `GROUP BY`, DataFusion records which columns are unique. In a projection, each computed
+//! column before them shifts that record to another column (apache/datafusion#23027). It then drops
+//! keys of `ORDER BY` and `GROUP BY`, or a `DISTINCT`, that the result depends on.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use datafusion::common::tree_node::Transformed;
+use datafusion::common::{FunctionalDependencies, Result};
+use datafusion::logical_expr::planner::{
+    PlannedRelation, RelationPlanner, RelationPlannerContext, RelationPlanning,
+};
+use datafusion::logical_expr::{Distinct, Expr, LogicalPlan, Projection};
+use datafusion::optimizer::{OptimizerConfig, OptimizerRule};
+use datafusion::sql::sqlparser::ast::TableFactor;
+
+/// The optimizer rules that rely on unique keys.
+pub(crate) const DEPENDENT_RULES: [&str; 3] = [
+    "replace_distinct_aggregate",
+    "eliminate_duplicated_expr",
+    "optimize_projections",
+];
+
+#[derive(Debug, Default)]
+pub(crate) struct ForgetWrongKeys {
+    /// Set while DataFusion's own planning is called, which starts by calling this planner again.
+    is_delegating: AtomicBool,
+}
+
+impl OptimizerRule for ForgetWrongKeys {
+    fn name(&self) -> &'static str {
+        "forget_wrong_keys"
+    }
+
+    fn rewrite(
+        &self,
+        plan: LogicalPlan,
+        _: &dyn OptimizerConfig,
+    ) -> Result<Transformed<LogicalPlan>> {
+        forget(plan).map(Transformed::no)
+    }
+}
+
+/// The SQL planner relies on them too: it adds dependent columns to a `GROUP BY`.
+impl RelationPlanner for ForgetWrongKeys {
+    fn plan_relation(
+        &self,
+        relation: TableFactor,
+        context: &mut dyn RelationPlannerContext,
+    ) -> Result<RelationPlanning> {
+        if self.is_delegating.fetch_not(Ordering::Relaxed) {
+            return Ok(RelationPlanning::Original(Box::new(relation)));
+        }
+        let mut plan = context.plan(relation)?;
+        if !plan.schema().functional_dependencies().is_empty() {
+            plan = forget(plan)?;
+        }
+        Ok(RelationPlanning::Planned(Box::new(PlannedRelation::new(
+            plan, None,
+        ))))
+    }
+}
+
+/// Clears the keys of the first shifted projection and of all nodes after it, from the leaves up.
+fn forget(plan: LogicalPlan) -> Result<LogicalPlan> {
+    let mut is_wrong = false;
+    let plan = plan.transform_up_with_subqueries(|mut node| {
+        is_wrong = is_wrong
+            || matches!(&node, LogicalPlan::Projection(projection) if is_shifted(projection));
+        let schema = match &mut node {
+            _ if !is_wrong => return Ok(Transformed::no(node)),
+            LogicalPlan::Projection(node) => &mut node.schema,
+            LogicalPlan::SubqueryAlias(node) => &mut node.schema,
+            LogicalPlan::Aggregate(node) => &mut node.schema,
+            LogicalPlan::Window(node) => &mut node.schema,
+            LogicalPlan::Join(node) => &mut node.schema,
+            LogicalPlan::Union(node) => &mut node.schema,
+            LogicalPlan::Unnest(node) => &mut node.schema,
+            LogicalPlan::Distinct(Distinct::On(node)) => &mut node.schema,
+            _ => return Ok(Transformed::no(node)),
+        };
+        let none = FunctionalDependencies::empty();
+        *schema = Arc::new(schema.as_ref().clone().with_functional_dependencies(none)?);
+        Ok(Transformed::yes(node))
+    });
+    Ok(plan?.data)
+}
+
+fn is_shifted(projection: &Projection) -> bool {
+    if projection.schema.functional_dependencies().is_empty() {
+        return false;
+    }
+    let is_column = |expr: &&Expr| match expr {
+        Expr::Alias(alias) => alias.expr.try_as_col().is_some(),
+        other => other.try_as_col().is_some(),
+    };
+    // Only keys at or after the first computed column can have moved.
+    let leading = projection.expr.iter().take_while(is_column).count();
+    let keys = projection.schema.functional_dependencies().iter();
+    keys.flat_map(|key| &key.source_indices)
+        .any(|index| *index >= leading)
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::upstream::tests::expect_wrong_rows;
+
+    #[tokio::test]
+    async fn group_key_is_dropped() {
+        let sql = "SELECT c, count(*) FROM (SELECT id + 1, count(*) AS c, id FROM t GROUP BY id) \
+                   GROUP BY c, id";
+        expect_wrong_rows(sql, "1,1 1,1 1,1 1,1").await;
+    }
+}
