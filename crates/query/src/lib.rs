@@ -48,4 +48,4 @@ pub use hot::{HotHead, HotPage, HotRange, HotRequest, HotTier, HotTierError, Hot
 pub use live::{LiveLimits, LiveQuery, Windows};
 pub use lookup::Lookup;
 pub use progress::Progress;
-pub use sql::{Encoder, Param, ParquetWriter, Rows, SqlQuery};
+pub use sql::{Description, Encoder, Param, ParquetWriter, PlanQuery, Rows, SqlQuery};

@@ -37,8 +37,10 @@ use crate::runtime::cores;
 use crate::session::Planner;
 use candidates::Candidates;
 use conditions::{OnError, is_caused_by_a_value};
-use shape::{Rank, Shape};
+use shape::Rank;
 use source::Sources;
+
+pub(crate) use shape::Shape;
 
 /// The time until the rows found so far are sent. It doubles whenever there are new ones.
 const FIRST_FLUSH: Duration = Duration::from_millis(250);

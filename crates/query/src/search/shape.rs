@@ -3,6 +3,7 @@
 //! Such a plan is a limited sort over one scan of `events`. Its first key is `timestamp`, or the
 //! only aggregate of groups by one string column: `max(timestamp)` descending or `min` ascending.
 
+use std::fmt;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
@@ -34,7 +35,7 @@ impl Rank {
     }
 }
 
-pub(super) struct Shape {
+pub(crate) struct Shape {
     pub(super) plan: LogicalPlan,
     pub(super) events: Events,
     /// The scanned columns.
@@ -51,7 +52,7 @@ pub(super) struct Shape {
 }
 
 impl Shape {
-    pub(super) fn of(plan: &LogicalPlan) -> Option<Self> {
+    pub(crate) fn of(plan: &LogicalPlan) -> Option<Self> {
         let (mut node, mut limit) = (plan, None);
         let sort = loop {
             node = match node {
@@ -148,6 +149,23 @@ impl Shape {
             })))
         });
         Ok(plan?.data)
+    }
+}
+
+/// The first step, for `EXPLAIN`. Tenants see it, so it must not depend on `events`.
+impl fmt::Display for Shape {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let order = if self.is_descending {
+            "newest"
+        } else {
+            "oldest"
+        };
+        let filters = Vec::from_iter(self.filters.iter().map(Expr::to_string));
+        write!(f, "Search: {order} first, candidates={}", self.candidates)?;
+        if let Some(group) = &self.group {
+            write!(f, ", group={group}")?;
+        }
+        write!(f, ", filters=[{}]", filters.join(", "))
     }
 }
 

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, RecordBatch};
 use arrow::compute::{CastOptions, cast_with_options};
 use arrow::datatypes::DataType::{self, Timestamp};
-use arrow::datatypes::Schema;
 use arrow::datatypes::TimeUnit::{Microsecond, Nanosecond};
+use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::common::{Result, exec_datafusion_err};
 use datafusion::execution::SendableRecordBatchStream;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
@@ -24,17 +24,7 @@ pub(crate) async fn as_declared(
     declared: &Schema,
     mut rows: SendableRecordBatchStream,
 ) -> Result<SendableRecordBatchStream> {
-    let mut fields = rows.schema().fields().to_vec();
-    let changed: Vec<usize> = (0..fields.len().min(declared.fields().len()))
-        .filter(|index| {
-            let types = (
-                declared.field(*index).data_type(),
-                fields[*index].data_type(),
-            );
-            matches!(types, (Timestamp(Nanosecond, _), Timestamp(Microsecond, _)))
-        })
-        .collect();
-    if changed.is_empty() {
+    if declared_schema(declared, rows.schema(), &[]) == rows.schema() {
         return Ok(rows);
     }
     rows = Box::pin(RecordBatchStreamAdapter::new(rows.schema(), rows.fuse()));
@@ -45,16 +35,7 @@ pub(crate) async fn as_declared(
         bytes += width::of_batch(&batch);
         first.push(batch);
     }
-    for index in changed {
-        let unit = declared.field(index).data_type();
-        if first
-            .iter()
-            .all(|batch| convert(batch.column(index), unit).is_ok())
-        {
-            Arc::make_mut(&mut fields[index]).set_data_type(unit.clone());
-        }
-    }
-    let schema = Arc::new(Schema::new(fields));
+    let schema = declared_schema(declared, rows.schema(), &first);
     let batches = stream::iter(first).map(Ok).chain(rows).map({
         let schema = Arc::clone(&schema);
         move |batch| {
@@ -68,6 +49,31 @@ pub(crate) async fn as_declared(
         }
     });
     Ok(Box::pin(RecordBatchStreamAdapter::new(schema, batches)))
+}
+
+/// The `computed` schema, with the declared unit for each time column whose `first` rows fit it.
+pub(crate) fn declared_schema(
+    declared: &Schema,
+    computed: SchemaRef,
+    first: &[RecordBatch],
+) -> SchemaRef {
+    let mut fields = computed.fields().to_vec();
+    for (index, (field, declared)) in fields.iter_mut().zip(declared.fields()).enumerate() {
+        let unit = declared.data_type();
+        if matches!(
+            (unit, field.data_type()),
+            (Timestamp(Nanosecond, _), Timestamp(Microsecond, _))
+        ) && first
+            .iter()
+            .all(|batch| convert(batch.column(index), unit).is_ok())
+        {
+            Arc::make_mut(field).set_data_type(unit.clone());
+        }
+    }
+    Arc::new(Schema::new_with_metadata(
+        fields,
+        computed.metadata().clone(),
+    ))
 }
 
 fn convert(values: &ArrayRef, to: &DataType) -> Result<ArrayRef> {

@@ -1,116 +1,136 @@
-//! `EXPLAIN` for a tenant: a plan that does not depend on the stored data.
+//! `EXPLAIN` and `EXPLAIN ANALYZE`.
 //!
 //! The plan that runs names the server's files, and its shape and metrics follow the rows of all
 //! tenants in them. A tenant gets the plan over one opaque scan, and totals in place of metrics.
+//!
+//! A search shows the plan of its second step, whose input is one opaque stream for every caller,
+//! and a row about its first step. Both depend on the statement alone.
 
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, RecordBatch, StringArray};
 use arrow::datatypes::SchemaRef;
-use async_trait::async_trait;
-use datafusion::catalog::{Session, TableProvider};
-use datafusion::common::tree_node::Transformed;
-use datafusion::datasource::provider_as_source;
 use datafusion::error::Result;
-use datafusion::execution::{SendableRecordBatchStream, TaskContext};
-use datafusion::logical_expr::{Expr, LogicalPlan, TableProviderFilterPushDown, TableType};
-use datafusion::physical_plan::stream::{EmptyRecordBatchStream, RecordBatchStreamAdapter};
-use datafusion::physical_plan::streaming::{PartitionStream, StreamingTableExec};
-use datafusion::physical_plan::{ExecutionPlan, displayable};
+use datafusion::execution::SendableRecordBatchStream;
+use datafusion::logical_expr::{ExplainFormat, LogicalPlan};
+use datafusion::physical_plan::displayable;
+use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::prelude::DataFrame;
-use futures::{TryStreamExt as _, stream};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 use tokio::time::Instant;
 
-use crate::scan::events::Events;
-use crate::search;
-use crate::session::Executable;
+use super::opaque::without_storage;
+use crate::search::{self, Shape};
+use crate::session::{Executable, Planner};
 
-/// Runs a statement. If it is an `EXPLAIN`, the result shows nothing of the storage.
-pub(crate) async fn execute(query: DataFrame, end: Instant) -> Result<SendableRecordBatchStream> {
+/// A row of the result: its kind and its text.
+type Row = (&'static str, String);
+
+/// Runs a statement. If it is an `EXPLAIN`, the result shows the storage only if `shows_storage`.
+pub(super) async fn execute(
+    query: DataFrame,
+    end: Instant,
+    shows_storage: bool,
+) -> Result<SendableRecordBatchStream> {
     match query.logical_plan() {
-        LogicalPlan::Explain(_) => Executable::of(without_storage(query)?).await?.execute(),
-        LogicalPlan::Analyze(analyze) => {
-            let (input, schema) = (Arc::clone(&analyze.input), analyze.schema.inner().clone());
-            let query = DataFrame::new(query.into_parts().0, Arc::unwrap_or_clone(input));
-            let report = Box::pin(analyze_totals(query, end, Arc::clone(&schema)));
-            let batches = RecordBatchStreamAdapter::new(schema, stream::once(report));
-            Ok(Box::pin(batches))
-        }
+        LogicalPlan::Explain(_) => Box::pin(explain(query, shows_storage)).await,
+        LogicalPlan::Analyze(_) => Box::pin(analyze(query, end, shows_storage)).await,
         _ => search::execute(query, end).await,
     }
 }
 
-async fn analyze_totals(query: DataFrame, end: Instant, schema: SchemaRef) -> Result<RecordBatch> {
-    let shown = Executable::of(without_storage(query.clone())?).await?.plan;
+async fn explain(query: DataFrame, shows_storage: bool) -> Result<SendableRecordBatchStream> {
+    let search = first_step(query.clone())?;
+    if shows_storage && search.is_none() {
+        return Executable::of(query).await?.execute();
+    }
+    let plans = opaque(query, search.is_some()).await?.execute()?;
+    Ok(followed_by(plans, || {
+        Vec::from_iter(search.map(|text| ("search", text)))
+    }))
+}
+
+async fn analyze(
+    query: DataFrame,
+    end: Instant,
+    shows_storage: bool,
+) -> Result<SendableRecordBatchStream> {
+    let schema = Arc::clone(query.schema().inner());
+    let input = query.logical_plan().inputs()[0].clone();
+    let input = DataFrame::new(query.clone().into_parts().0, input);
+    let search = first_step(input.clone())?;
+    if shows_storage && search.is_none() {
+        return Executable::of(query).await?.execute();
+    }
+    let report = Box::pin(totals(input, end, search, Arc::clone(&schema)));
+    Ok(Box::pin(RecordBatchStreamAdapter::new(
+        schema,
+        stream::once(report),
+    )))
+}
+
+async fn totals(
+    query: DataFrame,
+    end: Instant,
+    search: Option<String>,
+    schema: SchemaRef,
+) -> Result<RecordBatch> {
+    let shown = opaque(query.clone(), search.is_some()).await?.plan;
     let (start, mut rows) = (Instant::now(), 0);
     let mut batches = search::execute(query, end).await?;
     while let Some(batch) = batches.try_next().await? {
         rows += batch.num_rows();
     }
-    let names = vec!["Plan with Metrics", "Output Rows", "Duration"];
-    let texts = vec![
-        displayable(shown.as_ref()).indent(false).to_string(),
-        rows.to_string(),
-        format!("{:?}", start.elapsed()),
+    let mut report = vec![
+        (
+            "Plan with Metrics",
+            displayable(shown.as_ref()).indent(false).to_string(),
+        ),
+        ("Output Rows", rows.to_string()),
+        ("Duration", format!("{:?}", start.elapsed())),
     ];
-    let columns = [StringArray::from(names), StringArray::from(texts)];
+    report.extend(search.map(|text| ("Search", text)));
+    batch(schema, report)
+}
+
+/// The first step, if the query runs as a search or shows the physical plan of one that does.
+fn first_step(query: DataFrame) -> Result<Option<String>> {
+    let shape = match Planner::optimize(query)?.1 {
+        LogicalPlan::Explain(explain) => {
+            let is_physical = matches!(
+                explain.explain_format,
+                ExplainFormat::Indent | ExplainFormat::Tree
+            );
+            Shape::of(&explain.plan).filter(|_| is_physical)
+        }
+        plan => Shape::of(&plan),
+    };
+    Ok(shape.as_ref().map(Shape::to_string))
+}
+
+async fn opaque(query: DataFrame, is_search: bool) -> Result<Executable> {
+    let (state, plan) = query.into_parts();
+    let (planner, plan) = Planner::optimize(DataFrame::new(state, without_storage(plan)?))?;
+    if is_search {
+        planner.serial(&plan).await
+    } else {
+        planner.physical(&plan).await
+    }
+}
+
+/// Adds rows that are computed when the others have ended.
+fn followed_by(
+    first: SendableRecordBatchStream,
+    more: impl FnOnce() -> Vec<Row> + Send + 'static,
+) -> SendableRecordBatchStream {
+    let (schema, of_last) = (first.schema(), first.schema());
+    let last = stream::once(async move { batch(of_last, more()) });
+    Box::pin(RecordBatchStreamAdapter::new(schema, first.chain(last)))
+}
+
+fn batch(schema: SchemaRef, rows: Vec<Row>) -> Result<RecordBatch> {
+    let (kinds, texts): (Vec<_>, Vec<_>) = rows.into_iter().unzip();
+    let columns = [StringArray::from(kinds), StringArray::from(texts)];
     let columns = columns.map(|column| Arc::new(column) as ArrayRef);
     Ok(RecordBatch::try_new(schema, columns.into())?)
-}
-
-fn without_storage(query: DataFrame) -> Result<DataFrame> {
-    let (state, plan) = query.into_parts();
-    let plan = plan.transform_up_with_subqueries(|mut node| {
-        if let LogicalPlan::TableScan(scan) = &mut node
-            && Events::of(scan).is_some()
-        {
-            scan.source = provider_as_source(Arc::new(Opaque(scan.source.schema())));
-        }
-        Ok(Transformed::yes(node))
-    })?;
-    Ok(DataFrame::new(state, plan.data))
-}
-
-/// A table of unknown size with these columns.
-#[derive(Debug)]
-struct Opaque(SchemaRef);
-
-#[async_trait]
-impl TableProvider for Opaque {
-    fn schema(&self) -> SchemaRef {
-        Arc::clone(&self.0)
-    }
-
-    fn table_type(&self) -> TableType {
-        TableType::Base
-    }
-
-    fn supports_filters_pushdown(
-        &self,
-        filters: &[&Expr],
-    ) -> Result<Vec<TableProviderFilterPushDown>> {
-        Ok(vec![TableProviderFilterPushDown::Inexact; filters.len()])
-    }
-
-    async fn scan(
-        &self,
-        _: &dyn Session,
-        projection: Option<&Vec<usize>>,
-        _: &[Expr],
-        _: Option<usize>,
-    ) -> Result<Arc<dyn ExecutionPlan>> {
-        let (schema, rows) = (Arc::clone(&self.0), Arc::new(Self(Arc::clone(&self.0))));
-        let scan = StreamingTableExec::try_new(schema, vec![rows], projection, [], false, None)?;
-        Ok(Arc::new(scan))
-    }
-}
-
-impl PartitionStream for Opaque {
-    fn schema(&self) -> &SchemaRef {
-        &self.0
-    }
-
-    fn execute(&self, _: Arc<TaskContext>) -> SendableRecordBatchStream {
-        Box::pin(EmptyRecordBatchStream::new(Arc::clone(&self.0)))
-    }
 }

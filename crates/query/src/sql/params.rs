@@ -1,7 +1,12 @@
 //! Values for `$1`, `$2`, … in a statement: what comes from a form or a variable need not be written into SQL.
 
+use std::collections::BTreeMap;
+
+use arrow::datatypes::DataType;
 use datafusion::common::tree_node::{TreeNode as _, TreeNodeRecursion};
 use datafusion::common::{ParamValues, ScalarValue};
+use datafusion::logical_expr::LogicalPlan;
+use datafusion::logical_expr::expr::Placeholder;
 use datafusion::prelude::{DataFrame, Expr};
 
 use super::syntax;
@@ -37,7 +42,7 @@ impl From<&Param> for ScalarValue {
 }
 
 /// The memory that values take.
-pub(crate) fn bytes(params: &[Param]) -> usize {
+pub(super) fn bytes(params: &[Param]) -> usize {
     let text_bytes = |param: &Param| match param {
         Param::Text(text) => text.len(),
         _ => 0,
@@ -46,7 +51,7 @@ pub(crate) fn bytes(params: &[Param]) -> usize {
 }
 
 /// Puts the values in; there must be one for each place, and none left over.
-pub(crate) fn bind(planned: DataFrame, params: &[Param]) -> Result<DataFrame, QueryError> {
+pub(super) fn bind(planned: DataFrame, params: &[Param]) -> Result<DataFrame, QueryError> {
     let of = |error| QueryError::of(error, 0);
     let request = planned.logical_plan().get_parameter_names().map_err(of)?;
     let given = |name: &String| {
@@ -73,18 +78,11 @@ pub(crate) fn bind(planned: DataFrame, params: &[Param]) -> Result<DataFrame, Qu
         return Ok(planned);
     }
     let mut bound_bytes = 0;
-    let mut count = |expr: &Expr| {
-        if let Expr::Placeholder(place) = expr
-            && let Some(number) = given(&place.id)
-        {
+    for_each_use(planned.logical_plan(), |place| {
+        if let Some(number) = given(&place.id) {
             bound_bytes += bytes(&params[number - 1..number]);
         }
-        Ok(TreeNodeRecursion::Continue)
-    };
-    planned
-        .logical_plan()
-        .apply_with_subqueries(|node| node.apply_expressions(|expr| expr.apply(&mut count)))
-        .map_err(of)?;
+    })?;
     syntax::within(
         bound_bytes,
         BOUND_BYTES_MAX,
@@ -95,4 +93,46 @@ pub(crate) fn bind(planned: DataFrame, params: &[Param]) -> Result<DataFrame, Qu
             params.iter().map(ScalarValue::from).collect::<Vec<_>>(),
         ))
         .map_err(of)
+}
+
+/// The types of `$1`, `$2`, …, each from the first use that determines one.
+pub(super) fn types(plan: &LogicalPlan) -> Result<Vec<Option<DataType>>, QueryError> {
+    let mut types = BTreeMap::<String, Option<DataType>>::new();
+    for_each_use(plan, |place| {
+        let known = types.entry(place.id.clone()).or_default();
+        if known.is_none() {
+            *known = place.field.as_ref().map(|field| field.data_type().clone());
+        }
+    })?;
+    let numbers = 1..=types.len();
+    let in_order = numbers.map(|number| {
+        types.remove(&format!("${number}")).ok_or_else(|| {
+            let message =
+                format!("must be numbered from $1 without gaps, but the SQL has no ${number}");
+            QueryError::invalid("params", message)
+        })
+    });
+    in_order.collect()
+}
+
+/// The NULL of the kind of [`Param`] that a client sends for this type.
+pub(super) fn null_for(wanted: &DataType) -> ScalarValue {
+    match wanted {
+        DataType::Boolean => ScalarValue::Boolean(None),
+        _ if wanted.is_integer() => ScalarValue::Int64(None),
+        _ if wanted.is_numeric() => ScalarValue::Float64(None),
+        _ => ScalarValue::Utf8(None),
+    }
+}
+
+fn for_each_use(plan: &LogicalPlan, mut visit: impl FnMut(&Placeholder)) -> Result<(), QueryError> {
+    let mut visit = |expr: &Expr| {
+        if let Expr::Placeholder(place) = expr {
+            visit(place);
+        }
+        Ok(TreeNodeRecursion::Continue)
+    };
+    plan.apply_with_subqueries(|node| node.apply_expressions(|expr| expr.apply(&mut visit)))
+        .map(drop)
+        .map_err(|error| QueryError::of(error, 0))
 }

@@ -1,0 +1,188 @@
+//! Statements and plans from clients, and the steps that all of them take before they run.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use datafusion::error::DataFusionError;
+use datafusion::execution::SessionState;
+use datafusion::logical_expr::LogicalPlan;
+use datafusion::prelude::{DataFrame, SQLOptions, SessionContext};
+use tokio::sync::OwnedSemaphorePermit;
+use watershed_lake::View;
+use watershed_memory::{Purpose, Reservation};
+use watershed_schema::TenantId;
+
+use super::params::{self, Param};
+use super::{guard, syntax};
+use crate::runtime::{cores, threads};
+use crate::scan::events::Events;
+use crate::scan::time_travel::{EVENTS_AT, EventsAt};
+use crate::{Engine, QueryError, session};
+
+const EVENTS: &str = "events";
+/// The memory of a session and an ordinary plan.
+const SESSION_BYTES: usize = 1 << 20;
+/// Longer statements may keep a thread busy for a noticeable time before they run.
+const LONG_TEXT_BYTES: usize = 2 << 10;
+
+/// A statement to run.
+#[derive(Clone, Debug)]
+pub struct SqlQuery {
+    /// The tenant whose events it reads.
+    pub tenant: TenantId,
+    /// One statement that only reads.
+    pub sql: String,
+    /// Values for `$1`, `$2`, …
+    pub params: Vec<Param>,
+    /// A deadline that is shorter than the engine's.
+    pub deadline: Option<Duration>,
+}
+
+type Build = dyn Fn(DataFrame) -> datafusion::error::Result<DataFrame> + Send + Sync;
+
+/// A plan to run, for languages other than SQL.
+#[derive(Clone)]
+pub struct PlanQuery {
+    /// The tenant whose events it reads.
+    pub tenant: TenantId,
+    /// A deadline that is shorter than the engine's.
+    pub deadline: Option<Duration>,
+    /// Gets the tenant's `events` and returns the plan. It is called again if the query restarts.
+    pub build: Arc<Build>,
+}
+
+/// A statement or a plan, and the engine that runs it.
+pub(super) struct Request {
+    pub(super) engine: Engine,
+    pub(super) deadline: Duration,
+    pub(super) params: Vec<Param>,
+    tenant: TenantId,
+    source: Source,
+}
+
+enum Source {
+    Sql(String),
+    Plan(Arc<Build>),
+}
+
+impl Request {
+    pub(super) fn sql(engine: &Engine, query: SqlQuery) -> Self {
+        Self {
+            params: query.params,
+            ..Self::new(engine, query.tenant, query.deadline, Source::Sql(query.sql))
+        }
+    }
+
+    pub(super) fn built(engine: &Engine, query: PlanQuery) -> Self {
+        Self::new(
+            engine,
+            query.tenant,
+            query.deadline,
+            Source::Plan(query.build),
+        )
+    }
+
+    fn new(engine: &Engine, tenant: TenantId, deadline: Option<Duration>, source: Source) -> Self {
+        Self {
+            engine: engine.clone(),
+            deadline: deadline
+                .unwrap_or(Duration::MAX)
+                .min(engine.limits.deadline),
+            params: Vec::new(),
+            tenant,
+            source,
+        }
+    }
+
+    fn text(&self) -> &str {
+        match &self.source {
+            Source::Sql(sql) => sql,
+            Source::Plan(_) => "",
+        }
+    }
+
+    pub(super) fn failure(&self, error: DataFusionError) -> QueryError {
+        QueryError::classify(&error, self.engine.limits.memory_bytes, self.text())
+    }
+
+    /// Waits for a slot among the running queries, and for the memory to plan.
+    pub(super) async fn admit(&self) -> Result<(OwnedSemaphorePermit, Reservation), QueryError> {
+        let bytes = self.text().len() + params::bytes(&self.params);
+        let mut memory = self.engine.memory.reserve(Purpose::Query, bytes).await?;
+        let slot = self.engine.admit().await?;
+        memory
+            .grow(SESSION_BYTES + syntax::planning_bytes(self.text()))
+            .await?;
+        Ok((slot, memory))
+    }
+
+    /// The logical plan over the tenant's events of this moment. Its parameters have no values yet.
+    pub(super) async fn plan(&self) -> Result<DataFrame, QueryError> {
+        let failed = |error| self.failure(error);
+        let session =
+            session::for_queries(self.engine.limits.memory_bytes, cores()).map_err(failed)?;
+        let mut state = Box::new(session.state());
+        let plan = match &self.source {
+            Source::Sql(sql) => self.plan_sql(&session, &mut state, sql).await?,
+            Source::Plan(build) => {
+                self.register_events(&session).await?;
+                let events = Box::pin(session.table(EVENTS)).await;
+                // Only the plan is kept, so it runs in our session whichever the function returns.
+                events
+                    .and_then(&**build)
+                    .map_err(failed)?
+                    .into_unoptimized_plan()
+            }
+        };
+        let read_only = SQLOptions::new()
+            .with_allow_ddl(false)
+            .with_allow_dml(false)
+            .with_allow_statements(false);
+        read_only.verify_plan(&plan).map_err(failed)?;
+        Ok(DataFrame::new(*state, plan))
+    }
+
+    async fn plan_sql(
+        &self,
+        session: &SessionContext,
+        state: &mut SessionState,
+        sql: &str,
+    ) -> Result<LogicalPlan, QueryError> {
+        let failed = |error| self.failure(error);
+        let is_long = sql.len() > LONG_TEXT_BYTES;
+        let statement = threads::compute(is_long, || guard::check(sql))?;
+        let tables = state.resolve_table_references(&statement).map_err(failed)?;
+        let reads = |name| tables.iter().any(|table| table.table() == name);
+        // A statement that does not read `events` works while the hot tier is unavailable.
+        let mut pinned = None;
+        if reads(EVENTS) {
+            pinned = self.register_events(session).await?;
+        }
+        if let Some(lake) = &self.engine.lake
+            && pinned.is_none()
+            && reads(EVENTS_AT)
+        {
+            pinned = Some(lake.view(&self.tenant).await?);
+        }
+        let past = EventsAt {
+            tenant: self.tenant.clone(),
+            hot: Arc::clone(&self.engine.hot),
+            pinned,
+        };
+        state.register_udtf(EVENTS_AT, Arc::new(past));
+        let planning = Box::pin(state.statement_to_plan(statement));
+        threads::compute_async(is_long, planning)
+            .await
+            .map_err(failed)
+    }
+
+    /// Pins the tenant's events as the table `events`. Returns the snapshots of the lake.
+    async fn register_events(&self, session: &SessionContext) -> Result<Option<View>, QueryError> {
+        let Engine { hot, lake, .. } = &self.engine;
+        let events = Events::pin(&self.tenant, None, hot, lake.as_deref()).await?;
+        let pinned = events.pinned.clone();
+        let registered = session.register_table(EVENTS, Arc::new(events));
+        registered.map_err(|error| self.failure(error))?;
+        Ok(pinned)
+    }
+}
