@@ -11,8 +11,9 @@ use watershed_lake::Lake;
 use watershed_memory::MemoryBudget;
 
 use crate::limits::allowance::Allowances;
+use crate::optimization::Switches;
 use crate::runtime::cores;
-use crate::{HotTier, Progress};
+use crate::{HotTier, Optimization, Progress};
 
 /// The default number of queries that run at once, for each core.
 const QUERIES_PER_CORE: usize = 4;
@@ -44,6 +45,7 @@ pub struct Engine {
     pub(crate) shutdown: CancellationToken,
     /// Whether `EXPLAIN` may show files and metrics, which describe the rows of all tenants.
     pub(crate) shows_storage: bool,
+    switches: Switches,
 }
 
 impl Engine {
@@ -62,6 +64,7 @@ impl Engine {
             slots: Arc::new(Semaphore::new(concurrency)),
             shutdown: CancellationToken::new(),
             shows_storage: false,
+            switches: Switches::default(),
         }
     }
 
@@ -82,6 +85,21 @@ impl Engine {
                 ..self
             },
         }
+    }
+
+    /// The same engine with these optimizations switched off. Results stay the same.
+    #[must_use]
+    pub fn without(mut self, optimizations: &[Optimization]) -> Self {
+        for optimization in optimizations {
+            self.switches.turn_off(*optimization);
+        }
+        self
+    }
+
+    /// The number of queries of this engine and its clones that have used an optimization.
+    #[must_use]
+    pub fn queries_using(&self, optimization: Optimization) -> u64 {
+        self.switches.queries(optimization)
     }
 
     /// The memory budget that queries draw on.

@@ -19,12 +19,12 @@ use watershed_schema::arrow::{ColumnsBuilder, schema_of};
 use watershed_schema::{Column, Row, Seq, TenantId, Value, key_hash, proto, wire};
 
 use crate::limits::batch_size;
-use crate::runtime::{Attempts, Scope, cores};
+use crate::runtime::{self, Attempts, Scope, cores};
 use crate::scan::events::Events;
 use crate::scan::lake;
 use crate::scan::predicates::Predicates;
 use crate::session::{self, Executable};
-use crate::{Engine, HotRange, HotRequest, Limits, QueryError, encode};
+use crate::{Engine, HotRange, HotRequest, Limits, Optimization, QueryError, encode};
 
 /// The field number of `GetTraceResponse.events`.
 const EVENTS_FIELD: u32 = 1;
@@ -125,11 +125,44 @@ impl Engine {
             memory: self.memory.empty(Purpose::Query),
             limits: self.limits,
         };
-        for range in &events.ranges {
-            hot(&events, *range, wanted, &mut found).await?;
+        if runtime::applies(Optimization::DirectLookup) {
+            for range in &events.ranges {
+                hot(&events, *range, wanted, &mut found).await?;
+            }
+            self.lake(&events, wanted, &mut found).await?;
+        } else {
+            Box::pin(self.planned(events, wanted, &mut found)).await?;
         }
-        self.lake(&events, wanted, &mut found).await?;
         found.response().await
+    }
+
+    /// Reads both tiers with an ordinary query.
+    async fn planned(
+        &self,
+        events: Events,
+        wanted: Wanted<'_>,
+        found: &mut Found,
+    ) -> Result<(), QueryError> {
+        let of = |error| QueryError::of(error, self.limits.memory_bytes);
+        let session = session::for_queries(self.limits.memory_bytes, cores()).map_err(of)?;
+        let query = session.read_table(Arc::new(events));
+        let query = query.and_then(|all| all.filter(col(wanted.column.name()).eq(lit(wanted.id))));
+        let plan = Executable::of(query.map_err(of)?).await.map_err(of)?;
+        self.collect(plan, wanted, found).await
+    }
+
+    async fn collect(
+        &self,
+        plan: Executable,
+        wanted: Wanted<'_>,
+        found: &mut Found,
+    ) -> Result<(), QueryError> {
+        let of = |error| QueryError::of(error, self.limits.memory_bytes);
+        let mut rows = plan.execute().map_err(of)?;
+        while let Some(batch) = rows.next().await {
+            found.add(wanted, &wanted.of(&batch.map_err(of)?)?).await?;
+        }
+        Ok(())
     }
 
     async fn lake(
@@ -156,16 +189,9 @@ impl Engine {
         let plan: Option<Arc<dyn ExecutionPlan>> =
             lake::plan(&pinned.tables, scan, &session.state(), &filter).await?;
         let Some(plan) = plan else { return Ok(()) };
-        let mut rows = Executable {
-            plan,
-            context: session.task_ctx(),
-        }
-        .execute()
-        .map_err(of)?;
-        while let Some(batch) = rows.next().await {
-            found.add(wanted, &wanted.of(&batch.map_err(of)?)?).await?;
-        }
-        Ok(())
+        let context = session.task_ctx();
+        self.collect(Executable { plan, context }, wanted, found)
+            .await
     }
 }
 

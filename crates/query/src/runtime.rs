@@ -11,5 +11,7 @@ mod scope;
 pub(crate) mod threads;
 pub(crate) mod width;
 
-pub(crate) use scope::{Attempts, BATCH_BYTES_MAX, BATCH_ROWS_MAX, Scope, check_cancelled};
+pub(crate) use scope::{
+    Attempts, BATCH_BYTES_MAX, BATCH_ROWS_MAX, Scope, applies, check_cancelled, is_on,
+};
 pub(crate) use threads::cores;

@@ -32,8 +32,9 @@ use futures::stream::{self, FuturesOrdered, StreamExt as _, TryStreamExt as _};
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout_at};
 
+use crate::Optimization;
 use crate::SearchIncomplete;
-use crate::runtime::cores;
+use crate::runtime::{self, cores};
 use crate::session::Planner;
 use candidates::Candidates;
 use conditions::{OnError, is_caused_by_a_value};
@@ -59,7 +60,7 @@ pub(crate) async fn execute(
         return planner.physical(&plan).await?.execute();
     };
     let sources = Arc::new(Sources::list(planner, shape).await?);
-    if sources.may_have_null_times() {
+    if sources.may_have_null_times() || !runtime::applies(Optimization::Search) {
         return sources.planner.physical(&plan).await?.execute();
     }
     let now = Instant::now();

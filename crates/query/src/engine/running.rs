@@ -60,7 +60,12 @@ impl Engine {
     ) -> Running<T> {
         let work: BoxFuture<'static, _> = Box::pin(work);
         let end = Instant::now() + deadline;
-        let scope = Scope::new(self.memory.clone(), purpose, self.limits.memory_bytes);
+        let scope = Scope::new(
+            self.memory.clone(),
+            purpose,
+            self.limits.memory_bytes,
+            self.switches.clone(),
+        );
         let task = threads::runtime(purpose).spawn(Arc::clone(&scope).enter(work));
         let work = CancelOnDrop { task, scope };
         let shutdown = self.shutdown.clone();

@@ -28,6 +28,7 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use parking_lot::Mutex;
 
 use super::row_hashes::{self, RowHasher};
+use crate::{Optimization, runtime};
 use seen::Seen;
 
 type Plan = Arc<dyn ExecutionPlan>;
@@ -77,7 +78,8 @@ fn grouping(node: &Plan) -> Option<&AggregateExec> {
         && partial.limit_options().is_none()
         && partial.group_expr().is_single()
         && partial.schema() == last.schema()
-        && row_hashes::suits(&partial.schema());
+        && row_hashes::suits(&partial.schema())
+        && runtime::applies(Optimization::SharedDistinct);
     applies.then_some(partial)
 }
 

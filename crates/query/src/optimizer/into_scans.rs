@@ -14,6 +14,7 @@ use datafusion::physical_plan::union::UnionExec;
 
 use super::time_buckets;
 use crate::scan::lake::buckets::rounded_column;
+use crate::{Optimization, runtime};
 
 type Plan = Arc<dyn ExecutionPlan>;
 
@@ -42,8 +43,10 @@ fn below_union(node: Plan) -> Result<Transformed<Plan>> {
     let is_cheaper_in_scan = node
         .downcast_ref::<ProjectionExec>()
         .is_some_and(|projection| {
-            node.schema().fields().iter().any(is_dictionary)
-                || projection.expr().iter().any(is_rounding)
+            (node.schema().fields().iter().any(is_dictionary)
+                && runtime::is_on(Optimization::Dictionaries))
+                || (projection.expr().iter().any(is_rounding)
+                    && runtime::is_on(Optimization::TimeBuckets))
         });
     if !is_cheaper_in_scan {
         return Ok(Transformed::no(node));

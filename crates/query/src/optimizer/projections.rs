@@ -11,6 +11,8 @@ use datafusion::physical_optimizer::projection_pushdown::ProjectionPushdown;
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::streaming::StreamingTableExec;
 
+use crate::{Optimization, runtime};
+
 type Plan = Arc<dyn ExecutionPlan>;
 
 /// DataFusion's rule for all other plans.
@@ -23,7 +25,10 @@ impl PhysicalOptimizerRule for UnlessOneStream {
         while let [child] = source.children()[..] {
             source = child;
         }
-        if options.execution.target_partitions == 1 && source.is::<StreamingTableExec>() {
+        if options.execution.target_partitions == 1
+            && source.is::<StreamingTableExec>()
+            && runtime::applies(Optimization::SearchPlanning)
+        {
             return Ok(plan);
         }
         ProjectionPushdown::new().optimize(plan, options)

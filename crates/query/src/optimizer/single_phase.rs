@@ -19,6 +19,7 @@ use datafusion::physical_plan::{ExecutionPlan, InputOrderMode, Partitioning};
 
 use crate::functions::WindowFunnel;
 use crate::scan::remote::RemoteScan;
+use crate::{Optimization, runtime};
 
 type Plan = Arc<dyn ExecutionPlan>;
 
@@ -81,6 +82,7 @@ fn partial_funnel(node: &Plan) -> Option<&AggregateExec> {
         && !partial
             .input()
             .exists(|node| Ok(node.is::<RemoteScan>()))
-            .ok()?;
+            .ok()?
+        && runtime::applies(Optimization::SinglePhase);
     applies.then_some(partial)
 }

@@ -6,6 +6,7 @@ use datafusion::logical_expr::{Expr, ExprSchemable as _};
 
 use crate::functions::Internal;
 use crate::functions::contains::substring;
+use crate::{Optimization, runtime};
 
 pub(crate) fn apply(expr: &mut Expr, schema: &DFSchema) {
     if let Expr::Like(like) = expr
@@ -14,6 +15,7 @@ pub(crate) fn apply(expr: &mut Expr, schema: &DFSchema) {
         && like.escape_char.is_none()
         && like.pattern.as_literal().and_then(substring).is_some()
         && matches!(like.expr.get_type(schema), Ok(DataType::Utf8))
+        && runtime::applies(Optimization::SubstringSearch)
     {
         let operands = [&mut *like.expr, &mut *like.pattern].map(std::mem::take);
         *expr = Internal::Contains.call(operands.into());

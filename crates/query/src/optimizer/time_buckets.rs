@@ -14,6 +14,7 @@ use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::{ExecutionPlan, InputOrderMode, PhysicalExpr};
 
 use crate::scan::lake::buckets::rounded_column;
+use crate::{Optimization, runtime};
 
 type Expr = Arc<dyn PhysicalExpr>;
 type Plan = Arc<dyn ExecutionPlan>;
@@ -65,6 +66,7 @@ fn rounding_of(node: &Plan) -> Option<(&AggregateExec, usize, usize)> {
     let applies = *partial.mode() == AggregateMode::Partial
         && *partial.input_order_mode() == InputOrderMode::Linear
         && partial.group_expr().is_single()
-        && used.all(|column| column.index() != time);
+        && used.all(|column| column.index() != time)
+        && runtime::is_on(Optimization::TimeBuckets);
     applies.then_some((partial, key, time))
 }

@@ -1,4 +1,4 @@
-//! The state that all tasks of one query share: cancellation, memory limits, batch size.
+//! The state that all tasks of one query share: cancellation, limits and optimizations.
 //!
 //! It is a task-local because DataFusion passes no context to the parser, to constant folding or
 //! to accumulators.
@@ -12,7 +12,8 @@ use datafusion::common::{DataFusionError, Result, exec_err};
 use parking_lot::Mutex;
 use watershed_memory::{Exhausted, MemoryBudget, Purpose, Reservation};
 
-use crate::QueryError;
+use crate::optimization::Switches;
+use crate::{Optimization, QueryError};
 
 pub(crate) const BATCH_ROWS_MAX: usize = 8192;
 pub(crate) const BATCH_BYTES_MAX: usize = 32 << 20;
@@ -30,6 +31,9 @@ pub(crate) struct Scope {
     budget: MemoryBudget,
     purpose: Purpose,
     memory_bytes: usize,
+    switches: Switches,
+    /// The optimizations that the query has used.
+    applied: [AtomicBool; Optimization::ALL.len()],
     is_cancelled: AtomicBool,
     /// True until the first row is sent.
     can_restart: AtomicBool,
@@ -55,12 +59,37 @@ pub(crate) fn check_cancelled() -> Result<()> {
     }
 }
 
+/// Whether the current query may use an optimization. Outside a query, all are on.
+pub(crate) fn is_on(optimization: Optimization) -> bool {
+    let is_on = SCOPE.try_with(|scope| scope.switches.is_on(optimization));
+    is_on.unwrap_or(true)
+}
+
+/// Like [`is_on`], for a caller that then takes the fast path: records that the query has used it.
+pub(crate) fn applies(optimization: Optimization) -> bool {
+    let applies = SCOPE.try_with(|scope| {
+        let is_on = scope.switches.is_on(optimization);
+        if is_on && !scope.applied[optimization as usize].swap(true, Relaxed) {
+            scope.switches.count_query(optimization);
+        }
+        is_on
+    });
+    applies.unwrap_or(true)
+}
+
 impl Scope {
-    pub(crate) fn new(budget: MemoryBudget, purpose: Purpose, memory_bytes: usize) -> Arc<Self> {
+    pub(crate) fn new(
+        budget: MemoryBudget,
+        purpose: Purpose,
+        memory_bytes: usize,
+        switches: Switches,
+    ) -> Arc<Self> {
         Arc::new(Self {
             budget,
             purpose,
             memory_bytes,
+            switches,
+            applied: Default::default(),
             is_cancelled: AtomicBool::new(false),
             can_restart: AtomicBool::new(false),
             batch_rows: AtomicUsize::new(BATCH_ROWS_MAX),
@@ -83,7 +112,12 @@ impl Scope {
     /// The scope of the current query; outside a query, one that only limits single results.
     pub(crate) fn current() -> Arc<Self> {
         Self::entered().unwrap_or_else(|| {
-            Self::new(MemoryBudget::unlimited(), Purpose::Query, BATCH_BYTES_MAX)
+            Self::new(
+                MemoryBudget::unlimited(),
+                Purpose::Query,
+                BATCH_BYTES_MAX,
+                Switches::default(),
+            )
         })
     }
 
@@ -94,6 +128,13 @@ impl Scope {
     /// Whether the query was cancelled or has exceeded a limit.
     pub(crate) fn is_ending(&self) -> bool {
         self.is_cancelled.load(Relaxed) || self.failure.lock().is_some()
+    }
+
+    /// The optimizations that the query has used so far.
+    pub(crate) fn applied(&self) -> Vec<Optimization> {
+        let all = Optimization::ALL.iter().copied();
+        all.filter(|one| self.applied[*one as usize].load(Relaxed))
+            .collect()
     }
 
     /// An empty reservation in the node's budget.

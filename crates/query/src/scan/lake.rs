@@ -36,7 +36,7 @@ use watershed_schema::{Column, TenantId};
 
 use super::predicates::Predicates;
 use crate::hot::TIER;
-use crate::{Progress, QueryError};
+use crate::{Optimization, Progress, QueryError, runtime};
 use files::{LakeFiles, Location};
 use pages::Selected;
 use source::TenantSource;
@@ -114,9 +114,11 @@ impl Scan<'_> {
         }
         let store = self.store(state, &files[0].path)?;
         let is_count = self.schema.fields().is_empty() && filters.is_empty();
-        let (counted, read): (Vec<_>, Vec<_>) = files
-            .into_iter()
-            .partition(|file| is_count && file.owner.as_deref() == Some(self.tenant.as_str()));
+        let (counted, read): (Vec<_>, Vec<_>) = files.into_iter().partition(|file| {
+            is_count
+                && file.owner.as_deref() == Some(self.tenant.as_str())
+                && runtime::applies(Optimization::ManifestCounts)
+        });
         let read = read
             .into_iter()
             .map(|file| self.partitioned(selected.remove(&file.path), file))

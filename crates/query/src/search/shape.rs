@@ -19,6 +19,7 @@ use watershed_schema::arrow::UTC;
 
 use crate::plans::{origin, without_alias};
 use crate::scan::events::Events;
+use crate::{Optimization, runtime};
 
 /// The largest `LIMIT` plus `OFFSET` of a search.
 const ROWS_MAX: usize = 10_000;
@@ -82,7 +83,11 @@ impl Shape {
         };
         let field = scan.projected_schema.field(index);
         let is_time = field.name() == Column::Timestamp.name();
-        if !is_time || scan.fetch.is_some() || !is_repeatable(plan) {
+        if !is_time
+            || scan.fetch.is_some()
+            || !is_repeatable(plan)
+            || !runtime::is_on(Optimization::Search)
+        {
             return None;
         }
         Some(Self {

@@ -20,6 +20,8 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use tokio::time::Instant;
 
 use super::opaque::without_storage;
+use crate::optimization;
+use crate::runtime::Scope;
 use crate::search::{self, Shape};
 use crate::session::{Executable, Planner};
 
@@ -59,14 +61,20 @@ async fn analyze(
     let input = query.logical_plan().inputs()[0].clone();
     let input = DataFrame::new(query.clone().into_parts().0, input);
     let search = first_step(input.clone())?;
-    if shows_storage && search.is_none() {
-        return Executable::of(query).await?.execute();
+    let report = if shows_storage && search.is_none() {
+        Executable::of(query).await?.execute()?
+    } else {
+        let totals = Box::pin(totals(input, end, search, Arc::clone(&schema)));
+        Box::pin(RecordBatchStreamAdapter::new(schema, stream::once(totals)))
+    };
+    if !shows_storage {
+        return Ok(report);
     }
-    let report = Box::pin(totals(input, end, search, Arc::clone(&schema)));
-    Ok(Box::pin(RecordBatchStreamAdapter::new(
-        schema,
-        stream::once(report),
-    )))
+    // Some of them apply only to files without other tenants.
+    let applied = || optimization::list(&Scope::current().applied());
+    Ok(followed_by(report, move || {
+        vec![("Optimizations", applied())]
+    }))
 }
 
 async fn totals(

@@ -7,6 +7,8 @@ use serde_json::value::RawValue;
 use watershed_schema::arrow::schema_of;
 use watershed_schema::{Column, Kind};
 
+use crate::{Optimization, runtime};
+
 /// A key with its quotes.
 pub(super) struct TopLevelKey(Finder<'static>);
 
@@ -18,7 +20,8 @@ impl TopLevelKey {
             && schema_of(&[column]).field(0).metadata() == field.metadata();
         // No word can follow a closing quote, so every match is a whole string.
         let is_plain = key.starts_with(char::is_alphabetic) && !key.contains('"');
-        (is_stored && is_plain).then(|| Self(Finder::new(&format!("\"{key}\"")).into_owned()))
+        (is_stored && is_plain && runtime::applies(Optimization::JsonKeySearch))
+            .then(|| Self(Finder::new(&format!("\"{key}\"")).into_owned()))
     }
 
     /// The key's value, or `None` if only parsing can tell.

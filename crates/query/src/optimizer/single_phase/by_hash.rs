@@ -18,6 +18,7 @@ use futures::{TryStreamExt as _, stream};
 use super::Plan;
 use super::groups::Groups;
 use crate::optimizer::row_hashes;
+use crate::{Optimization, runtime};
 
 /// Replaces a single-phase aggregate over unordered input, if its keys and functions allow it.
 pub(super) fn or_unchanged(plan: AggregateExec) -> Result<Plan> {
@@ -25,7 +26,11 @@ pub(super) fn or_unchanged(plan: AggregateExec) -> Result<Plan> {
     // A kept view would keep all strings of its batch.
     let has_views = (keys.fields().iter()).any(|key| key.data_type() == &DataType::Utf8View);
     let are_grouped = (plan.aggr_expr().iter()).all(|call| call.groups_accumulator_supported());
-    if has_views || !are_grouped || !row_hashes::suits(&keys) {
+    if has_views
+        || !are_grouped
+        || !row_hashes::suits(&keys)
+        || !runtime::applies(Optimization::GroupByHash)
+    {
         return Ok(Arc::new(plan));
     }
     Ok(Arc::new(AggregateByHash {

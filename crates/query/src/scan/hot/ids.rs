@@ -4,6 +4,7 @@ use memchr::memmem;
 use watershed_schema::{Column, EventBatch, Row, Value};
 
 use crate::scan::predicates::Predicates;
+use crate::{Optimization, runtime};
 
 /// Each value costs a pass over the batch.
 const VALUES_MAX: usize = 8;
@@ -15,7 +16,9 @@ pub(crate) struct Ids(Vec<(Column, Vec<String>)>);
 impl Ids {
     pub(crate) fn of(predicates: &Predicates) -> Self {
         let useful = predicates.ids.iter().filter(|(column, values)| {
-            matches!(column, Column::Id | Column::ActorId) && values.len() <= VALUES_MAX
+            matches!(column, Column::Id | Column::ActorId)
+                && values.len() <= VALUES_MAX
+                && runtime::applies(Optimization::HotIds)
         });
         Self(useful.take(2).cloned().collect())
     }

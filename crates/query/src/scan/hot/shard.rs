@@ -16,7 +16,7 @@ use super::counts;
 use super::ids::Ids;
 use super::slice::Slice;
 use crate::hot::TIER;
-use crate::{HotPage, HotRequest, HotTier, Progress};
+use crate::{HotPage, HotRequest, HotTier, Optimization, Progress, runtime};
 
 #[derive(Clone, Debug)]
 pub(crate) struct ShardScan {
@@ -35,7 +35,7 @@ impl PartitionStream for ShardScan {
     }
 
     fn execute(&self, _: Arc<TaskContext>) -> SendableRecordBatchStream {
-        if counts::answers(&self.schema) {
+        if counts::answers(&self.schema) && runtime::applies(Optimization::HeaderCounts) {
             return counts::execute(self.whole());
         }
         let batches = stream::try_unfold(self.clone(), ShardScan::next);

@@ -26,7 +26,8 @@ use watershed_lake::ONLY_VALUE_KEY;
 
 use super::used_values::UsedValues;
 use super::{buckets, repeated};
-use crate::runtime::width;
+use crate::Optimization;
+use crate::runtime::{self, width};
 
 const RESULT_BYTES_MAX: usize = 256;
 
@@ -107,7 +108,8 @@ impl Adapter {
     fn only_value(&self, expr: &Expr) -> Option<&str> {
         let name = expr.downcast_ref::<Column>()?.name();
         let (_, field) = self.file.fields().find(name)?;
-        field.metadata().get(ONLY_VALUE_KEY).map(String::as_str)
+        let value = field.metadata().get(ONLY_VALUE_KEY)?;
+        runtime::applies(Optimization::FileConstants).then_some(value.as_str())
     }
 
     fn per_value(&self, expr: &Expr) -> Result<Option<Expr>> {
@@ -117,7 +119,12 @@ impl Adapter {
         let stored = self.file.field(column.index()).data_type();
         let is_dictionary = matches!(stored, DataType::Dictionary(keys, values) if **keys == DataType::Int32 && **values == DataType::Utf8);
         let is_plain = |expr: &Expr| expr.is::<Column>() || cast_column(expr).is_some();
-        if !is_dictionary || is_plain(expr) || is_volatile(expr) || is_dynamic_physical_expr(expr) {
+        if !is_dictionary
+            || is_plain(expr)
+            || is_volatile(expr)
+            || is_dynamic_physical_expr(expr)
+            || !runtime::applies(Optimization::Dictionaries)
+        {
             return Ok(None);
         }
         let column = Arc::new(column.clone());

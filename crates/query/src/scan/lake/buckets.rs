@@ -11,6 +11,8 @@ use datafusion::physical_expr::expressions::{Column, Literal, lit};
 use datafusion::physical_plan::PhysicalExpr;
 use watershed_schema::arrow::UTC;
 
+use crate::{Optimization, runtime};
+
 type Expr = Arc<dyn PhysicalExpr>;
 
 /// These never decrease as their second argument, a time in UTC, increases.
@@ -46,5 +48,7 @@ pub(super) fn only_bucket(expr: &Expr, file: &Schema) -> Option<ScalarValue> {
         }
     };
     let (first_us, last_us) = watershed_lake::time_bounds(file)?;
-    round(first_us).filter(|first| round(last_us).as_ref() == Some(first))
+    round(first_us).filter(|first| {
+        round(last_us).as_ref() == Some(first) && runtime::applies(Optimization::TimeBuckets)
+    })
 }

@@ -26,7 +26,8 @@ use watershed_lake::{FileToRead, FoundRows, Pinned, RowLookup};
 use watershed_memory::Reservation;
 use watershed_schema::Column;
 
-use crate::runtime::{Scope, check_cancelled};
+use crate::Optimization;
+use crate::runtime::{self, Scope, check_cancelled};
 
 /// This work precedes the first row of the scan, so it is done for few files only.
 const FILES_MAX: usize = 32;
@@ -54,6 +55,9 @@ pub(crate) async fn select(
     ) else {
         return Selected::new();
     };
+    if files.is_empty() || !runtime::applies(Optimization::PageSearch) {
+        return Selected::new();
+    }
     let lookups = Vec::from_iter(files.iter().map(|file| async move {
         let footer = pinned.scan_footer(&file.path, file.size).await.ok()?;
         let schema = footer.file_metadata().schema_descr();
