@@ -240,6 +240,18 @@ class Grammar:
             *(f"SELECT {self.pick('*', '*', 'n', 'count(*) AS n')} FROM ({self.relation(depth)}) t" for depth in (1, 2, 2, 3, 3)),
         )
 
+    def fast_path(self) -> str:
+        """A statement in one of the shapes of docs/optimizations.md."""
+        actor, part = self.literal("actor_id"), self.pick("sign", "UP ", "a", "/A", "")
+        where = self.pick(self.condition(1), f"actor_id = {actor}", f"{self.pick(*TEXTS)} ILIKE '%{part}%'", "id IN ('e003', 'e159')")
+        order, extreme = self.rng.choice([("DESC", "max"), ("ASC", "min")])
+        return self.pick(
+            f"SELECT id, {self.value()} AS x FROM events WHERE {where} ORDER BY timestamp {order}, id LIMIT {self.pick('1', '50')}",
+            f"SELECT actor_id, {extreme}(timestamp) AS t FROM events WHERE {where} GROUP BY 1 ORDER BY 2 {order}, 1 NULLS LAST LIMIT 3",
+            f"SELECT {self.time()} AS k, count(*) AS n FROM events WHERE {self.pick('true', where)} GROUP BY 1",
+            f"SELECT count({self.pick('*', 'DISTINCT ' + self.text())}) AS n FROM events WHERE {self.pick('true', where)}",
+        )
+
 
 def post(url: str, body: Any) -> bytes:
     request = urllib.request.Request(url, json.dumps(body).encode(), {"Content-Type": "application/json"})
@@ -288,8 +300,9 @@ def main(hot: str, lake: str, seed: int, count: int) -> int:
         load(url, tier, events)
     duck, grammar = reference(events), Grammar(random.Random(seed))
     different = with_rows = 0
-    for _ in range(count):
-        sql = grammar.statement()
+    statements = [grammar.statement() for _ in range(count)] + [grammar.fast_path() for _ in range(count // 5)]
+    count = len(statements)
+    for sql in statements:
         expected = rows_of(duck.execute(sql).to_arrow_table())
         with_rows += bool(expected)
         for tier, url in tiers.items():
