@@ -9,8 +9,8 @@
 mod cold;
 #[path = "../tests/queries/support/counting.rs"]
 mod counting;
-#[path = "../tests/queries/support/nothing.rs"]
-mod nothing;
+#[path = "../tests/queries/support/hot.rs"]
+mod hot;
 
 use std::io::Write as _;
 use std::time::Instant;

@@ -21,7 +21,11 @@ impl Node {
 
     /// A node that archives at once.
     pub(crate) fn lake() -> Self {
-        Self::start("lake", "200ms", &[])
+        Self::lake_with(&[])
+    }
+
+    pub(crate) fn lake_with(settings: &[&str]) -> Self {
+        Self::start("lake", "200ms", settings)
     }
 
     fn start(tier: &'static str, flush_interval: &str, settings: &[&str]) -> Self {

@@ -14,10 +14,10 @@ use watershed_query::{Engine, Limits};
 use watershed_schema::{BatchBuilder, Column, Epoch, Seq, ShardId, TenantId};
 use watershed_test_support::servers;
 
-use nothing::Nothing;
+use hot::Hot;
 use servers::{BUCKET, Moto};
 
-use crate::support::nothing;
+use crate::support::hot;
 
 const SHARD: ShardId = ShardId(0);
 const ROWS: u64 = 30;
@@ -80,7 +80,7 @@ async fn rows_of_a_bucket_are_found_by_sql() {
         memory_bytes: 256 << 20,
         rows_max: 1_000,
     };
-    let engine = Engine::new(Arc::new(Nothing), Some(Arc::new(lake)), limits);
+    let engine = Engine::new(Arc::new(Hot::default()), Some(Arc::new(lake)), limits);
     for (condition, expected) in [
         ("true", 30),
         ("event_type = 'trace'", 15),

@@ -1,27 +1,23 @@
-//! SQL over real batches and a real Iceberg table. The hot tier is the port filled in with batches in memory.
+//! SQL over real batches and a real Iceberg table.
 
 mod own_tables;
+mod requests;
 mod tiers;
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use arrow::array::{AsArray, RecordBatch};
 use arrow::datatypes::Int64Type;
-use async_trait::async_trait;
 use futures::TryStreamExt;
-use uuid::Uuid;
 use watershed_catalog::SqliteCatalog;
-use watershed_lake::{CommitRequest, Lake, Rows, ShardRows, Staged, StagedRange, storage};
-use watershed_query::{
-    Engine, ErrorKind, HotHead, HotPage, HotRange, HotRequest, HotTier, HotTierError, Limits,
-    QueryError,
-};
-use watershed_schema::proto::{PeerPartial, PeerStates};
-use watershed_schema::{BatchBuilder, Column, Epoch, EventBatch, Seq, ShardId, TenantId};
+use watershed_lake::{Lake, ShardRows, storage};
+use watershed_query::{Engine, ErrorKind, HotTier, Limits, QueryError};
+use watershed_schema::{BatchBuilder, Column, EventBatch, Seq, ShardId};
 use watershed_test_support::tenant;
+
+use crate::support::hot::Hot;
 
 const HOUR_US: i64 = 3_600_000_000;
 const SHARD: ShardId = ShardId(0);
@@ -49,158 +45,16 @@ fn batch(owner: &str, events: std::ops::Range<u64>) -> Arc<EventBatch> {
     Arc::new(builder.finish().expect("rows"))
 }
 
-/// One shard: what is in it, what was trimmed.
-#[derive(Debug, Default)]
-struct Hot {
-    blocks: Mutex<Vec<(Seq, Arc<EventBatch>)>>,
-    trimmed: Mutex<Option<Seq>>,
-    pages: AtomicUsize,
-    /// Done once, when a page is requested: what happens under a running query.
-    meanwhile: tokio::sync::Mutex<Option<(Arc<Hot>, Lake, Seq)>>,
-}
-
-impl Hot {
-    fn push(&self, batch: Arc<EventBatch>) {
-        let first = self.tail();
-        self.blocks
-            .lock()
-            .expect("not poisoned")
-            .push((first, batch));
-    }
-
-    fn tail(&self) -> Seq {
-        let blocks = self.blocks.lock().expect("not poisoned");
-        blocks.last().map_or(Seq::FIRST, |(first, batch)| {
-            first.advanced_by(batch.header().rows)
-        })
-    }
-
-    fn first(&self) -> Seq {
-        self.trimmed
-            .lock()
-            .expect("not poisoned")
-            .unwrap_or(Seq::FIRST)
-    }
-}
-
-#[async_trait]
-impl HotTier for Hot {
-    async fn tails(&self, _: &TenantId, _: Option<&str>) -> Result<Vec<HotRange>, HotTierError> {
-        Ok(vec![HotRange {
-            shard: SHARD,
-            trimmed: self.first(),
-            to: self.tail(),
-        }])
-    }
-
-    async fn page(&self, shard: ShardId, request: &HotRequest) -> Result<HotPage, HotTierError> {
-        self.pages.fetch_add(1, Ordering::Relaxed);
-        if let Some((hot, lake, to)) = self.meanwhile.lock().await.take() {
-            archive(&hot, &lake, to).await;
-            *self.trimmed.lock().expect("not poisoned") = Some(to);
-        }
-        if request.from_seq < self.first() {
-            return Err(HotTierError::Trimmed {
-                shard,
-                first: self.first(),
-            });
-        }
-        let blocks = self.blocks.lock().expect("not poisoned");
-        let next = blocks
-            .iter()
-            .find(|(first, batch)| first.advanced_by(batch.header().rows) > request.from_seq);
-        let Some((first, batch)) = next else {
-            return Ok(HotPage {
-                blocks: Vec::new(),
-                next: request.to_seq_exclusive,
-            });
-        };
-        let mine = *batch.tenant() == request.tenant;
-        let next = first
-            .advanced_by(batch.header().rows)
-            .min(request.to_seq_exclusive);
-        Ok(HotPage {
-            blocks: if mine {
-                vec![(*first, Arc::clone(batch))]
-            } else {
-                Vec::new()
-            },
-            next,
-        })
-    }
-
-    async fn heads(
-        &self,
-        shard: ShardId,
-        request: &HotRequest,
-    ) -> Result<Vec<HotHead>, HotTierError> {
-        if request.from_seq < self.first() {
-            return Err(HotTierError::Trimmed {
-                shard,
-                first: self.first(),
-            });
-        }
-        let inside = |first: &Seq, rows| {
-            first.advanced_by(rows) > request.from_seq && *first < request.to_seq_exclusive
-        };
-        let blocks = self.blocks.lock().expect("not poisoned");
-        let mine = blocks.iter().filter(|(first, batch)| {
-            *batch.tenant() == request.tenant && inside(first, batch.header().rows)
-        });
-        let head = |(first, batch): &(Seq, Arc<EventBatch>)| HotHead {
-            first_seq: *first,
-            rows: batch.header().rows,
-            event_types: batch.header().event_types,
-        };
-        Ok(mine.map(head).collect())
-    }
-
-    fn is_here(&self, _: ShardId) -> bool {
-        true
-    }
-
-    async fn states(&self, _: ShardId, _: &PeerPartial) -> Result<PeerStates, HotTierError> {
-        unreachable!("everything is here")
-    }
-}
-
 /// Commits everything below `to` that the lake does not have.
 async fn archive(hot: &Hot, lake: &Lake, to: Seq) {
-    let from = lake
-        .watermark()
-        .await
-        .expect("reads")
-        .get(&SHARD)
-        .copied()
-        .unwrap_or(Seq::FIRST);
-    let blocks = hot.blocks.lock().expect("not poisoned").clone();
-    let rows = Rows {
-        shard: SHARD,
-        from_seq: from,
-        to_seq: to,
-        blocks,
-    };
-    let files = lake.write(&rows, Epoch(1)).await.expect("writes");
-    let range = StagedRange {
-        shard: SHARD,
-        from_seq: from,
-        to_seq: to,
-        files,
-    };
-    let request = CommitRequest {
-        ranges: vec![range],
-        replayed: Staged::default(),
-        epoch: Epoch(1),
-        commit_id: Uuid::now_v7(),
-    };
-    lake.commit(&request).await.expect("commits");
+    hot.archive(lake, &[(SHARD, to)]).await;
 }
 
 struct World {
     hot: Arc<Hot>,
     lake: Lake,
     engine: Engine,
-    _dir: tempfile::TempDir,
+    dir: tempfile::TempDir,
 }
 
 async fn world(limits: Limits) -> World {
@@ -211,7 +65,7 @@ async fn world(limits: Limits) -> World {
         .await
         .expect("opens");
     let lake = Lake::open(Arc::new(catalog)).await.expect("opens");
-    let hot = Arc::new(Hot::default());
+    let hot = Arc::new(Hot::with_shards(1));
     let engine = Engine::new(
         Arc::clone(&hot) as Arc<dyn HotTier>,
         Some(Arc::new(lake.clone())),
@@ -221,7 +75,7 @@ async fn world(limits: Limits) -> World {
         hot,
         lake,
         engine,
-        _dir: dir,
+        dir,
     }
 }
 
@@ -278,8 +132,8 @@ impl World {
 #[tokio::test(flavor = "multi_thread")]
 async fn another_tenants_rows_are_out_of_reach_in_every_form() {
     let world = world(LIMITS).await;
-    world.hot.push(batch("a", 0..40));
-    world.hot.push(batch("b", 0..40));
+    world.hot.push(SHARD, batch("a", 0..40));
+    world.hot.push(SHARD, batch("b", 0..40));
     archive(&world.hot, &world.lake, Seq(61)).await;
     let tables = [
         "events",
@@ -333,7 +187,7 @@ async fn another_tenants_rows_are_out_of_reach_in_every_form() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_trace_is_whole_and_in_order() {
     let world = world(LIMITS).await;
-    world.hot.push(batch("a", 0..100));
+    world.hot.push(SHARD, batch("a", 0..100));
     archive(&world.hot, &world.lake, Seq(51)).await;
     let trace = world
         .engine
@@ -369,7 +223,7 @@ async fn limits_are_errors_and_never_silent_cuts() {
         ..LIMITS
     })
     .await;
-    few.hot.push(batch("a", 0..11));
+    few.hot.push(SHARD, batch("a", 0..11));
     let error = few
         .rows("a", "SELECT id FROM events")
         .await
@@ -388,7 +242,11 @@ async fn limits_are_errors_and_never_silent_cuts() {
         ..LIMITS
     })
     .await;
-    (0..20).for_each(|step| small.hot.push(batch("a", step * 1000..(step + 1) * 1000)));
+    (0..20).for_each(|step| {
+        small
+            .hot
+            .push(SHARD, batch("a", step * 1000..(step + 1) * 1000))
+    });
     let error = small
         .rows("a", "SELECT id, attributes FROM events ORDER BY id DESC")
         .await
@@ -415,7 +273,7 @@ async fn limits_are_errors_and_never_silent_cuts() {
 #[tokio::test(flavor = "multi_thread")]
 async fn wrong_sql_is_the_callers_and_named() {
     let world = world(LIMITS).await;
-    world.hot.push(batch("a", 0..3));
+    world.hot.push(SHARD, batch("a", 0..3));
     let cases = BTreeMap::from([
         ("SELECT nonsense FROM events", "nonsense"),
         ("SELECT * FROM other", "other"),

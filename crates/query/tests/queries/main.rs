@@ -7,6 +7,8 @@ mod engine;
 mod foreign_readers;
 mod history;
 mod live;
+mod optimizations;
 mod scans;
+mod sql_files;
 mod support;
 mod time_travel;

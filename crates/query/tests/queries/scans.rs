@@ -1,10 +1,9 @@
 //! Scans that skip data by statistics return what a full scan returns.
 
-use crate::support::cold;
+use crate::support::{cold, hot};
 
 mod constants;
 mod distinct;
-mod hot;
 mod lookups;
 mod model;
 mod search;

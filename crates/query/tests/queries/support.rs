@@ -2,4 +2,24 @@
 
 pub(crate) mod cold;
 pub(crate) mod counting;
-pub(crate) mod nothing;
+pub(crate) mod hot;
+
+use arrow::util::display::{ArrayFormatter, FormatOptions};
+use futures::TryStreamExt as _;
+use watershed_query::{QueryError, Rows};
+
+/// The values of each row of a result, as text.
+pub(crate) async fn texts(rows: Result<Rows, QueryError>) -> Result<Vec<Vec<String>>, QueryError> {
+    let (mut batches, mut texts) = (rows?.batches, Vec::new());
+    let options = FormatOptions::new().with_null("NULL");
+    while let Some(batch) = batches.try_next().await? {
+        let format = |values| ArrayFormatter::try_new(values, &options).expect("a known type");
+        let columns = Vec::from_iter(batch.columns().iter().map(|values| format(values.as_ref())));
+        for row in 0..batch.num_rows() {
+            texts.push(Vec::from_iter(
+                columns.iter().map(|values| values.value(row).to_string()),
+            ));
+        }
+    }
+    Ok(texts)
+}

@@ -422,18 +422,18 @@ async fn a_caller_who_left_is_not_worked_for() {
     let requested =
         tokio::spawn(async move { engine.funnel(&tenant("shop"), &funnel(), DAY0_US).await });
     let deadline = Instant::now() + Duration::from_secs(30);
-    while world.hot.pages.load(Ordering::Relaxed) < 5 {
+    while world.hot.page_count() < 5 {
         assert!(Instant::now() < deadline, "the work never began");
         tokio::task::yield_now().await;
     }
     requested.abort();
     assert!(requested.await.expect_err("was dropped").is_cancelled());
     // Reads in progress end, and no new ones start.
-    let mut before = world.hot.pages.load(Ordering::Relaxed);
+    let mut before = world.hot.page_count();
     let mut quiet = Instant::now();
     while quiet.elapsed() < Duration::from_millis(300) {
         assert!(Instant::now() < deadline, "the work goes on");
-        let now = world.hot.pages.load(Ordering::Relaxed);
+        let now = world.hot.page_count();
         if now != before {
             (before, quiet) = (now, Instant::now());
         }

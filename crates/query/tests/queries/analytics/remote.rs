@@ -104,19 +104,25 @@ const REMOTE: Way = Way {
 };
 
 async fn requested(world: &World, way: Way) -> (Vec<String>, usize) {
-    world.hot.slices.store(0, Ordering::Relaxed);
-    world.hot.are_here.store(way.are_here, Ordering::Relaxed);
+    world.hot.remote.slices.store(0, Ordering::Relaxed);
     world
         .hot
+        .remote
+        .are_here
+        .store(way.are_here, Ordering::Relaxed);
+    world
+        .hot
+        .remote
         .slices_max
         .store(way.slices_max, Ordering::Relaxed);
     world
         .hot
+        .remote
         .is_of_another_form
         .store(way.is_of_another_form, Ordering::Relaxed);
     (
         answers(world).await.expect("answers"),
-        world.hot.slices.load(Ordering::Relaxed),
+        world.hot.remote.slices.load(Ordering::Relaxed),
     )
 }
 
@@ -124,7 +130,7 @@ async fn requested(world: &World, way: Way) -> (Vec<String>, usize) {
 async fn what_another_node_has_is_aggregated_there_or_read_in_pages() {
     let world = world(LIMITS).await;
     world.push("shop", &events());
-    world.hot.slice.store(SLICE, Ordering::Relaxed);
+    world.hot.remote.slice.store(SLICE, Ordering::Relaxed);
     for (archived, part) in [(0, 0.0), (EVENTS / 2, 0.5)] {
         world.archive(part).await;
         let (expected, requested_for) = requested(

@@ -21,7 +21,7 @@ async fn expect_each_once(world: &World, owner: &str) {
         tenant: tenant(owner),
         shard: SHARD,
         from: Seq::FIRST,
-        to: world.hot.tail(),
+        to: world.hot.tail(SHARD),
         from_us: None,
     };
     let mut history = world
@@ -66,8 +66,8 @@ async fn expect_each_once(world: &World, owner: &str) {
 async fn world_with_an_own_table() -> (World, Lake) {
     let world = world(LIMITS).await;
     for first in [0, 100] {
-        world.hot.push(batch("a", first..first + 100));
-        world.hot.push(batch("b", first..first + 100));
+        world.hot.push(SHARD, batch("a", first..first + 100));
+        world.hot.push(SHARD, batch("b", first..first + 100));
     }
     let listing = world
         .lake

@@ -5,9 +5,9 @@ use super::*;
 #[tokio::test(flavor = "multi_thread")]
 async fn the_seam_has_no_gap_and_no_duplicate() {
     let world = world(LIMITS).await;
-    world.hot.push(batch("a", 0..100));
-    world.hot.push(batch("b", 0..50));
-    world.hot.push(batch("a", 100..200));
+    world.hot.push(SHARD, batch("a", 0..100));
+    world.hot.push(SHARD, batch("b", 0..50));
+    world.hot.push(SHARD, batch("a", 100..200));
     let all = "SELECT id FROM events ORDER BY _seq";
     let expected: Vec<String> = (0..200).map(|n| format!("a-{n}")).collect();
     assert_eq!(world.texts("a", all).await, expected);
@@ -35,13 +35,21 @@ async fn the_seam_has_no_gap_and_no_duplicate() {
 #[tokio::test(flavor = "multi_thread")]
 async fn rows_trimmed_under_a_query_are_found_in_the_lake() {
     let world = world(LIMITS).await;
-    world.hot.push(batch("a", 0..100));
-    *world.hot.meanwhile.lock().await = Some((Arc::clone(&world.hot), world.lake.clone(), Seq(61)));
-    let ids = world
-        .texts("a", "SELECT id FROM events ORDER BY _seq")
-        .await;
+    world.hot.push(SHARD, batch("a", 0..100));
+    world.hot.stall_after.send_replace(Some(0));
+    let trim = async {
+        let mut pages = world.hot.pages.subscribe();
+        pages.wait_for(|pages| *pages == 1).await.expect("is open");
+        archive(&world.hot, &world.lake, Seq(61)).await;
+        *world.hot.trimmed.lock() = Some(Seq(61));
+        world.hot.stall_after.send_replace(None);
+    };
+    let (ids, trimmed) = tokio::join!(
+        world.texts("a", "SELECT id FROM events ORDER BY _seq"),
+        tokio::time::timeout(LIMITS.deadline, trim)
+    );
+    trimmed.expect("the query reads the hot tier");
     assert_eq!(ids, (0..100).map(|n| format!("a-{n}")).collect::<Vec<_>>());
-    assert_eq!(world.hot.first(), Seq(61), "it did happen");
 }
 
 /// WHERE clauses that are pushed down, and the same in a form that cannot be.
@@ -93,8 +101,8 @@ const CLAUSES: &[(&str, &str)] = &[
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_pushed_down_changes_no_result() {
     let world = world(LIMITS).await;
-    world.hot.push(batch("a", 0..150));
-    world.hot.push(batch("a", 150..300));
+    world.hot.push(SHARD, batch("a", 0..150));
+    world.hot.push(SHARD, batch("a", 150..300));
     archive(&world.hot, &world.lake, Seq(200)).await;
     for (pushed, oracle) in CLAUSES {
         let of = |clause: &str| format!("SELECT id FROM events WHERE {clause} ORDER BY id");
@@ -125,12 +133,12 @@ fn of_one_type(owner: &str, kind: &str, rows: u64) -> Arc<EventBatch> {
 async fn counts_from_headers_are_those_of_the_rows() {
     let world = world(LIMITS).await;
     for (kind, rows) in [("log", 30), ("trace", 40), ("log", 5)] {
-        world.hot.push(of_one_type("a", kind, rows));
+        world.hot.push(SHARD, of_one_type("a", kind, rows));
     }
-    world.hot.push(of_one_type("b", "log", 7));
+    world.hot.push(SHARD, of_one_type("b", "log", 7));
     for to in [1, 12, 70, 83] {
         archive(&world.hot, &world.lake, Seq(to)).await;
-        let pages = world.hot.pages.load(Ordering::Relaxed);
+        let pages = world.hot.page_count();
         let count = async |clause: &str| {
             world
                 .count("a", &format!("SELECT count(*) FROM events {clause}"))
@@ -157,13 +165,9 @@ async fn counts_from_headers_are_those_of_the_rows() {
                 .await,
             75
         );
-        assert_eq!(
-            world.hot.pages.load(Ordering::Relaxed),
-            pages,
-            "no batch was opened"
-        );
+        assert_eq!(world.hot.page_count(), pages, "no batch was opened");
     }
-    world.hot.push(batch("a", 0..30));
+    world.hot.push(SHARD, batch("a", 0..30));
     assert_eq!(
         world
             .count(

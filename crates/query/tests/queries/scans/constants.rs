@@ -21,13 +21,13 @@ async fn world() -> (Cold, Engine, Vec<Event>) {
             let at_us = hour * HOUR_US + pick(&mut rng, &offsets);
             Event::random(&mut rng, "default", at_us)
         }));
-        hot.push(SHARD, &events);
+        hot.push_events(SHARD, &events);
         cold.commit(vec![stage(&cold.lake, SHARD, &events).await])
             .await;
         all.extend(events);
     }
     let recent = Vec::from_iter((0..9).map(|at| Event::random(&mut rng, "default", at * HOUR_US)));
-    hot.push(ShardId(1), &recent);
+    hot.push_events(ShardId(1), &recent);
     all.extend(recent);
     let engine = Engine::new(hot, Some(Arc::new(cold.lake.clone())), LIMITS);
     (cold, engine, all)

@@ -22,7 +22,7 @@ async fn distinct_values_are_counted_once() {
             actor: (at_us % 9 > 0).then(|| rng.u32(..3_000).to_string()),
             ..Event::random(&mut rng, "default", at_us)
         }));
-        hot.push(shard, &events);
+        hot.push_events(shard, &events);
         if shard.0 < 2 {
             cold.commit(vec![stage(&cold.lake, shard, &events).await])
                 .await;

@@ -25,7 +25,7 @@ async fn actors_are_found_in_every_page() {
         ..Event::random(&mut rng, "default", row)
     }));
     let (cold, hot) = (Cold::new().await, Arc::new(Hot::default()));
-    hot.push(SHARD, &events);
+    hot.push_events(SHARD, &events);
     cold.commit(vec![stage(&cold.lake, SHARD, &events).await])
         .await;
     let engine = Engine::new(hot, Some(Arc::new(cold.lake.clone())), LIMITS);

@@ -9,6 +9,8 @@ use watershed_lake::{Lake, Rows, StagedRange};
 use watershed_query::Engine;
 use watershed_schema::{BatchBuilder, Column, Epoch, EventBatch, Seq, ShardId, TenantId};
 
+use super::hot::Hot;
+
 #[derive(Clone, Debug)]
 pub(crate) struct Event {
     pub(crate) id: String,
@@ -102,6 +104,14 @@ pub(crate) fn blocks(events: &[Event], mut first: Seq) -> Vec<(Seq, Arc<EventBat
         first = Seq(first.0 + run.len() as u64);
     }
     blocks
+}
+
+impl Hot {
+    pub(crate) fn push_events(&self, shard: ShardId, events: &[Event]) {
+        for (_, batch) in blocks(events, Seq::FIRST) {
+            self.push(shard, batch);
+        }
+    }
 }
 
 /// Writes the events as the next range of a shard.

@@ -73,7 +73,7 @@ impl World {
                 ..Event::random(&mut self.rng, tenant, at_us)
             });
         }
-        self.hot.push(shard, &events);
+        self.hot.push_events(shard, &events);
         self.events.extend_from_slice(&events);
         events
     }
@@ -291,7 +291,7 @@ async fn rare_actor_is_read_in_one_pass() {
         let mut event = Event::random(&mut world.rng, TENANT, i64::from(shard));
         event.actor = Some("rare".to_owned());
         expected.push(event.id.clone());
-        world.hot.push(ShardId(shard), &[event]);
+        world.hot.push_events(ShardId(shard), &[event]);
     }
     let sql = "SELECT id FROM events WHERE actor_id = 'rare' ORDER BY timestamp LIMIT 100";
     assert_eq!(world.query(sql).await, expected);

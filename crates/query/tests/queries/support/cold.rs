@@ -19,7 +19,7 @@ use watershed_query::{Engine, Limits};
 use watershed_schema::{BatchBuilder, Column, Epoch, Seq, ShardId, TenantId};
 
 use super::counting::Counting;
-use super::nothing::Nothing;
+use super::hot::Hot;
 
 pub(crate) const SHARD: ShardId = ShardId(0);
 pub(crate) const HOUR_US: i64 = 3_600_000_000;
@@ -118,10 +118,21 @@ impl Cold {
         .await
     }
 
+    /// The lake with empty caches.
+    pub(crate) async fn restarted_lake(&self) -> Lake {
+        open(
+            &self.dir,
+            &self.store,
+            watershed_lake::CACHE_BYTES_DEFAULT,
+            None,
+        )
+        .await
+    }
+
     /// An engine as after a restart: the same files, and empty caches.
     pub(crate) async fn restarted(&self, bytes_max: usize) -> Engine {
         Engine::new(
-            Arc::new(Nothing),
+            Arc::new(Hot::default()),
             Some(Arc::new(
                 open(&self.dir, &self.store, bytes_max, None).await,
             )),
@@ -132,14 +143,18 @@ impl Cold {
     /// The same with the folder in which filters are kept.
     pub(crate) async fn restarted_keeping(&self) -> Engine {
         Engine::new(
-            Arc::new(Nothing),
+            Arc::new(Hot::default()),
             Some(Arc::new(self.lake_that_keeps().await)),
             LIMITS,
         )
     }
 
     pub(crate) fn engine(&self) -> Engine {
-        Engine::new(Arc::new(Nothing), Some(Arc::new(self.lake.clone())), LIMITS)
+        Engine::new(
+            Arc::new(Hot::default()),
+            Some(Arc::new(self.lake.clone())),
+            LIMITS,
+        )
     }
 
     /// So many files of so many rows, an hour each, in commits of `at_once` files.

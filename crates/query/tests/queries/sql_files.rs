@@ -1,0 +1,174 @@
+//! Runs each file of `tests/sql` over the hot tier and over the lake, with and without optimizations.
+//!
+//! The format is that of `sqllogictest`; rows are compared in sorted order. `INSERT INTO events`
+//! stores rows in the tier under test. Every error must be the client's, and short.
+
+use std::sync::Arc;
+
+use arrow::array::{Array as _, ArrayRef, AsArray as _};
+use arrow::compute::cast;
+use arrow::datatypes::{DataType, Field, Float64Type, Int64Type, Schema};
+use async_trait::async_trait;
+use datafusion::datasource::MemTable;
+use datafusion::prelude::SessionContext;
+use sqllogictest::{AsyncDB, DBOutput, DefaultColumnType, Runner};
+use watershed_query::{Engine, ErrorKind, Optimization, QueryError};
+use watershed_schema::arrow::data_type;
+use watershed_schema::{BatchBuilder, Column, EventBatch, EventWriter, Kind, TenantId};
+
+use crate::support::cold::{Cold, LIMITS, SHARD};
+use crate::support::hot::Hot;
+use crate::support::texts;
+
+const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/sql");
+
+macro_rules! files {
+    ($($name:ident)*) => {
+        const FILES: &[&str] = &[$(concat!(stringify!($name), ".slt")),*];
+
+        $(#[tokio::test(flavor = "multi_thread")]
+        async fn $name() {
+            run(stringify!($name)).await;
+        })*
+    };
+}
+
+files! { all_years extremes groups in_elements joins_and_windows messages nan nulls numbers text_and_json unique_keys }
+
+#[test]
+fn every_file_has_a_test() {
+    for file in std::fs::read_dir(FOLDER).unwrap() {
+        let name = file.unwrap().file_name().into_string().unwrap();
+        assert!(FILES.contains(&name.as_str()), "add {name} to `files!`");
+    }
+}
+
+async fn run(name: &str) {
+    for tier in ["hot", "lake"] {
+        for off in [&[], Optimization::ALL] {
+            let mut runner = Runner::new(|| Database::open(tier, off));
+            runner
+                .run_script_async("control sortmode rowsort")
+                .await
+                .expect("is valid");
+            if let Err(error) = runner.run_file_async(format!("{FOLDER}/{name}.slt")).await {
+                panic!(
+                    "{tier}, {} optimizations off: {}",
+                    off.len(),
+                    error.display(false)
+                );
+            }
+        }
+    }
+}
+
+struct Database {
+    tier: &'static str,
+    hot: Arc<Hot>,
+    cold: Cold,
+    engine: Engine,
+}
+
+impl Database {
+    async fn open(tier: &'static str, off: &[Optimization]) -> Result<Self, QueryError> {
+        let (hot, cold) = (Arc::new(Hot::default()), Cold::new().await);
+        let lake = Some(Arc::new(cold.lake.clone()));
+        let engine = Engine::new(Arc::clone(&hot) as _, lake, LIMITS).without(off);
+        Ok(Self {
+            tier,
+            hot,
+            cold,
+            engine,
+        })
+    }
+
+    async fn query(&self, sql: &str) -> Result<Vec<Vec<String>>, QueryError> {
+        texts(self.engine.sql(&TenantId::default(), sql, None).await).await
+    }
+}
+
+#[async_trait]
+impl AsyncDB for Database {
+    type Error = QueryError;
+    type ColumnType = DefaultColumnType;
+
+    async fn run(&mut self, sql: &str) -> Result<DBOutput<DefaultColumnType>, QueryError> {
+        if sql.starts_with("INSERT INTO events") {
+            let events = inserted(sql).await.expect(sql);
+            let count = events.len() as u64;
+            self.hot.push(SHARD, Arc::new(events));
+            if self.tier == "lake" {
+                let all = [(SHARD, self.hot.tail(SHARD))];
+                self.hot.archive(&self.cold.lake, &all).await;
+            }
+            let tiers = self.query("SELECT DISTINCT _tier FROM events").await?;
+            assert_eq!(tiers, [[self.tier]]);
+            return Ok(DBOutput::StatementComplete(count));
+        }
+        let rows = self.query(sql).await.inspect_err(|error| {
+            let message = error.to_string();
+            let is_short = message.len() < 380 && !message.contains("DataFusion");
+            assert!(
+                error.kind() == ErrorKind::InvalidArgument && is_short,
+                "{sql}: {error:?}"
+            );
+        })?;
+        Ok(DBOutput::Rows {
+            types: Vec::new(),
+            rows,
+        })
+    }
+
+    async fn shutdown(&mut self) {}
+}
+
+/// The events that plain DataFusion makes of an `INSERT`, with defaults for the required columns.
+async fn inserted(sql: &str) -> datafusion::error::Result<EventBatch> {
+    let field = |column: &Column| Field::new(column.name(), data_type(column.kind()), true);
+    let named = Vec::from_iter(
+        Column::ALL
+            .iter()
+            .filter(|column| sql.contains(column.name())),
+    );
+    let schema = Schema::new(Vec::from_iter(named.iter().copied().map(field)));
+    let session = SessionContext::new();
+    session.register_table(
+        "events",
+        Arc::new(MemTable::try_new(Arc::new(schema), vec![Vec::new()])?),
+    )?;
+    session.sql(sql).await?.collect().await?;
+    let mut events = BatchBuilder::new(TenantId::default(), 0);
+    for batch in session.table("events").await?.collect().await? {
+        for row in 0..batch.num_rows() {
+            events.row(None, |event| {
+                event.str(Column::Ns, "default");
+                event.str(Column::EventType, "track");
+                if !named.contains(&&Column::EventName) {
+                    event.str(Column::EventName, "a");
+                }
+                if !named.contains(&&Column::Timestamp) {
+                    event.int(Column::Timestamp, 1_760_000_000_000_000);
+                }
+                for (column, values) in named.iter().zip(batch.columns()) {
+                    write(event, **column, &values.slice(row, 1));
+                }
+            });
+        }
+    }
+    Ok(events.finish().expect("valid events"))
+}
+
+fn write(event: &mut EventWriter<'_>, column: Column, value: &ArrayRef) {
+    match column.kind() {
+        _ if value.is_null(0) => {}
+        Kind::Text | Kind::Json => event.str(column, value.as_string::<i32>().value(0)),
+        Kind::Payload => event.json(column, value.as_string::<i32>().value(0)),
+        Kind::Float => event.float(column, value.as_primitive::<Float64Type>().value(0)),
+        Kind::Bool => event.bool(column, value.as_boolean().value(0)),
+        Kind::Bytes => event.bytes(column, value.as_binary::<i32>().value(0)),
+        Kind::Int | Kind::Int32 | Kind::Time => {
+            let number = cast(value, &DataType::Int64).expect("an integer");
+            event.int(column, number.as_primitive::<Int64Type>().value(0));
+        }
+    }
+}

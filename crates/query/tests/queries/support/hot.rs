@@ -1,0 +1,239 @@
+//! A hot tier in memory. It counts its reads, and can stall, be trimmed or span two nodes.
+
+#![allow(dead_code, reason = "not every user needs all of it")]
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
+
+use async_trait::async_trait;
+use parking_lot::Mutex;
+use tokio::sync::watch;
+use uuid::Uuid;
+use watershed_lake::{CommitRequest, Lake, Rows, Staged, StagedRange};
+use watershed_query::{
+    Engine, HotHead, HotPage, HotRange, HotRequest, HotTier, HotTierError, HotTimeBounds,
+    QueryError,
+};
+use watershed_schema::proto::{PeerPartial, PeerStates};
+use watershed_schema::{Epoch, EventBatch, Seq, ShardId, TenantId};
+
+type Blocks = Vec<(Seq, Arc<EventBatch>)>;
+
+/// The default has no shards, as if all events were archived.
+#[derive(Debug, Default)]
+pub(crate) struct Hot {
+    shards: Mutex<BTreeMap<ShardId, Blocks>>,
+    /// Requests for pages so far. A page has at most one batch.
+    pub(crate) pages: watch::Sender<usize>,
+    /// The one request that follows this many waits until this changes.
+    pub(crate) stall_after: watch::Sender<Option<usize>>,
+    /// Requests for pages of this shard wait.
+    pub(crate) stalled_shard: watch::Sender<Option<ShardId>>,
+    pub(crate) trimmed: Mutex<Option<Seq>>,
+    pub(crate) batches_read: AtomicUsize,
+    pub(crate) remote: Remote,
+}
+
+/// Another node, which has all shards but the first once it has an engine.
+#[derive(Debug, Default)]
+pub(crate) struct Remote {
+    pub(crate) engine: OnceLock<Engine>,
+    /// Its shards are on this node as well.
+    pub(crate) are_here: AtomicBool,
+    /// Requests for partial aggregates so far.
+    pub(crate) slices: AtomicUsize,
+    /// The positions in one slice.
+    pub(crate) slice: AtomicU64,
+    /// It refuses further requests.
+    pub(crate) slices_max: AtomicUsize,
+    /// Its states have another schema.
+    pub(crate) is_of_another_form: AtomicBool,
+}
+
+fn end((first, batch): &(Seq, Arc<EventBatch>)) -> Seq {
+    first.advanced_by(batch.header().rows)
+}
+
+fn tail(blocks: &Blocks) -> Seq {
+    blocks.last().map_or(Seq::FIRST, end)
+}
+
+impl Hot {
+    pub(crate) fn with_shards(count: u16) -> Self {
+        let shards = (0..count).map(|shard| (ShardId(shard), Vec::new()));
+        Self {
+            shards: Mutex::new(shards.collect()),
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn push(&self, shard: ShardId, batch: Arc<EventBatch>) {
+        let mut shards = self.shards.lock();
+        let log = shards.entry(shard).or_default();
+        log.push((tail(log), batch));
+    }
+
+    pub(crate) fn tail(&self, shard: ShardId) -> Seq {
+        tail(&self.shards.lock()[&shard])
+    }
+
+    pub(crate) fn page_count(&self) -> usize {
+        *self.pages.borrow()
+    }
+
+    /// Commits the events below these positions that the lake does not have.
+    pub(crate) async fn archive(&self, lake: &Lake, ends: &[(ShardId, Seq)]) {
+        let (known, mut ranges) = (lake.watermark().await.expect("reads"), Vec::new());
+        for &(shard, to_seq) in ends {
+            let from_seq = known.get(&shard).copied().unwrap_or(Seq::FIRST);
+            if from_seq < to_seq {
+                let blocks = self.shards.lock()[&shard].clone();
+                let rows = Rows {
+                    shard,
+                    from_seq,
+                    to_seq,
+                    blocks,
+                };
+                let files = lake.write(&rows, Epoch(1)).await.expect("writes");
+                ranges.push(StagedRange {
+                    shard,
+                    from_seq,
+                    to_seq,
+                    files,
+                });
+            }
+        }
+        let request = CommitRequest {
+            ranges,
+            replayed: Staged::default(),
+            epoch: Epoch(1),
+            commit_id: Uuid::now_v7(),
+        };
+        lake.commit(&request).await.expect("commits");
+    }
+
+    fn matching(&self, shard: ShardId, request: &HotRequest) -> Result<Blocks, HotTierError> {
+        if let Some(first) = self
+            .trimmed
+            .lock()
+            .filter(|first| request.from_seq < *first)
+        {
+            return Err(HotTierError::Trimmed { shard, first });
+        }
+        let mut blocks = self.shards.lock()[&shard].clone();
+        blocks.retain(|block @ (first, batch)| {
+            let header = batch.header();
+            *batch.tenant() == request.tenant
+                && *first < request.to_seq_exclusive
+                && end(block) > request.from_seq
+                && request
+                    .from_us
+                    .is_none_or(|from| from <= header.max_timestamp_us)
+                && request.to_us.is_none_or(|to| header.min_timestamp_us < to)
+        });
+        Ok(blocks)
+    }
+}
+
+#[async_trait]
+impl HotTier for Hot {
+    async fn tails(&self, _: &TenantId, _: Option<&str>) -> Result<Vec<HotRange>, HotTierError> {
+        let trimmed = self.trimmed.lock().unwrap_or(Seq::FIRST);
+        let shards = self.shards.lock();
+        Ok(shards
+            .iter()
+            .map(|(shard, log)| HotRange {
+                shard: *shard,
+                trimmed,
+                to: tail(log),
+            })
+            .collect())
+    }
+
+    async fn page(&self, shard: ShardId, request: &HotRequest) -> Result<HotPage, HotTierError> {
+        let mut stalled = self.stalled_shard.subscribe();
+        stalled
+            .wait_for(|stalled| *stalled != Some(shard))
+            .await
+            .expect("is open");
+        self.pages.send_modify(|pages| *pages += 1);
+        let (number, mut stall) = (*self.pages.borrow(), self.stall_after.subscribe());
+        stall
+            .wait_for(|after| *after != Some(number - 1))
+            .await
+            .expect("is open");
+        tokio::task::yield_now().await;
+        let mut blocks = self.matching(shard, request)?;
+        let next = blocks
+            .get(1)
+            .map_or(request.to_seq_exclusive, |(first, _)| *first);
+        blocks.truncate(1);
+        self.batches_read.fetch_add(blocks.len(), Ordering::Relaxed);
+        Ok(HotPage { blocks, next })
+    }
+
+    async fn time_bounds(
+        &self,
+        shard: ShardId,
+        request: &HotRequest,
+    ) -> Result<Vec<HotTimeBounds>, HotTierError> {
+        let blocks = self.matching(shard, request)?;
+        Ok(blocks
+            .iter()
+            .map(|(first, batch)| HotTimeBounds::of(*first, batch.header()))
+            .collect())
+    }
+
+    async fn heads(
+        &self,
+        shard: ShardId,
+        request: &HotRequest,
+    ) -> Result<Vec<HotHead>, HotTierError> {
+        let blocks = self.matching(shard, request)?.into_iter();
+        let heads = blocks.map(|(first_seq, batch)| HotHead {
+            first_seq,
+            rows: batch.header().rows,
+            event_types: batch.header().event_types,
+        });
+        Ok(heads.collect())
+    }
+
+    fn is_here(&self, shard: ShardId) -> bool {
+        shard.0 == 0
+            || self.remote.engine.get().is_none()
+            || self.remote.are_here.load(Ordering::Relaxed)
+    }
+
+    async fn states(
+        &self,
+        shard: ShardId,
+        requested: &PeerPartial,
+    ) -> Result<PeerStates, HotTierError> {
+        let remote = &self.remote;
+        if remote.slices.fetch_add(1, Ordering::Relaxed)
+            >= remote.slices_max.load(Ordering::Relaxed)
+        {
+            return Err(HotTierError::Refused("of an older version".to_owned()));
+        }
+        let to_seq_exclusive = requested
+            .to_seq_exclusive
+            .min(requested.from_seq + remote.slice.load(Ordering::Relaxed));
+        let counts_hot = requested.counts_hot ^ remote.is_of_another_form.load(Ordering::Relaxed);
+        let requested = PeerPartial {
+            to_seq_exclusive,
+            counts_hot,
+            ..requested.clone()
+        };
+        let states = remote
+            .engine
+            .get()
+            .expect("a node")
+            .states(shard, &requested)
+            .await;
+        states.map_err(|error| match error {
+            QueryError::Hot(error) => error,
+            error => HotTierError::Refused(error.to_string()),
+        })
+    }
+}
