@@ -8,7 +8,7 @@ pub(crate) mod contains;
 pub(crate) mod duration;
 mod exact_sum;
 mod has_word;
-pub(crate) mod internal;
+mod internal;
 mod json_get;
 mod json_syntax;
 pub(crate) mod pattern;

@@ -158,7 +158,7 @@ impl ScalarUDFImpl for Internal {
 }
 
 /// Applies a function of arrays; a constant stays a constant.
-pub(crate) fn map_values(
+pub(super) fn map_values(
     values: &ColumnarValue,
     function: impl FnOnce(&ArrayRef) -> Result<ArrayRef>,
 ) -> Result<ColumnarValue> {

@@ -5,8 +5,7 @@
 use std::sync::{Arc, LazyLock};
 
 use arrow::array::timezone::Tz;
-use arrow::array::{Array as _, AsArray as _, TimestampMicrosecondArray};
-use arrow::datatypes::{DataType, IntervalMonthDayNano, IntervalUnit, TimestampMicrosecondType};
+use arrow::datatypes::{DataType, IntervalMonthDayNano, IntervalUnit};
 use chrono::{DateTime, Months, Offset as _, TimeZone as _};
 use datafusion::common::{Result, ScalarValue, exec_err};
 use datafusion::logical_expr::sort_properties::{ExprProperties, SortProperties};
@@ -15,7 +14,6 @@ use datafusion::logical_expr::{
 };
 
 use crate::functions::calendar::Grain;
-use crate::functions::internal::map_values;
 use crate::functions::time_bucket::map_times;
 
 const SECOND_US: i64 = 1_000_000;

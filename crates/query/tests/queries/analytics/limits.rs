@@ -1,6 +1,5 @@
 //! Refusals name the field, results are never truncated, and cancelled requests stop.
 
-use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use watershed_query::{ErrorKind, Limits, Progress, QueryError};
