@@ -8,7 +8,7 @@ use anyhow::Context as _;
 use serde::Deserialize;
 
 use crate::checker::{Moment, Read, Row};
-use crate::workload::id_of;
+use crate::span_id::id_of;
 
 const SCRIPT: &str = include_str!("iceberg.py");
 

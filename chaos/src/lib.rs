@@ -19,5 +19,6 @@ pub mod run;
 pub mod schedule;
 pub mod settle;
 pub mod silence;
+mod span_id;
 pub mod sql;
 pub mod workload;

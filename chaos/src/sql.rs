@@ -10,7 +10,7 @@ use tokio::time::timeout;
 use watershed_client::Client;
 
 use crate::checker::Row;
-use crate::workload::id_of;
+use crate::span_id::id_of;
 
 const DEADLINE: Duration = Duration::from_secs(15);
 

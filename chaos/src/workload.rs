@@ -15,7 +15,6 @@ use tokio::task::{JoinHandle, JoinSet};
 
 use crate::checker::Read;
 use crate::history::{Clock, History};
-pub(crate) use otlp::id_of;
 use sender::Sender;
 pub use subscriber::Followed;
 

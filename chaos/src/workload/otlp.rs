@@ -82,7 +82,7 @@ pub(crate) fn spans(ids: Range<u64>) -> ExportTraceServiceRequest {
             .to_be_bytes()
             .to_vec(),
         // No id is zero: that would be no id.
-        span_id: (id + 1).to_be_bytes().to_vec(),
+        span_id: crate::span_id::of(id),
         name: "chaos".to_owned(),
         start_time_unix_nano: START_NS + id % 1_000_000 * 1_000_000,
         end_time_unix_nano: START_NS + id % 1_000_000 * 1_000_000 + 500_000,
@@ -99,9 +99,4 @@ pub(crate) fn spans(ids: Range<u64>) -> ExportTraceServiceRequest {
     ExportTraceServiceRequest {
         resource_spans: vec![of_resource],
     }
-}
-
-/// The id of a stored span.
-pub(crate) fn id_of(span_id: &str) -> Option<u64> {
-    u64::from_str_radix(span_id, 16).ok()?.checked_sub(1)
 }

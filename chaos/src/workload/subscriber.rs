@@ -11,9 +11,9 @@ use tokio::time::{Instant, sleep, timeout};
 use watershed_client::{Client, Filter, Item, Start};
 
 use super::Shared;
-use super::otlp::id_of;
 use crate::checker::{Moment, Read, Row};
 use crate::random::Random;
+use crate::span_id::id_of;
 
 const STREAM: u64 = 2 << 8;
 /// A node that has nothing for so long is left: it may be frozen or cut off.

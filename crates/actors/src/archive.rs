@@ -36,7 +36,6 @@ use crate::{Settings, StartError};
 
 pub use committer::MaintenanceError;
 pub use error::ArchiveError;
-pub use maintenance::Maintenance;
 pub(crate) use reconcile::replace_lost_shards;
 
 use check::LakeCheck;

@@ -16,8 +16,8 @@ use watershed_schema::proto::control_command::Command;
 use watershed_schema::proto::{ControlCommand, JoinNode, NodeState, SpreadTenant};
 use watershed_schema::{EntryKind, Epoch, GroupId, Lsn, NodeId, ShardId, TenantId};
 
+use crate::opening::Opening;
 use crate::route::{Route, propose};
-use crate::shard::Opening;
 use crate::store::Disk;
 use crate::{Method, StartError};
 

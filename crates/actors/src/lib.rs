@@ -20,10 +20,12 @@ mod key_log;
 mod local;
 mod members;
 mod node;
+mod opening;
 mod operator;
 mod peers;
 pub mod priority;
 pub mod recovery;
+mod replica;
 mod replica_manager;
 mod route;
 pub mod seed;
@@ -37,7 +39,7 @@ mod subscriber;
 mod supervisor;
 mod tick;
 
-pub use archive::{ArchiveError, Maintenance, MaintenanceError};
+pub use archive::{ArchiveError, MaintenanceError};
 pub use backlog::{Backlog, Failing};
 pub use budget::{Budget, Busy, Permit};
 pub use clock::now_us;
@@ -49,9 +51,8 @@ pub use key_log::KeyLog;
 pub use node::{Membership, Node};
 pub use operator::Operator;
 pub use peers::{Aggregates, Alone, Method, PeerRequest, Peers};
-pub use settings::Settings;
-pub use shard::{
-    AppendError, Appended, Erased, Page, ReadError, Replica, ShardHandle, StaleReplica,
-};
+pub use replica::{AppendError, Appended, Erased, Page, ReadError, Replica};
+pub use settings::{Maintenance, Settings};
+pub use shard::{ShardHandle, StaleReplica};
 pub use storage::{DiskSpace, Storage, StorageSettings};
 pub use subscriber::{Cursor, Filter, FilterError, OnLag, Pages, Step, Subscriber};

@@ -7,7 +7,7 @@ use parking_lot::RwLock;
 use watershed_cluster::Group;
 use watershed_schema::{GroupId, NodeId, ShardId};
 
-use crate::shard::Replica;
+use crate::replica::Replica;
 use crate::{Backlog, Budget};
 
 /// The open replicas and the budgets that they share. Cheap to clone.

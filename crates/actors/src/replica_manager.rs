@@ -14,7 +14,7 @@ use watershed_schema::ShardId;
 
 use crate::StartError;
 use crate::control::ControlHandle;
-use crate::shard::Opening;
+use crate::opening::Opening;
 use crate::tick::Tick;
 
 /// Keeps this node's replicas as the control group wants them.

@@ -1,11 +1,15 @@
 //! Settings of a node's actors.
 
+mod maintenance;
+
 use std::path::PathBuf;
 use std::time::Duration;
 
 use watershed_schema::TenantId;
 
-use crate::{Maintenance, Storage};
+pub use maintenance::Maintenance;
+
+use crate::Storage;
 
 /// The settings of a node.
 #[derive(Clone, Debug)]

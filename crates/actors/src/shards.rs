@@ -12,8 +12,10 @@ use watershed_schema::{Column, EventBatch, GroupId, Row, ShardId, TenantId, Valu
 
 use crate::Permit;
 use crate::control::ControlHandle;
+use crate::opening::Opening;
+use crate::replica::{AppendError, Appended};
 use crate::route::Route;
-use crate::shard::{AppendError, Appended, Opening, ShardHandle};
+use crate::shard::ShardHandle;
 
 const READY_AGAIN: Duration = Duration::from_millis(100);
 

@@ -10,7 +10,7 @@ use crate::local::Local;
 
 /// Of every shard here, and of the control group.
 pub(crate) fn replicas(local: &Local) -> Vec<ReplicaStatus> {
-    let of_shard = |replica: &crate::shard::Replica| ReplicaStatus {
+    let of_shard = |replica: &crate::replica::Replica| ReplicaStatus {
         shard: Some(u32::from(replica.id().0)),
         hot_bytes: replica.hot_bytes(),
         ..of(local.me(), &replica.status(), &replica.positions())

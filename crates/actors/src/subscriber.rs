@@ -20,7 +20,8 @@ pub use filter::{Filter, FilterError};
 pub(crate) use hub::Hub;
 pub use pages::Pages;
 
-use crate::shard::{Erased, ReadError, ShardHandle};
+use crate::replica::{Erased, ReadError};
+use crate::shard::ShardHandle;
 use hub::{Sleeper, SleeperPosition};
 
 /// The number of events skipped during a sleep at which the consumer gets an empty step.

@@ -7,8 +7,8 @@ use serde::Serialize;
 use serde_json::Value;
 use watershed_schema::{Column, EventType, Kind};
 
+use crate::context;
 use crate::row::Row;
-use crate::telemetry::context;
 use crate::{Client, Error, Refused};
 
 /// An event under construction; see [`Client::event`].

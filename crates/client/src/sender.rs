@@ -60,7 +60,7 @@ impl Sender {
         std::thread::Builder::new()
             .name("watershed-sender".to_owned())
             .spawn(move || {
-                crate::telemetry::context::mute_thread();
+                crate::context::mute_thread();
                 drop(runtime.block_on(futures::future::select(Box::pin(work), stopped)));
             })?;
         Ok(Running { queue, _stop: stop })

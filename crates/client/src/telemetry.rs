@@ -1,6 +1,5 @@
 //! Sends a program's `tracing` spans and events and its `metrics` through the background sender.
 
-pub(crate) mod context;
 mod layer;
 mod recorder;
 

@@ -40,8 +40,9 @@ use watershed_schema::{EntryKind, GroupId, Lsn, NodeId, Term};
 pub use pulse::Pulse;
 pub use seed::Seed;
 pub use status::{LeaderWatch, Leadership, Role, Status};
-pub use storage::{Applied, Base, Done, ReplicaStore, StateMachine};
+pub use storage::{Applied, Base, Done, ReplicaStore};
 
+use crate::StateMachine;
 use crate::transport::Transport;
 use catch_up::CatchUp;
 use types::{Command, Types};

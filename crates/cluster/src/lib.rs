@@ -7,6 +7,7 @@ mod control;
 mod group;
 mod placement;
 mod ring;
+mod state_machine;
 mod transport;
 
 pub use control::{
@@ -16,8 +17,9 @@ pub use control::{
 pub use group::offline;
 pub use group::{
     Applied, Base, Done, Group, GroupError, LeaderWatch, Leadership, Pulse, Replica, ReplicaStore,
-    Role, Seed, StateMachine, Status,
+    Role, Seed, Status,
 };
 pub use placement::{Member, place};
 pub use ring::Ring;
+pub use state_machine::StateMachine;
 pub use transport::{Call, NoPeers, RaftCall, SHARED_BODY_BYTES_MAX, Transport, TransportError};

@@ -8,7 +8,7 @@ use rusqlite::{Connection, OpenFlags, OptionalExtension as _};
 use watershed_schema::proto::Archived;
 use watershed_schema::{EntryKind, Lsn, Seq};
 
-use crate::{HotError, reader, store};
+use crate::{HotError, meta, reader, store};
 
 /// Bytes of entries that [`verify`] holds in memory.
 const STEP_BYTES: usize = 4 << 20;
@@ -30,9 +30,7 @@ pub fn inspect(path: &Path) -> Result<Option<Summary>, HotError> {
     let Some(connection) = open(path)? else {
         return Ok(None);
     };
-    if reader::last(&connection)?.is_none()
-        && reader::meta(&connection, store::FIRST_SEQ)?.is_none()
-    {
+    if reader::last(&connection)?.is_none() && meta::get(&connection, meta::FIRST_SEQ)?.is_none() {
         return Ok(None);
     }
     let last = "SELECT payload FROM heads CROSS JOIN log USING (lsn)

@@ -9,6 +9,7 @@ mod entry;
 mod error;
 mod file;
 mod inspect;
+mod meta;
 mod reader;
 mod scan;
 mod space;

@@ -10,7 +10,7 @@ use watershed_schema::proto::{BatchHeader, LogAppend};
 use watershed_schema::{EntryKind, LogRecord, Lsn, Seq, Term};
 
 use crate::entry::{Head, checksum};
-use crate::{Block, HotError, ScanPage, ScanRequest};
+use crate::{Block, HotError, ScanPage, ScanRequest, meta};
 
 pub(crate) fn open(path: &Path) -> Result<Connection, HotError> {
     let connection = Connection::open_with_flags(
@@ -19,19 +19,6 @@ pub(crate) fn open(path: &Path) -> Result<Connection, HotError> {
     )?;
     connection.busy_timeout(Duration::from_secs(5))?;
     Ok(connection)
-}
-
-pub(crate) fn meta(connection: &Connection, key: &str) -> Result<Option<Bytes>, HotError> {
-    let value = connection
-        .prepare_cached("SELECT value FROM meta WHERE key = ?1")?
-        .query_row([key], |row| row.get::<_, Vec<u8>>(0));
-    Ok(value.optional()?.map(Bytes::from))
-}
-
-/// An entry's number that is kept in `meta`.
-pub(crate) fn meta_lsn(connection: &Connection, key: &str) -> Result<Option<Lsn>, HotError> {
-    let kept = meta(connection, key)?;
-    Ok(kept.and_then(|bytes| Some(Lsn(u64::from_le_bytes(*bytes.first_chunk()?)))))
 }
 
 pub(crate) fn last(connection: &Connection) -> Result<Option<(Lsn, Term)>, HotError> {
@@ -50,7 +37,7 @@ pub(crate) fn last(connection: &Connection) -> Result<Option<(Lsn, Term)>, HotEr
 
 /// The first sequence number that has not been trimmed.
 pub(crate) fn first_seq(connection: &Connection) -> Result<Seq, HotError> {
-    let kept = meta(connection, crate::store::FIRST_SEQ)?;
+    let kept = meta::get(connection, meta::FIRST_SEQ)?;
     let kept = kept.and_then(|bytes| Some(u64::from_le_bytes(bytes.as_ref().try_into().ok()?)));
     Ok(kept.map_or(Seq::FIRST, Seq))
 }

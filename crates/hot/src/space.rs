@@ -19,7 +19,7 @@ use rusqlite::config::DbConfig;
 use watershed_schema::Lsn;
 
 use crate::file::{Files, PAGE_BYTES};
-use crate::{HotError, reader, writer};
+use crate::{HotError, meta};
 
 /// A disk with less free space is nearly full.
 const TIGHT_BYTES: u64 = 256 << 20;
@@ -116,9 +116,9 @@ impl Space {
 
     /// Advances the scrub of entries that are purged by now.
     fn scrub(&mut self, connection: &Connection) -> Result<(), HotError> {
-        let done = reader::meta_lsn(connection, SCRUBBED)?;
+        let done = meta::lsn(connection, SCRUBBED)?;
         self.scrubs.retain(|lsn| Some(*lsn) > done);
-        let last = reader::meta_lsn(connection, crate::store::PURGED)?;
+        let last = meta::lsn(connection, meta::PURGED)?;
         let Some(&purged) = self.scrubs.iter().rfind(|lsn| Some(**lsn) <= last) else {
             return Ok(());
         };
@@ -132,7 +132,7 @@ impl Space {
             self.released = Some(purged);
         }
         if self.checkpoint(connection)? {
-            writer::put_meta(connection, SCRUBBED, &purged.0.to_le_bytes())?;
+            meta::put(connection, SCRUBBED, &purged.0.to_le_bytes())?;
             self.scrubs.retain(|lsn| *lsn > purged);
         }
         Ok(())

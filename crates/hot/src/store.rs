@@ -13,18 +13,13 @@ use watershed_schema::{LogRecord, Lsn, Seq};
 use crate::file::{Files, PAGE_BYTES};
 use crate::space::Space;
 use crate::writer::{Base, Done, Queue, Write};
-use crate::{HotError, reader, writer};
+use crate::{HotError, meta, reader, writer};
 
 /// "WSHD": marks the file as ours.
 const APPLICATION_ID: i32 = 0x5753_4844;
 const VERSION: i32 = 3;
 /// A write-ahead log that has grown beyond this is cut back when it is reused.
 const WAL_BYTES_MAX: u32 = 32 << 20;
-
-/// Name in `meta` of the first number that is still here.
-pub(crate) const FIRST_SEQ: &str = "hot.first_seq";
-/// Name in `meta` of the last entry that was purged. Earlier releases did not keep it.
-pub(crate) const PURGED: &str = "hot.purged";
 
 /// Heads have their own table: a lookup reads all of them (1.4 MB for a million events), and next to its
 /// payload each would cost a page or two.
@@ -169,7 +164,7 @@ impl Store {
     /// # Errors
     /// When the file cannot be read.
     pub fn meta(&self, key: &str) -> Result<Option<Bytes>, HotError> {
-        self.read(|connection| reader::meta(connection, key))
+        self.read(|connection| meta::get(connection, key))
     }
 
     /// Entries `[from, to)`, up to `bytes_max` of payload, at least one.

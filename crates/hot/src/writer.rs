@@ -17,7 +17,7 @@ use watershed_schema::{LogRecord, Lsn, Seq};
 
 use crate::entry::{Head, checksum};
 use crate::space::Space;
-use crate::{HotError, reader};
+use crate::{HotError, meta, reader};
 
 /// Called once, after the commit is on disk or has failed.
 pub type Done = Box<dyn FnOnce(Result<(), HotError>) + Send>;
@@ -171,7 +171,7 @@ fn commit(
             }
             Write::TruncateFrom(lsn) => next_seq = truncate(&transaction, *lsn, next_seq)?,
             Write::PurgeUpto(lsn) => purge(&transaction, *lsn, next_seq)?,
-            Write::PutMeta(key, value) => put_meta(&transaction, key, value)?,
+            Write::PutMeta(key, value) => meta::put(&transaction, key, value)?,
             Write::Install(base, values) => next_seq = install(&transaction, *base, values)?,
             Write::Scrub(_) => {}
         }
@@ -224,8 +224,8 @@ fn truncate(connection: &Connection, lsn: Lsn, next_seq: Seq) -> Result<Seq, Hot
 
 /// The numbering must survive an empty log, so the end of what is purged is kept.
 fn purge(connection: &Connection, lsn: Lsn, next_seq: Seq) -> Result<(), HotError> {
-    if reader::meta_lsn(connection, crate::store::PURGED)? < Some(lsn) {
-        put_meta(connection, crate::store::PURGED, &lsn.0.to_le_bytes())?;
+    if meta::lsn(connection, meta::PURGED)? < Some(lsn) {
+        meta::put(connection, meta::PURGED, &lsn.0.to_le_bytes())?;
     }
     let lsn = lsn.0.cast_signed();
     connection.execute("DELETE FROM log WHERE lsn <= ?1", [lsn])?;
@@ -233,7 +233,7 @@ fn purge(connection: &Connection, lsn: Lsn, next_seq: Seq) -> Result<(), HotErro
     let first: Option<i64> =
         connection.query_row("SELECT min(first_seq) FROM heads", [], |row| row.get(0))?;
     let first = first.map_or(next_seq.0, i64::cast_unsigned);
-    put_meta(connection, crate::store::FIRST_SEQ, &first.to_le_bytes())
+    meta::put(connection, meta::FIRST_SEQ, &first.to_le_bytes())
 }
 
 /// Restarts the log after `base`. Remaining entries must continue the snapshot's numbering.
@@ -257,15 +257,8 @@ fn install(
     }
     values
         .iter()
-        .try_for_each(|(key, value)| put_meta(connection, key, value))?;
+        .try_for_each(|(key, value)| meta::put(connection, key, value))?;
     reader::next_seq(connection)
-}
-
-pub(crate) fn put_meta(connection: &Connection, key: &str, value: &[u8]) -> Result<(), HotError> {
-    let mut statement =
-        connection.prepare_cached("INSERT OR REPLACE INTO meta (key, value) VALUES (?1, ?2)")?;
-    statement.execute(params![key, value])?;
-    Ok(())
 }
 
 /// The start of a log that follows a snapshot.

@@ -8,7 +8,6 @@
 pub(crate) mod dead_letters;
 pub(crate) mod fence;
 mod own;
-pub(crate) mod pinned_catalog;
 pub(crate) mod replay;
 pub(crate) mod staged;
 
@@ -21,7 +20,7 @@ use iceberg::transaction::{ApplyTransactionAction, Transaction};
 use uuid::Uuid;
 use watershed_schema::{Epoch, Seq, ShardId};
 
-use crate::commit::pinned_catalog::PinnedCatalog;
+use crate::catalog::pinned::PinnedCatalog;
 use crate::maintenance::compact::{Joined, joined};
 use crate::maintenance::expire::gone;
 use crate::table::{COMMIT_ID, EPOCH, EventTable, WATERMARK, fence, watermark_of};

@@ -2,10 +2,12 @@
 
 mod find_event;
 mod owner;
+mod problems;
 mod read_back;
 mod relocate;
 mod restage;
 
+pub use crate::table::archived_below;
 pub use owner::{Claimant, OWNER_FILE, OtherOwner, Owner};
 pub use read_back::{ReadBack, describe_missing};
 pub use relocate::{RelocateError, is_relocating, local_path, relocate};
@@ -15,17 +17,10 @@ use std::sync::Arc;
 use iceberg::spec::{ManifestFile, Snapshot};
 use iceberg::table::Table;
 use iceberg::{Catalog, ErrorKind, TableIdent};
-use watershed_schema::{Seq, ShardId};
 
 use crate::storage::{Files, Guard};
 use crate::table::{WATERMARK, watermark_of};
 use crate::{Lake, LakeError, Pinned, Watermark};
-
-/// The first sequence number of a shard that is not in the lake.
-#[must_use]
-pub fn archived_below(watermark: &Watermark, shard: ShardId) -> Seq {
-    watermark.get(&shard).copied().unwrap_or(Seq::FIRST)
-}
 
 /// Pins the shared table if it exists, without creating or changing anything.
 ///

@@ -2,7 +2,6 @@
 
 pub(crate) mod compact;
 pub(crate) mod delete;
-pub(crate) mod erasure;
 pub(crate) mod expire;
 pub(crate) mod orphans;
 pub(crate) mod referenced;
@@ -10,13 +9,25 @@ mod repair;
 
 use watershed_schema::Epoch;
 
-use crate::table::partitioning::Partitioning;
+use crate::partitioning::Partitioning;
+use crate::table::erasure;
 use crate::{
     Compacted, CompactionLimits, DeleteFilter, Deleted, EventTable, Expired, Lake, LakeError,
     Logged, OrphanRule, Orphans, SnapshotInfo, SnapshotRetention,
 };
 
 impl Lake {
+    /// Whether files with deleted rows may remain, so that orphans should be removed after each expiry.
+    ///
+    /// # Errors
+    /// When the catalog or the storage fails.
+    pub async fn is_erasing(&self) -> Result<bool, LakeError> {
+        let tables = self.pin_all().await?;
+        Ok(tables
+            .iter()
+            .any(|pinned| erasure::recorded(pinned.table.metadata()).next().is_some()))
+    }
+
     /// Replaces small files of one table by longer ones, once; `None` when there is nothing to gain in any.
     ///
     /// # Errors

@@ -1,13 +1,8 @@
 //! A pinned snapshot: its watermark and its files.
 
-pub(crate) mod bloom;
 mod by_seq;
-pub(crate) mod cache;
 pub(crate) mod contents;
-pub(crate) mod file_columns;
-pub(crate) mod filter_cache;
 mod filters;
-pub(crate) mod lookups;
 pub(crate) mod manifests;
 mod parquet;
 mod scan_footer;
@@ -20,11 +15,11 @@ use iceberg::spec::DataContentType;
 use iceberg::table::Table;
 use watershed_schema::Column;
 
-use crate::read::manifests::Entry;
+use crate::format::encoding;
+use crate::manifest_entry::Entry;
 use crate::storage::{Files, ObjectLocation};
 use crate::table::watermark_of;
-use crate::write::encoding;
-use crate::{EventTable, FileStatistics, LakeError, Watermark};
+use crate::{EventTable, FileToRead, FoundRows, Lake, LakeError, RowLookup, Watermark};
 
 pub use by_seq::{FileOfShard, ShardRows};
 pub use scan_footer::{ONLY_VALUE_KEY, time_bounds};
@@ -47,21 +42,6 @@ pub struct FileFilter {
 impl FileFilter {
     /// Columns of which files have bloom filters.
     pub const IDS: [Column; 4] = encoding::FILTERED;
-}
-
-/// A Parquet file of the snapshot.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FileToRead {
-    /// Its location.
-    pub path: String,
-    /// Bytes.
-    pub size: u64,
-    /// Rows.
-    pub rows: u64,
-    /// The tenant of all rows, if the statistics prove that there is only one.
-    pub owner: Option<Arc<str>>,
-    /// Its statistics.
-    pub statistics: Arc<FileStatistics>,
 }
 
 /// A snapshot of the table; later commits do not change it.
@@ -96,6 +76,31 @@ impl EventTable {
     }
 }
 
+impl Lake {
+    /// Pins the newest snapshot of the shared table.
+    ///
+    /// # Errors
+    /// When the catalog or the storage fails.
+    pub async fn pin(&self) -> Result<Pinned, LakeError> {
+        self.shared.pin().await
+    }
+
+    /// Pins the newest snapshots of all tables that the catalog has, the shared one first.
+    ///
+    /// # Errors
+    /// When the catalog or the storage fails.
+    pub async fn pin_all(&self) -> Result<Vec<Pinned>, LakeError> {
+        let mut tables = vec![self.pin().await?];
+        for own in self.shared.own_tables(&tables[0].table)? {
+            match own.pin().await {
+                Err(dropped) if dropped.is_no_table() => {}
+                pinned => tables.push(pinned?),
+            }
+        }
+        Ok(tables)
+    }
+}
+
 impl Pinned {
     /// Resolves a file's location for direct reading.
     ///
@@ -116,5 +121,23 @@ impl Pinned {
         let mut files = self.by_bloom_filters(files, &filter.ids).await?;
         files.sort_by(|a, b| a.path.cmp(&b.path));
         Ok(files)
+    }
+
+    /// The cached result of a lookup, or that of `find`, which is then cached.
+    ///
+    /// # Errors
+    /// Those of `find`.
+    pub async fn rows_of<E>(
+        &self,
+        lookup: RowLookup,
+        find: impl Future<Output = Result<FoundRows, E>>,
+    ) -> Result<FoundRows, E> {
+        let kept = &self.files.cache().lookups;
+        if let Some(rows) = kept.get(&lookup).await {
+            return Ok(rows);
+        }
+        let rows = find.await?;
+        kept.insert(lookup, Arc::clone(&rows)).await;
+        Ok(rows)
     }
 }

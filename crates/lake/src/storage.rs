@@ -18,6 +18,7 @@ pub mod rest;
 mod retry_after;
 mod s3;
 pub(crate) mod secret;
+pub(crate) mod turns;
 mod vended;
 mod writing;
 
@@ -39,10 +40,10 @@ use serde::{Deserialize, Serialize};
 pub use places::{Guard, ObjectLocation};
 pub use s3::{Keys, S3};
 
-use crate::read::cache::Cache;
-use crate::read::filter_cache::FilterCache;
-use crate::write::encoding::{Encodings, Layout};
-use crate::write::turns::Turns;
+use crate::cache::Cache;
+use crate::cache::filter_cache::FilterCache;
+use crate::format::encoding::{Encodings, Layout};
+use crate::storage::turns::Turns;
 use places::Stores;
 use vended::TableStores;
 

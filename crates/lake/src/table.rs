@@ -1,14 +1,13 @@
 //! One table of events, shared or a tenant's own, and the numbers kept in its properties.
 
+pub(crate) mod erasure;
 pub(crate) mod evolve;
 pub(crate) mod fit;
 pub(crate) mod lake;
 pub(crate) mod own;
-pub(crate) mod partitioning;
 mod prepare;
 mod progress;
 pub(crate) mod repartition;
-pub mod schema;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -20,10 +19,10 @@ use iceberg::transaction::{ApplyTransactionAction, Transaction};
 use iceberg::{Catalog, ErrorKind, TableCreation, TableIdent};
 use watershed_schema::{Epoch, Seq, ShardId, TenantId};
 
-use crate::commit::pinned_catalog::PinnedCatalog;
+use crate::catalog::pinned::PinnedCatalog;
+use crate::partitioning::Partitioning;
 use crate::storage::Files;
-use crate::table::partitioning::Partitioning;
-use crate::{Encodings, LakeError, Updates, storage::backoff};
+use crate::{Encodings, LakeError, Updates, schema, storage::backoff};
 
 /// For each shard the first sequence number that is not in the lake.
 pub type Watermark = BTreeMap<ShardId, Seq>;
@@ -32,7 +31,7 @@ pub(crate) const WATERMARK: &str = "watershed.watermark";
 pub(crate) const EPOCH: &str = "watershed.epoch";
 pub(crate) const COMMIT_ID: &str = "watershed.commit_id";
 /// The tenant of a per-tenant table.
-const TENANT: &str = "watershed.tenant";
+pub(crate) const TENANT: &str = "watershed.tenant";
 /// When an own table was made, milliseconds since 1970: before, nothing can have been in it.
 const MADE: &str = "watershed.made_ms";
 
@@ -204,6 +203,12 @@ fn unless<T>(fine: ErrorKind, result: iceberg::Result<T>) -> Result<(), LakeErro
         Err(error) if error.kind() != fine => Err(error.into()),
         _ => Ok(()),
     }
+}
+
+/// The first sequence number of a shard that is not in the lake.
+#[must_use]
+pub fn archived_below(watermark: &Watermark, shard: ShardId) -> Seq {
+    watermark.get(&shard).copied().unwrap_or(Seq::FIRST)
 }
 
 pub(crate) fn watermark_of(table: &Table) -> Result<Watermark, LakeError> {

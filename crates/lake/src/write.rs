@@ -5,11 +5,8 @@
 
 pub(crate) mod data_file;
 pub(crate) mod empty_column;
-pub(crate) mod encoding;
 pub(crate) mod part_file;
-pub(crate) mod paths;
 pub(crate) mod rows;
-pub(crate) mod turns;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,13 +24,13 @@ use uuid::Uuid;
 use watershed_schema::Epoch;
 use watershed_schema::arrow::ColumnsBuilder;
 
-use crate::read::filter_cache::Key;
+use crate::cache::filter_cache::Key;
+use crate::format::paths::{Folders, Names};
 use crate::storage::Files;
 use crate::table::fit;
 use crate::table::own::table_name;
 use crate::write::data_file::ParquetFile;
 use crate::write::part_file::PartFile;
-use crate::write::paths::{Folders, Names};
 use crate::write::rows::{Part, Partition, RowPosition};
 use crate::{EventTable, FileName, Lake, LakeError, Rows};
 

@@ -5,7 +5,7 @@
 //! ingestion and a subscriber. A row begins with the number of its shared part (field 1000).
 
 mod builder;
-pub(crate) mod identity;
+mod id_hashes;
 mod join;
 mod sealed;
 mod texts;

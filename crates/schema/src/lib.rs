@@ -9,6 +9,7 @@ mod columns;
 pub mod event_json;
 mod event_type;
 mod filter;
+mod identity;
 mod ids;
 pub mod limits;
 mod log;

@@ -1,6 +1,6 @@
 //! The typed writer: one row straight into the batch's bytes, each byte touched once.
 
-use crate::batch::identity::{self, Identity};
+use crate::identity::{self, Identity};
 use crate::wire;
 use crate::{Column, Kind};
 

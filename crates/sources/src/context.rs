@@ -3,6 +3,9 @@
 use watershed_schema::TenantId;
 use watershed_schema::limits::{ATTRIBUTE_VALUE_BYTES_MAX, ATTRIBUTES_MAX};
 
+/// Segment's own limit for a message, bytes.
+pub(crate) const SEGMENT_MESSAGE_BYTES_MAX: usize = 32 * 1024;
+
 /// Request metadata.
 #[derive(Clone, Debug)]
 pub struct Context {
@@ -49,7 +52,7 @@ impl Default for RecordLimits {
         Self {
             value_bytes_max: ATTRIBUTE_VALUE_BYTES_MAX,
             attributes_max: ATTRIBUTES_MAX,
-            segment_message_bytes_max: crate::segment::MESSAGE_BYTES_MAX,
+            segment_message_bytes_max: SEGMENT_MESSAGE_BYTES_MAX,
         }
     }
 }

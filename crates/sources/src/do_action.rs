@@ -2,8 +2,8 @@
 
 use watershed_schema::{Column, EventType};
 
-use crate::json::{self, Loose as _, Object, missing};
-use crate::rows::Row;
+use crate::json::{Loose as _, Object, missing};
+use crate::rows::{self, Row};
 use crate::trace_context::TraceParent;
 use crate::{Context, Fault, InvalidRequest, Transformed};
 
@@ -36,7 +36,7 @@ const OWN: [&str; 18] = [
 /// # Errors
 /// [`InvalidRequest`] when the request is not JSON or holds more than a batch may.
 pub fn transform(request: &[u8], context: &Context) -> Result<Transformed, InvalidRequest> {
-    json::transform(SOURCE, EventType::Trace, request, context, action)
+    rows::transform(SOURCE, EventType::Trace, request, context, action)
 }
 
 fn action(record: &Object<'_>, row: &mut Row<'_, '_>) -> Result<(), Fault> {

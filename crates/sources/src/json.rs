@@ -10,36 +10,13 @@ mod time;
 use std::borrow::Cow;
 
 use serde_json::value::RawValue;
-use watershed_schema::EventType;
 use watershed_schema::limits::JSON_NESTING_MAX;
 
+use crate::InvalidRequest;
 use crate::batches::Allowance;
-use crate::rows::{Row, Rows};
-use crate::{Context, Fault, InvalidRequest, Transformed};
 pub(crate) use object::{Loose, Name, Object, array, exact_integer, mismatch, missing, string};
 pub(crate) use text::{Members, quoted, searchable, with_member};
 pub(crate) use time::{iso_of as iso, millis};
-
-/// A request of records that all become one type of event: an object, an array of objects, or one object a line.
-///
-/// # Errors
-/// [`InvalidRequest`] when the request is not JSON, nested too deep, or holds more records than a batch may.
-pub(crate) fn transform(
-    source: &'static str,
-    kind: EventType,
-    request: &[u8],
-    context: &Context,
-    write: impl Fn(&Object<'_>, &mut Row<'_, '_>) -> Result<(), Fault>,
-) -> Result<Transformed, InvalidRequest> {
-    let mut rows = Rows::new(source, request, context);
-    let text = decoded(request)?;
-    for record in records(&text)? {
-        rows.record(record, |record, rows| {
-            rows.add(kind, |row| write(record, row))
-        });
-    }
-    rows.finish()
-}
 
 /// The request as UTF-8 text without a byte-order mark and without unpaired surrogates.
 pub(crate) fn decoded(request: &[u8]) -> Result<Cow<'_, str>, InvalidRequest> {

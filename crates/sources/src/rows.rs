@@ -7,10 +7,31 @@ use watershed_schema::{Column, EventType, EventWriter, Kind, Shared};
 
 use crate::batches::{Allowance, Batches};
 use crate::ids::{RequestDigest, id_in};
-use crate::json::{Object, mismatch, searchable, with_member};
+use crate::json::{self, Object, mismatch, searchable, with_member};
 use crate::normalize::{self, UrlParts};
 use crate::system::{EventTime, storable, write_shared};
 use crate::{Context, Fault, InvalidRequest, Rejects, Transformed, Warning, Warnings};
+
+/// A request of records that all become one type of event: an object, an array of objects, or one object a line.
+///
+/// # Errors
+/// [`InvalidRequest`] when the request is not JSON, nested too deep, or holds more records than a batch may.
+pub(crate) fn transform(
+    source: &'static str,
+    kind: EventType,
+    request: &[u8],
+    context: &Context,
+    write: impl Fn(&Object<'_>, &mut Row<'_, '_>) -> Result<(), Fault>,
+) -> Result<Transformed, InvalidRequest> {
+    let mut rows = Rows::new(source, request, context);
+    let text = json::decoded(request)?;
+    for record in json::records(&text)? {
+        rows.record(record, |record, rows| {
+            rows.add(kind, |row| write(record, row))
+        });
+    }
+    rows.finish()
+}
 
 /// The rows of one request.
 pub(crate) struct Rows<'c> {

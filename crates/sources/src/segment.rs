@@ -16,7 +16,7 @@ use crate::{Context, Fault, InvalidRequest, Transformed};
 
 const SOURCE: &str = "segment";
 /// Largest message, bytes: Segment's own limit.
-pub const MESSAGE_BYTES_MAX: usize = 32 * 1024;
+pub const MESSAGE_BYTES_MAX: usize = crate::context::SEGMENT_MESSAGE_BYTES_MAX;
 /// Largest request, bytes: Segment's own limit.
 pub const REQUEST_BYTES_MAX: usize = 500 * 1024;
 

@@ -11,8 +11,8 @@ use serde_json::value::RawValue;
 use watershed_schema::limits::MESSAGE_BYTES_MAX;
 use watershed_schema::{Column, EventType};
 
-use crate::json::{self, Loose as _, Members, Object};
-use crate::rows::Row;
+use crate::json::{Loose as _, Members, Object};
+use crate::rows::{self, Row};
 use crate::trace_context::TraceParent;
 use crate::{Context, Fault, InvalidRequest, Transformed};
 use invocation::Invocation;
@@ -37,7 +37,7 @@ const OWN: [&str; 6] = [
 /// # Errors
 /// [`InvalidRequest`] when the request is not JSON or holds more than a batch may.
 pub fn transform(request: &[u8], context: &Context) -> Result<Transformed, InvalidRequest> {
-    json::transform(SOURCE, EventType::Tail, request, context, item)
+    rows::transform(SOURCE, EventType::Tail, request, context, item)
 }
 
 fn item(item: &Object<'_>, row: &mut Row<'_, '_>) -> Result<(), Fault> {

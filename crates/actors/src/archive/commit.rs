@@ -10,7 +10,8 @@ use watershed_schema::Epoch;
 use super::check::LakeCheck;
 use super::{ArchiveError, stage};
 use crate::background;
-use crate::shard::{ShardHandle, StagedFiles};
+use crate::replica::StagedFiles;
+use crate::shard::ShardHandle;
 
 /// Records commits in the logs that the previous committer made just before it stopped.
 pub(super) async fn recover(shards: &[ShardHandle], lake: &Lake) -> Result<(), ArchiveError> {

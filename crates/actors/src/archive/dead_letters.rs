@@ -12,7 +12,8 @@ use watershed_schema::{Column, Row, Term, Value};
 
 use super::{ArchiveError, Archiver, commit, stage};
 use crate::now_us;
-use crate::shard::{Replica, ShardHandle};
+use crate::replica::Replica;
+use crate::shard::ShardHandle;
 
 /// More refusals in one shard indicate a general problem: further rows wait in the hot tier, where they can
 /// be queried.

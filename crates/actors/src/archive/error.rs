@@ -8,7 +8,7 @@ use watershed_lake::LakeError;
 use watershed_lake::integrity::OtherOwner;
 use watershed_schema::{Seq, ShardId};
 
-use crate::shard::ReadError;
+use crate::replica::ReadError;
 
 /// A round of archiving did not finish; the next one continues from there.
 #[derive(Debug, thiserror::Error)]

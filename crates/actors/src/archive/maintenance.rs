@@ -6,7 +6,6 @@
 //! is left to the removal of orphans. The catalog's compare-and-swap guards the table in any case.
 
 mod job;
-mod settings;
 
 use std::collections::VecDeque;
 use std::io;
@@ -19,11 +18,10 @@ use watershed_lake::Lake;
 use watershed_schema::Epoch;
 use watershed_schema::proto::UpkeepStep;
 
-use crate::background;
 use crate::shard::ShardHandle;
+use crate::{Maintenance, background};
 
 pub(crate) use job::Job;
-pub use settings::Maintenance;
 
 use job::Work;
 

@@ -12,7 +12,8 @@ use watershed_lake::integrity::{archived_below, describe_missing};
 use watershed_schema::Seq;
 
 use super::check::LakeCheck;
-use crate::shard::{Replica, ShardHandle};
+use crate::replica::Replica;
+use crate::shard::ShardHandle;
 use crate::storage::Topic;
 
 const TICK: Duration = Duration::from_secs(1);

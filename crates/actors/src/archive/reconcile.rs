@@ -13,8 +13,9 @@ use super::check::{LakeCheck, claimant};
 use super::{ArchiveError, Due, stage};
 use crate::Settings;
 use crate::control::ControlHandle;
+use crate::replica::StagedFiles;
 use crate::seed::{SeededLog, shard_file};
-use crate::shard::{ShardHandle, StagedFiles};
+use crate::shard::ShardHandle;
 use crate::storage::Topic;
 
 /// Replaces lost files of shards that have no other replica by logs that continue after the lake's

@@ -9,7 +9,8 @@ use watershed_schema::{Epoch, Seq, Term};
 
 use super::{ArchiveError, Archiver, Due};
 use crate::background;
-use crate::shard::{Replica, ShardHandle, StagedFiles};
+use crate::replica::{Replica, StagedFiles};
+use crate::shard::ShardHandle;
 
 impl Archiver {
     /// Stages what is due of a shard, file set by file set.

@@ -19,7 +19,8 @@ use super::refusal::{
     absent, busy, invalid, of_append, of_group, of_maintenance, of_read, refusal,
 };
 use crate::archive::ArchiverHandle;
-use crate::shard::{Replica, wire};
+use crate::replica::Replica;
+use crate::shard::wire;
 use crate::{GatewayError, Method, members, status};
 
 /// The longest wait of a long poll.
@@ -312,7 +313,7 @@ impl Gateway {
         let staged = replica
             .staged()
             .iter()
-            .map(crate::shard::StagedFiles::to_proto)
+            .map(crate::replica::StagedFiles::to_proto)
             .collect();
         Ok(PeerAnswer {
             staged,

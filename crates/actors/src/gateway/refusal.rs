@@ -8,7 +8,7 @@ use watershed_schema::proto::PeerRefusal;
 use watershed_schema::proto::peer_refusal::Reason;
 
 use crate::archive::MaintenanceError;
-use crate::shard::{AppendError, ReadError};
+use crate::replica::{AppendError, ReadError};
 
 pub(super) fn refusal(reason: Reason, text: impl ToString) -> PeerRefusal {
     PeerRefusal {

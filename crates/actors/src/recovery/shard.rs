@@ -14,8 +14,8 @@ use watershed_schema::{Column, EntryKind, EventBatch, NodeId, Positions, Seq, Sh
 
 use super::{Newest, Survivor, Watermarks, copy_log, log, open, set_aside};
 use crate::Backlog;
+use crate::replica::machine::{Committed, ShardMachine};
 use crate::seed::{SeededLog, shard_file};
-use crate::shard::machine::{Committed, ShardMachine};
 
 #[derive(Debug)]
 struct StoredShard {

@@ -15,43 +15,16 @@ use parking_lot::Mutex;
 use prost::Message as _;
 use tokio::time::Instant;
 use watershed_cluster::{GroupError, Ring};
-use watershed_schema::proto::{Archived, Erasure, LastErasure};
-use watershed_schema::{EntryKind, Lsn, NodeId, Seq, TenantId, actor_hash};
+use watershed_schema::proto::{Archived, Erasure};
+use watershed_schema::{EntryKind, NodeId, TenantId, actor_hash};
 
-use super::error::ReadError;
 use super::handle::ShardHandle;
-use super::replica::APPEND_DEADLINE;
 use crate::Method;
+use crate::replica::{APPEND_DEADLINE, Erased, ReadError};
 use crate::route::propose;
 
 /// The time for which a node relies on the leader's report of the last deletion.
 pub(crate) const ERASURE_LEASE: Duration = Duration::from_secs(1);
-
-/// The last deletion of a shard. Later ones compare greater; the default is none.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Erased {
-    pub(super) lsn: Lsn,
-    /// The log may hold deleted events before this position.
-    pub(crate) below: Seq,
-}
-
-impl From<LastErasure> for Erased {
-    fn from(last: LastErasure) -> Self {
-        Self {
-            lsn: Lsn(last.lsn),
-            below: Seq(last.below_seq),
-        }
-    }
-}
-
-impl From<Erased> for LastErasure {
-    fn from(erased: Erased) -> Self {
-        Self {
-            lsn: erased.lsn.0,
-            below_seq: erased.below.0,
-        }
-    }
-}
 
 type Report = Shared<BoxFuture<'static, Result<(), ReadError>>>;
 

@@ -18,14 +18,14 @@ use watershed_schema::proto::{
 };
 use watershed_schema::{EntryKind, EventBatch, NodeId, Positions, Seq, ShardId, proto};
 
-use super::dedupe::Dedupe;
 use super::erasure::Lease;
-use super::error::{AppendError, ReadError};
-use super::machine::ACCEPTED;
 use super::mirror::Mirror;
-use super::replica::{APPEND_DEADLINE, READ_DEADLINE, Replica};
-use super::types::{Appended, Page, StagedFiles};
 use super::wire;
+use crate::replica::dedupe::Dedupe;
+use crate::replica::machine::ACCEPTED;
+use crate::replica::{
+    APPEND_DEADLINE, AppendError, Appended, Page, READ_DEADLINE, ReadError, Replica, StagedFiles,
+};
 use crate::route::{RequestError, Route, propose};
 use crate::{Method, Permit};
 

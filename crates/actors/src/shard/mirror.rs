@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 use watershed_schema::{Positions, Seq};
 
-use super::error::ReadError;
+use crate::replica::ReadError;
 
 const AFTER_AN_ERROR: Duration = Duration::from_millis(100);
 

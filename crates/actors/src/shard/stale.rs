@@ -6,12 +6,10 @@ use watershed_hot::ScanRequest;
 use watershed_schema::proto::{BatchHeader, PeerPage, ReplicaStatus};
 use watershed_schema::{NodeId, Seq};
 
-use super::error::ReadError;
 use super::handle::{ShardHandle, of_read};
-use super::replica::{READ_DEADLINE, Replica};
-use super::types::Page;
 use super::wire;
 use crate::Method;
+use crate::replica::{Page, READ_DEADLINE, ReadError, Replica};
 
 /// One replica of a shard, on this node or another.
 #[derive(Clone, Debug)]

@@ -5,8 +5,7 @@ use std::sync::Arc;
 use watershed_hot::ScanRequest;
 use watershed_schema::{EventBatch, Positions, Seq, TenantId, proto};
 
-use super::error::ReadError;
-use super::types::Page;
+use crate::replica::{Page, ReadError};
 
 pub(crate) fn positions(now: &Positions) -> proto::PeerPositions {
     proto::PeerPositions {

@@ -19,7 +19,8 @@ use watershed_schema::{EventBatch, Seq, ShardId, TenantId};
 use super::Cursor;
 use super::filter::Filter;
 use super::index::Index;
-use crate::shard::{Page, ReadError, ShardHandle};
+use crate::replica::{Page, ReadError};
+use crate::shard::ShardHandle;
 use watch::Watch;
 
 /// A stream is woken after so many events of a shard that it did not want, to tell its client a newer token: as many are

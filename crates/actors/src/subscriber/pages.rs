@@ -19,7 +19,8 @@ use watershed_hot::ScanRequest;
 use watershed_memory::{MemoryBudget, Purpose, Reservation};
 use watershed_schema::{EventBatch, Seq, ShardId, TenantId};
 
-use crate::shard::{Page, ReadError, ShardHandle};
+use crate::replica::{Page, ReadError};
+use crate::shard::ShardHandle;
 
 /// The size that pages are cut to, and the size up to which a batch stays whole.
 const PAGE_BYTES: usize = 192 << 10;

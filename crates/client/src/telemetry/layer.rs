@@ -12,8 +12,8 @@ use tracing_subscriber::layer::Context;
 use tracing_subscriber::registry::{LookupSpan, SpanRef};
 use watershed_schema::{Column, EventType};
 
-use super::context::{self, SpanContext};
 use crate::Client;
+use crate::context::{self, SpanContext};
 use crate::credentials::Credentials;
 use crate::row::Row;
 use crate::sender::Running;

@@ -9,8 +9,8 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 use watershed_schema::{Column, EventType};
 
-use super::context::{self, SpanContext};
 use crate::Client;
+use crate::context::{self, SpanContext};
 use crate::credentials::Credentials;
 use crate::row::Row;
 use crate::sender::{Collector, Queue, Running};

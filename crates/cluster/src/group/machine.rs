@@ -16,8 +16,9 @@ use tokio::sync::Mutex;
 use watershed_schema::{Lsn, Seq};
 
 use super::log::{PURGED, durable, put};
-use super::storage::{Base, ReplicaStore, StateMachine};
+use super::storage::{Base, ReplicaStore};
 use super::types::{Answer, Membership, Position, Types, json, kind_of, position};
+use crate::StateMachine;
 
 type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<Types>;
 type Snapshot = openraft::Snapshot<super::types::CommittedLeader, u64, openraft::EmptyNode, Bytes>;

@@ -10,8 +10,9 @@ use watershed_schema::{EntryKind, LogRecord, Lsn, NodeId, Term};
 use super::catch_up::CATCHING_UP;
 use super::log::{VOTE, durable, put};
 use super::machine::restore_stored;
-use super::storage::{ReplicaStore, StateMachine};
+use super::storage::ReplicaStore;
 use super::types::{Vote, json, to_entry};
+use crate::StateMachine;
 
 const READ_BYTES: usize = 4 * 1024 * 1024;
 /// Added to the term by [`force_sole_voter`]. The lost replicas may have held elections that the

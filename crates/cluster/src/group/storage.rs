@@ -1,9 +1,9 @@
-//! The traits for a replica's disk and state machine.
+//! The trait for a replica's disk.
 
 use std::io;
 
 use bytes::Bytes;
-use watershed_schema::{EntryKind, LogRecord, Lsn, Seq, Term};
+use watershed_schema::{LogRecord, Lsn, Seq, Term};
 
 /// Called once, when a write is durable or has failed.
 pub type Done = Box<dyn FnOnce(io::Result<()>) + Send>;
@@ -72,23 +72,4 @@ pub struct Applied {
     pub lsn: Lsn,
     /// The state machine's response.
     pub answer: Bytes,
-}
-
-/// The state built from committed entries. MUST be deterministic: every replica applies the same entries in the same order.
-pub trait StateMachine: Send + Sync + 'static {
-    /// Applies a committed entry.
-    fn apply(&mut self, lsn: Lsn, kind: EntryKind, payload: &Bytes) -> Bytes;
-
-    /// The state as it was behind the entry `at`: all that must outlive a purge of the log up to there.
-    /// Later entries MUST NOT be included; they are applied again. `at` never decreases.
-    ///
-    /// # Errors
-    /// When that state is no longer known; the replica stops.
-    fn snapshot(&self, at: Lsn) -> io::Result<Bytes>;
-
-    /// Starts again from a snapshot.
-    ///
-    /// # Errors
-    /// When it cannot be read.
-    fn restore(&mut self, snapshot: &[u8]) -> io::Result<()>;
 }

@@ -16,7 +16,7 @@ use watershed_schema::TenantId;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{Columns, NAME_MAPPING, inside_data};
-use crate::commit::pinned_catalog::PinnedCatalog;
+use crate::catalog::pinned::PinnedCatalog;
 use crate::statistics::SORT_ORDER_ID;
 use crate::table::WATERMARK;
 use crate::{EventTable, Lake, LakeError, Partitioning, Watermark};

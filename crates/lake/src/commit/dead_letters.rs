@@ -17,11 +17,9 @@ use uuid::Uuid;
 use watershed_schema::proto::DeadLetter;
 use watershed_schema::{Row, Seq};
 
+use crate::format::paths::{DEAD_LETTER_ENDING, dead_letter_path};
 use crate::{Lake, LakeError, Rows};
 
-/// Under the location of the shared table.
-pub(crate) const FOLDER: &str = "_dead_letters";
-pub(crate) const ENDING: &str = ".dead";
 /// The reason is stored in the log and in every snapshot of the shard, so it is truncated.
 const REASON_BYTES_MAX: usize = 1_024;
 const TENANTS_MAX: usize = 16;
@@ -59,7 +57,7 @@ impl Lake {
         let rows = &without(rows, |_| false);
         let name = format!("{}-{}-{}", rows.shard, rows.from_seq, rows.to_seq);
         let dead_letter = DeadLetter {
-            file: format!("{name}-{}{ENDING}", Uuid::now_v7()),
+            file: format!("{name}-{}{DEAD_LETTER_ENDING}", Uuid::now_v7()),
             name,
             shard: u32::from(rows.shard.0),
             from_seq_inclusive: rows.from_seq.0,
@@ -143,18 +141,9 @@ impl Lake {
         dead_letter: &DeadLetter,
     ) -> Result<(iceberg::io::FileIO, String), LakeError> {
         let table = self.shared.load().await?;
-        let path = path(table.metadata().location(), dead_letter);
+        let path = dead_letter_path(table.metadata().location(), dead_letter);
         Ok((table.file_io().clone(), path))
     }
-}
-
-/// The path of a dead letter of the table at this location.
-pub(crate) fn path(location: &str, dead_letter: &DeadLetter) -> String {
-    format!(
-        "{}/{FOLDER}/{}",
-        location.trim_end_matches('/'),
-        dead_letter.file
-    )
 }
 
 /// The run's rows that stay. A number is a row's place in its batch, so a batch is cut where rows go.

@@ -9,7 +9,7 @@ use std::borrow::Cow;
 use iceberg::spec::{DataFile, deserialize_data_file_from_json};
 use iceberg::table::Table;
 
-use crate::table::partitioning::Partitioning;
+use crate::partitioning::Partitioning;
 use crate::table::{fit, with_metadata};
 use crate::{LakeError, StagedFile};
 

@@ -20,7 +20,6 @@ pub(crate) mod rewrite;
 mod source;
 pub(crate) mod summary;
 mod target;
-mod updates;
 
 use std::thread;
 
@@ -32,7 +31,6 @@ use crate::table::fence;
 use crate::{EventTable, LakeError};
 
 pub(crate) use join::{Joined, joined};
-pub use updates::{Updates, updates_by};
 
 use files::Written;
 use pick::Group;

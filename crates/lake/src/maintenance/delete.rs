@@ -16,8 +16,8 @@ use watershed_schema::Epoch;
 use crate::maintenance::compact::files::Written;
 use crate::maintenance::compact::live::{self, LiveFile};
 use crate::maintenance::compact::replace::Replacement;
-use crate::maintenance::erasure;
 use crate::read::manifests::spec_of;
+use crate::table::erasure;
 use crate::table::{fence, fit};
 use crate::{CompactionLimits, EventTable, FileStatistics, LakeError};
 

@@ -13,7 +13,7 @@ use iceberg::TableUpdate;
 use iceberg::table::Table;
 use watershed_schema::Epoch;
 
-use crate::commit::pinned_catalog::unchanged;
+use crate::catalog::pinned::unchanged;
 use crate::table::fence;
 use crate::{EventTable, LakeError, Updates, storage::backoff};
 

@@ -19,11 +19,12 @@ use object_store::path::Path;
 use watershed_schema::Epoch;
 use watershed_schema::proto::DeadLetter;
 
-use crate::maintenance::erasure;
+use crate::format::paths::dead_letter_path;
 use crate::maintenance::expire::collectable;
 use crate::storage::ObjectLocation;
+use crate::table::erasure;
 use crate::table::fence;
-use crate::{EventTable, LakeError, StagedFile, commit::dead_letters, maintenance::referenced};
+use crate::{EventTable, LakeError, StagedFile, maintenance::referenced};
 
 use abandoned::Abandoned;
 use listing::Listing;
@@ -96,10 +97,7 @@ impl EventTable {
             names.may_be(&path_of(file)?)?;
         }
         for dead_letter in logged.dead_letters.iter().filter(|_| self.tenant.is_none()) {
-            names.may_be(&dead_letters::path(
-                table.metadata().location(),
-                dead_letter,
-            ))?;
+            names.may_be(&dead_letter_path(table.metadata().location(), dead_letter))?;
         }
         names.of_table(&table).await?;
         for other in tables.iter().filter(|other| other.ident != self.ident) {

@@ -3,8 +3,8 @@
 use watershed_schema::{Column, Seq, ShardId, TenantId};
 
 use super::contents::info;
-use super::manifests::Entry;
 use super::{FileFilter, FileToRead, Pinned};
+use crate::manifest_entry::Entry;
 use crate::{FileInfo, LakeError};
 
 /// Which rows: a tenant's of one shard, `[from, to)`, not before a time.

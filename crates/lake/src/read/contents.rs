@@ -6,7 +6,7 @@ use iceberg::spec::DataContentType;
 use watershed_schema::Column;
 
 use crate::LakeError;
-use crate::read::manifests::Entry;
+use crate::manifest_entry::Entry;
 use crate::read::{FileFilter, Pinned};
 
 /// A file of a snapshot. Ranges are inclusive bounds, `None` if unknown.

@@ -11,9 +11,9 @@ use tokio::sync::SemaphorePermit;
 use watershed_schema::Column;
 
 use super::{FileFilter, FileToRead, Pinned};
-use crate::read::bloom::{self, OfColumn, OfFile, Wanted};
-use crate::read::cache::LOADED_KIB_MAX;
-use crate::read::filter_cache::{FilterCache, Key};
+use crate::cache::LOADED_KIB_MAX;
+use crate::cache::filter_cache::{FilterCache, Key};
+use crate::format::bloom::{self, OfColumn, OfFile, Wanted};
 use crate::{Lake, LakeError};
 
 /// Concurrent reads of the disk cache, and of the lake.

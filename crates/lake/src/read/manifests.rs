@@ -6,57 +6,15 @@
 use std::sync::Arc;
 
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
-use iceberg::spec::{
-    DataContentType, DataFile, DataFileFormat, ManifestFile, PartitionSpec, PartitionSpecRef,
-};
+use iceberg::spec::{ManifestFile, PartitionSpec, PartitionSpecRef};
 use iceberg::table::Table;
 use watershed_schema::Column;
 
-use super::{FileFilter, FileToRead, Pinned};
-use crate::statistics::needs_repair;
-use crate::write::paths::folder;
+use super::{FileFilter, Pinned};
+use crate::manifest_entry::Entry;
 use crate::{FileStatistics, LakeError, Partitioning};
 
 const CONCURRENT_READS: usize = 8;
-
-/// A live manifest entry.
-#[derive(Debug)]
-pub(crate) struct Entry {
-    pub(crate) file: FileToRead,
-    pub(crate) partition: String,
-    pub(crate) content: DataContentType,
-    pub(crate) needs_repair: bool,
-}
-
-impl Entry {
-    fn of(file: &DataFile, spec: &PartitionSpec) -> Self {
-        let statistics = Arc::new(FileStatistics::of(file));
-        Self {
-            file: FileToRead {
-                path: file.file_path().to_owned(),
-                size: file.file_size_in_bytes(),
-                rows: file.record_count(),
-                owner: statistics.only_value(Column::Ns).map(Arc::from),
-                statistics,
-            },
-            partition: folder(spec, file.partition()),
-            content: file.content_type(),
-            needs_repair: is_repairable(file),
-        }
-    }
-
-    pub(crate) fn memory_bytes(&self) -> usize {
-        let texts = self.file.path.len() + self.partition.len();
-        size_of::<Self>() + texts + self.file.statistics.memory_bytes()
-    }
-}
-
-/// Whether the entry has unreliable bounds that the file's footer can replace.
-pub(crate) fn is_repairable(file: &DataFile) -> bool {
-    file.content_type() == DataContentType::Data
-        && file.file_format() == DataFileFormat::Parquet
-        && needs_repair(file)
-}
 
 /// The partition spec of a manifest's entries.
 pub(crate) fn spec_of<'a>(

@@ -22,11 +22,11 @@ use parquet::schema::types::{ColumnDescriptor, SchemaDescriptor, Type, TypePtr};
 use watershed_schema::Column;
 use watershed_schema::arrow::schema_of;
 
-use super::file_columns;
 use crate::LakeError;
+use crate::format::encoding::FILTERED;
+use crate::format::file_columns;
 use crate::statistics::field_names::FOOTER_KEY;
 use crate::statistics::footer::is_all_null;
-use crate::write::encoding::FILTERED;
 
 /// The key, in the metadata of a field, of the string that all rows of the file have.
 pub const ONLY_VALUE_KEY: &str = "watershed.only_value";

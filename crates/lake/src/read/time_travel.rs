@@ -3,8 +3,8 @@
 use iceberg::spec::Snapshot;
 use watershed_schema::TenantId;
 
-use crate::maintenance::erasure;
 use crate::read::Pinned;
+use crate::table::erasure;
 use crate::table::{WATERMARK, Watermark, made_ms};
 use crate::{EventTable, LakeError};
 

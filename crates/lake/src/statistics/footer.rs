@@ -17,7 +17,7 @@ use parquet::file::statistics::Statistics;
 
 use super::FileStatistics;
 use crate::LakeError;
-use crate::read::file_columns;
+use crate::format::file_columns;
 
 /// Iceberg's column metrics of one file, by field id.
 #[derive(Clone, Debug, Default)]

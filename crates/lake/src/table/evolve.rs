@@ -29,7 +29,7 @@ impl EventTable {
     /// Loads the table for writing files: it has all of our columns.
     pub(crate) async fn load_complete(&self) -> Result<Table, LakeError> {
         let table = self.load().await?;
-        if fit::dropped(table.metadata().current_schema()).is_none() {
+        if schema::dropped(table.metadata().current_schema()).is_none() {
             return Ok(table);
         }
         // The catalog's refusal is not a defect of the rows that are being written.

@@ -1,80 +1,11 @@
 //! Changes by other engines that Watershed cannot follow, each with its remedy.
 
 use iceberg::spec::{
-    FormatVersion, MAIN_BRANCH, ManifestContentType, ManifestFile, PrimitiveType, Schema,
-    TableMetadata,
+    FormatVersion, ManifestContentType, ManifestFile, PrimitiveType, Schema, TableMetadata,
 };
-use watershed_schema::{Column, Kind, TenantId};
+use watershed_schema::{Column, Kind};
 
-use crate::maintenance::erasure;
-use crate::maintenance::expire::{collectable, history};
-use crate::table::TENANT;
-use crate::{LakeError, Partitioning, Pinned, schema, table_name};
-
-impl Pinned {
-    /// Messages for operators about everything that keeps Watershed from archiving to this table,
-    /// maintaining it or reading it correctly.
-    ///
-    /// # Errors
-    /// When the manifest list cannot be read.
-    pub async fn problems(&self) -> Result<Vec<String>, LakeError> {
-        let metadata = self.table.metadata();
-        let checks = [
-            check_identity(metadata),
-            check_required(metadata.current_schema()),
-            partitioning(metadata).map(drop),
-            check_format(metadata),
-            self.manifests().await?.iter().try_for_each(check_deletes),
-            self.check_erasure(),
-        ];
-        let tenant = metadata.properties().get(TENANT);
-        let name = tenant.and_then(|name| table_name(&TenantId::new(name).ok()?).ok());
-        let name = name.as_deref().unwrap_or("events");
-        let message = |error| match error {
-            LakeError::Foreign(text) | LakeError::NotCompactable(text) => {
-                format!("table {name}: {text}")
-            }
-            other => format!("table {name}: {other}"),
-        };
-        Ok(checks
-            .into_iter()
-            .filter_map(Result::err)
-            .map(message)
-            .collect())
-    }
-
-    fn check_erasure(&self) -> Result<(), LakeError> {
-        let metadata = self.table.metadata();
-        let Some(last) = erasure::recorded(metadata).map(|(_, number)| number).max() else {
-            return Ok(());
-        };
-        let kept = |by: String| {
-            Err(LakeError::Foreign(format!(
-                "the files of deleted rows cannot be removed because of {by}"
-            )))
-        };
-        if collectable(&self.table).is_err() {
-            return kept("the property gc.enabled: set it to true".to_owned());
-        }
-        for (name, reference) in history::refs(metadata)? {
-            let mut held = history::held_by(metadata, &reference);
-            let is_older = |id| {
-                let snapshot = metadata.snapshot_by_id(id);
-                snapshot.is_some_and(|snapshot| snapshot.sequence_number() < last)
-            };
-            if name != MAIN_BRANCH && held.any(is_older) {
-                return kept(format!("the tag or branch {name}: remove it"));
-            }
-        }
-        Ok(())
-    }
-}
-
-/// The first of our columns that the schema lacks.
-pub(crate) fn dropped(table: &Schema) -> Option<Column> {
-    let mut all = Column::ALL.iter().copied();
-    all.find(|column| table.field_by_id(schema::id(*column)).is_none())
-}
+use crate::{LakeError, Partitioning, schema};
 
 /// Checks that our field ids were given to our columns, whatever their names are now.
 pub(crate) fn check_identity(metadata: &TableMetadata) -> Result<(), LakeError> {

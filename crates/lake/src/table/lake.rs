@@ -9,13 +9,13 @@ use parking_lot::Mutex;
 use watershed_schema::TenantId;
 
 use crate::error::TableNameTooLong;
+use crate::partitioning::Partitioning;
 use crate::storage::Files;
+use crate::storage::turns::Turn;
 use crate::table::EventTable;
 use crate::table::own::table_name;
-use crate::table::partitioning::Partitioning;
 use crate::table::progress::{Fenced, Preparation};
-use crate::write::turns::Turn;
-use crate::{LakeError, Pinned, Updates, Watermark, storage::backoff};
+use crate::{LakeError, Updates, Watermark, storage::backoff};
 
 const NAMESPACE: &str = "watershed";
 const SHARED: &str = "events";
@@ -166,41 +166,6 @@ impl Lake {
     pub async fn watermark(&self) -> Result<Watermark, LakeError> {
         self.prepare().await?;
         self.shared.watermark().await
-    }
-
-    /// Pins the newest snapshot of the shared table.
-    ///
-    /// # Errors
-    /// When the catalog or the storage fails.
-    pub async fn pin(&self) -> Result<Pinned, LakeError> {
-        self.shared.pin().await
-    }
-
-    /// Pins the newest snapshots of all tables that the catalog has, the shared one first.
-    ///
-    /// # Errors
-    /// When the catalog or the storage fails.
-    pub async fn pin_all(&self) -> Result<Vec<Pinned>, LakeError> {
-        let mut tables = vec![self.pin().await?];
-        for own in self.shared.own_tables(&tables[0].table)? {
-            match own.pin().await {
-                Err(dropped) if dropped.is_no_table() => {}
-                pinned => tables.push(pinned?),
-            }
-        }
-        Ok(tables)
-    }
-
-    /// The [`Pinned::problems`] of all tables.
-    ///
-    /// # Errors
-    /// When the catalog or the storage fails.
-    pub async fn problems(&self) -> Result<Vec<String>, LakeError> {
-        let mut problems = Vec::new();
-        for table in self.pin_all().await? {
-            problems.extend(table.problems().await?);
-        }
-        Ok(problems)
     }
 
     /// Whether the catalog is a file, so that loading a table costs no request to a server.

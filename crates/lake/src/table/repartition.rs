@@ -5,7 +5,7 @@ use iceberg::spec::UnboundPartitionField;
 use iceberg::table::Table;
 use iceberg::{TableRequirement, TableUpdate};
 
-use crate::table::partitioning::Partitioning;
+use crate::partitioning::Partitioning;
 use crate::{EventTable, LakeError, storage::backoff};
 
 /// Of an update: the spec that it has just added.

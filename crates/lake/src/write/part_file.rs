@@ -14,9 +14,9 @@ use parquet::file::metadata::ParquetMetaData;
 use parquet::file::writer::SerializedFileWriter;
 use watershed_schema::Column;
 
+use crate::format::encoding::{self, Encodings, GROUP_ROWS_MAX};
 use crate::statistics::footer::remove_bounds;
 use crate::write::empty_column;
-use crate::write::encoding::{self, Encodings, GROUP_ROWS_MAX};
 use crate::{FieldNames, LakeError, schema};
 
 /// Longest file of the archiver; Iceberg's default.

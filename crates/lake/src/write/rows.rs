@@ -10,7 +10,7 @@ use watershed_schema::{
     Column, ColumnSet, EventBatch, Projection, Row, Seq, ShardId, TenantId, Value, Walk,
 };
 
-use crate::table::partitioning::Partitioning;
+use crate::partitioning::Partitioning;
 
 /// A run of a shard's committed rows.
 #[derive(Clone, Debug)]

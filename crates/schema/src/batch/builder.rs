@@ -5,9 +5,9 @@
 
 use bytes::Bytes;
 
-use super::identity::{Identity, of_id, of_source, of_tenant};
 use super::texts::Texts;
 use super::{BatchError, EventBatch, Index, RowPlace};
+use crate::identity::{Identity, of_id, of_source, of_tenant};
 use crate::row::Projection;
 use crate::writer::{EventWriter, Facts, SHARED_FIELD};
 use crate::{Column, EventType, KeyFilter, TenantId, Value, limits, proto, wire};

@@ -8,9 +8,10 @@ use watershed_lake::{DeleteFilter, Lake, LakeError, Logged, OrphanRule};
 use watershed_schema::Epoch;
 use watershed_schema::proto::UpkeepStep;
 
-use super::{Maintenance, Next, Steps};
-use crate::now_us;
-use crate::shard::{ReadError, ShardHandle};
+use super::{Next, Steps};
+use crate::replica::ReadError;
+use crate::shard::ShardHandle;
+use crate::{Maintenance, now_us};
 
 /// The interval of a job that is not scheduled; small enough to add to an `Instant`.
 const NEVER: Duration = Duration::from_secs(365 * 24 * 3_600);

@@ -8,7 +8,8 @@ use watershed_hot::ScanRequest;
 use watershed_schema::Seq;
 
 use super::{HubMessage, called};
-use crate::shard::{Page, ReadError, ShardHandle};
+use crate::replica::{Page, ReadError};
+use crate::shard::ShardHandle;
 
 /// The time after which a shard is looked up again, because its replica may have moved.
 const LOOK_AGAIN: Duration = Duration::from_secs(1);

@@ -7,7 +7,8 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use bytes::Bytes;
 use watershed_schema::{EntryKind, LogRecord, Lsn, Seq, Term};
 
-use crate::group::storage::{Base, Done, ReplicaStore, StateMachine};
+use crate::StateMachine;
+use crate::group::storage::{Base, Done, ReplicaStore};
 use crate::group::types;
 
 /// The disk's reaction to a write.

@@ -10,8 +10,8 @@ use parking_lot::Mutex;
 use uuid::Uuid;
 
 use crate::LakeError;
+use crate::format::paths::Folders;
 use crate::storage::Files;
-use crate::write::paths::Folders;
 
 /// The files that a round has written. Their names contain its UUID.
 #[derive(Clone, Debug)]

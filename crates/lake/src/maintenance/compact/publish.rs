@@ -12,9 +12,8 @@ use watershed_schema::Epoch;
 use super::files::Written;
 use super::live;
 use super::replace::Next;
-use super::updates::Updates;
 use crate::table::fence;
-use crate::{EventTable, LakeError, storage::backoff};
+use crate::{EventTable, LakeError, Updates, storage::backoff};
 
 /// The outcome so far.
 enum State {

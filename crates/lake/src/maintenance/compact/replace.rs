@@ -18,9 +18,9 @@ use super::live;
 use super::manifests::Manifests;
 use super::summary::Changes;
 use crate::LakeError;
-use crate::commit::pinned_catalog::unchanged;
-use crate::maintenance::erasure;
+use crate::catalog::pinned::unchanged;
 use crate::read::manifests::spec_of;
+use crate::table::erasure;
 
 /// Files that take the place of others.
 pub(crate) struct Replacement<'a> {

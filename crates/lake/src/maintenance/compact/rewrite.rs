@@ -31,11 +31,11 @@ use super::live::LiveFile;
 use super::order::{Order, Part};
 use super::source::{Chunks, Source};
 use super::target::Target;
-use crate::read::filter_cache::Key;
+use crate::cache::filter_cache::Key;
+use crate::format::encoding;
+use crate::storage::turns::Turn;
 use crate::write::data_file::ParquetFile;
 use crate::write::empty_column;
-use crate::write::encoding;
-use crate::write::turns::Turn;
 use crate::{CompactionLimits, FieldNames, LakeError, schema};
 
 /// The files that are read concurrently.

@@ -24,7 +24,7 @@ use parquet::file::reader::{ChunkReader, Length};
 
 use super::live::LiveFile;
 use crate::LakeError;
-use crate::read::file_columns::{self, FileColumn};
+use crate::format::file_columns::{self, FileColumn};
 use crate::statistics::footer::{is_all_null, only_value};
 
 /// Read from a file's end at first: what our footers take, for a row group or two.

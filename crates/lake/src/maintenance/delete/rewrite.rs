@@ -16,11 +16,11 @@ use watershed_schema::Column;
 use watershed_schema::arrow::schema_of;
 
 use super::{DeleteFilter, Hit};
+use crate::format::file_columns;
 use crate::maintenance::compact::files::Written;
 use crate::maintenance::compact::order::Order;
 use crate::maintenance::compact::reader::as_type;
 use crate::maintenance::compact::rewrite::{Rewrite, Rewritten};
-use crate::read::file_columns;
 use crate::{CompactionLimits, LakeError, schema};
 
 /// Marks the rows to delete, reading only the filter's columns.

@@ -9,7 +9,7 @@ use iceberg::spec::{MAIN_BRANCH, SnapshotReference, SnapshotRetention as OfRef, 
 
 use super::SnapshotRetention;
 use crate::LakeError;
-use crate::maintenance::erasure::removes_rows;
+use crate::table::erasure::removes_rows;
 
 /// Branches and tags by name. The `iceberg` crate keeps them to itself, but writes them.
 pub(crate) fn refs(

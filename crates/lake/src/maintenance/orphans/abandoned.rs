@@ -11,9 +11,8 @@ use uuid::Uuid;
 use uuid::fmt::Hyphenated;
 use watershed_schema::{Seq, ShardId};
 
-use crate::integrity::archived_below;
 use crate::storage::{Files, failed};
-use crate::table::watermark_of;
+use crate::table::{archived_below, watermark_of};
 use crate::{LakeError, Watermark};
 
 pub(super) struct Abandoned {

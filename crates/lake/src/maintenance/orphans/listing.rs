@@ -10,7 +10,7 @@ use object_store::{ObjectMeta, ObjectStore as _};
 use super::abandoned::Abandoned;
 use super::{Known, OrphanRule, Seen, hash};
 use crate::LakeError;
-use crate::commit::dead_letters::{ENDING, FOLDER};
+use crate::format::paths::{DEAD_LETTER_ENDING, DEAD_LETTER_FOLDER};
 use crate::storage::{ObjectLocation, failed};
 
 pub(super) struct Listing<'a> {
@@ -92,7 +92,7 @@ impl Listing<'_> {
                 name.ends_with(".avro")
                     || self.rule.with_metadata && name.ends_with(".metadata.json")
             }
-            Some(FOLDER) => name.ends_with(ENDING),
+            Some(DEAD_LETTER_FOLDER) => name.ends_with(DEAD_LETTER_ENDING),
             _ => false,
         }
     }

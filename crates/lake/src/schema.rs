@@ -16,7 +16,6 @@ use iceberg::spec::{
 use watershed_schema::{Column, Kind};
 
 use crate::LakeError;
-use crate::table::fit;
 
 /// The columns of a new table. This number must never change.
 pub const INITIAL_COLUMNS: u16 = 177;
@@ -88,7 +87,7 @@ pub(crate) fn of_file(
     table: &Schema,
     wanted: impl Fn(i32) -> bool,
 ) -> std::result::Result<(Vec<i32>, SchemaRef), LakeError> {
-    if let Some(column) = fit::dropped(table) {
+    if let Some(column) = dropped(table) {
         let name = column.name();
         return Err(LakeError::Foreign(format!("column {name} was dropped")));
     }
@@ -125,4 +124,10 @@ pub fn sort_order() -> SortOrder {
         order_id: 1,
         fields,
     }
+}
+
+/// The first of our columns that the schema lacks.
+pub(crate) fn dropped(table: &Schema) -> Option<Column> {
+    let mut all = Column::ALL.iter().copied();
+    all.find(|column| table.field_by_id(id(*column)).is_none())
 }

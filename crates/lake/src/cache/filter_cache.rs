@@ -24,7 +24,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::task::spawn_blocking;
 use twox_hash::XxHash64;
 
-use crate::read::bloom::{OfFile, Wanted};
+use crate::format::bloom::{OfFile, Wanted};
 use entry::Entry;
 use uses::Uses;
 

@@ -8,7 +8,7 @@ use std::os::unix::fs::FileExt as _;
 
 use crc32fast::Hasher;
 
-use crate::read::bloom::BLOCK_BYTES;
+use crate::format::bloom::BLOCK_BYTES;
 
 /// The unit of disk reads and of the page cache.
 pub(super) const PAGE_BYTES: usize = 4_096;

@@ -12,7 +12,7 @@ use parquet::file::metadata::{ColumnChunkMetaData, ParquetMetaData};
 use twox_hash::XxHash64;
 use watershed_schema::Column;
 
-use crate::write::encoding::FILTERED;
+use crate::format::encoding::FILTERED;
 
 /// Bytes of a block.
 pub(crate) const BLOCK_BYTES: usize = size_of::<[u32; 8]>();

@@ -18,9 +18,8 @@ use watershed_schema::{EntryKind, EventBatch, Lsn, Positions, Seq, proto};
 
 use super::ages::Ages;
 use super::dedupe::{Dedupe, ID_BYTES_MAX, Owner};
-use super::erasure::Erased;
 use super::recent::Recent;
-use super::types::StagedFiles;
+use super::types::{Erased, StagedFiles};
 use crate::Backlog;
 use crate::backlog::Share;
 

@@ -6,8 +6,6 @@ use std::sync::Arc;
 
 use watershed_schema::Column;
 
-use super::Pinned;
-
 /// A search for values in one column of a file.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct RowLookup {
@@ -21,26 +19,6 @@ pub struct RowLookup {
 
 /// For each row group, the rows that may match, in order.
 pub type FoundRows = Arc<[Vec<Range<usize>>]>;
-
-impl Pinned {
-    /// The cached result of a lookup, or that of `find`, which is then cached.
-    ///
-    /// # Errors
-    /// Those of `find`.
-    pub async fn rows_of<E>(
-        &self,
-        lookup: RowLookup,
-        find: impl Future<Output = Result<FoundRows, E>>,
-    ) -> Result<FoundRows, E> {
-        let kept = &self.files.cache().lookups;
-        if let Some(rows) = kept.get(&lookup).await {
-            return Ok(rows);
-        }
-        let rows = find.await?;
-        kept.insert(lookup, Arc::clone(&rows)).await;
-        Ok(rows)
-    }
-}
 
 pub(super) fn bytes_of(lookup: &RowLookup, rows: &FoundRows) -> usize {
     let values = lookup.values.iter();

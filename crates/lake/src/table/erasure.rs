@@ -10,8 +10,8 @@ use iceberg::spec::{ManifestEntry, Operation, Snapshot, TableMetadata};
 use iceberg::table::Table;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::commit::pinned_catalog::unchanged;
-use crate::{EventTable, Lake, LakeError};
+use crate::catalog::pinned::unchanged;
+use crate::{EventTable, LakeError};
 
 /// The prefix of the table property, and of the same entry in the deletion's snapshot summary.
 const ERASED: &str = "watershed.erased.";
@@ -78,19 +78,6 @@ pub(crate) async fn has_remains(table: &Table, tenant: &str) -> Result<bool, Lak
         }
     }
     Ok(false)
-}
-
-impl Lake {
-    /// Whether files with deleted rows may remain, so that orphans should be removed after each expiry.
-    ///
-    /// # Errors
-    /// When the catalog or the storage fails.
-    pub async fn is_erasing(&self) -> Result<bool, LakeError> {
-        let tables = self.pin_all().await?;
-        Ok(tables
-            .iter()
-            .any(|pinned| recorded(pinned.table.metadata()).next().is_some()))
-    }
 }
 
 impl EventTable {

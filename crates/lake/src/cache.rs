@@ -3,7 +3,10 @@
 //!
 //! Paths contain an epoch or a UUID, so entries never become stale. Each kind has its own share, so
 //! that a large scan's footers do not evict the filters. Filters are here only if the
-//! disk cache ([`crate::read::filter_cache`]) did not take them.
+//! disk cache ([`crate::cache::filter_cache`]) did not take them.
+
+pub(crate) mod filter_cache;
+pub(crate) mod lookups;
 
 use std::sync::Arc;
 
@@ -14,10 +17,10 @@ use moka::policy::EvictionPolicy;
 use parquet::file::metadata::ParquetMetaData;
 use tokio::sync::Semaphore;
 
-use crate::read::bloom::{BLOCK_BYTES, OfColumn, OfFile};
-use crate::read::filter_cache::{FilterCache, Key};
-use crate::read::lookups::{self, FoundRows, RowLookup};
-use crate::read::manifests::Entry;
+use crate::cache::filter_cache::{FilterCache, Key};
+use crate::cache::lookups::{FoundRows, RowLookup};
+use crate::format::bloom::{BLOCK_BYTES, OfColumn, OfFile};
+use crate::manifest_entry::Entry;
 
 /// The default size.
 pub const CACHE_BYTES_DEFAULT: usize = 64 << 20;

@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 
 use super::Key;
 use super::pages::{HELD_BYTES, PAGE_BLOCKS, PAGE_BYTES, Page, Pages, Seal};
-use crate::read::bloom::{BLOCK_BYTES, OfFile, Wanted};
-use crate::write::encoding::FILTERED;
+use crate::format::bloom::{BLOCK_BYTES, OfFile, Wanted};
+use crate::format::encoding::FILTERED;
 
 /// Counts up when files of before cannot be read any more.
 const FORM: u32 = 1;

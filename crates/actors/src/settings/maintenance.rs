@@ -58,7 +58,7 @@ impl Default for Maintenance {
 
 impl Maintenance {
     /// The filter for rows that are past their retention.
-    pub(super) fn too_old(&self, now_us: i64) -> DeleteFilter {
+    pub(crate) fn too_old(&self, now_us: i64) -> DeleteFilter {
         let end = |kept: Duration| {
             now_us.saturating_sub(i64::try_from(kept.as_micros()).unwrap_or(i64::MAX))
         };

@@ -3,6 +3,15 @@
 //! A reader names the position up to which it reads. A replica that has not applied it yet waits; it
 //! never answers with less.
 
+pub(crate) mod actor;
+mod ages;
+pub(crate) mod dedupe;
+mod error;
+pub(crate) mod machine;
+mod recent;
+mod trim;
+mod types;
+
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -13,11 +22,12 @@ use watershed_cluster::{Group, GroupError, Status};
 use watershed_hot::{ScanRequest, Store};
 use watershed_schema::{EventBatch, Lsn, NodeId, Positions, Seq, ShardId, Term, proto};
 
-use super::actor::ShardMessage;
-use super::erasure::Erased;
-use super::error::{AppendError, ReadError};
-use super::machine::Committed;
-use super::types::{Appended, Page, StagedFiles};
+pub use error::{AppendError, ReadError};
+pub(crate) use types::StagedFiles;
+pub use types::{Appended, Erased, Page};
+
+use self::actor::ShardMessage;
+use self::machine::Committed;
 use crate::store::Disk;
 use crate::{Backlog, Permit, Storage};
 
@@ -33,15 +43,15 @@ const LOOK_AGAIN: Duration = Duration::from_millis(2);
 /// Cheap to clone.
 #[derive(Clone)]
 pub struct Replica {
-    pub(super) id: ShardId,
-    pub(super) me: NodeId,
-    pub(super) actor: ActorRef<ShardMessage>,
-    pub(super) group: Group,
-    pub(super) store: Store,
-    pub(super) disk: Arc<Disk>,
-    pub(super) committed: Arc<Committed>,
-    pub(super) backlog: Backlog,
-    pub(super) storage: Storage,
+    pub(crate) id: ShardId,
+    pub(crate) me: NodeId,
+    pub(crate) actor: ActorRef<ShardMessage>,
+    pub(crate) group: Group,
+    pub(crate) store: Store,
+    pub(crate) disk: Arc<Disk>,
+    pub(crate) committed: Arc<Committed>,
+    pub(crate) backlog: Backlog,
+    pub(crate) storage: Storage,
 }
 
 impl Replica {

@@ -8,13 +8,13 @@ use crate::row::Row;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SpanContext {
-    pub(super) trace_id: u128,
-    pub(super) span_id: u64,
+    pub(crate) trace_id: u128,
+    pub(crate) span_id: u64,
 }
 
 impl SpanContext {
     /// Reads a W3C `traceparent` header.
-    pub(super) fn from_traceparent(text: &str) -> Option<Self> {
+    pub(crate) fn from_traceparent(text: &str) -> Option<Self> {
         let mut parts = text.split('-').skip(1);
         let trace_id = u128::from_str_radix(parts.next().filter(|id| id.len() == 32)?, 16).ok()?;
         let span_id = u64::from_str_radix(parts.next().filter(|id| id.len() == 16)?, 16).ok()?;
@@ -42,11 +42,11 @@ pub(crate) fn current() -> Option<SpanContext> {
     with_entered(|spans| spans.last().copied())?
 }
 
-pub(super) fn enter(span: SpanContext) {
+pub(crate) fn enter(span: SpanContext) {
     with_entered(|spans| spans.push(span));
 }
 
-pub(super) fn exit(span: SpanContext) {
+pub(crate) fn exit(span: SpanContext) {
     with_entered(|spans| {
         spans
             .iter()
@@ -67,6 +67,6 @@ pub(crate) fn mute_thread() {
     MUTED.set(true);
 }
 
-pub(super) fn is_muted() -> bool {
+pub(crate) fn is_muted() -> bool {
     MUTED.get()
 }

@@ -1,10 +1,10 @@
-//! Types that the files of a shard share.
+//! Types that the files of a replica share.
 
 use std::sync::Arc;
 
 use watershed_lake::{Staged, StagedFile};
 use watershed_schema::proto::DeadLetter;
-use watershed_schema::{EventBatch, Seq, proto};
+use watershed_schema::{EventBatch, Lsn, Seq, proto};
 
 /// A range whose rows are in data files that no snapshot names yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -68,6 +68,32 @@ impl StagedFiles {
                 own,
             }),
             dead_letter,
+        }
+    }
+}
+
+/// The last deletion of a shard. Later ones compare greater; the default is none.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Erased {
+    pub(super) lsn: Lsn,
+    /// The log may hold deleted events before this position.
+    pub(crate) below: Seq,
+}
+
+impl From<proto::LastErasure> for Erased {
+    fn from(last: proto::LastErasure) -> Self {
+        Self {
+            lsn: Lsn(last.lsn),
+            below: Seq(last.below_seq),
+        }
+    }
+}
+
+impl From<Erased> for proto::LastErasure {
+    fn from(erased: Erased) -> Self {
+        Self {
+            lsn: erased.lsn.0,
+            below_seq: erased.below.0,
         }
     }
 }

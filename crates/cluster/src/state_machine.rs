@@ -1,0 +1,25 @@
+//! The trait for the state that a group replicates.
+
+use std::io;
+
+use bytes::Bytes;
+use watershed_schema::{EntryKind, Lsn};
+
+/// The state built from committed entries. MUST be deterministic: every replica applies the same entries in the same order.
+pub trait StateMachine: Send + Sync + 'static {
+    /// Applies a committed entry.
+    fn apply(&mut self, lsn: Lsn, kind: EntryKind, payload: &Bytes) -> Bytes;
+
+    /// The state as it was behind the entry `at`: all that must outlive a purge of the log up to there.
+    /// Later entries MUST NOT be included; they are applied again. `at` never decreases.
+    ///
+    /// # Errors
+    /// When that state is no longer known; the replica stops.
+    fn snapshot(&self, at: Lsn) -> io::Result<Bytes>;
+
+    /// Starts again from a snapshot.
+    ///
+    /// # Errors
+    /// When it cannot be read.
+    fn restore(&mut self, snapshot: &[u8]) -> io::Result<()>;
+}

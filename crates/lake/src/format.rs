@@ -1,0 +1,6 @@
+//! The format of the lake's files, which writers and readers share.
+
+pub(crate) mod bloom;
+pub(crate) mod encoding;
+pub(crate) mod file_columns;
+pub(crate) mod paths;

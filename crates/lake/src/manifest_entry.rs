@@ -1,0 +1,64 @@
+//! A file as its manifest describes it, in the compact form that is cached.
+
+use std::sync::Arc;
+
+use iceberg::spec::{DataContentType, DataFile, DataFileFormat, PartitionSpec};
+use watershed_schema::Column;
+
+use crate::FileStatistics;
+use crate::format::paths::folder;
+use crate::statistics::needs_repair;
+
+/// A Parquet file of the snapshot.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FileToRead {
+    /// Its location.
+    pub path: String,
+    /// Bytes.
+    pub size: u64,
+    /// Rows.
+    pub rows: u64,
+    /// The tenant of all rows, if the statistics prove that there is only one.
+    pub owner: Option<Arc<str>>,
+    /// Its statistics.
+    pub statistics: Arc<FileStatistics>,
+}
+
+/// A live manifest entry.
+#[derive(Debug)]
+pub(crate) struct Entry {
+    pub(crate) file: FileToRead,
+    pub(crate) partition: String,
+    pub(crate) content: DataContentType,
+    pub(crate) needs_repair: bool,
+}
+
+impl Entry {
+    pub(crate) fn of(file: &DataFile, spec: &PartitionSpec) -> Self {
+        let statistics = Arc::new(FileStatistics::of(file));
+        Self {
+            file: FileToRead {
+                path: file.file_path().to_owned(),
+                size: file.file_size_in_bytes(),
+                rows: file.record_count(),
+                owner: statistics.only_value(Column::Ns).map(Arc::from),
+                statistics,
+            },
+            partition: folder(spec, file.partition()),
+            content: file.content_type(),
+            needs_repair: is_repairable(file),
+        }
+    }
+
+    pub(crate) fn memory_bytes(&self) -> usize {
+        let texts = self.file.path.len() + self.partition.len();
+        size_of::<Self>() + texts + self.file.statistics.memory_bytes()
+    }
+}
+
+/// Whether the entry has unreliable bounds that the file's footer can replace.
+pub(crate) fn is_repairable(file: &DataFile) -> bool {
+    file.content_type() == DataContentType::Data
+        && file.file_format() == DataFileFormat::Parquet
+        && needs_repair(file)
+}
