@@ -8,6 +8,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "query",
         "cluster",
         "keys",
+        "objects",
         "lake",
         "analytics",
     ]

@@ -31,6 +31,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "control",
         "cluster",
         "keys",
+        "objects",
         "peer",
         "ingest",
         "subscribe",

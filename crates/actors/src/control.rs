@@ -1,4 +1,4 @@
-//! This node's replica of the control group: members, placement and spread tenants.
+//! This node's replica of the control group: members, placement, API keys and objects.
 //!
 //! All nodes follow it; three vote, or five in a cluster of five or more. A query first takes a read
 //! index of this log, so that it looks in every shard that a writer uses.
@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use prost::Message as _;
 use tokio::sync::watch;
-use watershed_cluster::{Control, ControlView, Group, GroupError};
+use watershed_cluster::{Control, ControlView, Group, GroupError, Outcome, decode_outcome};
 use watershed_hot::Store;
 use watershed_schema::proto::control_command::Command;
 use watershed_schema::proto::{ControlCommand, JoinNode, NodeState, SpreadTenant};
@@ -32,6 +32,7 @@ const LOOK_AGAIN: Duration = Duration::from_millis(2);
 pub(crate) struct ControlHandle {
     route: Route,
     group: Group,
+    machine: Control,
     view: watch::Receiver<Arc<ControlView>>,
 }
 
@@ -42,10 +43,16 @@ impl ControlHandle {
         let path = opening.data_dir.join("control.db");
         let store = Store::open(&path, watershed_hot::Options::default())
             .map_err(|error| failed(&error))?;
-        let (control, view) = Control::new();
+        let machine = Control::default();
+        let view = machine.watch();
         let disk = Disk::new(store);
         let group = opening
-            .group(GroupId::CONTROL, &disk, Box::new(control), is_founder)
+            .group(
+                GroupId::CONTROL,
+                &disk,
+                Box::new(machine.clone()),
+                is_founder,
+            )
             .await;
         let route = Route::new(
             GroupId::CONTROL,
@@ -55,7 +62,11 @@ impl ControlHandle {
         );
         Ok(Self {
             route,
-            group: group.map_err(|error| failed(&error))?,
+            group: group.map_err(|error| match machine.failure() {
+                Some(reason) => StartError::Control(reason),
+                None => failed(&error),
+            })?,
+            machine,
             view,
         })
     }
@@ -121,13 +132,14 @@ impl ControlHandle {
             .await
     }
 
-    /// Announces this node's address, zone and revision once there is a leader, if they have changed.
+    /// Announces this node's address, zone and release once there is a leader, if they have changed.
     pub(crate) fn announce_address(&self, me: NodeId, member: JoinNode) {
         let known = |view: &ControlView| {
             view.nodes.get(&me).is_some_and(|node| {
                 node.address == member.address
                     && node.zone == member.zone
                     && node.revision == member.revision
+                    && node.version == member.version
             })
         };
         if known(&self.view()) {
@@ -156,28 +168,41 @@ impl ControlHandle {
                 tokio::time::sleep(PROPOSE_AGAIN).await;
             }
         }
-        let all = self
-            .wait_for(|view| tenants.iter().all(|tenant| view.spread.contains(tenant)))
-            .await;
-        all.map(drop)
-            .ok_or_else(|| StartError::Control("the replica stopped".to_owned()))
+        let all = self.wait_for(|view| tenants.iter().all(|tenant| view.spread.contains(tenant)));
+        tokio::select! {
+            biased;
+            _ = all => Ok(()),
+            error = self.stopped() => Err(error),
+        }
     }
 
-    /// Puts a command into the log, on the leader; the node that it was about, `None` when it was refused.
-    pub(crate) async fn propose(&self, command: Command) -> Result<Option<NodeId>, GroupError> {
+    /// Puts a command into the log, on the leader, and returns its result.
+    pub(crate) async fn propose(&self, command: Command) -> Result<Outcome, GroupError> {
         let payload = Bytes::from(
             ControlCommand {
                 command: Some(command),
             }
             .encode_to_vec(),
         );
-        Ok(Control::answered(
+        Ok(decode_outcome(
             &propose(&self.route, EntryKind::Control, payload).await?,
         ))
     }
 
     pub(crate) fn route(&self) -> &Route {
         &self.route
+    }
+
+    pub(crate) fn machine(&self) -> &Control {
+        &self.machine
+    }
+
+    /// Returns when the replica has stopped, with the reason.
+    pub(crate) async fn stopped(&self) -> StartError {
+        let mut leader = self.group.watch_leader();
+        while leader.changed().await.is_some() {}
+        let reason = self.machine.failure();
+        StartError::Control(reason.unwrap_or_else(|| "the replica stopped".to_owned()))
     }
 
     pub(crate) fn group(&self) -> &Group {
@@ -212,7 +237,8 @@ impl ControlHandle {
             .map_err(failed)?;
         self.group.read_index().await.map_err(failed)?;
         if self.view().cluster_id.is_empty() {
-            self.propose(found).await.map_err(failed)?;
+            let outcome = self.propose(found).await.map_err(failed)?;
+            outcome.map_err(|refusal| StartError::Control(refusal.to_string()))?;
         }
         Ok(())
     }

@@ -6,15 +6,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use ractor::ActorProcessingErr;
-use watershed_cluster::{GroupError, Step, next_step};
+use watershed_cluster::{CONTROL_REVISION, GroupError, Step, next_step, own_minimum};
 use watershed_schema::NodeId;
 use watershed_schema::proto::control_command::Command;
-use watershed_schema::proto::{AssignShard, NodeState};
+use watershed_schema::proto::{AssignShard, NodeState, ReplicaStatus};
 
 use crate::OperatorError;
 use crate::control::ControlHandle;
 use crate::operator::Operator;
-use crate::status::seen;
+use crate::status::{of_control, seen};
 use crate::tick::Tick;
 
 /// The steps between two checks of which nodes are reachable.
@@ -80,6 +80,7 @@ impl Controller {
             if !self.is_in_charge() {
                 return;
             }
+            self.raise_minimum(&replicas).await;
             // A session proves nothing here: it outlives a frozen node by seconds.
             let reported = replicas
                 .iter()
@@ -100,6 +101,28 @@ impl Controller {
             }
             self.failed = None;
             tracing::info!("done: {explained}");
+        }
+    }
+
+    /// Raises the minimum version once every member runs this revision. Its announcement is not
+    /// enough, because a node may have gone back to release 0.1.0 since.
+    async fn raise_minimum(&self, replicas: &[ReplicaStatus]) {
+        let view = self.control.view();
+        let is_upgraded = |node| {
+            of_control(replicas, node).is_some_and(|report| report.revision >= CONTROL_REVISION)
+        };
+        if view.minimum.revision >= CONTROL_REVISION
+            || view.revision() < CONTROL_REVISION
+            || !view.current_nodes().all(|(node, _)| is_upgraded(node))
+        {
+            return;
+        }
+        let command = Command::RaiseMinimum(own_minimum());
+        if let Ok(Ok(_)) = self.control.propose(command).await {
+            tracing::debug!(
+                version = own_minimum().version,
+                "raised the minimum version"
+            );
         }
     }
 

@@ -40,7 +40,7 @@ impl KeyLog {
     pub async fn change(&self, change: KeyChange) -> Result<Keys, GroupError> {
         let change = &change;
         let attempt = |_leader, _left| async move {
-            self.0.propose(Command::KeyChange(change.clone())).await?;
+            drop(self.0.propose(Command::KeyChange(change.clone())).await?);
             self.read().await
         };
         let no_leader = || GroupError::NoLeader(CHANGE_DEADLINE);

@@ -15,8 +15,10 @@ use watershed_schema::{EventBatch, NodeId, TenantId};
 
 use crate::archive::ArchiverHandle;
 use crate::control::ControlHandle;
+use crate::control_log::ControlLog;
 use crate::controller::Controller;
 use crate::ingest::{Ingest, Ingested};
+use crate::objects::ObjectLog;
 use crate::opening::Opening;
 use crate::operator::Operator;
 use crate::peers::Alone;
@@ -56,6 +58,7 @@ impl Membership {
             address: String::new(),
             zone: String::new(),
             revision: watershed_cluster::CONTROL_REVISION,
+            version: watershed_cluster::RELEASE.to_owned(),
         };
         let founding = FoundCluster {
             cluster_id: cluster_id.to_owned(),
@@ -84,6 +87,8 @@ pub struct Node {
 struct Inner {
     gateway: Gateway,
     control: ControlHandle,
+    control_log: ActorRef<Now>,
+    objects: ObjectLog,
     replica_manager: ActorRef<Now>,
     controller: ActorRef<Now>,
     operator: Operator,
@@ -128,6 +133,8 @@ impl Node {
         };
         let control = join(&opening, &gateway, founding).await?;
         control.announce_address(me, member);
+        let control_log = ControlLog::new(control.clone(), settings.storage.clone());
+        let control_log = control_log.start(supervisor.get_cell()).await?;
         crate::archive::replace_lost_shards(&settings, &control, lake.as_deref())
             .await
             .map_err(StartError::storage)?;
@@ -157,7 +164,9 @@ impl Node {
         let ingest = Ingest::start(settings.ingest_actors, &shards, &supervisor.get_cell()).await?;
         let inner = Inner {
             gateway,
+            objects: ObjectLog::new(control.clone()),
             control,
+            control_log,
             replica_manager,
             controller,
             operator,
@@ -208,6 +217,12 @@ impl Node {
     #[must_use]
     pub fn key_log(&self) -> crate::KeyLog {
         crate::KeyLog(self.inner.control.clone())
+    }
+
+    /// The stored objects of the cluster.
+    #[must_use]
+    pub fn objects(&self) -> &ObjectLog {
+        &self.inner.objects
     }
 
     /// Which shard owns what.
@@ -311,6 +326,8 @@ impl Node {
         for replica in self.replicas() {
             replica.stop().await;
         }
+        // A purge may wait for a follower, and is safe to abandon.
+        self.inner.control_log.kill();
         self.inner.control.stop().await;
         self.inner.gateway.close();
         supervisor::join(&self.inner.supervisor).await;
@@ -328,14 +345,19 @@ async fn join(
         control.found(Command::Found(found)).await?;
     }
     gateway.open_control(control.clone());
-    let known = control
-        .wait_for(|view| view.nodes.contains_key(&opening.me))
-        .await;
-    known.ok_or_else(|| StartError::Control("the replica stopped".to_owned()))?;
-    control.update_peers().await;
-    while let Err(error) = control.fresh().await {
-        tracing::debug!(%error, "waiting for the control group");
-        tokio::time::sleep(READY_AGAIN).await;
+    let caught_up = async {
+        control
+            .wait_for(|view| view.nodes.contains_key(&opening.me))
+            .await;
+        control.update_peers().await;
+        while let Err(error) = control.fresh().await {
+            tracing::debug!(%error, "waiting for the control group");
+            tokio::time::sleep(READY_AGAIN).await;
+        }
+    };
+    tokio::select! {
+        () = caught_up => {}
+        error = control.stopped() => return Err(error),
     }
     Ok(control)
 }

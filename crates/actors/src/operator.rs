@@ -6,10 +6,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::join_all;
 use prost::Message as _;
-use watershed_cluster::{GroupError, Node, next_step};
+use watershed_cluster::{GroupError, Node, next_step, release_name};
 use watershed_schema::proto::control_command::Command;
 use watershed_schema::proto::{
-    NodeState, NodeStatus, PeerTransfer, PeerVoters, ReplicaStatus, SetNodeState,
+    DescribeClusterResponse, NodeState, NodeStatus, PeerTransfer, PeerVoters, ReplicaStatus,
+    SetNodeState,
 };
 use watershed_schema::{GroupId, NodeId};
 
@@ -69,6 +70,26 @@ impl Operator {
             .collect()
     }
 
+    /// The nodes, replicas and problems of the cluster.
+    pub async fn describe(&self) -> DescribeClusterResponse {
+        let (replicas, health, mut nodes) = (self.replicas().await, self.health(), self.nodes());
+        // A node that went back to release 0.1.0 does not announce that.
+        for node in &mut nodes {
+            if let Some(report) = status::of_control(&replicas, NodeId(node.node)) {
+                release_name(&report.version).clone_into(&mut node.version);
+            }
+        }
+        DescribeClusterResponse {
+            cluster_id: health.view.cluster_id.clone(),
+            minimum_version: release_name(&health.view.minimum.version).to_owned(),
+            next_step: self.next_step(&replicas).unwrap_or_default(),
+            outages: health.outages(),
+            warnings: health.warnings(),
+            nodes,
+            replicas,
+        }
+    }
+
     /// Every node that ever was.
     #[must_use]
     pub fn nodes(&self) -> Vec<NodeStatus> {
@@ -95,6 +116,7 @@ impl Operator {
             controller: controller == Some(*id),
             shards: u32::try_from(holds(id)).unwrap_or(u32::MAX),
             votes_in_control: voters.contains(id),
+            version: release_name(&node.version).to_owned(),
         };
         view.nodes.iter().map(status).collect()
     }
@@ -180,7 +202,7 @@ impl Operator {
             .until_led(STATE_DEADLINE, || NO_LEADER, attempt, again)
             .await;
         match applied {
-            Ok(None) if state != NodeState::Removed => {
+            Ok(Err(_)) if state != NodeState::Removed => {
                 Err(OperatorError::Invalid(format!("node: {node} was removed")))
             }
             Ok(_) => Ok(()),

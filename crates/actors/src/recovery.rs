@@ -43,11 +43,20 @@ impl StoredControl {
         if !file.exists() {
             return Ok(Self::default());
         }
-        let (mut control, view) = Control::new();
+        let mut control = Control::default();
         let end = offline::replay(&log(open(&file)?), &mut control)?;
-        let view = Arc::clone(&view.borrow());
+        let view = Arc::clone(&control.watch().borrow());
         Ok(Self { view, end })
     }
+}
+
+/// Checks the checksums of a log's entries and of its snapshot, without changing the file.
+///
+/// # Errors
+/// When the file is damaged.
+pub fn verify_log(file: &Path) -> io::Result<()> {
+    watershed_hot::verify(file).map_err(io::Error::other)?;
+    offline::verify_snapshot(|key| watershed_hot::read_meta(file, key).map_err(io::Error::other))
 }
 
 /// A node whose data still exists.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use watershed_cluster::{Seen, Status};
+use watershed_cluster::{CONTROL_REVISION, RELEASE, Seen, Status};
 use watershed_schema::proto::ReplicaStatus;
 use watershed_schema::{GroupId, Lsn, NodeId, Positions, ShardId};
 
@@ -15,9 +15,11 @@ pub(crate) fn replicas(local: &Local) -> Vec<ReplicaStatus> {
         hot_bytes: replica.hot_bytes(),
         ..of(local.me(), &replica.status(), &replica.positions())
     };
-    let control = local
-        .group(GroupId::CONTROL)
-        .map(|group| of(local.me(), &group.live_status(), &Positions::default()));
+    let control = local.group(GroupId::CONTROL).map(|group| ReplicaStatus {
+        version: RELEASE.to_owned(),
+        revision: CONTROL_REVISION,
+        ..of(local.me(), &group.live_status(), &Positions::default())
+    });
     control
         .into_iter()
         .chain(local.replicas().iter().map(of_shard))
@@ -30,7 +32,6 @@ fn of(me: NodeId, group: &Status, positions: &Positions) -> ReplicaStatus {
         |nodes: &std::collections::BTreeSet<NodeId>| nodes.iter().map(|node| node.0).collect();
     ReplicaStatus {
         node: me.0,
-        shard: None,
         role: group.role.as_str().to_owned(),
         term: group.term.0,
         committed_lsn: lsn(group.committed),
@@ -39,11 +40,18 @@ fn of(me: NodeId, group: &Status, positions: &Positions) -> ReplicaStatus {
         trimmed_seq: positions.trimmed().0,
         archived_seq: positions.archived().0,
         tail_seq: positions.tail().0,
-        hot_bytes: 0,
         leader: group.leader.map_or(0, |node| node.0),
         voters: numbers(&group.voters),
         learners: numbers(&group.learners),
+        purged_lsn: lsn(group.purged),
+        ..ReplicaStatus::default()
     }
+}
+
+/// A node's report on its replica of the control group, which names the release that it runs now.
+pub(crate) fn of_control(replicas: &[ReplicaStatus], node: NodeId) -> Option<&ReplicaStatus> {
+    let mut reports = replicas.iter();
+    reports.find(|replica| replica.node == node.0 && replica.shard.is_none())
 }
 
 /// The groups as their leaders report them; of two leaders, the one with the higher term.

@@ -17,8 +17,8 @@ use crate::services::lake_service_client::LakeServiceClient;
 use crate::services::query_service_client::QueryServiceClient;
 use crate::services::subscribe_service_client::SubscribeServiceClient;
 use crate::{
-    ClusterAdmin, Credentials, Error, Filter, KeyAdmin, LiveQuery, LiveStream, OnLag, Service,
-    Start, Subscriber, Subscription, Subscriptions, publish,
+    ClusterAdmin, Credentials, Error, Filter, KeyAdmin, LiveQuery, LiveStream, ObjectAdmin, OnLag,
+    Service, Start, Subscriber, Subscription, Subscriptions, publish,
 };
 
 /// A connection to a node; cheap to clone.
@@ -107,6 +107,12 @@ impl Client {
     #[must_use]
     pub fn keys(&self) -> KeyAdmin {
         KeyAdmin::new(self.transport())
+    }
+
+    /// Manages the tenant's stored objects.
+    #[must_use]
+    pub fn objects(&self) -> ObjectAdmin {
+        ObjectAdmin::new(self.transport())
     }
 
     /// Publishes a batch in one request, without retries; it is durable when this returns. The

@@ -20,6 +20,7 @@ mod item;
 mod keys;
 mod lake;
 mod live;
+mod objects;
 mod position;
 mod publish;
 mod query;
@@ -44,6 +45,7 @@ pub use item::{Item, Lost};
 pub use keys::KeyAdmin;
 pub use lake::LakeReader;
 pub use live::{LiveQuery, LiveRows, LiveStream};
+pub use objects::ObjectAdmin;
 pub use query::QueryStream;
 pub use refused::Refused;
 pub use serde_json::json;
@@ -61,7 +63,7 @@ pub use watershed_schema::proto::{
 pub use watershed_schema::proto::{
     CountRowsToDeleteResponse, DeadLetter, DeadLetterRow, DescribeClusterResponse,
     DescribeLakeResponse, Event, Filter, GapReason, LakeFile, LakePartition, LakeRange,
-    LakeSnapshot, ListFilesResponse, NodeStatus, OnLag, Purged, Replayed, ReplicaStatus,
+    LakeSnapshot, ListFilesResponse, NodeStatus, Object, OnLag, Purged, Replayed, ReplicaStatus,
     ShardStatus, StatusResponse, UpkeepStep,
 };
 pub use watershed_schema::{self as schema, Column};

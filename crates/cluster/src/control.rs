@@ -1,14 +1,26 @@
-//! The control group: the cluster's members, the placement of shards, and the tenants that are spread.
+//! The control group: the cluster's members, the placement of shards, API keys and stored objects.
 //!
 //! [`Control`] is what its log amounts to, the same on every node; [`next_step`] says what the controller on its
 //! leader should do next. Both are pure: the log, the clock and the network are others'.
 
 mod keys;
+mod machine;
+mod objects;
+mod outcome;
 mod plan;
+mod revision;
 mod state;
+#[cfg(test)]
+mod tests;
 mod text;
 
 pub use keys::{KEYS_MAX, Key, Keys};
+pub use machine::Control;
+pub use objects::Objects;
+pub use outcome::{Accepted, Outcome, Refusal, decode_outcome};
 pub use plan::{Seen, Step, next_step};
-pub use state::{CONTROL_REVISION, Control, ControlView, Node};
+pub use revision::{
+    CONTROL_REVISION, OBJECTS_REVISION, RELEASE, check_minimum, own_minimum, release_name,
+};
+pub use state::{ControlView, Node};
 pub use text::group_name;

@@ -11,8 +11,9 @@ mod state_machine;
 mod transport;
 
 pub use control::{
-    CONTROL_REVISION, Control, ControlView, KEYS_MAX, Key, Keys, Node, Seen, Step, group_name,
-    next_step,
+    Accepted, CONTROL_REVISION, Control, ControlView, KEYS_MAX, Key, Keys, Node, OBJECTS_REVISION,
+    Objects, Outcome, RELEASE, Refusal, Seen, Step, check_minimum, decode_outcome, group_name,
+    next_step, own_minimum, release_name,
 };
 pub use group::offline;
 pub use group::{

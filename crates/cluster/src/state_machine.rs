@@ -7,8 +7,11 @@ use watershed_schema::{EntryKind, Lsn};
 
 /// The state built from committed entries. MUST be deterministic: every replica applies the same entries in the same order.
 pub trait StateMachine: Send + Sync + 'static {
-    /// Applies a committed entry.
-    fn apply(&mut self, lsn: Lsn, kind: EntryKind, payload: &Bytes) -> Bytes;
+    /// Applies a committed entry and returns the response to its proposer.
+    ///
+    /// # Errors
+    /// When this release cannot apply the entry; the replica stops.
+    fn apply(&mut self, lsn: Lsn, kind: EntryKind, payload: &Bytes) -> io::Result<Bytes>;
 
     /// The state as it was behind the entry `at`: all that must outlive a purge of the log up to there.
     /// Later entries MUST NOT be included; they are applied again. `at` never decreases.

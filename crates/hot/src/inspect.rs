@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use bytes::Bytes;
 use prost::Message as _;
 use rusqlite::config::DbConfig;
 use rusqlite::{Connection, OpenFlags, OptionalExtension as _};
@@ -61,6 +62,14 @@ pub fn verify(path: &Path) -> Result<(), HotError> {
         next = Lsn(last.lsn.0 + 1);
     }
     Ok(())
+}
+
+/// Reads a value that is kept beside the log.
+///
+/// # Errors
+/// When the file is damaged or is not a shard file.
+pub fn read_meta(path: &Path, key: &str) -> Result<Option<Bytes>, HotError> {
+    open(path)?.map_or(Ok(None), |connection| meta::get(&connection, key))
 }
 
 fn open(path: &Path) -> Result<Option<Connection>, HotError> {

@@ -18,7 +18,7 @@ mod writer;
 
 pub use error::HotError;
 pub use file::{available_bytes, inode};
-pub use inspect::{Summary, inspect, verify};
+pub use inspect::{Summary, inspect, read_meta, verify};
 pub use scan::{Block, ScanPage, ScanRequest};
 pub use store::{Options, Stats, Store};
 pub use writer::{Base, Done};

@@ -163,6 +163,7 @@ fn member(config: &Config, join_id: &str) -> JoinNode {
         address: config.advertise_addr.clone(),
         zone: config.zone.clone(),
         revision: watershed_cluster::CONTROL_REVISION,
+        version: watershed_cluster::RELEASE.to_owned(),
     }
 }
 

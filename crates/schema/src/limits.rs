@@ -43,6 +43,20 @@ pub const DEDUPE_IDS_MAX: usize = 2 * (1 << 19) / 8 * 7;
 /// Largest distance of an event's time into the future, microseconds (24 h).
 pub const FUTURE_MICROS_MAX: i64 = 24 * 3600 * 1_000_000;
 
+/// Largest message between nodes, bytes. A snapshot travels in one message.
+pub const PEER_MESSAGE_BYTES_MAX: usize = 64 * 1024 * 1024;
+/// Longest name of a stored object, bytes.
+pub const OBJECT_NAME_BYTES_MAX: usize = 200;
+/// Largest value of a stored object, bytes.
+pub const OBJECT_VALUE_BYTES_MAX: usize = 256 * 1024;
+/// Most stored objects of a tenant. The control log is applied by this limit and the next two, so
+/// a change of any of them needs a new revision of its rules.
+pub const TENANT_OBJECTS_MAX: usize = 1_000;
+/// Most bytes of a tenant's stored objects. A list of all of them fits into a default gRPC message.
+pub const TENANT_OBJECT_BYTES_MAX: usize = 4 * 1024 * 1024;
+/// Most bytes of all stored objects.
+pub const CLUSTER_OBJECT_BYTES_MAX: usize = 32 * 1024 * 1024;
+
 /// Earliest time that an event may name, microseconds since 1970: the year 1 begins.
 pub const TIME_MICROS_MIN: i64 = -62_135_596_800_000_000;
 /// Latest time that an event may name, microseconds since 1970: the year 9999 ends.
@@ -68,4 +82,13 @@ const _: () = assert!(
 const _: () = assert!(
     ATTRIBUTE_VALUE_BYTES_MAX < MESSAGE_BYTES_MAX,
     "a value must fit into a request"
+);
+const _: () = assert!(
+    2 * CLUSTER_OBJECT_BYTES_MAX <= PEER_MESSAGE_BYTES_MAX,
+    "objects leave half of the control group's snapshot to API keys and members"
+);
+const _: () = assert!(
+    8 * OBJECT_VALUE_BYTES_MAX <= TENANT_OBJECT_BYTES_MAX
+        && 8 * TENANT_OBJECT_BYTES_MAX <= CLUSTER_OBJECT_BYTES_MAX,
+    "an object is a small part of a tenant's space, and that of the cluster's"
 );

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use prost::Message as _;
-use watershed_cluster::{Group, RaftCall};
+use watershed_cluster::{Accepted, Group, RaftCall, Refusal};
 use watershed_schema::proto::control_command::Command;
 use watershed_schema::proto::peer_refusal::Reason;
 use watershed_schema::proto::{
@@ -222,16 +222,16 @@ impl Gateway {
             .control()
             .ok_or_else(|| refusal(Reason::Stopped, "this node has no cluster yet"))?;
         let member = JoinNode::decode(body).map_err(invalid)?;
-        let node = control
-            .propose(Command::Join(member))
-            .await
-            .map_err(of_group)?;
-        let node = node.ok_or_else(|| {
-            refusal(
-                Reason::Invalid,
-                "this node was removed from the cluster; start it with an empty data folder",
-            )
-        })?;
+        let outcome = control.propose(Command::Join(member)).await;
+        let node = match outcome.map_err(of_group)? {
+            Ok(Accepted::Node(node)) => node,
+            Err(refusal @ Refusal::TooOld { .. }) => return Err(invalid(refusal)),
+            _ => {
+                return Err(invalid(
+                    "this node was removed from the cluster; start it with an empty data folder",
+                ));
+            }
+        };
         Ok(PeerAnswer {
             node: node.0,
             cluster_id: control.view().cluster_id.clone(),

@@ -196,7 +196,7 @@ pub(crate) struct ShardMachine {
 }
 
 impl StateMachine for ShardMachine {
-    fn apply(&mut self, lsn: Lsn, kind: EntryKind, payload: &Bytes) -> Bytes {
+    fn apply(&mut self, lsn: Lsn, kind: EntryKind, payload: &Bytes) -> io::Result<Bytes> {
         let accepted = match kind {
             EntryKind::Blank | EntryKind::Membership => true,
             EntryKind::Append => self.append(lsn, payload),
@@ -206,11 +206,7 @@ impl StateMachine for ShardMachine {
             EntryKind::Control => false,
         };
         self.committed.publish();
-        if accepted {
-            Bytes::from_static(ACCEPTED)
-        } else {
-            Bytes::new()
-        }
+        Ok(Bytes::from_static(if accepted { ACCEPTED } else { b"" }))
     }
 
     fn snapshot(&self, at: Lsn) -> io::Result<Bytes> {

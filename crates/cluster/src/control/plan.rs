@@ -260,6 +260,7 @@ mod tests {
                 zone: String::new(),
                 state: NodeState::Active,
                 revision: 0,
+                version: String::new(),
             };
             self.view.nodes.insert(NodeId(node), new);
             self.alive.insert(NodeId(node));

@@ -1,27 +1,19 @@
-//! The state machine of the control group.
+//! The state of the control group, and the effect of each command on it.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::io;
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet};
 
-use bytes::Bytes;
-use prost::Message as _;
-use tokio::sync::watch;
 use watershed_schema::proto::control_command::Command;
 use watershed_schema::proto::{
-    AssignShard, ControlCommand, ControlNode, ControlState, FoundCluster, JoinNode, NodeState,
+    AssignShard, ControlNode, ControlState, FoundCluster, JoinNode, MinimumVersion, NodeState,
     RestoredBackup,
 };
-use watershed_schema::{EntryKind, Lsn, NodeId, ShardId, TenantId};
+use watershed_schema::{NodeId, ShardId, TenantId};
 
-use super::Keys;
-use crate::{Member, StateMachine};
-
-/// The revision of the rules by which this release applies the control log. A command that earlier
-/// rules would apply differently is proposed only when [`ControlView::revision`] allows it.
-///
-/// 1: `AddKey::capacity`.
-pub const CONTROL_REVISION: u32 = 1;
+use super::keys::Keys;
+use super::objects::Objects;
+use super::outcome::{Accepted, Outcome, Refusal};
+use super::revision::{OBJECTS_REVISION, release_name};
+use crate::Member;
 
 /// A node of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,8 +26,10 @@ pub struct Node {
     pub zone: String,
     /// Whether it may hold replicas.
     pub state: NodeState,
-    /// The [`CONTROL_REVISION`] that it last announced.
+    /// The [`crate::CONTROL_REVISION`] that it last announced.
     pub revision: u32,
+    /// The release that it last announced; see [`release_name`].
+    pub version: String,
 }
 
 /// The current state of the cluster.
@@ -55,15 +49,24 @@ pub struct ControlView {
     pub keys: Keys,
     /// The backups that the cluster descends from, the latest restore first.
     pub restored_from: Vec<RestoredBackup>,
+    /// The oldest release that may be a member.
+    pub minimum: MinimumVersion,
+    /// Stored objects.
+    pub objects: Objects,
 }
 
 impl ControlView {
-    /// The highest [`CONTROL_REVISION`] that all nodes apply.
+    /// The highest [`crate::CONTROL_REVISION`] that all nodes apply.
     #[must_use]
     pub fn revision(&self) -> u32 {
-        let nodes = self.nodes.values();
-        let members = nodes.filter(|node| node.state != NodeState::Removed);
-        members.map(|node| node.revision).min().unwrap_or(0)
+        let revisions = self.current_nodes().map(|(_, node)| node.revision);
+        revisions.min().unwrap_or(0)
+    }
+
+    /// The nodes that were not removed.
+    pub fn current_nodes(&self) -> impl Iterator<Item = (NodeId, &Node)> {
+        let nodes = self.nodes.iter().map(|(id, node)| (*id, node));
+        nodes.filter(|(_, node)| node.state != NodeState::Removed)
     }
 
     /// The nodes of a shard; none when there is no such shard.
@@ -112,7 +115,10 @@ impl ControlView {
 
     fn found(&mut self, request: FoundCluster) -> Option<NodeId> {
         let founder = request.founder?;
-        if !self.cluster_id.is_empty() {
+        if !self.cluster_id.is_empty()
+            || request.cluster_id.is_empty()
+            || founder.join_id.is_empty()
+        {
             return None;
         }
         self.cluster_id = request.cluster_id;
@@ -141,6 +147,7 @@ impl ControlView {
             address: request.address,
             zone: request.zone,
             revision: request.revision,
+            version: request.version,
             state,
         };
         self.nodes.insert(id, node);
@@ -166,18 +173,46 @@ impl ControlView {
         Some(node)
     }
 
-    /// Returns the affected node; `None` if the command was refused and changed nothing.
-    fn apply(&mut self, command: Command) -> Option<NodeId> {
+    /// A node may have joined since the leader proposed this, so the members are checked again.
+    fn raise_minimum(&mut self, minimum: MinimumVersion) -> Outcome {
+        if minimum.revision <= self.minimum.revision || minimum.revision > self.revision() {
+            return Err(Refusal::Invalid);
+        }
+        self.minimum = minimum;
+        Ok(Accepted::Done)
+    }
+
+    pub(super) fn apply(&mut self, command: Command) -> Outcome {
+        let node = |node: Option<NodeId>| node.map(Accepted::Node).ok_or(Refusal::Invalid);
         match command {
-            Command::Found(request) => self.found(request),
-            Command::Join(request) => self.join(request),
-            Command::Assign(request) => self.assign(&request),
-            Command::KeyChange(change) => self.keys.apply(change).map(|()| NodeId(0)),
-            Command::Spread(request) => {
-                self.spread.insert(TenantId::new(&request.tenant).ok()?);
-                Some(NodeId(0))
+            Command::Found(request) => node(self.found(request)),
+            Command::Join(request) if request.revision < self.minimum.revision => {
+                Err(Refusal::TooOld {
+                    version: release_name(&request.version).to_owned(),
+                    minimum: self.minimum.version.clone(),
+                })
             }
-            Command::SetNodeState(request) => self.set_state(NodeId(request.node), request.state()),
+            Command::Join(request) => node(self.join(request)),
+            Command::Assign(request) => node(self.assign(&request)),
+            Command::SetNodeState(request) => {
+                node(self.set_state(NodeId(request.node), request.state()))
+            }
+            Command::KeyChange(change) => {
+                let mut keys = self.keys.clone();
+                keys.apply(change).ok_or(Refusal::Invalid)?;
+                self.keys = keys;
+                Ok(Accepted::Done)
+            }
+            Command::Spread(request) => {
+                let tenant = TenantId::new(&request.tenant).ok();
+                self.spread.insert(tenant.ok_or(Refusal::Invalid)?);
+                Ok(Accepted::Done)
+            }
+            Command::RaiseMinimum(minimum) => self.raise_minimum(minimum),
+            Command::ObjectChange(_) if self.minimum.revision < OBJECTS_REVISION => {
+                Err(Refusal::Invalid)
+            }
+            Command::ObjectChange(change) => self.objects.apply(change),
         }
     }
 
@@ -191,6 +226,7 @@ impl ControlView {
             zone: node.zone.clone(),
             state: node.state.into(),
             revision: node.revision,
+            version: node.version.clone(),
         };
         let shard = |(shard, nodes): (u32, &Vec<NodeId>)| AssignShard {
             shard,
@@ -203,6 +239,8 @@ impl ControlView {
             shards: (0..).zip(&self.shards).map(shard).collect(),
             keys: self.keys.to_proto(),
             restored_from: self.restored_from.clone(),
+            minimum: Some(self.minimum.clone()),
+            objects: Some(self.objects.to_proto()),
             spread_tenants: self
                 .spread
                 .iter()
@@ -211,7 +249,7 @@ impl ControlView {
         }
     }
 
-    fn from_proto(kept: ControlState) -> Self {
+    pub(super) fn from_proto(kept: ControlState) -> Self {
         let node = |kept: ControlNode| {
             let state = kept.state();
             (
@@ -221,6 +259,7 @@ impl ControlView {
                     address: kept.address,
                     zone: kept.zone,
                     revision: kept.revision,
+                    version: kept.version,
                     state,
                 },
             )
@@ -236,265 +275,13 @@ impl ControlView {
                 .collect(),
             keys: Keys::from_proto(kept.keys),
             restored_from: kept.restored_from,
+            minimum: kept.minimum.unwrap_or_default(),
+            objects: Objects::from_proto(kept.objects.unwrap_or_default()),
             spread: kept
                 .spread_tenants
                 .iter()
                 .filter_map(|tenant| TenantId::new(tenant).ok())
                 .collect(),
         }
-    }
-}
-
-/// Applies the control group's log; readers watch.
-#[derive(Debug)]
-pub struct Control {
-    view: watch::Sender<Arc<ControlView>>,
-    /// The view behind each change since the last snapshot; the first is what was before them.
-    past: VecDeque<(Lsn, Arc<ControlView>)>,
-}
-
-impl Control {
-    /// Nothing is known yet.
-    #[must_use]
-    pub fn new() -> (Self, watch::Receiver<Arc<ControlView>>) {
-        let (view, watched) = watch::channel(Arc::default());
-        (
-            Self {
-                view,
-                past: VecDeque::from([(Lsn(0), Arc::default())]),
-            },
-            watched,
-        )
-    }
-
-    /// Publishes the newest view and drops the oldest beyond a limit.
-    fn publish(&mut self) {
-        const PAST_MAX: usize = 1_000;
-        if let Some((_, newest)) = self.past.back() {
-            self.view.send_replace(Arc::clone(newest));
-        }
-        if self.past.len() > PAST_MAX {
-            self.past.pop_front();
-        }
-    }
-
-    /// The node that a command was about, from what applying it answered; `None`: it was refused.
-    #[must_use]
-    pub fn answered(answer: &Bytes) -> Option<NodeId> {
-        Some(NodeId(u64::from_le_bytes(answer.as_ref().try_into().ok()?)))
-    }
-}
-
-impl StateMachine for Control {
-    fn apply(&mut self, lsn: Lsn, kind: EntryKind, payload: &Bytes) -> Bytes {
-        if kind != EntryKind::Control {
-            return Bytes::new();
-        }
-        let command = ControlCommand::decode(payload.clone())
-            .expect("invariant: the log holds what was proposed")
-            .command;
-        let is_key_change = matches!(command, Some(Command::KeyChange(_)));
-        let mut view = ControlView::clone(&self.view.borrow());
-        let Some(about) = command.and_then(|command| view.apply(command)) else {
-            return Bytes::new();
-        };
-        match self.past.back_mut() {
-            // Key changes are frequent and idempotent, so a snapshot may include later ones.
-            Some((_, newest)) if is_key_change => *newest = Arc::new(view),
-            _ => self.past.push_back((lsn, Arc::new(view))),
-        }
-        self.publish();
-        Bytes::copy_from_slice(&about.0.to_le_bytes())
-    }
-
-    fn snapshot(&self, at: Lsn) -> io::Result<Bytes> {
-        let view = self
-            .past
-            .iter()
-            .rev()
-            .find(|(lsn, _)| *lsn <= at)
-            .map(|(_, view)| view);
-        let view = view.ok_or_else(|| {
-            io::Error::other(format!("the view behind entry {at} is not known any more"))
-        })?;
-        Ok(Bytes::from(view.to_proto().encode_to_vec()))
-    }
-
-    fn restore(&mut self, snapshot: &[u8]) -> io::Result<()> {
-        let kept = ControlState::decode(snapshot).map_err(io::Error::other)?;
-        self.past = VecDeque::from([(Lsn(0), Arc::new(ControlView::from_proto(kept)))]);
-        self.publish();
-        Ok(())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use watershed_schema::proto::{SetNodeState, SpreadTenant};
-
-    use super::*;
-
-    fn join(name: &str) -> JoinNode {
-        JoinNode {
-            join_id: name.into(),
-            address: format!("{name}:4319"),
-            zone: String::new(),
-            revision: CONTROL_REVISION,
-        }
-    }
-
-    fn applied(control: &mut Control, command: Command) -> Option<NodeId> {
-        applied_at(control, Lsn(1), command)
-    }
-
-    fn applied_at(control: &mut Control, lsn: Lsn, command: Command) -> Option<NodeId> {
-        let payload = Bytes::from(
-            ControlCommand {
-                command: Some(command),
-            }
-            .encode_to_vec(),
-        );
-        Control::answered(&control.apply(lsn, EntryKind::Control, &payload))
-    }
-
-    fn founded() -> (Control, watch::Receiver<Arc<ControlView>>) {
-        let (mut control, view) = Control::new();
-        let found = FoundCluster {
-            cluster_id: "c".into(),
-            shards: 4,
-            replicas: 3,
-            founder: Some(join("a")),
-        };
-        assert_eq!(
-            applied(&mut control, Command::Found(found.clone())),
-            Some(NodeId(1))
-        );
-        assert_eq!(
-            applied(&mut control, Command::Found(found)),
-            None,
-            "a cluster is founded once"
-        );
-        (control, view)
-    }
-
-    #[test]
-    fn a_folder_is_a_node_and_numbers_are_never_given_twice() {
-        let (mut control, view) = founded();
-        assert_eq!(
-            applied(&mut control, Command::Join(join("b"))),
-            Some(NodeId(2))
-        );
-        assert_eq!(
-            applied(
-                &mut control,
-                Command::Join(JoinNode {
-                    address: "new:1".into(),
-                    ..join("b")
-                })
-            ),
-            Some(NodeId(2))
-        );
-        assert_eq!(view.borrow().nodes[&NodeId(2)].address, "new:1");
-        let gone = |node, state: NodeState| {
-            Command::SetNodeState(SetNodeState {
-                node,
-                state: state.into(),
-            })
-        };
-        assert_eq!(
-            applied(&mut control, gone(2, NodeState::Removed)),
-            Some(NodeId(2))
-        );
-        assert_eq!(
-            applied(&mut control, Command::Join(join("b"))),
-            None,
-            "a removed node does not come back"
-        );
-        assert_eq!(applied(&mut control, gone(2, NodeState::Active)), None);
-        assert_eq!(
-            applied(&mut control, Command::Join(join("c"))),
-            Some(NodeId(3))
-        );
-        assert_eq!(
-            view.borrow()
-                .members()
-                .iter()
-                .map(|member| member.node.0)
-                .collect::<Vec<_>>(),
-            [1, 3]
-        );
-    }
-
-    #[test]
-    fn revision_is_that_of_the_oldest_member() {
-        let (mut control, view) = founded();
-        let released = JoinNode {
-            revision: 0,
-            ..join("b")
-        };
-        applied(&mut control, Command::Join(released));
-        assert_eq!(view.borrow().revision(), 0);
-        applied(&mut control, Command::Join(join("b")));
-        assert_eq!(view.borrow().revision(), CONTROL_REVISION);
-    }
-
-    #[test]
-    fn shards_are_on_known_nodes() {
-        let (mut control, view) = founded();
-        let assign = |shard, nodes: &[u64]| {
-            Command::Assign(AssignShard {
-                shard,
-                nodes: nodes.to_vec(),
-            })
-        };
-        assert_eq!(view.borrow().shards_of(NodeId(1)).count(), 4);
-        for refused in [assign(0, &[]), assign(0, &[1, 2]), assign(4, &[1])] {
-            assert_eq!(applied(&mut control, refused), None);
-        }
-        applied(&mut control, Command::Join(join("b")));
-        assert!(applied(&mut control, assign(3, &[1, 2])).is_some());
-        assert_eq!(
-            view.borrow().replicas_of(ShardId(3)),
-            [NodeId(1), NodeId(2)]
-        );
-        assert_eq!(
-            view.borrow().shards_of(NodeId(2)).collect::<Vec<_>>(),
-            [ShardId(3)]
-        );
-    }
-
-    #[test]
-    fn a_snapshot_is_all_of_it() {
-        let (mut control, view) = founded();
-        applied(
-            &mut control,
-            Command::Join(JoinNode {
-                zone: "z".into(),
-                ..join("b")
-            }),
-        );
-        applied(
-            &mut control,
-            Command::Spread(SpreadTenant {
-                tenant: "acme".into(),
-            }),
-        );
-        let (mut other, seen) = Control::new();
-        other.restore(&control.snapshot(Lsn(1)).unwrap()).unwrap();
-        assert_eq!(*view.borrow(), *seen.borrow());
-        assert_eq!(
-            applied(&mut other, Command::Join(join("c"))),
-            Some(NodeId(3))
-        );
-    }
-
-    #[test]
-    fn a_snapshot_is_as_old_as_it_is_asked_for() {
-        let (mut control, view) = founded();
-        let before = view.borrow().clone();
-        applied_at(&mut control, Lsn(5), Command::Join(join("b")));
-        let (mut other, seen) = Control::new();
-        other.restore(&control.snapshot(Lsn(4)).unwrap()).unwrap();
-        assert_eq!((&*before, &before.nodes.len()), (&**seen.borrow(), &1));
     }
 }

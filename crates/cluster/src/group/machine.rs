@@ -14,6 +14,7 @@ use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
 use watershed_schema::{Lsn, Seq};
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::log::{PURGED, durable, put};
 use super::storage::{Base, ReplicaStore};
@@ -25,6 +26,9 @@ type Snapshot = openraft::Snapshot<super::types::CommittedLeader, u64, openraft:
 
 pub(super) const SNAPSHOT: &str = "raft.snapshot";
 const SEQ_BYTES: usize = 8;
+/// The start of a stored snapshot. Release 0.1.0 expects a JSON object, and quotes this string in its error.
+const PREAMBLE: &[u8] = br#""this data folder needs Watershed 0.1.2 or later""#;
+const CHECKSUM_BYTES: usize = 8;
 
 /// A snapshot as it is kept.
 #[derive(Clone, Serialize, Deserialize)]
@@ -38,21 +42,33 @@ pub(super) struct StoredSnapshot {
 }
 
 impl StoredSnapshot {
-    /// JSON, followed by the state: that may have megabytes, and JSON would triple them.
+    /// The preamble, JSON, the state, and a checksum. The state may have megabytes, and JSON would triple them.
     pub(super) fn encode(&self) -> Bytes {
-        let head = Self {
+        let head = json(&Self {
             state: Bytes::new(),
             ..self.clone()
-        };
-        [json(&head), self.state.clone()].concat().into()
+        });
+        let mut bytes = [PREAMBLE, &head, &self.state, &[0; CHECKSUM_BYTES]].concat();
+        let end = bytes.len() - CHECKSUM_BYTES;
+        let (content, checksum) = bytes.split_at_mut(end);
+        checksum.copy_from_slice(&xxh3_64(content).to_le_bytes());
+        bytes.into()
     }
 
-    /// Earlier releases have the state inside the JSON.
-    fn decode(bytes: &Bytes) -> io::Result<Self> {
-        let mut values = serde_json::Deserializer::from_slice(bytes).into_iter::<Self>();
+    /// Release 0.1.0 stores only JSON, with the state inside.
+    pub(super) fn decode(bytes: &Bytes) -> io::Result<Self> {
+        let mut content = bytes.clone();
+        if bytes.starts_with(PREAMBLE) {
+            let checksum = content.split_off(bytes.len() - CHECKSUM_BYTES);
+            if *checksum != xxh3_64(&content).to_le_bytes() || content.len() < PREAMBLE.len() {
+                return Err(io::Error::other("the snapshot has a wrong checksum"));
+            }
+            content = content.slice(PREAMBLE.len()..);
+        }
+        let mut values = serde_json::Deserializer::from_slice(&content).into_iter::<Self>();
         let mut snapshot = values.next().ok_or(io::ErrorKind::UnexpectedEof)??;
         if snapshot.state.is_empty() {
-            snapshot.state = bytes.slice(values.byte_offset()..);
+            snapshot.state = content.slice(values.byte_offset()..);
         }
         Ok(snapshot)
     }
@@ -253,7 +269,7 @@ impl RaftStateMachine<Types> for RaftMachine {
                     Lsn(entry.log_id.index),
                     kind_of(command.kind),
                     &command.payload,
-                ),
+                )?,
                 EntryPayload::Membership(membership) => {
                     self.memberships
                         .push(Membership::new(Some(entry.log_id), membership));

@@ -9,7 +9,7 @@ use watershed_schema::{EntryKind, LogRecord, Lsn, NodeId, Term};
 
 use super::catch_up::CATCHING_UP;
 use super::log::{VOTE, durable, put};
-use super::machine::restore_stored;
+use super::machine::{SNAPSHOT, StoredSnapshot, restore_stored};
 use super::storage::ReplicaStore;
 use super::types::{Vote, json, to_entry};
 use crate::StateMachine;
@@ -53,13 +53,21 @@ pub fn replay(store: &dyn ReplicaStore, state: &mut dyn StateMachine) -> io::Res
             end.last = Some((record.term, lsn));
             match to_entry(record)?.payload {
                 EntryPayload::Blank => {}
-                EntryPayload::Normal(command) => drop(state.apply(lsn, kind, &command.payload)),
+                EntryPayload::Normal(command) => drop(state.apply(lsn, kind, &command.payload)?),
                 EntryPayload::Membership(members) => {
                     end.voters = members.voter_ids().map(NodeId).collect();
                 }
             }
         }
     }
+}
+
+/// Checks the checksum of the stored snapshot, if there is one; `meta` reads a value beside the log.
+///
+/// # Errors
+/// When the snapshot is damaged or cannot be read.
+pub fn verify_snapshot(meta: impl FnOnce(&str) -> io::Result<Option<Bytes>>) -> io::Result<()> {
+    meta(SNAPSHOT)?.map_or(Ok(()), |bytes| StoredSnapshot::decode(&bytes).map(drop))
 }
 
 impl LogEnd {

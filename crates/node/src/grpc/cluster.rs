@@ -29,6 +29,7 @@ impl ClusterService for Cluster {
             nodes: operator.nodes(),
             next_step: operator.next_step(&replicas).unwrap_or_default(),
             replicas,
+            ..Default::default()
         };
         Ok(Response::new(response))
     }

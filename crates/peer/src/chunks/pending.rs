@@ -8,7 +8,7 @@ use watershed_schema::NodeId;
 use super::error::ChunkError;
 
 /// Bytes that wait in all.
-const BYTES_MAX: usize = 64 * 1024 * 1024;
+const BYTES_MAX: usize = watershed_schema::limits::PEER_MESSAGE_BYTES_MAX;
 const WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// A node and the number of its call.

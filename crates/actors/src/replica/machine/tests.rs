@@ -41,7 +41,7 @@ impl World {
             Box::new(move |done| tx.send(done).expect("delivered")),
         );
         rx.recv().expect("answers").expect("is durable");
-        self.machine.apply(lsn, kind, &payload) == ACCEPTED
+        self.machine.apply(lsn, kind, &payload).unwrap() == ACCEPTED
     }
 
     fn staged(&mut self, from: u64, to: u64, file: &str) -> bool {

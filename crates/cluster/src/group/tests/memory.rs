@@ -249,9 +249,9 @@ impl Journal {
 }
 
 impl StateMachine for Journal {
-    fn apply(&mut self, lsn: Lsn, _kind: EntryKind, payload: &Bytes) -> Bytes {
+    fn apply(&mut self, lsn: Lsn, _kind: EntryKind, payload: &Bytes) -> io::Result<Bytes> {
         self.0.lock().expect("lock").push((lsn.0, payload.clone()));
-        payload.clone()
+        Ok(payload.clone())
     }
 
     fn snapshot(&self, at: Lsn) -> io::Result<Bytes> {

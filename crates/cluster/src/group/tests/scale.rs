@@ -76,6 +76,7 @@ impl Simulation {
                     zone,
                     state: NodeState::Active,
                     revision: 0,
+                    version: String::new(),
                 },
             );
         }

@@ -1,0 +1,48 @@
+//! Trims this node's control log, and ends the node when it cannot apply that log.
+
+use std::time::Duration;
+
+use ractor::ActorProcessingErr;
+use watershed_schema::Lsn;
+
+use crate::Storage;
+use crate::control::ControlHandle;
+use crate::tick::Tick;
+
+pub(crate) struct ControlLog {
+    control: ControlHandle,
+    storage: Storage,
+    /// The position to purge up to. It waits for one tick, so that followers that are only a little
+    /// behind need no snapshot.
+    checkpoint: Option<Lsn>,
+}
+
+impl ControlLog {
+    pub(crate) fn new(control: ControlHandle, storage: Storage) -> Self {
+        Self {
+            control,
+            storage,
+            checkpoint: None,
+        }
+    }
+}
+
+impl Tick for ControlLog {
+    const EVERY: Duration = Duration::from_millis(250);
+
+    async fn tick(&mut self) -> Result<(), ActorProcessingErr> {
+        if let Some(reason) = self.control.machine().failure() {
+            return Err(reason.into());
+        }
+        match self.checkpoint {
+            None => self.checkpoint = self.control.machine().checkpoint(),
+            // A snapshot that does not fit would hold up all later writes to the log.
+            Some(_) if self.storage.space().is_low() => {}
+            Some(lsn) => match self.control.group().purge_upto(lsn).await {
+                Ok(()) => self.checkpoint = None,
+                Err(error) => tracing::debug!(%error, %lsn, "the control log is not trimmed yet"),
+            },
+        }
+        Ok(())
+    }
+}

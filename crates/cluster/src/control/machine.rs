@@ -1,0 +1,154 @@
+//! Applies the control log, and decides when a snapshot should replace it.
+
+use std::io;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use prost::Message as _;
+use tokio::sync::watch;
+use watershed_schema::limits::PEER_MESSAGE_BYTES_MAX;
+use watershed_schema::proto::control_command::Command;
+use watershed_schema::proto::{ControlCommand, ControlState, KeyChange};
+use watershed_schema::{EntryKind, Lsn};
+
+use super::outcome::encode_outcome;
+use super::revision::{RELEASE, check_minimum};
+use super::state::ControlView;
+use crate::StateMachine;
+
+/// The log is trimmed when it has this many commands, or this many bytes.
+pub(super) const LOG_COMMANDS_MAX: usize = 1_000;
+const LOG_BYTES_MAX: usize = 8 << 20;
+/// A larger state could not be sent to a replica. Only tens of megabytes of API keys lead to that.
+const SNAPSHOT_BYTES_MAX: usize = PEER_MESSAGE_BYTES_MAX - (1 << 20);
+
+/// The state machine of the control group. Clones share it.
+#[derive(Clone, Debug, Default)]
+pub struct Control(Arc<Mutex<Inner>>);
+
+#[derive(Debug, Default)]
+struct Inner {
+    view: watch::Sender<Arc<ControlView>>,
+    /// The last command that was applied.
+    applied: Option<Lsn>,
+    /// The state for the next snapshot, and its position.
+    checkpoint: Option<(Lsn, Arc<ControlView>)>,
+    log: Log,
+    failure: Option<String>,
+}
+
+/// The log after the last checkpoint or snapshot.
+#[derive(Debug, Default)]
+struct Log {
+    /// The minimum revision at its start.
+    revision: u32,
+    commands: usize,
+    bytes: usize,
+}
+
+impl Log {
+    fn after(view: &ControlView) -> Self {
+        Self {
+            revision: view.minimum.revision,
+            ..Self::default()
+        }
+    }
+}
+
+impl Control {
+    /// Follows the state.
+    #[must_use]
+    pub fn watch(&self) -> watch::Receiver<Arc<ControlView>> {
+        self.0.lock().view.subscribe()
+    }
+
+    /// The reason why this release could not apply the log, if it could not.
+    #[must_use]
+    pub fn failure(&self) -> Option<String> {
+        self.0.lock().failure.clone()
+    }
+
+    /// If the log should be trimmed, keeps the current state for a snapshot and returns its position.
+    /// The caller purges up to there before it calls again.
+    ///
+    /// Without a minimum version nothing is trimmed, because a member may drop parts of a snapshot.
+    /// A raised minimum is followed by a snapshot, which older releases refuse to open.
+    #[must_use]
+    pub fn checkpoint(&self) -> Option<Lsn> {
+        let mut inner = self.0.lock();
+        let (view, log) = (Arc::clone(&inner.view.borrow()), &inner.log);
+        let is_long = log.commands >= LOG_COMMANDS_MAX || log.bytes >= LOG_BYTES_MAX;
+        let is_due = view.minimum.revision > log.revision || view.minimum.revision > 0 && is_long;
+        inner.checkpoint = None;
+        let at = inner.applied.filter(|_| is_due)?;
+        inner.log = Log::after(&view);
+        let bytes = view.to_proto().encoded_len();
+        if bytes > SNAPSHOT_BYTES_MAX {
+            tracing::warn!(
+                "the control log is not trimmed: its state has {bytes} bytes, limit {SNAPSHOT_BYTES_MAX}; revoke API keys"
+            );
+            return None;
+        }
+        inner.checkpoint = Some((at, view));
+        Some(at)
+    }
+}
+
+impl Inner {
+    fn apply(&mut self, lsn: Lsn, kind: EntryKind, payload: &Bytes) -> io::Result<Bytes> {
+        let command = known_command(kind, payload).ok_or_else(|| {
+            io::Error::other(format!(
+                "entry {lsn} of the control log has a command that release {RELEASE} does not know: upgrade this node"
+            ))
+        })?;
+        let mut view = ControlView::clone(&self.view.borrow());
+        let outcome = view.apply(command);
+        check_minimum(&view.minimum)?;
+        self.view.send_replace(Arc::new(view));
+        self.applied = Some(lsn);
+        self.log.commands += 1;
+        self.log.bytes += payload.len();
+        Ok(encode_outcome(&outcome))
+    }
+
+    fn restore(&mut self, snapshot: &[u8]) -> io::Result<()> {
+        let view = ControlView::from_proto(ControlState::decode(snapshot)?);
+        check_minimum(&view.minimum)?;
+        (self.applied, self.log) = (None, Log::after(&view));
+        self.view.send_replace(Arc::new(view));
+        Ok(())
+    }
+}
+
+fn known_command(kind: EntryKind, payload: &Bytes) -> Option<Command> {
+    match ControlCommand::decode(payload.clone()).ok()?.command? {
+        Command::KeyChange(KeyChange { change: None, .. }) => None,
+        command => (kind == EntryKind::Control).then_some(command),
+    }
+}
+
+impl StateMachine for Control {
+    fn apply(&mut self, lsn: Lsn, kind: EntryKind, payload: &Bytes) -> io::Result<Bytes> {
+        let mut inner = self.0.lock();
+        let applied = inner.apply(lsn, kind, payload);
+        applied.inspect_err(|error| inner.failure = Some(error.to_string()))
+    }
+
+    fn snapshot(&self, at: Lsn) -> io::Result<Bytes> {
+        let inner = self.0.lock();
+        let view = match &inner.checkpoint {
+            Some((lsn, view)) if *lsn == at => Arc::clone(view),
+            _ if inner.applied <= Some(at) => Arc::clone(&inner.view.borrow()),
+            _ => return Err(io::Error::other(format!("entry {at} has no checkpoint"))),
+        };
+        drop(inner);
+        Ok(view.to_proto().encode_to_vec().into())
+    }
+
+    fn restore(&mut self, snapshot: &[u8]) -> io::Result<()> {
+        let mut inner = self.0.lock();
+        let restored = inner.restore(snapshot);
+        restored.inspect_err(|error| inner.failure = Some(error.to_string()))
+    }
+}

@@ -1,0 +1,53 @@
+//! The revisions of the rules by which the control log is applied.
+//!
+//! Nodes announce their revision. When all have a new one, the leader raises the cluster's minimum,
+//! and from then on older nodes are refused. A command that an older node would apply differently
+//! must wait for that.
+//!
+//! | revision | first release | adds |
+//! |---|---|---|
+//! | 0 | 0.1.0 | members, placement, API keys |
+//! | 1 | 0.1.2 | `AddKey::capacity` |
+//! | 2 | 0.1.2 | the minimum, snapshots, objects |
+
+use std::io;
+
+use watershed_schema::proto::MinimumVersion;
+
+/// This release.
+pub const RELEASE: &str = env!("CARGO_PKG_VERSION");
+/// The revision of this release.
+pub const CONTROL_REVISION: u32 = 2;
+/// The first release with [`CONTROL_REVISION`].
+const REVISION_RELEASE: &str = "0.1.2";
+/// The minimum that objects need.
+pub const OBJECTS_REVISION: u32 = 2;
+
+/// The minimum of a cluster whose nodes all run this release.
+#[must_use]
+pub fn own_minimum() -> MinimumVersion {
+    MinimumVersion {
+        revision: CONTROL_REVISION,
+        version: REVISION_RELEASE.to_owned(),
+    }
+}
+
+/// The release that a `version` field stands for. Release 0.1.0 leaves it empty.
+#[must_use]
+pub fn release_name(version: &str) -> &str {
+    if version.is_empty() { "0.1.0" } else { version }
+}
+
+/// Checks that this release can hold the state of a cluster with this minimum.
+///
+/// # Errors
+/// When it is too old.
+pub fn check_minimum(minimum: &MinimumVersion) -> io::Result<()> {
+    if minimum.revision <= CONTROL_REVISION {
+        return Ok(());
+    }
+    Err(io::Error::other(format!(
+        "this is release {RELEASE}, but the cluster's minimum version is {}: upgrade this node",
+        minimum.version
+    )))
+}
