@@ -6,8 +6,8 @@ use bytes::Bytes;
 use watershed_memory::MemoryBudget;
 
 use crate::Config;
-use crate::grpc::raw;
-use crate::listen::{Port, Server};
+use crate::listen::Server;
+use watershed_protocols::{Port, raw};
 
 /// Serves a gRPC method that discards its request, on loopback, until the runtime ends.
 ///

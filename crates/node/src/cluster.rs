@@ -2,7 +2,6 @@
 
 mod beats;
 mod gauges;
-pub(crate) mod identity;
 mod join;
 pub(crate) mod monitor;
 mod peers;
@@ -21,7 +20,7 @@ use watershed_schema::proto::{FoundCluster, JoinNode, NodeState};
 
 use crate::Config;
 pub(crate) use gauges::Gauges;
-use identity::{FolderState, Identity};
+use watershed_storage::identity::{Identity, new_cluster_id};
 use peers::FabricPeers;
 pub(crate) use presence::Presence;
 
@@ -117,29 +116,6 @@ async fn connect(
     Ok(Arc::new(peers))
 }
 
-/// Refuses the folder of a removed node, and one whose recovery was interrupted.
-pub(crate) fn check_folder(folder: &Path) -> anyhow::Result<()> {
-    let Some(identity) = Identity::read(folder)? else {
-        return Ok(());
-    };
-    match identity.state {
-        FolderState::Member => Ok(()),
-        FolderState::Removed => anyhow::bail!(identity.removal(folder)),
-        FolderState::Recovering => anyhow::bail!(
-            "data_dir {}: `watershed cluster recover` was interrupted; run it again",
-            folder.display()
-        ),
-    }
-}
-
-/// Records in the folder that its node was removed; returns the explanation.
-pub(crate) fn mark_removed(folder: &Path) -> anyhow::Result<String> {
-    let mut identity = Identity::read(folder)?.context("node.json is missing")?;
-    identity.state = FolderState::Removed;
-    identity.write(folder)?;
-    Ok(identity.removal(folder))
-}
-
 /// Stores the folder's join id before contacting other nodes, so that a crash while joining does not create a second member.
 async fn first_start(
     config: &Config,
@@ -151,7 +127,7 @@ async fn first_start(
     (identity.node, identity.cluster_id) =
         match join::join(config, &member(config, &identity.join_id), presence).await? {
             Some((node, cluster_id)) => (node.0, cluster_id),
-            None => (FOUNDER, crate::serve::cluster_id::draw(&config.data_dir)),
+            None => (FOUNDER, new_cluster_id(&config.data_dir)),
         };
     identity.write(&config.data_dir)?;
     Ok(identity)

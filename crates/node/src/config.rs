@@ -10,6 +10,7 @@ mod layers;
 mod limits;
 mod maintenance;
 mod security;
+mod storage;
 mod streams;
 mod units;
 
@@ -18,14 +19,13 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 use toml::Table;
+use watershed_access::AuthMode;
 use watershed_lake::Secret;
 use watershed_schema::TenantId;
 use watershed_sources::redact;
 
-pub(crate) use access::AuthMode;
 pub(crate) use connections::ConnectionsConfig;
 pub(crate) use http::HttpConfig;
-pub(crate) use lake::Catalog;
 pub use lake::{LakeConfig, S3Config};
 pub(crate) use limits::LimitsConfig;
 pub(crate) use streams::StreamsConfig;
@@ -298,16 +298,13 @@ impl Config {
             return range("log_format", "must be text or json");
         }
         self.tenants()?;
-        self.lake.catalog()?;
+        self.storage()?;
         if let Err(error) = tracing_subscriber::EnvFilter::try_new(&self.log) {
             return range("log", &format!("`{}`: {error}", self.log));
         }
-        self.lake.buckets()?;
-        self.lake.partitioning()?;
         if let Err(error) = redact::Redactions::new(&self.redaction) {
             return range("redaction", &error.to_string());
         }
-        self.lake.own_tables()?;
         self.lake.maintenance()?;
         Ok(self)
     }

@@ -1,36 +1,16 @@
-//! Builds, wires, serves and drains a node. Decides nothing of the domain.
+//! Wires a node together: settings, listeners, connections to other nodes, start and shutdown.
 
-mod admission;
-mod aggregates;
-mod analytics;
-mod auth;
-pub mod backup;
 mod cluster;
 mod config;
-mod drain;
-mod grpc;
-mod hot_tier;
-mod http;
-mod inbound;
-mod ingest;
 mod listen;
 mod metric_descriptions;
-mod rate;
-mod recovery;
-mod refusal;
 mod serve;
-mod sql;
-mod storage;
 mod telemetry;
-mod tenant;
 mod tls;
 
-pub use auth::check_access;
 pub use cluster::check_peering;
 pub use config::{Config, ConfigError, LakeConfig, S3Config};
-pub use recovery::Recovery;
-pub use serve::{Started, serve};
-pub use storage::{Finding, Severity, check_storage};
+pub use serve::{Started, check_access, serve};
 pub use telemetry::init as init_telemetry;
 pub use watershed_query::function_names as sql_function_names;
 

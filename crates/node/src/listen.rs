@@ -22,8 +22,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 use watershed_memory::MemoryBudget;
-
-pub(crate) use endpoint::Port;
+use watershed_protocols::Port;
 
 use crate::Config;
 use crate::tls::Tls;

@@ -1,9 +1,5 @@
 //! One node from its settings to its end.
 
-pub(crate) mod cluster_id;
-mod data_dir;
-pub(crate) mod lake;
-pub(crate) mod lake_start;
 mod lifecycle;
 mod waiting;
 
@@ -13,25 +9,24 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use futures::future::{BoxFuture, LocalBoxFuture};
+use tokio_util::sync::CancellationToken;
 use tonic_health::ServingStatus;
+use watershed_access::{Auth, lost_keys};
 use watershed_actors::{Node, Settings};
 use watershed_lake::Lake;
 use watershed_memory::MemoryBudget;
+use watershed_protocols::{HttpSettings, Port, grpc_router, http_router, set_health};
 use watershed_query::{Engine, Limits};
+use watershed_service::{ClusterShards, IntakeLimits, Parts, Service, Slices};
 use watershed_sources::redact::Redactions;
+use watershed_storage::{DataFolder, identity, open_lake, recorded};
 use watershed_streams::Streams;
 
-pub(crate) use cluster_id::write_durably;
-
-use crate::Config;
-use crate::aggregates::Slices;
 use crate::cluster::{self, Gauges, Presence};
-use crate::drain::Drain;
-use crate::hot_tier::ClusterShards;
-use crate::ingest::Intake;
-use crate::listen::{Port, Server};
-use crate::storage::DataFolder;
-use crate::{auth, grpc, http, telemetry};
+use crate::config::Config;
+use crate::listen::Server;
+use crate::telemetry;
+use crate::tls::Tls;
 
 /// Where a node that started can be reached.
 #[derive(Clone, Debug)]
@@ -76,11 +71,9 @@ async fn run(
     mut shutdown: BoxFuture<'_, ()>,
     started: &dyn Fn(&Started),
 ) -> anyhow::Result<()> {
-    let redactions = Arc::new(Redactions::new(&config.redaction).context("redaction")?);
-    let rates = config.limits.rates()?;
-    let access = auth::AuthSettings::load(&config)?;
-    let folder = DataFolder::open(&config)?;
-    cluster::check_folder(&config.data_dir)?;
+    let (intake, access, storage) = (intake(&config)?, config.access()?, config.storage()?);
+    let folder = DataFolder::open(&storage)?;
+    identity::check_folder(&config.data_dir)?;
     let metrics = telemetry::recorder()?;
     let memory = MemoryBudget::new(config.memory_budget_bytes());
     let server = Server::bind(&config, &memory).await?;
@@ -88,65 +81,45 @@ async fn run(
     let gauges = Arc::new(Gauges::new(&config, presence.clone()));
     let opening = async {
         presence.enter("opening the lake");
-        let lake = lake::open(&config, &folder).await.context("lake")?;
-        auth::lost_keys::before_start(&config, &access, lake.as_deref()).await?;
+        let lake = open_lake(&storage, &folder).await.context("lake")?;
+        lost_keys::before_start(&storage, &access, lake.as_deref()).await?;
         let node = start(&config, &folder, lake.clone(), &presence).await?;
-        auth::lost_keys::after_start(&access, &node).await?;
+        lost_keys::after_start(&access, &node).await?;
         anyhow::Ok((node, lake))
     };
     let (node, lake) = tokio::select! {
         opened = Box::pin(opening) => opened?,
         never = waiting::answer(&server, &presence, Arc::clone(&gauges), config.metrics_public.then(|| metrics.clone())) => match never {},
-        () = presence.removed() => anyhow::bail!(cluster::mark_removed(&config.data_dir)?),
+        () = presence.removed() => anyhow::bail!(identity::mark_removed(&config.data_dir)?),
         () = &mut shutdown => return Ok(()),
     };
-    let engine = engine(&config, &node, lake.clone()).with_memory(memory.clone());
+    let engine = engine(&config, &node, lake.clone()).with_memory(memory);
     node.aggregate_with(Arc::new(Slices::new(engine.clone())));
-    let drain = Drain::new();
-    let intake = Intake {
-        node: node.clone(),
-        record_limits: config.limits.records()?,
-        redactions,
-        rates,
-        request_bytes_max: config.limits.request_size.0,
-        memory: memory.clone(),
-    };
-    let streams = Streams::new(
-        node.clone(),
-        engine.clone(),
-        cluster_id::number(&node.cluster().cluster_id)?,
-        config.streams.limits(&config.connections),
-        drain.token(),
-    );
-    let new_lake = lake.clone().filter(|_| folder.is_lake_new());
-    let auth = auth::Auth::start(access, &node, new_lake);
-    let http = http::Context {
+    let (auth, drain) = (Auth::start(access, &node), CancellationToken::new());
+    let streams = streams(&config, &node, &engine, drain.child_token())?;
+    let service = Service::new(Parts {
         auth: auth.clone(),
         node: node.clone(),
-        intake: intake.clone(),
         lake: lake.clone(),
-        console_dir: config.console_dir.as_path().into(),
-        grpc_port: server.address(Port::Grpc).port(),
-        drain: drain.clone(),
-        streams: streams.clone(),
-        metrics,
-        gauges,
+        is_lake_new: folder.is_lake_new(),
         engine: engine.clone(),
-    };
-    let grpc = grpc::Context {
-        node: node.clone(),
+        streams: streams.clone(),
         intake,
         drain: drain.clone(),
-        streams: streams.clone(),
-        engine: engine.clone(),
-        lake: lake.clone(),
+    });
+    let http = HttpSettings {
+        console_dir: config.console_dir.clone(),
+        grpc_port: server.address(Port::Grpc).port(),
+        metrics_public: config.metrics_public,
+        metrics: Box::new(move |is_ready| {
+            gauges.update(is_ready);
+            metrics.render()
+        }),
     };
-    let (health, health_service) = tonic_health::server::health_reporter();
-    grpc::set_health(&health, ServingStatus::Serving).await;
-    let grpc = grpc::routes(&grpc)?.add_service(health_service);
-    let grpc = grpc.add_service(auth.key_service()).into_axum_router();
-    server.route(Port::Grpc, auth.guard(Port::Grpc, grpc));
-    server.route(Port::Http, http::router(http));
+    let (grpc, health) = grpc_router(&service)?;
+    set_health(&health, ServingStatus::Serving).await;
+    server.route(Port::Grpc, grpc);
+    server.route(Port::Http, http_router(&service, http));
     started(&Started {
         grpc_addr: server.address(Port::Grpc),
         http_addr: server.address(Port::Http),
@@ -162,9 +135,9 @@ async fn run(
         reason = node.failed() => Err(anyhow::anyhow!("an actor failed: {reason}")),
     };
     tracing::info!("draining");
-    drain.begin();
+    drain.cancel();
     engine.shut_down();
-    grpc::set_health(&health, ServingStatus::NotServing).await;
+    set_health(&health, ServingStatus::NotServing).await;
     lifecycle::shut_down(
         &node,
         server,
@@ -174,6 +147,44 @@ async fn run(
     )
     .await;
     ended
+}
+
+/// Checks the admin key and the TLS files without starting a node, and returns warnings.
+///
+/// # Errors
+/// When the node would not start with them.
+pub fn check_access(config: &Config) -> anyhow::Result<Vec<String>> {
+    let settings = config.access()?;
+    lost_keys::check_adoption(&config.storage()?, &settings)?;
+    let has_tls = Tls::load(config)?.is_some();
+    let has_keys = settings.marker.exists();
+    let unencrypted = settings
+        .exposed
+        .filter(|_| !has_tls && !settings.is_open(has_keys))
+        .map(|address| format!("API keys reach {address} unencrypted; set tls_cert_file unless a proxy terminates TLS"));
+    let warnings = settings.warning(has_keys).into_iter();
+    Ok(warnings.chain(unencrypted).collect())
+}
+
+fn intake(config: &Config) -> anyhow::Result<IntakeLimits> {
+    Ok(IntakeLimits {
+        redactions: Arc::new(Redactions::new(&config.redaction).context("redaction")?),
+        records: config.limits.records()?,
+        rates: config.limits.rates()?,
+        request_bytes_max: config.limits.request_size.0,
+    })
+}
+
+fn streams(
+    config: &Config,
+    node: &Node,
+    engine: &Engine,
+    drain: CancellationToken,
+) -> anyhow::Result<Streams> {
+    let id = &node.cluster().cluster_id;
+    let id: uuid::Uuid = id.parse().with_context(|| format!("cluster id {id}"))?;
+    let limits = config.streams.limits(&config.connections);
+    Ok(Streams::new(node.clone(), engine.clone(), id.as_u128(), limits, drain))
 }
 
 fn engine(config: &Config, node: &Node, lake: Option<Arc<Lake>>) -> Engine {
@@ -195,8 +206,8 @@ async fn start(
     let settings = Settings {
         data_dir: config.data_dir.join("shards"),
         storage: folder.storage.clone(),
-        shards: data_dir::shards(&config.data_dir, config.shards)?,
-        high_volume: data_dir::spread(&config.data_dir, config.tenants()?)?,
+        shards: recorded::shards(&config.data_dir, config.shards)?,
+        high_volume: recorded::spread(&config.data_dir, config.tenants()?)?,
         ingest_actors: std::thread::available_parallelism().map_or(1, usize::from),
         hot_retention: config.hot_retention.0,
         flush_interval: config.flush_interval.0,

@@ -6,9 +6,9 @@ use std::io::IsTerminal as _;
 
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 use tracing_subscriber::EnvFilter;
-use watershed_memory::{MemoryBudget, Purpose};
+use watershed_access::Redacting;
 
-use crate::Config;
+use crate::config::Config;
 
 const SECONDS: [f64; 12] = [
     0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 5.0,
@@ -23,11 +23,11 @@ pub fn init(config: &Config) -> anyhow::Result<()> {
         .map_err(|error| anyhow::anyhow!("log: {error}"))?;
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
-        .with_writer(|| crate::auth::Redacting(std::io::stderr()));
+        .with_writer(|| Redacting(std::io::stderr()));
     let started = if config.log_format == "json" {
         builder
             .json()
-            .with_writer(|| crate::auth::Redacting(escape::JsonStderr))
+            .with_writer(|| Redacting(escape::JsonStderr))
             .try_init()
     } else {
         // On a terminal the default applies, which respects NO_COLOR.
@@ -66,13 +66,4 @@ pub(crate) fn recorder() -> anyhow::Result<PrometheusHandle> {
             }
         })?;
     Ok(handle.insert(installed).clone())
-}
-
-/// Updates the gauges of the memory budget.
-pub(crate) fn record_memory(memory: &MemoryBudget) {
-    metrics::gauge!("watershed_memory_budget_bytes").set(memory.total_bytes() as f64);
-    for purpose in Purpose::ALL {
-        metrics::gauge!("watershed_memory_used_bytes", "purpose" => purpose.as_str())
-            .set(memory.used_bytes(purpose) as f64);
-    }
 }

@@ -118,6 +118,11 @@ fn metrics_page_is_current_and_complete() {
     let metrics = documented(&source, "describe! {");
     let code = read(&[
         "crates/node/src",
+        "crates/protocols/src",
+        "crates/service/src",
+        "crates/backup/src",
+        "crates/access/src",
+        "crates/storage/src",
         "crates/streams/src",
         "crates/query/src",
         "crates/actors/src",

@@ -4,7 +4,7 @@ use std::num::NonZeroUsize;
 
 use bytesize::ByteSize;
 use clap::Args;
-use watershed_node::backup::{self, BackupOptions, RestoreOptions, Summary};
+use watershed_backup::{self as backup, BackupOptions, RestoreOptions, Summary};
 
 use super::settings;
 use crate::Target;
@@ -70,7 +70,7 @@ pub(crate) struct RestoreFlags {
 }
 
 pub(crate) async fn backup(flags: BackupFlags) -> Result<(), Failure> {
-    let config = settings::Flags::of(flags.config, flags.set).load()?;
+    let config = settings::Flags::of(flags.config, flags.set).load_storage()?;
     let client = flags.target.connect().await?;
     let created = Box::pin(backup::create(
         &client,
@@ -112,7 +112,7 @@ pub(crate) async fn backup(flags: BackupFlags) -> Result<(), Failure> {
 }
 
 pub(crate) async fn restore(flags: RestoreFlags) -> Result<(), Failure> {
-    let config = flags.settings.load()?;
+    let config = flags.settings.load_storage()?;
     if flags.list {
         let backups = Box::pin(backup::list(&config, &flags.source)).await?;
         if flags.json {

@@ -7,7 +7,8 @@ use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use watershed_node::{Severity, check_access, check_peering, check_storage};
+use watershed_node::{check_access, check_peering};
+use watershed_storage::{Severity, check_storage};
 
 use super::settings::Flags;
 use crate::out::{self, Failure};
@@ -35,7 +36,7 @@ pub(crate) async fn run(flags: &Flags) -> Result<(), Failure> {
         port("http_addr", config.http_addr),
     ];
     let mut failed = 0;
-    let storage = check_storage(&config).await.into_iter().map(of_storage);
+    let storage = check_storage(&flags.load_storage()?).await.into_iter().map(of_storage);
     let access = match check_access(&config) {
         Ok(warnings) => warnings.into_iter().map(Finding::Warn).collect(),
         Err(error) => vec![Finding::Fail(format!("{error:#}"))],
@@ -115,7 +116,7 @@ fn port(key: &str, address: SocketAddr) -> Finding {
     }
 }
 
-fn of_storage(finding: watershed_node::Finding) -> Finding {
+fn of_storage(finding: watershed_storage::Finding) -> Finding {
     let text = format!("{}: {}", finding.subject, finding.message);
     match finding.severity {
         Severity::Ok => Finding::Ok(text),

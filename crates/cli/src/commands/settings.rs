@@ -77,6 +77,11 @@ impl Flags {
         );
         Config::load(self.config.as_deref(), flags).map_err(|error| Failure::Usage(error.into()))
     }
+
+    /// Those of them that describe the data folder and its lake.
+    pub(crate) fn load_storage(&self) -> Result<watershed_storage::Settings, Failure> {
+        (self.load()?.storage()).map_err(|error| Failure::Usage(error.into()))
+    }
 }
 
 /// `watershed config`.

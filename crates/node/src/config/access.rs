@@ -1,24 +1,48 @@
 //! Settings of access control and of TLS on the client ports.
 
-use serde::{Deserialize, Serialize};
+use anyhow::Context as _;
+use watershed_access::{AUDIT_TENANT, AdminKey, AuthSettings, Marker, Rate};
 use watershed_actors::Maintenance;
 
 use super::{Config, ConfigError, range};
-use crate::auth::AUDIT_TENANT;
-
-/// Whether requests need an API key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum AuthMode {
-    /// Once the first key or an admin key exists.
-    Auto,
-    /// Always.
-    On,
-    /// Never; keys are ignored.
-    Off,
-}
 
 impl Config {
+    /// The access settings, with the admin key loaded.
+    pub(crate) fn access(&self) -> anyhow::Result<AuthSettings> {
+        let limits = &self.limits;
+        Ok(AuthSettings {
+            mode: self.auth,
+            admin_key: self.load_admin_key()?,
+            key_rate: Rate {
+                events: limits.key_events_per_second,
+                bytes: limits.key_bytes_per_second.0 as u64,
+            },
+            public_key_rate: Rate {
+                events: limits.public_key_events_per_second,
+                bytes: limits.public_key_bytes_per_second.0 as u64,
+            },
+            burst: limits.burst.0,
+            marker: Marker::of(&self.data_dir),
+            exposed: [self.grpc_addr, self.http_addr]
+                .into_iter()
+                .find(|address| !address.ip().to_canonical().is_loopback()),
+        })
+    }
+
+    fn load_admin_key(&self) -> anyhow::Result<Option<AdminKey>> {
+        let path = &self.admin_key_file;
+        match (self.admin_key.reveal(), path.as_os_str().is_empty()) {
+            ("", true) => Ok(None),
+            (key, true) => AdminKey::new("admin_key", key).map(Some),
+            ("", false) => {
+                let name = format!("admin_key_file {}", path.display());
+                let key = std::fs::read_to_string(path).with_context(|| name.clone())?;
+                AdminKey::new(&name, &key).map(Some)
+            }
+            _ => anyhow::bail!("admin_key and admin_key_file are both set; use one of them"),
+        }
+    }
+
     /// Whether the client ports use TLS.
     #[must_use]
     pub fn has_tls(&self) -> bool {

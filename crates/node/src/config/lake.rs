@@ -11,6 +11,7 @@ use watershed_lake::{
     UnknownPartitioning, table_name,
 };
 use watershed_schema::TenantId;
+use watershed_storage::Catalog;
 
 use super::{ConfigError, DurationSetting, SizeSetting, range};
 
@@ -202,17 +203,6 @@ impl Default for S3Config {
     }
 }
 
-/// Which catalog a node opens.
-#[derive(Clone, Debug)]
-pub(crate) enum Catalog {
-    /// No lake.
-    None,
-    /// A file in the data folder; files go under the address, or into the data folder.
-    Sqlite(Option<String>),
-    /// A server.
-    Rest(rest::Settings),
-}
-
 impl LakeConfig {
     /// The catalog of these settings.
     pub(crate) fn catalog(&self) -> Result<Catalog, ConfigError> {
@@ -227,7 +217,7 @@ impl LakeConfig {
 
     /// Whether it is this node's own.
     pub(crate) fn is_in_the_data_folder(&self) -> Result<bool, ConfigError> {
-        Ok(matches!(self.catalog()?, Catalog::Sqlite(_)) && self.dir.is_empty())
+        Ok(self.catalog()?.is_in_the_data_folder(&self.dir))
     }
 
     /// The partitioning of new files.

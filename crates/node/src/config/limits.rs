@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use watershed_access::{Rate, Rates};
 use watershed_schema::TenantId;
 use watershed_schema::limits::MESSAGE_BYTES_MAX;
 use watershed_sources::RecordLimits;
 
 use super::{Config, ConfigError, DurationSetting, SizeSetting, range};
-use crate::rate::{Rate, Rates};
 
 /// Limits of every tenant; `WATERSHED_LIMITS_EVENTS_PER_SECOND` is `events_per_second`. 0 = no limit.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -7,7 +7,9 @@ use watershed_actors::Maintenance;
 use watershed_lake::{CompactionLimits, OrphanRule, SnapshotRetention};
 use watershed_schema::TenantId;
 
-use super::{Catalog, ConfigError, DurationSetting, LakeConfig, SizeSetting, range};
+use watershed_storage::Catalog;
+
+use super::{ConfigError, DurationSetting, LakeConfig, SizeSetting, range};
 
 /// Shorter files are hardly fewer.
 const TARGET_MIN: SizeSetting = SizeSetting(1 << 20);

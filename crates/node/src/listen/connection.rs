@@ -13,7 +13,8 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::dispatch::Dispatcher;
-use super::endpoint::{Port, Shared};
+use watershed_protocols::Port;
+use super::endpoint::Shared;
 use super::registry::Registration;
 use super::socket::{BUFFER_BYTES_MAX, Socket};
 

@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::Context as _;
 use axum::Router;
@@ -9,27 +10,12 @@ use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use watershed_memory::MemoryBudget;
+use watershed_protocols::Port;
+use watershed_protocols::inbound::BodyLimits;
 
 use super::browser::BrowserPolicy;
 use super::registry::Registry;
 use crate::Config;
-use crate::inbound::BodyLimits;
-
-/// One of the two client ports.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Port {
-    Grpc,
-    Http,
-}
-
-impl Port {
-    pub(crate) fn as_str(self) -> &'static str {
-        match self {
-            Self::Grpc => "grpc",
-            Self::Http => "http",
-        }
-    }
-}
 
 /// A bound port and its current router.
 pub(super) struct Endpoint {
@@ -96,7 +82,14 @@ impl Shared {
             grpc,
             http,
             registry: Registry::start(&config.connections, memory, stopping.clone()),
-            bodies: Arc::new(BodyLimits::new(config, memory, stopping.clone())),
+            bodies: Arc::new(BodyLimits {
+                memory: memory.clone(),
+                request_bytes_max: config.limits.request_size.0,
+                timeout: config.connections.body_timeout.0,
+                bytes_per_second_min: config.connections.body_min_rate.0,
+                stopping: stopping.clone(),
+                stop_grace: (config.drain_timeout.0 / 4).max(Duration::from_millis(1)),
+            }),
             browsers: BrowserPolicy::new(&config.http),
             stopping,
         }

@@ -13,7 +13,7 @@ use watershed_actors::Node;
 use watershed_streams::Streams;
 
 use crate::cluster::monitor::Monitor;
-use crate::cluster::{self, Presence};
+use crate::cluster::Presence;
 use crate::listen::Server;
 
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
@@ -36,7 +36,7 @@ pub(super) async fn watch(node: &Node, reporter: &HealthReporter) -> Infallible 
             } else {
                 ServingStatus::NotServing
             };
-            crate::grpc::set_health(reporter, status).await;
+            watershed_protocols::set_health(reporter, status).await;
         }
     }
 }
@@ -55,7 +55,7 @@ pub(super) async fn removed(node: &Node, presence: &Presence, folder: &Path) -> 
         () = node.operator().removed() => {}
         () = presence.removed() => {}
     }
-    let explanation = cluster::mark_removed(folder)?;
+    let explanation = watershed_storage::identity::mark_removed(folder)?;
     tracing::warn!("{explanation}");
     Ok(())
 }

@@ -12,8 +12,9 @@ use tokio::time::sleep;
 use tonic_health::ServingStatus;
 
 use crate::cluster::{Gauges, Presence};
-use crate::listen::{Port, Server};
-use crate::refusal::Refusal;
+use crate::listen::Server;
+use watershed_protocols::{Port, refusal_json, set_health, status};
+use watershed_service::Refusal;
 
 /// Requests are held for this time before they are refused: most starts are over by then.
 const HOLD: Duration = Duration::from_millis(500);
@@ -69,17 +70,17 @@ fn http(presence: Presence, gauges: Arc<Gauges>, metrics: Option<PrometheusHandl
         .route("/healthz", ready)
         .route("/metrics", metrics)
         .fallback(|| async move {
-            crate::http::refusal_json(&Refusal::Unavailable(presence.waiting_for()))
+            refusal_json(&Refusal::Unavailable(presence.waiting_for()))
         })
 }
 
 async fn grpc(presence: Presence) -> Router {
     let (health, service) = tonic_health::server::health_reporter();
-    crate::grpc::set_health(&health, ServingStatus::NotServing).await;
+    set_health(&health, ServingStatus::NotServing).await;
     tonic::service::Routes::new(service)
         .into_axum_router()
         .fallback(|| async move {
-            tonic::Status::from(Refusal::Unavailable(presence.waiting_for()))
+            status(Refusal::Unavailable(presence.waiting_for()))
                 .into_http::<axum::body::Body>()
         })
 }

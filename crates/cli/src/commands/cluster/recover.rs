@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use watershed_node::Recovery;
+use watershed_backup::Recovery;
 
 use crate::commands::settings;
 use crate::out::{self, Failure};
@@ -31,7 +31,7 @@ pub(super) struct Flags {
 }
 
 pub(super) async fn run(mut flags: Flags) -> Result<(), Failure> {
-    let mut config = flags.settings.load()?;
+    let mut config = flags.settings.load_storage()?;
     if !flags.from.is_empty() {
         config.data_dir = flags.from.remove(0);
     }

@@ -1,0 +1,151 @@
+//! Turns a credential into a caller.
+
+use std::net::IpAddr;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio_util::task::AbortOnDropHandle;
+use watershed_actors::Node;
+use watershed_cluster::Key;
+
+use crate::audit::Audit;
+use crate::caller::Caller;
+use crate::denial::Denial;
+use crate::keyring::Keyring;
+use crate::marker::Marker;
+use crate::refusal::Refusal;
+use crate::settings::AuthSettings;
+use crate::{now_ms, rights, token};
+
+const MARK_AGAIN: Duration = Duration::from_secs(60);
+
+/// The part of a request or a handshake that identifies its client.
+#[derive(Clone, Copy)]
+pub struct Credential<'a> {
+    /// The text of an API key.
+    pub key: Option<&'a str>,
+    /// The origin of the page, empty if unknown. `None` where public keys are not valid.
+    pub origin: Option<&'a str>,
+    /// The client's address, for audit events.
+    pub client: Option<IpAddr>,
+    /// The route or protocol, for audit events.
+    pub endpoint: &'static str,
+}
+
+/// The access control of a node. Cheap to clone; its tasks end with the last clone.
+#[derive(Clone)]
+pub struct Auth {
+    keyring: Arc<Keyring>,
+    audit: Arc<Audit>,
+    _tasks: Arc<AbortOnDropHandle<()>>,
+}
+
+impl Auth {
+    /// The node must have read the control log.
+    pub fn start(settings: AuthSettings, node: &Node) -> Self {
+        let marker = settings.marker.clone();
+        let keyring = Arc::new(Keyring::new(settings, node.key_log()));
+        let audit = Arc::new(Audit::new(node.clone()));
+        let tasks = tokio::spawn({
+            let (keyring, audit, node) = (Arc::clone(&keyring), Arc::clone(&audit), node.clone());
+            async move {
+                tokio::join!(
+                    keyring.confirm_on_demand(),
+                    keyring.report_usage(&node),
+                    audit.run(),
+                    mark_first_key(&keyring, marker),
+                );
+            }
+        });
+        let auth = Self {
+            keyring,
+            audit,
+            _tasks: Arc::new(AbortOnDropHandle::new(tasks)),
+        };
+        if let Some(warning) = auth.warning() {
+            tracing::warn!("{warning}");
+        }
+        auth
+    }
+
+    /// Identifies the client of a request or a connection. Its operations check its rights.
+    pub async fn authenticate(&self, credential: Credential<'_>) -> Result<Caller, Refusal> {
+        let mut caller = Caller {
+            keyring: Arc::clone(&self.keyring),
+            audit: Arc::clone(&self.audit),
+            key: None,
+            client: credential.client,
+            endpoint: credential.endpoint,
+            wrong_origin: None,
+            tenant: None,
+            usage: OnceLock::new(),
+            event: Mutex::default(),
+        };
+        caller.key = match self.identify(credential.key).await {
+            Err(Refusal::Denied(denial)) => return Err(caller.deny(denial)),
+            identified => identified?,
+        };
+        let Some(key) = &caller.key else {
+            return Ok(caller);
+        };
+        rights::check_valid(&key.record, now_ms()).map_err(|denial| caller.deny(denial))?;
+        if !key.record.origins.is_empty() {
+            caller.wrong_origin = match credential.origin {
+                Some(origin) => rights::check_origin(&key.record, origin).err(),
+                None => Some(Denial::PublicKey),
+            };
+        }
+        Ok(caller)
+    }
+
+    /// Returns the caller's key, or `None` when the node is open.
+    async fn identify(&self, text: Option<&str>) -> Result<Option<Arc<Key>>, Refusal> {
+        let keyring = &self.keyring;
+        if keyring.settings.is_off() {
+            return Ok(None);
+        }
+        // It may be the cluster's first key. Ignoring it would select the wrong tenant.
+        if keyring.is_open() && text.and_then(token::id_of).is_some() {
+            keyring.confirm().await?;
+        }
+        if keyring.is_open() {
+            return Ok(None);
+        }
+        let text = text.ok_or(Denial::MissingKey)?;
+        keyring.identify(text).await.map(Some)
+    }
+
+    /// Whether requests need no key.
+    #[must_use]
+    pub fn is_open(&self) -> bool {
+        self.keyring.is_open()
+    }
+
+    /// A message for the operator while the node is open to the network or closed to all clients.
+    #[must_use]
+    pub fn warning(&self) -> Option<String> {
+        self.keyring.settings.warning(self.keyring.has_keys())
+    }
+
+    /// Stores the audit events that are still in memory.
+    pub async fn stop(&self) {
+        self.audit.close_window();
+        self.audit.stored().await;
+    }
+}
+
+/// Records outside the control log that the cluster has a key.
+async fn mark_first_key(keyring: &Keyring, marker: Marker) {
+    let required = metrics::gauge!("watershed_auth_required");
+    required.set(u8::from(!keyring.is_open()));
+    let mut view = keyring.log.watch();
+    if view.wait_for(|view| !view.keys.is_empty()).await.is_err() {
+        return;
+    }
+    required.set(u8::from(!keyring.is_open()));
+    while let Err(error) = marker.write() {
+        tracing::warn!("cannot record that API keys exist: {error:#}");
+        tokio::time::sleep(MARK_AGAIN).await;
+    }
+}

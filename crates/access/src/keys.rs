@@ -1,0 +1,319 @@
+//! The management of keys. A caller sees and manages only keys whose tenants are all its own.
+
+use std::sync::Arc;
+
+use watershed_cluster::{KEYS_MAX, Key, Keys};
+use watershed_schema::TenantId;
+use watershed_schema::proto::key_change::Change;
+use watershed_schema::proto::{
+    AddKey, ApiKey, CreateKeyRequest, CreatedKey, KeyChange, ListKeysResponse,
+    RevokeKeyRequest, RotateKeyRequest, StoredKey,
+};
+
+use crate::caller::Caller;
+use crate::rights::Access;
+use crate::grant::Grantor;
+use crate::rights::{self, ADMIN, ALL, AUDIT_TENANT, INGEST, QUERY};
+use crate::{now_ms, token};
+use crate::refusal::Refusal;
+
+const NAME_BYTES_MAX: usize = 128;
+/// Of the scopes, the tenants or the origins of one key, with one byte between entries.
+const LIST_BYTES_MAX: usize = 4_096;
+const DURATION_MS_MAX: i64 = 100 * 366 * 24 * 3_600_000;
+/// See `AddKey::capacity`. A lone tenant gets half of it.
+const CAPACITY: u32 = 20_000;
+/// For admins of `*`, who can thus rotate the keys of a tenant that is at its limit.
+const CLUSTER_ADMIN_CAPACITY: u32 = 21_000;
+const _: () = assert!(CAPACITY as usize == 2 * KEYS_MAX);
+
+impl Caller {
+    /// Creates a key within the caller's own tenants and limits.
+    pub async fn create_key(&self, request: CreateKeyRequest) -> Result<CreatedKey, Refusal> {
+        self.require(Access::KeyAdmin)?;
+        let mut record = validate(request, now_ms())?;
+        if !self.may_manage(&record) {
+            return Err(Refusal::Forbidden(
+                "tenants: an API key can create keys only for its own tenants".to_owned(),
+            ));
+        }
+        let grantor = self.grantor();
+        let inherited = grantor.fill_limits(&mut record);
+        grantor.check(&record)?;
+        let mut created = self.add(record, AddKey::default()).await?;
+        created.warnings.extend(inherited);
+        Ok(created)
+    }
+
+    /// The keys that the caller may manage, oldest first.
+    pub async fn list_keys(&self) -> Result<ListKeysResponse, Refusal> {
+        self.require(Access::KeyAdmin)?;
+        let all = self.read().await?;
+        let visible = all.iter().filter(|key| self.may_manage(&key.record));
+        let mut keys: Vec<_> = visible.map(|key| self.keyring.describe(key)).collect();
+        keys.sort_by_key(|key| key.created_at_ms);
+        Ok(ListKeysResponse { keys })
+    }
+
+    /// Revokes a key.
+    pub async fn revoke_key(&self, request: RevokeKeyRequest) -> Result<ApiKey, Refusal> {
+        self.require(Access::KeyAdmin)?;
+        let key = self.find(&request.id).await?;
+        self.audit_key(&key.record);
+        let keys = self.change(Change::Revoke(key.record.id.clone())).await?;
+        let revoked = keys.get(&key.record.id).unwrap_or(&key);
+        Ok(self.keyring.describe(revoked))
+    }
+
+    /// Replaces a key by a new one with the same rights.
+    pub async fn rotate_key(&self, request: RotateKeyRequest) -> Result<CreatedKey, Refusal> {
+        self.require(Access::KeyAdmin)?;
+        let overlap_ms = duration("overlap_ms", request.overlap_ms)?;
+        let old = self.find(&request.id).await?.record.clone();
+        self.audit_detail("replaces", old.id.as_str());
+        check_rotatable(&old)?;
+        let grantor = self.grantor();
+        grantor.check(&old)?;
+        let now = now_ms();
+        let add = AddKey {
+            replaces: old.id.clone(),
+            overlap_until_ms: now + overlap_ms,
+            ..AddKey::default()
+        };
+        let mut record = ApiKey {
+            created_at_ms: now,
+            expires_at_ms: match old.expires_at_ms {
+                0 => 0,
+                at_ms => now + (at_ms - old.created_at_ms),
+            },
+            last_used_at_ms: 0,
+            ..old
+        };
+        let shortened = grantor.limit_expiry(&mut record);
+        let mut created = self.add(record, add).await?;
+        created.warnings.extend(shortened);
+        Ok(created)
+    }
+
+    fn grantor(&self) -> Grantor<'_> {
+        Grantor::new(self.key.as_deref(), &self.keyring.settings)
+    }
+
+    fn may_manage(&self, record: &ApiKey) -> bool {
+        let covers = |own: &Arc<Key>| {
+            let mut tenants = record.tenants.iter();
+            tenants.all(|tenant| rights::has_tenant(&own.record, tenant))
+        };
+        self.key.as_ref().is_none_or(covers)
+    }
+
+    fn audit_key(&self, record: &ApiKey) {
+        self.audit_detail("key_id", record.id.as_str());
+        self.audit_detail("name", record.name.as_str());
+        self.audit_detail("scopes", record.scopes.clone());
+        self.audit_detail("tenants", record.tenants.clone());
+    }
+
+    async fn read(&self) -> Result<Keys, Refusal> {
+        self.keyring.confirm().await?;
+        Ok(self.keyring.log.watch().borrow().keys.clone())
+    }
+
+    async fn change(&self, change: Change) -> Result<Keys, Refusal> {
+        let change = KeyChange {
+            at_ms: now_ms(),
+            change: Some(change),
+        };
+        self.keyring.log.change(change).await.map_err(|error| {
+            Refusal::Unavailable(format!(
+                "control group: {error}; the change may still take effect"
+            ))
+        })
+    }
+
+    /// Also takes a whole key, which is what the finder of a leaked one has.
+    async fn find(&self, id: &str) -> Result<Arc<Key>, Refusal> {
+        let id = token::id_of(id).unwrap_or(id);
+        if id.len() != token::ID_CHARS {
+            let (has, needs) = (id.len(), token::ID_CHARS);
+            return Err(invalid(format!("id: has {has} characters, a key id has {needs}")));
+        }
+        let key = self.read().await?.get(id).cloned();
+        key.filter(|key| self.may_manage(&key.record))
+            .ok_or_else(|| Refusal::NotFound(format!("id: there is no key {id:?}")))
+    }
+
+    async fn add(&self, mut record: ApiKey, mut add: AddKey) -> Result<CreatedKey, Refusal> {
+        let new = token::generate(!record.origins.is_empty());
+        let caller = self.key.as_ref().map(|key| &key.record);
+        record.id = new.id;
+        record.created_by = caller.map(|key| key.id.clone()).unwrap_or_default();
+        add.capacity = match caller {
+            _ if self.keyring.log.watch().borrow().revision() == 0 => 0,
+            Some(key) if !rights::has_tenant(key, ALL) => CAPACITY,
+            _ => CLUSTER_ADMIN_CAPACITY,
+        };
+        self.audit_key(&record);
+        add.key = Some(StoredKey {
+            record: Some(record.clone()),
+            sha256: token::hash(&new.text).as_ref().to_vec().into(),
+        });
+        let (replaces, was_open) = (add.replaces.clone(), self.keyring.is_open());
+        let capacity = add.capacity;
+        let keys = self.change(Change::Add(add)).await?;
+        if keys.get(&record.id).is_none() {
+            if let Some(old) = keys.get(&replaces) {
+                check_rotatable(&old.record)?;
+            }
+            return Err(Refusal::Precondition(match capacity {
+                0 => format!(
+                    "the cluster has reached its limit of {KEYS_MAX} valid keys; revoke one, or upgrade all nodes"
+                ),
+                _ => format!(
+                    "tenants: {} has reached its limit of valid keys, which is {} minus half of the other tenants' keys; revoke one",
+                    record.tenants.join(","),
+                    capacity / 2
+                ),
+            }));
+        }
+        Ok(CreatedKey {
+            key: Some(record),
+            secret: new.text,
+            warnings: self.warnings(&keys, was_open),
+        })
+    }
+
+    fn warnings(&self, keys: &Keys, was_open: bool) -> Vec<String> {
+        if self.keyring.settings.is_off() {
+            return vec!["this node has auth = \"off\" and ignores keys".to_owned()];
+        }
+        if !was_open {
+            return Vec::new();
+        }
+        let mut warnings =
+            vec!["this is the first key: requests without a key are now refused".to_owned()];
+        let is_admin =
+            |key: &Arc<Key>| rights::check_access(&key.record, Access::ClusterAdmin).is_ok();
+        if !keys.iter().any(is_admin) {
+            warnings.push("there is no admin key for all tenants; to get one, restart a node with admin_key_file or WATERSHED_ADMIN_KEY".to_owned());
+        }
+        warnings
+    }
+}
+
+fn check_rotatable(key: &ApiKey) -> Result<(), Refusal> {
+    let state = match key.replaced_by.as_str() {
+        _ if key.revoked_at_ms != 0 => "revoked; create a new key".to_owned(),
+        "" => return Ok(()),
+        successor => format!("already replaced by {successor}; rotate that key"),
+    };
+    Err(Refusal::Precondition(format!(
+        "key {} was {state}",
+        key.id
+    )))
+}
+
+fn invalid(reason: impl AsRef<str>) -> Refusal {
+    Refusal::Invalid(token::redact(reason.as_ref()).into_owned())
+}
+
+fn duration(field: &str, ms: u64) -> Result<i64, Refusal> {
+    let valid = i64::try_from(ms).ok().filter(|ms| *ms <= DURATION_MS_MAX);
+    valid.ok_or_else(|| invalid(format!("{field}: {ms} is more than 100 years")))
+}
+
+/// Normalizes every entry, removes duplicates, and refuses a key that was pasted by mistake.
+fn list(
+    field: &str,
+    entries: &[String],
+    expected: &str,
+    normalize: impl Fn(&str) -> Option<String>,
+) -> Result<Vec<String>, Refusal> {
+    let bytes: usize = entries.iter().map(|entry| entry.len() + 1).sum();
+    if bytes > LIST_BYTES_MAX {
+        return Err(invalid(format!(
+            "{field}: has {bytes} bytes, limit {LIST_BYTES_MAX}"
+        )));
+    }
+    let mut normalized = Vec::new();
+    for entry in entries {
+        let entry = normalize(entry)
+            .filter(|entry| token::redact(entry) == *entry)
+            .ok_or_else(|| invalid(format!("{field}: {entry:?} is not {expected}")))?;
+        if !normalized.contains(&entry) {
+            normalized.push(entry);
+        }
+    }
+    Ok(normalized)
+}
+
+fn check_name(name: &str) -> Result<(), Refusal> {
+    let is_printable = |char: char| char.is_ascii_graphic() || char.escape_debug().len() == 1;
+    if name.len() > NAME_BYTES_MAX {
+        Err(invalid(format!(
+            "name: has {} bytes, limit {NAME_BYTES_MAX}",
+            name.len()
+        )))
+    } else if !name.chars().all(is_printable) || token::redact(name) != name {
+        Err(invalid(format!(
+            "name: {name:?} contains an unprintable character or a key"
+        )))
+    } else {
+        Ok(())
+    }
+}
+
+fn validate(request: CreateKeyRequest, now_ms: i64) -> Result<ApiKey, Refusal> {
+    check_name(&request.name)?;
+    let scopes = list(
+        "scopes",
+        &request.scopes,
+        "ingest, query or admin",
+        |scope| {
+            [INGEST, QUERY, ADMIN]
+                .contains(&scope)
+                .then(|| scope.to_owned())
+        },
+    )?;
+    let tenants = list(
+        "tenants",
+        &request.tenants,
+        "a tenant name or *",
+        |tenant| (tenant == ALL || TenantId::new(tenant).is_ok()).then(|| tenant.to_owned()),
+    )?;
+    let origins = list(
+        "origins",
+        &request.origins,
+        "an origin such as https://shop.example",
+        rights::normalize_origin,
+    )?;
+    let has = |list: &[String], entry: &str| list.iter().any(|own| own == entry);
+    if scopes.is_empty() || tenants.is_empty() {
+        return Err(invalid("scopes, tenants: each needs at least one entry"));
+    }
+    if tenants.len() > 1 && has(&tenants, ALL) {
+        return Err(invalid("tenants: * cannot be combined with names"));
+    }
+    if has(&tenants, AUDIT_TENANT) && !has(&scopes, ADMIN) {
+        return Err(invalid("tenants: _audit needs the scope admin"));
+    }
+    if !origins.is_empty() && (scopes != [INGEST] || tenants.len() > 1 || tenants == [ALL]) {
+        return Err(invalid(
+            "origins: a public key has one tenant and only the scope ingest",
+        ));
+    }
+    Ok(ApiKey {
+        name: request.name,
+        scopes,
+        tenants,
+        origins,
+        events_per_second: request.events_per_second,
+        bytes_per_second: request.bytes_per_second,
+        created_at_ms: now_ms,
+        expires_at_ms: match duration("expires_in_ms", request.expires_in_ms)? {
+            0 => 0,
+            lifetime_ms => now_ms + lifetime_ms,
+        },
+        ..ApiKey::default()
+    })
+}

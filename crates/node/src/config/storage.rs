@@ -1,0 +1,38 @@
+//! The settings of the data folder and its lake.
+
+use watershed_storage::{LakeSettings, Settings};
+
+use super::{Config, ConfigError, range};
+
+impl Config {
+    /// The settings for opening, checking, backing up and restoring the data folder.
+    ///
+    /// # Errors
+    /// [`ConfigError`] names the setting.
+    pub fn storage(&self) -> Result<Settings, ConfigError> {
+        let Ok(umask @ 0..=0o077) = u32::from_str_radix(&self.umask, 8) else {
+            let reason = format!("{:?} is not an octal number from 000 to 077", self.umask);
+            return range("umask", &reason);
+        };
+        Ok(Settings {
+            data_dir: self.data_dir.clone(),
+            disk_reserve_bytes: self.disk_reserve.0 as u64,
+            umask,
+            shards: self.shards,
+            adopt_lake: self.adopt_lake,
+            is_single: self.join.is_empty(),
+            advertise_addr: self.advertise_addr.clone(),
+            zone: self.zone.clone(),
+            lake: LakeSettings {
+                catalog: self.lake.catalog()?,
+                dir: self.lake.dir.clone(),
+                buckets: self.lake.buckets()?,
+                partitioning: self.lake.partitioning()?,
+                encodings: self.lake.encodings,
+                own_tables: self.lake.own_tables()?,
+                cache_bytes: self.lake.cache.0,
+                disk_cache_bytes: self.lake.disk_cache.0,
+            },
+        })
+    }
+}

@@ -1,0 +1,46 @@
+//! The gRPC API: OTLP, `watershed.v1`, health, reflection.
+
+mod analytics;
+mod call;
+mod cluster;
+mod discovery;
+mod follow;
+mod keys;
+mod lake;
+mod live;
+mod lookup;
+mod otlp;
+mod publish;
+mod query;
+pub mod raw;
+mod subscribe;
+
+use tonic::service::Routes;
+use watershed_client::services::analytics_service_server::AnalyticsServiceServer;
+use watershed_client::services::backup_service_server::BackupServiceServer;
+use watershed_client::services::cluster_service_server::ClusterServiceServer;
+use watershed_client::services::key_service_server::KeyServiceServer;
+use watershed_client::services::lake_service_server::LakeServiceServer;
+use watershed_client::services::query_service_server::QueryServiceServer;
+use watershed_schema::limits::MESSAGE_BYTES_MAX;
+use watershed_service::Service;
+
+use call::Api;
+pub use discovery::set_health;
+
+/// Returns all services except health. Each method needs an entry in `guard/endpoints.rs`.
+pub(crate) fn routes(service: &Service) -> anyhow::Result<Routes> {
+    let raw = otlp::routes(service)
+        .merge(publish::routes(service))
+        .merge(subscribe::routes(service))
+        .merge(follow::routes(service))
+        .merge(lookup::routes(service));
+    let api = || Api(service.clone());
+    Ok(discovery::with_reflection(Routes::from(raw))?
+        .add_service(AnalyticsServiceServer::new(api()))
+        .add_service(BackupServiceServer::new(api()).max_decoding_message_size(MESSAGE_BYTES_MAX))
+        .add_service(ClusterServiceServer::new(api()))
+        .add_service(KeyServiceServer::new(api()))
+        .add_service(LakeServiceServer::new(api()))
+        .add_service(QueryServiceServer::new(api()).max_encoding_message_size(MESSAGE_BYTES_MAX)))
+}

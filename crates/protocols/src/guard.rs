@@ -1,0 +1,215 @@
+//! Access control for HTTP and gRPC: one middleware in front of both routers.
+//!
+//! It looks a request up in the table of [`endpoints`], authenticates it, refuses it before its body
+//! is read if the caller lacks the right, and gives the handler an `Arc<Caller>` in the request's
+//! extensions. Handlers never see a key. A route without a table entry is not served in any mode.
+
+mod body;
+mod credential;
+mod endpoints;
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use axum::Router;
+use axum::body::Body;
+use axum::extract::{ConnectInfo, Request, State};
+use axum::middleware::Next;
+use axum::response::{IntoResponse as _, Response};
+use http::header::{
+    ACCESS_CONTROL_ALLOW_CREDENTIALS, ACCESS_CONTROL_ALLOW_ORIGIN, CONTENT_LENGTH, CONTENT_TYPE,
+    ORIGIN, RETRY_AFTER, SEC_WEBSOCKET_PROTOCOL, VARY, WWW_AUTHENTICATE,
+};
+use http::request::Parts;
+use http::{HeaderMap, HeaderValue, Method, StatusCode};
+use prost::Message as _;
+use serde_json::json;
+use tonic::{Code, Status};
+use watershed_access::{Access, Auth, Caller, Credential, Refusal, redact};
+use watershed_schema::TenantId;
+use watershed_sources::registry::{self, Protocol};
+
+use crate::port::Port;
+use crate::{codes, headers};
+use endpoints::Endpoint;
+
+struct Guard {
+    port: Port,
+    auth: Auth,
+    metrics_public: bool,
+}
+
+/// Puts every route of a port behind the middleware.
+pub(crate) fn protect(router: Router, port: Port, auth: &Auth, metrics_public: bool) -> Router {
+    let guard = Arc::new(Guard {
+        port,
+        auth: auth.clone(),
+        metrics_public,
+    });
+    router.route_layer(axum::middleware::from_fn_with_state(guard, handle))
+}
+
+async fn handle(
+    State(guard): State<Arc<Guard>>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let entries = endpoints::find(guard.port, request.uri().path());
+    match entries.iter().find(|entry| entry.takes(request.method())) {
+        Some(endpoint) if guard.is_public(endpoint) => next.run(request).await,
+        Some(endpoint) => guard.serve(endpoint, request, next).await,
+        None if guard.port == Port::Grpc => Status::unimplemented("unknown method").into_http(),
+        None if entries.is_empty() => StatusCode::NOT_FOUND.into_response(),
+        // A CORS preflight has no key. Only headers pass, in both directions.
+        None if request.method() == Method::OPTIONS => {
+            let mut response = next.run(request.map(|_| Body::empty())).await;
+            response.headers_mut().remove(CONTENT_LENGTH);
+            response.map(|_| Body::empty())
+        }
+        None => {
+            let methods: Vec<_> = entries.iter().map(|entry| entry.method).collect();
+            let allow = [(http::header::ALLOW, methods.join(", "))];
+            (StatusCode::METHOD_NOT_ALLOWED, allow).into_response()
+        }
+    }
+}
+
+impl Guard {
+    fn is_public(&self, endpoint: &Endpoint) -> bool {
+        endpoint.access == Access::Public
+            || endpoint.access == Access::Metrics && self.metrics_public
+    }
+
+    async fn serve(&self, endpoint: &Endpoint, request: Request, next: Next) -> Response {
+        let (mut parts, mut body) = request.into_parts();
+        let authenticated = self.authenticate(endpoint, &mut parts, &mut body).await;
+        let caller = match authenticated.and_then(|caller| authorize(caller, endpoint, &parts)) {
+            Ok(caller) => Arc::new(caller),
+            Err(refusal) => return self.deny(refusal, &parts.headers),
+        };
+        let has_subprotocol = credential::in_subprotocol(&parts.headers).is_some();
+        credential::remove(&mut parts.headers);
+        parts.extensions.insert(Arc::clone(&caller));
+        let audited = (endpoint.audit).map(|name| caller.audited(name, endpoint.access));
+        let mut response = next.run(Request::from_parts(parts, body)).await;
+        if let Some(call) = audited {
+            call.finish(failure(&response)).await;
+        }
+        if has_subprotocol {
+            let selected = HeaderValue::from_static(credential::SUBPROTOCOL);
+            response
+                .headers_mut()
+                .insert(SEC_WEBSOCKET_PROTOCOL, selected);
+        }
+        body::watch(response, self.port, Arc::clone(&caller))
+    }
+
+    async fn authenticate(
+        &self,
+        endpoint: &Endpoint,
+        parts: &mut Parts,
+        body: &mut Body,
+    ) -> Result<Caller, Refusal> {
+        let source = registry::by_path(endpoint.path);
+        let protocol = source.map(|(source, _)| source.protocol);
+        let takes_key_in_body = matches!(protocol, Some(Protocol::Segment | Protocol::Browser));
+        let mut key = credential::in_headers(&parts.headers).or_else(|| {
+            credential::parameter(parts, "key").find(|_| endpoint.access == Access::Ingest)
+        });
+        if let Some((_, source)) = source
+            && key.is_none()
+            && takes_key_in_body
+            && !self.auth.is_open()
+        {
+            let in_body = Box::pin(credential::in_body(parts, body, source.bytes_max)).await?;
+            key = in_body.map(Into::into);
+        }
+        let origin = parts.headers.get(ORIGIN).and_then(|value| value.to_str().ok());
+        let peer = parts.extensions.get::<ConnectInfo<SocketAddr>>();
+        let credential = Credential {
+            key: key.as_deref(),
+            origin: (takes_key_in_body || protocol == Some(Protocol::Otlp))
+                .then(|| origin.unwrap_or_default()),
+            client: peer.map(|peer| peer.0.ip().to_canonical()),
+            endpoint: endpoint.path,
+        };
+        self.auth.authenticate(credential).await
+    }
+
+    fn deny(&self, refusal: Refusal, request: &HeaderMap) -> Response {
+        let undecided = match refusal {
+            Refusal::Denied(_) => None,
+            Refusal::Unavailable(_) => Some("unavailable"),
+            _ => Some("unreadable_request"),
+        };
+        if let Some(reason) = undecided {
+            metrics::counter!("watershed_auth_denied_total", "reason" => reason).increment(1);
+        }
+        match self.port {
+            Port::Grpc => codes::status(refusal).into_http(),
+            Port::Http => http_denial(&refusal, request),
+        }
+    }
+}
+
+/// Checks the scope, and every tenant that the request names.
+fn authorize(mut caller: Caller, endpoint: &Endpoint, parts: &Parts) -> Result<Caller, Refusal> {
+    caller.require(endpoint.access)?;
+    if let Some(named) = headers::tenant(&parts.headers) {
+        caller.select_tenant(named)?;
+    }
+    // A page can give neither a WebSocket nor an `EventSource` a header.
+    if caller.has_key() || endpoint.path == "/v1/stream" {
+        for name in credential::parameter(parts, "tenant") {
+            let named = TenantId::new(&name);
+            caller.select_tenant(named.map_err(|error| Refusal::Invalid(format!("tenant: {error}"))))?;
+        }
+    }
+    if matches!(endpoint.access, Access::Ingest | Access::Query | Access::Admin)
+        && let Err(denied @ Refusal::Denied(_)) = caller.tenant_for(endpoint.access)
+    {
+        return Err(denied);
+    }
+    Ok(caller)
+}
+
+fn failure(response: &Response) -> Option<String> {
+    match Status::from_header_map(response.headers()) {
+        Some(status) if status.code() != Code::Ok => Some(status.message().to_owned()),
+        _ => (!response.status().is_success()).then(|| response.status().to_string()),
+    }
+}
+
+/// A `google.rpc.Status` in the encoding of the request, as OTLP requires.
+fn http_denial(refusal: &Refusal, request: &HeaderMap) -> Response {
+    const PROTOBUF: &str = "application/x-protobuf";
+    let status = codes::http(refusal);
+    let (code, message) = (codes::grpc(refusal) as i32, redact(&refusal.to_string()).into_owned());
+    let kind = request.get(CONTENT_TYPE).and_then(|kind| kind.to_str().ok());
+    let mut response = if kind.is_some_and(|kind| kind.to_lowercase().starts_with(PROTOBUF)) {
+        let body = tonic_types::Status {
+            code,
+            message,
+            details: Vec::new(),
+        };
+        (status, [(CONTENT_TYPE, PROTOBUF)], body.encode_to_vec()).into_response()
+    } else {
+        let body = json!({ "code": code, "message": message });
+        (status, axum::Json(body)).into_response()
+    };
+    let headers = response.headers_mut();
+    if status == StatusCode::UNAUTHORIZED {
+        headers.insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
+    }
+    if let Some(wait) = refusal.retry_after() {
+        headers.insert(RETRY_AFTER, wait.as_secs().max(1).into());
+    }
+    // A page that cannot read the status sees a network error and retries indefinitely.
+    if let Some(origin) = request.get(ORIGIN) {
+        headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin.clone());
+        let allowed = HeaderValue::from_static("true");
+        headers.insert(ACCESS_CONTROL_ALLOW_CREDENTIALS, allowed);
+        headers.insert(VARY, ORIGIN.into());
+    }
+    response
+}

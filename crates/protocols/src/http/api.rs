@@ -1,0 +1,51 @@
+//! JSON endpoints for traces, sessions, fields, facets and the state of the cluster (`docs/http-api.md`).
+
+mod events;
+mod fields;
+mod status;
+
+use axum::Router;
+use axum::extract::Request;
+use axum::response::{IntoResponse, Response};
+use axum::routing::{get, post};
+use serde::de::DeserializeOwned;
+use watershed_service::Refusal;
+
+use super::{Context, answer};
+use crate::inbound;
+
+const BODY_BYTES_MAX: usize = 1 << 20;
+
+pub(super) fn routes() -> Router<Context> {
+    Router::new()
+        .route("/v1/traces/{id}", get(events::trace))
+        .route("/v1/sessions/{id}", get(events::session))
+        .route("/v1/fields", get(fields::fields))
+        .route("/v1/facets", post(fields::facets))
+        .route("/v1/status", get(status::status))
+        .route("/v1/cluster", get(status::cluster))
+        .route("/v1/lake", get(status::lake))
+        .route("/v1/dead-letters", get(status::dead_letters))
+        .route("/v1/dead-letters/replay", post(status::replay))
+}
+
+/// An error that is sent as the JSON of a `google.rpc.Status`.
+struct ApiError(Refusal);
+
+impl<E: Into<Refusal>> From<E> for ApiError {
+    fn from(error: E) -> Self {
+        Self(error.into())
+    }
+}
+
+impl IntoResponse for ApiError {
+    fn into_response(self) -> Response {
+        answer::refusal_json(&self.0)
+    }
+}
+
+async fn json_body<T: DeserializeOwned>(request: Request) -> Result<T, Refusal> {
+    let (parts, content) = request.into_parts();
+    let content = inbound::plain(&parts, content, BODY_BYTES_MAX).await?;
+    serde_json::from_slice(&content).map_err(|error| Refusal::Invalid(format!("body: {error}")))
+}

@@ -1,0 +1,48 @@
+//! The columns and functions that queries can use, and the frequent values of fields.
+
+use axum::Json;
+use axum::extract::{Query, Request, State};
+use serde_json::{Value, json};
+use watershed_service::{FacetsResponse, PathsRequest};
+use watershed_schema::{Column, Kind};
+
+use super::{ApiError, json_body};
+use crate::http::{Authenticated, Context};
+
+pub(super) async fn fields(
+    State(context): State<Context>,
+    Query(range): Query<PathsRequest>,
+    caller: Authenticated,
+) -> Result<Json<Value>, ApiError> {
+    let columns: Vec<Value> = Column::ALL
+        .iter()
+        .map(|column| column.spec())
+        .map(|spec| json!({ "name": spec.name, "type": type_name(spec.kind), "description": spec.doc }))
+        .collect();
+    let mut fields = json!({ "columns": columns, "functions": watershed_service::function_names() });
+    if range != PathsRequest::default() {
+        fields["paths"] = json!(context.service.paths(&caller, range).await?);
+    }
+    Ok(Json(fields))
+}
+
+fn type_name(kind: Kind) -> &'static str {
+    match kind {
+        Kind::Text => "text",
+        Kind::Json | Kind::Payload => "json",
+        Kind::Int | Kind::Int32 => "integer",
+        Kind::Float => "double",
+        Kind::Bool => "boolean",
+        Kind::Bytes => "bytes",
+        Kind::Time => "timestamp",
+    }
+}
+
+pub(super) async fn facets(
+    State(context): State<Context>,
+    caller: Authenticated,
+    request: Request,
+) -> Result<Json<FacetsResponse>, ApiError> {
+    let request = json_body(request).await?;
+    Ok(Json(context.service.facets(&caller, &request).await?))
+}

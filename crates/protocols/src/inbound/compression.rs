@@ -1,0 +1,101 @@
+//! Decompression in steps, each of which is reserved first and lets other tasks run.
+
+use std::io::Read;
+
+use bytes::Bytes;
+use flate2::bufread::{MultiGzDecoder, ZlibDecoder};
+use http::HeaderValue;
+use watershed_memory::Purpose;
+
+use super::buffer::Buffer;
+use super::receiver::BodyLimits;
+use watershed_service::Refusal;
+
+const STEP_BYTES_MIN: usize = 4 << 10;
+const STEP_BYTES_MAX: usize = 512 << 10;
+
+/// A value of `content-encoding` or `grpc-encoding`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Compression {
+    Identity,
+    Gzip,
+    Deflate,
+    Zstd,
+}
+
+impl Compression {
+    /// Parses the value of the header `name`, in any letter case.
+    pub(crate) fn of(name: &str, value: Option<&HeaderValue>) -> Result<Self, Refusal> {
+        let text = String::from_utf8_lossy(value.map_or(&[], HeaderValue::as_bytes));
+        match text.to_ascii_lowercase().as_str() {
+            "" | "identity" => Ok(Self::Identity),
+            "gzip" | "x-gzip" => Ok(Self::Gzip),
+            "deflate" => Ok(Self::Deflate),
+            "zstd" => Ok(Self::Zstd),
+            _ => Err(Refusal::Invalid(format!(
+                "header {name}: `{text:.64}` is not one of gzip, zstd, identity, deflate"
+            ))),
+        }
+    }
+
+    fn as_str(self) -> &'static str {
+        match self {
+            Self::Identity => "identity",
+            Self::Gzip => "gzip",
+            Self::Deflate => "deflate",
+            Self::Zstd => "zstd",
+        }
+    }
+
+    /// Decompresses `body` to at most `bytes_max` bytes.
+    pub(crate) async fn decompress(
+        self,
+        body: Bytes,
+        bytes_max: usize,
+        limits: &BodyLimits,
+    ) -> Result<Bytes, Refusal> {
+        let invalid = |error| {
+            Refusal::Invalid(format!(
+                "body: {}: {error}; check that the encoding header matches the body",
+                self.as_str()
+            ))
+        };
+        let mut decoder: Box<dyn Read + Send> = match self {
+            Self::Identity => return Ok(body),
+            Self::Gzip => Box::new(MultiGzDecoder::new(&*body)),
+            Self::Deflate => Box::new(ZlibDecoder::new(&*body)),
+            Self::Zstd => Box::new(zstd::Decoder::with_buffer(&*body).map_err(invalid)?),
+        };
+        let mut plain = Buffer::new(&limits.memory, bytes_max + 1);
+        // The window of zstd can be as large as its output.
+        let mut window = limits.memory.empty(Purpose::Ingest);
+        loop {
+            let step = (body.len() * 8).max(plain.data.len());
+            let step = step
+                .clamp(STEP_BYTES_MIN, STEP_BYTES_MAX)
+                .min(bytes_max + 1 - plain.data.len());
+            plain.reserve(step).await?;
+            if self == Self::Zstd {
+                window.grow(step).await?;
+            }
+            let read = decoder
+                .by_ref()
+                .take(step as u64)
+                .read_to_end(&mut plain.data);
+            if read.map_err(invalid)? < step {
+                return Ok(plain.freeze());
+            }
+            if plain.data.len() > bytes_max {
+                let size = format!(
+                    "{} bytes of {} that expand beyond the limit",
+                    body.len(),
+                    self.as_str()
+                );
+                return Err(limits.too_large(&size, bytes_max));
+            }
+            if step == STEP_BYTES_MAX {
+                tokio::task::yield_now().await;
+            }
+        }
+    }
+}

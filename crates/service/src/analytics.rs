@@ -1,0 +1,96 @@
+//! Analytics, facets and lookups. Cancelling also ends the work on the nodes that are read from.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::stream::{self, BoxStream, StreamExt as _};
+use tokio::time::{Instant, MissedTickBehavior, interval_at};
+use watershed_access::{Caller, Refusal};
+use watershed_actors::now_us;
+use watershed_query::{
+    Engine, FacetsRequest, FacetsResponse, Lookup, PathsRequest, Progress, QueryError,
+};
+pub use watershed_schema::proto::analytics_request::Question;
+pub use watershed_schema::proto::analytics_response::Said as Reply;
+use watershed_schema::{TenantId, proto};
+
+use crate::Service;
+use crate::failure::Failures;
+
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
+
+impl Service {
+    /// Runs an analytics request. The reply is of the same kind.
+    pub async fn analyze(&self, caller: &Caller, request: &Question) -> Result<Reply, Refusal> {
+        let tenant = self.reader(caller).await?;
+        let reply = run(&self.parts.engine, &tenant, request).await;
+        reply.map_err(|error| Failures::of(caller).query(&error))
+    }
+
+    /// Like [`Service::analyze`], with progress reports before the result.
+    pub async fn analyze_with_progress(
+        &self,
+        caller: &Caller,
+        request: Question,
+    ) -> Result<BoxStream<'static, Result<Reply, Refusal>>, Refusal> {
+        let (tenant, failures) = (self.reader(caller).await?, Failures::of(caller));
+        let (progress, began) = (Progress::default(), Instant::now());
+        let engine = self.parts.engine.watched(progress.clone());
+        let result = Box::pin(async move { run(&engine, &tenant, &request).await });
+        let mut ticks = interval_at(began + PROGRESS_INTERVAL, PROGRESS_INTERVAL);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let replies = stream::unfold(Some((result, ticks, progress)), move |state| async move {
+            let (mut result, mut ticks, progress) = state?;
+            tokio::select! {
+                biased;
+                last = &mut result => return Some((last.map_err(|error| failures.query(&error)), None)),
+                _ = ticks.tick() => {}
+            }
+            let report = proto::Progress {
+                elapsed_ms: u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX),
+                ..progress.so_far()
+            };
+            Some((Ok(Reply::Progress(report)), Some((result, ticks, progress))))
+        });
+        Ok(replies.boxed())
+    }
+
+    /// The frequent values of fields.
+    pub async fn facets(
+        &self,
+        caller: &Caller,
+        request: &FacetsRequest,
+    ) -> Result<FacetsResponse, Refusal> {
+        let tenant = self.reader(caller).await?;
+        let facets = self.parts.engine.facets(&tenant, request).await;
+        facets.map_err(|error| Failures::of(caller).query(&error))
+    }
+
+    /// The paths that occur in the JSON columns of a time range.
+    pub async fn paths(
+        &self,
+        caller: &Caller,
+        range: PathsRequest,
+    ) -> Result<impl serde::Serialize + use<>, Refusal> {
+        let tenant = self.reader(caller).await?;
+        let paths = self.parts.engine.paths(tenant, range).await;
+        paths.map_err(|error| Failures::of(caller).query(&error))
+    }
+
+    /// All events of a trace or a session, as an encoded `GetTraceResponse`.
+    pub async fn lookup(&self, caller: &Caller, kind: Lookup, id: &str) -> Result<Bytes, Refusal> {
+        let tenant = self.reader(caller).await?;
+        let events = self.parts.engine.lookup(&tenant, kind, id).await;
+        events.map_err(|error| Failures::of(caller).query(&error))
+    }
+}
+
+async fn run(engine: &Engine, tenant: &TenantId, request: &Question) -> Result<Reply, QueryError> {
+    let now_us = now_us();
+    Ok(match request {
+        Question::Track(track) => Reply::Track(Box::pin(engine.track(tenant, track, now_us)).await?),
+        Question::Funnel(funnel) => Reply::Funnel(Box::pin(engine.funnel(tenant, funnel, now_us)).await?),
+        Question::Cohort(cohort) => Reply::Cohort(Box::pin(engine.cohort(tenant, cohort, now_us)).await?),
+        Question::Ratio(ratio) => Reply::Ratio(Box::pin(engine.ratio(tenant, ratio, now_us)).await?),
+    })
+}

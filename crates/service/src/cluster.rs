@@ -1,0 +1,79 @@
+//! The administration of the cluster, and its backups.
+
+use watershed_access::{Access, Caller, Refusal};
+use watershed_actors::OperatorError;
+use watershed_backup::Chunks;
+use watershed_schema::proto::{
+    BackupRequest, DescribeClusterResponse, NodeState, TransferLeaderRequest,
+};
+use watershed_schema::{GroupId, NodeId, ShardId};
+
+use crate::Service;
+
+impl Service {
+    /// The nodes and replicas of the cluster.
+    pub async fn describe_cluster(
+        &self,
+        caller: &Caller,
+    ) -> Result<DescribeClusterResponse, Refusal> {
+        caller.require(Access::ClusterAdmin)?;
+        let operator = self.parts.node.operator();
+        let replicas = operator.replicas().await;
+        let health = operator.health();
+        Ok(DescribeClusterResponse {
+            outages: health.outages(),
+            warnings: health.warnings(),
+            cluster_id: self.parts.node.cluster().cluster_id.clone(),
+            nodes: operator.nodes(),
+            next_step: operator.next_step(&replicas).unwrap_or_default(),
+            replicas,
+            ..Default::default()
+        })
+    }
+
+    /// Drains, resumes or removes a node.
+    pub async fn set_node_state(
+        &self,
+        caller: &Caller,
+        node: NodeId,
+        state: NodeState,
+    ) -> Result<(), Refusal> {
+        caller.require(Access::ClusterAdmin)?;
+        caller.audit_detail("node", node.0);
+        let operator = self.parts.node.operator();
+        operator.set_state(node, state).await.map_err(refusal)
+    }
+
+    /// Makes another replica the leader of a shard.
+    pub async fn transfer_leader(
+        &self,
+        caller: &Caller,
+        request: TransferLeaderRequest,
+    ) -> Result<(), Refusal> {
+        caller.require(Access::ClusterAdmin)?;
+        let (TransferLeaderRequest { shard, to }, node) = (request, &self.parts.node);
+        caller.audit_detail("shard", shard);
+        caller.audit_detail("node", to);
+        let shards = node.shards().len();
+        let id = u16::try_from(shard)
+            .ok()
+            .filter(|id| usize::from(*id) < shards)
+            .ok_or_else(|| Refusal::Invalid(format!("shard: {shard}, must be below {shards}")))?;
+        let group = GroupId::of_shard(ShardId(id));
+        let transferred = node.operator().transfer(group, NodeId(to)).await;
+        transferred.map_err(refusal)
+    }
+
+    /// Starts a backup of the cluster.
+    pub fn backup(&self, caller: &Caller, request: &BackupRequest) -> Result<Chunks, Refusal> {
+        caller.require(Access::ClusterAdmin)?;
+        self.backups.start(request)
+    }
+}
+
+fn refusal(error: OperatorError) -> Refusal {
+    match error {
+        OperatorError::Invalid(reason) => Refusal::Invalid(reason),
+        error => Refusal::unavailable(error),
+    }
+}

@@ -1,0 +1,174 @@
+//! The query's port to the hot tier, filled in with the shards of the cluster.
+
+pub(crate) mod stale;
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use watershed_actors::{Node, ReadError, ShardHandle};
+use watershed_hot::ScanRequest;
+use watershed_query::{
+    HotHead, HotPage, HotRange, HotRequest, HotTier, HotTierError, HotTimeBounds,
+};
+use watershed_schema::proto::{BatchHeader, PeerPartial, PeerStates};
+use watershed_schema::{Seq, ShardId, TenantId};
+
+/// The shards, wherever they are.
+#[derive(Clone)]
+pub struct ClusterShards(pub Node);
+
+impl std::fmt::Debug for ClusterShards {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "ClusterShards({})", self.0.shards().len())
+    }
+}
+
+#[async_trait]
+impl HotTier for ClusterShards {
+    async fn tails(
+        &self,
+        tenant: &TenantId,
+        trace: Option<&str>,
+    ) -> Result<Vec<HotRange>, HotTierError> {
+        let unavailable = |error: ReadError| HotTierError::Unavailable(error.to_string());
+        let homes = self
+            .0
+            .fresh_ring()
+            .await
+            .map_err(unavailable)?
+            .query_shards(tenant, trace.map(str::as_bytes));
+        let tail = async |shard: &ShardHandle| {
+            let now = shard.read_index().await.map_err(unavailable)?;
+            Ok(HotRange {
+                shard: shard.id(),
+                trimmed: now.trimmed(),
+                to: now.tail(),
+            })
+        };
+        let shards = self
+            .0
+            .shards()
+            .iter()
+            .filter(|shard| homes.contains(&shard.id()));
+        futures::future::try_join_all(shards.map(tail)).await
+    }
+
+    async fn page(&self, shard: ShardId, request: &HotRequest) -> Result<HotPage, HotTierError> {
+        metrics::counter!("watershed_query_pages_total").increment(1);
+        if let Some(pause) = pause() {
+            tokio::time::sleep(pause).await;
+        }
+        let page = self
+            .shard(shard)?
+            .read(scan(request))
+            .await
+            .map_err(|error| unreadable(shard, error))?;
+        Ok(HotPage {
+            blocks: page.blocks,
+            next: page.next,
+        })
+    }
+
+    async fn heads(
+        &self,
+        shard: ShardId,
+        request: &HotRequest,
+    ) -> Result<Vec<HotHead>, HotTierError> {
+        let heads = self
+            .shard(shard)?
+            .heads(scan(request))
+            .await
+            .map_err(|error| unreadable(shard, error))?;
+        Ok(heads
+            .iter()
+            .map(|(first_seq, header)| head(*first_seq, header))
+            .collect())
+    }
+
+    async fn time_bounds(
+        &self,
+        shard: ShardId,
+        request: &HotRequest,
+    ) -> Result<Vec<HotTimeBounds>, HotTierError> {
+        let heads = self
+            .shard(shard)?
+            .heads(scan(request))
+            .await
+            .map_err(|error| unreadable(shard, error))?;
+        Ok(heads
+            .iter()
+            .map(|(first_seq, header)| HotTimeBounds::of(*first_seq, header))
+            .collect())
+    }
+
+    async fn has_all_events(&self, shard: ShardId) -> bool {
+        let Ok(shard) = self.shard(shard) else {
+            return false;
+        };
+        shard
+            .read_index()
+            .await
+            .is_ok_and(|now| now.archived() == Seq::FIRST)
+    }
+
+    fn is_here(&self, shard: ShardId) -> bool {
+        self.shard(shard).is_ok_and(ShardHandle::is_here)
+    }
+
+    async fn states(
+        &self,
+        shard: ShardId,
+        requested: &PeerPartial,
+    ) -> Result<PeerStates, HotTierError> {
+        self.shard(shard)?
+            .partial(requested)
+            .await
+            .map_err(|error| unreadable(shard, error))
+    }
+}
+
+impl ClusterShards {
+    fn shard(&self, shard: ShardId) -> Result<&ShardHandle, HotTierError> {
+        let handle = self.0.shards().get(usize::from(shard.0));
+        handle.ok_or_else(|| HotTierError::Unavailable(format!("shard {shard} is not here")))
+    }
+}
+
+/// A test may have each page take its time.
+fn pause() -> Option<Duration> {
+    fail::fail_point!("hot_tier::page", |ms| ms?
+        .parse()
+        .ok()
+        .map(Duration::from_millis));
+    None
+}
+
+fn head(first_seq: Seq, header: &BatchHeader) -> HotHead {
+    HotHead {
+        first_seq,
+        rows: header.rows,
+        event_types: header.event_types,
+    }
+}
+
+fn scan(request: &HotRequest) -> ScanRequest {
+    ScanRequest {
+        to_seq_exclusive: request.to_seq_exclusive,
+        tenant: Some(request.tenant.clone()),
+        min_ts_us: request.from_us,
+        max_ts_us: request.to_us.map(|end| end.saturating_sub(1)),
+        types: request.event_types,
+        keys: request.keys.clone(),
+        names: request.names.clone(),
+        actors: request.actors.clone(),
+        ..ScanRequest::from(request.from_seq)
+    }
+}
+
+fn unreadable(shard: ShardId, error: ReadError) -> HotTierError {
+    match error {
+        ReadError::Trimmed { first } => HotTierError::Trimmed { shard, first },
+        ReadError::Refused(reason) => HotTierError::Refused(reason),
+        error => HotTierError::Unavailable(error.to_string()),
+    }
+}

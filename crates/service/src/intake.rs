@@ -1,0 +1,228 @@
+//! The path of an ingest request from its body to the log.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use uuid::Uuid;
+use watershed_access::{Access, Caller, Rates, Refusal};
+use watershed_actors::priority::{ORDINARY_BYTES_MAX, PRIORITY};
+use watershed_actors::{Appended, Permit, now_us};
+use watershed_memory::{BRIEF_WAIT, Purpose};
+use watershed_schema::TenantId;
+use watershed_sources::otlp::{self, Signal};
+use watershed_sources::redact::Redactions;
+use watershed_sources::registry::{Endpoint, Source};
+use watershed_sources::{
+    Context, InvalidRequest, RecordLimits, Rejects, Transformed, Warning, Warnings, native,
+};
+
+use crate::Service;
+
+/// Memory for the rows and the log entry of a request, as a multiple of its plain size.
+const DECODED_FACTOR: usize = 3;
+
+/// The format of a request body.
+#[derive(Clone, Copy)]
+pub enum Format {
+    OtlpProtobuf(Signal),
+    OtlpJson(Signal),
+    Native,
+    Source(&'static Source, &'static Endpoint),
+}
+
+impl Format {
+    /// The `signal` label in metrics.
+    fn label(self) -> &'static str {
+        match self {
+            Self::OtlpProtobuf(signal) | Self::OtlpJson(signal) => signal.as_str(),
+            Self::Native => "native",
+            Self::Source(source, _) => source.name,
+        }
+    }
+
+    /// Counts a refused request in the metrics. The service counts those that it refuses itself.
+    pub fn count_refusal(self, refusal: &Refusal) {
+        metrics::counter!("watershed_requests_refused_total", "signal" => self.label(), "reason" => refusal.as_str()).increment(1);
+    }
+
+    fn decode(self, body: &[u8], context: &Context) -> Result<Transformed, InvalidRequest> {
+        match self {
+            Self::OtlpProtobuf(signal) => otlp::transform(signal, body, context),
+            Self::OtlpJson(signal) => otlp::transform_json(signal, body, context),
+            Self::Native => native::transform(body, context),
+            Self::Source(_, endpoint) => endpoint.transform(body, context),
+        }
+    }
+}
+
+/// The settings that apply to ingest requests.
+pub struct IntakeLimits {
+    pub redactions: Arc<Redactions>,
+    pub records: RecordLimits,
+    /// The rate limits of tenants.
+    pub rates: Rates,
+    /// The setting `limits.request_size`.
+    pub request_bytes_max: usize,
+}
+
+/// The result of a request that was served.
+#[derive(Clone, Debug)]
+pub struct Receipt {
+    /// Events that are durable, including recognised retries.
+    pub accepted: u64,
+    /// The recognised retries.
+    pub duplicates: u64,
+    pub rejects: Rejects,
+    pub warnings: Warnings,
+}
+
+impl Service {
+    /// The checks of an ingest request that do not need its body. Returns the limit of its size.
+    pub fn admit(&self, caller: &Caller, format: Format) -> Result<usize, Refusal> {
+        let checked = if self.parts.drain.is_cancelled() {
+            Err(Refusal::Unavailable("the node is draining".to_owned()))
+        } else {
+            self.writer(caller)
+        };
+        checked.inspect_err(|refusal| format.count_refusal(refusal))?;
+        Ok(self.parts.intake.request_bytes_max)
+    }
+
+    /// Decodes, redacts and appends a request after [`Service::admit`]. Returns once all its valid
+    /// records are durable.
+    pub async fn ingest(
+        &self,
+        caller: &Caller,
+        format: Format,
+        body: Bytes,
+        idempotency_key: Option<Vec<u8>>,
+    ) -> Result<Receipt, Refusal> {
+        let is_ordinary = body.len() <= ORDINARY_BYTES_MAX;
+        let result = self.store(caller, format, body, idempotency_key).await;
+        if is_ordinary && let Ok(receipt) = &result {
+            PRIORITY.record_write(receipt.accepted);
+        }
+        result.inspect_err(|refusal| format.count_refusal(refusal))
+    }
+
+    /// The tenant that the caller writes to, while both are within their rate limits.
+    fn writer(&self, caller: &Caller) -> Result<TenantId, Refusal> {
+        let tenant = caller.tenant_for(Access::Ingest)?;
+        caller.check_quota()?;
+        self.parts.intake.rates.check(&tenant)?;
+        Ok(tenant)
+    }
+
+    /// Waits briefly for a place in the write queue and for the memory to decode a request.
+    async fn permit(&self, bytes: usize) -> Result<Permit, Refusal> {
+        let queue = self.parts.node.budget();
+        // The largest requests neither need an empty queue nor lock small ones out.
+        let permit = queue
+            .admit_within(bytes.min(queue.max() / 4 * 3), BRIEF_WAIT)
+            .await?;
+        let memory = self
+            .memory()
+            .reserve(Purpose::Ingest, bytes * DECODED_FACTOR)
+            .await?;
+        while hold_file().is_some_and(|file| Path::new(&file).exists()) {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+        Ok(permit.with_memory(memory))
+    }
+
+    async fn store(
+        &self,
+        caller: &Caller,
+        format: Format,
+        body: Bytes,
+        idempotency_key: Option<Vec<u8>>,
+    ) -> Result<Receipt, Refusal> {
+        // Concurrent uploads have all passed the first check of the rates.
+        let (owner, limits) = (self.writer(caller)?, &self.parts.intake);
+        let permit = self.permit(body.len()).await?;
+        let (since, bytes) = (Instant::now(), body.len());
+        let context = Context {
+            idempotency_key,
+            limits: limits.records,
+            ..Context::new(owner.clone(), now_us(), Uuid::now_v7().to_string())
+        };
+        let redactions = Arc::clone(&limits.redactions);
+        let decode = move || match format.decode(&body, &context) {
+            Ok(mut decoded) => {
+                if let Some(redaction) = redactions.for_tenant(&context.tenant) {
+                    decoded = redaction.apply(decoded);
+                }
+                let batches = decoded.batch.into_iter().chain(decoded.overflow).collect();
+                (Ok((decoded.rejects, decoded.warnings)), batches)
+            }
+            Err(error) => (Err(error), Vec::new()),
+        };
+        // Charged while decoding, because the events are stored even if the client disconnects.
+        let accounts = [Some((limits.rates.clone(), owner)), caller.quota()];
+        let decode = move || {
+            let (output, batches): (_, Vec<watershed_schema::EventBatch>) = decode();
+            let events = batches
+                .iter()
+                .map(|batch| u64::from(batch.header().rows))
+                .sum();
+            for (rates, account) in accounts.into_iter().flatten() {
+                rates.spent(&account, events, bytes);
+            }
+            (output, batches)
+        };
+        let stopping = || Refusal::Unavailable("the node is shutting down".to_owned());
+        let ingested = self
+            .parts.node
+            .ingest(decode, permit)
+            .await
+            .ok_or_else(stopping)?;
+        let events = ingested.appended.events + ingested.appended.duplicates;
+        let (rejects, warnings) = ingested
+            .output
+            .map_err(|error| Refusal::Invalid(error.to_string()))?;
+        match ingested.error {
+            Some(error) if events == 0 => Err(error.into()),
+            // 429 would promise that nothing was written.
+            Some(error) => Err(Refusal::Unavailable(format!(
+                "{error}, after {events} events were stored; send the request again"
+            ))),
+            None if events == 0 && rejects.count > 0 => Err(Refusal::Invalid(format!(
+                "no record was taken: {}",
+                rejects.summary()
+            ))),
+            None => {
+                let receipt = Receipt {
+                    accepted: events,
+                    duplicates: ingested.appended.duplicates,
+                    rejects,
+                    warnings,
+                };
+                record_metrics(format.label(), ingested.appended, &receipt, since);
+                Ok(receipt)
+            }
+        }
+    }
+}
+
+fn record_metrics(signal: &'static str, appended: Appended, receipt: &Receipt, since: Instant) {
+    metrics::counter!("watershed_events_accepted_total", "signal" => signal)
+        .increment(appended.events);
+    metrics::counter!("watershed_events_duplicate_total", "signal" => signal)
+        .increment(appended.duplicates);
+    metrics::counter!("watershed_events_rejected_total", "signal" => signal)
+        .increment(receipt.rejects.count);
+    metrics::counter!("watershed_attributes_dropped_total", "signal" => signal)
+        .increment(receipt.warnings.count(Warning::DroppedAttribute));
+    for kind in receipt.warnings.kinds() {
+        metrics::counter!("watershed_ingest_warnings_total", "signal" => signal, "kind" => kind.as_str()).increment(receipt.warnings.count(kind));
+    }
+    metrics::histogram!("watershed_ack_seconds", "signal" => signal).record(since.elapsed());
+}
+
+/// A fail point: admitted requests wait while this file exists.
+fn hold_file() -> Option<String> {
+    fail::fail_point!("admission::hold", |file| file);
+    None
+}

@@ -1,0 +1,91 @@
+//! The operations of a node, for all protocols: intake, SQL, analytics, streams, administration.
+//!
+//! **Invariant:** every operation takes the [`Caller`], checks its rights, gets the tenant from it,
+//! and fails with a [`Refusal`]. A protocol therefore only decodes and encodes. Dropping a future or
+//! a stream cancels its work.
+#![expect(
+    clippy::missing_errors_doc,
+    reason = "every operation fails with a `Refusal`, whose variants are documented"
+)]
+
+mod aggregates;
+mod analytics;
+mod cluster;
+mod dead_letters;
+mod deletion;
+mod failure;
+mod hot_tier;
+mod intake;
+mod lake;
+mod reader;
+mod sql;
+mod status;
+mod subscriptions;
+
+use std::sync::Arc;
+
+use tokio_util::sync::CancellationToken;
+use watershed_actors::Node;
+use watershed_backup::Exporter;
+use watershed_lake::Lake;
+use watershed_memory::MemoryBudget;
+use watershed_query::Engine;
+use watershed_streams::Streams;
+
+pub use aggregates::Slices;
+pub use analytics::{Question, Reply};
+pub use hot_tier::ClusterShards;
+pub use intake::{Format, IntakeLimits, Receipt};
+pub use sql::{Pieces, Prepared, Rows, Statement};
+pub use subscriptions::{LiveQuery, Subscriptions};
+pub use watershed_access::{Auth, Caller, Refusal};
+pub use watershed_query::{
+    Description, PlanBuilder, Encoder, FacetsRequest, FacetsResponse, Lookup, Param, ParquetWriter, PathsRequest,
+    function_names,
+};
+
+/// The parts of a running node. Protocols cannot reach them.
+pub struct Parts {
+    pub auth: Auth,
+    pub node: Node,
+    pub lake: Option<Arc<Lake>>,
+    /// Whether the data folder had not used the lake before this start.
+    pub is_lake_new: bool,
+    /// Its memory budget is that of the node.
+    pub engine: Engine,
+    pub streams: Streams,
+    pub intake: IntakeLimits,
+    /// Cancelled when the node starts to shut down.
+    pub drain: CancellationToken,
+}
+
+/// The operations of a node. Cheap to clone.
+#[derive(Clone)]
+pub struct Service {
+    parts: Arc<Parts>,
+    backups: Arc<Exporter>,
+}
+
+impl Service {
+    /// A service over the parts of a node.
+    #[must_use]
+    pub fn new(parts: Parts) -> Self {
+        let backups = Exporter::new(parts.node.clone(), parts.lake.clone(), parts.drain.clone());
+        Self {
+            parts: Arc::new(parts),
+            backups: Arc::new(backups),
+        }
+    }
+
+    /// Authenticates the callers of this service.
+    #[must_use]
+    pub fn auth(&self) -> &Auth {
+        &self.parts.auth
+    }
+
+    /// The budget that unsent responses must be charged to.
+    #[must_use]
+    pub fn memory(&self) -> &MemoryBudget {
+        self.parts.engine.memory()
+    }
+}

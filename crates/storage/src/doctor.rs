@@ -1,0 +1,343 @@
+//! The storage checks of `watershed doctor`. They share their rules with `serve` and change nothing.
+
+use std::collections::BTreeMap;
+use std::fs::{File, TryLockError};
+use std::os::unix::fs::PermissionsExt as _;
+use std::time::Duration;
+
+use bytesize::ByteSize;
+use tokio::time::timeout;
+use watershed_actors::seed::{DAMAGED_SHARD_ADVICE, control_file, shard_file};
+use watershed_actors::{ArchiveError, DiskSpace};
+use watershed_hot::Summary;
+use watershed_lake::integrity::{archived_below, describe_missing, peek, peek_file};
+use watershed_lake::storage::Files;
+use watershed_lake::{Pinned, rest};
+use watershed_schema::{Seq, ShardId};
+
+use crate::error::StorageError;
+use crate::lake_survey::{Found, Layout, SHARED_TABLE, resolved};
+use crate::survey::{LOCK_FILE, START_BYTES_MIN, Survey, without_login};
+use crate::settings::Settings;
+use crate::settings::Catalog;
+
+const CATALOG_TIMEOUT: Duration = Duration::from_secs(10);
+const FILES_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The outcome of a check.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Severity {
+    /// Nothing needs to be done.
+    Ok,
+    /// A node works, but something deserves attention.
+    Warn,
+    /// A node would not start, could not archive, or has lost data.
+    Fail,
+}
+
+/// The result of one check.
+#[derive(Clone, Debug)]
+pub struct Finding {
+    /// The outcome.
+    pub severity: Severity,
+    /// The checked part: `data_dir`, `lock`, `space`, `permissions`, `shards`, `catalog` or `lake`.
+    pub subject: &'static str,
+    /// The observation and, for a problem, its remedy.
+    pub message: String,
+}
+
+/// Checks the configured data folder and lake, also while a node uses them.
+pub async fn check_storage(config: &Settings) -> Vec<Finding> {
+    let mut doctor = Doctor {
+        config,
+        findings: Vec::new(),
+        is_running: false,
+        shards: BTreeMap::new(),
+    };
+    if let Err(error) = Box::pin(doctor.run()).await {
+        doctor.report(Severity::Fail, "data_dir", format!("{error:#}"));
+    }
+    doctor.findings
+}
+
+struct Doctor<'a> {
+    config: &'a Settings,
+    findings: Vec<Finding>,
+    is_running: bool,
+    shards: BTreeMap<ShardId, Summary>,
+}
+
+impl Doctor<'_> {
+    fn report(&mut self, severity: Severity, subject: &'static str, message: impl ToString) {
+        self.findings.push(Finding {
+            severity,
+            subject,
+            message: message.to_string(),
+        });
+    }
+
+    async fn run(&mut self) -> anyhow::Result<()> {
+        self.folder()?;
+        crate::identity::check_folder(&self.config.data_dir)?;
+        let layout = Layout::of(self.config)?;
+        let survey = Survey::take(self.config, layout.as_ref())?;
+        if survey.has_run {
+            self.logs();
+        } else {
+            self.report(
+                Severity::Ok,
+                "data_dir",
+                format!(
+                    "{} will be set up at the first start",
+                    self.config.data_dir.display()
+                ),
+            );
+        }
+        match timeout(CATALOG_TIMEOUT, self.catalog(layout.as_ref(), &survey)).await {
+            Ok(Ok(tables)) => self.files(&tables).await,
+            Ok(Err(error)) => self.report(Severity::Fail, "catalog", error),
+            Err(_) => self.report(
+                Severity::Fail,
+                "catalog",
+                format!("no response from the catalog or its storage within {CATALOG_TIMEOUT:?}"),
+            ),
+        }
+        Ok(())
+    }
+
+    fn folder(&mut self) -> anyhow::Result<()> {
+        let folder = resolved(&self.config.data_dir);
+        let existing = folder
+            .ancestors()
+            .find(|path| path.exists())
+            .unwrap_or(&folder);
+        anyhow::ensure!(existing.is_dir(), "{} is not a folder", existing.display());
+        rustix::fs::access(existing, rustix::fs::Access::WRITE_OK)
+            .map_err(crate::error::at(existing))?;
+        self.is_running = File::open(folder.join(LOCK_FILE))
+            .is_ok_and(|lock| matches!(lock.try_lock_shared(), Err(TryLockError::WouldBlock)));
+        if self.is_running {
+            self.report(
+                Severity::Warn,
+                "lock",
+                format!(
+                    "{}; fine if that is the node itself",
+                    StorageError::Locked(folder.clone())
+                ),
+            );
+        }
+        let free = watershed_hot::available_bytes(existing);
+        let reserve = folder
+            .join(DiskSpace::RESERVE_FILE)
+            .metadata()
+            .map_or(0, |file| file.len());
+        if free.saturating_add(reserve) < START_BYTES_MIN {
+            self.report(
+                Severity::Fail,
+                "space",
+                StorageError::DiskFull(folder.clone()),
+            );
+        } else if free / 2 < self.config.disk_reserve_bytes {
+            self.report(
+                Severity::Warn,
+                "space",
+                format!(
+                    "only {} free; writes are refused before the disk is full",
+                    ByteSize(free)
+                ),
+            );
+        } else {
+            self.report(Severity::Ok, "space", format!("{} free", ByteSize(free)));
+        }
+        let (logs, umask) = (
+            folder.join("shards"),
+            self.config.umask,
+        );
+        if logs
+            .metadata()
+            .is_ok_and(|logs| logs.permissions().mode() & umask & 0o007 != 0)
+        {
+            self.report(
+                Severity::Warn,
+                "permissions",
+                format!(
+                    "all users can read {}; run chmod -R o-rwx on it",
+                    logs.display()
+                ),
+            );
+        }
+        Ok(())
+    }
+
+    fn logs(&mut self) {
+        let (logs, before) = (self.config.data_dir.join("shards"), self.findings.len());
+        if !self.is_running
+            && let Err(error) = watershed_hot::verify(&control_file(&logs))
+        {
+            self.report(
+                Severity::Fail,
+                "shards",
+                format!("{}: {error}", control_file(&logs).display()),
+            );
+        }
+        for shard in (0..self.config.shards).map(ShardId) {
+            let file = shard_file(&logs, shard);
+            let verified = if self.is_running {
+                Ok(())
+            } else {
+                watershed_hot::verify(&file)
+            };
+            match verified.and_then(|()| watershed_hot::inspect(&file)) {
+                Ok(Some(summary)) => drop(self.shards.insert(shard, summary)),
+                // A member of a cluster need not hold every shard.
+                Ok(None) if !self.config.is_single => {}
+                Ok(None) => self.report(Severity::Fail, "shards", format!("{} is missing: put it back, or the next start gives up its unarchived events", file.display())),
+                Err(error) => self.report(Severity::Fail, "shards", format!("{}: {error}; {DAMAGED_SHARD_ADVICE}", file.display())),
+            }
+        }
+        if self.findings.len() == before {
+            self.report(
+                Severity::Ok,
+                "shards",
+                format!(
+                    "{} of {} shards are in {}",
+                    self.shards.len(),
+                    self.config.shards,
+                    logs.display()
+                ),
+            );
+        }
+    }
+
+    /// Returns the tables whose files can be checked.
+    async fn catalog(
+        &mut self,
+        layout: Option<&Layout>,
+        survey: &Survey,
+    ) -> anyhow::Result<Vec<Pinned>> {
+        let files = Files::new(self.config.lake.buckets.clone());
+        let (mut tables, mut is_moved) = (Vec::new(), false);
+        let name = if let Some(layout) = layout {
+            let found = layout.survey(&survey.expected)?;
+            if let Some(warning) = layout.unused_warehouse(&found) {
+                self.report(Severity::Warn, "lake", warning);
+            }
+            for (name, found) in found {
+                let location = match found {
+                    Found::Bucket(location) => location,
+                    Found::Folder(table) => {
+                        is_moved |= table.is_moved;
+                        table.metadata.display().to_string()
+                    }
+                };
+                let position = if name == SHARED_TABLE {
+                    0
+                } else {
+                    tables.len()
+                };
+                tables.insert(position, peek_file(&location, &files).await?);
+            }
+            layout.catalog_file().display().to_string()
+        } else if let Catalog::Rest(settings) = self.config.lake.catalog.clone() {
+            let uri = without_login(&settings.uri);
+            let shared = peek(rest::catalog(&settings, &files).await?, &files).await;
+            tables.extend(shared.map_err(|error| anyhow::anyhow!("{uri}: {error}"))?);
+            uri
+        } else {
+            self.report(
+                Severity::Warn,
+                "catalog",
+                "lake.catalog is none: events stay in the hot tier until the disk is full",
+            );
+            return Ok(tables);
+        };
+        let Some(shared) = tables.first() else {
+            anyhow::ensure!(
+                !survey.expected.exists,
+                "{name} has no table watershed.events, but this node has archived events"
+            );
+            self.report(
+                Severity::Ok,
+                "catalog",
+                format!("{name}: the table will be created at the first start"),
+            );
+            return Ok(tables);
+        };
+        self.positions(shared, survey)?;
+        if is_moved {
+            self.report(
+                Severity::Warn,
+                "catalog",
+                format!("{name}: the lake was moved or copied; the next start rewrites its paths"),
+            );
+            return Ok(Vec::new());
+        }
+        survey
+            .expected
+            .check_owner(shared.lake_owner().await?.as_ref())?;
+        self.report(Severity::Ok, "catalog", name);
+        Ok(tables)
+    }
+
+    fn positions(&self, shared: &Pinned, survey: &Survey) -> anyhow::Result<()> {
+        // The file of a running node or of a follower may be behind the lake.
+        let is_complete = !self.is_running && self.config.is_single;
+        for shard in (0..self.config.shards)
+            .map(ShardId)
+            .filter(|_| !self.config.adopt_lake)
+        {
+            let (watermark, summary) = (
+                archived_below(&shared.watermark, shard),
+                self.shards.get(&shard),
+            );
+            let end = summary
+                .map(|summary| summary.next_seq)
+                .or((!survey.has_run).then_some(Seq::FIRST));
+            if let Some(staged) = end.filter(|end| is_complete && *end < watermark) {
+                anyhow::bail!(ArchiveError::LakeAhead {
+                    shard,
+                    watermark,
+                    staged
+                });
+            }
+            if let Some(summary) = summary.filter(|summary| watermark < summary.archived) {
+                anyhow::bail!(ArchiveError::LakeBehind {
+                    shard,
+                    watermark,
+                    archived: summary.archived
+                });
+            }
+        }
+        Ok(())
+    }
+
+    async fn files(&mut self, tables: &[Pinned]) {
+        for table in tables {
+            let location = table.table.metadata().location();
+            // The next check reports a manifest list that cannot be read.
+            if let Ok(Ok(problems)) = timeout(CATALOG_TIMEOUT, table.problems()).await {
+                for problem in problems {
+                    self.report(Severity::Fail, "lake", problem);
+                }
+            }
+            match timeout(FILES_TIMEOUT, table.missing_files(None)).await {
+                Ok(Ok(missing)) => match describe_missing(&missing) {
+                    Some(problem) => self.report(Severity::Fail, "lake", problem),
+                    None => self.report(
+                        Severity::Ok,
+                        "lake",
+                        format!("{location}: all files are in place"),
+                    ),
+                },
+                Ok(Err(error)) => {
+                    self.report(Severity::Fail, "lake", format!("{location}: {error}"));
+                }
+                Err(_) => self.report(
+                    Severity::Warn,
+                    "lake",
+                    format!("{location}: not all files could be checked within {FILES_TIMEOUT:?}"),
+                ),
+            }
+        }
+    }
+}

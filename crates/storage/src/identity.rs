@@ -1,0 +1,113 @@
+//! The node and the cluster that a data folder belongs to.
+
+use std::path::Path;
+
+use anyhow::Context as _;
+use serde::{Deserialize, Serialize};
+
+use crate::durable::write_durably;
+
+const FILE: &str = "node.json";
+
+/// The content of `node.json`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Identity {
+    /// The folder's random name.
+    pub join_id: String,
+    /// Its number in the cluster; 0 while it joins.
+    pub node: u64,
+    /// The cluster's random name; empty while it joins.
+    pub cluster_id: String,
+    /// Whether the folder may be started.
+    #[serde(default)]
+    pub state: FolderState,
+    /// Nodes that `cluster recover` left out. They are refused before any log is open, because
+    /// they still consider themselves voters.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub fenced: Vec<u64>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum FolderState {
+    #[default]
+    Member,
+    Removed,
+    Recovering,
+}
+
+impl Identity {
+    /// Of a folder that belongs to no cluster yet.
+    pub fn draw() -> Self {
+        Self {
+            join_id: uuid::Uuid::new_v4().simple().to_string(),
+            node: 0,
+            cluster_id: String::new(),
+            state: FolderState::Member,
+            fenced: Vec::new(),
+        }
+    }
+
+    /// The explanation for a removed node.
+    pub fn removal(&self, folder: &Path) -> String {
+        format!(
+            "node {} was removed from the cluster, and its data folder {} cannot be used again; \
+             to rejoin as a new node, start with an empty folder",
+            self.node,
+            folder.display()
+        )
+    }
+
+    /// Whether a cluster has given it a number.
+    pub fn has_joined(&self) -> bool {
+        self.node > 0
+    }
+
+    pub fn read(folder: &Path) -> anyhow::Result<Option<Self>> {
+        let path = folder.join(FILE);
+        match std::fs::read(&path) {
+            Ok(text) => Ok(Some(
+                serde_json::from_slice(&text).with_context(|| path.display().to_string())?,
+            )),
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(error).with_context(|| path.display().to_string()),
+        }
+    }
+
+    pub fn write(&self, folder: &Path) -> anyhow::Result<()> {
+        write_durably(&folder.join(FILE), &serde_json::to_string(self)?)
+    }
+}
+
+/// Refuses the folder of a removed node, and one whose recovery was interrupted.
+pub fn check_folder(folder: &Path) -> anyhow::Result<()> {
+    let Some(identity) = Identity::read(folder)? else {
+        return Ok(());
+    };
+    match identity.state {
+        FolderState::Member => Ok(()),
+        FolderState::Removed => anyhow::bail!(identity.removal(folder)),
+        FolderState::Recovering => anyhow::bail!(
+            "data_dir {}: `watershed cluster recover` was interrupted; run it again",
+            folder.display()
+        ),
+    }
+}
+
+/// Records in the folder that its node was removed; returns the explanation.
+pub fn mark_removed(folder: &Path) -> anyhow::Result<String> {
+    let mut identity = Identity::read(folder)?.context("node.json is missing")?;
+    identity.state = FolderState::Removed;
+    identity.write(folder)?;
+    Ok(identity.removal(folder))
+}
+
+/// A new cluster id, or the one in `cluster.id` of data format 1.
+pub fn new_cluster_id(folder: &Path) -> String {
+    let before = std::fs::read_to_string(folder.join("cluster.id"));
+    before.map_or_else(
+        |_none| uuid::Uuid::new_v4().to_string(),
+        |text| text.trim().to_owned(),
+    )
+}
+

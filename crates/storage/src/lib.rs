@@ -1,0 +1,33 @@
+//! A node's data folder and its lake: identity, checks at start, supervision, and `doctor`.
+//!
+//! **Invariant:** a folder is used by one process, with the lake and the number of shards that it
+//! was created with. Anything else is refused with its remedy.
+#![expect(
+    clippy::missing_errors_doc,
+    reason = "every error names the file and the remedy, and ends the command"
+)]
+
+mod bucket;
+mod data_folder;
+mod doctor;
+mod durable;
+mod error;
+pub mod identity;
+mod lake_folder;
+mod lake_start;
+mod lake_survey;
+mod open_lake;
+mod permissions;
+pub mod recorded;
+mod settings;
+mod survey;
+
+pub use data_folder::{DataFolder, lock};
+pub use doctor::{Finding, Severity, check_storage};
+pub use durable::write_durably;
+pub use error::StorageError;
+pub use lake_survey::absolute;
+pub use open_lake::{connect_lake, open_lake};
+pub use permissions::apply_umask;
+pub use settings::{Catalog, LakeSettings, Settings};
+pub use survey::RESTORING_FILE;

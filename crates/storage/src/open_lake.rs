@@ -1,0 +1,71 @@
+//! Opens the configured lake: a catalog file or a catalog server, over a folder or a bucket.
+
+use std::sync::Arc;
+
+use watershed_catalog::SqliteCatalog;
+use watershed_lake::storage::Files;
+use watershed_lake::{Lake, Updates, rest, updates_by};
+
+use crate::lake_start;
+use crate::settings::Settings;
+use crate::settings::Catalog;
+use crate::data_folder::{DataFolder, REMOTE_CHECK_TIMEOUT};
+use crate::error::StorageError;
+
+/// Opens the lake for a node, and starts to create or upgrade its tables.
+pub async fn open_lake(
+    config: &Settings,
+    folder: &DataFolder,
+) -> anyhow::Result<Option<Arc<Lake>>> {
+    let Some(lake) = connect_lake(config, folder).await? else {
+        return Ok(None);
+    };
+    lake_start::prepare(&lake).await?;
+    Ok(Some(Arc::new(lake)))
+}
+
+/// Opens the lake without changing its tables. Fails if it is known to have another owner.
+pub async fn connect_lake(config: &Settings, folder: &DataFolder) -> anyhow::Result<Option<Lake>> {
+    let mut files = Files::new(config.lake.buckets.clone())
+        .with_cache(config.lake.cache_bytes)
+        .with_filter_cache(
+            &config.data_dir.join("lake-cache"),
+            config.lake.disk_cache_bytes,
+        );
+    let by = config.lake.partitioning;
+    let lake = if let Some(lake_folder) = &folder.lake {
+        files = files.with_guard(Arc::clone(lake_folder) as _);
+        let catalog = Arc::new(lake_folder.open(&files).await?);
+        lake_start::warn_of_network_file_system(lake_folder.path());
+        Lake::new(Arc::clone(&catalog) as _, by).with_updates(updates_of(catalog))
+    } else if let Catalog::Rest(settings) = config.lake.catalog.clone() {
+        let catalog = Arc::new(rest::RestCatalog::new(&settings, &files)?);
+        Lake::new(Arc::clone(&catalog) as _, by).with_updates(catalog)
+    } else {
+        return Ok(None);
+    };
+    let lake = lake
+        .with_files(files.with_encodings(config.lake.encodings))
+        .listing(config.lake.own_tables.clone());
+    // The archiver checks a lake that does not respond now.
+    if let Ok(Ok(owner)) = tokio::time::timeout(REMOTE_CHECK_TIMEOUT, lake.owner()).await {
+        folder
+            .expected()
+            .check_owner(owner.as_ref())
+            .map_err(StorageError::Owner)?;
+    }
+    Ok(Some(lake))
+}
+
+/// Lets maintenance commit to the catalog file.
+fn updates_of(catalog: Arc<SqliteCatalog>) -> Arc<dyn Updates> {
+    updates_by(move |table, requirements, updates| {
+        let catalog = Arc::clone(&catalog);
+        async move {
+            catalog
+                .commit_updates(&table, requirements, updates)
+                .await
+                .map(drop)
+        }
+    })
+}

@@ -1,0 +1,89 @@
+//! Settings that the data folder records, because changing them would hide events.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use anyhow::Context as _;
+use watershed_schema::TenantId;
+use crate::durable::write_durably;
+
+/// Records the number of shards of a new folder. Opening the folder refuses any other number later.
+pub fn shards(folder: &Path, shards: u16) -> anyhow::Result<u16> {
+    let path = folder.join("shards.count");
+    if !path.exists() {
+        write_durably(&path, &shards.to_string())?;
+    }
+    Ok(shards)
+}
+
+/// Returns the tenants that are spread over all shards: the configured ones, and those that ever were,
+/// because their events still are. A tenant is recorded before its first event is spread.
+pub fn spread(folder: &Path, wanted: Vec<TenantId>) -> anyhow::Result<Vec<TenantId>> {
+    let path = folder.join("tenants.spread");
+    let known = names(&path).with_context(|| path.display().to_string())?;
+    let wanted: BTreeSet<TenantId> = wanted.into_iter().collect();
+    for tenant in known.difference(&wanted) {
+        tracing::info!(%tenant, "the tenant stays spread over all shards, although high_volume_tenants no longer lists it");
+    }
+    if !wanted.is_subset(&known) {
+        let lines: String = known
+            .union(&wanted)
+            .map(|tenant| format!("{tenant}\n"))
+            .collect();
+        write_durably(&path, &lines)?;
+    }
+    Ok(known.union(&wanted).cloned().collect())
+}
+
+/// Reads one name per line; a missing file has none.
+fn names(path: &Path) -> anyhow::Result<BTreeSet<TenantId>> {
+    match std::fs::read_to_string(path) {
+        Ok(text) => text.lines().map(|name| Ok(TenantId::new(name)?)).collect(),
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(BTreeSet::new()),
+        Err(error) => Err(error.into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn tenants(names: &[&str]) -> Vec<TenantId> {
+        names
+            .iter()
+            .map(|name| TenantId::new(name).expect("a name"))
+            .collect()
+    }
+
+    #[test]
+    fn a_tenant_that_was_spread_once_stays_spread() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let spread = |names| spread(dir.path(), tenants(names)).expect("reads and writes");
+        assert_eq!(spread(&["globex", "acme"]), tenants(&["acme", "globex"]));
+        assert_eq!(
+            spread(&["initech"]),
+            tenants(&["acme", "globex", "initech"])
+        );
+        assert_eq!(spread(&[]), tenants(&["acme", "globex", "initech"]));
+        let file = std::fs::read_to_string(dir.path().join("tenants.spread")).expect("is there");
+        assert_eq!(file, "acme\nglobex\ninitech\n");
+    }
+
+    #[test]
+    fn a_folder_without_spread_tenants_has_no_file_of_them() {
+        let dir = tempfile::tempdir().expect("a folder");
+        assert_eq!(spread(dir.path(), Vec::new()).expect("reads"), []);
+        assert_eq!(std::fs::read_dir(dir.path()).expect("a folder").count(), 0);
+    }
+
+    #[test]
+    fn a_list_that_cannot_be_read_is_no_empty_list() {
+        let dir = tempfile::tempdir().expect("a folder");
+        std::fs::write(dir.path().join("tenants.spread"), "acme\n\u{0}\n").expect("writes");
+        let refused = spread(dir.path(), Vec::new()).expect_err("is malformed");
+        assert!(
+            format!("{refused:#}").contains("tenants.spread"),
+            "{refused:#}"
+        );
+    }
+}
