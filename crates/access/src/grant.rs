@@ -5,10 +5,10 @@ use std::time::{Duration, UNIX_EPOCH};
 use watershed_cluster::Key;
 use watershed_schema::proto::ApiKey;
 
-use crate::rights::{self, ALL};
-use crate::settings::AuthSettings;
 use crate::rate::Rate;
 use crate::refusal::Refusal;
+use crate::rights::{self, ALL};
+use crate::settings::AuthSettings;
 
 /// The limits of a caller. In all of them, 0 means none.
 pub(crate) struct Grantor<'a> {

@@ -21,10 +21,10 @@ use watershed_schema::proto::key_change::Change;
 use watershed_schema::proto::{ApiKey, KeyChange, UsedKeys};
 
 use crate::denial::Denial;
-use crate::settings::AuthSettings;
-use crate::{now_ms, rights, token};
 use crate::rate::{Rate, Rates};
 use crate::refusal::Refusal;
+use crate::settings::AuthSettings;
+use crate::{now_ms, rights, token};
 
 const LEASE: Duration = Duration::from_millis(900);
 const RENEW_AFTER: Duration = Duration::from_millis(450);

@@ -6,16 +6,16 @@ use watershed_cluster::{KEYS_MAX, Key, Keys};
 use watershed_schema::TenantId;
 use watershed_schema::proto::key_change::Change;
 use watershed_schema::proto::{
-    AddKey, ApiKey, CreateKeyRequest, CreatedKey, KeyChange, ListKeysResponse,
-    RevokeKeyRequest, RotateKeyRequest, StoredKey,
+    AddKey, ApiKey, CreateKeyRequest, CreatedKey, KeyChange, ListKeysResponse, RevokeKeyRequest,
+    RotateKeyRequest, StoredKey,
 };
 
 use crate::caller::Caller;
-use crate::rights::Access;
 use crate::grant::Grantor;
+use crate::refusal::Refusal;
+use crate::rights::Access;
 use crate::rights::{self, ADMIN, ALL, AUDIT_TENANT, INGEST, QUERY};
 use crate::{now_ms, token};
-use crate::refusal::Refusal;
 
 const NAME_BYTES_MAX: usize = 128;
 /// Of the scopes, the tenants or the origins of one key, with one byte between entries.
@@ -136,7 +136,9 @@ impl Caller {
         let id = token::id_of(id).unwrap_or(id);
         if id.len() != token::ID_CHARS {
             let (has, needs) = (id.len(), token::ID_CHARS);
-            return Err(invalid(format!("id: has {has} characters, a key id has {needs}")));
+            return Err(invalid(format!(
+                "id: has {has} characters, a key id has {needs}"
+            )));
         }
         let key = self.read().await?.get(id).cloned();
         key.filter(|key| self.may_manage(&key.record))
@@ -207,10 +209,7 @@ fn check_rotatable(key: &ApiKey) -> Result<(), Refusal> {
         "" => return Ok(()),
         successor => format!("already replaced by {successor}; rotate that key"),
     };
-    Err(Refusal::Precondition(format!(
-        "key {} was {state}",
-        key.id
-    )))
+    Err(Refusal::Precondition(format!("key {} was {state}", key.id)))
 }
 
 fn invalid(reason: impl AsRef<str>) -> Refusal {

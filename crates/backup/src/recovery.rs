@@ -10,10 +10,10 @@ use watershed_actors::recovery::{Plan, ShardPlan, Survivor, Watermarks};
 use watershed_lake::Lake;
 use watershed_schema::NodeId;
 
-use watershed_storage::Settings;
 use watershed_access::Marker;
+use watershed_storage::DataFolder;
+use watershed_storage::Settings;
 use watershed_storage::identity::{FolderState, Identity};
-use watershed_storage::{DataFolder};
 
 const PROBE_DEADLINE: Duration = Duration::from_secs(2);
 

@@ -20,8 +20,8 @@ use watershed_schema::{NodeId, Seq, ShardId, TenantId};
 
 use crate::manifest::{Manifest, RECENT_IDS, Summary};
 use crate::repository::Repository;
-use watershed_storage::Settings;
 use watershed_access::{Marker, lost_keys};
+use watershed_storage::Settings;
 use watershed_storage::write_durably;
 use watershed_storage::{DataFolder, RESTORING_FILE};
 

@@ -20,9 +20,9 @@ use watershed_schema::proto::{FoundCluster, JoinNode, NodeState};
 
 use crate::Config;
 pub(crate) use gauges::Gauges;
-use watershed_storage::identity::{Identity, new_cluster_id};
 use peers::FabricPeers;
 pub(crate) use presence::Presence;
+use watershed_storage::identity::{Identity, new_cluster_id};
 
 /// Replicas of a shard, as soon as there are so many nodes.
 const REPLICAS: u32 = 3;

@@ -21,6 +21,7 @@ use serde::{Deserialize, Serialize};
 use toml::Table;
 use watershed_access::AuthMode;
 use watershed_lake::Secret;
+use watershed_query::{Optimization, UnknownOptimization};
 use watershed_schema::TenantId;
 use watershed_sources::redact;
 
@@ -127,6 +128,10 @@ pub struct Config {
     pub query_rows: u64,
     /// Queries that run at once; others wait up to 5 s and are then refused. 0 = four for each core, at least 8.
     pub query_concurrency: u16,
+    /// Niceness that query threads have in addition to that of the process, 0 to 19. At 10, queries get about a tenth of a core that ingest wants as well.
+    pub query_nice: u8,
+    /// Fast paths of the query engine that are switched off; `docs/optimizations.md` has the names.
+    pub disabled_optimizations: Vec<String>,
     /// Longest time to finish what is in flight at SIGTERM.
     pub drain_timeout: DurationSetting,
     /// Folder to serve the web console from, for work on the console. Empty: the copy in the binary.
@@ -190,6 +195,8 @@ impl Default for Config {
             query_memory: SizeSetting(128 << 20),
             query_rows: 1_000_000,
             query_concurrency: 0,
+            query_nice: 10,
+            disabled_optimizations: Vec::new(),
             drain_timeout: DurationSetting::from_secs(20),
             console_dir: PathBuf::new(),
             log: "info".to_owned(),
@@ -297,6 +304,10 @@ impl Config {
         if !matches!(self.log_format.as_str(), "text" | "json") {
             return range("log_format", "must be text or json");
         }
+        if self.query_nice > 19 {
+            return range("query_nice", "must be 0 to 19");
+        }
+        self.optimizations_off()?;
         self.tenants()?;
         self.storage()?;
         if let Err(error) = tracing_subscriber::EnvFilter::try_new(&self.log) {
@@ -317,6 +328,13 @@ impl Config {
             })
         };
         self.high_volume_tenants.iter().map(tenant).collect()
+    }
+
+    pub(crate) fn optimizations_off(&self) -> Result<Vec<Optimization>, ConfigError> {
+        let parsed = self.disabled_optimizations.iter().map(|name| name.parse());
+        parsed
+            .collect::<Result<_, UnknownOptimization>>()
+            .or_else(|unknown| range("disabled_optimizations", &unknown.to_string()))
     }
 
     /// The setting `drain_timeout`.

@@ -93,7 +93,7 @@ async fn run(
         () = presence.removed() => anyhow::bail!(identity::mark_removed(&config.data_dir)?),
         () = &mut shutdown => return Ok(()),
     };
-    let engine = engine(&config, &node, lake.clone()).with_memory(memory);
+    let engine = engine(&config, &node, lake.clone())?.with_memory(memory);
     node.aggregate_with(Arc::new(Slices::new(engine.clone())));
     let (auth, drain) = (Auth::start(access, &node), CancellationToken::new());
     let streams = streams(&config, &node, &engine, drain.child_token())?;
@@ -184,17 +184,27 @@ fn streams(
     let id = &node.cluster().cluster_id;
     let id: uuid::Uuid = id.parse().with_context(|| format!("cluster id {id}"))?;
     let limits = config.streams.limits(&config.connections);
-    Ok(Streams::new(node.clone(), engine.clone(), id.as_u128(), limits, drain))
+    Ok(Streams::new(
+        node.clone(),
+        engine.clone(),
+        id.as_u128(),
+        limits,
+        drain,
+    ))
 }
 
-fn engine(config: &Config, node: &Node, lake: Option<Arc<Lake>>) -> Engine {
+fn engine(config: &Config, node: &Node, lake: Option<Arc<Lake>>) -> anyhow::Result<Engine> {
+    watershed_query::set_query_niceness(config.query_nice);
     let limits = Limits {
         deadline: config.query_deadline.0,
         memory_bytes: config.query_memory.0,
         rows_max: config.query_rows,
     };
-    Engine::new(Arc::new(ClusterShards(node.clone())), lake, limits)
-        .with_concurrency(config.query_concurrency)
+    Ok(
+        Engine::new(Arc::new(ClusterShards(node.clone())), lake, limits)
+            .with_concurrency(config.query_concurrency)
+            .without(&config.optimizations_off()?),
+    )
 }
 
 async fn start(

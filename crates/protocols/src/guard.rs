@@ -49,11 +49,7 @@ pub(crate) fn protect(router: Router, port: Port, auth: &Auth, metrics_public: b
     router.route_layer(axum::middleware::from_fn_with_state(guard, handle))
 }
 
-async fn handle(
-    State(guard): State<Arc<Guard>>,
-    request: Request,
-    next: Next,
-) -> Response {
+async fn handle(State(guard): State<Arc<Guard>>, request: Request, next: Next) -> Response {
     let entries = endpoints::find(guard.port, request.uri().path());
     match entries.iter().find(|entry| entry.takes(request.method())) {
         Some(endpoint) if guard.is_public(endpoint) => next.run(request).await,
@@ -124,7 +120,10 @@ impl Guard {
             let in_body = Box::pin(credential::in_body(parts, body, source.bytes_max)).await?;
             key = in_body.map(Into::into);
         }
-        let origin = parts.headers.get(ORIGIN).and_then(|value| value.to_str().ok());
+        let origin = parts
+            .headers
+            .get(ORIGIN)
+            .and_then(|value| value.to_str().ok());
         let peer = parts.extensions.get::<ConnectInfo<SocketAddr>>();
         let credential = Credential {
             key: key.as_deref(),
@@ -162,11 +161,15 @@ fn authorize(mut caller: Caller, endpoint: &Endpoint, parts: &Parts) -> Result<C
     if caller.has_key() || endpoint.path == "/v1/stream" {
         for name in credential::parameter(parts, "tenant") {
             let named = TenantId::new(&name);
-            caller.select_tenant(named.map_err(|error| Refusal::Invalid(format!("tenant: {error}"))))?;
+            caller.select_tenant(
+                named.map_err(|error| Refusal::Invalid(format!("tenant: {error}"))),
+            )?;
         }
     }
-    if matches!(endpoint.access, Access::Ingest | Access::Query | Access::Admin)
-        && let Err(denied @ Refusal::Denied(_)) = caller.tenant_for(endpoint.access)
+    if matches!(
+        endpoint.access,
+        Access::Ingest | Access::Query | Access::Admin
+    ) && let Err(denied @ Refusal::Denied(_)) = caller.tenant_for(endpoint.access)
     {
         return Err(denied);
     }
@@ -184,8 +187,13 @@ fn failure(response: &Response) -> Option<String> {
 fn http_denial(refusal: &Refusal, request: &HeaderMap) -> Response {
     const PROTOBUF: &str = "application/x-protobuf";
     let status = codes::http(refusal);
-    let (code, message) = (codes::grpc(refusal) as i32, redact(&refusal.to_string()).into_owned());
-    let kind = request.get(CONTENT_TYPE).and_then(|kind| kind.to_str().ok());
+    let (code, message) = (
+        codes::grpc(refusal) as i32,
+        redact(&refusal.to_string()).into_owned(),
+    );
+    let kind = request
+        .get(CONTENT_TYPE)
+        .and_then(|kind| kind.to_str().ok());
     let mut response = if kind.is_some_and(|kind| kind.to_lowercase().starts_with(PROTOBUF)) {
         let body = tonic_types::Status {
             code,

@@ -19,26 +19,26 @@ pub(crate) fn tenant(headers: &HeaderMap) -> Option<Result<TenantId, Refusal>> {
 }
 
 pub(crate) fn idempotency_key(headers: &HeaderMap) -> Result<Option<Vec<u8>>, Refusal> {
-        let invalid = |reason: &str| {
-            Err(Refusal::Invalid(format!(
-                "header idempotency-key: {reason}"
-            )))
-        };
-        let mut keys = headers.get_all("idempotency-key").iter();
-        let key = keys.next();
-        if keys.any(|other| Some(other) != key) {
-            return invalid("is repeated with different values; send it once");
-        }
-        // The IETF draft puts the key in quotes, and most clients do not.
-        let key = match key.map_or(&[][..], http::HeaderValue::as_bytes) {
-            [b'"', inner @ .., b'"'] => inner,
-            bare => bare,
-        };
-        if key.len() > IDEMPOTENCY_KEY_BYTES_MAX {
-            return invalid(&format!(
-                "has {} bytes, limit {IDEMPOTENCY_KEY_BYTES_MAX}",
-                key.len()
-            ));
-        }
+    let invalid = |reason: &str| {
+        Err(Refusal::Invalid(format!(
+            "header idempotency-key: {reason}"
+        )))
+    };
+    let mut keys = headers.get_all("idempotency-key").iter();
+    let key = keys.next();
+    if keys.any(|other| Some(other) != key) {
+        return invalid("is repeated with different values; send it once");
+    }
+    // The IETF draft puts the key in quotes, and most clients do not.
+    let key = match key.map_or(&[][..], http::HeaderValue::as_bytes) {
+        [b'"', inner @ .., b'"'] => inner,
+        bare => bare,
+    };
+    if key.len() > IDEMPOTENCY_KEY_BYTES_MAX {
+        return invalid(&format!(
+            "has {} bytes, limit {IDEMPOTENCY_KEY_BYTES_MAX}",
+            key.len()
+        ));
+    }
     Ok((!key.is_empty()).then(|| key.to_vec()))
 }

@@ -17,10 +17,10 @@ use axum::Router;
 use tonic_health::server::HealthReporter;
 use watershed_service::Service;
 
+pub use self::http::{HttpSettings, refusal_json};
 pub use codes::status;
 pub use grpc::{raw, set_health};
 pub use port::Port;
-pub use self::http::{HttpSettings, refusal_json};
 
 /// All HTTP routes, behind access control.
 pub fn http_router(service: &Service, settings: HttpSettings) -> Router {
@@ -35,6 +35,11 @@ pub fn http_router(service: &Service, settings: HttpSettings) -> Router {
 /// When the descriptors for reflection cannot be read.
 pub fn grpc_router(service: &Service) -> anyhow::Result<(Router, HealthReporter)> {
     let (reporter, health) = tonic_health::server::health_reporter();
-    let router = grpc::routes(service)?.add_service(health).into_axum_router();
-    Ok((guard::protect(router, Port::Grpc, service.auth(), false), reporter))
+    let router = grpc::routes(service)?
+        .add_service(health)
+        .into_axum_router();
+    Ok((
+        guard::protect(router, Port::Grpc, service.auth(), false),
+        reporter,
+    ))
 }

@@ -50,4 +50,5 @@ pub use live::{LiveLimits, LiveQuery, Windows};
 pub use lookup::Lookup;
 pub use optimization::{Optimization, UnknownOptimization};
 pub use progress::Progress;
-pub use sql::{Description, Encoder, Param, ParquetWriter, PlanQuery, Rows, SqlQuery};
+pub use runtime::threads::set_query_niceness;
+pub use sql::{Description, Encoder, Param, ParquetWriter, PlanBuilder, PlanQuery, Rows, SqlQuery};

@@ -30,7 +30,7 @@ use results::Piece;
 pub use describe::Description;
 pub use params::Param;
 pub use parquet_writer::ParquetWriter;
-pub use request::{PlanQuery, SqlQuery};
+pub use request::{PlanBuilder, PlanQuery, SqlQuery};
 
 /// A result as Arrow batches.
 pub struct Rows {

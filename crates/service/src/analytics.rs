@@ -88,9 +88,17 @@ impl Service {
 async fn run(engine: &Engine, tenant: &TenantId, request: &Question) -> Result<Reply, QueryError> {
     let now_us = now_us();
     Ok(match request {
-        Question::Track(track) => Reply::Track(Box::pin(engine.track(tenant, track, now_us)).await?),
-        Question::Funnel(funnel) => Reply::Funnel(Box::pin(engine.funnel(tenant, funnel, now_us)).await?),
-        Question::Cohort(cohort) => Reply::Cohort(Box::pin(engine.cohort(tenant, cohort, now_us)).await?),
-        Question::Ratio(ratio) => Reply::Ratio(Box::pin(engine.ratio(tenant, ratio, now_us)).await?),
+        Question::Track(track) => {
+            Reply::Track(Box::pin(engine.track(tenant, track, now_us)).await?)
+        }
+        Question::Funnel(funnel) => {
+            Reply::Funnel(Box::pin(engine.funnel(tenant, funnel, now_us)).await?)
+        }
+        Question::Cohort(cohort) => {
+            Reply::Cohort(Box::pin(engine.cohort(tenant, cohort, now_us)).await?)
+        }
+        Question::Ratio(ratio) => {
+            Reply::Ratio(Box::pin(engine.ratio(tenant, ratio, now_us)).await?)
+        }
     })
 }

@@ -34,7 +34,8 @@ impl Service {
             // The rewritten files have the rows of other tenants too.
             for step in &mut steps {
                 (step.bytes_removed, step.bytes_added) = (0, 0);
-                step.failed = failures.disclose("this step failed", std::mem::take(&mut step.failed));
+                step.failed =
+                    failures.disclose("this step failed", std::mem::take(&mut step.failed));
             }
         }
         Ok(proto::DeleteRowsResponse { steps })
@@ -84,7 +85,12 @@ impl Service {
             params: actor.into_iter().map(Param::Text).collect(),
             ..Statement::default()
         };
-        let row = self.execute(caller, statement).await?.batches.try_next().await?;
+        let row = self
+            .execute(caller, statement)
+            .await?
+            .batches
+            .try_next()
+            .await?;
         row.as_ref()
             .and_then(counts)
             .ok_or_else(|| Refusal::Internal("the count has no readable result".to_owned()))

@@ -174,7 +174,8 @@ impl Service {
         };
         let stopping = || Refusal::Unavailable("the node is shutting down".to_owned());
         let ingested = self
-            .parts.node
+            .parts
+            .node
             .ingest(decode, permit)
             .await
             .ok_or_else(stopping)?;

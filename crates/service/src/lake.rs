@@ -11,99 +11,110 @@ const FILES_DEFAULT: u32 = 1_000;
 const FILES_MAX: u32 = 100_000;
 
 impl Service {
-/// Whether the node has a lake.
-#[must_use]
-pub fn has_lake(&self) -> bool {
-    self.parts.lake.is_some()
-}
+    /// Whether the node has a lake.
+    #[must_use]
+    pub fn has_lake(&self) -> bool {
+        self.parts.lake.is_some()
+    }
 
-fn lake(&self, caller: &Caller) -> Result<&Lake, Refusal> {
-    caller.require(Access::ClusterAdmin)?;
-    self.parts.lake.as_deref().ok_or_else(|| {
-        Refusal::Precondition("this node has no lake: lake.catalog is none".to_owned())
-    })
-}
+    fn lake(&self, caller: &Caller) -> Result<&Lake, Refusal> {
+        caller.require(Access::ClusterAdmin)?;
+        self.parts.lake.as_deref().ok_or_else(|| {
+            Refusal::Precondition("this node has no lake: lake.catalog is none".to_owned())
+        })
+    }
 
-/// Runs the maintenance of all tables now.
-pub async fn maintain(&self, caller: &Caller, dry_run: bool) -> Result<proto::MaintainResponse, Refusal> {
-    caller.require(Access::ClusterAdmin)?;
-    caller.audit_detail("dry_run", dry_run);
-    let steps = self.parts.node.maintain(dry_run).await;
-    let steps = steps.map_err(Refusal::unavailable)?;
-    caller.audit_failure(steps.iter().map(|step| &step.failed));
-    Ok(proto::MaintainResponse { steps })
-}
+    /// Runs the maintenance of all tables now.
+    pub async fn maintain(
+        &self,
+        caller: &Caller,
+        dry_run: bool,
+    ) -> Result<proto::MaintainResponse, Refusal> {
+        caller.require(Access::ClusterAdmin)?;
+        caller.audit_detail("dry_run", dry_run);
+        let steps = self.parts.node.maintain(dry_run).await;
+        let steps = steps.map_err(Refusal::unavailable)?;
+        caller.audit_failure(steps.iter().map(|step| &step.failed));
+        Ok(proto::MaintainResponse { steps })
+    }
 
-/// The snapshots of a table, newest first.
-pub async fn list_snapshots(
-    &self, caller: &Caller,
-    request: &proto::ListSnapshotsRequest,
-) -> Result<proto::ListSnapshotsResponse, Refusal> {
-    let table = self.lake(caller)?.table(&request.table).await.map_err(refused)?;
-    let snapshots = table.snapshots().await.map_err(refused)?;
-    Ok(proto::ListSnapshotsResponse {
-        snapshots: snapshots.into_iter().map(snapshot).collect(),
-    })
-}
+    /// The snapshots of a table, newest first.
+    pub async fn list_snapshots(
+        &self,
+        caller: &Caller,
+        request: &proto::ListSnapshotsRequest,
+    ) -> Result<proto::ListSnapshotsResponse, Refusal> {
+        let table = self
+            .lake(caller)?
+            .table(&request.table)
+            .await
+            .map_err(refused)?;
+        let snapshots = table.snapshots().await.map_err(refused)?;
+        Ok(proto::ListSnapshotsResponse {
+            snapshots: snapshots.into_iter().map(snapshot).collect(),
+        })
+    }
 
-/// The files of a snapshot.
-pub async fn list_files(
-    &self, caller: &Caller,
-    request: proto::ListFilesRequest,
-) -> Result<proto::ListFilesResponse, Refusal> {
-    let limit = match request.limit {
-        0 => FILES_DEFAULT,
-        limit if limit <= FILES_MAX => limit,
-        limit => {
-            return Err(
-                Refusal::Invalid(format!("limit: {limit} is more than {FILES_MAX}")),
-            );
-        }
-    };
-    let pinned = pinned(self.lake(caller)?, &request.table, request.snapshot_id).await?;
-    let files = pinned
-        .contents(&request.partition_prefix)
-        .await
-        .map_err(refused)?;
-    let (snapshot_id, files_total) = (pinned.snapshot_id.unwrap_or_default(), files.len() as u64);
-    let files = files
-        .into_iter()
-        .take(usize::try_from(limit).unwrap_or(usize::MAX))
-        .map(file)
-        .collect();
-    Ok(proto::ListFilesResponse {
-        snapshot_id,
-        files,
-        files_total,
-    })
-}
+    /// The files of a snapshot.
+    pub async fn list_files(
+        &self,
+        caller: &Caller,
+        request: proto::ListFilesRequest,
+    ) -> Result<proto::ListFilesResponse, Refusal> {
+        let limit = match request.limit {
+            0 => FILES_DEFAULT,
+            limit if limit <= FILES_MAX => limit,
+            limit => {
+                return Err(Refusal::Invalid(format!(
+                    "limit: {limit} is more than {FILES_MAX}"
+                )));
+            }
+        };
+        let pinned = pinned(self.lake(caller)?, &request.table, request.snapshot_id).await?;
+        let files = pinned
+            .contents(&request.partition_prefix)
+            .await
+            .map_err(refused)?;
+        let (snapshot_id, files_total) =
+            (pinned.snapshot_id.unwrap_or_default(), files.len() as u64);
+        let files = files
+            .into_iter()
+            .take(usize::try_from(limit).unwrap_or(usize::MAX))
+            .map(file)
+            .collect();
+        Ok(proto::ListFilesResponse {
+            snapshot_id,
+            files,
+            files_total,
+        })
+    }
 
-/// The partitions of a snapshot, and the names of all tables.
-pub async fn describe_lake(
-    &self, caller: &Caller,
-    request: &proto::DescribeLakeRequest,
-) -> Result<proto::DescribeLakeResponse, Refusal> {
-    let lake = self.lake(caller)?;
-    let pinned = pinned(lake, &request.table, request.snapshot_id).await?;
-    let files = pinned.contents("").await.map_err(refused)?;
-    let partitions = watershed_lake::partitions(&files)
-        .into_iter()
-        .map(partition)
-        .collect();
-    let tables = lake
-        .tables()
-        .await
-        .map_err(refused)?
-        .iter()
-        .map(|table| table.name().to_owned())
-        .collect();
-    Ok(proto::DescribeLakeResponse {
-        snapshot_id: pinned.snapshot_id.unwrap_or_default(),
-        partitions,
-        tables,
-    })
-}
-
+    /// The partitions of a snapshot, and the names of all tables.
+    pub async fn describe_lake(
+        &self,
+        caller: &Caller,
+        request: &proto::DescribeLakeRequest,
+    ) -> Result<proto::DescribeLakeResponse, Refusal> {
+        let lake = self.lake(caller)?;
+        let pinned = pinned(lake, &request.table, request.snapshot_id).await?;
+        let files = pinned.contents("").await.map_err(refused)?;
+        let partitions = watershed_lake::partitions(&files)
+            .into_iter()
+            .map(partition)
+            .collect();
+        let tables = lake
+            .tables()
+            .await
+            .map_err(refused)?
+            .iter()
+            .map(|table| table.name().to_owned())
+            .collect();
+        Ok(proto::DescribeLakeResponse {
+            snapshot_id: pinned.snapshot_id.unwrap_or_default(),
+            partitions,
+            tables,
+        })
+    }
 }
 
 async fn pinned(lake: &Lake, table: &str, snapshot_id: i64) -> Result<Pinned, Refusal> {

@@ -40,8 +40,8 @@ pub use sql::{Pieces, Prepared, Rows, Statement};
 pub use subscriptions::{LiveQuery, Subscriptions};
 pub use watershed_access::{Auth, Caller, Refusal};
 pub use watershed_query::{
-    Description, PlanBuilder, Encoder, FacetsRequest, FacetsResponse, Lookup, Param, ParquetWriter, PathsRequest,
-    function_names,
+    Description, Encoder, FacetsRequest, FacetsResponse, Lookup, Param, ParquetWriter,
+    PathsRequest, PlanBuilder, function_names,
 };
 
 /// The parts of a running node. Protocols cannot reach them.

@@ -7,7 +7,9 @@ use arrow::datatypes::SchemaRef;
 use bytes::Bytes;
 use futures::stream::{BoxStream, StreamExt as _, TryStreamExt as _};
 use watershed_access::{Caller, Refusal};
-use watershed_query::{Description, Encoder, Engine, Param, PlanBuilder, PlanQuery, QueryError, SqlQuery};
+use watershed_query::{
+    Description, Encoder, Engine, Param, PlanBuilder, PlanQuery, QueryError, SqlQuery,
+};
 
 use crate::Service;
 use crate::failure::Failures;
@@ -37,7 +39,10 @@ pub struct Rows {
 }
 
 impl Rows {
-    fn of(result: Result<watershed_query::Rows, QueryError>, caller: &Caller) -> Result<Self, Refusal> {
+    fn of(
+        result: Result<watershed_query::Rows, QueryError>,
+        caller: &Caller,
+    ) -> Result<Self, Refusal> {
         let failures = Failures::of(caller);
         let failed = move |error| failures.query(&error);
         let rows = result.map_err(failed)?;

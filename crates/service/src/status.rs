@@ -17,9 +17,11 @@ impl Service {
         let node = &self.parts.node;
         let (me, leader) = node.me_and_committer();
         let (backlog, health) = (node.backlog(), node.operator().health());
-        let (cause, failing_for) = backlog.failing().map_or((String::new(), Duration::ZERO), |failing| {
-            (failing.reason, failing.since.elapsed())
-        });
+        let (cause, failing_for) = backlog
+            .failing()
+            .map_or((String::new(), Duration::ZERO), |failing| {
+                (failing.reason, failing.since.elapsed())
+            });
         Ok(proto::StatusResponse {
             outages: health.outages(),
             warnings: health.warnings(),
@@ -37,7 +39,12 @@ impl Service {
     /// The conditions that need attention, one per line; as an error if the node cannot serve requests.
     pub fn readiness(&self) -> Result<String, String> {
         let node = &self.parts.node;
-        let lines = |lines: Vec<String>| lines.into_iter().map(|line| line + "\n").collect::<String>();
+        let lines = |lines: Vec<String>| {
+            lines
+                .into_iter()
+                .map(|line| line + "\n")
+                .collect::<String>()
+        };
         if self.parts.drain.is_cancelled() {
             return Err("draining\n".to_owned());
         }
@@ -72,42 +79,43 @@ impl Service {
         Ok(format!("{cluster}{failing}{dead_letters}{storage}{access}"))
     }
 
-/// Sets the gauges that are computed at each scrape.
-#[expect(
-    clippy::cast_precision_loss,
-    reason = "gauges are floating point; positions stay far below 2^53"
-)]
-pub fn update_gauges(&self) {
-    let (node, memory) = (&self.parts.node, self.memory());
-    metrics::gauge!("watershed_memory_budget_bytes").set(memory.total_bytes() as f64);
-    for purpose in Purpose::ALL {
-        metrics::gauge!("watershed_memory_used_bytes", "purpose" => purpose.as_str())
-            .set(memory.used_bytes(purpose) as f64);
+    /// Sets the gauges that are computed at each scrape.
+    #[expect(
+        clippy::cast_precision_loss,
+        reason = "gauges are floating point; positions stay far below 2^53"
+    )]
+    pub fn update_gauges(&self) {
+        let (node, memory) = (&self.parts.node, self.memory());
+        metrics::gauge!("watershed_memory_budget_bytes").set(memory.total_bytes() as f64);
+        for purpose in Purpose::ALL {
+            metrics::gauge!("watershed_memory_used_bytes", "purpose" => purpose.as_str())
+                .set(memory.used_bytes(purpose) as f64);
+        }
+        let budget = node.budget();
+        metrics::gauge!("watershed_budget_used_bytes").set(budget.used() as f64);
+        metrics::gauge!("watershed_budget_max_bytes").set(budget.max() as f64);
+        let backlog = node.backlog();
+        metrics::gauge!("watershed_archive_backlog_bytes").set(backlog.used() as f64);
+        metrics::gauge!("watershed_archive_backlog_max_bytes").set(backlog.max() as f64);
+        let failing = backlog
+            .failing()
+            .map_or(0.0, |failing| failing.since.elapsed().as_secs_f64());
+        metrics::gauge!("watershed_archive_failing_seconds").set(failing);
+        metrics::gauge!("watershed_dead_letters").set(node.dead_letter_count() as f64);
+        for shard in node.replicas() {
+            let (id, positions) = (shard.id().to_string(), shard.positions());
+            let lag = positions.tail().0 - positions.archived().0;
+            metrics::gauge!("watershed_archive_lag_events", "shard" => id.clone()).set(lag as f64);
+            metrics::gauge!("watershed_archive_lag_seconds", "shard" => id.clone())
+                .set(shard.archive_lag().as_secs_f64());
+            metrics::gauge!("watershed_hot_events", "shard" => id.clone())
+                .set((positions.tail().0 - positions.trimmed().0) as f64);
+            metrics::gauge!("watershed_hot_bytes", "shard" => id.clone())
+                .set(shard.hot_bytes() as f64);
+            metrics::gauge!("watershed_disk_full", "shard" => id)
+                .set(f64::from(u8::from(shard.is_full())));
+        }
     }
-    let budget = node.budget();
-    metrics::gauge!("watershed_budget_used_bytes").set(budget.used() as f64);
-    metrics::gauge!("watershed_budget_max_bytes").set(budget.max() as f64);
-    let backlog = node.backlog();
-    metrics::gauge!("watershed_archive_backlog_bytes").set(backlog.used() as f64);
-    metrics::gauge!("watershed_archive_backlog_max_bytes").set(backlog.max() as f64);
-    let failing = backlog
-        .failing()
-        .map_or(0.0, |failing| failing.since.elapsed().as_secs_f64());
-    metrics::gauge!("watershed_archive_failing_seconds").set(failing);
-    metrics::gauge!("watershed_dead_letters").set(node.dead_letter_count() as f64);
-    for shard in node.replicas() {
-        let (id, positions) = (shard.id().to_string(), shard.positions());
-        let lag = positions.tail().0 - positions.archived().0;
-        metrics::gauge!("watershed_archive_lag_events", "shard" => id.clone()).set(lag as f64);
-        metrics::gauge!("watershed_archive_lag_seconds", "shard" => id.clone())
-            .set(shard.archive_lag().as_secs_f64());
-        metrics::gauge!("watershed_hot_events", "shard" => id.clone())
-            .set((positions.tail().0 - positions.trimmed().0) as f64);
-        metrics::gauge!("watershed_hot_bytes", "shard" => id.clone()).set(shard.hot_bytes() as f64);
-        metrics::gauge!("watershed_disk_full", "shard" => id)
-            .set(f64::from(u8::from(shard.is_full())));
-    }
-}
 }
 
 fn shard_status(replica: &Replica) -> proto::ShardStatus {

@@ -17,9 +17,9 @@ use watershed_schema::{Seq, ShardId};
 
 use crate::error::StorageError;
 use crate::lake_survey::{Found, Layout, SHARED_TABLE, resolved};
-use crate::survey::{LOCK_FILE, START_BYTES_MIN, Survey, without_login};
-use crate::settings::Settings;
 use crate::settings::Catalog;
+use crate::settings::Settings;
+use crate::survey::{LOCK_FILE, START_BYTES_MIN, Survey, without_login};
 
 const CATALOG_TIMEOUT: Duration = Duration::from_secs(10);
 const FILES_TIMEOUT: Duration = Duration::from_secs(30);
@@ -149,10 +149,7 @@ impl Doctor<'_> {
         } else {
             self.report(Severity::Ok, "space", format!("{} free", ByteSize(free)));
         }
-        let (logs, umask) = (
-            folder.join("shards"),
-            self.config.umask,
-        );
+        let (logs, umask) = (folder.join("shards"), self.config.umask);
         if logs
             .metadata()
             .is_ok_and(|logs| logs.permissions().mode() & umask & 0o007 != 0)

@@ -110,4 +110,3 @@ pub fn new_cluster_id(folder: &Path) -> String {
         |text| text.trim().to_owned(),
     )
 }
-

@@ -15,9 +15,9 @@ use watershed_hot::inode;
 use watershed_lake::integrity::{OWNER_FILE, relocate};
 use watershed_lake::storage::{Files, Guard};
 
+use crate::durable::write_durably;
 use crate::error::{StorageError, at};
 use crate::lake_survey::{Expected, Found, Layout, LocalTable, NAME, SHARED_TABLE};
-use crate::durable::write_durably;
 
 #[derive(Debug)]
 pub(crate) struct LakeFolder {

@@ -11,8 +11,8 @@ use watershed_lake::integrity::{
 };
 
 use crate::error::{StorageError, read_json};
-use crate::settings::Settings;
 use crate::settings::Catalog;
+use crate::settings::Settings;
 
 /// The name of the catalog inside its file, and of the namespace.
 pub(crate) const NAME: &str = "watershed";

@@ -6,11 +6,11 @@ use watershed_catalog::SqliteCatalog;
 use watershed_lake::storage::Files;
 use watershed_lake::{Lake, Updates, rest, updates_by};
 
-use crate::lake_start;
-use crate::settings::Settings;
-use crate::settings::Catalog;
 use crate::data_folder::{DataFolder, REMOTE_CHECK_TIMEOUT};
 use crate::error::StorageError;
+use crate::lake_start;
+use crate::settings::Catalog;
+use crate::settings::Settings;
 
 /// Opens the lake for a node, and starts to create or upgrade its tables.
 pub async fn open_lake(

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use crate::durable::write_durably;
 use anyhow::Context as _;
 use watershed_schema::TenantId;
-use crate::durable::write_durably;
 
 /// Records the number of shards of a new folder. Opening the folder refuses any other number later.
 pub fn shards(folder: &Path, shards: u16) -> anyhow::Result<u16> {

@@ -12,11 +12,11 @@ use watershed_hot::inode;
 use watershed_lake::integrity::{Claimant, Owner, local_path};
 use watershed_schema::{Seq, ShardId};
 
+use crate::durable::write_durably;
 use crate::error::{StorageError, at, read_json};
 use crate::lake_survey::{Expected, Layout, resolved};
-use crate::settings::Settings;
 use crate::settings::Catalog;
-use crate::durable::write_durably;
+use crate::settings::Settings;
 
 pub(crate) const LOCK_FILE: &str = "lock";
 /// Exists until a restore has finished.

@@ -36,7 +36,10 @@ pub(crate) async fn run(flags: &Flags) -> Result<(), Failure> {
         port("http_addr", config.http_addr),
     ];
     let mut failed = 0;
-    let storage = check_storage(&flags.load_storage()?).await.into_iter().map(of_storage);
+    let storage = check_storage(&flags.load_storage()?)
+        .await
+        .into_iter()
+        .map(of_storage);
     let access = match check_access(&config) {
         Ok(warnings) => warnings.into_iter().map(Finding::Warn).collect(),
         Err(error) => vec![Finding::Fail(format!("{error:#}"))],

@@ -13,10 +13,10 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::dispatch::Dispatcher;
-use watershed_protocols::Port;
 use super::endpoint::Shared;
 use super::registry::Registration;
 use super::socket::{BUFFER_BYTES_MAX, Socket};
+use watershed_protocols::Port;
 
 const ACCEPT_RETRY: Duration = Duration::from_millis(50);
 const HTTP2_PING_INTERVAL: Duration = Duration::from_secs(30);

@@ -16,14 +16,14 @@ use tower::ServiceExt as _;
 use watershed_sources::registry::{self, Protocol};
 
 use super::activity::Activity;
-use watershed_protocols::Port;
 use super::endpoint::Shared;
 use super::problem::{Encoding, Problem};
 use super::registry::count_closed;
 use super::response::{InProgress, Tracked};
 use super::{browser, paths};
-use watershed_protocols::raw::Reserved;
+use watershed_protocols::Port;
 use watershed_protocols::inbound;
+use watershed_protocols::raw::Reserved;
 
 /// A proxy that appends to one of these instead of replacing it would let the client choose.
 const SINGLE_HEADERS: [&str; 7] = [

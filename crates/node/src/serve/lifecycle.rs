@@ -12,8 +12,8 @@ use tonic_health::server::HealthReporter;
 use watershed_actors::Node;
 use watershed_streams::Streams;
 
-use crate::cluster::monitor::Monitor;
 use crate::cluster::Presence;
+use crate::cluster::monitor::Monitor;
 use crate::listen::Server;
 
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);

@@ -69,9 +69,7 @@ fn http(presence: Presence, gauges: Arc<Gauges>, metrics: Option<PrometheusHandl
         .route("/readyz", ready.clone())
         .route("/healthz", ready)
         .route("/metrics", metrics)
-        .fallback(|| async move {
-            refusal_json(&Refusal::Unavailable(presence.waiting_for()))
-        })
+        .fallback(|| async move { refusal_json(&Refusal::Unavailable(presence.waiting_for())) })
 }
 
 async fn grpc(presence: Presence) -> Router {
@@ -80,7 +78,6 @@ async fn grpc(presence: Presence) -> Router {
     tonic::service::Routes::new(service)
         .into_axum_router()
         .fallback(|| async move {
-            status(Refusal::Unavailable(presence.waiting_for()))
-                .into_http::<axum::body::Body>()
+            status(Refusal::Unavailable(presence.waiting_for())).into_http::<axum::body::Body>()
         })
 }

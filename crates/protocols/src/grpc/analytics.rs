@@ -11,28 +11,40 @@ use crate::codes::status;
 
 #[tonic::async_trait]
 impl AnalyticsService for Api {
-    async fn track(&self, request: Request<proto::TrackRequest>) -> Result<Response<proto::TrackResponse>, Status> {
+    async fn track(
+        &self,
+        request: Request<proto::TrackRequest>,
+    ) -> Result<Response<proto::TrackResponse>, Status> {
         let Reply::Track(response) = self.analyze(request.map(Question::Track)).await? else {
             unreachable!("a reply is of the kind of its request")
         };
         Ok(Response::new(response))
     }
 
-    async fn funnel(&self, request: Request<proto::FunnelRequest>) -> Result<Response<proto::FunnelResponse>, Status> {
+    async fn funnel(
+        &self,
+        request: Request<proto::FunnelRequest>,
+    ) -> Result<Response<proto::FunnelResponse>, Status> {
         let Reply::Funnel(response) = self.analyze(request.map(Question::Funnel)).await? else {
             unreachable!("a reply is of the kind of its request")
         };
         Ok(Response::new(response))
     }
 
-    async fn cohort(&self, request: Request<proto::CohortRequest>) -> Result<Response<proto::CohortResponse>, Status> {
+    async fn cohort(
+        &self,
+        request: Request<proto::CohortRequest>,
+    ) -> Result<Response<proto::CohortResponse>, Status> {
         let Reply::Cohort(response) = self.analyze(request.map(Question::Cohort)).await? else {
             unreachable!("a reply is of the kind of its request")
         };
         Ok(Response::new(response))
     }
 
-    async fn ratio(&self, request: Request<proto::RatioRequest>) -> Result<Response<proto::RatioResponse>, Status> {
+    async fn ratio(
+        &self,
+        request: Request<proto::RatioRequest>,
+    ) -> Result<Response<proto::RatioResponse>, Status> {
         let Reply::Ratio(response) = self.analyze(request.map(Question::Ratio)).await? else {
             unreachable!("a reply is of the kind of its request")
         };
@@ -41,7 +53,10 @@ impl AnalyticsService for Api {
 
     type AskStream = BoxStream<'static, Result<proto::AnalyticsResponse, Status>>;
 
-    async fn ask(&self, request: Request<proto::AnalyticsRequest>) -> Result<Response<Self::AskStream>, Status> {
+    async fn ask(
+        &self,
+        request: Request<proto::AnalyticsRequest>,
+    ) -> Result<Response<Self::AskStream>, Status> {
         let (caller, request) = split(request);
         let missing = || Status::invalid_argument("question is missing");
         let request = request.question.ok_or_else(missing)?;

@@ -15,7 +15,10 @@ pub(super) struct Api(pub(super) Service);
 pub(super) fn split<T>(request: Request<T>) -> (Arc<Caller>, T) {
     let (_, mut extensions, message) = request.into_parts();
     let caller = extensions.remove();
-    (caller.expect("invariant: the guard adds the caller"), message)
+    (
+        caller.expect("invariant: the guard adds the caller"),
+        message,
+    )
 }
 
 pub(super) fn respond<T>(result: Result<T, Refusal>) -> Result<Response<T>, Status> {

@@ -12,35 +12,54 @@ use crate::codes::status;
 
 #[tonic::async_trait]
 impl ClusterService for Api {
-    async fn describe(&self, request: Request<proto::DescribeClusterRequest>) -> Result<Response<proto::DescribeClusterResponse>, Status> {
+    async fn describe(
+        &self,
+        request: Request<proto::DescribeClusterRequest>,
+    ) -> Result<Response<proto::DescribeClusterResponse>, Status> {
         let (caller, _) = split(request);
         respond(self.0.describe_cluster(&caller).await)
     }
 
-    async fn drain(&self, request: Request<proto::NodeRequest>) -> Result<Response<proto::ClusterResponse>, Status> {
+    async fn drain(
+        &self,
+        request: Request<proto::NodeRequest>,
+    ) -> Result<Response<proto::ClusterResponse>, Status> {
         self.set_state(request, NodeState::Draining).await
     }
 
-    async fn resume(&self, request: Request<proto::NodeRequest>) -> Result<Response<proto::ClusterResponse>, Status> {
+    async fn resume(
+        &self,
+        request: Request<proto::NodeRequest>,
+    ) -> Result<Response<proto::ClusterResponse>, Status> {
         self.set_state(request, NodeState::Active).await
     }
 
-    async fn remove(&self, request: Request<proto::NodeRequest>) -> Result<Response<proto::ClusterResponse>, Status> {
+    async fn remove(
+        &self,
+        request: Request<proto::NodeRequest>,
+    ) -> Result<Response<proto::ClusterResponse>, Status> {
         self.set_state(request, NodeState::Removed).await
     }
 
-    async fn transfer_leader(&self, request: Request<proto::TransferLeaderRequest>) -> Result<Response<proto::ClusterResponse>, Status> {
+    async fn transfer_leader(
+        &self,
+        request: Request<proto::TransferLeaderRequest>,
+    ) -> Result<Response<proto::ClusterResponse>, Status> {
         let (caller, request) = split(request);
         let done = self.0.transfer_leader(&caller, request).await;
-respond(done.map(|()| proto::ClusterResponse {}))
+        respond(done.map(|()| proto::ClusterResponse {}))
     }
 }
 
 impl Api {
-    async fn set_state(&self, request: Request<proto::NodeRequest>, state: NodeState) -> Result<Response<proto::ClusterResponse>, Status> {
+    async fn set_state(
+        &self,
+        request: Request<proto::NodeRequest>,
+        state: NodeState,
+    ) -> Result<Response<proto::ClusterResponse>, Status> {
         let (caller, request) = split(request);
         let done = self.0.set_node_state(&caller, NodeId(request.node), state);
-respond(done.await.map(|()| proto::ClusterResponse {}))
+        respond(done.await.map(|()| proto::ClusterResponse {}))
     }
 }
 
@@ -48,9 +67,12 @@ respond(done.await.map(|()| proto::ClusterResponse {}))
 impl BackupService for Api {
     type BackupStream = BoxStream<'static, Result<proto::BackupResponse, Status>>;
 
-    async fn backup(&self, request: Request<proto::BackupRequest>) -> Result<Response<Self::BackupStream>, Status> {
+    async fn backup(
+        &self,
+        request: Request<proto::BackupRequest>,
+    ) -> Result<Response<Self::BackupStream>, Status> {
         let (caller, request) = split(request);
         let chunks = self.0.backup(&caller, &request);
-respond(chunks.map(|chunks| chunks.map_err(status).boxed()))
+        respond(chunks.map(|chunks| chunks.map_err(status).boxed()))
     }
 }

@@ -18,7 +18,10 @@ pub(super) fn routes(service: &Service) -> Router {
         unary(path, move |request| lookup(service.clone(), kind, request))
     };
     let traces = route("/watershed.v1.QueryService/GetTrace", Lookup::Trace);
-    traces.merge(route("/watershed.v1.QueryService/GetSession", Lookup::Session))
+    traces.merge(route(
+        "/watershed.v1.QueryService/GetSession",
+        Lookup::Session,
+    ))
 }
 
 async fn lookup(service: Service, kind: Lookup, request: Request<Bytes>) -> Result<Bytes, Status> {
@@ -33,7 +36,8 @@ async fn lookup(service: Service, kind: Lookup, request: Request<Bytes>) -> Resu
             GetSessionRequest::decode(message).map(|request| request.session_id),
         ),
     };
-    let id = id.map_err(|error| Status::invalid_argument(format!("cannot decode the request: {error}")))?;
+    let id = id
+        .map_err(|error| Status::invalid_argument(format!("cannot decode the request: {error}")))?;
     if id.is_empty() {
         return Err(Status::invalid_argument(format!("{field} is missing")));
     }

@@ -62,7 +62,9 @@ async fn stream(
     let respond = move |(number, message): (usize, Result<Bytes, Status>)| {
         let (service, caller, number) = (service.clone(), Arc::clone(&caller), number as u64);
         // Each message has an idempotency key of its own.
-        let key = key.as_deref().map(|key| [key, &number.to_be_bytes()].concat());
+        let key = key
+            .as_deref()
+            .map(|key| [key, &number.to_be_bytes()].concat());
         async move {
             let outcome = native(&service, &caller, &message?, key).await;
             Ok(Bytes::from(ack(number, outcome).encode_to_vec()))

@@ -16,7 +16,10 @@ use crate::{headers, sql};
 impl QueryService for Api {
     type SqlStream = BoxStream<'static, Result<proto::SqlResponse, Status>>;
 
-    async fn sql(&self, request: Request<proto::SqlRequest>) -> Result<Response<Self::SqlStream>, Status> {
+    async fn sql(
+        &self,
+        request: Request<proto::SqlRequest>,
+    ) -> Result<Response<Self::SqlStream>, Status> {
         let (caller, request) = split(request);
         let statement = Statement {
             params: sql::params(request.params_json.iter().map(String::as_str)).map_err(status)?,
@@ -26,7 +29,9 @@ impl QueryService for Api {
         };
         let encoder = Box::<sql::ArrowStream>::default();
         let pieces = self.0.execute_encoded(&caller, statement, encoder).await;
-        let messages = pieces.map_err(status)?.map_ok(|arrow_ipc| proto::SqlResponse { arrow_ipc });
+        let messages = pieces
+            .map_err(status)?
+            .map_ok(|arrow_ipc| proto::SqlResponse { arrow_ipc });
         let mut response = Response::new(messages.map_err(status).boxed());
         if request.allow_stale {
             let value = MetadataValue::from_static("true");
@@ -37,7 +42,10 @@ impl QueryService for Api {
 
     type LiveStream = BoxStream<'static, Result<proto::LiveResponse, Status>>;
 
-    async fn live(&self, request: Request<proto::LiveRequest>) -> Result<Response<Self::LiveStream>, Status> {
+    async fn live(
+        &self,
+        request: Request<proto::LiveRequest>,
+    ) -> Result<Response<Self::LiveStream>, Status> {
         let (caller, request) = split(request);
         let streams = self.0.subscriptions(&caller).await.map_err(status)?;
         let query = streams.live(live::request_of(request)).await;
@@ -58,7 +66,10 @@ impl QueryService for Api {
         unreachable!("the route in `lookup` takes precedence")
     }
 
-    async fn status(&self, request: Request<proto::StatusRequest>) -> Result<Response<proto::StatusResponse>, Status> {
+    async fn status(
+        &self,
+        request: Request<proto::StatusRequest>,
+    ) -> Result<Response<proto::StatusResponse>, Status> {
         let (caller, _) = split(request);
         respond(self.0.status(&caller))
     }

@@ -27,10 +27,12 @@ const EVENTS: &str = "text/event-stream";
 
 pub(super) fn routes() -> Router<Context> {
     let ask = |of: fn(&[u8]) -> serde_json::Result<Question>| {
-        post(move |State(context): State<Context>, caller: Authenticated, request: Request| async move {
-            let handled = handle(&context.service, &caller, request, of).await;
-            handled.unwrap_or_else(|refusal| answer::refusal_json(&refusal))
-        })
+        post(
+            move |State(context): State<Context>, caller: Authenticated, request: Request| async move {
+                let handled = handle(&context.service, &caller, request, of).await;
+                handled.unwrap_or_else(|refusal| answer::refusal_json(&refusal))
+            },
+        )
     };
     Router::new()
         .route(

@@ -21,7 +21,9 @@ use crate::{codes, otlp};
 const PROTOBUF: &str = "application/x-protobuf";
 
 pub(super) fn routes() -> Router<Context> {
-    let path = |signal| post(move |State(context), caller, request| export(context, caller, signal, request));
+    let path = |signal| {
+        post(move |State(context), caller, request| export(context, caller, signal, request))
+    };
     Router::new()
         .route("/v1/traces", path(Signal::Traces))
         .route("/v1/metrics", path(Signal::Metrics))
@@ -29,7 +31,12 @@ pub(super) fn routes() -> Router<Context> {
         .route_layer(any_origin())
 }
 
-async fn export(context: Context, caller: Authenticated, signal: Signal, request: Request) -> Response {
+async fn export(
+    context: Context,
+    caller: Authenticated,
+    signal: Signal,
+    request: Request,
+) -> Response {
     let format = match format_of(signal, request.headers()) {
         Ok(format) => format,
         Err(refusal) => {
@@ -41,7 +48,14 @@ async fn export(context: Context, caller: Authenticated, signal: Signal, request
     };
     match (
         format,
-        ingest_body(&context.service, &caller, format, request, MESSAGE_BYTES_MAX).await,
+        ingest_body(
+            &context.service,
+            &caller,
+            format,
+            request,
+            MESSAGE_BYTES_MAX,
+        )
+        .await,
     ) {
         (Format::OtlpJson(_), Ok(receipt)) => {
             let response = answer::json(StatusCode::OK, &to_json(signal, &receipt));

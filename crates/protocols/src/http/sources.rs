@@ -87,8 +87,11 @@ async fn script() -> Response {
 }
 
 fn routes_of(source: &'static Source) -> Router<Context> {
-    let path =
-        |endpoint| post(move |State(context), caller, request| receive(context, caller, source, endpoint, request));
+    let path = |endpoint| {
+        post(move |State(context), caller, request| {
+            receive(context, caller, source, endpoint, request)
+        })
+    };
     let routes = source
         .endpoints
         .iter()
@@ -151,7 +154,9 @@ pub(super) async fn ingest_body(
     let (parts, body) = request.into_parts();
     let key = headers::idempotency_key(&parts.headers).inspect_err(count)?;
     let bytes_max = bytes_max.min(service.admit(caller, format)?);
-    let plain = inbound::plain(&parts, body, bytes_max).await.inspect_err(count)?;
+    let plain = inbound::plain(&parts, body, bytes_max)
+        .await
+        .inspect_err(count)?;
     service.ingest(caller, format, plain, key).await
 }
 

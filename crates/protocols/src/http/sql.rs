@@ -21,8 +21,8 @@ use tokio::time::{Instant, timeout_at};
 use watershed_service::{Caller, Encoder, ParquetWriter, Refusal, Service, Statement};
 
 use super::{Authenticated, Context, answer};
-use crate::{headers, inbound};
 use crate::sql::{self, ArrowStream};
+use crate::{headers, inbound};
 pub(super) use write::Format;
 use write::{Csv, JsonArray, JsonLines};
 
@@ -54,7 +54,11 @@ pub(super) fn routes() -> Router<Context> {
     Router::new().route("/v1/sql", post(handle))
 }
 
-async fn handle(State(context): State<Context>, caller: Authenticated, request: Request) -> Response {
+async fn handle(
+    State(context): State<Context>,
+    caller: Authenticated,
+    request: Request,
+) -> Response {
     run(&context.service, &caller, request)
         .await
         .unwrap_or_else(|refusal| answer::refusal_json(&refusal))
@@ -101,7 +105,10 @@ pub(super) async fn respond(
             Box::<ArrowStream>::default(),
         ),
     };
-    let mut pieces = service.execute_encoded(caller, statement, encoder).await?.fuse();
+    let mut pieces = service
+        .execute_encoded(caller, statement, encoder)
+        .await?
+        .fuse();
     let (mut held, mut held_bytes, end) = (Vec::new(), 0, Instant::now() + HELD_TIME);
     // Clients read JSON and CSV as a whole, and a slow search should end with its message.
     let is_incremental = matches!(format, Format::Ndjson | Format::Arrow);
@@ -119,9 +126,7 @@ pub(super) async fn respond(
     let pieces = pieces.flat_map(move |piece| {
         let last_line = match (&piece, format) {
             (Err(Refusal::Incomplete(reason)), Format::Ndjson) => {
-                Some(Ok(
-                    format!("{}\n", json!({"_error": reason})).into()
-                ))
+                Some(Ok(format!("{}\n", json!({"_error": reason})).into()))
             }
             _ => None,
         };

@@ -11,8 +11,8 @@ use axum::extract::ws::rejection::WebSocketUpgradeRejection;
 use axum::extract::{RawQuery, State};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
-use http::header::UPGRADE;
 use http::HeaderMap;
+use http::header::UPGRADE;
 use watershed_service::Refusal;
 
 use super::{Authenticated, Context, answer};
@@ -63,10 +63,14 @@ async fn stream(
 fn check_tenants(headers: &HeaderMap, in_url: &[String]) -> Result<(), Refusal> {
     let header = headers.get(TENANT);
     if header.is_some_and(|header| in_url.iter().any(|name| header != name)) {
-        return Err(Refusal::Invalid(format!("tenant: differs from the header {TENANT}")));
+        return Err(Refusal::Invalid(format!(
+            "tenant: differs from the header {TENANT}"
+        )));
     }
     if in_url.iter().any(|name| *name != in_url[0]) {
-        return Err(Refusal::Invalid("tenant: is repeated with different values; send it once".to_owned()));
+        return Err(Refusal::Invalid(
+            "tenant: is repeated with different values; send it once".to_owned(),
+        ));
     }
     Ok(())
 }

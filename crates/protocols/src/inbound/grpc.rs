@@ -38,10 +38,7 @@ pub(crate) fn prefix(is_compressed: bool, message_bytes: usize) -> [u8; PREFIX_B
 ///
 /// # Errors
 /// When the compression is unknown.
-pub fn whole_messages(
-    request: &mut Request,
-    limits: Arc<BodyLimits>,
-) -> Result<Retained, Status> {
+pub fn whole_messages(request: &mut Request, limits: Arc<BodyLimits>) -> Result<Retained, Status> {
     let encoding = request.headers_mut().remove("grpc-encoding");
     let compression = Compression::of("grpc-encoding", encoding.as_ref()).map_err(|refusal| {
         let mut status = Status::unimplemented(refusal.to_string());

@@ -4,6 +4,7 @@
 //! own, because they should not queue behind long queries.
 
 use std::any::Any;
+use std::sync::atomic::{AtomicU8, Ordering};
 use std::sync::{LazyLock, Once};
 
 use datafusion::common::runtime::{JoinSetTracer, set_join_set_tracer};
@@ -17,9 +18,9 @@ use super::Scope;
 
 /// Enough for the deepest statement that `syntax` accepts. Only pages that are used take memory.
 const STACK_BYTES: usize = 128 << 20;
-/// Added to the niceness of the process: about a tenth of a core that ingest wants as well.
-const NICENESS: i32 = 10;
 
+/// Added to the niceness of the process.
+static NICENESS: AtomicU8 = AtomicU8::new(0);
 static QUERIES: LazyLock<Runtime> = LazyLock::new(|| start("query"));
 static STREAMS: LazyLock<Runtime> = LazyLock::new(|| start("stream-sql"));
 
@@ -37,12 +38,18 @@ pub(crate) fn runtime(purpose: Purpose) -> &'static Runtime {
     }
 }
 
+/// Lowers the priority of the query threads. It has no effect after the first query of the process.
+pub fn set_query_niceness(niceness: u8) {
+    NICENESS.store(niceness, Ordering::Relaxed);
+}
+
 fn start(name: &str) -> Runtime {
     static TRACER: Once = Once::new();
     TRACER.call_once(|| {
         set_join_set_tracer(&InheritScope).expect("invariant: no other tracer is installed");
     });
-    let niceness = getpriority_process(None).unwrap_or(0) + NICENESS;
+    let niceness =
+        getpriority_process(None).unwrap_or(0) + i32::from(NICENESS.load(Ordering::Relaxed));
     Builder::new_multi_thread()
         .thread_name(name)
         .thread_stack_size(STACK_BYTES)

@@ -38,7 +38,8 @@ pub struct SqlQuery {
     pub deadline: Option<Duration>,
 }
 
-type Build = dyn Fn(DataFrame) -> datafusion::error::Result<DataFrame> + Send + Sync;
+/// Makes a plan of the table `events`.
+pub type PlanBuilder = Arc<dyn Fn(DataFrame) -> datafusion::error::Result<DataFrame> + Send + Sync>;
 
 /// A plan to run, for languages other than SQL.
 #[derive(Clone)]
@@ -48,7 +49,7 @@ pub struct PlanQuery {
     /// A deadline that is shorter than the engine's.
     pub deadline: Option<Duration>,
     /// Gets the tenant's `events` and returns the plan. It is called again if the query restarts.
-    pub build: Arc<Build>,
+    pub build: PlanBuilder,
 }
 
 /// A statement or a plan, and the engine that runs it.
@@ -62,7 +63,7 @@ pub(super) struct Request {
 
 enum Source {
     Sql(String),
-    Plan(Arc<Build>),
+    Plan(PlanBuilder),
 }
 
 impl Request {

@@ -4,8 +4,8 @@ use axum::extract::{Path, Query, State};
 use axum::response::Response;
 use http::Uri;
 use serde::Deserialize;
-use watershed_service::{Caller, Refusal, Statement};
 use watershed_schema::Column;
+use watershed_service::{Caller, Refusal, Statement};
 
 use super::ApiError;
 use crate::http::{Authenticated, Context, sql};

@@ -3,8 +3,8 @@
 use axum::Json;
 use axum::extract::{Query, Request, State};
 use serde_json::{Value, json};
-use watershed_service::{FacetsResponse, PathsRequest};
 use watershed_schema::{Column, Kind};
+use watershed_service::{FacetsResponse, PathsRequest};
 
 use super::{ApiError, json_body};
 use crate::http::{Authenticated, Context};
@@ -19,7 +19,8 @@ pub(super) async fn fields(
         .map(|column| column.spec())
         .map(|spec| json!({ "name": spec.name, "type": type_name(spec.kind), "description": spec.doc }))
         .collect();
-    let mut fields = json!({ "columns": columns, "functions": watershed_service::function_names() });
+    let mut fields =
+        json!({ "columns": columns, "functions": watershed_service::function_names() });
     if range != PathsRequest::default() {
         fields["paths"] = json!(context.service.paths(&caller, range).await?);
     }

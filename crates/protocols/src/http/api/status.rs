@@ -64,7 +64,9 @@ pub(super) async fn lake(
     }
     let snapshots = objects!(snapshots.iter().take(SNAPSHOTS_MAX);
         id, at_ms, operation, current, rows, rows_added, files, bytes);
-    Ok(Json(json!({ "enabled": service.has_lake(), "snapshots": snapshots })))
+    Ok(Json(
+        json!({ "enabled": service.has_lake(), "snapshots": snapshots }),
+    ))
 }
 
 pub(super) async fn dead_letters(

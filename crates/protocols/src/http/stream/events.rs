@@ -21,11 +21,7 @@ const HEADERS: [(&str, &str); 3] = [
     ("x-accel-buffering", "no"),
 ];
 
-pub(super) async fn respond(
-    streams: Subscriptions,
-    query: Query,
-    headers: &HeaderMap,
-) -> Response {
+pub(super) async fn respond(streams: Subscriptions, query: Query, headers: &HeaderMap) -> Response {
     let messages = match open(&streams, query, headers).await {
         Ok(messages) => messages,
         Err(refusal) => return answer::refusal_json(&refusal),
@@ -55,11 +51,7 @@ async fn open(
     if let Some(last) = last.filter(|last| !last.is_empty()) {
         query.resume(last);
     }
-    Box::pin(output::open(
-        streams,
-        query.subscribe.into_request()?,
-    ))
-    .await
+    Box::pin(output::open(streams, query.subscribe.into_request()?)).await
 }
 
 fn event(message: &JsonMessage) -> String {

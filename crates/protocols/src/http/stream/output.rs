@@ -6,11 +6,9 @@ use futures::future::Either;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt as _, TryStreamExt as _};
 use watershed_memory::{MemoryBudget, Purpose};
-use watershed_service::{Refusal, Subscriptions};
 use watershed_schema::proto::SubscribeRequest;
-use watershed_streams::{
-    CONTENT_BYTES_MAX, JsonMessage, LiveRequest, LiveUpdate, StreamError,
-};
+use watershed_service::{Refusal, Subscriptions};
+use watershed_streams::{CONTENT_BYTES_MAX, JsonMessage, LiveRequest, LiveUpdate, StreamError};
 
 pub(super) type Messages = BoxStream<'static, Result<JsonMessage, StreamError>>;
 
@@ -85,6 +83,8 @@ fn rows_messages(
 fn json_lines(windows: &[RecordBatch]) -> Result<Vec<u8>, StreamError> {
     let mut writer = LineDelimitedWriter::new(Vec::new());
     let written = windows.iter().try_for_each(|window| writer.write(window));
-    written.map_err(|error| StreamError::Invalid(format!("sql: JSON cannot hold this result: {error}")))?;
+    written.map_err(|error| {
+        StreamError::Invalid(format!("sql: JSON cannot hold this result: {error}"))
+    })?;
     Ok(writer.into_inner())
 }

@@ -6,8 +6,8 @@ use std::time::Duration;
 use axum::extract::ws::{CloseFrame, Message as Frame, WebSocket, close_code};
 use serde_json::{Value, json};
 use tokio::time::{Instant, MissedTickBehavior, interval_at};
-use watershed_memory::Purpose;
 use watershed_access::Denial;
+use watershed_memory::Purpose;
 use watershed_service::{Refusal, Subscriptions};
 use watershed_streams::{JsonMessage, Session, StreamError, token_of, token_text};
 
