@@ -1,7 +1,9 @@
-//! Project rules that no linter knows: dependencies between crates, the shape of files, and prose.
+//! Project rules that no linter knows: dependencies between crates and modules, the shape of files, and prose.
 
+mod cycles;
 mod prose;
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -71,25 +73,64 @@ const LAYERS: &[Layer] = &[
         &["postgres-protocol", "rustls", "tokio-rustls", "aws-lc-rs"],
     ),
     layer(
+        "storage",
+        &["schema", "hot", "catalog", "lake", "actors"],
+        &[],
+    ),
+    layer(
+        "access",
+        &[
+            "schema", "memory", "sources", "cluster", "hot", "lake", "actors", "storage",
+        ],
+        &["aws-lc-rs"],
+    ),
+    layer(
+        "backup",
+        &[
+            "schema", "hot", "lake", "actors", "client", "storage", "access",
+        ],
+        &["tonic", "object_store"],
+    ),
+    layer(
+        "service",
+        &[
+            "schema", "memory", "sources", "cluster", "hot", "lake", "query", "actors", "streams",
+            "access", "backup",
+        ],
+        &[],
+    ),
+    // `streams` and `sources` for their message formats, `client` for the generated gRPC services.
+    layer(
+        "protocols",
+        &[
+            "schema", "memory", "sources", "streams", "client", "access", "service",
+        ],
+        &["tonic", "axum", "opentelemetry-proto"],
+    ),
+    layer(
         "node",
         &[
-            "schema", "sample", "sources", "cluster", "hot", "catalog", "lake", "query", "actors",
-            "peer", "client", "memory", "streams",
+            "schema",
+            "sample",
+            "sources",
+            "cluster",
+            "lake",
+            "query",
+            "actors",
+            "peer",
+            "memory",
+            "streams",
+            "storage",
+            "access",
+            "service",
+            "protocols",
         ],
-        &[
-            "tonic",
-            "axum",
-            "rustls",
-            "tokio-rustls",
-            "aws-lc-rs",
-            "opentelemetry-proto",
-            "object_store",
-        ],
+        &["tonic", "axum", "rustls", "tokio-rustls"],
     ),
     layer(
         "cli",
         &[
-            "schema", "sources", "node", "client", "pump", "sample", "bench",
+            "schema", "sources", "node", "storage", "backup", "client", "pump", "sample", "bench",
         ],
         &["clap", "tonic", "opentelemetry-proto"],
     ),
@@ -145,6 +186,7 @@ pub(crate) fn faults(root: &Path) -> anyhow::Result<Vec<String>> {
         let manifest = fs::read_to_string(root.join("crates").join(layer.name).join("Cargo.toml"))?;
         faults.extend(manifest_faults(layer, &manifest));
     }
+    let mut sources = Vec::new();
     for file in text_files(root)? {
         let name = file.strip_prefix(root)?.display().to_string();
         let text = fs::read_to_string(&file)?;
@@ -154,6 +196,21 @@ pub(crate) fn faults(root: &Path) -> anyhow::Result<Vec<String>> {
         if name != TERMS_FILE {
             faults.extend(prose::violations(root, &name, &text));
         }
+        if name.ends_with(".rs") {
+            sources.push((name, text));
+        }
+    }
+    let mut crates = BTreeMap::<_, Vec<_>>::new();
+    for (name, text) in &sources {
+        if let Some((folder, path)) = name.split_once("/src/") {
+            crates
+                .entry(folder)
+                .or_default()
+                .push((path, text.as_str()));
+        }
+    }
+    for (folder, files) in crates {
+        faults.extend(cycles::faults(folder, &files));
     }
     Ok(faults)
 }
