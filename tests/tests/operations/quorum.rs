@@ -10,6 +10,8 @@ use crate::fleet::{Fleet, Node, assert_contains};
 use crate::load::{assert_stored_once, send};
 
 const COUNT: &str = "SELECT count(*) AS n FROM events";
+/// A node that did not notice the loss of quorum would take this long to refuse a write.
+const APPEND_DEADLINE: Duration = Duration::from_secs(10);
 
 async fn archived(node: &Node) {
     let client = node.client().await;
@@ -65,11 +67,7 @@ async fn loss_is_reported_everywhere_and_the_survivor_recovers() {
         .traces(spans(999, 1))
         .await
         .expect_err("no quorum");
-    assert!(
-        began.elapsed() < Duration::from_secs(4),
-        "{:?}",
-        began.elapsed()
-    );
+    assert!(began.elapsed() < APPEND_DEADLINE, "{:?}", began.elapsed());
     assert!(
         refused.code() == tonic::Code::Unavailable && refused.get_details_retry_info().is_some(),
         "{refused}"

@@ -6,9 +6,9 @@ use crate::node::Node;
 fn pair() -> (Node, Node) {
     let (one, two) = (Node::start(1), Node::start(2));
     one.knows(&two);
-    one.expect_connected(2, 5000);
+    one.expect_connected(2);
     two.expect("seed 127.0.0.1:1", "err");
-    crate::node::eventually(std::time::Duration::from_secs(5), "two knows one", || {
+    crate::node::eventually("two knows one", || {
         two.execute("wait 1 1000").contains("true").then_some(())
     });
     (one, two)
@@ -93,15 +93,11 @@ fn heartbeats_and_urgent_calls_pass_a_full_session() {
     let full: Vec<u64> = (0..4)
         .map(|_| one.submit(&format!("call 2 {HOLD} 0 261788 20000 100")))
         .collect();
-    crate::node::eventually(
-        std::time::Duration::from_secs(5),
-        "the session is full",
-        || {
-            one.execute(&format!("call 2 {ECHO} 0 0 200 100"))
-                .contains("Busy")
-                .then_some(())
-        },
-    );
+    crate::node::eventually("the session is full", || {
+        one.execute(&format!("call 2 {ECHO} 0 0 200 100"))
+            .contains("Busy")
+            .then_some(())
+    });
     let urgent = one.expect(&format!("call 2 {ECHO} 0 100 2000 100 urgent"), "ok");
     // Longer than it takes to miss three heartbeats.
     let busy = one.expect(&format!("call 2 {ECHO} 0 50000 4000 100"), "err");

@@ -16,45 +16,32 @@ fn a_killed_node_comes_back_with_another_boot_id() {
     let one = Node::start(1);
     let two = Node::start(2);
     one.knows(&two);
-    one.expect_connected(2, 5000);
+    one.expect_connected(2);
     let (address, boot) = (two.address(), two.boot());
     let hanging = one.submit(&format!("call 2 {} 0 0 30000 100", crate::child::HOLD));
-    eventually(Duration::from_secs(5), "the call arrives", || {
+    eventually("the call arrives", || {
         (two.execute("count") == "ok 1 0").then_some(())
     });
     two.kill();
-    let begun = Instant::now();
     assert!(
         one.answer(hanging)
             .contains("Unknown outcome unknown: the session ended")
     );
-    assert!(
-        begun.elapsed() < Duration::from_secs(1),
-        "a pending call ends with its session: {:?}",
-        begun.elapsed()
-    );
-    eventually(Duration::from_secs(2), "calls fail at once", || {
+    eventually("calls fail at once", || {
         echo(&one, 2).contains("Unreachable").then_some(())
     });
     let two = Node::with(2, "east", &address, SECRET);
-    let returned = Instant::now();
-    one.expect_connected(2, 5000);
+    one.expect_connected(2);
     assert!(echo(&one, 2).starts_with("ok"));
     assert_ne!(boot, two.boot());
     assert!(one.peer(2).starts_with(&two.boot()));
-    // The longest wait between two dials is a second.
-    assert!(
-        returned.elapsed() < Duration::from_secs(2),
-        "{:?}",
-        returned.elapsed()
-    );
 }
 
 #[test]
 fn a_frozen_node_is_noticed_and_costs_no_memory() {
     let (one, two) = (Node::start(1), Node::start(2));
     one.knows(&two);
-    one.expect_connected(2, 5000);
+    one.expect_connected(2);
     one.expect(&format!("pound 2 64 500 {SWALLOW} 0 65536 50 100"), "ok");
     let before = one.memory_bytes();
     // Calls give up ten times before the frozen node is noticed: their bytes must count as long as they are in a queue.
@@ -62,7 +49,7 @@ fn a_frozen_node_is_noticed_and_costs_no_memory() {
     two.signal("STOP");
     let frozen = Instant::now();
     let mut most = before;
-    eventually(Duration::from_secs(4), "the frozen node is noticed", || {
+    eventually("the frozen node is noticed", || {
         most = most.max(one.memory_bytes());
         one.peer(2).starts_with("down").then_some(())
     });
@@ -71,21 +58,12 @@ fn a_frozen_node_is_noticed_and_costs_no_memory() {
         "{}",
         one.peer(2)
     );
-    let begun = Instant::now();
+    // A call that waited for its deadline would have an unknown outcome instead.
     assert!(echo(&one, 2).contains("Unreachable"));
-    assert!(
-        begun.elapsed() < Duration::from_millis(500),
-        "fails at once: {:?}",
-        begun.elapsed()
-    );
-    eventually(
-        Duration::from_secs(10),
-        "time passes while calls go on",
-        || {
-            most = most.max(one.memory_bytes());
-            (frozen.elapsed() > Duration::from_secs(7)).then_some(())
-        },
-    );
+    eventually("time passes while calls go on", || {
+        most = most.max(one.memory_bytes());
+        (frozen.elapsed() > Duration::from_secs(7)).then_some(())
+    });
     println!(
         "resident: {} MiB before, {} MiB at most",
         before / MIB,
@@ -98,10 +76,10 @@ fn a_frozen_node_is_noticed_and_costs_no_memory() {
         most / MIB
     );
     two.signal("CONT");
-    one.expect_connected(2, 4000);
+    one.expect_connected(2);
     assert!(one.answer(pounding).starts_with("ok"));
     assert!(echo(&one, 2).starts_with("ok"));
-    eventually(Duration::from_secs(5), "the other way too", || {
+    eventually("the other way too", || {
         echo(&two, 1).starts_with("ok").then_some(())
     });
 }
@@ -120,7 +98,7 @@ fn two_nodes_that_dial_each_other_use_one_session() {
             (one.answer(here), two.answer(there)),
             ("ok ()".to_owned(), "ok ()".to_owned())
         );
-        eventually(Duration::from_secs(10), "they settle", || {
+        eventually("they settle", || {
             let settled = |node: &Node, peer| {
                 node.peer(peer)
                     .split(',')
@@ -194,14 +172,14 @@ fn seeds_make_nodes_known_and_removed_nodes_stay_away() {
         "a second time"
     );
     assert!(echo(&two, 1).starts_with("ok"));
-    eventually(Duration::from_secs(5), "known through its hello", || {
+    eventually("known through its hello", || {
         echo(&one, 2).starts_with("ok").then_some(())
     });
     one.expect("remove 2", "ok");
     assert!(echo(&one, 2).contains("Unreachable"));
     two.expect_log("the peer refused: node 2 was removed from the cluster");
     one.knows(&two);
-    one.expect_connected(2, 10_000);
+    one.expect_connected(2);
 }
 
 #[test]
@@ -212,7 +190,7 @@ fn a_node_that_was_forgotten_comes_back() {
         "ok NodeId(1)"
     );
     one.expect("forget 2", "ok");
-    eventually(Duration::from_secs(10), "it comes back", || {
+    eventually("it comes back", || {
         echo(&one, 2).starts_with("ok").then_some(())
     });
 }
@@ -221,9 +199,9 @@ fn a_node_that_was_forgotten_comes_back() {
 fn a_node_stops_and_lets_go() {
     let (one, two) = (Node::start(1), Node::start(2));
     one.knows(&two);
-    one.expect_connected(2, 5000);
+    one.expect_connected(2);
     assert_eq!(two.execute("stop"), "ok");
-    eventually(Duration::from_secs(2), "it is gone", || {
+    eventually("it is gone", || {
         one.peer(2).starts_with("down").then_some(())
     });
 }

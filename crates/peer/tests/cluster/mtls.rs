@@ -60,7 +60,7 @@ fn nodes_know_each_other_by_their_certificates() {
         two.expect(&format!("call 1 {WHO} 0 0 2000 100"), "ok")
             .ends_with(" 2")
     );
-    one.expect_connected(2, 5000);
+    one.expect_connected(2);
     one.expect(&format!("call 2 {ECHO} 0 200000 5000 200000"), "ok");
 }
 
@@ -75,7 +75,7 @@ fn certificates_can_be_replaced_in_place() {
     one.knows(&two);
     one.expect_log("the certificate is not for 127.0.0.1");
     files(&folder.path().join("n1"), &host(1), &authority);
-    one.expect_connected(2, 10_000);
+    one.expect_connected(2);
 }
 
 #[test]

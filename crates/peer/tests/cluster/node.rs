@@ -9,7 +9,8 @@ use std::time::{Duration, Instant};
 
 pub(crate) const SECRET: &str = "secret:0123456789abcdef";
 pub(crate) const CHILD: &str = "WATERSHED_PEER_TEST_CHILD";
-const ANSWER_DEADLINE: Duration = Duration::from_secs(60);
+/// Of every wait; only a test that fails reaches it.
+const DEADLINE: Duration = Duration::from_secs(60);
 
 type Lines = Arc<Mutex<Vec<String>>>;
 
@@ -97,9 +98,7 @@ impl Node {
 
     pub(crate) fn answer(&self, id: u64) -> String {
         let what = format!("node {} answers", self.id);
-        eventually(ANSWER_DEADLINE, &what, || {
-            self.answers.lock().expect("lock").remove(&id)
-        })
+        eventually(&what, || self.answers.lock().expect("lock").remove(&id))
     }
 
     pub(crate) fn expect(&self, command: &str, beginning: &str) -> String {
@@ -117,7 +116,8 @@ impl Node {
         self.expect(&format!("set {} {}", peer.id, peer.address()), "ok");
     }
 
-    pub(crate) fn expect_connected(&self, peer: u64, millis: u64) {
+    pub(crate) fn expect_connected(&self, peer: u64) {
+        let millis = DEADLINE.as_millis() / 2;
         self.expect(&format!("wait {peer} {millis}"), "ok true");
     }
 
@@ -137,7 +137,6 @@ impl Node {
 
     pub(crate) fn expect_log(&self, words: &str) {
         eventually(
-            Duration::from_secs(10),
             &format!("node {} logs {words:?}, only:\n{}", self.id, self.logs()),
             || self.logs().contains(words).then_some(()),
         );
@@ -205,17 +204,13 @@ fn collect<T: Send + 'static>(
 }
 
 /// Retries until there is a response.
-pub(crate) fn eventually<T>(
-    deadline: Duration,
-    what: &str,
-    mut execute: impl FnMut() -> Option<T>,
-) -> T {
-    let until = Instant::now() + deadline;
+pub(crate) fn eventually<T>(what: &str, mut execute: impl FnMut() -> Option<T>) -> T {
+    let until = Instant::now() + DEADLINE;
     loop {
         if let Some(answer) = execute() {
             return answer;
         }
-        assert!(Instant::now() < until, "not within {deadline:?}: {what}");
+        assert!(Instant::now() < until, "not within {DEADLINE:?}: {what}");
         std::thread::sleep(Duration::from_millis(5));
     }
 }

@@ -2,7 +2,7 @@
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::child::ECHO;
 use crate::node::{Node, SECRET};
@@ -39,7 +39,7 @@ fn another_cluster_is_refused_on_both_sides() {
 fn a_second_node_with_the_same_number_is_refused_while_the_first_lives() {
     let (one, two, twin) = (Node::start(1), Node::start(2), Node::start(2));
     one.knows(&two);
-    one.expect_connected(2, 5000);
+    one.expect_connected(2);
     let seed = twin.expect(&format!("seed {}", one.address()), "err");
     assert!(
         seed.contains(&format!("boot {} of node 2 is connected", two.boot())),
@@ -85,17 +85,20 @@ fn silent_and_foreign_clients_delay_no_peer() {
     let mut silent: Vec<_> = (0..20)
         .map(|_| TcpStream::connect(two.address()).expect("connects"))
         .collect();
-    let begun = Instant::now();
     one.knows(&two);
-    one.expect_connected(2, 3000);
-    assert!(begun.elapsed() < Duration::from_secs(3));
+    one.expect_connected(2);
+    let logs = two.logs();
+    assert!(
+        !logs.contains("no handshake within"),
+        "the peer connects while the silent clients still wait: {logs}"
+    );
     let mut foreign = TcpStream::connect(two.address()).expect("connects");
     foreign.write_all(b"GET / HTTP/1.1\r\n\r\n").expect("sent");
     two.expect_log("the peer does not speak the protocol of watershed nodes");
     // The silent ones are closed after the handshake's deadline.
     let mut byte = [0];
     silent[0]
-        .set_read_timeout(Some(Duration::from_secs(10)))
+        .set_read_timeout(Some(Duration::from_secs(60)))
         .expect("set");
     assert_eq!(silent[0].read(&mut byte).expect("closed, not timed out"), 0);
     two.expect_log("no handshake within 5s");
