@@ -22,13 +22,12 @@ pub(crate) fn check(root: &Path) -> anyhow::Result<()> {
     let folder = crate::prepare::target(root).join("deploy");
     fs::create_dir_all(&folder)?;
     let known = settings::Known::read(root)?;
-    let dockerfile = fs::read_to_string(root.join("deploy/Dockerfile"))?;
     let mut faults = Vec::new();
     for overlay in OVERLAYS {
         let yaml = render(root, &root.join("deploy/k8s/overlays").join(overlay))?;
         validate(root, &folder.join(format!("{overlay}.yaml")), &yaml)?;
         faults.extend(
-            self::faults(&Manifests::parse(&yaml)?, &known, &dockerfile)?
+            self::faults(&Manifests::parse(&yaml)?, &known)?
                 .into_iter()
                 .map(|one| format!("{overlay}: {one}")),
         );
@@ -52,11 +51,7 @@ pub(crate) fn check(root: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn faults(
-    manifests: &Manifests,
-    known: &settings::Known,
-    dockerfile: &str,
-) -> anyhow::Result<Vec<String>> {
+fn faults(manifests: &Manifests, known: &settings::Known) -> anyhow::Result<Vec<String>> {
     let set = manifests.stateful_set()?;
     let [container] = set.spec.template.spec.containers.as_slice() else {
         anyhow::bail!("one container is wanted")
@@ -66,11 +61,7 @@ fn faults(
     faults.extend(config.address_faults(set, container));
     faults.extend(network::faults(manifests, set, container));
     faults.extend(pod::faults(manifests, set, container, &config));
-    faults.extend(pod::image_faults(
-        &set.spec.template.spec,
-        container,
-        dockerfile,
-    ));
+    faults.extend(pod::image_faults(&set.spec.template.spec, container));
     Ok(faults)
 }
 

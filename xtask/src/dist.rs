@@ -2,7 +2,7 @@
 
 mod deb;
 mod files;
-mod image;
+pub(crate) mod image;
 mod sbom;
 
 use std::fs;

@@ -24,4 +24,4 @@ secretGenerator:
         app.kubernetes.io/name: watershed
 images:
   - name: watershed
-    newTag: 0.1.0
+    newTag: 0.1.2

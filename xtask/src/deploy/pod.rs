@@ -5,6 +5,7 @@ use watershed_kubelet::manifest::{
 };
 
 use super::settings::Config;
+use crate::dist::image;
 
 /// Requests in flight are given `drain_timeout`, then the archiver is: `node::serve`.
 const DRAINS: u64 = 2;
@@ -187,39 +188,29 @@ fn security_faults(pod: &PodSpec, container: &Container) -> Vec<String> {
         .collect()
 }
 
-/// The image and the manifests agree about user, program and ports.
-pub(super) fn image_faults(pod: &PodSpec, container: &Container, dockerfile: &str) -> Vec<String> {
-    let last = |label: &str| {
-        dockerfile
-            .lines()
-            .filter_map(|line| line.strip_prefix(label))
-            .next_back()
-            .unwrap_or_default()
-            .trim()
-    };
-    let (user, group) = (
+/// The image and the manifests agree about version, user, program and ports.
+pub(super) fn image_faults(pod: &PodSpec, container: &Container) -> Vec<String> {
+    let user = format!(
+        "{}:{}",
         pod.security_context.run_as_user.unwrap_or(0),
         pod.security_context.run_as_group.unwrap_or(0),
     );
-    let program = container.command.join(" ");
-    let exposed: Vec<&str> = last("EXPOSE ").split(' ').collect();
     let mut faults = Vec::new();
-    if last("USER ") != format!("{user}:{group}") {
-        faults.push(format!(
-            "the pod runs as {user}:{group}, the image as {}",
-            last("USER ")
-        ));
-    }
-    if last("ENTRYPOINT ") != format!("[\"{program}\"]") {
-        faults.push(format!(
-            "the pod runs {program}, the image {}",
-            last("ENTRYPOINT ")
-        ));
+    for (verb, in_pod, in_image) in [
+        ("uses", container.image.as_str(), image::NAME),
+        ("runs as", &user, &format!("{0}:{0}", image::USER)),
+        ("runs", &container.command.join(" "), image::PROGRAM),
+    ] {
+        if in_pod != in_image {
+            faults.push(format!(
+                "the pod {verb} {in_pod}, but the image has {in_image}"
+            ));
+        }
     }
     let hidden = container
         .ports
         .iter()
-        .filter(|port| !exposed.contains(&port.container_port.to_string().as_str()));
+        .filter(|port| !image::PORTS.contains(&port.container_port));
     faults.extend(
         hidden.map(|port| format!("the image does not expose port {}", port.container_port)),
     );

@@ -8,12 +8,9 @@ fn good() -> String {
         .expect("`cargo xtask prepare` has brought kubectl")
 }
 
-const DOCKERFILE: &str =
-    "FROM a\nUSER 65532:65532\nEXPOSE 4317 4318 4319\nENTRYPOINT [\"/usr/local/bin/watershed\"]\n";
-
 fn found(yaml: &str) -> String {
     let known = settings::Known::read(&crate::root()).expect("a struct");
-    match Manifests::parse(yaml).and_then(|manifests| faults(&manifests, &known, DOCKERFILE)) {
+    match Manifests::parse(yaml).and_then(|manifests| faults(&manifests, &known)) {
         Ok(faults) => faults.join("\n"),
         Err(error) => format!("{error:#}"),
     }
@@ -91,6 +88,11 @@ const BROKEN: &[(&str, &str, &str)] = &[
         "readOnlyRootFilesystem: true",
         "readOnlyRootFilesystem: false",
         "read-only",
+    ),
+    (
+        "image: watershed:",
+        "image: watershed:9",
+        "the pod uses watershed:9",
     ),
     ("- ALL", "- CHOWN", "drop all capabilities"),
     ("type: RuntimeDefault", "type: Unconfined", "seccomp"),

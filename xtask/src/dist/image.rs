@@ -7,11 +7,14 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
-use super::files::{self, Release, VERSION, copy, write};
+use super::files::{self, Release, copy, write};
 use crate::process::output;
 
-/// As in `deploy/k8s`.
-const USER: u32 = 65_532;
+/// `cargo xtask deploy` checks the manifests against these four.
+pub(crate) const NAME: &str = concat!("watershed:", env!("CARGO_PKG_VERSION"));
+pub(crate) const USER: u32 = 65_532;
+pub(crate) const PROGRAM: &str = "/usr/local/bin/watershed";
+pub(crate) const PORTS: [u16; 3] = [4317, 4318, 4319];
 const DATA: &str = "var/lib/watershed";
 const CERTIFICATES: &str = "/etc/ssl/certs/ca-certificates.crt";
 const MEDIA: &str = "application/vnd.oci.image";
@@ -44,9 +47,9 @@ pub(super) fn build(release: &Release, file: &Path) -> anyhow::Result<()> {
         "config": {
             "User": format!("{USER}:{USER}"),
             "Env": ["PATH=/usr/local/bin"],
-            "Entrypoint": ["/usr/local/bin/watershed"],
+            "Entrypoint": [PROGRAM],
             "Cmd": ["serve", "--config", "/etc/watershed/watershed.toml"],
-            "ExposedPorts": { "4317/tcp": {}, "4318/tcp": {}, "4319/tcp": {} },
+            "ExposedPorts": Value::from_iter(PORTS.map(|port| (format!("{port}/tcp"), json!({})))),
             "Volumes": { format!("/{DATA}"): {} },
             "StopSignal": "SIGTERM",
         },
@@ -59,14 +62,13 @@ pub(super) fn build(release: &Release, file: &Path) -> anyhow::Result<()> {
         "layers": [layer],
     });
     let mut manifest = add_json("manifest.v1+json", manifest)?;
-    let tag = format!("watershed:{VERSION}");
     manifest["annotations"] = json!({
-        "org.opencontainers.image.ref.name": tag,
+        "org.opencontainers.image.ref.name": NAME,
         // The kubelet looks for the fully qualified name, and containerd does not complete the other.
-        "io.containerd.image.name": format!("docker.io/library/{tag}"),
+        "io.containerd.image.name": format!("docker.io/library/{NAME}"),
     });
     // `docker load` reads `manifest.json` instead of the index.
-    let docker = json!([{ "Config": path(&config), "RepoTags": [tag], "Layers": [path(&layer)] }]);
+    let docker = json!([{ "Config": path(&config), "RepoTags": [NAME], "Layers": [path(&layer)] }]);
     write(&layout.join("manifest.json"), &docker.to_string())?;
     write(
         &layout.join("index.json"),
@@ -82,7 +84,7 @@ pub(super) fn build(release: &Release, file: &Path) -> anyhow::Result<()> {
 
 fn write_layer(release: &Release, file: &Path) -> anyhow::Result<()> {
     let tree = release.work.join("image");
-    copy(&release.binary(), &tree.join("usr/local/bin/watershed"))?;
+    copy(&release.binary(), &tree.join(&PROGRAM[1..]))?;
     copy(
         &release.root.join("deploy/package/container.toml"),
         &tree.join("etc/watershed/watershed.toml"),
