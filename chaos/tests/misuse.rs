@@ -1,4 +1,4 @@
-//! One minute of the misuse scenario. The latency bound needs an optimised build and a quiet
+//! A short run of the misuse scenario. The latency bound needs an optimised build and a quiet
 //! machine, so only the command line enforces it.
 
 use std::time::Duration;

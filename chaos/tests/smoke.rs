@@ -1,11 +1,9 @@
 //! A short run with a fixed seed: real nodes are killed, frozen, cut off and restarted, and nothing acknowledged is lost.
 
-#![expect(clippy::print_stderr, reason = "a test that is skipped says why")]
-
 use std::path::Path;
 use std::process::Command;
 
-use watershed_test_support::target;
+use watershed_test_support::{require_root, target};
 
 /// Its plan has each of the four kinds; see `a_plan_of_each_kind`.
 const SEED: &str = "14";
@@ -13,20 +11,6 @@ const SEED: &str = "14";
 const SEED_OF_OWN: &str = "790";
 const FAULTS: &str = "kill,stop,partition,restart";
 const DURATION: &str = "40s";
-
-/// Why no namespace can be made here.
-fn hindrance() -> Option<String> {
-    match Command::new("unshare")
-        .args([
-            "--net", "--mount", "--pid", "--fork", "mount", "-t", "tmpfs", "tmpfs", "/run",
-        ])
-        .output()
-    {
-        Ok(output) if output.status.success() => None,
-        Ok(output) => Some(String::from_utf8_lossy(&output.stderr).trim().to_owned()),
-        Err(error) => Some(format!("unshare: {error}")),
-    }
-}
 
 fn chaos(result: &Path) -> Command {
     let server = target().join("debug/watershed");
@@ -38,9 +22,8 @@ fn chaos(result: &Path) -> Command {
     let mut chaos = Command::new(env!("CARGO_BIN_EXE_watershed-chaos"));
     chaos.arg("--server").arg(server).arg("--json").arg(result);
     let python = target().join("foreign/python/bin/python");
-    if python.exists() {
-        chaos.arg("--python").arg(python);
-    }
+    assert!(python.exists(), "no PyIceberg: run `cargo xtask prepare`");
+    chaos.arg("--python").arg(python);
     chaos
 }
 
@@ -62,7 +45,7 @@ fn nothing_acknowledged_is_lost_whatever_happens_to_a_node() {
 /// between the tables of a commit among them.
 #[test]
 fn nothing_is_lost_or_twice_while_nodes_have_different_lists_of_own_tables() {
-    let Some(report) = run(&[
+    let report = run(&[
         "--seed",
         SEED_OF_OWN,
         "--duration",
@@ -71,9 +54,7 @@ fn nothing_is_lost_or_twice_while_nodes_have_different_lists_of_own_tables() {
         "committer,partition",
         "--own-tables",
         "acme,globex",
-    ]) else {
-        return;
-    };
+    ]);
     let is_between = |exit: &serde_json::Value| {
         exit["fail_points"]
             .as_str()
@@ -91,9 +72,7 @@ fn nothing_is_lost_or_twice_while_nodes_have_different_lists_of_own_tables() {
 
 #[test]
 fn an_operators_day_loses_nothing_and_silences_no_tenant() {
-    let Some(report) = run(&["--rate", "40", "day", "--short"]) else {
-        return;
-    };
+    let report = run(&["--rate", "40", "day", "--short"]);
     assert_eq!(
         report["silences"].as_object().expect("a map").len(),
         8,
@@ -101,12 +80,9 @@ fn an_operators_day_loses_nothing_and_silences_no_tenant() {
     );
 }
 
-/// A run whose checker must be content; `None` where there can be none.
-fn run(flags: &[&str]) -> Option<serde_json::Value> {
-    if let Some(reason) = hindrance() {
-        eprintln!("skipped: network namespaces are not allowed here: {reason}");
-        return None;
-    }
+/// Returns the report of a run that must pass.
+fn run(flags: &[&str]) -> serde_json::Value {
+    require_root();
     let dir = tempfile::tempdir().expect("a folder");
     let result = dir.path().join("result.json");
     let mut chaos = chaos(&result);
@@ -131,5 +107,5 @@ fn run(flags: &[&str]) -> Option<serde_json::Value> {
             .count(),
         1
     );
-    Some(report)
+    report
 }

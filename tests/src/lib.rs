@@ -13,6 +13,7 @@ pub mod ports;
 pub mod postgres;
 pub mod pump;
 pub mod pyiceberg;
+pub mod released;
 pub mod server;
 pub mod workerd;
 

@@ -13,6 +13,7 @@ pub mod sets;
 pub mod signatures;
 
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use watershed_schema::TenantId;
@@ -25,6 +26,21 @@ use watershed_schema::TenantId;
 pub fn target() -> PathBuf {
     let test = std::env::current_exe().expect("a test has a path");
     test.ancestors().nth(3).expect("built by cargo").to_owned()
+}
+
+/// Checks that this process may create namespaces and mount file systems.
+///
+/// # Panics
+/// When it may not.
+pub fn require_root() {
+    let probe = Command::new("unshare")
+        .args(["--net", "--mount", "--pid", "--fork"])
+        .args(["mount", "-t", "tmpfs", "tmpfs", "/run"])
+        .output();
+    assert!(
+        probe.as_ref().is_ok_and(|output| output.status.success()),
+        "this test needs root on Linux, for namespaces and mounts: {probe:?}"
+    );
 }
 
 /// Polls until `done`.

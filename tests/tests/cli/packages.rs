@@ -22,6 +22,7 @@ $watershed query --format csv 'SELECT count(*) AS n FROM events'
 
 #[test]
 fn archive_deb_and_image_work_in_an_empty_root() {
+    watershed_test_support::require_root();
     let shell = Shell::new();
     shell.ok("xtask dist --binary $(which watershed) --out . --compression 1 && sha256sum --check SHA256SUMS");
     std::fs::write(shell.dir.path().join("job.sh"), MAIN_JOB).unwrap();

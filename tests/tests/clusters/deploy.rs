@@ -95,6 +95,7 @@ fn play_under_load(overlay: &str, steps: impl Fn(&Client) -> Vec<String>) {
 
 /// Runs `overlay` with flags and steps, and returns the output.
 fn play(overlay: &str, steps: impl Fn(&Client) -> Vec<String>) -> String {
+    watershed_test_support::require_root();
     let dir = tempfile::tempdir().expect("a folder");
     let (manifests, watershed) = (
         dir.path().join("manifests.yaml"),

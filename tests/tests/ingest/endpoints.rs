@@ -324,10 +324,8 @@ async fn a_full_disk_refuses_loses_nothing_and_comes_back() {
             .status()
             .is_ok_and(|done| done.success())
     };
-    if !mount(&["mount", "-t", "tmpfs", "-o", "size=24m", "tmpfs"]) {
-        eprintln!("skipped: no right to mount a tmpfs here");
-        return;
-    }
+    let is_mounted = mount(&["mount", "-t", "tmpfs", "-o", "size=24m", "tmpfs"]);
+    assert!(is_mounted, "this test needs root, to mount a tmpfs");
     let server = Server::start(dir.path(), &["--flush-interval", "1h"]);
     let (client, exporter) = (server.client().await, Exporter::connect(&server.grpc).await);
     let ballast = dir.path().join("ballast");

@@ -1,12 +1,7 @@
 //! API keys during an upgrade from the released binary, and while a node starts.
 
-use std::fs;
-use std::os::unix::fs::PermissionsExt as _;
-use std::path::Path;
-use std::process::Command;
-
 use watershed_client::CreateKeyRequest;
-use watershed_tests::{answered, curl, until};
+use watershed_tests::{answered, curl, released, until};
 
 use crate::fleet::{Fleet, Node, assert_contains, binary};
 
@@ -22,21 +17,10 @@ fn track(node: &Node, key: &str) -> u16 {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn key_committed_by_released_nodes_applies_after_their_upgrade() {
-    let packed =
-        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/compat/watershed-0ec39cf.zst");
-    if !packed.exists() {
-        return eprintln!("skipped: needs the released binary, {}", packed.display());
-    }
     let mut fleet = Fleet::new(3).await;
-    let released = fleet.path("released");
-    let unpacked = Command::new("zstd")
-        .args(["-dq", "-o", &released])
-        .arg(packed)
-        .status();
-    assert!(unpacked.unwrap().success());
-    fs::set_permissions(&released, fs::Permissions::from_mode(0o755)).unwrap();
+    let released = released::binary("0ec39cf", fleet.path("released"));
     for node in &mut fleet.nodes {
-        node.binary = released.clone().into();
+        node.binary.clone_from(&released);
     }
     fleet.start().await;
     let upgrade = async |node: &mut Node, auth| {

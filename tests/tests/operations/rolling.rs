@@ -1,9 +1,7 @@
 //! Changes that are rolled out node by node under load: a new release, a new secret, TLS.
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
-use std::process::Command;
 use std::time::{Duration, Instant};
 
 use watershed_tests::authority::Authority;
@@ -47,24 +45,10 @@ async fn roll(fleet: &mut Fleet, batches: &mut u64, change: impl Fn(&mut Node)) 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn upgrade_from_the_released_binary_loses_nothing() {
-    let packed =
-        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/compat/watershed-0ec39cf.zst");
-    if !packed.exists() {
-        return eprintln!("skipped: needs the released binary, {}", packed.display());
-    }
     let (mut fleet, mut batches) = (Fleet::new(3).await, 0);
-    let released = fleet.path("released");
-    assert!(
-        Command::new("zstd")
-            .args(["-dq", "-o", &released])
-            .arg(packed)
-            .status()
-            .expect("zstd runs")
-            .success()
-    );
-    fs::set_permissions(&released, fs::Permissions::from_mode(0o755)).expect("executable");
+    let released = watershed_tests::released::binary("0ec39cf", fleet.path("released"));
     for node in &mut fleet.nodes {
-        node.binary = released.clone().into();
+        node.binary.clone_from(&released);
     }
     fleet.start().await;
     roll(&mut fleet, &mut batches, |node| node.binary = binary()).await;

@@ -17,18 +17,14 @@ const BATCH: u64 = 20;
 pub(crate) struct SmallDisk(String);
 
 impl SmallDisk {
-    fn mount(root: &Root) -> Option<Self> {
-        Self::mount_at(root.path("disk"))
-    }
-
-    pub(crate) fn mount_at(path: String) -> Option<Self> {
+    pub(crate) fn mount(path: String) -> Self {
         fs::create_dir(&path).expect("a folder");
         let mounted = Command::new("mount")
             .args(["-t", "tmpfs", "-o", "size=40m", "tmpfs", &path])
             .status();
-        mounted
-            .is_ok_and(|status| status.success())
-            .then(|| Self(path))
+        let is_mounted = mounted.is_ok_and(|status| status.success());
+        assert!(is_mounted, "this test needs root, to mount a tmpfs");
+        Self(path)
     }
 
     /// Takes all free space, as another program would.
@@ -59,9 +55,7 @@ fn large(first: u64) -> ExportTraceServiceRequest {
 #[tokio::test(flavor = "multi_thread")]
 async fn node_killed_on_a_full_disk_starts_and_frees_space() {
     let root = Root::new();
-    let Some(disk) = SmallDisk::mount(&root) else {
-        return eprintln!("skipped: cannot mount a tmpfs");
-    };
+    let disk = SmallDisk::mount(root.path("disk"));
     let data = root.path("disk/data");
     let server = start(&data, &[("WATERSHED_LAKE_CATALOG", "none")]);
     let (exporter, mut sent) = (Exporter::connect(&server.grpc).await, 0);
@@ -94,9 +88,7 @@ async fn node_killed_on_a_full_disk_starts_and_frees_space() {
 #[tokio::test(flavor = "multi_thread")]
 async fn retry_is_recognised_after_early_trimming_and_a_restart() {
     let root = Root::new();
-    let Some(disk) = SmallDisk::mount(&root) else {
-        return eprintln!("skipped: cannot mount a tmpfs");
-    };
+    let disk = SmallDisk::mount(root.path("disk"));
     let data = root.path("disk/data");
     let server = start(&data, &[NO_ARCHIVING]);
     send(&server, 0..50).await;
@@ -117,9 +109,7 @@ async fn retry_is_recognised_after_early_trimming_and_a_restart() {
 #[tokio::test(flavor = "multi_thread")]
 async fn write_that_waits_for_space_has_an_unknown_outcome() {
     let root = Root::new();
-    let Some(disk) = SmallDisk::mount(&root) else {
-        return eprintln!("skipped: cannot mount a tmpfs");
-    };
+    let disk = SmallDisk::mount(root.path("disk"));
     let server = start(
         &root.path("disk/data"),
         &[NO_ARCHIVING, ("WATERSHED_DISK_RESERVE", "0B")],

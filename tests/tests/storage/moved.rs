@@ -68,14 +68,12 @@ async fn released_sample_opens_in_another_location() {
 #[tokio::test(flavor = "multi_thread")]
 async fn released_sample_opens_in_its_original_location() {
     let (parent, name) = SAMPLE_ORIGIN.rsplit_once('/').unwrap();
-    match tempfile::Builder::new()
+    let _removed_when_dropped = tempfile::Builder::new()
         .prefix(name)
         .rand_bytes(0)
         .tempdir_in(parent)
-    {
-        Ok(_removed_when_dropped) => open_sample(SAMPLE_ORIGIN).await,
-        Err(error) => eprintln!("skipped: cannot create {SAMPLE_ORIGIN}: {error}"),
-    }
+        .unwrap_or_else(|error| panic!("this test must create {SAMPLE_ORIGIN}: {error}"));
+    open_sample(SAMPLE_ORIGIN).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

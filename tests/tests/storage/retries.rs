@@ -74,8 +74,7 @@ async fn id_is_forgotten_after_the_window_and_stays_forgotten() {
 #[tokio::test(flavor = "multi_thread")]
 async fn replica_that_caught_up_by_a_snapshot_recognises_retries() {
     let root = Root::new();
-    let disks =
-        ["node-0", "node-1"].map(|name| SmallDisk::mount_at(root.path(name)).expect("a tmpfs"));
+    let disks = ["node-0", "node-1"].map(|name| SmallDisk::mount(root.path(name)));
     let mut cluster = Cluster::start_with(root.path("").as_ref(), 3, &[("WATERSHED_SHARDS", "4")]);
     cluster.settled(0).await;
     cluster.kill(2);

@@ -61,10 +61,8 @@ fn a_full_disk_loses_nothing_and_recovers() {
             .status()
             .is_ok_and(|s| s.success())
     };
-    if !mount(&["mount", "-t", "tmpfs", "-o", "size=2m", "tmpfs"]) {
-        eprintln!("skipped: no right to mount a tmpfs here");
-        return;
-    }
+    let is_mounted = mount(&["mount", "-t", "tmpfs", "-o", "size=2m", "tmpfs"]);
+    assert!(is_mounted, "this test needs root, to mount a tmpfs");
     let store = open(folder.path());
     let ballast = folder.path().join("ballast");
     std::fs::write(&ballast, vec![1u8; 1 << 20]).unwrap();

@@ -5,16 +5,12 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 use watershed_tests::server::Server;
-use watershed_tests::{curl, target, until};
+use watershed_tests::{curl, released, target, until};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn bounds_of_the_released_version_are_repaired_once() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let sample = root.join("../../shared/compat/data-format-1-bounds.tar.zst");
-    if !sample.exists() {
-        eprintln!("skipped: {} is missing", sample.display());
-        return;
-    }
+    let sample = released::file("data-format-1-bounds.tar.zst");
     let dir = tempfile::tempdir().unwrap();
     let unpacked = Command::new("tar")
         .arg("-xf")
