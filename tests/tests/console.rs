@@ -14,23 +14,47 @@ fn run(suite: &str) {
     assert!(status.success(), "{suite}.test.mjs failed");
 }
 
-macro_rules! suites {
-    ($($name:ident),+) => {$(
-        #[test]
-        fn $name() {
-            run(stringify!($name));
-        }
-    )+};
+#[test]
+fn accessibility() {
+    run("accessibility");
 }
 
-suites!(
-    accessibility,
-    api,
-    cluster,
-    hostile,
-    keys,
-    logic,
-    replay,
-    scale,
-    views
-);
+#[test]
+fn api() {
+    run("api");
+}
+
+#[test]
+fn cluster() {
+    run("cluster");
+}
+
+#[test]
+fn hostile() {
+    run("hostile");
+}
+
+#[test]
+fn keys() {
+    run("keys");
+}
+
+#[test]
+fn logic() {
+    run("logic");
+}
+
+#[test]
+fn replay() {
+    run("replay");
+}
+
+#[test]
+fn scale() {
+    run("scale");
+}
+
+#[test]
+fn views() {
+    run("views");
+}

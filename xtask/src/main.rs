@@ -3,9 +3,12 @@
 mod deploy;
 mod dist;
 mod javascript;
+mod licences;
 mod package;
 mod prepare;
 mod process;
+mod steps;
+mod test;
 mod tidy;
 
 use std::path::{Path, PathBuf};
@@ -13,12 +16,11 @@ use std::process::{Command, ExitCode};
 
 const HELP: &str = "cargo xtask <task>
 
-  verify   lint, API documentation and test
-  lint     format, clippy, tidy
+  test     the gate; --all adds the long suites, --ci fails if a prerequisite is missing
+  lint     format, tidy, licences, JavaScript, Python, clippy
   tidy     project rules: layers, terms, links
-  prepare  installs the foreign clients that tests need, if absent
+  prepare  installs the clients of all tests, if absent
   deploy   renders and checks the manifests of deploy/k8s
-  test     prepares, checks the manifests, then runs all tests
   package  packages the client crate and builds its example outside the workspace
   dist     builds the archive, .deb, container image, checksums and SBOM
   fix      formats and applies clippy's suggestions
@@ -27,12 +29,12 @@ const HELP: &str = "cargo xtask <task>
 fn main() -> ExitCode {
     let task = std::env::args().nth(1).unwrap_or_default();
     let done = match task.as_str() {
-        "verify" => verify(),
         "lint" => lint(),
         "tidy" => tidy(),
-        "prepare" => prepare::prepare(&root()),
+        "prepare" => prepare::prepare(&root(), true),
         "deploy" => deploy(),
-        "test" => test(),
+        "test" => test::Options::parse(std::env::args().skip(2))
+            .and_then(|options| test::run(&root(), options)),
         "dist" => dist::run(&root(), std::env::args().skip(2)),
         "package" => package::check(&root()),
         "fix" => fix(),
@@ -80,27 +82,22 @@ fn cargo(arguments: &[&str]) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn verify() -> anyhow::Result<()> {
-    lint()?;
-    document()?;
-    test()
-}
-
 fn lint() -> anyhow::Result<()> {
-    cargo(&["fmt", "--all", "--check"])?;
-    tidy()?;
-    javascript::lint(&root())?;
-    prepare::python(&root())?;
-    let ruff = prepare::target(&root()).join("foreign/python/bin/ruff");
-    prepare::run(Command::new(ruff).args(["check", "--no-cache"]).arg(root()))?;
-    cargo(&[
-        "clippy",
-        "--workspace",
-        "--all-targets",
-        "--",
-        "-D",
-        "warnings",
-    ])
+    let (root, mut steps) = (root(), steps::Steps::default());
+    steps.run("format", || cargo(&["fmt", "--all", "--check"]))?;
+    steps.run("tidy", tidy)?;
+    steps.run("licences", || licences::check(&root))?;
+    steps.run("JavaScript", || javascript::lint(&root))?;
+    steps.run("Python", || {
+        prepare::python(&root)?;
+        let ruff = prepare::target(&root).join("foreign/python/bin/ruff");
+        prepare::run(Command::new(ruff).args(["check", "--no-cache"]).arg(&root))
+    })?;
+    steps.run("clippy", || {
+        cargo(&["clippy", "--workspace", "--all-targets", "--", "-Dwarnings"])
+    })?;
+    steps.report();
+    Ok(())
 }
 
 fn tidy() -> anyhow::Result<()> {
@@ -114,71 +111,9 @@ fn tidy() -> anyhow::Result<()> {
     Ok(())
 }
 
-fn document() -> anyhow::Result<()> {
-    report("+ cargo doc --workspace --no-deps");
-    let status = as_from_a_shell()
-        .args(["doc", "--workspace", "--no-deps", "--quiet"])
-        .env("RUSTDOCFLAGS", "-D warnings")
-        .current_dir(root())
-        .status()?;
-    anyhow::ensure!(status.success(), "cargo doc failed");
-    Ok(())
-}
-
 fn deploy() -> anyhow::Result<()> {
     prepare::python(&root())?;
     deploy::check(&root())
-}
-
-/// Tests run the binary with its fail points, which do nothing unless `FAILPOINTS` is set.
-const FAILPOINTS: &str = "watershed-cli/failpoints";
-
-/// Doc tests first: the last lines are those of the runner of all other tests.
-fn test() -> anyhow::Result<()> {
-    prepare::prepare(&root())?;
-    deploy()?;
-    // Together: tests have features of their own, and everything below them would be built once with and once without.
-    cargo(&[
-        "build",
-        "--workspace",
-        "--bins",
-        "--tests",
-        "--examples",
-        "--features",
-        FAILPOINTS,
-    ])?;
-    cargo(&[
-        "test",
-        "--workspace",
-        "--doc",
-        "--quiet",
-        "--features",
-        FAILPOINTS,
-    ])?;
-    package::check(&root())?;
-    let nextest = Command::new(env!("CARGO"))
-        .args(["nextest", "--version"])
-        .output()
-        .is_ok_and(|output| output.status.success());
-    if nextest {
-        cargo(&[
-            "nextest",
-            "run",
-            "--workspace",
-            "--no-fail-fast",
-            "--features",
-            FAILPOINTS,
-        ])
-    } else {
-        cargo(&[
-            "test",
-            "--workspace",
-            "--tests",
-            "--no-fail-fast",
-            "--features",
-            FAILPOINTS,
-        ])
-    }
 }
 
 fn fix() -> anyhow::Result<()> {

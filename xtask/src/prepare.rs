@@ -7,21 +7,29 @@ use std::process::Command;
 
 use anyhow::Context as _;
 
-/// Installs what is absent or was pinned otherwise.
-pub(crate) fn prepare(root: &Path) -> anyhow::Result<()> {
+use crate::process::output;
+
+/// Installs what is absent or was pinned otherwise; with `all`, also for the long suites.
+pub(crate) fn prepare(root: &Path, all: bool) -> anyhow::Result<()> {
     let folder = target(root).join("foreign");
-    debian()?;
-    promtool(&folder.join("prometheus"))?;
+    // `test` finds and reports the programs that remain missing.
+    if Path::new("/usr/bin/apt-get").exists()
+        && output(Command::new("id").arg("-u"))? == "0\n"
+        && let Err(error) = debian(all).and_then(|()| promtool(root))
+    {
+        crate::report(&format!("{error:#}"));
+    }
     python(root)?;
-    environment(
-        &root.join("tests/foreign/requirements-debezium.txt"),
-        &folder.join("debezium"),
-    )?;
+    if all {
+        environment(
+            &root.join("tests/foreign/requirements-debezium.txt"),
+            &folder.join("debezium"),
+        )?;
+    }
     environment(
         &root.join("tests/foreign/requirements-readers.txt"),
         &folder.join("readers"),
     )?;
-    catalog(&folder.join("rustberg"))?;
     node(
         &root.join("tests/foreign/package.json"),
         &folder.join("node"),
@@ -29,7 +37,14 @@ pub(crate) fn prepare(root: &Path) -> anyhow::Result<()> {
     node(
         &root.join("tests/foreign/browser/package.json"),
         &folder.join("browser"),
-    )
+    )?;
+    let nextest = Command::new(env!("CARGO"))
+        .args(["nextest", "--version"])
+        .output()?;
+    if !nextest.status.success() {
+        cargo_install(NEXTEST, &folder.join("nextest"))?;
+    }
+    cargo_install(RUSTBERG, &folder.join("rustberg"))
 }
 
 pub(crate) fn target(root: &Path) -> PathBuf {
@@ -60,45 +75,45 @@ fn environment(pins: &Path, folder: &Path) -> anyhow::Result<()> {
 }
 
 /// Unpacks Debian's Prometheus for its `promtool`; installing the package would start a service.
-fn promtool(folder: &Path) -> anyhow::Result<()> {
-    if fs::exists(folder.join("usr/bin/promtool"))? {
+fn promtool(root: &Path) -> anyhow::Result<()> {
+    if promtool_path(root).exists() {
         return Ok(());
     }
-    fs::create_dir_all(folder)?;
+    let folder = target(root).join("foreign/prometheus");
+    fs::create_dir_all(&folder)?;
     let script =
         "apt-get update -qq && apt-get download -qq prometheus && dpkg-deb -x *.deb . && rm *.deb";
     run(Command::new("sh").args(["-c", script]).current_dir(folder))
 }
 
-/// The REST catalog of the tests.
-const RUSTBERG: &str = "rustberg@0.3.0";
+pub(crate) fn promtool_path(root: &Path) -> PathBuf {
+    target(root).join("foreign/prometheus/usr/bin/promtool")
+}
 
-/// It is built once: 13 minutes of one core, so without optimisation and without what debuggers need.
-fn catalog(folder: &Path) -> anyhow::Result<()> {
-    let bin = folder.join("bin/rustberg");
-    if fs::exists(&bin)?
-        && fs::read_to_string(folder.join(MARK)).is_ok_and(|installed| installed == RUSTBERG)
-    {
+/// The REST catalog of the tests. Its build takes 13 minutes of one core.
+const RUSTBERG: &[&str] = &[
+    "rustberg@0.3.0",
+    "--no-default-features",
+    "--features=cli,storage-s3",
+];
+const NEXTEST: &[&str] = &["cargo-nextest@0.9.143", "--locked"];
+
+/// Builds a program once, without optimisation or debug information.
+fn cargo_install(arguments: &[&str], folder: &Path) -> anyhow::Result<()> {
+    if fs::read_to_string(folder.join(MARK)).is_ok_and(|installed| installed == arguments[0]) {
         return Ok(());
     }
     let build = folder.join("build");
-    let mut install = Command::new(env!("CARGO"));
-    install.args([
-        "install",
-        RUSTBERG,
-        "--quiet",
-        "--debug",
-        "--force",
-        "--no-default-features",
-    ]);
-    install
-        .args(["--features", "cli,storage-s3", "--root"])
+    run(Command::new(env!("CARGO"))
+        .args(["install", "--quiet", "--debug", "--force"])
+        .args(arguments)
+        .arg("--root")
         .arg(folder)
         .arg("--target-dir")
-        .arg(&build);
-    run(install.env("CARGO_PROFILE_DEV_DEBUG", "0"))?;
+        .arg(&build)
+        .env("CARGO_PROFILE_DEV_DEBUG", "0"))?;
     fs::remove_dir_all(build)?;
-    Ok(fs::write(folder.join(MARK), RUSTBERG)?)
+    Ok(fs::write(folder.join(MARK), arguments[0])?)
 }
 
 pub(crate) fn node(pins: &Path, folder: &Path) -> anyhow::Result<()> {
@@ -110,31 +125,67 @@ pub(crate) fn node(pins: &Path, folder: &Path) -> anyhow::Result<()> {
     })
 }
 
-/// Programs of Debian that are absent: where tests look for them, and the packages that have them. The browser of playwright
-/// would have to be downloaded.
-const PROGRAMS: &[(&str, &[&str])] = &[
-    ("/usr/bin/umoci", &["umoci"]),
-    ("/usr/bin/systemd-sysusers", &["systemd"]),
-    ("/usr/bin/ip", &["iproute2"]),
-    ("/usr/bin/chromium", &["chromium", "fonts-dejavu-core"]),
-    ("/usr/lib/postgresql/15/bin/postgres", &["postgresql-15"]),
-    (
-        "/usr/lib/postgresql/15/lib/wal2json.so",
-        &["postgresql-15-wal2json"],
-    ),
-    // Those without `core` would start a service.
-    ("/usr/sbin/mariadbd", &["mariadb-server-core"]),
-    ("/usr/bin/mariadb", &["mariadb-client-core"]),
-    ("/usr/bin/zstd", &["zstd"]),
-    ("/usr/bin/java", &["openjdk-17-jre-headless"]),
-];
+/// A program from Debian's packages.
+pub(crate) struct Program {
+    /// The files that tests use.
+    files: &'static [&'static str],
+    pub(crate) packages: &'static [&'static str],
+    /// Only the long suites need it.
+    is_long: bool,
+}
 
-fn debian() -> anyhow::Result<()> {
-    let absent = PROGRAMS
+impl Program {
+    /// Whether the selected tests need it and it is absent.
+    pub(crate) fn is_wanted(&self, all: bool) -> bool {
+        (all || !self.is_long) && !self.files.iter().all(|file| Path::new(file).exists())
+    }
+}
+
+pub(crate) const IPROUTE: Program = Program {
+    files: &["/usr/bin/ip"],
+    packages: &["iproute2"],
+    is_long: false,
+};
+/// Playwright's own browser would have to be downloaded.
+pub(crate) const CHROMIUM: Program = Program {
+    files: &["/usr/bin/chromium"],
+    packages: &["chromium", "fonts-dejavu-core"],
+    is_long: false,
+};
+pub(crate) const POSTGRESQL: Program = Program {
+    files: &[
+        "/usr/lib/postgresql/15/bin/postgres",
+        "/usr/lib/postgresql/15/lib/wal2json.so",
+    ],
+    packages: &["postgresql-15", "postgresql-15-wal2json"],
+    is_long: false,
+};
+/// The packages without `core` would start a service.
+pub(crate) const MARIADB: Program = Program {
+    files: &["/usr/sbin/mariadbd", "/usr/bin/mariadb"],
+    packages: &["mariadb-server-core", "mariadb-client-core"],
+    is_long: true,
+};
+pub(crate) const JAVA: Program = Program {
+    files: &["/usr/bin/java"],
+    packages: &["openjdk-17-jre-headless"],
+    is_long: true,
+};
+pub(crate) const PACKAGING: Program = Program {
+    files: &[
+        "/usr/bin/umoci",
+        "/usr/bin/systemd-sysusers",
+        "/usr/bin/zstd",
+    ],
+    packages: &["umoci", "systemd", "zstd"],
+    is_long: true,
+};
+
+fn debian(all: bool) -> anyhow::Result<()> {
+    let packages: Vec<&str> = [IPROUTE, CHROMIUM, POSTGRESQL, MARIADB, JAVA, PACKAGING]
         .iter()
-        .filter(|(path, _)| !Path::new(path).exists());
-    let packages: Vec<&str> = absent
-        .flat_map(|(_, packages)| packages.iter().copied())
+        .filter(|program| program.is_wanted(all))
+        .flat_map(|program| program.packages.iter().copied())
         .collect();
     if packages.is_empty() {
         return Ok(());

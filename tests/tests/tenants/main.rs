@@ -54,7 +54,8 @@ async fn compare(worlds: &[World; 2], grammar: &mut Grammar, tier: &str, count: 
         differences.len(),
         differences.join("\n")
     );
-    assert!((1..count / 2).contains(&failed), "{tier}: {failed} errors");
+    let all = requests::known().len() as u64 + count;
+    assert!((1..all / 2).contains(&failed), "{tier}: {failed} errors");
 }
 
 async fn responses_are_the_same(nodes: usize, seed: u64, count: u64) {

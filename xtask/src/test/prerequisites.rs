@@ -1,0 +1,87 @@
+//! The things that some tests need and a machine may lack. Such a test fails if it is run without
+//! them, so `cargo xtask test` leaves it out and names it.
+
+use std::path::Path;
+use std::process::Command;
+
+use crate::prepare::{self, Program};
+
+/// Tests that cannot run here.
+pub(super) struct Missing {
+    pub(super) reason: String,
+    /// A filter in nextest's syntax.
+    pub(super) tests: &'static str,
+}
+
+/// Tests that create namespaces or mount file systems.
+const NEED_ROOT: &str = "binary(smoke) | test(#documented::*) | test(#packages::*)
+    | test(=deploy::a_pod_that_is_restarted_and_killed_keeps_what_it_acknowledged)
+    | test(=deploy::three_pods_are_restarted_one_by_one_and_killed)
+    | test(=deploy::three_pods_become_five_and_three_again)
+    | test(=disk::node_killed_on_a_full_disk_starts_and_frees_space)
+    | test(=disk::retry_is_recognised_after_early_trimming_and_a_restart)
+    | test(=disk::write_that_waits_for_space_has_an_unknown_outcome)
+    | test(=endpoints::a_full_disk_refuses_loses_nothing_and_comes_back)
+    | test(=files::a_full_disk_loses_nothing_and_recovers)
+    | test(=modes::exposed_node_warns_until_it_has_a_key_and_logs_no_key)
+    | test(=retries::replica_that_caught_up_by_a_snapshot_recognises_retries)";
+const NEED_CHROMIUM: &str = "(binary(console) - test(=api) - test(=logic))
+    | test(#browser::*) | test(#segment_browser::*)
+    | test(=browsers::chromium_reads_only_from_allowed_origins)
+    | test(=clients::snippet_works_only_from_the_allowed_origin)
+    | test(=libraries::web_sdk_packed_rrweb_and_analytics_js_send_from_another_origin)
+    | test(=stream::a_browser_that_loses_the_network_comes_back_and_misses_nothing)";
+const NEED_POSTGRESQL: &str = "test(#channel_binding::*) | test(#databases::*)
+    | binary(ingest) & (test(#debezium::*) | test(#postgres::*) | test(#pump::*))
+    | test(=tls::pump_follows_sslmode_and_sends_with_key_over_tls)";
+const NEED_JAVA: &str = "binary(ingest) & test(#debezium::*) | test(#debezium_mysql::*)
+    | test(=databases::debezium_values_look_as_in_the_database)";
+const NEED_PROMTOOL: &str = "test(=alerts::promtool_passes_and_each_alert_has_a_test_and_a_page)";
+
+const PROGRAMS: &[(&Program, &str)] = &[
+    (&prepare::IPROUTE, NEED_ROOT),
+    (&prepare::CHROMIUM, NEED_CHROMIUM),
+    (&prepare::POSTGRESQL, NEED_POSTGRESQL),
+    (&prepare::JAVA, NEED_JAVA),
+    (&prepare::MARIADB, "test(#debezium_mysql::*)"),
+    (&prepare::PACKAGING, "test(#packages::*)"),
+];
+
+/// Looks at the machine after `prepare` has installed what it could.
+pub(super) fn missing(root: &Path, all: bool) -> Vec<Missing> {
+    let mut missing = Vec::new();
+    if let Some(error) = namespace_error() {
+        missing.push(Missing {
+            reason: format!("namespaces and mounts need root on Linux ({error})"),
+            tests: NEED_ROOT,
+        });
+    }
+    for (program, tests) in PROGRAMS {
+        if program.is_wanted(all) {
+            let packages = program.packages.join(" ");
+            missing.push(Missing {
+                reason: format!("Debian 12's packages are not installed: {packages}"),
+                tests,
+            });
+        }
+    }
+    if !prepare::promtool_path(root).exists() {
+        missing.push(Missing {
+            reason: "promtool is unpacked from Debian's package, which needs apt and root".into(),
+            tests: NEED_PROMTOOL,
+        });
+    }
+    missing
+}
+
+fn namespace_error() -> Option<String> {
+    let probe = Command::new("unshare")
+        .args(["--net", "--mount", "--pid", "--fork"])
+        .args(["mount", "-t", "tmpfs", "tmpfs", "/run"])
+        .output();
+    match probe {
+        Ok(output) if output.status.success() => None,
+        Ok(output) => Some(String::from_utf8_lossy(&output.stderr).trim().to_owned()),
+        Err(error) => Some(format!("unshare: {error}")),
+    }
+}
