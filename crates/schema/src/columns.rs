@@ -142,10 +142,10 @@ impl Column {
 }
 
 columns! {
-    1 Id "id" Text required CoreIdentity Event "unique key of the event row";
-    2 EventType "event_type" Text required CoreIdentity Event "kind of signal; one of ten fixed words (trace metric log cdc track page vital replay tail snippet)";
+    1 Id "id" Text required CoreIdentity Event "id of the event within its tenant and source; retries are recognised by it";
+    2 EventType "event_type" Text required CoreIdentity Event "trace, metric, log, cdc, track, page, vital, replay, tail or snippet";
     3 EventName "event_name" Text required CoreIdentity Event "what happened, free text such as noun.verb";
-    4 Ns "ns" Text required CoreIdentity Event "tenant / source namespace; also the pub-sub topic in the hot tier";
+    4 Ns "ns" Text required CoreIdentity Event "tenant";
     5 TraceId "trace_id" Text optional CausalityChain Event "id shared by all events of one distributed trace (32 hex for W3C)";
     6 SpanId "span_id" Text optional CausalityChain Event "id of this unit of work (16 hex for W3C)";
     7 ParentId "parent_id" Text optional CausalityChain Event "span_id of the caller";
@@ -159,14 +159,14 @@ columns! {
     15 ActorName "actor_name" Text optional Actor Event "display name of the actor";
     16 AnonymousId "anonymous_id" Text optional Actor Event "device/visitor id before login";
     17 ResourceType "resource_type" Text optional Resource Event "type of the thing acted on";
-    18 ResourceId "resource_id" Text optional Resource Event "id of the thing acted on; cold-tier SQL prefixes ns/ when it holds no slash";
+    18 ResourceId "resource_id" Text optional Resource Event "id of the thing acted on";
     19 ResourceName "resource_name" Text optional Resource Event "display name of the thing";
     20 ResourceVersion "resource_version" Text optional Resource Event "revision of the thing";
     21 ResourceNs "resource_ns" Text optional Resource Event "namespace of the thing; for OpenTelemetry the deployment environment";
-    22 Timestamp "timestamp" Time optional Timing Event "when the event happened (ISO 8601 UTC, ms)";
+    22 Timestamp "timestamp" Time optional Timing Event "when the event happened";
     23 TimestampNs "timestamp_ns" Int optional Timing Event "same in nanoseconds since the epoch (64-bit)";
-    24 StartedAt "started_at" Time optional Timing Event "operation start (ISO)";
-    25 EndedAt "ended_at" Time optional Timing Event "operation end (ISO)";
+    24 StartedAt "started_at" Time optional Timing Event "operation start";
+    25 EndedAt "ended_at" Time optional Timing Event "operation end";
     26 DurationMs "duration_ms" Float optional Timing Event "elapsed milliseconds, may be fractional";
     27 CpuTimeMs "cpu_time_ms" Float optional Timing Event "CPU milliseconds used";
     28 Outcome "outcome" Text optional Outcome Event "normalised result: success error timeout canceled exceeded_cpu ...";
@@ -236,7 +236,7 @@ columns! {
     92 MsgOperation "msg_operation" Text optional MessagingQueue Event "publish, consume, ack, nack";
     93 MsgBatchSize "msg_batch_size" Int optional MessagingQueue Event "messages in the batch";
     94 MsgMessageId "msg_message_id" Text optional MessagingQueue Event "message id";
-    95 RpcSystem "rpc_system" Text optional Rpc Event "grpc, capnproto ... ";
+    95 RpcSystem "rpc_system" Text optional Rpc Event "grpc, capnproto ...";
     96 RpcService "rpc_service" Text optional Rpc Event "RPC service";
     97 RpcMethod "rpc_method" Text optional Rpc Event "RPC method";
     98 RpcStatus "rpc_status" Text optional Rpc Event "RPC status name";
@@ -273,7 +273,7 @@ columns! {
     129 MetricBuckets "metric_buckets" Json optional OtelMetrics Event "JSON: explicit bounds and counts";
     130 MetricQuantiles "metric_quantiles" Json optional OtelMetrics Event "JSON: list of quantile/value";
     131 LogLevel "log_level" Text optional Logging Event "trace, debug, info, warn, error or fatal";
-    132 LogLevelNum "log_level_num" Int optional Logging Event "numeric severity (OTel 1-24 from the log transformer)";
+    132 LogLevelNum "log_level_num" Int optional Logging Event "numeric severity, 1-24 as in OpenTelemetry";
     133 LogMessage "log_message" Text optional Logging Event "message text";
     134 LogLogger "log_logger" Text optional Logging Event "logger or category";
     135 DoClass "do_class" Text optional DoSpecific Event "Durable Object class";
@@ -296,10 +296,10 @@ columns! {
     152 SnippetTtfb "snippet_ttfb" Float optional SnippetProxy Event "request to first byte ms";
     153 SnippetDownloadTime "snippet_download_time" Float optional SnippetProxy Event "first to last byte ms";
     154 SnippetBlockedTime "snippet_blocked_time" Float optional SnippetProxy Event "queued before DNS ms";
-    155 SnippetResourceType "snippet_resource_type" Text optional SnippetProxy Event "resource type (transformer copies initiatorType)";
+    155 SnippetResourceType "snippet_resource_type" Text optional SnippetProxy Event "resource type, the same as snippet_initiator";
     156 SnippetTransferSize "snippet_transfer_size" Int optional SnippetProxy Event "bytes on the wire";
     157 SnippetDecodedSize "snippet_decoded_size" Int optional SnippetProxy Event "bytes after decoding";
-    158 SnippetCacheState "snippet_cache_state" Text optional SnippetProxy Event "local or network (schema text says hit/miss/conditional)";
+    158 SnippetCacheState "snippet_cache_state" Text optional SnippetProxy Event "local or network";
     159 SnippetPriority "snippet_priority" Text optional SnippetProxy Event "fetch priority";
     160 Data "data" Payload optional FlexiblePayloads Event "main payload of the event";
     161 Attributes "attributes" Payload optional FlexiblePayloads Event "OTel-style attributes";
@@ -307,13 +307,13 @@ columns! {
     163 Context "context" Payload optional FlexiblePayloads Event "extra context (Segment context)";
     164 Properties "properties" Payload optional FlexiblePayloads Event "Segment properties";
     165 Traits "traits" Payload optional FlexiblePayloads Event "Segment user traits";
-    166 Depth "depth" Int optional CausalityChain System "computed distance from the root span, root is 0";
-    167 IsLeaf "is_leaf" Bool optional CausalityChain System "computed: no child span known";
-    168 IsRoot "is_root" Bool optional CausalityChain System "computed: no parent span";
+    166 Depth "depth" Int optional CausalityChain System "distance from the root span; reserved, not computed";
+    167 IsLeaf "is_leaf" Bool optional CausalityChain System "whether the span has no child; reserved, not computed";
+    168 IsRoot "is_root" Bool optional CausalityChain System "whether the span has no parent";
     169 Hour "hour" Int optional PartitionInternal System "UTC hour 0-23 of the event";
     170 Day "day" Text optional PartitionInternal System "UTC date YYYY-MM-DD of the event";
-    171 EventSource "event_source" Text optional PartitionInternal System "which feed produced it (otel, segment, workers_tail, do_action)";
-    172 Visibility "visibility" Text optional PartitionInternal System "access level; cold-tier SQL default is user";
+    171 EventSource "event_source" Text optional PartitionInternal System "source that produced it, such as otel or segment";
+    172 Visibility "visibility" Text optional PartitionInternal System "access level; always user";
     173 IngestedAt "ingested_at" Time optional PartitionInternal System "arrival time";
     174 BatchId "batch_id" Text optional PartitionInternal System "ingest batch";
     175 SchemaVersion "schema_version" Int optional PartitionInternal System "schema revision, 1";

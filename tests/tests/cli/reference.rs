@@ -1,10 +1,11 @@
-//! The settings and metrics pages are generated from doc comments. `UPDATE_DOCS=1` rewrites them.
+//! The pages on settings, metrics and columns are generated from the code. `UPDATE_DOCS=1` rewrites them.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
 
 use toml::{Table, Value};
+use watershed_schema::{Column, Kind};
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 const MARK: &str = "<!-- The rest is generated from doc comments; see CONTRIBUTING.md. -->\n";
@@ -153,4 +154,56 @@ fn metrics_page_is_current_and_complete() {
         "docs/metrics.md",
         &format!("\n| metric | type | labels | meaning |\n|---|---|---|---|\n{rows}"),
     );
+}
+
+/// The headings of the registry's groups of columns.
+const GROUPS: &[(&str, &str)] = &[
+    ("CoreIdentity", "Identity"),
+    ("CausalityChain", "Traces and sessions"),
+    ("Actor", "Actor"),
+    ("Resource", "Resource"),
+    ("Timing", "Time"),
+    ("Outcome", "Outcome"),
+    ("FlexiblePayloads", "Payloads"),
+    ("ServiceInfra", "Service and infrastructure"),
+    ("HttpContext", "HTTP"),
+    ("Rpc", "RPC"),
+    ("MessagingQueue", "Messaging"),
+    ("DatabaseCdc", "Databases"),
+    ("Logging", "Logs"),
+    ("OtelMetrics", "Metrics"),
+    ("GeoLocation", "Location"),
+    ("ClientDevice", "Client and device"),
+    ("WebMarketing", "Pages and campaigns"),
+    ("WebVitals", "Web vitals"),
+    ("SessionReplay", "Session replay"),
+    ("SnippetProxy", "Resource timing"),
+    ("DoSpecific", "Domain events and actions"),
+    ("BusinessEpcis", "Supply chain (EPCIS)"),
+    ("PartitionInternal", "Storage"),
+];
+
+#[test]
+fn columns_page_is_current() {
+    let mut tables = String::new();
+    for (group, heading) in GROUPS {
+        tables += &format!("\n## {heading}\n\n| column | type | meaning |\n|---|---|---|\n");
+        let specs = Column::ALL.iter().map(|column| column.spec());
+        for spec in specs.filter(|spec| spec.group == *group) {
+            let kind = match spec.kind {
+                Kind::Text => "text",
+                Kind::Json | Kind::Payload => "JSON",
+                Kind::Int | Kind::Int32 => "integer",
+                Kind::Float => "double",
+                Kind::Bool => "boolean",
+                Kind::Bytes => "bytes",
+                Kind::Time => "timestamp",
+            };
+            let required = if spec.required { ", not null" } else { "" };
+            tables += &format!("| `{}` | {kind}{required} | {} |\n", spec.name, spec.doc);
+        }
+    }
+    let rows = tables.matches("\n| `").count();
+    assert_eq!(rows, Column::ALL.len(), "a group has no heading");
+    assert_current("docs/columns.md", &tables);
 }
