@@ -38,6 +38,7 @@ const NEEDS_SETUP: &[(&str, &str)] = &[
 
 /// Returns the standard output, or the end of the messages of a script that failed.
 fn run(script: &str) -> anyhow::Result<String> {
+    watershed_test_support::require_root();
     let checked = |line: &str| match NEEDS_SETUP.iter().any(|(text, _)| line.contains(text)) {
         true => format!(
             "{} --help\n",
@@ -134,7 +135,7 @@ fn assert_all_run(scripts: impl Iterator<Item = String>) {
 #[test]
 fn readme_stores_and_finds_a_span() {
     let output = run(&script_of(&Path::new(ROOT).join("README.md"))).unwrap();
-    assert!(output.contains("| hello "), "{output}");
+    assert!(output.contains(",hello,"), "{output}");
 }
 
 #[test]
