@@ -88,6 +88,7 @@ fn run(flags: &[&str]) -> serde_json::Value {
     let mut chaos = chaos(&result);
     // Debug builds share the machine with other tests.
     chaos.args(["--silence-slack", "4s"]).args(flags);
+    chaos.env("WATERSHED_QUERY_NICE", "0");
     let status = chaos.status().expect("it runs");
     let report = std::fs::read_to_string(&result).unwrap_or_default();
     assert!(status.success(), "{status}: {report}");

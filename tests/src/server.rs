@@ -58,7 +58,8 @@ impl Server {
         {
             command.args([*address, "127.0.0.1:0"]);
         }
-        command.args(flags);
+        // With their low default priority, queries would starve beside other tests.
+        command.args(flags).env("WATERSHED_QUERY_NICE", "0");
         command
             .envs(environment.iter().copied())
             .stderr(Stdio::piped())
