@@ -4,43 +4,51 @@ use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use tonic::Code;
 use watershed_tests::authority::Authority;
+use watershed_tests::{answered, curl, until};
 
 use crate::fleet::{Fleet, Node, assert_contains, binary};
 use crate::load::{assert_stored_once, send};
+use crate::objects::{assert_refused, control_logs, key_of};
 
+const RELEASE: &str = env!("CARGO_PKG_VERSION");
 /// Four seconds, and an allowance for a debug build on a busy machine.
 const DELAY_MAX: Duration = Duration::from_secs(6);
 
 /// Restarts each node with `change` while another one is written to.
 async fn roll(fleet: &mut Fleet, batches: &mut u64, change: impl Fn(&mut Node)) {
     for index in 0..3 {
-        let [node, other] = fleet
-            .nodes
-            .get_disjoint_mut([index, (index + 1) % 3])
-            .expect("two nodes");
-        let is_done = std::cell::Cell::new(false);
-        let restart = async {
-            node.stop().await;
-            change(node);
-            node.start();
-            node.ready().await;
-            node.settled().await;
-            is_done.set(true);
-        };
-        let load = async {
-            let mut pace = tokio::time::interval(Duration::from_millis(250));
-            while !is_done.get() {
-                pace.tick().await;
-                let began = Instant::now();
-                send(other, *batches).await;
-                *batches += 1;
-                assert!(began.elapsed() < DELAY_MAX, "{:?}", began.elapsed());
-            }
-        };
-        tokio::join!(restart, load);
-        assert_stored_once(node, *batches).await;
+        restart(fleet, index, batches, &change).await;
     }
+}
+
+async fn restart(fleet: &mut Fleet, index: usize, batches: &mut u64, change: impl Fn(&mut Node)) {
+    let [node, other] = fleet
+        .nodes
+        .get_disjoint_mut([index, (index + 1) % 3])
+        .expect("two nodes");
+    let is_done = std::cell::Cell::new(false);
+    let restart = async {
+        node.stop().await;
+        change(node);
+        node.start();
+        node.ready().await;
+        node.settled().await;
+        is_done.set(true);
+    };
+    let load = async {
+        let mut pace = tokio::time::interval(Duration::from_millis(250));
+        while !is_done.get() {
+            pace.tick().await;
+            let began = Instant::now();
+            send(other, *batches).await;
+            *batches += 1;
+            assert!(began.elapsed() < DELAY_MAX, "{:?}", began.elapsed());
+        }
+    };
+    tokio::join!(restart, load);
+    assert_stored_once(node, *batches).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -52,6 +60,92 @@ async fn upgrade_from_the_released_binary_loses_nothing() {
     }
     fleet.start().await;
     roll(&mut fleet, &mut batches, |node| node.binary = binary()).await;
+}
+
+/// Checks the nodes' versions, in ascending order, and the minimum, in every form of the status.
+fn assert_versions(node: &Node, nodes: [&str; 3], minimum: &str) {
+    let key = format!("x-api-key: {}", node.key().expect("a key"));
+    let http = curl::get_with(&node.url("/v1/cluster"), &[&key]).body;
+    for json in [node.cli(&["cluster", "status", "--json"], 0), http] {
+        let status: serde_json::Value = json.parse().expect("JSON");
+        let all = status["nodes"].as_array().expect("nodes").iter();
+        let mut versions = Vec::from_iter(all.filter_map(|node| node["version"].as_str()));
+        versions.sort_unstable();
+        assert_eq!(versions, nodes);
+        assert_eq!(status["minimum_version"], minimum);
+    }
+    let text = node.cli(&["cluster", "status"], 0);
+    assert_contains(
+        &text,
+        &format!("{} {RELEASE}\n", node.setting("cluster_addr")),
+    );
+    assert_contains(&text, &format!("minimum version: {minimum}\n"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn upgrade_with_keys_enables_objects_after_the_last_node() {
+    let (mut fleet, mut batches) = (Fleet::new(3).await, 0);
+    let released = watershed_tests::released::binary("6210f52", fleet.path("released"));
+    let upgrade = |node: &mut Node| node.binary = binary();
+    let downgrade = |node: &mut Node| node.binary.clone_from(&released);
+    fleet.nodes.iter_mut().for_each(downgrade);
+    fleet.start().await;
+    let key = key_of(&fleet.nodes[0], "*").await;
+    fleet.set("key", &key);
+
+    restart(&mut fleet, 0, &mut batches, upgrade).await;
+    let objects = fleet.nodes[0].client().await.objects();
+    let put = async || objects.put("dashboard", "sales", 0, "{}").await;
+    let waiting = "until all nodes run release 0.1.2";
+    assert_refused(put().await, Code::Unavailable, waiting);
+    assert_refused(
+        put().await,
+        Code::Unavailable,
+        &fleet.nodes[2].setting("cluster_addr"),
+    );
+    assert_versions(&fleet.nodes[0], ["0.1.0", "0.1.0", RELEASE], "0.1.0");
+
+    // Every node announces the new release once, but one of them has gone back.
+    restart(&mut fleet, 1, &mut batches, upgrade).await;
+    restart(&mut fleet, 1, &mut batches, downgrade).await;
+    restart(&mut fleet, 2, &mut batches, upgrade).await;
+    assert_refused(put().await, Code::Unavailable, waiting);
+    assert_versions(&fleet.nodes[0], ["0.1.0", RELEASE, RELEASE], "0.1.0");
+    let logs = control_logs(&fleet.nodes[0]).await;
+    assert!(logs.iter().all(|(_, purged)| *purged == 0), "{logs:?}");
+
+    restart(&mut fleet, 1, &mut batches, upgrade).await;
+    let version = answered(put).await;
+    assert_versions(&fleet.nodes[0], [RELEASE; 3], "0.1.2");
+    for node in &fleet.nodes {
+        let stored = node
+            .client()
+            .await
+            .objects()
+            .get("dashboard", "sales")
+            .await;
+        assert_eq!(stored.expect("the object").version, version);
+        assert_eq!(node.get("/v1/status").status, 401);
+    }
+
+    let empty = fleet.path("empty");
+    let node = &mut fleet.nodes[2];
+    until("all logs are trimmed", async || {
+        control_logs(node)
+            .await
+            .iter()
+            .all(|(_, purged)| *purged > 0)
+    })
+    .await;
+    node.stop().await;
+    downgrade(node);
+    node.start();
+    assert_eq!(node.exited().await.code(), Some(1));
+    assert_contains(&node.log(), "needs Watershed 0.1.2 or later");
+    node.set("data_dir", &empty);
+    node.start();
+    node.logged("runs release 0.1.0, but the cluster's minimum version is 0.1.2")
+        .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
