@@ -25,6 +25,8 @@ pub struct Exporter {
     channel: Channel,
     /// Compresses with it.
     pub compression: Option<CompressionEncoding>,
+    /// The API key.
+    pub key: Option<String>,
     tenant: Option<&'static str>,
 }
 
@@ -49,6 +51,7 @@ impl Exporter {
         Self {
             channel,
             compression: None,
+            key: None,
             tenant: None,
         }
     }
@@ -79,6 +82,9 @@ impl Exporter {
             .map_err(|error| Status::unavailable(error.to_string()))?;
         let codec = tonic_prost::ProstCodec::default();
         let mut request = Request::new(request);
+        if let Some(key) = self.key.as_ref().and_then(|key| key.parse().ok()) {
+            request.metadata_mut().insert("x-api-key", key);
+        }
         if let Some(tenant) = self.tenant {
             request
                 .metadata_mut()

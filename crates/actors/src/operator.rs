@@ -91,8 +91,7 @@ impl Operator {
     }
 
     /// Every node that ever was.
-    #[must_use]
-    pub fn nodes(&self) -> Vec<NodeStatus> {
+    fn nodes(&self) -> Vec<NodeStatus> {
         let controller = self.control.route().live_leader();
         let view = self.control.view();
         let voters = self
@@ -141,8 +140,7 @@ impl Operator {
     }
 
     /// The controller's next step, or what it waits for; `None` if there is nothing to move.
-    #[must_use]
-    pub fn next_step(&self, replicas: &[ReplicaStatus]) -> Option<String> {
+    fn next_step(&self, replicas: &[ReplicaStatus]) -> Option<String> {
         let (health, seen) = (self.health(), seen(replicas));
         let (view, silent) = (&health.view, &health.unreachable);
         let missing = view.node_names(silent.iter().copied());

@@ -6,6 +6,7 @@ use std::sync::mpsc;
 use bytes::Bytes;
 use prost::Message as _;
 use watershed_cluster::Seed;
+pub use watershed_cluster::check_minimum;
 use watershed_hot::{Base, Done, HotError, Options, Store};
 use watershed_schema::proto::{
     ControlState, DeadLetter, LogAppend, RecentIds, SealedBatch, ShardSnapshot, Staged,

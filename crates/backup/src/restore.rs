@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use anyhow::Context as _;
 use prost::Message as _;
 use uuid::Uuid;
-use watershed_actors::seed::{SeededLog, control_file, shard_file};
+use watershed_actors::seed::{SeededLog, check_minimum, control_file, shard_file};
 use watershed_lake::integrity::{Owner, archived_below};
 use watershed_lake::{Lake, Watermark};
 use watershed_schema::proto::{
@@ -378,6 +378,7 @@ impl Job<'_> {
     async fn control(&self, kept_lake: Option<&Lake>) -> anyhow::Result<()> {
         let (config, join_id) = (self.config, Uuid::new_v4().simple().to_string());
         let mut state = ControlState::decode(self.repository.read(&self.manifest.control).await?)?;
+        state.minimum.iter().try_for_each(check_minimum)?;
         let origin = RestoredBackup {
             cluster_id: std::mem::replace(&mut state.cluster_id, self.cluster_id.clone()),
             backup_id: self.backup_id.to_owned(),

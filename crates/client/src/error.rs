@@ -8,6 +8,8 @@ use tonic_types::StatusExt as _;
 
 /// Marks a status that the client created.
 const LOCAL: &str = "watershed-client";
+/// Marks the status of a change to an object that has another version.
+const CONFLICT: &str = "watershed-conflict";
 
 /// Why a call or a stream ended.
 #[derive(Debug, thiserror::Error)]
@@ -48,7 +50,7 @@ impl Error {
     pub fn is_retryable(&self) -> bool {
         match self {
             Self::Unreachable(_) => true,
-            Self::Status(status) => {
+            Self::Status(status) if !self.is_conflict() => {
                 matches!(
                     status.code(),
                     Code::Unavailable | Code::ResourceExhausted | Code::Aborted
@@ -71,6 +73,21 @@ impl Error {
     #[must_use]
     pub fn is_gap(&self) -> bool {
         matches!(self, Self::Status(status) if status.code() == Code::OutOfRange && is_local(status))
+    }
+
+    /// Whether an object does not have the expected version. Read it again before the next change.
+    #[must_use]
+    pub fn is_conflict(&self) -> bool {
+        matches!(self, Self::Status(status) if status.metadata().contains_key(CONFLICT))
+    }
+
+    /// The failure of a change to an object, where `ABORTED` means a conflict.
+    pub(crate) fn of_change(mut status: tonic::Status) -> Self {
+        if status.code() == Code::Aborted {
+            let marker = MetadataValue::from_static("");
+            status.metadata_mut().insert(CONFLICT, marker);
+        }
+        status.into()
     }
 
     pub(crate) fn local(mut status: tonic::Status) -> Self {

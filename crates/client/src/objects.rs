@@ -23,7 +23,7 @@ impl ObjectAdmin {
     /// Replaces the expected version of an object, or creates it if that is 0. Returns the new version.
     ///
     /// # Errors
-    /// [`Error::Status`] when the object has another version, or a limit is exceeded.
+    /// [`Error::Status`] when the object has another version ([`Error::is_conflict`]), or a limit is exceeded.
     pub async fn put(
         &self,
         kind: &str,
@@ -37,8 +37,8 @@ impl ObjectAdmin {
             expected_version,
             value: value.into(),
         };
-        let response = self.service.clone().put_object(request).await?;
-        Ok(response.into_inner().version)
+        let response = self.service.clone().put_object(request).await;
+        Ok(response.map_err(Error::of_change)?.into_inner().version)
     }
 
     /// Returns an object.
@@ -72,7 +72,7 @@ impl ObjectAdmin {
             name: name.to_owned(),
             expected_version,
         };
-        self.service.clone().delete_object(request).await?;
-        Ok(())
+        let response = self.service.clone().delete_object(request).await;
+        response.map(drop).map_err(Error::of_change)
     }
 }

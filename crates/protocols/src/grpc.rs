@@ -9,6 +9,7 @@ mod keys;
 mod lake;
 mod live;
 mod lookup;
+mod objects;
 mod otlp;
 mod publish;
 mod query;
@@ -21,6 +22,7 @@ use watershed_client::services::backup_service_server::BackupServiceServer;
 use watershed_client::services::cluster_service_server::ClusterServiceServer;
 use watershed_client::services::key_service_server::KeyServiceServer;
 use watershed_client::services::lake_service_server::LakeServiceServer;
+use watershed_client::services::object_service_server::ObjectServiceServer;
 use watershed_client::services::query_service_server::QueryServiceServer;
 use watershed_schema::limits::MESSAGE_BYTES_MAX;
 use watershed_service::Service;
@@ -42,5 +44,6 @@ pub(crate) fn routes(service: &Service) -> anyhow::Result<Routes> {
         .add_service(ClusterServiceServer::new(api()))
         .add_service(KeyServiceServer::new(api()))
         .add_service(LakeServiceServer::new(api()))
+        .add_service(ObjectServiceServer::new(api()))
         .add_service(QueryServiceServer::new(api()).max_encoding_message_size(MESSAGE_BYTES_MAX)))
 }

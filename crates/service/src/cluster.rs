@@ -17,18 +17,7 @@ impl Service {
         caller: &Caller,
     ) -> Result<DescribeClusterResponse, Refusal> {
         caller.require(Access::ClusterAdmin)?;
-        let operator = self.parts.node.operator();
-        let replicas = operator.replicas().await;
-        let health = operator.health();
-        Ok(DescribeClusterResponse {
-            outages: health.outages(),
-            warnings: health.warnings(),
-            cluster_id: self.parts.node.cluster().cluster_id.clone(),
-            nodes: operator.nodes(),
-            next_step: operator.next_step(&replicas).unwrap_or_default(),
-            replicas,
-            ..Default::default()
-        })
+        Ok(self.parts.node.operator().describe().await)
     }
 
     /// Drains, resumes or removes a node.

@@ -17,6 +17,7 @@ mod failure;
 mod hot_tier;
 mod intake;
 mod lake;
+mod objects;
 mod reader;
 mod sql;
 mod status;

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bytesize::ByteSize;
 use tokio::time::timeout;
+use watershed_actors::recovery::verify_log;
 use watershed_actors::seed::{DAMAGED_SHARD_ADVICE, control_file, shard_file};
 use watershed_actors::{ArchiveError, DiskSpace};
 use watershed_hot::Summary;
@@ -169,7 +170,7 @@ impl Doctor<'_> {
     fn logs(&mut self) {
         let (logs, before) = (self.config.data_dir.join("shards"), self.findings.len());
         if !self.is_running
-            && let Err(error) = watershed_hot::verify(&control_file(&logs))
+            && let Err(error) = verify_log(&control_file(&logs))
         {
             self.report(
                 Severity::Fail,
@@ -182,9 +183,9 @@ impl Doctor<'_> {
             let verified = if self.is_running {
                 Ok(())
             } else {
-                watershed_hot::verify(&file)
+                verify_log(&file)
             };
-            match verified.and_then(|()| watershed_hot::inspect(&file)) {
+            match verified.and_then(|()| watershed_hot::inspect(&file).map_err(std::io::Error::other)) {
                 Ok(Some(summary)) => drop(self.shards.insert(shard, summary)),
                 // A member of a cluster need not hold every shard.
                 Ok(None) if !self.config.is_single => {}

@@ -83,6 +83,7 @@ async fn reflection_names_every_service() {
         "watershed.v1.ClusterService",
         "watershed.v1.KeyService",
         "watershed.v1.LakeService",
+        "watershed.v1.ObjectService",
         "watershed.v1.QueryService",
         "watershed.v1.SubscribeService",
     ];

@@ -9,7 +9,7 @@ use std::process::{Child, Command, ExitStatus};
 
 use tokio::net::TcpSocket;
 use tokio::sync::{Mutex, MutexGuard};
-use watershed_client::Client;
+use watershed_client::{Client, ClientBuilder};
 pub(crate) use watershed_test_support::assert_contains;
 use watershed_tests::{curl, target, until};
 
@@ -75,8 +75,15 @@ impl Node {
         curl::get(&self.url(path))
     }
 
+    /// The API key of this node's clients and commands: the setting `key`.
+    pub(crate) fn key(&self) -> Option<&String> {
+        self.settings.get("key")
+    }
+
     pub(crate) async fn client(&self) -> Client {
-        Client::connect(&self.grpc()).await.expect("connects")
+        let builder = Client::builder(self.grpc());
+        let builder = self.key().into_iter().fold(builder, ClientBuilder::key);
+        builder.connect().await.expect("connects")
     }
 
     pub(crate) async fn number(&self) -> String {

@@ -10,10 +10,9 @@ pub(crate) const BATCH: u64 = 64;
 
 /// Sends batch number `index` until it is acknowledged.
 pub(crate) async fn send(node: &Node, index: u64) {
-    Exporter::connect(&node.grpc())
-        .await
-        .until_taken(spans(index * BATCH, BATCH))
-        .await;
+    let mut exporter = Exporter::connect(&node.grpc()).await;
+    exporter.key = node.key().cloned();
+    exporter.until_taken(spans(index * BATCH, BATCH)).await;
 }
 
 pub(crate) async fn assert_stored_once(node: &Node, batches: u64) {

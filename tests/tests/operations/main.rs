@@ -6,6 +6,7 @@ mod fleet;
 mod keys;
 mod lifecycle;
 mod load;
+mod objects;
 mod quorum;
 mod removal;
 mod rolling;

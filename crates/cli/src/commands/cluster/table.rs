@@ -6,11 +6,13 @@ use watershed_client::{DescribeClusterResponse, NodeStatus, ReplicaStatus};
 
 pub(super) fn text(cluster: &DescribeClusterResponse) -> String {
     let mut text = format!("cluster {}\n", cluster.cluster_id);
+    let addresses = cluster.nodes.iter().map(|node| node.address.len());
+    let address_chars = addresses.fold("address".len(), usize::max);
     line(
         &mut text,
         format_args!(
-            "{:>5} {:>9} {:>9} {:>10} {:<10} address",
-            "node", "state", "reachable", "controller", "zone"
+            "{:>5} {:>9} {:>9} {:>10} {:<10} {:<address_chars$} version",
+            "node", "state", "reachable", "controller", "zone", "address"
         ),
     );
     for NodeStatus {
@@ -20,6 +22,7 @@ pub(super) fn text(cluster: &DescribeClusterResponse) -> String {
         state,
         reachable,
         controller,
+        version,
         ..
     } in &cluster.nodes
     {
@@ -27,10 +30,16 @@ pub(super) fn text(cluster: &DescribeClusterResponse) -> String {
         line(
             &mut text,
             format_args!(
-                "{node:>5} {state:>9} {reachable:>9} {controller:>10} {zone:<10} {address}"
+                "{node:>5} {state:>9} {reachable:>9} {controller:>10} {zone:<10} {address:<address_chars$} {}",
+                release(version)
             ),
         );
     }
+    let minimum = match cluster.minimum_version.as_str() {
+        "" => "0.1.0 (the answering node has this release and cannot see newer ones)",
+        version => version,
+    };
+    line(&mut text, format_args!("minimum version: {minimum}"));
     line(
         &mut text,
         format_args!(
@@ -98,6 +107,11 @@ fn line(text: &mut String, line: std::fmt::Arguments<'_>) {
         .expect("invariant: a String takes every write");
 }
 
+/// A node of release 0.1.0 reports no versions, not even those of other nodes.
+fn release(version: &str) -> &str {
+    if version.is_empty() { "0.1.0" } else { version }
+}
+
 fn yes(is: bool) -> &'static str {
     if is { "yes" } else { "no" }
 }
@@ -152,7 +166,7 @@ pub(super) fn json(cluster: &DescribeClusterResponse) -> String {
     let node = |node: &NodeStatus| {
         serde_json::json!({
             "node": node.node, "address": node.address, "zone": node.zone, "state": node.state,
-            "reachable": node.reachable, "controller": node.controller,
+            "reachable": node.reachable, "controller": node.controller, "version": release(&node.version),
         })
     };
     let replica = |replica: &ReplicaStatus| {
@@ -167,7 +181,7 @@ pub(super) fn json(cluster: &DescribeClusterResponse) -> String {
     let value = serde_json::json!({
         "cluster_id": cluster.cluster_id, "nodes": cluster.nodes.iter().map(node).collect::<Vec<_>>(),
         "replicas": sorted(cluster).into_iter().map(replica).collect::<Vec<_>>(), "next_step": cluster.next_step,
-        "outages": cluster.outages, "warnings": cluster.warnings,
+        "outages": cluster.outages, "warnings": cluster.warnings, "minimum_version": release(&cluster.minimum_version),
     });
     format!("{value}\n")
 }
@@ -216,13 +230,14 @@ mod tests {
             .map(names)
             .filter(|names| !names.is_empty())
             .collect();
-        assert_eq!(lines[2], ["2", "active", "no", "no", "b:4319"]);
+        assert_eq!(lines[2], ["2", "active", "no", "no", "b:4319", "0.1.0"]);
+        assert_eq!(lines[3][..3], ["minimum", "version:", "0.1.0"]);
         assert_eq!(
-            (lines[4][0].as_str(), lines[5][0].as_str()),
+            (lines[5][0].as_str(), lines[6][0].as_str()),
             ("control", "7")
         );
         assert_eq!(
-            (lines[5][9].as_str(), lines[5][11].as_str()),
+            (lines[6][9].as_str(), lines[6][11].as_str()),
             ("5", "1,2,3"),
             "lag and voters"
         );

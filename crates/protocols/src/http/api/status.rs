@@ -44,10 +44,11 @@ pub(super) async fn cluster(
     let cluster = context.service.describe_cluster(&caller).await?;
     Ok(Json(json!({
         "cluster_id": cluster.cluster_id,
+        "minimum_version": cluster.minimum_version,
         "next_step": cluster.next_step,
         "outages": cluster.outages,
         "warnings": cluster.warnings,
-        "nodes": objects!(cluster.nodes.iter(); node, address, zone, state, reachable, controller, shards),
+        "nodes": objects!(cluster.nodes.iter(); node, address, zone, state, reachable, controller, shards, version),
         "replicas": objects!(cluster.replicas.iter();
             node, shard, role, term, leader, voters, learners, trimmed_seq, archived_seq, tail_seq, hot_bytes),
     })))
