@@ -40,6 +40,7 @@ pub use intake::{Format, IntakeLimits, Receipt};
 pub use sql::{Pieces, Prepared, Rows, Statement};
 pub use subscriptions::{LiveQuery, Subscriptions};
 pub use watershed_access::{Auth, Caller, Refusal};
+pub use watershed_actors::priority;
 pub use watershed_query::{
     Description, Encoder, FacetsRequest, FacetsResponse, Lookup, Param, ParquetWriter,
     PathsRequest, PlanBuilder, function_names,
@@ -90,3 +91,6 @@ impl Service {
         self.parts.engine.memory()
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -8,8 +8,8 @@ use http_body_util::BodyExt as _;
 use hyper::body::Body as _;
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
-use watershed_actors::priority::{ORDINARY_BYTES_MAX, PIECE_BYTES, PRIORITY};
 use watershed_memory::{MemoryBudget, Purpose};
+use watershed_service::priority::{ORDINARY_BYTES_MAX, PIECE_BYTES, PRIORITY};
 
 use super::buffer::Buffer;
 use watershed_service::Refusal;
