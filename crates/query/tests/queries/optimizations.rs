@@ -95,7 +95,7 @@ impl World {
                     row.str(Column::TraceId, &trace(u64::from(n % 50)));
                     row.str(Column::SessionId, &session(u64::from(n % 9)));
                     row.str(Column::ActorId, &format!("user {}", n % 20));
-                    row.str(Column::Properties, &format!(r#"{{"a":1,"n":{n}}}"#));
+                    row.json(Column::Properties, &format!(r#"{{"a":1,"n":{n}}}"#));
                 });
             }
             hot.push(SHARD, Arc::new(batch.finish().expect("rows")));
