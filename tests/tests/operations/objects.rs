@@ -1,6 +1,7 @@
 //! Stored objects on three nodes: versions, tenants, fail-over, a trimmed log, recovery and backups.
 
 use std::cell::Cell;
+use std::process::Command;
 
 use tonic::Code;
 use watershed_client::{Client, CreateKeyRequest, Error, Object, ObjectAdmin};
@@ -294,11 +295,14 @@ async fn damaged_control_snapshot_is_reported() {
     .await;
     node.stop().await;
     let file = format!("{}/shards/control.db", node.setting("data_dir"));
-    let mut bytes = std::fs::read(&file).unwrap();
-    let marker = b"0.1.2 or later\"{";
-    let start = bytes.windows(marker.len()).position(|part| part == marker);
-    bytes[start.expect("a snapshot") + marker.len() + 2] ^= 1;
-    std::fs::write(&file, bytes).unwrap();
+    // Changes the last byte before the checksum.
+    let damage = "import sqlite3, sys
+db = sqlite3.connect(sys.argv[1])
+[value] = db.execute('SELECT value FROM meta WHERE key = ?', ['raft.snapshot']).fetchone()
+db.execute('UPDATE meta SET value = ? WHERE value = ?', [value[:-9] + bytes([value[-9] ^ 1]) + value[-8:], value])
+db.commit()";
+    let python = Command::new("python3").args(["-c", damage, &file]).status();
+    assert!(python.unwrap().success());
     assert_contains(&node.cli(&["doctor"], 1), "wrong checksum");
     node.start();
     assert_eq!(node.exited().await.code(), Some(1));
