@@ -32,7 +32,7 @@ pub fn own_minimum() -> MinimumVersion {
     }
 }
 
-/// The release that a `version` field stands for. Release 0.1.0 leaves it empty.
+/// The release in a `version` field. Release 0.1.0 leaves it empty.
 #[must_use]
 pub fn release_name(version: &str) -> &str {
     if version.is_empty() { "0.1.0" } else { version }
