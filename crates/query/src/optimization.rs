@@ -32,8 +32,6 @@ macro_rules! optimizations {
 optimizations! {
     /// `ORDER BY timestamp LIMIT n` reads only the newest or oldest data.
     Search = "search",
-    /// The second step of a search is planned without the pushdown of projections.
-    SearchPlanning = "search_planning",
     /// Traces and sessions are read without planning a query.
     DirectLookup = "direct_lookup",
     /// Sessions and actors are found in the encoded pages of lake files.

@@ -2,7 +2,6 @@
 
 pub(crate) mod distinct;
 pub(crate) mod into_scans;
-pub(crate) mod projections;
 mod row_hashes;
 pub(crate) mod single_phase;
 pub(crate) mod substring;

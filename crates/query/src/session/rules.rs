@@ -15,12 +15,10 @@ use datafusion::physical_optimizer::combine_partial_final_agg::CombinePartialFin
 use datafusion::physical_optimizer::enforce_distribution::EnforceDistribution;
 use datafusion::physical_optimizer::filter_pushdown::FilterPushdown;
 use datafusion::physical_optimizer::optimizer::PhysicalOptimizer;
-use datafusion::physical_optimizer::projection_pushdown::ProjectionPushdown;
 use datafusion::physical_plan::ExecutionPlan;
 
 use crate::optimizer::distinct::SharedDistinct;
 use crate::optimizer::into_scans::IntoScans;
-use crate::optimizer::projections::UnlessOneStream;
 use crate::optimizer::single_phase::SinglePhase;
 use crate::runtime::check_cancelled;
 use crate::upstream::aggregate_statistics;
@@ -78,9 +76,6 @@ fn physical() -> Result<Vec<PhysicalRule>> {
             vec![Arc::new(BelowJoins(rule))]
         })?;
     }
-    replace(&mut rules, &ProjectionPushdown::new(), |_| {
-        vec![Arc::new(UnlessOneStream)]
-    })?;
     rules.push(Arc::new(SinglePhase));
     Ok(rules)
 }

@@ -26,11 +26,12 @@ enum Sign {
 
 /// A statement that the optimization applies to. Without one, it is about the lookup of a trace.
 fn case(optimization: Optimization) -> (Option<&'static str>, Sign) {
-    let newest = "SELECT id FROM events ORDER BY timestamp DESC LIMIT 3";
     let (sql, sign) = match optimization {
         Optimization::DirectLookup => return (None, Sign::None),
-        Optimization::Search => (newest, Sign::Plan("Search: newest first")),
-        Optimization::SearchPlanning => (newest, Sign::None),
+        Optimization::Search => (
+            "SELECT id FROM events ORDER BY timestamp DESC LIMIT 3",
+            Sign::Plan("Search: newest first"),
+        ),
         Optimization::PageSearch | Optimization::HotIds => (
             "SELECT id FROM events WHERE actor_id = 'user 7' ORDER BY id",
             Sign::None,
