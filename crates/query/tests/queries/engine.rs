@@ -245,7 +245,7 @@ async fn limits_are_errors_and_never_silent_cuts() {
     (0..20).for_each(|step| {
         small
             .hot
-            .push(SHARD, batch("a", step * 1000..(step + 1) * 1000))
+            .push(SHARD, batch("a", step * 1000..(step + 1) * 1000));
     });
     let error = small
         .rows("a", "SELECT id, attributes FROM events ORDER BY id DESC")
