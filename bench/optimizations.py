@@ -28,7 +28,7 @@ from typing import Any
 DAY_EVENTS, LAKE_DAYS, HOT_DAYS, REQUEST_EVENTS = 50_000, 6, 2, 5_000
 RUNS = 40
 START = datetime(2025, 3, 1, tzinfo=timezone.utc)
-SETTINGS = ["grpc_addr=127.0.0.1:0", "http_addr=127.0.0.1:0", "shards=1", "lake.compaction=false", "query_memory=1GiB"]
+SETTINGS = ["grpc_addr=127.0.0.1:0", "http_addr=127.0.0.1:0", "shards=1", "lake.compaction=false", "lake.partition=day", "query_memory=1GiB"]
 ARCHIVING = ["flush_interval=2s", "archive_rows=500000", "archive_bytes=256MiB"]
 KEEPING = ["flush_interval=1h", "archive_rows=100000000", "archive_bytes=8GiB"]
 WORDS = "the request for order item of user was sent to payment service and card declined after retry".split()
