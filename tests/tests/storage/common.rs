@@ -59,7 +59,14 @@ pub(crate) fn stop(server: Server) {
 pub(crate) async fn archive(data_dir: &str, environment: &Environment<'_>, numbers: Range<u64>) {
     let server = start(data_dir, environment);
     send(&server, numbers).await;
+    await_minimum_version(&server).await;
     stop(server);
+}
+
+/// A new cluster records its minimum version soon after its start, which changes a file of its backups.
+async fn await_minimum_version(server: &Server) {
+    let client = server.client().await;
+    answered(async || client.objects().list("dashboard").await).await;
 }
 
 /// Runs the command line, expects this exit code, and returns stdout followed by stderr.
