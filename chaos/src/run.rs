@@ -179,12 +179,23 @@ impl Run<'_> {
         }
     }
 
+    /// A node that still has a drawn fail point dies once more, perhaps during a read.
+    async fn read_all(&mut self, from: &str) -> Vec<Read> {
+        let (cluster, tenants) = (&self.cluster, &self.scenario.load.tenants);
+        let may_die = self.scenario.cluster.fail_points.drawn_from.is_some();
+        let mut reads = settle::read_all(cluster, tenants, from).await;
+        for _ in &cluster.nodes {
+            if may_die && reads.is_err() && settle::whole(cluster, 1).await.is_ok() {
+                reads = settle::read_all(cluster, tenants, from).await;
+            }
+        }
+        self.note(reads).await
+    }
+
     /// Reads through every node from both tiers and, once everything is archived, from the lake alone.
     async fn read(&mut self) -> Vec<Read> {
         let tenants = &self.scenario.load.tenants;
-        let mut reads = self
-            .note(settle::read_all(&self.cluster, tenants, "hot and lake").await)
-            .await;
+        let mut reads = self.read_all("hot and lake").await;
         if !self
             .note(
                 settle::archived(&self.cluster, tenants)
@@ -195,10 +206,7 @@ impl Run<'_> {
         {
             return reads;
         }
-        reads.extend(
-            self.note(settle::read_all(&self.cluster, tenants, "lake").await)
-                .await,
-        );
+        reads.extend(self.read_all("lake").await);
         if let Some(python) = &self.scenario.python {
             let read = iceberg::read(python, &self.cluster.lake, tenants);
             reads.extend(self.note(read).await);
