@@ -95,7 +95,7 @@ impl EventTable {
     ///
     /// # Errors
     /// [`LakeError::Overtaken`] when another commit came first and [`LakeError::Fenced`]: nothing is changed.
-    /// [`LakeError::NotCompactable`] for a table that others have given deletes, or a catalog without [`Updates`].
+    /// [`LakeError::NotCompactable`] for a table that others have given deletes, or a catalog without [`crate::Updates`].
     /// [`LakeError::Iceberg`] may mean unknown: the next round sees what is the case.
     pub async fn compact(
         &self,
