@@ -4,7 +4,6 @@
 //! cache. Memory holds the run, one slice and the encoded columns.
 
 pub(crate) mod data_file;
-pub(crate) mod empty_column;
 pub(crate) mod part_file;
 pub(crate) mod rows;
 

@@ -4,11 +4,21 @@
 //! different. Bloom filters take 1.2 to 2.4 bytes per row for `id`, and 1.8 to 3.7 per distinct
 //! trace, session or actor. Bounds prune little for such random ids.
 
+use std::io::Write;
+use std::sync::Arc;
+
+use arrow::datatypes::SchemaRef;
+use parquet::arrow::ArrowWriter;
+use parquet::arrow::arrow_writer::{ArrowRowGroupWriterFactory, ArrowWriterOptions};
 use parquet::basic::{Compression, Encoding, ZstdLevel};
-use parquet::file::properties::{BloomFilterPosition, WriterProperties};
+use parquet::errors::ParquetError;
+use parquet::file::properties::{BloomFilterPosition, EnabledStatistics, WriterProperties};
+use parquet::file::writer::SerializedFileWriter;
 use parquet::schema::types::ColumnPath;
 use serde::{Deserialize, Serialize};
 use watershed_schema::Column;
+
+use crate::Partitioning;
 
 /// The Parquet encodings of new files.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,6 +37,8 @@ pub(crate) struct Layout {
     pub(crate) encodings: Encodings,
     /// Rows per row group of a merged or rewritten file.
     pub(crate) group_rows_max: usize,
+    /// The longest span of time that one file may cover.
+    pub(crate) coarsest: Partitioning,
 }
 
 impl Default for Layout {
@@ -34,15 +46,36 @@ impl Default for Layout {
         Self {
             encodings: Encodings::default(),
             group_rows_max: usize::try_from(GROUP_ROWS_MAX).unwrap_or(usize::MAX),
+            coarsest: Partitioning::Hour,
         }
     }
 }
 
-/// For what is small already.
+/// The effort that is spent on compressing a file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Grade {
+    /// The file will probably be merged again.
+    Fresh,
+    /// The file will probably stay, so its long texts are compressed harder.
+    Settled,
+}
+
+/// For what is small already, and for log messages.
 const LEVEL: i32 = 3;
-/// For ids and long texts: levels 2 to 4 search longer and find matches that cost more than they save, even of attributes.
-/// Level 9 would take a quarter off those, at five times the CPU.
+/// For ids and JSON: levels 2 to 5 search longer and find matches that cost more than they save.
 const LEVEL_OF_TEXT: i32 = 1;
+/// Takes 5 to 25 % off long texts, at five times the CPU.
+const LEVEL_OF_SETTLED: i32 = 9;
+/// The columns that get this level. `data` would grow: it is mostly digits.
+const LONG: [Column; 5] = [
+    Column::LogMessage,
+    Column::ErrorMessage,
+    Column::ErrorStack,
+    Column::Attributes,
+    Column::Properties,
+];
+/// So few rows are one page, so their page index would only repeat the footer.
+const UNINDEXED_ROWS_MAX: usize = 512;
 
 /// Texts that are those of the row before, or begin like them, when rows are sorted by trace.
 const PREFIXED: [Column; 4] = [
@@ -52,14 +85,9 @@ const PREFIXED: [Column; 4] = [
     Column::HttpQuery,
 ];
 /// Ids; zstd finds what a trace's rows share as well as prefixes do.
-const DISTINCT: [Column; 4] = [
-    Column::Id,
-    Column::TraceId,
-    Column::SpanId,
-    Column::ParentId,
-];
+const DISTINCT: [Column; 3] = [Column::TraceId, Column::SpanId, Column::ParentId];
 /// Texts that are different in every row and alike.
-const ALIKE: [Column; 3] = [Column::Attributes, Column::LogMessage, Column::Data];
+const ALIKE: [Column; 2] = [Column::Attributes, Column::Data];
 /// Integers with small differences between rows.
 const NEAR: [Column; 8] = [
     Column::Timestamp,
@@ -75,12 +103,13 @@ const NEAR: [Column; 8] = [
 const FRACTIONS: [Column; 3] = [Column::DurationMs, Column::CpuTimeMs, Column::MetricValue];
 
 /// A column's encoding, and the level of what it leaves.
-const ENCODINGS: [(&[Column], Encoding, i32); 5] = [
+const ENCODINGS: [(&[Column], Encoding, i32); 6] = [
     (&PREFIXED, Encoding::DELTA_BYTE_ARRAY, LEVEL_OF_TEXT),
     (&DISTINCT, Encoding::DELTA_LENGTH_BYTE_ARRAY, LEVEL_OF_TEXT),
     (&NEAR, Encoding::DELTA_BINARY_PACKED, LEVEL),
     (&FRACTIONS, Encoding::BYTE_STREAM_SPLIT, LEVEL),
     (&ALIKE, Encoding::DELTA_LENGTH_BYTE_ARRAY, LEVEL_OF_TEXT),
+    (&[Column::LogMessage], Encoding::PLAIN, LEVEL),
 ];
 
 /// Columns that are looked up by value and have a bloom filter.
@@ -96,48 +125,77 @@ const FALSE_YES: [f64; 4] = [0.001, 0.001, 0.01, 0.001];
 /// Rows of a row group, Parquet's default.
 pub(crate) const GROUP_ROWS_MAX: u64 = 1 << 20;
 
-/// Writer settings for a file. Bloom filters are sized for `rows_max` distinct values, folded to
-/// the actual number, and stored together before the footer.
-pub(crate) fn settings(
-    encodings: Encodings,
-    rows_max: u64,
-    page_bytes: usize,
-    is_filled: impl Fn(Column) -> bool,
-) -> WriterProperties {
-    let mut settings = WriterProperties::builder()
-        .set_compression(zstd(LEVEL))
-        .set_data_page_size_limit(page_bytes)
-        .set_bloom_filter_position(BloomFilterPosition::End);
-    for (column, false_yes) in FILTERED.into_iter().zip(FALSE_YES) {
-        let path = ColumnPath::from(column.name());
-        let values_max = if is_filled(column) { rows_max } else { 0 };
-        settings = settings
-            .set_column_bloom_filter_fpp(path.clone(), false_yes)
-            .set_column_bloom_filter_ndv(path, values_max.clamp(1, GROUP_ROWS_MAX));
+/// The facts about a new file that decide how it is written.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct FileShape {
+    pub(crate) encodings: Encodings,
+    pub(crate) grade: Grade,
+    pub(crate) group_rows_max: usize,
+    pub(crate) page_bytes: usize,
+    /// False if all ids are generated ones, which share a prefix with the rest of their request.
+    pub(crate) has_id_filter: bool,
+}
+
+impl FileShape {
+    /// A writer without the embedded Arrow schema, which says nothing that Parquet's own does not.
+    pub(crate) fn writer<W: Write + Send>(
+        self,
+        out: W,
+        schema: &SchemaRef,
+    ) -> Result<(SerializedFileWriter<W>, ArrowRowGroupWriterFactory), ParquetError> {
+        let options = ArrowWriterOptions::new()
+            .with_properties(self.settings())
+            .with_skip_arrow_metadata(true);
+        ArrowWriter::try_new_with_options(out, Arc::clone(schema), options)?
+            .into_serialized_writer()
     }
-    for (columns, encoding, level) in ENCODINGS {
-        let encoding = match encodings {
-            Encodings::Compact => encoding,
-            Encodings::Compatible => Encoding::PLAIN,
-        };
-        for column in columns {
-            let path = ColumnPath::from(column.name());
+
+    /// Bloom filters are sized for a distinct value in each row, folded to the actual number, and
+    /// stored together before the footer.
+    fn settings(self) -> WriterProperties {
+        let path = |column: Column| ColumnPath::from(column.name());
+        let mut settings = WriterProperties::builder()
+            .set_compression(zstd(LEVEL))
+            .set_data_page_size_limit(self.page_bytes)
+            .set_bloom_filter_position(BloomFilterPosition::End);
+        if self.group_rows_max <= UNINDEXED_ROWS_MAX {
             settings = settings
-                .set_column_dictionary_enabled(path.clone(), false)
-                .set_column_encoding(path.clone(), encoding)
-                .set_column_compression(path, zstd(level));
+                .set_statistics_enabled(EnabledStatistics::Chunk)
+                .set_offset_index_disabled(true);
         }
+        let values_max = (self.group_rows_max as u64).clamp(1, GROUP_ROWS_MAX);
+        for (column, false_yes) in FILTERED.into_iter().zip(FALSE_YES) {
+            if column != Column::Id || self.has_id_filter {
+                settings = settings
+                    .set_column_bloom_filter_fpp(path(column), false_yes)
+                    .set_column_bloom_filter_ndv(path(column), values_max);
+            }
+        }
+        let of_id = if self.has_id_filter {
+            Encoding::DELTA_LENGTH_BYTE_ARRAY
+        } else {
+            Encoding::DELTA_BYTE_ARRAY
+        };
+        let id = (&[Column::Id][..], of_id, LEVEL_OF_TEXT);
+        for (columns, encoding, level) in ENCODINGS.into_iter().chain([id]) {
+            let encoding = match self.encodings {
+                Encodings::Compact => encoding,
+                Encodings::Compatible => Encoding::PLAIN,
+            };
+            for column in columns {
+                settings = settings
+                    .set_column_dictionary_enabled(path(*column), false)
+                    .set_column_encoding(path(*column), encoding)
+                    .set_column_compression(path(*column), zstd(level));
+            }
+        }
+        if self.grade == Grade::Settled {
+            for column in LONG {
+                settings = settings.set_column_compression(path(column), zstd(LEVEL_OF_SETTLED));
+            }
+        }
+        settings.build()
     }
-    // Most columns are empty. Their compressors would cost 1.3 ms per file, and each delta encoder
-    // allocates a megabyte.
-    for column in Column::ALL.iter().filter(|column| !is_filled(**column)) {
-        let path = ColumnPath::from(column.name());
-        settings = settings
-            .set_column_dictionary_enabled(path.clone(), false)
-            .set_column_encoding(path.clone(), Encoding::PLAIN)
-            .set_column_compression(path, Compression::UNCOMPRESSED);
-    }
-    settings.build()
 }
 
 fn zstd(level: i32) -> Compression {

@@ -1,7 +1,7 @@
 //! Reduces a Parquet footer to what queries need. They find columns by name, so each gets the name
 //! that its field id has in the registry, and those of other engines are left out.
 //!
-//! Nine of ten columns of a file are usually empty. Readers treat a missing column as null, and
+//! Files of earlier releases have all columns, mostly empty. Readers treat a missing column as null, and
 //! column chunks have absolute offsets, so a footer without them describes the same rows in a tenth
 //! of the memory. Its Arrow schema also marks the string columns to read as dictionaries,
 //! and those with one value in all rows, which need not be read at all, and it has the time bounds.

@@ -14,10 +14,11 @@ use parquet::errors::ParquetError;
 use parquet::file::metadata::{ColumnChunkMetaData, ParquetMetaData};
 use parquet::file::page_index::column_index::ColumnIndexMetaData;
 use parquet::file::statistics::Statistics;
+use watershed_schema::Column;
 
 use super::FileStatistics;
-use crate::LakeError;
 use crate::format::file_columns;
+use crate::{LakeError, schema};
 
 /// Iceberg's column metrics of one file, by field id.
 #[derive(Clone, Debug, Default)]
@@ -30,10 +31,20 @@ pub(crate) struct Metrics {
 }
 
 impl Metrics {
-    /// A bound or count is present only if it covers every row group.
+    /// A bound or count is present only if it covers every row group. An optional column of ours
+    /// that the file leaves out is counted as null in every row.
     pub(crate) fn of(footer: &ParquetMetaData, table: &TableMetadata) -> Result<Self, LakeError> {
         let mut metrics = Self::default();
-        for (id, column) in file_columns::by_id(table, footer.file_metadata().schema_descr())? {
+        let columns = file_columns::by_id(table, footer.file_metadata().schema_descr())?;
+        let rows = footer.file_metadata().num_rows().unsigned_abs();
+        let optional = Column::ALL.iter().filter(|column| !column.required());
+        for id in optional.map(|column| schema::id(*column)) {
+            if !columns.contains_key(&id) && table.current_schema().field_by_id(id).is_some() {
+                metrics.values.insert(id, rows);
+                metrics.nulls.insert(id, rows);
+            }
+        }
+        for (id, column) in columns {
             if let Some(field) = table.current_schema().field_by_id(id)
                 && let Some(kind) = field.field_type.as_primitive_type()
                 && !column.is_nested

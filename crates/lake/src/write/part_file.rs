@@ -1,22 +1,19 @@
-//! A data file under construction: rows come as columns, a slice at a time, and each column is encoded for itself. Columns in
-//! which no row has anything are written once, at the end.
+//! A data file under construction: rows come as columns, a slice at a time, and each column is encoded for itself. Optional
+//! columns in which no row has anything are left out.
 
 use std::collections::HashMap;
-use std::sync::Arc;
 
 use arrow::array::{ArrayRef, AsArray as _, RecordBatch, new_null_array};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Field, Float64Type, SchemaRef};
 use iceberg::spec::{Schema, TableProperties};
-use parquet::arrow::ArrowWriter;
 use parquet::arrow::arrow_writer::{ArrowColumnWriter, compute_leaves};
 use parquet::file::metadata::ParquetMetaData;
 use parquet::file::writer::SerializedFileWriter;
 use watershed_schema::Column;
 
-use crate::format::encoding::{self, Encodings, GROUP_ROWS_MAX};
+use crate::format::encoding::{Encodings, FileShape, GROUP_ROWS_MAX, Grade};
 use crate::statistics::footer::remove_bounds;
-use crate::write::empty_column;
 use crate::{FieldNames, LakeError, schema};
 
 /// Longest file of the archiver; Iceberg's default.
@@ -33,7 +30,7 @@ pub(crate) struct PartFile {
     /// Our columns, with Iceberg's field ids and its own types for bytes.
     schema: SchemaRef,
     writers: Vec<ArrowColumnWriter>,
-    /// Where the columns that rows have are in the table.
+    /// Where the columns that rows have are in the file.
     places: Vec<usize>,
     rows: usize,
     nans: HashMap<i32, u64>,
@@ -41,19 +38,25 @@ pub(crate) struct PartFile {
 }
 
 impl PartFile {
-    /// For at most so many rows, with something in these columns.
+    /// For at most so many rows, with something in these columns. Ids need no Bloom filter if all
+    /// are generated ones.
     pub(crate) fn open(
         table: &Schema,
         encodings: Encodings,
         rows_max: usize,
         filled: &[Column],
+        has_id_filter: bool,
     ) -> Result<Self, LakeError> {
-        let (_, schema) = schema::of_file(table, |_| false)?;
-        let settings = encoding::settings(encodings, rows_max as u64, PAGE_BYTES, |column| {
-            filled.contains(&column)
-        });
-        let (file, groups) = ArrowWriter::try_new(Vec::new(), Arc::clone(&schema), Some(settings))?
-            .into_serialized_writer()?;
+        let is_filled = |id| schema::column(id).is_some_and(|column| filled.contains(&column));
+        let (_, schema) = schema::of_file(table, is_filled)?;
+        let shape = FileShape {
+            encodings,
+            grade: Grade::Fresh,
+            group_rows_max: rows_max,
+            page_bytes: PAGE_BYTES,
+            has_id_filter,
+        };
+        let (file, groups) = shape.writer(Vec::new(), &schema)?;
         let places = filled
             .iter()
             .map(|column| schema.index_of(column.name()))
@@ -109,10 +112,6 @@ impl PartFile {
         for (place, mut writer) in self.writers.into_iter().enumerate() {
             let field = self.schema.field(place);
             if !self.places.contains(&place) {
-                if field.is_nullable() {
-                    empty_column::append(&mut group, self.rows)?;
-                    continue;
-                }
                 write(
                     std::slice::from_mut(&mut writer),
                     field,

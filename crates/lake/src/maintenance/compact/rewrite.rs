@@ -1,14 +1,14 @@
 //! Merges files column by column. A deletion is a merge whose order leaves rows out.
 //!
 //! Memory holds the compressed bytes of a few columns (`compaction_memory`, or twice the largest
-//! column) and as much again of decoded batches. Columns that are empty or constant according to
-//! the statistics are not decoded.
+//! column) and as much again of decoded batches. Columns that are constant according to the
+//! statistics are not decoded, and empty ones are left out.
 
 use std::collections::HashMap;
 use std::io::{self, Write};
 use std::sync::Arc;
 
-use arrow::datatypes::{DataType, FieldRef};
+use arrow::datatypes::FieldRef;
 use bytes::Bytes;
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use iceberg::io::FileWrite;
@@ -18,12 +18,9 @@ use iceberg::writer::file_writer::location_generator::{
     FileNameGenerator as _, LocationGenerator as _,
 };
 use parking_lot::Mutex;
-use parquet::arrow::ArrowWriter;
 use parquet::arrow::arrow_writer::ArrowRowGroupWriterFactory;
 use parquet::file::properties::DEFAULT_PAGE_SIZE;
 use parquet::file::writer::SerializedFileWriter;
-
-use watershed_schema::Column;
 
 use super::encode::{Encoded, Window};
 use super::files::Written;
@@ -32,10 +29,9 @@ use super::order::{Order, Part};
 use super::source::{Chunks, Source};
 use super::target::Target;
 use crate::cache::filter_cache::Key;
-use crate::format::encoding;
+use crate::format::encoding::{FileShape, Grade};
 use crate::storage::turns::Turn;
 use crate::write::data_file::ParquetFile;
-use crate::write::empty_column;
 use crate::{CompactionLimits, FieldNames, LakeError, schema};
 
 /// The files that are read concurrently.
@@ -69,7 +65,7 @@ impl<'a> Rewrite<'a> {
         let sources = stream::iter(
             files
                 .iter()
-                .map(|file| Source::open(table, file).boxed())
+                .map(|file| Source::open(table, file, written.files()).boxed())
                 .collect::<Vec<_>>(),
         );
         let sources: Vec<_> = sources.buffered(FETCHES).try_collect().await?;
@@ -102,6 +98,7 @@ impl<'a> Rewrite<'a> {
         order: &Order,
         spec: &PartitionSpecRef,
         partition: Struct,
+        grade: Grade,
     ) -> Result<Option<Rewritten>, LakeError> {
         let rows = order.rows();
         if rows == 0 {
@@ -111,20 +108,17 @@ impl<'a> Rewrite<'a> {
         let key = PartitionKey::new(spec.as_ref().clone(), Arc::clone(schema), partition.clone());
         let path = self
             .written
-            .generate_location(Some(&key), &self.written.names().generate_file_name());
+            .generate_location(Some(&key), &self.written.names(grade).generate_file_name());
         let mut out = Out::new(self.table.file_io().new_output(&path)?.writer().await?);
         let layout = self.written.files().layout();
-        let writer = ArrowWriter::try_new(
-            out.buffer.clone(),
-            Arc::clone(&self.to.schema),
-            Some(encoding::settings(
-                layout.encodings,
-                rows.min(layout.group_rows_max) as u64,
-                DEFAULT_PAGE_SIZE,
-                |column| self.holds(column),
-            )),
-        )?;
-        let (mut file, groups) = writer.into_serialized_writer()?;
+        let shape = FileShape {
+            encodings: layout.encodings,
+            grade,
+            group_rows_max: rows.min(layout.group_rows_max),
+            page_bytes: DEFAULT_PAGE_SIZE,
+            has_id_filter: self.to.has_id_filter,
+        };
+        let (mut file, groups) = shape.writer(out.buffer.clone(), &self.to.schema)?;
         for (number, part) in order
             .cut(self.sources.len(), layout.group_rows_max)
             .iter()
@@ -205,20 +199,12 @@ impl<'a> Rewrite<'a> {
                 decoded_bytes_max: self.bytes_max,
             };
             let jobs = columns.iter().zip(writers.by_ref());
-            let jobs = jobs.filter(|(column, _)| !self.is_all_null(column));
-            let mut encoded = window.encode(jobs.collect(), self.threads)?.into_iter();
+            let encoded = window.encode(jobs.collect(), self.threads)?;
             drop(chunks);
-            for column @ (id, field) in columns {
-                if self.is_all_null(column) {
-                    empty_column::append(&mut group, part.rows)?;
-                    if field.data_type() == &DataType::Float64 {
-                        out.nans.insert(*id, 0);
-                    }
-                } else if let Some(encoded) = encoded.next() {
-                    out.note(*id, &encoded);
-                    for chunk in encoded.chunks {
-                        chunk.append_to_row_group(&mut group)?;
-                    }
+            for ((id, _), encoded) in columns.iter().zip(encoded) {
+                out.note(*id, &encoded);
+                for chunk in encoded.chunks {
+                    chunk.append_to_row_group(&mut group)?;
                 }
             }
             // Other writers must not wait for the upload.
@@ -233,17 +219,6 @@ impl<'a> Rewrite<'a> {
         let turn = self.written.files().turns().next().await;
         fail::fail_point!("lake::merge");
         turn
-    }
-
-    /// Whether an input has anything in a column.
-    fn holds(&self, column: Column) -> bool {
-        self.sources
-            .iter()
-            .any(|source| source.holds(schema::id(column)))
-    }
-
-    fn is_all_null(&self, (id, field): &(i32, FieldRef)) -> bool {
-        field.is_nullable() && !self.sources.iter().any(|source| source.holds(*id))
     }
 
     /// Columns beside each other whose bytes are in memory together.
