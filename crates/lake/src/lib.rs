@@ -17,6 +17,7 @@ pub mod schema;
 mod statistics;
 pub mod storage;
 mod table;
+mod words;
 mod write;
 
 pub use cache::CACHE_BYTES_DEFAULT;
@@ -47,5 +48,7 @@ pub use storage::turns::Turn;
 pub use table::lake::Lake;
 pub use table::own::table_name;
 pub use table::{EventTable, Watermark};
+pub use words::condition::WordCondition;
+pub use words::tokens::is_in_word;
 pub use write::rows::Rows;
 pub use write::{Staged, StagedFile};

@@ -36,6 +36,8 @@ optimizations! {
     DirectLookup = "direct_lookup",
     /// Sessions and actors are found in the encoded pages of lake files.
     PageSearch = "page_search",
+    /// Blocks of lake files are skipped by the words that they contain.
+    WordIndex = "word_index",
     /// Hot batches and rows are skipped by `id` and `actor_id` before they become columns.
     HotIds = "hot_ids",
     /// Hot events are counted from the headers of their batches.

@@ -29,7 +29,9 @@ impl Lake {
         for table in self.tables().await? {
             let pinned = table.pin().await?;
             for file in pinned.files(&filter).await? {
-                if !matches!(pinned.may_have_row(&file, &wanted).await, Ok(false)) {
+                if !file.statistics.is_all_null(Column::Outcome)
+                    && !matches!(pinned.may_have_row(&file, &wanted).await, Ok(false))
+                {
                     return Ok(true);
                 }
             }

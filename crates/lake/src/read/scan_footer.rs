@@ -27,6 +27,7 @@ use crate::format::encoding::FILTERED;
 use crate::format::file_columns;
 use crate::statistics::field_names::FOOTER_KEY;
 use crate::statistics::footer::is_all_null;
+use crate::words::directory::WORDS_KEY;
 
 /// The key, in the metadata of a field, of the string that all rows of the file have.
 pub const ONLY_VALUE_KEY: &str = "watershed.only_value";
@@ -68,7 +69,9 @@ pub(super) fn reduce(
         .map(reduced)
         .collect::<Result<Vec<_>>>()?;
     let values = file.key_value_metadata().into_iter().flatten();
-    let values = values.filter(|entry| entry.key == FOOTER_KEY).cloned();
+    let values = values
+        .filter(|entry| [FOOTER_KEY, WORDS_KEY].contains(&entry.key.as_str()))
+        .cloned();
     let file = FileMetaData::new(
         file.version(),
         file.num_rows(),

@@ -7,6 +7,7 @@ use arrow::datatypes::DataType::{Boolean, Utf8};
 use datafusion::common::{Result, ScalarValue, exec_err};
 use datafusion::logical_expr::{ColumnarValue, ScalarUDF, Volatility, create_udf};
 use memchr::memmem::Finder;
+use watershed_lake::is_in_word;
 
 use super::internal::map_values;
 
@@ -27,7 +28,7 @@ fn invoke(arguments: &[ColumnarValue]) -> Result<ColumnarValue> {
     let Some(word) = word else {
         return Ok(ScalarValue::Boolean(None).into());
     };
-    if word.is_empty() || !word.chars().all(is_in_word) {
+    if !is_word(word) {
         return exec_err!(
             "has_word: '{word:.40}' is not one word of letters, digits and _; use LIKE for other text"
         );
@@ -40,8 +41,9 @@ fn invoke(arguments: &[ColumnarValue]) -> Result<ColumnarValue> {
     })
 }
 
-fn is_in_word(character: char) -> bool {
-    character.is_alphanumeric() || character == '_'
+/// Whether the function accepts this as its second argument.
+pub(crate) fn is_word(text: &str) -> bool {
+    !text.is_empty() && text.chars().all(is_in_word)
 }
 
 fn contains(text: &str, word: &Finder<'_>) -> bool {

@@ -105,7 +105,7 @@ impl ScalarUDFImpl for JsonExtract {
 }
 
 /// Turns `$.a."b.c"[0]` into `a.b.c.0`. Other paths, such as `$browser`, stay as they are.
-fn dotted(path: &str) -> Result<String> {
+pub(crate) fn dotted(path: &str) -> Result<String> {
     if path != "$" && !path.starts_with("$.") && !path.starts_with("$[") {
         return Ok(path.to_owned());
     }

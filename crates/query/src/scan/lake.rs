@@ -12,6 +12,7 @@ mod repeated;
 mod source;
 mod tenant_rows;
 mod used_values;
+mod words;
 
 use std::sync::Arc;
 

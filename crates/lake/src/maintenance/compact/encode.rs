@@ -15,6 +15,8 @@ use super::reader::{Reader, copied};
 use super::source::{Batch, Chunks, Source};
 use crate::LakeError;
 use crate::statistics::footer::remove_bounds;
+use crate::words::collector::{Collector, Indexing};
+use crate::words::segment::Segment;
 use crate::write::part_file::{nans_of, write};
 
 /// Rows that are written at a time where all are the same.
@@ -25,6 +27,8 @@ pub(crate) struct Window<'a> {
     pub(crate) inputs: Vec<(&'a Source, &'a Chunks)>,
     pub(crate) part: &'a Part<'a>,
     pub(crate) decoded_bytes_max: usize,
+    /// `None` for a file without a word index.
+    pub(crate) indexing: Option<Indexing>,
 }
 
 /// A column on its way into the file.
@@ -33,6 +37,8 @@ pub(crate) struct Encoded {
     pub(crate) chunks: Vec<ArrowColumnChunk>,
     /// Values that are not a number, in a column of fractions.
     pub(crate) nans: Option<u64>,
+    /// Its word index, if it has one.
+    pub(crate) segments: Vec<Segment>,
     pub(crate) decoded_bytes_peak: usize,
 }
 
@@ -83,8 +89,9 @@ impl Window<'_> {
         memory: &Memory,
     ) -> Result<Encoded, LakeError> {
         let (id, field) = column;
+        let mut words = self.indexing.and_then(|of| of.collector(column));
         if let Some(value) = self.only_value(column)? {
-            return self.encode_same(field, &value, writers);
+            return self.encode_same(field, &value, writers, words);
         }
         let plan = Plan::of(
             self.inputs.iter().map(|(source, _)| *source),
@@ -98,6 +105,7 @@ impl Window<'_> {
         );
         while let Some(slice) = values.next()? {
             nans.iter_mut().for_each(|nans| *nans += nans_of(&slice));
+            words.iter_mut().for_each(|words| words.add(&slice));
             write(&mut writers, field, &slice)?;
         }
         let mut chunks = closed(writers)?;
@@ -107,6 +115,7 @@ impl Window<'_> {
         Ok(Encoded {
             chunks,
             nans,
+            segments: words.map(Collector::finish).unwrap_or_default(),
             decoded_bytes_peak: values.decoded_bytes_peak(),
         })
     }
@@ -146,6 +155,7 @@ impl Window<'_> {
         field: &FieldRef,
         row: &ArrayRef,
         mut writers: Vec<ArrowColumnWriter>,
+        mut words: Option<Collector>,
     ) -> Result<Encoded, LakeError> {
         if row.null_count() > 0 && !field.is_nullable() {
             return Err(LakeError::NotCompactable(format!(
@@ -158,15 +168,14 @@ impl Window<'_> {
             &vec![(0, 0); SAME_ROWS.min(self.part.rows)],
         )?;
         for from in (0..self.part.rows).step_by(SAME_ROWS) {
-            write(
-                &mut writers,
-                field,
-                &rows.slice(0, SAME_ROWS.min(self.part.rows - from)),
-            )?;
+            let slice = rows.slice(0, SAME_ROWS.min(self.part.rows - from));
+            words.iter_mut().for_each(|words| words.add(&slice));
+            write(&mut writers, field, &slice)?;
         }
         Ok(Encoded {
             chunks: closed(writers)?,
             nans: is_fraction(field).then_some(0),
+            segments: words.map(Collector::finish).unwrap_or_default(),
             decoded_bytes_peak: 0,
         })
     }

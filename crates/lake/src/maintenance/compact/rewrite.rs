@@ -31,6 +31,9 @@ use super::target::Target;
 use crate::cache::filter_cache::Key;
 use crate::format::encoding::{FileShape, Grade};
 use crate::storage::turns::Turn;
+use crate::words::collector::Indexing;
+use crate::words::directory::Directory;
+use crate::words::{self, segment::Segment};
 use crate::write::data_file::ParquetFile;
 use crate::{CompactionLimits, FieldNames, LakeError, schema};
 
@@ -119,13 +122,21 @@ impl<'a> Rewrite<'a> {
             has_id_filter: self.to.has_id_filter,
         };
         let (mut file, groups) = shape.writer(out.buffer.clone(), &self.to.schema)?;
-        for (number, part) in order
-            .cut(self.sources.len(), layout.group_rows_max)
-            .iter()
-            .enumerate()
-        {
-            self.write_group(number, part, &mut file, &groups, &mut out)
+        let block_rows = words::block_rows(layout.group_rows_max);
+        let indexing = (rows >= block_rows).then_some(Indexing {
+            block_rows,
+            has_ids: !self.to.has_id_filter,
+        });
+        let mut directory = Directory::new(block_rows);
+        for part in order.cut(self.sources.len(), layout.group_rows_max) {
+            let segments = self
+                .write_group(&part, indexing, &mut file, &groups, &mut out)
                 .await?;
+            directory.write_group(&mut file, part.rows, segments)?;
+            out.send().await?;
+        }
+        if let Some(entry) = directory.footer_entry() {
+            file.append_key_value_metadata(entry);
         }
         file.append_key_value_metadata(self.field_names(rows).footer_entry());
         let footer = file.close()?;
@@ -170,24 +181,25 @@ impl<'a> Rewrite<'a> {
         names
     }
 
+    /// Returns the segments of the group's word index, with their field ids.
     async fn write_group(
         &self,
-        number: usize,
         part: &Part<'_>,
+        indexing: Option<Indexing>,
         file: &mut SerializedFileWriter<Buffer>,
         groups: &ArrowRowGroupWriterFactory,
         out: &mut Out,
-    ) -> Result<(), LakeError> {
+    ) -> Result<Vec<(i32, Segment)>, LakeError> {
         let mut writers = Vec::from_iter(self.to.fields().iter().map(|_| Vec::new()));
         for (leaf, writer) in groups
-            .create_column_writers(number)?
+            .create_column_writers(file.flushed_row_groups().len())?
             .into_iter()
             .enumerate()
         {
             writers[file.schema_descr().get_column_root_idx(leaf)].push(writer);
         }
         let mut writers = writers.into_iter();
-        let mut group = file.next_row_group()?;
+        let (mut group, mut segments) = (file.next_row_group()?, Vec::new());
         for columns in self.windows() {
             let chunks = self
                 .fetch(&columns.iter().map(|(id, _)| *id).collect::<Vec<_>>())
@@ -197,12 +209,14 @@ impl<'a> Rewrite<'a> {
                 inputs: self.inputs(&chunks),
                 part,
                 decoded_bytes_max: self.bytes_max,
+                indexing,
             };
             let jobs = columns.iter().zip(writers.by_ref());
             let encoded = window.encode(jobs.collect(), self.threads)?;
             drop(chunks);
             for ((id, _), encoded) in columns.iter().zip(encoded) {
                 out.note(*id, &encoded);
+                segments.extend(encoded.segments.into_iter().map(|of| (*id, of)));
                 for chunk in encoded.chunks {
                     chunk.append_to_row_group(&mut group)?;
                 }
@@ -212,7 +226,7 @@ impl<'a> Rewrite<'a> {
             out.send().await?;
         }
         group.close()?;
-        Ok(())
+        Ok(segments)
     }
 
     async fn turn(&self) -> Turn {

@@ -1,8 +1,9 @@
 //! Orders the conditions of a scan so that skipping data never decides whether a query fails.
 //!
-//! Bounds and Bloom filters describe the rows of all tenants. If `CAST(url AS INT) = 1 AND actor_id
+//! Bounds, Bloom filters and word indexes describe the rows of all tenants. If `CAST(url AS INT) = 1 AND actor_id
 //! = 'x'` failed only in files that are not skipped, it would reveal whether any tenant has this
-//! actor. So only comparisons, which cannot fail, skip data, and they are applied to the rows first.
+//! actor. So only comparisons and searches for words, which cannot fail, skip data, and they are
+//! applied to the rows first.
 
 use std::fmt;
 use std::hash::{Hash, Hasher};
@@ -20,6 +21,7 @@ use datafusion::physical_expr::expressions::{
 use datafusion::physical_expr::{PhysicalExpr, conjunction, split_conjunction};
 use watershed_schema::Kind;
 
+use super::words;
 use crate::messages::InScan;
 
 /// A longer pattern may be too large for a regular expression.
@@ -27,18 +29,25 @@ const PATTERN_BYTES_MAX: usize = 256;
 
 type Expr = Arc<dyn PhysicalExpr>;
 
-/// The same predicate with the comparisons first, and the other conditions hidden from pruning.
+/// The same predicate with the comparisons first, then the searches for words, then the conditions
+/// that may fail. All but the comparisons are hidden from DataFusion's pruning.
 pub(super) fn ordered(predicate: &Expr) -> Expr {
     let conditions = split_conjunction(predicate).into_iter().cloned();
-    let (comparisons, others): (Vec<_>, Vec<_>) = conditions.partition(cannot_fail);
+    let (comparisons, mut others): (Vec<_>, Vec<_>) = conditions.partition(is_comparison);
+    others.sort_by_cached_key(|other| !cannot_fail(other));
     let others = others
         .into_iter()
         .map(|other| Arc::new(Fallible(other)) as Expr);
     conjunction(comparisons.into_iter().chain(others))
 }
 
-/// True only for comparisons and their combinations.
+/// True only for comparisons, valid searches for words, and their combinations.
 pub(crate) fn cannot_fail(condition: &Expr) -> bool {
+    words::required(condition).is_some()
+}
+
+/// True only for comparisons and their combinations.
+pub(super) fn is_comparison(condition: &Expr) -> bool {
     use Operator::{And, Eq, Gt, GtEq, IsDistinctFrom, IsNotDistinctFrom, Lt, LtEq, NotEq, Or};
     let is_safe = |part: &Expr| {
         if let Some(binary) = part.downcast_ref::<BinaryExpr>() {

@@ -1,0 +1,39 @@
+//! The word index of a merged file: for each word of some text columns, the blocks of rows that
+//! may contain it. `docs/decisions/word-index.md` describes the format.
+//!
+//! The index may name too many blocks, never too few. Whatever cannot be verified means all blocks.
+
+mod bits;
+pub(crate) mod collector;
+pub(crate) mod condition;
+pub(crate) mod directory;
+mod probe;
+pub(crate) mod segment;
+pub(crate) mod tokens;
+
+use watershed_schema::Column;
+
+/// The columns whose words are indexed.
+pub(crate) const COLUMNS: [Column; 4] = [
+    Column::LogMessage,
+    Column::ErrorMessage,
+    Column::Attributes,
+    Column::Properties,
+];
+
+/// A set of the blocks of one row group, with a bit for each.
+type Blocks = u128;
+
+/// The rows of a block, in files whose row groups have at most so many.
+pub(crate) fn block_rows(group_rows_max: usize) -> usize {
+    group_rows_max.div_ceil(Blocks::BITS as usize)
+}
+
+/// The members of a set, in order.
+fn members(mut set: Blocks) -> impl Iterator<Item = u32> {
+    std::iter::from_fn(move || {
+        let next = (set != 0).then(|| set.trailing_zeros())?;
+        set &= set - 1;
+        Some(next)
+    })
+}

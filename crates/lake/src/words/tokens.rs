@@ -1,0 +1,189 @@
+//! Splits texts into words and hashes them. Stored indexes depend on every detail of both.
+//!
+//! A row is indexed with the words of each text that a condition can derive from it: the text
+//! itself, its lower case, and the strings of a JSON document.
+
+use watershed_schema::request_of_id;
+
+const MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;
+/// The bit in which ASCII letters of different case differ, in each byte.
+const CASE_BITS: u64 = 0x2020_2020_2020_2020;
+
+/// Whether a character is part of a word.
+#[must_use]
+pub fn is_in_word(character: char) -> bool {
+    character.is_alphanumeric() || character == '_'
+}
+
+/// Hashes the first `length` bytes, ignoring the case of ASCII letters.
+#[inline]
+pub(super) fn hash(mut bytes: &[u8], mut length: usize) -> u64 {
+    let mut hash = (length as u64).wrapping_mul(MULTIPLIER);
+    while length > 8 {
+        hash = mix(hash ^ (load(bytes) | CASE_BITS));
+        (bytes, length) = (&bytes[8..], length - 8);
+    }
+    let kept = u64::MAX.unbounded_shr(64 - 8 * u32::try_from(length).unwrap_or(8));
+    mix(mix(hash ^ (load(bytes) & kept | CASE_BITS)))
+}
+
+#[inline]
+fn load(bytes: &[u8]) -> u64 {
+    match bytes.first_chunk() {
+        Some(eight) => u64::from_le_bytes(*eight),
+        None => (bytes.iter().rev()).fold(0, |all, byte| all << 8 | u64::from(*byte)),
+    }
+}
+
+#[inline]
+#[expect(clippy::cast_possible_truncation, reason = "both halves are used")]
+fn mix(value: u64) -> u64 {
+    let product = u128::from(value) * u128::from(MULTIPLIER);
+    product as u64 ^ (product >> 64) as u64
+}
+
+/// The one word of an id. The generated ids of a request share it.
+pub(super) fn of_id(id: &str) -> u64 {
+    let word = request_of_id(id).unwrap_or(id);
+    hash(word.as_bytes(), word.len())
+}
+
+/// Reports the hash of each word that a row with this text is indexed with, some more than once.
+pub(super) fn of_row(text: &str, found: &mut impl FnMut(u64)) {
+    in_both_cases(text, found);
+    if text.trim_ascii_start().starts_with(['{', '[']) && text.contains('\\') {
+        in_both_cases(&unescaped(text), found);
+    }
+}
+
+fn in_both_cases(text: &str, found: &mut impl FnMut(u64)) {
+    ascii_runs(text, |rest, length| found(hash(rest, length)));
+    if text.is_ascii() {
+        return;
+    }
+    other_words(text).for_each(|word| found(hash(word.as_bytes(), word.len())));
+    // The lower case of `İ` and of the Kelvin sign has ASCII letters.
+    let lower = text.to_lowercase();
+    if !lower.eq_ignore_ascii_case(text) {
+        ascii_runs(&lower, |rest, length| found(hash(rest, length)));
+        other_words(&lower).for_each(|word| found(hash(word.as_bytes(), word.len())));
+    }
+}
+
+/// The words that are not all ASCII. They depend on the version of Unicode.
+pub(super) fn other_words(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|character| !is_in_word(character))
+        .filter(|word| !word.is_ascii())
+}
+
+/// Reports each maximal run of ASCII letters, digits and `_`: the text from its start on, and its
+/// length.
+#[inline]
+pub(super) fn ascii_runs(text: &str, mut found: impl FnMut(&[u8], usize)) {
+    let bytes = text.as_bytes();
+    let (whole, rest) = bytes.as_chunks::<64>();
+    // Its padding ends the last run.
+    let mut last = [0; 64];
+    last[..rest.len()].copy_from_slice(rest);
+    // `carry` is 1 if the run from `start` continues into the next chunk.
+    let (mut start, mut carry) = (0, 0);
+    for (number, chunk) in whole.iter().chain([&last]).enumerate() {
+        let inside = word_bytes(chunk);
+        let after_word = inside << 1 | carry;
+        let (mut starts, mut ends) = (inside & !after_word, !inside & after_word);
+        let take = |bits: &mut u64| {
+            let at = number * 64 + bits.trailing_zeros() as usize;
+            *bits &= *bits - 1;
+            at
+        };
+        if carry == 1 && ends != 0 {
+            found(&bytes[start..], take(&mut ends) - start);
+        }
+        while ends != 0 {
+            start = take(&mut starts);
+            found(&bytes[start..], take(&mut ends) - start);
+        }
+        if starts != 0 {
+            start = take(&mut starts);
+        }
+        carry = inside >> 63;
+    }
+}
+
+/// A bit for each byte that is an ASCII letter, a digit or `_`. The first loop becomes vector code.
+#[inline]
+fn word_bytes(chunk: &[u8; 64]) -> u64 {
+    /// Moves the lowest bit of each byte into the highest byte.
+    const GATHER: u64 = 0x0102_0408_1020_4080;
+    let mut flags = [0; 64];
+    for (flag, byte) in flags.iter_mut().zip(chunk) {
+        let is_letter = (byte | 0x20).wrapping_sub(b'a') < 26;
+        *flag = u8::from(is_letter | (byte.wrapping_sub(b'0') < 10) | (*byte == b'_'));
+    }
+    let eights = flags.as_chunks::<8>().0.iter().rev();
+    eights.fold(0, |bits, eight| {
+        bits << 8 | u64::from_le_bytes(*eight).wrapping_mul(GATHER) >> 56
+    })
+}
+
+/// A JSON document with its escapes resolved. Control characters and invalid escapes become spaces.
+fn unescaped(json: &str) -> String {
+    let (mut text, mut rest) = (String::with_capacity(json.len()), json);
+    let unit = |escape: &str| u16::from_str_radix(escape.strip_prefix("\\u")?.get(..4)?, 16).ok();
+    while let Some(at) = rest.find('\\') {
+        text.push_str(&rest[..at]);
+        rest = &rest[at..];
+        let units = unit(rest).map(|first| [first, unit(&rest[6..]).unwrap_or(0)]);
+        match units.and_then(|units| char::decode_utf16(units).next()?.ok()) {
+            Some(character) => {
+                text.push(character);
+                rest = &rest[6 * character.len_utf16()..];
+            }
+            None => {
+                text.push(' ');
+                rest = &rest[rest.ceil_char_boundary(2)..];
+            }
+        }
+    }
+    text + rest
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A change here makes the indexes of stored files hide rows.
+    #[test]
+    fn word_hash_is_stable() {
+        let of = |word: &str| hash(word.as_bytes(), word.len());
+        assert_eq!(
+            ["", "a", "Time_out", "0123456789abcdefX", "größe"].map(of),
+            [
+                0x5363_c206_06cb_d04d,
+                0x270a_7111_db8d_8437,
+                0x631d_d03d_4968_1507,
+                0x1c46_3a85_99a1_2301,
+                0xb3cf_39d0_92fc_d936
+            ]
+        );
+        assert_eq!(hash(b"TIME_OUT and more", 8), of("time_out"));
+    }
+
+    #[test]
+    fn ascii_runs_agree_with_splitting() {
+        let mut random = fastrand::Rng::with_seed(1);
+        for round in 0..2_000 {
+            let rarity = random.choice([2, 8, 100]).unwrap();
+            let character = |_| match random.u8(..rarity) {
+                0 => char::from(random.u8(..)),
+                _ => random.alphanumeric(),
+            };
+            let text: String = (0..round % 200).map(character).collect();
+            let mut runs = Vec::new();
+            ascii_runs(&text, |rest, length| runs.push(rest[..length].to_vec()));
+            let parts = text.split(|one: char| !one.is_ascii() || !is_in_word(one));
+            let parts = parts.filter(|part| !part.is_empty()).map(str::as_bytes);
+            assert_eq!(runs, Vec::from_iter(parts), "{text:?}");
+        }
+    }
+}

@@ -1,0 +1,128 @@
+//! Finds the conditions of a scan that the lake's word index can check.
+//!
+//! The index describes the rows of all tenants, so it is asked only about conditions that cannot
+//! fail, which [`super::conditions`] applies before all others.
+
+use std::sync::Arc;
+
+use datafusion::common::{DataFusionError, Result, ScalarValue};
+use datafusion::logical_expr::Operator;
+use datafusion::physical_expr::expressions::{
+    BinaryExpr, Column as ColumnExpr, InListExpr, Literal,
+};
+use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr, split_conjunction};
+use watershed_lake::{FileToRead, FoundRows, Pinned, WordCondition};
+use watershed_schema::Column;
+
+use super::conditions::is_comparison;
+use crate::functions::{has_word, json_syntax};
+use crate::{Optimization, runtime};
+
+/// Each word costs a few kilobytes of every segment of an index.
+const PROBES_MAX: usize = 32;
+/// Levels of `AND` and `OR` that are examined.
+const DEPTH_MAX: usize = 2 * PROBES_MAX;
+
+type Expr = Arc<dyn PhysicalExpr>;
+
+/// The words that the matching rows of a scan have.
+#[derive(Clone, Debug)]
+pub(super) struct Words(Arc<WordCondition>);
+
+impl Words {
+    /// `None` if the index cannot help with this predicate.
+    pub(super) fn of(predicate: &Expr) -> Option<Self> {
+        let mut all = WordCondition::TRUE;
+        for part in split_conjunction(predicate)
+            .into_iter()
+            .filter_map(required)
+        {
+            let more = WordCondition::all([all.clone(), part]);
+            if (all.probes() + 1..=PROBES_MAX).contains(&more.probes()) {
+                all = more;
+            }
+        }
+        (all.probes() > 0 && runtime::applies(Optimization::WordIndex)).then(|| Self(Arc::new(all)))
+    }
+
+    /// The rows of a file that may match; `None` if its index cannot tell.
+    pub(super) async fn rows(
+        &self,
+        pinned: &Pinned,
+        file: &FileToRead,
+    ) -> Result<Option<FoundRows>> {
+        let found = pinned.rows_with_words(file, &self.0).await;
+        found.map_err(|error| DataFusionError::External(Box::new(error)))
+    }
+}
+
+/// The words of every row that meets a condition; `None` if the condition may fail.
+pub(super) fn required(condition: &Expr) -> Option<WordCondition> {
+    within(condition, DEPTH_MAX)
+}
+
+fn within(condition: &Expr, depth_max: usize) -> Option<WordCondition> {
+    let words = depth_max
+        .checked_sub(1)
+        .and_then(|less| of_words(condition, less));
+    words.or_else(|| is_comparison(condition).then_some(WordCondition::TRUE))
+}
+
+fn of_words(condition: &Expr, depth_max: usize) -> Option<WordCondition> {
+    if let Some([text, word]) = arguments(condition, "has_word") {
+        let word = constant(word).filter(|word| has_word::is_word(word))?;
+        return Some(WordCondition::has_words(indexed(text)?, word));
+    }
+    if let Some(list) = condition.downcast_ref::<InListExpr>() {
+        let values = list.list().iter().map(|value| equal(list.expr(), value));
+        let values: Option<Vec<_>> = values.collect();
+        return values.filter(|_| !list.negated()).map(WordCondition::any);
+    }
+    let binary = condition.downcast_ref::<BinaryExpr>()?;
+    let (left, right) = (binary.left(), binary.right());
+    let both = || Some([within(left, depth_max)?, within(right, depth_max)?]);
+    match binary.op() {
+        Operator::And => both().map(WordCondition::all),
+        Operator::Or => both().map(WordCondition::any),
+        Operator::Eq => equal(left, right).or_else(|| equal(right, left)),
+        _ => None,
+    }
+}
+
+fn equal(text: &Expr, value: &Expr) -> Option<WordCondition> {
+    let value = constant(value)?;
+    if column(text) == Some(Column::Id) {
+        return Some(WordCondition::has_id(value));
+    }
+    Some(WordCondition::has_words(indexed(text)?, value))
+}
+
+/// The column whose index has all words of this text.
+fn indexed(mut text: &Expr) -> Option<Column> {
+    if let Some([inner]) = arguments(text, "lower") {
+        text = inner;
+    }
+    if let Some([json, path]) = arguments(text, "json_get") {
+        text = constant(path).map(|_| json)?;
+    } else if let Some([json, path]) = arguments(text, "json_extract") {
+        text = json_syntax::dotted(constant(path)?).ok().map(|_| json)?;
+    }
+    column(text).filter(|column| WordCondition::COLUMNS.contains(column))
+}
+
+/// Functions are wrapped, so only their names identify them.
+fn arguments<'a>(expr: &'a Expr, function: &str) -> Option<&'a [Expr]> {
+    let call = expr.downcast_ref::<ScalarFunctionExpr>()?;
+    (call.name() == function).then(|| call.args())
+}
+
+fn column(expr: &Expr) -> Option<Column> {
+    Column::from_name(expr.downcast_ref::<ColumnExpr>()?.name())
+}
+
+fn constant(expr: &Expr) -> Option<&str> {
+    match expr.downcast_ref::<Literal>()?.value() {
+        ScalarValue::Utf8(text) => text.as_deref(),
+        _ => None,
+    }
+}
