@@ -68,10 +68,16 @@ fn listed(own_tables: &[String], place: usize) -> String {
 
 impl Cluster {
     /// Makes networks and disks under `dir`, and starts all nodes; they are not ready yet.
+    /// `variables` are further settings of all nodes, named without their prefix.
     ///
     /// # Errors
     /// When something cannot be made.
-    pub fn start(settings: &Settings, dir: &Path, network: &Arc<Network>) -> anyhow::Result<Self> {
+    pub fn start(
+        settings: &Settings,
+        variables: &[(&'static str, String)],
+        dir: &Path,
+        network: &Arc<Network>,
+    ) -> anyhow::Result<Self> {
         let (secret, lake) = (dir.join("secret"), dir.join("lake"));
         std::fs::write(&secret, "a secret of a test")?;
         std::fs::create_dir_all(&lake)?;
@@ -113,6 +119,7 @@ impl Cluster {
             ];
             let environment = environment
                 .into_iter()
+                .chain(variables.iter().cloned())
                 .map(|(key, value)| (format!("WATERSHED_{key}"), value))
                 .collect();
             let place = node::Place {

@@ -54,6 +54,9 @@ pub(crate) struct Flags {
     /// Delete an actor without events every few seconds, so that logs are trimmed and replicas catch up by snapshots.
     #[arg(long)]
     deletions: bool,
+    /// Keep the lake in an S3 server that is slow and fails, and spread the events over months; needs `--python` with moto.
+    #[arg(long, requires = "python")]
+    bucket: bool,
     /// The program `watershed`; for `committer` and `prove` it must be built with fail points.
     #[arg(
         long,
@@ -194,6 +197,7 @@ impl Flags {
             silence_slack: drawn_from.is_none().then_some(self.silence_slack),
             duration,
             python,
+            has_bucket: self.bucket,
         })
     }
 }

@@ -6,6 +6,7 @@ use std::process::Command;
 
 use anyhow::Context as _;
 use serde::Deserialize;
+use serde_json::Value;
 
 use crate::checker::{Moment, Read, Row};
 use crate::span_id::id_of;
@@ -15,16 +16,23 @@ const SCRIPT: &str = include_str!("iceberg.py");
 #[derive(Deserialize)]
 struct Line(String, String, u32, u64);
 
-/// Rows of each tenant.
+/// Rows of each tenant. `properties` give access to a bucket.
 ///
 /// # Errors
 /// When the lake cannot be read.
-pub fn read(python: &Path, lake: &Path, tenants: &[String]) -> anyhow::Result<Vec<Read>> {
+pub fn read(
+    python: &Path,
+    lake: &Path,
+    properties: Option<Value>,
+    tenants: &[String],
+) -> anyhow::Result<Vec<Read>> {
     let mut command = Command::new(python);
     command
         .args(["-c", SCRIPT])
         .arg(lake.join("catalog.db"))
-        .arg(format!("file://{}/warehouse", lake.display()));
+        .arg(format!("file://{}/warehouse", lake.display()))
+        .args(properties.map(|properties| properties.to_string()))
+        .env("AWS_EC2_METADATA_DISABLED", "true");
     let output = command
         .output()
         .with_context(|| python.display().to_string())?;

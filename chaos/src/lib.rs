@@ -4,6 +4,7 @@
 //!
 //! Invariants: the faults are a pure function of the seed; the checker is pure and trusts no reader.
 
+mod bucket;
 pub mod checker;
 pub mod cluster;
 pub mod day;

@@ -210,5 +210,6 @@ fn scenario(proof: &Proof, is_broken: bool, run: String, tools: &Tools) -> Scena
         day: None,
         silence_slack: None,
         python: tools.python.clone(),
+        has_bucket: false,
     }
 }

@@ -80,6 +80,8 @@ pub struct Report {
     pub counts: Counts,
     /// The longest silence of a tenant, by kind of fault or operation.
     pub silences: BTreeMap<&'static str, Silence>,
+    /// Requests, faults and written files of the bucket during the load; empty without a bucket.
+    pub bucket: BTreeMap<String, u64>,
     /// The number of findings by kind and reader.
     pub troubles: BTreeMap<String, u64>,
     /// The first findings.

@@ -1,6 +1,6 @@
 //! One run from an empty cluster to a verdict.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,13 +11,14 @@ use tokio::time::sleep;
 use watershed_kubelet::network::Network;
 use watershed_kubelet::shell::print_note;
 
+use crate::bucket::Bucket;
 use crate::checker::{self, Read};
 use crate::cluster::{Cluster, Settings};
 use crate::day::Day;
 use crate::fault::Fault;
 use crate::report::{Counts, Report, listed, troubles};
 use crate::silence::{self, Episode};
-use crate::workload::{Load, Shared, Workload};
+use crate::workload::{Load, Shared, Times, Workload};
 use crate::{iceberg, nemesis, settle};
 
 /// The definition of a run.
@@ -41,6 +42,8 @@ pub struct Scenario {
     pub duration: Duration,
     /// A Python with PyIceberg; without it only our own SQL reads the lake.
     pub python: Option<PathBuf>,
+    /// Whether the lake is in a slow and failing bucket, and events are spread over months.
+    pub has_bucket: bool,
 }
 
 /// Replicas of a shard.
@@ -64,11 +67,26 @@ pub async fn run(
         .plan
         .iter()
         .for_each(|fault| print_note(&format!("planned {fault}")));
-    let cluster = Arc::new(Cluster::start(&scenario.cluster, dir, network)?);
+    let bucket = if scenario.has_bucket {
+        let python = scenario
+            .python
+            .as_ref()
+            .context("--bucket needs --python")?;
+        Some(Bucket::start(python, network.service()?, scenario.seed)?)
+    } else {
+        None
+    };
+    let variables = bucket
+        .as_ref()
+        .map(Bucket::node_settings)
+        .unwrap_or_default();
+    let cluster = Arc::new(Cluster::start(&scenario.cluster, &variables, dir, network)?);
     let keeper = keep(&cluster);
     let mut run = Run {
         scenario,
         cluster,
+        bucket,
+        bucket_counts: BTreeMap::new(),
         problems: Vec::new(),
         episodes: Vec::new(),
         described: Vec::new(),
@@ -97,6 +115,8 @@ fn keep(cluster: &Arc<Cluster>) -> JoinHandle<()> {
 struct Run<'a> {
     scenario: &'a Scenario,
     cluster: Arc<Cluster>,
+    bucket: Option<Bucket>,
+    bucket_counts: BTreeMap<String, u64>,
     problems: Vec<String>,
     episodes: Vec<Episode>,
     described: Vec<String>,
@@ -114,7 +134,12 @@ impl Run<'_> {
             .iter()
             .map(|node| node.endpoint())
             .collect();
-        let shared = Arc::new(Shared::new(endpoints, self.scenario.seed));
+        let times = if self.bucket.is_some() {
+            Times::months_until_now()
+        } else {
+            Times::OneHour
+        };
+        let shared = Arc::new(Shared::new(endpoints, self.scenario.seed, times));
         let mut workload = Workload::start(&self.scenario.load, &shared);
         workload.start_probes(&self.scenario.load);
         if let Some(day) = self.scenario.day {
@@ -154,6 +179,9 @@ impl Run<'_> {
     /// Whole again, in use again, and at rest.
     async fn heal(&mut self, shared: &Shared, workload: &mut Workload) -> anyhow::Result<()> {
         print_note("everything is healed");
+        if let Some(bucket) = &mut self.bucket {
+            self.bucket_counts = bucket.heal()?;
+        }
         self.cluster.heal()?;
         self.note(settle::whole(&self.cluster, 1).await).await;
         self.note(settle::writable(shared, workload).await).await;
@@ -208,7 +236,8 @@ impl Run<'_> {
         }
         reads.extend(self.read_all("lake").await);
         if let Some(python) = &self.scenario.python {
-            let read = iceberg::read(python, &self.cluster.lake, tenants);
+            let properties = self.bucket.as_ref().map(Bucket::reader_properties);
+            let read = iceberg::read(python, &self.cluster.lake, properties, tenants);
             reads.extend(self.note(read).await);
         }
         reads
@@ -239,6 +268,7 @@ impl Run<'_> {
                 sent_again,
                 ..Counts::of(&batches)
             },
+            bucket: self.bucket_counts.clone(),
             troubles: troubles(&findings),
             findings: listed(findings),
             problems,

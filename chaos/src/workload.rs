@@ -6,6 +6,7 @@ mod probe;
 mod reader;
 mod sender;
 mod subscriber;
+mod times;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -17,6 +18,7 @@ use crate::checker::Read;
 use crate::history::{Clock, History};
 use sender::Sender;
 pub use subscriber::Followed;
+pub use times::Times;
 
 /// The settings of the load.
 #[derive(Clone, Debug)]
@@ -51,6 +53,7 @@ pub struct Shared {
     pub clock: Clock,
     /// Of everything that is drawn.
     pub seed: u64,
+    times: Times,
     senders_stop: AtomicBool,
     all_stop: AtomicBool,
     /// Answers that were no acknowledgement.
@@ -61,12 +64,13 @@ pub struct Shared {
 impl Shared {
     /// Of a run that begins now.
     #[must_use]
-    pub fn new(endpoints: Vec<String>, seed: u64) -> Self {
+    pub fn new(endpoints: Vec<String>, seed: u64, times: Times) -> Self {
         Self {
             endpoints,
             history: History::default(),
             clock: Clock::start(),
             seed,
+            times,
             senders_stop: AtomicBool::new(false),
             all_stop: AtomicBool::new(false),
             refused: AtomicU64::new(0),

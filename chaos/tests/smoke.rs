@@ -71,6 +71,30 @@ fn nothing_is_lost_or_twice_while_nodes_have_different_lists_of_own_tables() {
 }
 
 #[test]
+fn slow_and_failing_bucket_loses_and_repeats_nothing() {
+    let report = run(&[
+        "--bucket",
+        "--duration",
+        "60s",
+        "--faults",
+        "kill",
+        "--rate",
+        "200",
+    ]);
+    for name in [
+        "straggler",
+        "500 before",
+        "500 after",
+        "cut",
+        "outage",
+        "files by month",
+        "metadata after replace",
+    ] {
+        assert!(report["bucket"][name].is_u64(), "no {name}: {report}");
+    }
+}
+
+#[test]
 fn an_operators_day_loses_nothing_and_silences_no_tenant() {
     let report = run(&["--rate", "40", "day", "--short"]);
     assert_eq!(

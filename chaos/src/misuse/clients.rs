@@ -22,6 +22,7 @@ use watershed_client::{Client, Start};
 use watershed_schema::proto;
 
 use super::grammar;
+use crate::workload::Times;
 use crate::workload::otlp::{Exporter, TRACES, spans};
 
 const LARGE_TRACE: [u8; 16] = [0x11; 16];
@@ -72,7 +73,7 @@ const ACTIONS: [Action; 12] = [
 pub(super) async fn store_large_trace(target: &Target, count: u64) -> anyhow::Result<()> {
     let exporter = Exporter::new(&target.grpc, "default");
     for first in (0..count).step_by(10_000) {
-        let mut request = spans(first..count.min(first + 10_000));
+        let mut request = spans(first..count.min(first + 10_000), Times::OneHour);
         for span in &mut request.resource_spans[0].scope_spans[0].spans {
             span.trace_id = LARGE_TRACE.to_vec();
         }

@@ -11,6 +11,7 @@ use serde::Serialize;
 use tokio::time::{Instant, sleep_until};
 use watershed_client::Client;
 
+use crate::workload::Times;
 use crate::workload::otlp::{Exporter, spans};
 
 const TENANT: &str = "steady";
@@ -80,7 +81,10 @@ impl Load {
         let first = request * REQUEST_SPANS - 1;
         if self
             .exporter
-            .send(spans(first..first + REQUEST_SPANS), DEADLINE)
+            .send(
+                spans(first..first + REQUEST_SPANS, Times::OneHour),
+                DEADLINE,
+            )
             .await
             .is_ok()
         {

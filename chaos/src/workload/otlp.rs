@@ -12,11 +12,12 @@ use tonic::metadata::{Ascii, MetadataValue};
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Status};
 
+use super::times::Times;
+
 pub(crate) const TRACES: &str = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Some of a trace, so that a high-volume tenant's batches go to several shards.
 const SPANS_OF_A_TRACE: u64 = 4;
-const START_NS: u64 = 1_760_000_000_000_000_000;
 
 /// A way to one node, which connects when it is used.
 #[derive(Clone, Debug)]
@@ -76,7 +77,7 @@ impl Exporter {
 }
 
 /// Spans with these ids; the same bytes each time.
-pub(crate) fn spans(ids: Range<u64>) -> ExportTraceServiceRequest {
+pub(crate) fn spans(ids: Range<u64>, times: Times) -> ExportTraceServiceRequest {
     let span = |id: u64| Span {
         trace_id: (u128::from(id / SPANS_OF_A_TRACE) << 64 | 1)
             .to_be_bytes()
@@ -84,8 +85,8 @@ pub(crate) fn spans(ids: Range<u64>) -> ExportTraceServiceRequest {
         // No id is zero: that would be no id.
         span_id: crate::span_id::of(id),
         name: "chaos".to_owned(),
-        start_time_unix_nano: START_NS + id % 1_000_000 * 1_000_000,
-        end_time_unix_nano: START_NS + id % 1_000_000 * 1_000_000 + 500_000,
+        start_time_unix_nano: times.start_ns(id),
+        end_time_unix_nano: times.start_ns(id) + 500_000,
         ..Span::default()
     };
     let scope_spans = ScopeSpans {

@@ -19,7 +19,11 @@ pub(super) async fn run(sender: u64, tenant: String, endpoint: String, shared: A
     let mut id = sender << 32;
     while !shared.senders_stop.load(Ordering::Relaxed) {
         let batch = shared.history.sent(&tenant, id..id + 1, shared.clock.us());
-        if exporter.send(spans(id..id + 1), DEADLINE).await.is_ok() {
+        if exporter
+            .send(spans(id..id + 1, shared.times), DEADLINE)
+            .await
+            .is_ok()
+        {
             shared.history.acknowledged(batch, shared.clock.us());
         }
         id += 1;

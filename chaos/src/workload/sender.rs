@@ -93,7 +93,9 @@ impl Sender {
     /// To any node, whether or not it could be reached last time.
     async fn send(&mut self, ids: Range<u64>) -> bool {
         let node = self.random.place(self.exporters.len());
-        let sent = self.exporters[node].send(spans(ids), DEADLINE).await;
+        let sent = self.exporters[node]
+            .send(spans(ids, self.shared.times), DEADLINE)
+            .await;
         if sent.is_err() {
             self.shared.refused.fetch_add(1, Ordering::Relaxed);
         }
