@@ -38,7 +38,7 @@ pub(super) const SETTINGS: [&str; 5] = [
 
 const NAMES: [&str; 5] = ["Signup", "Activation", "Purchase", "Page Viewed", "Search"];
 const BATCH: u64 = 5_000;
-const DAYS: u64 = 10;
+pub(super) const DAYS: u64 = 10;
 /// 2026-03-01 00:00, microseconds.
 const BEGIN_US: u64 = 1_772_323_200_000_000;
 const DAY_US: u64 = 86_400_000_000;
@@ -47,7 +47,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 pub(super) async fn run(subject: &Subject, flags: &Flags) -> anyhow::Result<Value> {
     let client = subject.target.connect().await?;
     let began = Instant::now();
-    fill(&client, flags.events, flags.actors).await?;
+    fill(&client, flags.events, flags.actors, DAYS).await?;
     let filled = began.elapsed().as_secs_f64();
     let lake = lake::weigh(subject, flags.events, Instant::now()).await?;
     let count = request(subject, flags, async || {
@@ -107,13 +107,19 @@ pub(super) async fn run(subject: &Subject, flags: &Flags) -> anyhow::Result<Valu
     }))
 }
 
-pub(super) async fn fill(client: &Client, events: u64, actors: u64) -> anyhow::Result<()> {
+pub(super) async fn fill(
+    client: &Client,
+    events: u64,
+    actors: u64,
+    days: u64,
+) -> anyhow::Result<()> {
     let batches = (0..events.div_ceil(BATCH)).map(move |index| {
         batch(
             index * BATCH,
             ((index + 1) * BATCH).min(events),
             events,
             actors,
+            days,
         )
     });
     let mut accepted = 0;
@@ -145,10 +151,10 @@ fn mixed(number: u64) -> u64 {
     mixed ^ (mixed >> 31)
 }
 
-fn batch(from: u64, to: u64, events: u64, actors: u64) -> anyhow::Result<EventBatch> {
+fn batch(from: u64, to: u64, events: u64, actors: u64, days: u64) -> anyhow::Result<EventBatch> {
     let mut builder = BatchBuilder::new(TenantId::default(), 1 << 20);
     for n in from..to {
-        let (chance, at_us) = (mixed(n), BEGIN_US + n * (DAYS * DAY_US / events.max(1)));
+        let (chance, at_us) = (mixed(n), BEGIN_US + n * (days * DAY_US / events.max(1)));
         let name = NAMES[usize::try_from(mixed(chance) % 5).unwrap_or_default()];
         builder.row(None, |row| {
             row.str(Column::Id, &format!("{n:x}"));

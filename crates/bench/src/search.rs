@@ -20,6 +20,9 @@ pub(super) struct Flags {
     /// Events to store first, unless the node has some.
     #[arg(long, default_value_t = 3_000_000)]
     events: u64,
+    /// Days that the product events cover.
+    #[arg(long, default_value_t = analytics::DAYS, value_parser = clap::value_parser!(u64).range(1..=3_650))]
+    days: u64,
     /// Use spans and the queries of dashboards instead of product events.
     #[arg(long)]
     spans: bool,
@@ -156,7 +159,7 @@ async fn fill(subject: &Subject, client: &Client, flags: &Flags) -> anyhow::Resu
                 .await?;
         }
     } else {
-        analytics::fill(client, flags.events, flags.events / 10).await?;
+        analytics::fill(client, flags.events, flags.events / 10, flags.days).await?;
     }
     if !flags.hot {
         lake::archived(subject).await?;
