@@ -201,6 +201,15 @@ impl Node {
         self.inner.control.view()
     }
 
+    /// Whether every replica, now and later, recognises a retry by a numbered id. A single node
+    /// does not wait for its minimum version to be raised.
+    #[must_use]
+    pub fn accepts_numbered_ids(&self) -> bool {
+        let (view, me) = (self.cluster(), self.inner.control.route().me);
+        view.minimum.revision >= watershed_cluster::NUMBERED_IDS_REVISION
+            || view.current_nodes().map(|(id, _)| id).eq([me])
+    }
+
     /// This node's number, and that of the committer, as far as is known here: it leads the control group.
     #[must_use]
     pub fn me_and_committer(&self) -> (NodeId, Option<NodeId>) {

@@ -8,7 +8,7 @@ use futures::future::join_all;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use watershed_cluster::{ControlView, Ring};
-use watershed_schema::{Column, EventBatch, GroupId, Row, ShardId, TenantId, Value};
+use watershed_schema::{Column, EventBatch, GeneratedId, GroupId, Row, ShardId, TenantId, Value};
 
 use crate::Permit;
 use crate::control::ControlHandle;
@@ -115,18 +115,24 @@ fn combine(parts: Vec<Result<Appended, AppendError>>) -> Result<Vec<Appended>, A
     })
 }
 
-/// The routing key of an event: trace, else session, else actor, else the event itself.
-fn key_of<'a>(row: &Row<'a>) -> &'a str {
-    [
+/// Routes an event by its trace, else session, else actor, else its id.
+fn shard_of(ring: &Ring, tenant: &TenantId, row: &Row<'_>) -> ShardId {
+    let text = |column| row.get(column).ok().flatten().and_then(Value::as_str);
+    let groups = [
         Column::TraceId,
         Column::SessionId,
         Column::ActorId,
         Column::AnonymousId,
-        Column::Id,
-    ]
-    .into_iter()
-    .find_map(|column| row.get(column).ok().flatten().and_then(Value::as_str))
-    .unwrap_or("")
+    ];
+    if let Some(key) = groups.into_iter().find_map(text) {
+        return ring.shard(tenant, key.as_bytes());
+    }
+    let id = text(Column::Id).unwrap_or("");
+    let uuid = GeneratedId::equivalent(id);
+    ring.shard(
+        tenant,
+        uuid.as_ref().map_or(id, GeneratedId::as_str).as_bytes(),
+    )
 }
 
 fn split(ring: &Ring, batch: EventBatch) -> Vec<(ShardId, EventBatch)> {
@@ -137,7 +143,7 @@ fn split(ring: &Ring, batch: EventBatch) -> Vec<(ShardId, EventBatch)> {
     let mut parts = BTreeMap::<ShardId, Vec<usize>>::new();
     for (index, row) in batch.rows().enumerate() {
         parts
-            .entry(ring.shard(&tenant, key_of(&row).as_bytes()))
+            .entry(shard_of(ring, &tenant, &row))
             .or_default()
             .push(index);
     }
@@ -149,7 +155,35 @@ fn split(ring: &Ring, batch: EventBatch) -> Vec<(ShardId, EventBatch)> {
 
 #[cfg(test)]
 mod tests {
+    use watershed_schema::BatchBuilder;
+
     use super::*;
+
+    #[test]
+    fn numbered_id_goes_to_the_shard_of_its_uuid() {
+        let mut ring = Ring::new(16);
+        ring.graduate(TenantId::default());
+        let shards = |id: fn(&[u8; 16], u64) -> GeneratedId| {
+            let mut batch = BatchBuilder::new(TenantId::default(), 0);
+            for ordinal in 0..50 {
+                batch.row(None, |row| {
+                    row.str(Column::Id, id(&[7; 16], ordinal).as_str());
+                    row.str(Column::EventType, "log");
+                    row.str(Column::EventName, "n");
+                    row.int(Column::Timestamp, 0);
+                });
+            }
+            let batch = batch.finish().unwrap();
+            Vec::from_iter(
+                batch
+                    .rows()
+                    .map(|row| shard_of(&ring, batch.tenant(), &row)),
+            )
+        };
+        let numbered = shards(GeneratedId::numbered);
+        assert_eq!(numbered, shards(GeneratedId::hashed));
+        assert!(numbered.iter().any(|shard| *shard != numbered[0]));
+    }
 
     #[test]
     fn append_that_one_shard_stored_is_not_reported_as_refused() {

@@ -11,9 +11,9 @@ mod state_machine;
 mod transport;
 
 pub use control::{
-    Accepted, CONTROL_REVISION, Control, ControlView, KEYS_MAX, Key, Keys, Node, OBJECTS_REVISION,
-    Objects, Outcome, RELEASE, Refusal, Seen, Step, check_minimum, decode_outcome, group_name,
-    next_step, own_minimum, release_name,
+    Accepted, CONTROL_REVISION, Control, ControlView, KEYS_MAX, Key, Keys, NUMBERED_IDS_REVISION,
+    Node, OBJECTS_REVISION, Objects, Outcome, RELEASE, Refusal, Seen, Step, check_minimum,
+    decode_outcome, group_name, next_step, own_minimum, release_name,
 };
 pub use group::offline;
 pub use group::{

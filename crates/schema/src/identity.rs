@@ -5,7 +5,7 @@
 
 use xxhash_rust::xxh3::xxh3_128_with_seed;
 
-use crate::TenantId;
+use crate::{GeneratedId, TenantId};
 
 /// The hashes of an event's id and source, if the part has them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -37,5 +37,6 @@ pub(crate) fn of_source(source: &str) -> u128 {
 }
 
 pub(crate) fn of_id(id: &str) -> u128 {
-    xxh3_128_with_seed(id.as_bytes(), 0)
+    let uuid = GeneratedId::equivalent(id);
+    xxh3_128_with_seed(uuid.as_ref().map_or(id, GeneratedId::as_str).as_bytes(), 0)
 }

@@ -145,6 +145,7 @@ impl Service {
         let (since, bytes) = (Instant::now(), body.len());
         let context = Context {
             idempotency_key,
+            numbers_ids: self.parts.node.accepts_numbered_ids(),
             limits: limits.records,
             ..Context::new(owner.clone(), now_us(), Uuid::now_v7().to_string())
         };

@@ -18,6 +18,8 @@ pub struct Context {
     pub batch_id: String,
     /// The `Idempotency-Key` header.
     pub idempotency_key: Option<Vec<u8>>,
+    /// Whether records without a key get [numbered](watershed_schema::GeneratedId::numbered) ids.
+    pub numbers_ids: bool,
     /// Limits on single records.
     pub limits: RecordLimits,
 }
@@ -31,6 +33,7 @@ impl Context {
             received_at_us,
             batch_id,
             idempotency_key: None,
+            numbers_ids: false,
             limits: RecordLimits::default(),
         }
     }

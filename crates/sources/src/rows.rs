@@ -3,10 +3,10 @@
 
 use serde_json::value::RawValue;
 use watershed_schema::limits::RECORD_BYTES_MAX;
-use watershed_schema::{Column, EventType, EventWriter, Kind, Shared};
+use watershed_schema::{Column, EventType, EventWriter, GeneratedId, Kind, Shared};
 
 use crate::batches::{Allowance, Batches};
-use crate::ids::{RequestDigest, id_in};
+use crate::ids::RequestDigest;
 use crate::json::{self, Object, mismatch, searchable, with_member};
 use crate::normalize::{self, UrlParts};
 use crate::system::{EventTime, storable, write_shared};
@@ -227,8 +227,10 @@ impl Row<'_, '_> {
     /// An id from a natural key; `group` is what its neighbours share (a trace, a session).
     pub(crate) fn id_of(&mut self, group: &str, key: &[&str]) {
         let parts: Vec<_> = key.iter().map(|part| part.as_bytes()).collect();
-        self.out
-            .str(Column::Id, id_in(group.as_bytes(), &parts).as_str());
+        self.out.str(
+            Column::Id,
+            GeneratedId::of_key(group.as_bytes(), &parts).as_str(),
+        );
     }
 
     /// An id for a record without a key, from the request and the record's position in it.

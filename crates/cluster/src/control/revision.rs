@@ -8,7 +8,7 @@
 //! |---|---|---|
 //! | 0 | 0.1.0 | members, placement, API keys |
 //! | 1 | 0.1.2 | `AddKey::capacity` |
-//! | 2 | 0.1.2 | the minimum, snapshots, objects |
+//! | 2 | 0.1.2 | the minimum, snapshots, objects, numbered event ids |
 
 use std::io;
 
@@ -22,6 +22,8 @@ pub const CONTROL_REVISION: u32 = 2;
 const REVISION_RELEASE: &str = "0.1.2";
 /// The minimum that objects need.
 pub const OBJECTS_REVISION: u32 = 2;
+/// The minimum that numbered event ids need: older replicas give them another identity.
+pub const NUMBERED_IDS_REVISION: u32 = 2;
 
 /// The minimum of a cluster whose nodes all run this release.
 #[must_use]

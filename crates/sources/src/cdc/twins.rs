@@ -6,7 +6,7 @@
 
 use std::collections::HashMap;
 
-use crate::ids::id_in;
+use watershed_schema::GeneratedId;
 
 #[derive(Default)]
 pub(super) struct Twins(HashMap<String, u64>);
@@ -21,7 +21,7 @@ impl Twins {
             .collect();
         let before = self
             .0
-            .entry(id_in(b"", &parts).as_str().to_owned())
+            .entry(GeneratedId::of_key(b"", &parts).as_str().to_owned())
             .or_default();
         let apart = if *before == 0 {
             which

@@ -4,14 +4,14 @@
 //! share one span id in B3 propagation.
 
 use watershed_schema::wire::{Fields, Raw};
-use watershed_schema::{Column, EventWriter, KeyValueWriter};
+use watershed_schema::{Column, EventWriter, GeneratedId, KeyValueWriter};
 
 use super::attributes::{Attributes, copy, count};
 use super::columns::{Columns, Owner};
 use super::resource::Scope;
 use super::work::Work;
 use super::{descriptor, truncate, walk};
-use crate::ids::{Hex, Id, id_in};
+use crate::ids::Hex;
 use crate::system::EventTime;
 use crate::{Fault, InvalidRequest, time_unit};
 
@@ -162,7 +162,7 @@ impl<'a> Span<'a> {
         self.attributes.dropped + members.map(|member| member.attributes.dropped).sum::<u64>()
     }
 
-    fn id(&self, work: &Work<'_>, ordinal: u64) -> Id {
+    fn id(&self, work: &Work<'_>, ordinal: u64) -> GeneratedId {
         // Zeros are how some senders say that there is none: two such spans are two.
         if is_absent(self.trace_id) || is_absent(self.span_id) {
             return work
@@ -176,10 +176,16 @@ impl<'a> Span<'a> {
             &self.start_ns.to_le_bytes(),
             &self.kind.to_le_bytes(),
         ];
-        id_in(self.trace_id, &key)
+        GeneratedId::of_key(self.trace_id, &key)
     }
 
-    fn write(&self, id: &Id, time: EventTime, columns: &Columns<'_>, row: &mut EventWriter<'_>) {
+    fn write(
+        &self,
+        id: &GeneratedId,
+        time: EventTime,
+        columns: &Columns<'_>,
+        row: &mut EventWriter<'_>,
+    ) {
         row.str(Column::Id, id.as_str());
         row.str(Column::EventName, self.name);
         write_id(row, Column::TraceId, self.trace_id);

@@ -3,12 +3,11 @@
 use std::fmt::Write as _;
 
 use watershed_schema::wire::{Fields, Malformed, Raw};
-use watershed_schema::{Column, EventWriter, KeyValueWriter};
+use watershed_schema::{Column, EventWriter, GeneratedId, KeyValueWriter};
 
 use super::distribution::{Buckets, double, doubles, integers, push_fixed, quantile_of, zigzag};
 use super::exemplar::{Exemplar, Number};
 use super::{Kind, Metric};
-use crate::ids::Id;
 use crate::otlp::attributes::{Attributes, as_text, count};
 use crate::otlp::columns::Columns;
 use crate::otlp::walk;
@@ -184,7 +183,7 @@ impl<'a> Point<'a> {
     pub(super) fn write(
         &self,
         metric: &Metric<'_>,
-        id: &Id,
+        id: &GeneratedId,
         time: EventTime,
         columns: &Columns<'_>,
         row: &mut EventWriter<'_>,
