@@ -23,7 +23,7 @@ use watershed_schema::{Epoch, Seq, ShardId};
 use crate::catalog::pinned::PinnedCatalog;
 use crate::maintenance::compact::{Joined, joined};
 use crate::maintenance::expire::gone;
-use crate::table::{COMMIT_ID, EPOCH, EventTable, WATERMARK, fence, watermark_of};
+use crate::table::{COMMIT_ID, EPOCH, EventTable, WATERMARK, fence, fit, watermark_of};
 use crate::{Lake, LakeError, Staged, StagedFile, Watermark, storage::backoff};
 
 /// The files of `[from_seq, to_seq)` of a shard.
@@ -130,8 +130,9 @@ impl EventTable {
         files: impl Iterator<Item = &'a StagedFile>,
         marks: HashMap<String, String>,
     ) -> Result<Table, LakeError> {
+        let finest = fit::partitioning(table.metadata())?;
         let (table, files) = staged::under_one_spec(table, files)?;
-        let Joined { files, replaced } = joined(&table, files, &self.files).await;
+        let Joined { files, replaced } = joined(&table, files, finest, &self.files).await;
         fail::fail_point!("lake::after_join");
         let transaction = Transaction::new(&table);
         let append = transaction

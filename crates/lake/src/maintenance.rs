@@ -16,6 +16,9 @@ use crate::{
     Logged, OrphanRule, Orphans, SnapshotInfo, SnapshotRetention,
 };
 
+/// Tables that one call of [`Lake::compact`] changes.
+const COMPACTED_TABLES_MAX: usize = 8;
+
 impl Lake {
     /// Whether files with deleted rows may remain, so that orphans should be removed after each expiry.
     ///
@@ -28,7 +31,8 @@ impl Lake {
             .any(|pinned| erasure::recorded(pinned.table.metadata()).next().is_some()))
     }
 
-    /// Replaces small files of one table by longer ones, once; `None` when there is nothing to gain in any.
+    /// Runs a round of compaction in each table, up to one that has more to do; `None` when there is
+    /// nothing to gain in any.
     ///
     /// # Errors
     /// As [`EventTable::compact`].
@@ -37,15 +41,22 @@ impl Lake {
         limits: &CompactionLimits,
         epoch: Epoch,
     ) -> Result<Option<Compacted>, LakeError> {
-        let mut failed = None;
+        let (mut all, mut failed, mut tables) = (None::<Compacted>, None, 0);
         for table in self.tables().await? {
             match table.compact(limits, epoch).await {
                 Ok(None) => {}
-                Ok(done) => return Ok(done),
+                Ok(Some(mut done)) => {
+                    tables += 1;
+                    done.has_more |= tables == COMPACTED_TABLES_MAX;
+                    all = Some(all.unwrap_or_default().and(done));
+                    if done.has_more {
+                        return Ok(all);
+                    }
+                }
                 Err(error) => failed = failed.or(Some(error)),
             }
         }
-        failed.map_or(Ok(None), Err)
+        failed.map_or(Ok(all), Err)
     }
 
     /// Takes these rows away, as far as the limits go; `None` when there are none. Called again until then, all are gone

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use iceberg::spec::{DataContentType, DataFile, DataFileFormat, PartitionSpec};
+use iceberg::spec::{DataContentType, DataFile, DataFileFormat, Literal, PartitionSpec, Struct};
 use watershed_schema::Column;
 
 use crate::FileStatistics;
@@ -29,6 +29,8 @@ pub struct FileToRead {
 pub(crate) struct Entry {
     pub(crate) file: FileToRead,
     pub(crate) partition: String,
+    pub(crate) partition_values: Struct,
+    pub(crate) is_parquet: bool,
     pub(crate) content: DataContentType,
     pub(crate) needs_repair: bool,
 }
@@ -45,6 +47,8 @@ impl Entry {
                 statistics,
             },
             partition: folder(spec, file.partition()),
+            partition_values: file.partition().clone(),
+            is_parquet: file.file_format() == DataFileFormat::Parquet,
             content: file.content_type(),
             needs_repair: is_repairable(file),
         }
@@ -52,7 +56,8 @@ impl Entry {
 
     pub(crate) fn memory_bytes(&self) -> usize {
         let texts = self.file.path.len() + self.partition.len();
-        size_of::<Self>() + texts + self.file.statistics.memory_bytes()
+        let values = size_of::<Option<Literal>>() * self.partition_values.fields().len();
+        size_of::<Self>() + texts + values + self.file.statistics.memory_bytes()
     }
 }
 

@@ -6,11 +6,13 @@
 use std::str::FromStr;
 
 use chrono::{DateTime, Datelike, NaiveDate};
-use iceberg::spec::UnboundPartitionSpec;
-use iceberg::spec::{NestedField, PartitionSpec, PrimitiveType, StructType, Transform, Type};
+use iceberg::spec::{
+    Literal, NestedField, PartitionSpec, PartitionSpecRef, PrimitiveType, Struct, StructType,
+    TableMetadata, Transform, Type, UnboundPartitionSpec,
+};
 use watershed_schema::Column;
 
-use crate::schema;
+use crate::{LakeError, schema};
 
 const HOUR_US: i64 = 3_600_000_000;
 const HOURS_OF_DAY: i32 = 24;
@@ -109,6 +111,15 @@ impl Partitioning {
         }
     }
 
+    /// The table's spec of this partitioning, if it has one; the default spec is preferred.
+    pub(crate) fn spec_in(self, table: &TableMetadata) -> Option<&PartitionSpecRef> {
+        let is_ours = |spec: &&PartitionSpecRef| Self::of_spec(spec) == Some(self);
+        let others = table.partition_specs_iter().filter(is_ours);
+        Some(table.default_partition_spec())
+            .filter(is_ours)
+            .or_else(|| others.min_by_key(|spec| spec.spec_id()))
+    }
+
     /// The partition of a time in microseconds since 1970; `None` when it is too far away.
     pub(crate) fn value(self, at_us: i64) -> Option<i32> {
         self.of_hour(i32::try_from(at_us.div_euclid(HOUR_US)).ok()?)
@@ -151,6 +162,60 @@ impl Partitioning {
             }
         };
         written.unwrap_or_else(|| value.to_string())
+    }
+}
+
+/// An hour, a day or a month.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Period {
+    pub(crate) by: Partitioning,
+    /// Counted from 1970.
+    pub(crate) value: i32,
+}
+
+impl Period {
+    /// The shortest period of at least `finest` that contains both times.
+    pub(crate) fn containing(first_us: i64, last_us: i64, finest: Partitioning) -> Option<Self> {
+        let mut spans = Partitioning::ALL.into_iter().filter(|by| *by >= finest);
+        spans.find_map(|by| {
+            let value = by.value(first_us)?;
+            (by.value(last_us)? == value).then_some(Self { by, value })
+        })
+    }
+
+    /// The period of this span that contains it; `None` for a shorter span.
+    pub(crate) fn within(self, by: Partitioning) -> Option<Self> {
+        let value = by.of_finer(self.by, self.value)?;
+        Some(Self { by, value })
+    }
+
+    /// A sort key by time, in which a period follows those that it contains.
+    pub(crate) fn order_in_time(self) -> [i32; 3] {
+        [Partitioning::Month, Partitioning::Day, Partitioning::Hour]
+            .map(|by| self.within(by).map_or(i32::MAX, |outer| outer.value))
+    }
+}
+
+/// A partition of one of our specs.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Partition {
+    pub(crate) period: Period,
+    pub(crate) event_type: String,
+}
+
+impl Partition {
+    /// Its spec and its values in the table.
+    pub(crate) fn in_table<'a>(
+        &self,
+        table: &'a TableMetadata,
+    ) -> Result<(&'a PartitionSpecRef, Struct), LakeError> {
+        let Period { by, value } = self.period;
+        let missing = || LakeError::Foreign(format!("it has no partition spec by {}", by.as_str()));
+        let values = [Literal::int(value), Literal::string(&self.event_type)];
+        Ok((
+            by.spec_in(table).ok_or_else(missing)?,
+            values.into_iter().map(Some).collect(),
+        ))
     }
 }
 

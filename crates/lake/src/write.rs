@@ -6,14 +6,13 @@
 pub(crate) mod data_file;
 pub(crate) mod part_file;
 pub(crate) mod rows;
+mod spans;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use iceberg::spec::{
-    DataFile, FormatVersion, Literal, PartitionKey, Struct, serialize_data_file_to_json,
-};
+use iceberg::spec::{DataFile, FormatVersion, PartitionKey, serialize_data_file_to_json};
 use iceberg::table::Table;
 use iceberg::writer::file_writer::location_generator::{
     FileNameGenerator as _, LocationGenerator as _,
@@ -25,12 +24,13 @@ use watershed_schema::arrow::ColumnsBuilder;
 
 use crate::cache::filter_cache::Key;
 use crate::format::paths::{Folders, Names};
+use crate::partitioning::Partition;
 use crate::storage::Files;
 use crate::table::fit;
 use crate::table::own::table_name;
 use crate::write::data_file::ParquetFile;
 use crate::write::part_file::PartFile;
-use crate::write::rows::{Part, Partition, RowPosition};
+use crate::write::rows::{Part, RowPosition};
 use crate::{EventTable, FileName, Lake, LakeError, Rows};
 
 /// Rows that a merge moves at a time.
@@ -119,9 +119,12 @@ impl EventTable {
         let table = self.load_complete().await?;
         fit::check_identity(table.metadata())?;
         fit::check_required(table.metadata().current_schema())?;
-        let by = fit::partitioning(table.metadata())?;
-        let (kind, mut staged) = (&by.staged_type()?, Vec::new());
-        for (partition, part) in rows.partitions(by)? {
+        let (finest, coarsest) = self.spans(&table)?;
+        let parts = rows.partitions(finest, coarsest)?;
+        let spans = parts.keys().map(|partition| partition.period.by).collect();
+        let (table, mut staged) = (self.with_specs(table, spans).await?, Vec::new());
+        for (partition, part) in parts {
+            let kind = &partition.period.by.staged_type()?;
             for file in write_part(&table, &self.files, partition, rows, &part, name).await? {
                 staged.push(StagedFile(serialize_data_file_to_json(
                     file,
@@ -155,6 +158,7 @@ async fn write_part(
             storage.layout().encodings,
             left.len(),
             &filled,
+            part.needs_id_filter,
         )?;
         while let Some((slice, rest)) = next_slice(left).filter(|_| file.has_space()) {
             // In a loop of their own, the cache misses of finding the rows overlap.
@@ -176,15 +180,12 @@ fn next_slice(places: &[RowPosition]) -> Option<(&[RowPosition], &[RowPosition])
 async fn put(
     table: &Table,
     storage: &Files,
-    (time, kind): &Partition,
+    partition: &Partition,
     file: PartFile,
     names: &Names,
 ) -> Result<DataFile, LakeError> {
-    let (schema, spec) = (
-        table.metadata().current_schema(),
-        table.metadata().default_partition_spec(),
-    );
-    let values = Struct::from_iter([Some(Literal::int(*time)), Some(Literal::string(kind))]);
+    let schema = table.metadata().current_schema();
+    let (spec, values) = partition.in_table(table.metadata())?;
     let key = PartitionKey::new(spec.as_ref().clone(), Arc::clone(schema), values.clone());
     let folders = Folders(table.metadata().location().to_owned());
     let path = folders.generate_location(Some(&key), &names.generate_file_name());

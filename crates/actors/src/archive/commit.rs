@@ -13,6 +13,9 @@ use crate::background;
 use crate::replica::StagedFiles;
 use crate::shard::ShardHandle;
 
+/// The files of a commit, unless one range has more; each has about 30 KB of column metrics in memory.
+const COMMIT_FILES_MAX: usize = 1_024;
+
 /// Records commits in the logs that the previous committer made just before it stopped.
 pub(super) async fn recover(shards: &[ShardHandle], lake: &Lake) -> Result<(), ArchiveError> {
     let watermark = known(&lake.pin().await?);
@@ -22,7 +25,8 @@ pub(super) async fn recover(shards: &[ShardHandle], lake: &Lake) -> Result<(), A
     Ok(())
 }
 
-/// Commits every staged range: in one commit, unless `lake.own_tables` changed between two ranges.
+/// Commits every staged range: in one commit, unless there are too many files or `lake.own_tables`
+/// changed between two ranges.
 pub(super) async fn commit(check: &LakeCheck, epoch: Epoch) -> Result<(), ArchiveError> {
     let mut staged = Vec::new();
     for shard in &check.shards {
@@ -39,7 +43,7 @@ pub(super) async fn commit(check: &LakeCheck, epoch: Epoch) -> Result<(), Archiv
             ranges.push(with_files(check, &pinned, shard, &range, epoch).await?);
         }
     }
-    for ranges in steps(ranges) {
+    for ranges in steps(ranges).into_iter().flat_map(with_few_files) {
         let request = CommitRequest {
             ranges,
             replayed: Staged::default(),
@@ -61,6 +65,23 @@ pub(super) async fn commit(check: &LakeCheck, epoch: Epoch) -> Result<(), Archiv
         }
     }
     Ok(())
+}
+
+/// Splits ranges into consecutive commits.
+fn with_few_files(ranges: Vec<StagedRange>) -> Vec<Vec<StagedRange>> {
+    let (mut commits, mut files) = (Vec::<Vec<_>>::new(), 0);
+    for range in ranges {
+        let more = range.files.all().count();
+        files += more;
+        match commits.last_mut() {
+            Some(last) if files <= COMMIT_FILES_MAX => last.push(range),
+            _ => {
+                files = more;
+                commits.push(vec![range]);
+            }
+        }
+    }
+    commits
 }
 
 /// A staged range with files that are in the lake: its own, or new ones if those are not.
@@ -113,4 +134,31 @@ async fn record_archived(shard: &ShardHandle, watermark: &Watermark) -> Result<b
 fn known(pinned: &Pinned) -> Watermark {
     fail::fail_point!("lake::skip_watermark", |_| Watermark::new());
     pinned.watermark.clone()
+}
+
+#[cfg(test)]
+mod tests {
+    use watershed_lake::StagedFile;
+    use watershed_schema::{Seq, ShardId};
+
+    use super::*;
+
+    #[test]
+    fn commit_takes_whole_ranges_in_order_up_to_its_file_limit() {
+        let range = |files| StagedRange {
+            shard: ShardId(0),
+            from_seq: Seq::FIRST,
+            to_seq: Seq::FIRST,
+            files: Staged {
+                shared: vec![StagedFile(String::new()); files],
+                ..Staged::default()
+            },
+        };
+        let commits = with_few_files([1_000, 24, 1, 2_000, 2, 3].map(range).into());
+        let files = commits
+            .iter()
+            .map(|ranges| Vec::from_iter(ranges.iter().map(|range| range.files.shared.len())));
+        let expected = [vec![1_000, 24], vec![1], vec![2_000], vec![2, 3]];
+        assert_eq!(files.collect::<Vec<_>>(), expected);
+    }
 }

@@ -27,7 +27,7 @@ impl Archiver {
         while let Some(from_seq) = self.next_run(here, end, everything) {
             let turn = self.lake.turn().await;
             let rows = collect(shard, from_seq, end, self.limits()).await?;
-            let range = self.write(here, term, rows).await?;
+            let range = self.write(here, term, rows.with_few_files()).await?;
             drop(turn);
             fail::fail_point!("archive::before_staged");
             shard.stage(&range).await?;

@@ -1,4 +1,5 @@
-//! Compaction: merges the small files of a partition without changing any row.
+//! Compaction: merges small files, also those of sparse hours and days, and settles the files of past
+//! periods, without changing any row.
 //!
 //! The new snapshot carries over the watermark, epoch and commit id, and is committed only on top
 //! of the one that was read. Replaced files remain for readers of older snapshots.
@@ -13,6 +14,7 @@ pub(crate) mod manifests;
 mod memory;
 pub(crate) mod order;
 mod pick;
+mod place;
 mod publish;
 pub(crate) mod reader;
 pub(crate) mod replace;
@@ -21,12 +23,15 @@ mod source;
 pub(crate) mod summary;
 mod target;
 
+use std::collections::BTreeSet;
 use std::thread;
 
 use iceberg::spec::{DataFile, Operation, PartitionSpecRef};
 use iceberg::table::Table;
 use watershed_schema::Epoch;
 
+use crate::manifest_entry::Entry;
+use crate::read::manifests::spec_of;
 use crate::table::fence;
 use crate::{EventTable, LakeError};
 
@@ -35,12 +40,12 @@ pub(crate) use join::{Joined, joined};
 use files::Written;
 use pick::Group;
 use replace::Replacement;
-use rewrite::{Rewrite, Rewritten};
+use rewrite::Rewrite;
 
 /// The limits of one compaction round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CompactionLimits {
-    /// Length of the files it aims at, in bytes; files of half of that are left alone.
+    /// Length of the files it aims at, in bytes; files of half of that are not merged.
     pub target_bytes: u64,
     /// Most files that are replaced in a round.
     pub files_max: usize,
@@ -87,6 +92,23 @@ pub struct Compacted {
     pub bytes_after: u64,
     /// Most bytes of decoded rows that were in memory at a time.
     pub decoded_bytes_peak: usize,
+    /// Whether another round would find work even without a new commit.
+    pub has_more: bool,
+}
+
+impl Compacted {
+    /// The result of both rounds.
+    pub(crate) fn and(self, other: Self) -> Self {
+        Self {
+            files_before: self.files_before + other.files_before,
+            files_after: self.files_after + other.files_after,
+            rows: self.rows + other.rows,
+            bytes_before: self.bytes_before + other.bytes_before,
+            bytes_after: self.bytes_after + other.bytes_after,
+            decoded_bytes_peak: self.decoded_bytes_peak.max(other.decoded_bytes_peak),
+            has_more: self.has_more || other.has_more,
+        }
+    }
 }
 
 impl EventTable {
@@ -105,23 +127,40 @@ impl EventTable {
         let updates = self.updates()?;
         let table = self.load_complete().await?;
         fence(&table, epoch)?;
-        let groups = pick::groups(
-            live::small_files(&table, limits.target_bytes / 2).await?,
-            limits,
-        );
+        let mut files = Vec::new();
+        let manifests = live::rewritable(&table, &self.files).await?;
+        let (finest, coarsest) = self.spans(&table)?;
+        for (manifest, entries) in manifests {
+            let spec = spec_of(&table, &manifest)?;
+            let classified = |entry| place::classified(entry, spec, finest);
+            files.extend(entries.iter().filter_map(classified));
+        }
+        let now_us = chrono::Utc::now().timestamp_micros();
+        let pick = |files| {
+            let partitions = place::placed(files, coarsest, limits.target_bytes, now_us);
+            pick::round(partitions, limits)
+        };
+        let groups = pick(files.clone());
         if groups.is_empty() {
             return Ok(None);
         }
+        let spans = groups.iter().map(|group| group.partition.period.by);
+        let table = self.with_specs(table, spans.collect()).await?;
         let written = Written::new(&table, "compacted", &self.files);
         let (round, added) = match merged(&table, &groups, limits, &written).await {
             Ok(done) => done,
             Err(error) => return Err(written.remove_after(error).await),
         };
-        let replaced = groups
+        let replaced: BTreeSet<String> = groups
             .iter()
             .flat_map(|group| &group.files)
             .map(|file| file.path.clone())
             .collect();
+        files.retain(|(_, file)| !replaced.contains(&file.path));
+        for (spec, file) in &added {
+            files.extend(place::classified(&Entry::of(file, spec), spec, finest));
+        }
+        let has_more = !pick(files).is_empty();
         let next = match Replacement::new(&table, replaced, added, &written)
             .snapshot(Operation::Replace)
             .await
@@ -130,7 +169,7 @@ impl EventTable {
             Err(error) => return Err(written.remove_after(error).await),
         };
         self.publish(updates, &next, Some(epoch), &written).await?;
-        Ok(Some(round))
+        Ok(Some(Compacted { has_more, ..round }))
     }
 }
 
@@ -143,7 +182,10 @@ async fn merged(
 ) -> Result<(Compacted, Vec<(PartitionSpecRef, DataFile)>), LakeError> {
     let (mut round, mut added) = (Compacted::default(), Vec::new());
     for group in groups {
-        let rewritten = rewrite(table, group, limits, written).await?;
+        let (spec, partition) = group.partition.in_table(table.metadata())?;
+        let rewrite = Rewrite::open(table, &group.files, limits, written).await?;
+        let order = rewrite.merged().await?;
+        let rewritten = rewrite.write(&order, spec, partition, group.grade).await?;
         round.decoded_bytes_peak = rewritten
             .iter()
             .map(|one| one.decoded_bytes_peak)
@@ -154,30 +196,9 @@ async fn merged(
         round.files_after += files.len();
         round.bytes_after += files.iter().map(DataFile::file_size_in_bytes).sum::<u64>();
         round.rows += same_rows(group, &files)?;
-        added.extend(
-            files
-                .into_iter()
-                .map(|file| (table.metadata().default_partition_spec().clone(), file)),
-        );
+        added.extend(files.into_iter().map(|file| (spec.clone(), file)));
     }
     Ok((round, added))
-}
-
-async fn rewrite(
-    table: &Table,
-    group: &Group,
-    limits: &CompactionLimits,
-    written: &Written,
-) -> Result<Option<Rewritten>, LakeError> {
-    let rewrite = Rewrite::open(table, &group.files, limits, written).await?;
-    let order = rewrite.merged().await?;
-    rewrite
-        .write(
-            &order,
-            table.metadata().default_partition_spec(),
-            group.partition.clone(),
-        )
-        .await
 }
 
 /// Checks the new files' row count against the manifests, so that a merge never loses rows.

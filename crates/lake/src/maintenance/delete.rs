@@ -1,7 +1,7 @@
 //! Copy-on-write deletion and retention: files are dropped, or rewritten without the matching rows.
 //!
 //! Statistics decide first, then the few columns of the filter; only files that match in part are
-//! decoded fully. A rewritten file keeps its partition spec. Replaced files are deleted when their
+//! decoded fully. A rewritten file keeps its partition and grade. Replaced files are deleted when their
 //! snapshots expire ([`erasure`]).
 
 mod delete_filter;
@@ -9,7 +9,7 @@ mod rewrite;
 
 use std::collections::BTreeSet;
 
-use iceberg::spec::{DataFile, Operation, PartitionSpecRef};
+use iceberg::spec::{DataFile, Operation, PartitionSpecRef, Struct};
 use iceberg::table::Table;
 use watershed_schema::Epoch;
 
@@ -17,9 +17,9 @@ use crate::maintenance::compact::files::Written;
 use crate::maintenance::compact::live::{self, LiveFile};
 use crate::maintenance::compact::replace::Replacement;
 use crate::read::manifests::spec_of;
-use crate::table::erasure;
-use crate::table::{fence, fit};
-use crate::{CompactionLimits, EventTable, FileStatistics, LakeError};
+use crate::storage::Files;
+use crate::table::{erasure, fence};
+use crate::{CompactionLimits, EventTable, LakeError};
 
 pub use delete_filter::DeleteFilter;
 
@@ -44,6 +44,9 @@ pub struct Deleted {
 struct Hit {
     file: LiveFile,
     spec: PartitionSpecRef,
+    partition: Struct,
+    /// The filter as it applies to this file.
+    filter: DeleteFilter,
     /// Rows that go.
     rows: u64,
 }
@@ -63,7 +66,7 @@ impl EventTable {
         let updates = self.updates()?;
         let table = self.load_complete().await?;
         fence(&table, epoch)?;
-        let hits = hits(&table, delete_filter, limits).await?;
+        let hits = hits(&table, &self.files, delete_filter, limits).await?;
         let tenant = match delete_filter {
             DeleteFilter::Tenant { ns, .. } => Some(ns.as_str()),
             DeleteFilter::Older { .. } => None,
@@ -76,7 +79,7 @@ impl EventTable {
             return Ok(None);
         }
         let written = Written::new(&table, "compacted", &self.files);
-        let (round, added) = match rewritten(&table, &hits, delete_filter, limits, &written).await {
+        let (round, added) = match rewritten(&table, &hits, limits, &written).await {
             Ok(done) => done,
             Err(error) => return Err(written.remove_after(error).await),
         };
@@ -102,40 +105,27 @@ impl EventTable {
 /// Files with rows that go, as many as a round may touch.
 async fn hits(
     table: &Table,
+    files: &Files,
     delete_filter: &DeleteFilter,
     limits: &CompactionLimits,
 ) -> Result<Vec<Hit>, LakeError> {
-    fit::check_format(table.metadata())?;
     let (mut hits, mut bytes_left) = (Vec::new(), limits.bytes_max);
-    for manifest in live::manifests(table).await? {
-        fit::check_deletes(&manifest)?;
+    for (manifest, entries) in live::rewritable(table, files).await? {
         let spec = spec_of(table, &manifest)?;
-        for entry in table
-            .manifest_reader()
-            .read(&manifest)
-            .await?
-            .entries()
-            .iter()
-            .filter(|entry| entry.is_alive())
-        {
-            let file = entry.data_file();
-            let rows = match delete_filter.verdict(&FileStatistics::of(file)) {
+        for entry in entries.iter() {
+            let (file, statistics) = (LiveFile::of(entry), &entry.file.statistics);
+            let filter = delete_filter.for_file(statistics);
+            let rows = match filter.verdict(statistics) {
                 Verdict::None => 0,
-                Verdict::All => file.record_count(),
-                Verdict::Some => rewrite::gone(
-                    table,
-                    file.file_path(),
-                    file.file_size_in_bytes(),
-                    delete_filter,
-                )
-                .await?
-                .count_set_bits() as u64,
+                Verdict::All => file.rows,
+                Verdict::Some => rewrite::gone(table, &file.path, file.bytes, &filter)
+                    .await?
+                    .count_set_bits() as u64,
             };
             if rows == 0 {
                 continue;
             }
-            let is_written = rows < file.record_count();
-            let file = LiveFile::of(file, spec, table);
+            let is_written = rows < file.rows;
             if hits.len() >= limits.files_max
                 || is_written && !hits.is_empty() && file.bytes > bytes_left
             {
@@ -145,6 +135,8 @@ async fn hits(
             hits.push(Hit {
                 file,
                 spec: spec.clone(),
+                partition: entry.partition_values.clone(),
+                filter,
                 rows,
             });
         }
@@ -156,7 +148,6 @@ async fn hits(
 async fn rewritten(
     table: &Table,
     hits: &[Hit],
-    delete_filter: &DeleteFilter,
     limits: &CompactionLimits,
     written: &Written,
 ) -> Result<(Deleted, Vec<(PartitionSpecRef, DataFile)>), LakeError> {
@@ -168,7 +159,7 @@ async fn rewritten(
         if hit.rows == hit.file.rows {
             continue;
         }
-        let rewritten = rewrite::without(table, hit, delete_filter, limits, written).await?;
+        let rewritten = rewrite::without(table, hit, limits, written).await?;
         let files: Vec<DataFile> = rewritten.into_iter().map(|one| one.file).collect();
         let kept: u64 = files.iter().map(DataFile::record_count).sum();
         if kept + hit.rows != hit.file.rows {

@@ -1,4 +1,7 @@
-//! The table's partitioning becomes another one: new files are cut so, old ones stay as they are and are found as before.
+//! Changes of a table's partition specs. The default spec is the shortest span of new files; the
+//! specs of longer spans are added when a file first needs them.
+
+use std::collections::BTreeSet;
 
 use backon::Retryable;
 use iceberg::spec::UnboundPartitionField;
@@ -6,6 +9,7 @@ use iceberg::table::Table;
 use iceberg::{TableRequirement, TableUpdate};
 
 use crate::partitioning::Partitioning;
+use crate::table::fit;
 use crate::{EventTable, LakeError, storage::backoff};
 
 /// Of an update: the spec that it has just added.
@@ -41,9 +45,55 @@ impl EventTable {
             to = by.as_str(),
             "the table's partitioning changes; existing files keep theirs"
         );
+        // A spec that was there before comes back under its number.
+        let changes = match by.spec_in(metadata).map(|known| known.spec_id()) {
+            Some(spec_id) => vec![TableUpdate::SetDefaultSpec { spec_id }],
+            None => vec![
+                addition(&table, by)?,
+                TableUpdate::SetDefaultSpec {
+                    spec_id: LAST_ADDED,
+                },
+            ],
+        };
         Ok(updates
-            .update(&self.ident, requirements(&table), changes(&table, by)?)
+            .update(&self.ident, requirements(&table), changes)
             .await?)
+    }
+
+    /// The shortest and the longest span of new files.
+    pub(crate) fn spans(&self, table: &Table) -> Result<(Partitioning, Partitioning), LakeError> {
+        let finest = fit::partitioning(table.metadata())?;
+        let coarsest = self.updates.as_ref().map(|_| self.files.layout().coarsest);
+        Ok((finest, coarsest.unwrap_or(finest).max(finest)))
+    }
+
+    /// The table with specs of these spans, loaded again if one had to be added.
+    pub(crate) async fn with_specs(
+        &self,
+        mut table: Table,
+        spans: BTreeSet<Partitioning>,
+    ) -> Result<Table, LakeError> {
+        for by in spans {
+            if by.spec_in(table.metadata()).is_none() {
+                let added = (|| self.add_spec(by))
+                    .retry(backoff::commit())
+                    .when(LakeError::is_retryable);
+                Box::pin(added).await.map_err(|error| refusal(by, error))?;
+                table = Box::pin(self.load_complete()).await?;
+            }
+        }
+        Ok(table)
+    }
+
+    async fn add_spec(&self, by: Partitioning) -> Result<(), LakeError> {
+        let table = self.load().await?;
+        if by.spec_in(table.metadata()).is_none() {
+            let changes = vec![addition(&table, by)?];
+            self.updates()?
+                .update(&self.ident, requirements(&table), changes)
+                .await?;
+        }
+        Ok(())
     }
 }
 
@@ -62,17 +112,19 @@ fn requirements(table: &Table) -> Vec<TableRequirement> {
     ]
 }
 
-/// A spec that was there before comes back under its number.
-fn changes(table: &Table, by: Partitioning) -> Result<Vec<TableUpdate>, LakeError> {
-    let metadata = table.metadata();
-    if let Some(known) = metadata
-        .partition_specs_iter()
-        .find(|spec| Partitioning::of_spec(spec) == Some(by))
-    {
-        return Ok(vec![TableUpdate::SetDefaultSpec {
-            spec_id: known.spec_id(),
-        }]);
+/// A catalog that refuses a spec must not turn the rows into a dead letter.
+fn refusal(by: Partitioning, error: LakeError) -> LakeError {
+    if !error.is_permanent() {
+        return error;
     }
+    LakeError::Foreign(format!(
+        "the catalog refuses a partition spec by {}: {error}: set lake.partition_max to the value of lake.partition",
+        by.as_str()
+    ))
+}
+
+fn addition(table: &Table, by: Partitioning) -> Result<TableUpdate, LakeError> {
+    let metadata = table.metadata();
     let mut next = metadata.last_partition_id();
     let unnumbered = by.spec()?;
     let numbered = unnumbered.fields().iter().map(|field| {
@@ -96,10 +148,5 @@ fn changes(table: &Table, by: Partitioning) -> Result<Vec<TableUpdate>, LakeErro
     let spec = iceberg::spec::UnboundPartitionSpec::builder()
         .add_partition_fields(numbered.collect::<Vec<_>>())?
         .build();
-    Ok(vec![
-        TableUpdate::AddSpec { spec },
-        TableUpdate::SetDefaultSpec {
-            spec_id: LAST_ADDED,
-        },
-    ])
+    Ok(TableUpdate::AddSpec { spec })
 }

@@ -1,16 +1,21 @@
 //! Rows on their way into files: cut into partitions, each in the table's sort order, without moving a byte of them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
 use watershed_schema::arrow::ColumnsBuilder;
 use watershed_schema::wire::Malformed;
 use watershed_schema::{
-    Column, ColumnSet, EventBatch, Projection, Row, Seq, ShardId, TenantId, Value, Walk,
+    Column, ColumnSet, EVENT_TYPES, EventBatch, Projection, Row, Seq, ShardId, TenantId, Value,
+    Walk, request_of_id,
 };
 
-use crate::partitioning::Partitioning;
+use super::spans;
+use crate::partitioning::{Partition, Partitioning, Period};
+
+/// Pairs of month and event type in a run, which has a few files for each.
+const MONTHS_AND_TYPES_MAX: usize = 256;
 
 /// A run of a shard's committed rows.
 #[derive(Clone, Debug)]
@@ -25,9 +30,6 @@ pub struct Rows {
     pub blocks: Vec<(Seq, Arc<EventBatch>)>,
 }
 
-/// Hours, days or months since the epoch, and event type.
-pub(crate) type Partition = (i32, String);
-
 /// The position of a row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct RowPosition {
@@ -40,6 +42,8 @@ pub(crate) struct RowPosition {
 pub(crate) struct Part {
     /// Columns in which a row has anything.
     columns: ColumnSet,
+    /// Whether a row has an id that is not numbered.
+    pub(crate) needs_id_filter: bool,
     /// In the table's order.
     pub(crate) places: Vec<RowPosition>,
 }
@@ -123,10 +127,28 @@ impl Rows {
         (run(good), run(bad))
     }
 
+    /// Shortens the run so that it has a bounded number of files. It ends with a whole batch,
+    /// because backups begin at the start of one, and keeps its first batch.
+    #[must_use]
+    pub fn with_few_files(mut self) -> Self {
+        let mut seen = BTreeSet::new();
+        let excess = self.blocks.iter().position(|(_, batch)| {
+            add_months_and_types(batch, &mut seen);
+            seen.len() > MONTHS_AND_TYPES_MAX
+        });
+        let kept = excess.map_or(usize::MAX, |excess| excess.max(1));
+        if let Some((first, _)) = self.blocks.get(kept) {
+            self.to_seq = *first;
+            self.blocks.truncate(kept);
+        }
+        self
+    }
+
     /// The partitions with their rows in order.
     pub(crate) fn partitions(
         &self,
-        by: Partitioning,
+        finest: Partitioning,
+        coarsest: Partitioning,
     ) -> Result<BTreeMap<Partition, Part>, Malformed> {
         let mut groups = Groups::default();
         let projection = Projection::new(&[
@@ -134,6 +156,7 @@ impl Rows {
             Column::TraceId,
             Column::Timestamp,
             Column::EventType,
+            Column::Id,
         ]);
         let mut walk = Walk::default();
         for (block, (first, batch)) in self.blocks.iter().enumerate() {
@@ -142,7 +165,7 @@ impl Rows {
                 if inside.contains(&(row + 1)) {
                     batch.row(row + 1).touch();
                 }
-                let mut values = [None; 4];
+                let mut values = [None; 5];
                 batch
                     .row(row)
                     .visit_next(&projection, &mut walk, |slot, value| {
@@ -152,11 +175,14 @@ impl Rows {
                 let at = values[2]
                     .and_then(Value::as_int)
                     .ok_or(Malformed("row without timestamp"))?;
-                let time = by.value(at).ok_or(Malformed("timestamp out of range"))?;
-                let (columns, keys) =
-                    groups.of((time, text(3).unwrap_or(""), text(0).unwrap_or("")));
-                columns.extend(walk.columns());
-                keys.push((
+                let time = finest
+                    .value(at)
+                    .ok_or(Malformed("timestamp out of range"))?;
+                let group = groups.of((time, text(3).unwrap_or(""), text(0).unwrap_or("")));
+                group.columns.extend(walk.columns());
+                group.needs_id_filter =
+                    group.needs_id_filter || text(4).and_then(request_of_id).is_none();
+                group.keys.push((
                     text(1).map_or(0, beginning),
                     text(1),
                     at,
@@ -164,7 +190,7 @@ impl Rows {
                 ));
             }
         }
-        Ok(groups.parts())
+        Ok(groups.parts(finest, coarsest))
     }
 
     /// Indexes of a block's rows that belong to the run.
@@ -187,38 +213,87 @@ impl Rows {
     }
 }
 
-/// Time and event type of a partition, and `ns`.
+/// Reads the rows only if the header's times are in several months.
+fn add_months_and_types<'a>(batch: &'a EventBatch, seen: &mut BTreeSet<(Option<i32>, &'a str)>) {
+    let (header, month) = (batch.header(), |us| Partitioning::Month.value(us));
+    let first = month(header.min_timestamp_us);
+    if first == month(header.max_timestamp_us) {
+        let types = EVENT_TYPES.iter();
+        let types = types.filter(|(kind, _)| header.event_types & kind.mask() != 0);
+        seen.extend(types.map(|(_, name)| (first, *name)));
+        return;
+    }
+    for row in batch.rows() {
+        let value = |column| row.get(column).ok().flatten();
+        let at = value(Column::Timestamp).and_then(Value::as_int);
+        let kind = value(Column::EventType).and_then(Value::as_str);
+        seen.insert((at.and_then(month), kind.unwrap_or("")));
+    }
+}
+
+/// The shortest period, the event type and `ns`.
 type Group<'a> = (i32, &'a str, &'a str);
+
+/// The rows of a group.
+#[derive(Default)]
+struct Members<'a> {
+    columns: ColumnSet,
+    needs_id_filter: bool,
+    keys: Vec<Key<'a>>,
+}
 
 /// Rows of the same partition and `ns`; they mostly come one after the other.
 #[derive(Default)]
 struct Groups<'a> {
     numbers: BTreeMap<Group<'a>, usize>,
     last: Option<(Group<'a>, usize)>,
-    rows: Vec<(ColumnSet, Vec<Key<'a>>)>,
+    rows: Vec<Members<'a>>,
 }
 
 impl<'a> Groups<'a> {
-    fn of(&mut self, group: Group<'a>) -> &mut (ColumnSet, Vec<Key<'a>>) {
+    fn of(&mut self, group: Group<'a>) -> &mut Members<'a> {
         let number = match self.last {
             Some((last, number)) if last == group => number,
             _ => *self.numbers.entry(group).or_insert(self.rows.len()),
         };
         if number == self.rows.len() {
-            self.rows.push(Default::default());
+            self.rows.push(Members::default());
         }
         self.last = Some((group, number));
         &mut self.rows[number]
     }
 
     /// In the order of partitions, and of `ns` in each.
-    fn parts(mut self) -> BTreeMap<Partition, Part> {
-        let mut parts: BTreeMap<Partition, Part> = BTreeMap::new();
-        for ((time, kind, _), number) in self.numbers {
-            let (columns, mut keys) = std::mem::take(&mut self.rows[number]);
+    fn parts(mut self, by: Partitioning, coarsest: Partitioning) -> BTreeMap<Partition, Part> {
+        let mut counts = BTreeMap::<&str, BTreeMap<Period, usize>>::new();
+        for (&(value, kind, _), number) in &self.numbers {
+            let of_kind = counts.entry(kind).or_default();
+            *of_kind.entry(Period { by, value }).or_default() += self.rows[*number].keys.len();
+        }
+        let files: BTreeMap<_, _> = (counts.iter())
+            .map(|(kind, rows)| (*kind, spans::of_files(rows, coarsest)))
+            .collect();
+        let mut groups = BTreeMap::<_, Vec<usize>>::new();
+        for ((value, kind, ns), number) in self.numbers {
+            let period = files[kind][&Period { by, value }];
+            groups.entry((period, kind, ns)).or_default().push(number);
+        }
+        let mut parts = BTreeMap::<Partition, Part>::new();
+        for ((period, kind, _), numbers) in groups {
+            let event_type = kind.to_owned();
+            let part = parts.entry(Partition { period, event_type }).or_default();
+            let mut keys = Vec::new();
+            for number in numbers {
+                let members = std::mem::take(&mut self.rows[number]);
+                part.columns.extend(members.columns);
+                part.needs_id_filter |= members.needs_id_filter;
+                if keys.is_empty() {
+                    keys = members.keys;
+                } else {
+                    keys.extend(members.keys);
+                }
+            }
             keys.sort_unstable();
-            let part = parts.entry((time, kind.to_owned())).or_default();
-            part.columns.extend(columns);
             part.places
                 .extend(keys.into_iter().map(|(_, _, _, place)| place));
         }
@@ -269,6 +344,67 @@ mod tests {
         Arc::new(builder.finish().expect("rows"))
     }
 
+    fn run(batches: impl IntoIterator<Item = Arc<EventBatch>>) -> Rows {
+        let mut to_seq = Seq(1);
+        let numbered = |batch: Arc<EventBatch>| {
+            let next = to_seq.advanced_by(batch.header().rows);
+            (std::mem::replace(&mut to_seq, next), batch)
+        };
+        let blocks = batches.into_iter().map(numbered).collect();
+        Rows {
+            shard: ShardId(0),
+            from_seq: Seq(1),
+            to_seq,
+            blocks,
+        }
+    }
+
+    #[test]
+    fn run_ends_before_the_batch_that_exceeds_the_months_and_types() {
+        let months = |kind, months: Range<i64>| {
+            batch(&Vec::from_iter(
+                months.map(|n| (kind, None, n * 31 * 24 * HOUR_US)),
+            ))
+        };
+        let kept = |rows: Rows| {
+            let rows = rows.with_few_files();
+            (rows.blocks.len(), rows.to_seq.0 - 1)
+        };
+        assert_eq!(
+            kept(run((0..300).map(|n| months("log", n..n + 1)))),
+            (256, 256)
+        );
+        assert_eq!(kept(run((0..9).map(|_| months("log", 0..200)))), (9, 1_800));
+        assert_eq!(
+            kept(run(["log", "page"].map(|kind| months(kind, 0..200)))),
+            (1, 200)
+        );
+        assert_eq!(kept(run((0..2).map(|_| months("log", 0..300)))), (1, 300));
+    }
+
+    #[test]
+    fn id_filter_is_needed_unless_all_ids_are_numbered() {
+        let needs = |ids: &[&str]| {
+            let mut builder = BatchBuilder::new(TenantId::default(), 0);
+            for (id, hour) in ids.iter().zip(0..) {
+                builder.row(None, |row| {
+                    row.str(Column::Id, id);
+                    row.str(Column::EventType, "log");
+                    row.str(Column::EventName, "n");
+                    row.int(Column::Timestamp, hour * HOUR_US);
+                });
+            }
+            let rows = run([Arc::new(builder.finish().unwrap())]);
+            let parts = rows.partitions(Partitioning::Hour, Partitioning::Day);
+            Vec::from_iter(parts.unwrap().values().map(|part| part.needs_id_filter))
+        };
+        let numbered = watershed_schema::GeneratedId::numbered(&[1; 16], 0);
+        let mut ids = [numbered.as_str(); 5];
+        assert_eq!(needs(&ids), [false]);
+        ids[2] = "chosen";
+        assert_eq!(needs(&ids), [true]);
+    }
+
     #[test]
     fn rows_of_the_run_alone_in_the_tables_order() {
         let blocks = vec![
@@ -299,7 +435,9 @@ mod tests {
             to_seq: Seq(12),
             blocks,
         };
-        let parts = rows.partitions(Partitioning::Hour).expect("whole");
+        let parts = rows
+            .partitions(Partitioning::Hour, Partitioning::Hour)
+            .expect("whole");
         let seqs = |part: &Part| {
             part.places
                 .iter()
@@ -308,7 +446,7 @@ mod tests {
         };
         let found: Vec<_> = parts
             .iter()
-            .map(|((hour, kind), part)| (*hour, kind.as_str(), seqs(part)))
+            .map(|(of, part)| (of.period.value, of.event_type.as_str(), seqs(part)))
             .collect();
         assert_eq!(
             found,

@@ -107,16 +107,9 @@ impl Work {
         let took = since.elapsed();
         metrics::histogram!("watershed_upkeep_seconds", "job" => job.as_str()).record(took);
         let (next, step) = match done {
-            Ok(Some(step)) => {
+            Ok(Some((next, step))) => {
                 log(job, &step, took);
-                (
-                    if job.writes_files() {
-                        Next::Now
-                    } else {
-                        Next::Later
-                    },
-                    step,
-                )
+                (next, step)
             }
             Ok(None) => (Next::Later, UpkeepStep::default()),
             Err(error) => {
@@ -144,17 +137,22 @@ impl Work {
         next
     }
 
-    async fn one(&self, job: &Job) -> Result<Option<UpkeepStep>, Failed> {
-        match job {
-            Job::Compaction => self.compact().await,
-            Job::Expiry => self.expire().await,
-            Job::Orphans { dry_run } => self.remove_orphans(*dry_run).await,
-            Job::Retention => self.delete(&self.maintenance.too_old(now_us())).await,
-            Job::Deletion(delete_filter) => self.delete(delete_filter).await,
-        }
+    async fn one(&self, job: &Job) -> Result<Option<(Next, UpkeepStep)>, Failed> {
+        let (next, step) = match job {
+            Job::Compaction => return self.compact().await,
+            Job::Expiry => (Next::Later, self.expire().await?),
+            Job::Orphans { dry_run } => (Next::Later, self.remove_orphans(*dry_run).await?),
+            Job::Retention => (
+                Next::Now,
+                self.delete(&self.maintenance.too_old(now_us())).await?,
+            ),
+            Job::Deletion(delete_filter) => (Next::Now, self.delete(delete_filter).await?),
+        };
+        Ok(step.map(|step| (next, step)))
     }
 
-    async fn compact(&self) -> Result<Option<UpkeepStep>, Failed> {
+    /// Files that are committed after a round wait for the next interval, or the job would never end.
+    async fn compact(&self) -> Result<Option<(Next, UpkeepStep)>, Failed> {
         let Some(done) = self
             .lake
             .compact(&self.maintenance.compaction, self.epoch)
@@ -169,13 +167,19 @@ impl Work {
             .increment(count(done.files_after));
         metrics::counter!("watershed_compaction_bytes_replaced_total").increment(done.bytes_before);
         metrics::counter!("watershed_compaction_bytes_written_total").increment(done.bytes_after);
-        Ok(Some(UpkeepStep {
+        let step = UpkeepStep {
             files_removed: count(done.files_before),
             files_added: count(done.files_after),
             bytes_removed: done.bytes_before,
             bytes_added: done.bytes_after,
             ..UpkeepStep::default()
-        }))
+        };
+        let next = if done.has_more {
+            Next::Now
+        } else {
+            Next::Later
+        };
+        Ok(Some((next, step)))
     }
 
     async fn expire(&self) -> Result<Option<UpkeepStep>, Failed> {

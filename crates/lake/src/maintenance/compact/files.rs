@@ -10,15 +10,28 @@ use parking_lot::Mutex;
 use uuid::Uuid;
 
 use crate::LakeError;
+use crate::format::encoding::Grade;
 use crate::format::paths::Folders;
 use crate::storage::Files;
+
+/// The prefix of a settled file's name, which is the only record of its grade.
+pub(crate) const SETTLED: &str = "settled";
+
+/// The grade of a data file.
+pub(crate) fn grade_of(path: &str) -> Grade {
+    let name = path.rsplit('/').next().unwrap_or(path);
+    match name.split_once('-') {
+        Some((SETTLED, _)) => Grade::Settled,
+        _ => Grade::Fresh,
+    }
+}
 
 /// The files that a round has written. Their names contain its UUID.
 #[derive(Clone, Debug)]
 pub(crate) struct Written {
     folders: Folders,
     io: FileIO,
-    /// The prefix of data file names.
+    /// The prefix of the names of fresh data files.
     kind: &'static str,
     files: Files,
     round: Uuid,
@@ -47,8 +60,8 @@ impl Written {
     }
 
     /// Names of data files; the archiver's begin with a number.
-    pub(crate) fn names(&self) -> Names {
-        Names(self.clone())
+    pub(crate) fn names(&self, grade: Grade) -> Names {
+        Names(self.clone(), grade)
     }
 
     /// A new file of metadata.
@@ -89,15 +102,14 @@ impl LocationGenerator for Written {
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct Names(Written);
+pub(crate) struct Names(Written, Grade);
 
 impl FileNameGenerator for Names {
     fn generate_file_name(&self) -> String {
-        format!(
-            "{}-{}-{}.parquet",
-            self.0.kind,
-            self.0.round,
-            self.0.paths().len()
-        )
+        let kind = match self.1 {
+            Grade::Fresh => self.0.kind,
+            Grade::Settled => SETTLED,
+        };
+        format!("{kind}-{}-{}.parquet", self.0.round, self.0.paths().len())
     }
 }

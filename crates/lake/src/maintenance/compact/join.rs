@@ -5,13 +5,15 @@
 
 use std::collections::BTreeSet;
 
-use iceberg::spec::DataFile;
+use iceberg::spec::{DataFile, PartitionSpec};
 use iceberg::table::Table;
 
 use super::files::Written;
-use super::live::LiveFile;
 use super::pick::{self, Group};
-use super::{CompactionLimits, merged};
+use super::{CompactionLimits, merged, place};
+use crate::Partitioning;
+use crate::format::encoding::Grade;
+use crate::manifest_entry::Entry;
 use crate::storage::Files;
 
 /// Longer files are left to compaction: a file set that was closed because it was full is longer.
@@ -33,16 +35,15 @@ pub(crate) struct Joined {
     pub(crate) replaced: BTreeSet<String>,
 }
 
-/// Joins files of one spec, the table's default.
-pub(crate) async fn joined(table: &Table, mut files: Vec<DataFile>, stored: &Files) -> Joined {
-    let spec = table.metadata().default_partition_spec();
-    let small = files
-        .iter()
-        .filter(|file| file.file_size_in_bytes() < SMALL_BYTES);
-    let groups = pick::groups(
-        small.map(|file| LiveFile::of(file, spec, table)).collect(),
-        &LIMITS,
-    );
+/// Joins files that are listed under one spec, the table's default. Files of different periods stay
+/// apart, however long that spec's span is.
+pub(crate) async fn joined(
+    table: &Table,
+    mut files: Vec<DataFile>,
+    finest: Partitioning,
+    stored: &Files,
+) -> Joined {
+    let groups = groups(table.metadata().default_partition_spec(), &files, finest);
     let written = Written::new(table, "joined", stored);
     let added = match merged(table, &groups, &LIMITS, &written).await {
         Ok((_, added)) => added.into_iter().map(|(_, file)| file),
@@ -59,6 +60,23 @@ pub(crate) async fn joined(table: &Table, mut files: Vec<DataFile>, stored: &Fil
     files.retain(|file| !replaced.contains(file.file_path()));
     files.extend(added);
     Joined { files, replaced }
+}
+
+fn groups(spec: &PartitionSpec, files: &[DataFile], finest: Partitioning) -> Vec<Group> {
+    let small = files
+        .iter()
+        .filter(|file| file.file_size_in_bytes() < SMALL_BYTES)
+        .filter_map(|file| place::classified(&Entry::of(file, spec), spec, finest));
+    // At the beginning of time no period is closed, so no file moves or must be settled.
+    let partitions = place::placed(small.collect(), finest, LIMITS.target_bytes, i64::MIN);
+    let listed = |mut group: Group| {
+        let period = &mut group.partition.period;
+        *period = period.within(Partitioning::of_spec(spec)?)?;
+        group.grade = Grade::Fresh;
+        Some(group)
+    };
+    let groups = pick::round(partitions, &LIMITS);
+    groups.into_iter().filter_map(listed).collect()
 }
 
 fn paths(groups: &[Group]) -> BTreeSet<String> {

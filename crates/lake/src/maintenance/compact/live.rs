@@ -1,12 +1,19 @@
-//! Which files a snapshot holds, read manifest by manifest: only what a choice needs is kept of them.
+//! The files that a snapshot holds, from the cached manifests.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
-use iceberg::spec::{DataFile, DataFileFormat, ManifestFile, PartitionSpec, Struct};
+use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
+use iceberg::spec::ManifestFile;
 use iceberg::table::Table;
 
-use crate::LakeError;
-use crate::table::fit;
+use crate::manifest_entry::Entry;
+use crate::storage::Files;
+use crate::table::{fit, watermark_of};
+use crate::{LakeError, Pinned};
+
+/// Manifests that are read at a time; a decoded one takes up to 10 MB.
+pub(crate) const CONCURRENT_READS: usize = 8;
 
 /// A data file of the snapshot.
 #[derive(Clone, Debug)]
@@ -14,76 +21,60 @@ pub(crate) struct LiveFile {
     pub(crate) path: String,
     pub(crate) bytes: u64,
     pub(crate) rows: u64,
-    pub(crate) partition: Struct,
-    /// The partition in words, to sort by.
-    pub(crate) folder: String,
 }
 
 impl LiveFile {
-    /// A file of this spec.
-    pub(crate) fn of(file: &DataFile, spec: &PartitionSpec, table: &Table) -> Self {
+    pub(crate) fn of(entry: &Entry) -> Self {
         Self {
-            path: file.file_path().to_owned(),
-            bytes: file.file_size_in_bytes(),
-            rows: file.record_count(),
-            partition: file.partition().clone(),
-            folder: spec
-                .partition_to_path(file.partition(), table.metadata().current_schema().clone()),
+            path: entry.file.path.clone(),
+            bytes: entry.file.size,
+            rows: entry.file.rows,
         }
     }
 }
 
-/// Manifests of the current snapshot that list files which are in it.
-pub(crate) async fn manifests(table: &Table) -> Result<Vec<ManifestFile>, LakeError> {
-    let Some(snapshot) = table.metadata().current_snapshot() else {
-        return Ok(Vec::new());
+/// A manifest and its live entries.
+pub(crate) type Listed = (ManifestFile, Arc<[Entry]>);
+
+/// The manifests of the current snapshot that have live entries.
+pub(crate) async fn manifests(table: &Table, files: &Files) -> Result<Vec<Listed>, LakeError> {
+    let pinned = Pinned {
+        snapshot_id: table.metadata().current_snapshot_id(),
+        watermark: watermark_of(table)?,
+        table: table.clone(),
+        files: files.clone(),
     };
-    let list = table.manifest_list_reader(snapshot).load().await?;
-    // Manifests with only deleted entries describe an older snapshot.
-    let is_live =
-        |manifest: &ManifestFile| manifest.has_added_files() || manifest.has_existing_files();
-    Ok(list.consume_entries().into_iter().filter(is_live).collect())
+    let manifests = pinned.manifests().await?;
+    let reads = Vec::from_iter(manifests.iter().map(|one| pinned.entries(one).boxed()));
+    let entries: Vec<_> = stream::iter(reads)
+        .buffered(CONCURRENT_READS)
+        .try_collect()
+        .await?;
+    Ok(manifests.iter().cloned().zip(entries).collect())
 }
 
-/// Data files below `bytes_below`, of the spec that is written today.
-pub(crate) async fn small_files(
-    table: &Table,
-    bytes_below: u64,
-) -> Result<Vec<LiveFile>, LakeError> {
+/// The same, if the table's files can be rewritten.
+pub(crate) async fn rewritable(table: &Table, files: &Files) -> Result<Vec<Listed>, LakeError> {
     fit::check_format(table.metadata())?;
-    let spec = table.metadata().default_partition_spec();
-    let mut small = Vec::new();
-    for manifest in manifests(table).await? {
-        fit::check_deletes(&manifest)?;
-        if manifest.partition_spec_id != spec.spec_id() {
-            continue;
-        }
-        for entry in table.manifest_reader().read(&manifest).await?.entries() {
-            let file = entry.data_file();
-            let is_small = file.file_size_in_bytes() < bytes_below
-                && file.file_format() == DataFileFormat::Parquet;
-            if entry.is_alive() && is_small {
-                small.push(LiveFile::of(file, spec, table));
-            }
-        }
+    let manifests = manifests(table, files).await?;
+    for (manifest, _) in &manifests {
+        fit::check_deletes(manifest)?;
     }
-    Ok(small)
+    Ok(manifests)
 }
 
 /// Whether the current snapshot holds one of these files, data or manifest.
-pub(crate) async fn holds_any(table: &Table, paths: &BTreeSet<String>) -> Result<bool, LakeError> {
-    for manifest in manifests(table).await? {
-        if paths.contains(&manifest.manifest_path) {
-            return Ok(true);
-        }
-        let manifest = table.manifest_reader().read(&manifest).await?;
-        if manifest
-            .entries()
-            .iter()
-            .any(|entry| entry.is_alive() && paths.contains(entry.file_path()))
-        {
-            return Ok(true);
-        }
-    }
-    Ok(false)
+pub(crate) async fn holds_any(
+    table: &Table,
+    files: &Files,
+    paths: &BTreeSet<String>,
+) -> Result<bool, LakeError> {
+    let holds = |(manifest, entries): &Listed| {
+        paths.contains(&manifest.manifest_path) || lists_any(entries, paths)
+    };
+    Ok(manifests(table, files).await?.iter().any(holds))
+}
+
+pub(crate) fn lists_any(entries: &[Entry], paths: &BTreeSet<String>) -> bool {
+    entries.iter().any(|entry| paths.contains(&entry.file.path))
 }

@@ -1,26 +1,34 @@
-//! Which small files are worth a merge. Pure.
+//! The files that a round merges or settles. Pure.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
-
-use iceberg::spec::Struct;
 
 use super::CompactionLimits;
+use super::files::grade_of;
 use super::live::LiveFile;
 use super::order::INPUTS_MAX;
+use super::place::Placed;
+use crate::format::encoding::Grade;
+use crate::partitioning::Partition;
 
 /// A file that is longer than all others of its group together, by this factor, is left alone: else every new small file
 /// would make it be written again. With it a file grows by half at least each time, so a byte is written about ten times.
 const LONGEST_TO_REST_MAX: u64 = 2;
+/// A file below this fraction of the target length always joins: writing it again costs less than reading it apart.
+const TINY_SHARE: u64 = 512;
+/// A file with fewer rows gains too little from being settled alone.
+const SETTLED_ROWS_MIN: u64 = 8_192;
+/// Groups of a round. Each takes several round trips to the store, and commits wait for the round.
+const GROUPS_MAX: usize = 64;
 
 /// Each input of a merge holds a page of the column that is worked on, about so long, or all of the file where that is shorter.
 const PAGE_BYTES: u64 = 1 << 20;
 
-/// Files of one partition that become one.
+/// Files that become one.
 #[derive(Debug)]
 pub(super) struct Group {
-    pub(super) partition: Struct,
+    pub(super) partition: Partition,
     pub(super) files: Vec<LiveFile>,
+    pub(super) grade: Grade,
 }
 
 impl Group {
@@ -33,74 +41,104 @@ impl Group {
     }
 }
 
-/// A group of each partition, as far as the limits go; partitions with most small files first.
-pub(super) fn groups(small: Vec<LiveFile>, limits: &CompactionLimits) -> Vec<Group> {
-    let mut partitions: BTreeMap<String, Vec<LiveFile>> = BTreeMap::new();
-    for file in small {
-        partitions
-            .entry(file.folder.clone())
-            .or_default()
-            .push(file);
-    }
-    let mut partitions: Vec<_> = partitions.into_values().collect();
-    partitions.sort_by_key(|files| Reverse(files.len()));
-    let (mut files_left, mut bytes_left, mut groups) = (
-        limits.files_max.min(INPUTS_MAX),
-        limits.bytes_max,
-        Vec::new(),
-    );
-    for files in partitions {
-        let most = Most {
-            files: files_left,
-            bytes: bytes_left.min(limits.target_bytes),
-            pages_bytes: limits.decoded_bytes_max as u64 / 2,
+/// Picks a merge in each partition, those with most small files first, and then single files to
+/// settle, newest first, as far as the limits go. `partitions` are ordered by time.
+pub(super) fn round(partitions: Vec<Placed>, limits: &CompactionLimits) -> Vec<Group> {
+    let (mut merges, mut single) = (Vec::new(), Vec::new());
+    for placed in partitions.into_iter().rev() {
+        let (small, mut alone): (Vec<_>, Vec<_>) =
+            (placed.files.into_iter()).partition(|file| file.bytes < limits.target_bytes / 2);
+        let group = |files, grade| Group {
+            partition: placed.partition.clone(),
+            files,
+            grade,
         };
-        let Some(group) = group(files, &most) else {
-            continue;
-        };
-        files_left -= group.files.len();
-        bytes_left -= group.bytes();
-        groups.push(group);
+        let mut files = fitting(small.clone(), limits);
+        leave_out_long(&mut files, placed.is_closed, limits);
+        if files.len() > 1 {
+            let mut merge = group(files, Grade::Fresh);
+            if placed.is_closed || merge.bytes() >= limits.target_bytes / 2 {
+                merge.grade = Grade::Settled;
+            }
+            merges.push((small.len(), merge));
+        } else {
+            alone.extend(small);
+        }
+        // A much longer file would not be rewritten within the round's deadline.
+        alone.retain(|file| {
+            placed.is_closed
+                && file.rows >= SETTLED_ROWS_MIN
+                && file.bytes / 2 <= limits.target_bytes
+                && !is_settled(file)
+        });
+        single.extend(
+            alone
+                .into_iter()
+                .map(|file| group(vec![file], Grade::Settled)),
+        );
     }
-    groups
+    merges.sort_by_key(|(small, _)| Reverse(*small));
+    let wanted = merges.into_iter().map(|(_, merge)| merge).chain(single);
+    within(wanted, limits)
 }
 
-/// The limits of a group.
-struct Most {
-    files: usize,
-    bytes: u64,
-    /// Half of what may be decoded: more inputs than that would have to decode pages several times, and beside it the rest of
-    /// a merge grows with them, too.
-    pages_bytes: u64,
+/// The groups that fit into a round, each whole. Settling is dearer and has a budget of its own.
+fn within(wanted: impl Iterator<Item = Group>, limits: &CompactionLimits) -> Vec<Group> {
+    let (mut round, mut files, mut bytes, mut settled_bytes) = (Vec::new(), 0, 0, 0);
+    for group in wanted {
+        let is_settled = group.grade == Grade::Settled;
+        let settled = if is_settled { group.bytes() } else { 0 };
+        let fits = round.len() < GROUPS_MAX
+            && files + group.files.len() <= limits.files_max
+            && bytes + group.bytes() <= limits.bytes_max
+            && (!is_settled || settled_bytes + settled <= limits.target_bytes);
+        if fits || round.is_empty() {
+            files += group.files.len();
+            bytes += group.bytes();
+            settled_bytes += settled;
+            round.push(group);
+        }
+    }
+    round
 }
 
-/// The shortest files that fit; two at least.
-fn group(mut files: Vec<LiveFile>, most: &Most) -> Option<Group> {
+/// The shortest files that one merge can take, shortest first.
+fn fitting(mut files: Vec<LiveFile>, limits: &CompactionLimits) -> Vec<LiveFile> {
     files.sort_by(|a, b| (a.bytes, &a.path).cmp(&(b.bytes, &b.path)));
-    files.truncate(most.files);
+    files.truncate(limits.files_max.min(INPUTS_MAX));
+    // With more pages than this, some would be decoded several times.
+    let pages_bytes_max = limits.decoded_bytes_max as u64 / 2;
     let (mut bytes, mut pages_bytes) = (0, 0);
     files.retain(|file| {
         bytes += file.bytes;
         pages_bytes += file.bytes.min(PAGE_BYTES);
-        bytes <= most.bytes && pages_bytes <= most.pages_bytes
+        bytes <= limits.bytes_max.min(limits.target_bytes) && pages_bytes <= pages_bytes_max
     });
+    files
+}
+
+fn leave_out_long(files: &mut Vec<LiveFile>, is_closed: bool, limits: &CompactionLimits) {
     let mut rest: u64 = files.iter().map(|file| file.bytes).sum();
     while let Some(longest) = files.last() {
         rest -= longest.bytes;
-        if longest.bytes <= rest * LONGEST_TO_REST_MAX {
+        if longest.bytes <= rest * LONGEST_TO_REST_MAX
+            || longest.bytes < limits.target_bytes / TINY_SHARE
+            || is_closed && !is_settled(longest)
+        {
             break;
         }
         files.pop();
     }
-    let partition = files.first()?.partition.clone();
-    (files.len() > 1).then_some(Group { partition, files })
+}
+
+fn is_settled(file: &LiveFile) -> bool {
+    grade_of(&file.path) == Grade::Settled
 }
 
 #[cfg(test)]
 mod tests {
-    use iceberg::spec::Literal;
-
     use super::*;
+    use crate::partitioning::{Partitioning, Period};
 
     const LIMITS: CompactionLimits = CompactionLimits {
         target_bytes: 100,
@@ -110,133 +148,124 @@ mod tests {
         threads: 1,
     };
 
-    fn file(folder: &str, bytes: u64) -> LiveFile {
-        let partition = Struct::from_iter([Some(Literal::string(folder))]);
-        LiveFile {
-            path: format!("{folder}/{bytes}"),
-            bytes,
-            rows: bytes,
-            partition,
-            folder: folder.to_owned(),
+    /// An open partition whose files have these lengths.
+    fn open(lengths: &[u64]) -> Placed {
+        let file = |bytes: &u64| LiveFile {
+            path: "settled-/1-2-3-4.parquet".to_owned(),
+            bytes: *bytes,
+            rows: SETTLED_ROWS_MIN,
+        };
+        let (by, event_type) = (Partitioning::Hour, String::new());
+        let period = Period { by, value: 0 };
+        Placed {
+            partition: Partition { period, event_type },
+            is_closed: false,
+            files: lengths.iter().map(file).collect(),
         }
     }
 
-    fn picked(files: &[(&str, u64)], limits: &CompactionLimits) -> Vec<(String, Vec<u64>)> {
-        let groups = groups(
-            files
-                .iter()
-                .map(|(folder, bytes)| file(folder, *bytes))
-                .collect(),
-            limits,
-        );
-        let summary = |group: Group| {
-            (
-                group.files[0].folder.clone(),
-                group.files.iter().map(|file| file.bytes).collect(),
-            )
+    fn closed(lengths: &[u64]) -> Placed {
+        Placed {
+            is_closed: true,
+            ..open(lengths)
+        }
+    }
+
+    fn with_settled_first(mut placed: Placed) -> Placed {
+        placed.files[0].path = "data/settled-0.parquet".to_owned();
+        placed
+    }
+
+    fn picked<const N: usize>(partitions: [Placed; N], limits: &CompactionLimits) -> Vec<String> {
+        let text = |group: &Group| {
+            let lengths = Vec::from_iter(group.files.iter().map(|file| file.bytes));
+            format!("{:?} {lengths:?}", group.grade)
         };
-        groups.into_iter().map(summary).collect()
+        let round = round(partitions.into(), limits);
+        round.iter().map(text).collect()
     }
 
     #[test]
     fn files_of_one_partition_alone_and_two_at_least() {
-        let found = picked(
-            &[("a", 5), ("b", 7), ("b", 6), ("c", 3), ("b", 8), ("c", 3)],
-            &LIMITS,
-        );
-        assert_eq!(
-            found,
-            [
-                ("b".to_owned(), vec![6, 7, 8]),
-                ("c".to_owned(), vec![3, 3])
-            ]
-        );
+        let found = picked([open(&[5]), open(&[7, 6, 8]), open(&[3, 3])], &LIMITS);
+        assert_eq!(found, ["Fresh [6, 7, 8]", "Fresh [3, 3]"]);
     }
 
     #[test]
-    fn a_group_fits_into_one_file() {
-        assert_eq!(
-            picked(&[("a", 40), ("a", 30), ("a", 31), ("a", 45)], &LIMITS),
-            [("a".to_owned(), vec![30, 31])]
-        );
+    fn a_group_fits_into_one_file_and_is_settled_if_it_fills_half() {
+        let found = picked([open(&[40, 30, 31, 45])], &LIMITS);
+        assert_eq!(found, ["Settled [30, 31]"]);
     }
 
     #[test]
     fn a_long_file_waits_until_there_is_enough_to_join_it() {
+        assert_eq!(picked([open(&[40, 5, 6])], &LIMITS), ["Fresh [5, 6]"]);
+        assert_eq!(picked([open(&[40, 5])], &LIMITS), [""; 0]);
+        let found = picked([open(&[30, 9, 6])], &LIMITS);
+        assert_eq!(found, ["Fresh [6, 9, 30]"]);
+    }
+
+    #[test]
+    fn tiny_file_and_unsettled_file_of_a_closed_period_always_join() {
+        let limits = CompactionLimits {
+            target_bytes: 41 * TINY_SHARE,
+            ..LIMITS
+        };
+        let found = picked([open(&[40, 1]), open(&[41, 1])], &limits);
+        assert_eq!(found, ["Fresh [1, 40]"]);
+        assert_eq!(picked([closed(&[40, 5])], &LIMITS), ["Settled [5, 40]"]);
+        let late = with_settled_first(closed(&[40, 5]));
+        assert_eq!(picked([late], &LIMITS), ["Settled [5]"]);
+    }
+
+    #[test]
+    fn single_files_settle_once_after_merges_and_newest_first() {
+        let partitions = [closed(&[60]), open(&[2, 2]), closed(&[61]), closed(&[30])];
         assert_eq!(
-            picked(&[("a", 40), ("a", 5), ("a", 6)], &LIMITS),
-            [("a".to_owned(), vec![5, 6])]
+            picked(partitions, &LIMITS),
+            ["Fresh [2, 2]", "Settled [30]", "Settled [61]"]
         );
-        assert_eq!(picked(&[("a", 40), ("a", 5)], &LIMITS), []);
-        assert_eq!(
-            picked(&[("a", 40), ("a", 12), ("a", 9)], &LIMITS),
-            [("a".to_owned(), vec![9, 12, 40])]
-        );
+        assert_eq!(picked([closed(&[200])], &LIMITS), ["Settled [200]"]);
+        let mut short = closed(&[9]);
+        short.files[0].rows -= 1;
+        let settled = with_settled_first(closed(&[60]));
+        let left = [short, settled, open(&[60]), closed(&[202])];
+        assert_eq!(picked(left, &LIMITS), [""; 0]);
     }
 
     #[test]
     fn a_merge_has_no_more_inputs_than_their_pages_fit() {
-        let mib = 1 << 20;
-        let files: Vec<_> = (0..40)
-            .map(|_| ("a", 3 * mib))
-            .chain((0..40).map(|_| ("b", mib / 2)))
-            .collect();
-        let limits = CompactionLimits {
-            target_bytes: 1 << 40,
-            files_max: 100,
-            bytes_max: 1 << 40,
-            ..LIMITS
-        };
         let lengths = |decoded_bytes_max| {
-            let groups = picked(
-                &files,
-                &CompactionLimits {
-                    decoded_bytes_max,
-                    ..limits
-                },
-            );
-            groups
-                .iter()
-                .map(|(folder, files)| (folder.clone(), files.len()))
-                .collect::<Vec<_>>()
+            let limits = CompactionLimits {
+                target_bytes: 1 << 40,
+                files_max: 100,
+                bytes_max: 1 << 40,
+                decoded_bytes_max,
+                threads: 1,
+            };
+            let round = round(vec![open(&[1 << 19; 40]), open(&[3 << 20; 40])], &limits);
+            Vec::from_iter(round.iter().map(|group| group.files.len()))
         };
-        assert_eq!(
-            lengths(64 << 20),
-            [("a".to_owned(), 32), ("b".to_owned(), 40)]
-        );
-        assert_eq!(
-            lengths(20 << 20),
-            [("a".to_owned(), 10), ("b".to_owned(), 20)]
-        );
+        assert_eq!(lengths(64 << 20), [32, 40]);
+        assert_eq!(lengths(20 << 20), [10, 20]);
     }
 
     #[test]
     fn a_round_has_limits() {
-        let many: Vec<_> = (1..=6)
-            .map(|_| ("a", 10))
-            .chain((1..=5).map(|_| ("b", 10)))
-            .collect();
-        let lengths = |limits: &CompactionLimits| {
-            picked(&many, limits)
-                .iter()
-                .map(|(_, files)| files.len())
-                .collect::<Vec<_>>()
+        let lengths = |files_max, bytes_max| {
+            let limits = CompactionLimits {
+                files_max,
+                bytes_max,
+                ..LIMITS
+            };
+            let round = round(vec![open(&[5; 6]), open(&[5; 5])], &limits);
+            let lengths = round.iter().map(|group| group.files.len());
+            lengths.collect::<Vec<_>>()
         };
-        assert_eq!(lengths(&LIMITS), [6, 2]);
-        assert_eq!(
-            lengths(&CompactionLimits {
-                files_max: 100,
-                bytes_max: 90,
-                ..LIMITS
-            }),
-            [6, 3]
-        );
-        assert_eq!(
-            lengths(&CompactionLimits {
-                files_max: 1,
-                ..LIMITS
-            }),
-            [0; 0]
-        );
+        assert_eq!(lengths(11, 55), [6, 5]);
+        assert_eq!(lengths(10, 55), [6]);
+        assert_eq!(lengths(11, 54), [6]);
+        assert_eq!(lengths(4, 55), [4]);
+        assert_eq!(lengths(1, 55), [0; 0]);
     }
 }

@@ -76,7 +76,7 @@ async fn state(table: &Table, next: &Next, written: &Written) -> Result<State, L
     }
     // It may have been applied and have expired since: then its files are in the snapshots that followed.
     let files: BTreeSet<String> = written.paths().into_iter().collect();
-    Ok(if live::holds_any(table, &files).await? {
+    Ok(if live::holds_any(table, written.files(), &files).await? {
         State::Applied
     } else {
         State::Overtaken

@@ -5,9 +5,11 @@
 
 use std::collections::{BTreeSet, HashMap};
 
+use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use iceberg::spec::{
-    DataFile, MAIN_BRANCH, ManifestContentType, ManifestEntryRef, ManifestFile, ManifestListWriter,
-    Operation, PartitionSpecRef, Snapshot, SnapshotReference, SnapshotRetention, Summary,
+    DataFile, MAIN_BRANCH, Manifest, ManifestContentType, ManifestEntryRef, ManifestFile,
+    ManifestListWriter, Operation, PartitionSpecRef, Snapshot, SnapshotReference,
+    SnapshotRetention, Summary,
 };
 use iceberg::table::Table;
 use iceberg::{TableRequirement, TableUpdate};
@@ -136,7 +138,9 @@ impl<'a> Replacement<'a> {
                 .properties
                 .insert(erasure::key(tenant), number.to_string());
         }
-        let manifests = self.manifests(id, &mut changes).await?;
+        let manifests = self
+            .manifests(id, operation != Operation::Replace, &mut changes)
+            .await?;
         if let Some(missing) = self.replaced.first() {
             return Err(LakeError::NotCompactable(format!(
                 "the snapshot that was read does not list {missing}"
@@ -149,14 +153,26 @@ impl<'a> Replacement<'a> {
     async fn manifests(
         &mut self,
         id: i64,
+        removes_rows: bool,
         changes: &mut Changes<'a>,
     ) -> Result<Vec<ManifestFile>, LakeError> {
-        let (mut kept, mut rewritten) = (Vec::new(), Manifests::new(self.table, self.written, id));
-        for manifest in live::manifests(self.table).await? {
-            let entries = self.table.manifest_reader().read(&manifest).await?;
+        let (table, mut kept, mut reads) = (self.table, Vec::new(), Vec::new());
+        for (manifest, entries) in live::manifests(table, self.written.files()).await? {
+            // The cache has no entries of removed files, whose bounds a deletion must clear.
+            let may_be_stale = removes_rows
+                && manifest.content == ManifestContentType::Data
+                && manifest.has_deleted_files();
+            if may_be_stale || live::lists_any(&entries, &self.replaced) {
+                reads.push(read(table, manifest).boxed());
+            } else {
+                kept.push(manifest);
+            }
+        }
+        let mut reads = stream::iter(reads).buffered(live::CONCURRENT_READS);
+        let mut rewritten = Manifests::new(table, self.written, id);
+        while let Some((manifest, entries)) = reads.try_next().await? {
             let alive = entries.entries().iter().filter(|entry| entry.is_alive());
-            let is_stale = manifest.content == ManifestContentType::Data
-                && (entries.entries().iter()).any(|entry| erasure::has_stale_bounds(entry));
+            let is_stale = (entries.entries().iter()).any(|entry| erasure::has_stale_bounds(entry));
             let is_replaced = |entry: &ManifestEntryRef| self.replaced.contains(entry.file_path());
             if !is_stale && !alive.clone().any(is_replaced) {
                 kept.push(manifest);
@@ -180,6 +196,11 @@ impl<'a> Replacement<'a> {
         manifests.append(&mut kept);
         Ok(manifests)
     }
+}
+
+async fn read(table: &Table, file: ManifestFile) -> Result<(ManifestFile, Manifest), LakeError> {
+    let manifest = table.manifest_reader().read(&file).await?;
+    Ok((file, manifest))
 }
 
 pub(crate) fn new_snapshot_id(table: &Table) -> i64 {

@@ -19,7 +19,8 @@ pub enum DeleteFilter {
         /// `actor_id` or `anonymous_id`.
         actor: Option<String>,
     },
-    /// Rows that are older than their tenant keeps them. A file counts as old when its newest row is.
+    /// Rows that are older than their tenant keeps them. A file that also has newer rows loses only
+    /// whole UTC days, so that it is rewritten at most once a day.
     Older {
         /// Rows before this time, in microseconds since the epoch, are deleted; `None` keeps all.
         than_us: Option<i64>,
@@ -40,7 +41,27 @@ pub(super) enum Verdict {
 /// The columns that identify an actor.
 const ACTORS: [Column; 2] = [Column::ActorId, Column::AnonymousId];
 
+const DAY_US: i64 = 86_400_000_000;
+
 impl DeleteFilter {
+    /// The filter that applies to a file: an end that some of its rows follow is rounded down to a day.
+    pub(super) fn for_file(&self, file: &FileStatistics) -> Self {
+        let newest_us = file.range(Column::Timestamp).map(|(_, newest)| newest);
+        let mut filter = self.clone();
+        if let Self::Older {
+            than_us,
+            of_tenants,
+        } = &mut filter
+        {
+            for end in of_tenants.values_mut().chain([than_us]).flatten() {
+                if newest_us.is_none_or(|newest| *end <= newest) {
+                    *end = end.saturating_sub(end.rem_euclid(DAY_US));
+                }
+            }
+        }
+        filter
+    }
+
     pub(super) fn verdict(&self, file: &FileStatistics) -> Verdict {
         match self {
             Self::Tenant { ns, actor } => of_tenant(file, ns, actor.as_deref()),
@@ -148,26 +169,25 @@ fn older(
     than_us: Option<i64>,
     of_tenants: &BTreeMap<String, Option<i64>>,
 ) -> Verdict {
-    let Some((_, newest_us)) = file.range(Column::Timestamp) else {
+    let Some((oldest_us, newest_us)) = file.range(Column::Timestamp) else {
         return Verdict::Some;
     };
-    let goes = |end: Option<i64>| end.is_some_and(|end| newest_us < end);
+    let verdict = |end: Option<i64>| match end {
+        Some(end) if newest_us < end => Verdict::All,
+        Some(end) if oldest_us < end => Verdict::Some,
+        _ => Verdict::None,
+    };
     if let Some(ns) = file.only_value(Column::Ns) {
-        return if goes(of_tenants.get(ns).copied().unwrap_or(than_us)) {
-            Verdict::All
-        } else {
-            Verdict::None
-        };
+        return verdict(of_tenants.get(ns).copied().unwrap_or(than_us));
     }
-    let named = of_tenants
+    let mut named = of_tenants
         .iter()
-        .filter(|(name, _)| file.may_contain(Column::Ns, name))
-        .map(|(_, end)| goes(*end));
-    let verdicts: Vec<bool> = named.chain([goes(than_us)]).collect();
-    match (verdicts.contains(&true), verdicts.contains(&false)) {
-        (false, _) => Verdict::None,
-        (true, false) => Verdict::All,
-        (true, true) => Verdict::Some,
+        .filter(|(name, _)| file.may_contain(Column::Ns, name));
+    let of_others = verdict(than_us);
+    if named.all(|(_, end)| verdict(*end) == of_others) {
+        of_others
+    } else {
+        Verdict::Some
     }
 }
 
@@ -264,14 +284,29 @@ mod tests {
     }
 
     #[test]
+    fn file_with_newer_rows_loses_whole_days() {
+        let older = |than_us, short| DeleteFilter::Older {
+            than_us: Some(than_us),
+            of_tenants: BTreeMap::from([("short".to_owned(), Some(short))]),
+        };
+        let file = bounds(texts("a", "a", false), None, 3 * DAY_US);
+        let filter = older(2 * DAY_US + 7, 3 * DAY_US + 1).for_file(&file);
+        assert_eq!(filter, older(2 * DAY_US, 3 * DAY_US + 1));
+        assert_eq!(filter.verdict(&file), Verdict::Some);
+        let first_day = older(DAY_US - 1, 0).for_file(&file);
+        assert_eq!(first_day.verdict(&file), Verdict::None);
+    }
+
+    #[test]
     fn a_file_is_as_old_as_its_newest_row_and_its_tenants_want() {
         let of_tenants = BTreeMap::from([("long".to_owned(), Some(10)), ("ever".to_owned(), None)]);
         let verdict = |least, greatest, newest| {
-            DeleteFilter::Older {
+            let file = bounds(texts(least, greatest, false), None, newest);
+            let filter = DeleteFilter::Older {
                 than_us: Some(50),
                 of_tenants: of_tenants.clone(),
-            }
-            .verdict(&bounds(texts(least, greatest, false), None, newest))
+            };
+            filter.for_file(&file).verdict(&file)
         };
         assert_eq!(verdict("a", "a", 49), Verdict::All);
         assert_eq!(verdict("a", "a", 50), Verdict::None);

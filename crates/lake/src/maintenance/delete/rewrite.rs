@@ -17,7 +17,7 @@ use watershed_schema::arrow::schema_of;
 
 use super::{DeleteFilter, Hit};
 use crate::format::file_columns;
-use crate::maintenance::compact::files::Written;
+use crate::maintenance::compact::files::{Written, grade_of};
 use crate::maintenance::compact::order::Order;
 use crate::maintenance::compact::reader::as_type;
 use crate::maintenance::compact::rewrite::{Rewrite, Rewritten};
@@ -57,13 +57,17 @@ pub(super) async fn gone(
 pub(super) async fn without(
     table: &Table,
     hit: &Hit,
-    delete_filter: &DeleteFilter,
     limits: &CompactionLimits,
     written: &Written,
 ) -> Result<Option<Rewritten>, LakeError> {
-    let order = Order::without(&gone(table, &hit.file.path, hit.file.bytes, delete_filter).await?);
+    let order = Order::without(&gone(table, &hit.file.path, hit.file.bytes, &hit.filter).await?);
     let rewrite = Rewrite::open(table, std::slice::from_ref(&hit.file), limits, written).await?;
     rewrite
-        .write(&order, &hit.spec, hit.file.partition.clone())
+        .write(
+            &order,
+            &hit.spec,
+            hit.partition.clone(),
+            grade_of(&hit.file.path),
+        )
         .await
 }

@@ -11,6 +11,7 @@ use uuid::Uuid;
 use uuid::fmt::Hyphenated;
 use watershed_schema::{Seq, ShardId};
 
+use crate::maintenance::compact::files::SETTLED;
 use crate::storage::{Files, failed};
 use crate::table::{archived_below, watermark_of};
 use crate::{LakeError, Watermark};
@@ -46,7 +47,7 @@ impl Abandoned {
 /// Merged files and manifests have a UUID of version 7; those of other engines are random.
 fn is_of_commit(name: &str) -> bool {
     let id = match name.split_once('-') {
-        Some(("compacted" | "joined" | "manifest", rest)) => rest,
+        Some(("compacted" | SETTLED | "joined" | "manifest", rest)) => rest,
         _ if name.ends_with("-m0.avro") => name,
         _ => return false,
     };
