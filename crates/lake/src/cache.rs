@@ -1,13 +1,16 @@
-//! In-memory caches of immutable files, by path: metadata, manifests, footers, Bloom filters and
-//! the rows of ids.
+//! The caches of immutable files, by path: metadata, manifests, footers, Bloom filters, the rows of
+//! ids and the contents of data files.
 //!
-//! Paths contain an epoch or a UUID, so entries never become stale. Each kind has its own share, so
-//! that a large scan's footers do not evict the filters. Filters are here only if the
+//! Paths contain an epoch or a UUID, so entries never become stale. Each kind has its own share of the
+//! memory, so that a large scan's footers do not evict the filters. Filters are in memory only if the
 //! disk cache ([`crate::cache::filter_cache`]) did not take them.
 
+pub(crate) mod blocks;
 pub(crate) mod filter_cache;
+pub(crate) mod folder;
 pub(crate) mod lookups;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -16,8 +19,11 @@ use moka::future::Cache as Kept;
 use moka::policy::EvictionPolicy;
 use parquet::file::metadata::ParquetMetaData;
 use tokio::sync::Semaphore;
+use tokio::task::spawn_blocking;
 
+use crate::cache::blocks::Blocks;
 use crate::cache::filter_cache::{FilterCache, Key};
+use crate::cache::folder::Folder;
 use crate::cache::lookups::{FoundRows, RowLookup};
 use crate::format::bloom::{BLOCK_BYTES, OfColumn, OfFile};
 use crate::manifest_entry::Entry;
@@ -33,7 +39,7 @@ const ENTRY_BYTES: usize = 128;
 const LIST_ENTRY_BYTES: usize = 512;
 
 /// Bytes of filters that are on their way from files to the disk at once, in KiB.
-pub(crate) const LOADED_KIB_MAX: u32 = 16 << 10;
+pub(crate) const LOADED_KIB_MAX: u32 = 64 << 10;
 
 /// A cache for all tables that are reached through the same [`crate::storage::Files`]. Clones share it.
 #[derive(Clone, Debug)]
@@ -44,6 +50,7 @@ pub(crate) struct Cache {
     pub(crate) manifest_lists: Kept<String, Arc<[ManifestFile]>>,
     pub(crate) manifests: Kept<String, Arc<[Entry]>>,
     pub(crate) lookups: Kept<RowLookup, FoundRows>,
+    pub(crate) blocks: Blocks,
     pub(crate) disk: Option<Arc<FilterCache>>,
     /// Permits of a KiB each for filters that are read to be put onto the disk.
     pub(crate) loads: Arc<Semaphore>,
@@ -81,12 +88,13 @@ impl Cache {
                 weight(&lookup.path, lookups::bytes_of(lookup, rows))
             });
         Self {
-            metadata: metadata.max_capacity(5 * part).build(),
-            footers: footers.max_capacity(14 * part).build(),
-            filters: filters.max_capacity(6 * part).build(),
+            metadata: metadata.max_capacity(4 * part).build(),
+            footers: footers.max_capacity(13 * part).build(),
+            filters: filters.max_capacity(4 * part).build(),
             manifest_lists: manifest_lists.max_capacity(part).build(),
             manifests: manifests.max_capacity(5 * part).build(),
             lookups: lookups.max_capacity(part).build(),
+            blocks: Blocks::new(4 * part),
             disk: None,
             loads: Arc::new(Semaphore::new(LOADED_KIB_MAX as usize)),
         }
@@ -107,6 +115,33 @@ impl Cache {
         }
     }
 
+    /// Removes from the disk what belongs to a file that is deleted.
+    pub(crate) async fn forget(&self, path: &str) {
+        self.metadata.invalidate(path).await;
+        let name = folder::name(path);
+        self.each_folder(move |folder| folder.remove(name)).await;
+    }
+
+    /// Removes the contents and the filters on disk of all other data files.
+    pub(crate) async fn retain(&self, paths: &[String]) {
+        let kept: BTreeSet<u64> = paths.iter().map(|path| folder::name(path)).collect();
+        self.blocks.retain(&kept).await;
+        self.each_folder(move |folder| folder.retain(&kept)).await;
+    }
+
+    async fn each_folder(&self, change: impl Fn(&Folder) + Send + 'static) {
+        let (filters, blocks) = (self.disk.clone(), self.blocks.disk.clone());
+        let change_all = move || {
+            let filters = filters.as_deref().map(|filters| &filters.folder);
+            filters
+                .into_iter()
+                .chain(blocks.as_deref())
+                .for_each(change);
+        };
+        // It fails only when the process ends.
+        drop(spawn_blocking(change_all).await);
+    }
+
     /// Bytes that are held now, about.
     #[cfg(test)]
     async fn bytes(&self) -> u64 {
@@ -117,6 +152,18 @@ impl Cache {
         let metadata = self.metadata.weighted_size() + self.footers.weighted_size();
         metadata + self.filters.weighted_size() + self.manifests.weighted_size()
     }
+}
+
+/// Counts lookups in the cache of one kind.
+pub(crate) fn count(kind: &'static str, hits: usize, misses: usize) {
+    metrics::counter!("watershed_lake_cache_hits_total", "kind" => kind).increment(hits as u64);
+    metrics::counter!("watershed_lake_cache_misses_total", "kind" => kind).increment(misses as u64);
+}
+
+/// Counts one lookup.
+pub(crate) fn counted<T>(kind: &'static str, found: Option<T>) -> Option<T> {
+    count(kind, found.is_some().into(), found.is_none().into());
+    found
 }
 
 fn weight(path: &str, bytes: usize) -> u32 {
@@ -152,8 +199,8 @@ mod tests {
                 .await;
         }
         let held = cache.bytes().await;
-        // The shares of these two kinds add up to 22 000 bytes.
-        assert!((20_000..=22_000).contains(&held), "{held}");
+        // The shares of these two kinds add up to 16 000 bytes.
+        assert!((13_000..=16_000).contains(&held), "{held}");
         let none = Cache::new(0);
         none.metadata
             .insert("m".to_owned(), Bytes::from_static(b"x"))

@@ -59,6 +59,7 @@ fn pinned(table: Table, files: &Files) -> Result<Pinned, LakeError> {
         watermark: watermark_of(&table)?,
         table,
         files: files.clone(),
+        has_missed: Default::default(),
     })
 }
 

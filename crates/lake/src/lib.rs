@@ -21,6 +21,7 @@ mod words;
 mod write;
 
 pub use cache::CACHE_BYTES_DEFAULT;
+pub use cache::blocks::DATA_CACHE_BYTES_DEFAULT;
 pub use cache::filter_cache::FILTER_CACHE_BYTES_DEFAULT;
 pub use cache::lookups::{FoundRows, RowLookup};
 pub use catalog::{Updates, updates_by};
@@ -37,6 +38,7 @@ pub use maintenance::orphans::{Logged, OrphanRule, Orphans};
 pub use manifest_entry::FileToRead;
 pub use partitioning::{Partitioning, UnknownPartitioning};
 pub use read::contents::{FileInfo, PartitionInfo, partitions};
+pub use read::file_reader::FileReader;
 pub use read::time_travel::{Moment, SnapshotInfo};
 pub use read::view::{FileOfView, View};
 pub use read::{FileFilter, FileOfShard, ONLY_VALUE_KEY, Pinned, ShardRows, time_bounds};

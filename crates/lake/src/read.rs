@@ -2,6 +2,7 @@
 
 mod by_seq;
 pub(crate) mod contents;
+pub(crate) mod file_reader;
 mod filters;
 pub(crate) mod manifests;
 mod parquet;
@@ -13,6 +14,7 @@ use std::sync::Arc;
 
 use iceberg::spec::DataContentType;
 use iceberg::table::Table;
+use tokio::sync::watch;
 use watershed_schema::Column;
 
 use crate::format::encoding;
@@ -54,6 +56,7 @@ pub struct Pinned {
     /// The table as it was.
     pub table: Table,
     pub(crate) files: Files,
+    pub(crate) has_missed: watch::Sender<bool>,
 }
 
 impl EventTable {
@@ -72,6 +75,7 @@ impl EventTable {
             watermark,
             table,
             files: self.files.clone(),
+            has_missed: watch::Sender::default(),
         })
     }
 }

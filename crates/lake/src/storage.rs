@@ -10,10 +10,12 @@
 //! catalog reads, and only the commit loop retries commits.
 
 pub(crate) mod backoff;
+mod connector;
 mod credentials_file;
 mod multipart;
 mod places;
 mod reading;
+pub(crate) mod requests;
 pub mod rest;
 mod retry_after;
 mod s3;
@@ -22,7 +24,6 @@ pub(crate) mod turns;
 mod vended;
 mod writing;
 
-use std::path::Path;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -37,14 +38,18 @@ use iceberg::{Error, ErrorKind, Result};
 use object_store::{ObjectStore, ObjectStoreExt};
 use serde::{Deserialize, Serialize};
 
+pub use crate::cache::folder::DiskCache;
 pub use places::{Guard, ObjectLocation};
 pub use s3::{Keys, S3};
 
-use crate::cache::Cache;
+use crate::Partitioning;
 use crate::cache::filter_cache::FilterCache;
+use crate::cache::folder::Folder;
+use crate::cache::{self, Cache};
 use crate::format::encoding::{Encodings, Layout};
 use crate::storage::turns::Turns;
 use places::Stores;
+use requests::Requests;
 use vended::TableStores;
 
 /// Files of this machine; locations are `file:///…` or absolute paths.
@@ -59,6 +64,7 @@ pub fn local() -> FileIO {
 pub struct Files {
     places: Stores,
     cache: Cache,
+    requests: Arc<Requests>,
     turns: Turns,
     layout: Layout,
 }
@@ -68,6 +74,7 @@ impl Files {
     #[must_use]
     pub fn new(s3: S3) -> Self {
         Self {
+            requests: Arc::new(Requests::new(s3.requests_max)),
             places: Stores::new(s3),
             ..Self::default()
         }
@@ -76,26 +83,30 @@ impl Files {
     /// The same files with another bound of what is kept in memory of them, in bytes; 0 = nothing.
     #[must_use]
     pub fn with_cache(self, bytes_max: usize) -> Self {
-        Self {
-            cache: Cache {
-                disk: self.cache.disk,
-                ..Cache::new(bytes_max)
-            },
-            ..self
-        }
+        let mut cache = Cache::new(bytes_max);
+        (cache.disk, cache.blocks.disk) = (self.cache.disk, self.cache.blocks.disk);
+        Self { cache, ..self }
     }
 
-    /// Also caches Bloom filters in a local folder, so that they survive a restart; 0 bytes
-    /// disables this. An unusable folder is logged and ignored.
+    /// Also caches Bloom filters on disk, so that they survive a restart. An unusable folder is
+    /// logged and ignored.
     #[must_use]
-    pub fn with_filter_cache(mut self, folder: &Path, bytes_max: usize) -> Self {
-        let opened = (bytes_max > 0)
-            .then(|| FilterCache::open(folder, bytes_max as u64))
-            .transpose();
-        let opened = opened.inspect_err(|error| {
-            tracing::warn!(folder = %folder.display(), %error, "cannot cache Bloom filters on disk: lookups read them from the lake");
-        });
-        self.cache.disk = opened.ok().flatten().map(Arc::new);
+    pub fn with_filter_cache(mut self, disk: DiskCache) -> Self {
+        self.cache.disk = FilterCache::open(disk);
+        self
+    }
+
+    /// The same for the contents of data files in buckets.
+    #[must_use]
+    pub fn with_data_cache(mut self, disk: DiskCache) -> Self {
+        self.cache.blocks.disk = Folder::open(disk, "data").map(Arc::new);
+        self
+    }
+
+    /// The same files, those of all buckets by way of another store.
+    #[must_use]
+    pub fn with_buckets(mut self, store: Arc<dyn ObjectStore>) -> Self {
+        self.places.buckets = Some(store);
         self
     }
 
@@ -123,10 +134,21 @@ impl Files {
         &self.cache
     }
 
+    pub(crate) fn requests(&self) -> &Arc<Requests> {
+        &self.requests
+    }
+
     /// Sets the Parquet encodings of new files.
     #[must_use]
     pub fn with_encodings(mut self, encodings: Encodings) -> Self {
         self.layout.encodings = encodings;
+        self
+    }
+
+    /// Sets the longest time span that sparse partitions are merged into.
+    #[must_use]
+    pub fn with_coarsest_partition(mut self, coarsest: Partitioning) -> Self {
+        self.layout.coarsest = coarsest;
         self
     }
 
@@ -230,7 +252,7 @@ impl Storage for ObjectStorage {
     }
 
     async fn read(&self, path: &str) -> Result<Bytes> {
-        if let Some(kept) = self.cache.metadata.get(path).await {
+        if let Some(kept) = cache::counted("metadata", self.cache.metadata.get(path).await) {
             return Ok(kept);
         }
         let at = self.places.find(path)?;
@@ -261,18 +283,18 @@ impl Storage for ObjectStorage {
     }
 
     async fn writer(&self, path: &str) -> Result<Box<dyn FileWrite>> {
+        let (place, guard) = (self.places.find(path)?, self.places.fallback.guard.clone());
         Ok(Box::new(writing::Writer::new(
-            self.places.find(path)?,
-            self.places.fallback.guard.clone(),
+            place,
+            guard,
+            &self.cache,
+            path,
         )))
     }
 
     async fn delete(&self, path: &str) -> Result<()> {
         places::check(self.places.fallback.guard.clone()).await?;
-        self.cache.metadata.invalidate(path).await;
-        if let Some(disk) = &self.cache.disk {
-            disk.forget(path).await;
-        }
+        self.cache.forget(path).await;
         let at = self.places.find(path)?;
         match at.store.delete(&at.key).await {
             Ok(()) | Err(object_store::Error::NotFound { .. }) => Ok(()),

@@ -101,9 +101,22 @@ describe! {
     /// Input that was accepted with a warning. kind: dropped_attribute, truncated_value,
     /// clamped_timestamp, epoch_timestamp, unknown_field, base64_id, unknown_table.
     watershed_ingest_warnings_total: counter by signal, kind;
+    /// Size of the lake's caches on disk. `kind`: data, filters.
+    watershed_lake_cache_disk_bytes: gauge by kind;
+    /// Lookups that the lake's caches answered. `kind`: data (blocks of 64 KiB), filters, footers,
+    /// manifests, metadata.
+    watershed_lake_cache_hits_total: counter by kind;
+    /// Lookups that they did not answer.
+    watershed_lake_cache_misses_total: counter by kind;
     /// Files of the lake's current snapshots that were missing or truncated at this node's last
     /// check.
     watershed_lake_missing_files: gauge;
+    /// Reads of a bucket that were sent a second time because the first response was late.
+    watershed_lake_repeated_requests_total: counter;
+    /// Bytes sent to buckets, or received from them with GET.
+    watershed_lake_request_bytes_total: counter by kind, method;
+    /// HTTP requests to buckets, with retries. `kind`: data, metadata, other.
+    watershed_lake_requests_total: counter by kind, method;
     /// Rows that deletion or retention removed.
     watershed_lake_rows_deleted_total: counter;
     /// The effective `memory_budget`.

@@ -15,6 +15,7 @@
 mod candidates;
 mod conditions;
 mod matches;
+mod overlap;
 mod shape;
 mod source;
 
@@ -198,7 +199,12 @@ impl Search {
                 return self.start_output(Rank::LAST, rest).await;
             }
             self.spawn(threshold);
-            if let Ok(Some(joined)) = timeout_at(flush_at, self.running.next()).await {
+            let overlap = self.sources.overlap();
+            let next = tokio::select! {
+                next = timeout_at(flush_at, self.running.next()) => next,
+                () = overlap.first_miss() => continue,
+            };
+            if let Ok(Some(joined)) = next {
                 let best =
                     joined.map_err(|error| DataFusionError::ExecutionJoin(Box::new(error)))?;
                 self.examined.push(best?);
@@ -208,7 +214,12 @@ impl Search {
 
     /// The first source often suffices, so concurrency starts at one.
     fn spawn(&mut self, threshold: Option<Rank>) {
-        while self.running.len() < (1 + self.examined.len() / 2).min(2 * cores()) {
+        let done = self.examined.len();
+        while self.running.len() < (1 + done / 2).min(2 * cores())
+            || self
+                .sources
+                .may_overlap(done..done + self.running.len() + 1)
+        {
             let index = self.examined.len() + self.running.len();
             if self
                 .sources

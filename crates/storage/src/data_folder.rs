@@ -42,14 +42,10 @@ impl DataFolder {
         let layout = Layout::of(config)?;
         let survey = Survey::take(config, layout.as_ref())?;
         let space = DiskSpace::open(&path, config.disk_reserve_bytes);
-        if available_bytes(&path) < START_BYTES_MIN {
-            // Its content can be read from the lake again.
-            drop(std::fs::remove_dir_all(path.join("lake-cache")));
-            anyhow::ensure!(
-                available_bytes(&path) >= START_BYTES_MIN,
-                StorageError::DiskFull(path)
-            );
-        }
+        anyhow::ensure!(
+            available_bytes(&path) >= START_BYTES_MIN,
+            StorageError::DiskFull(path)
+        );
         if survey.is_new_location {
             permissions::restrict(&path, config.umask);
         }

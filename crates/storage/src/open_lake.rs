@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use watershed_actors::DiskSpace;
 use watershed_catalog::SqliteCatalog;
-use watershed_lake::storage::Files;
+use watershed_lake::storage::{DiskCache, Files};
 use watershed_lake::{Lake, Updates, rest, updates_by};
 
 use crate::data_folder::{DataFolder, REMOTE_CHECK_TIMEOUT};
@@ -26,12 +27,17 @@ pub async fn open_lake(
 
 /// Opens the lake without changing its tables. Fails if it is known to have another owner.
 pub async fn connect_lake(config: &Settings, folder: &DataFolder) -> anyhow::Result<Option<Lake>> {
+    let cache = config.data_dir.join(DiskSpace::CACHE_FOLDER);
+    let disk = |folder, bytes_max: usize| DiskCache {
+        folder,
+        bytes_max: bytes_max as u64,
+        free_bytes_min: DiskSpace::free_of_caches(&config.data_dir, config.disk_reserve_bytes),
+    };
     let mut files = Files::new(config.lake.buckets.clone())
         .with_cache(config.lake.cache_bytes)
-        .with_filter_cache(
-            &config.data_dir.join("lake-cache"),
-            config.lake.disk_cache_bytes,
-        );
+        .with_data_cache(disk(cache.join("data"), config.lake.data_cache_bytes))
+        .with_filter_cache(disk(cache, config.lake.disk_cache_bytes))
+        .with_coarsest_partition(config.lake.coarsest_partition);
     let by = config.lake.partitioning;
     let lake = if let Some(lake_folder) = &folder.lake {
         files = files.with_guard(Arc::clone(lake_folder) as _);

@@ -29,10 +29,12 @@ pub struct LakeSettings {
     pub dir: String,
     pub buckets: S3,
     pub partitioning: Partitioning,
+    pub coarsest_partition: Partitioning,
     pub encodings: Encodings,
     pub own_tables: Vec<TenantId>,
     pub cache_bytes: usize,
     pub disk_cache_bytes: usize,
+    pub data_cache_bytes: usize,
 }
 
 /// Which catalog a node opens.

@@ -1,8 +1,9 @@
 //! Keeps enough disk space for the work that frees disk space: elections, archiving and trimming.
 //!
 //! The file `reserve` holds that space against other programs. When less than half its size is free,
-//! appends are refused and half of the file is released. The other half is for the next start, in
-//! case something else takes the first. Appends resume once the file can be allocated again.
+//! the lake's cache is deleted. If that is not enough, appends are refused and half of the file is
+//! released. The other half is for the next start, in case something else takes the first.
+//! Appends resume once the file can be allocated again.
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -16,8 +17,13 @@ use watershed_hot::available_bytes;
 
 /// The reserve takes at most this fraction of a disk.
 const DISK_FRACTION: u64 = 8;
+const CACHE_MARGIN_BYTES: u64 = 1 << 30;
 /// The pages that even the smallest append adds to the write-ahead log.
 const APPEND_OVERHEAD_BYTES: u64 = 96 << 10;
+
+fn disk_bytes(folder: &Path) -> u64 {
+    rustix::fs::statvfs(folder).map_or(0, |disk| disk.f_blocks.saturating_mul(disk.f_frsize))
+}
 
 /// The disk of a data folder. The default has no reserve and is never low.
 #[derive(Debug, Default)]
@@ -34,16 +40,27 @@ impl DiskSpace {
     /// Name of the reserve in the data folder.
     pub const RESERVE_FILE: &str = "reserve";
 
+    /// Name of the lake's cache in the data folder.
+    pub const CACHE_FOLDER: &str = "lake-cache";
+
+    /// The space that caches leave free, so that they shrink long before the disk is low.
+    #[must_use]
+    pub fn free_of_caches(folder: &Path, reserve_bytes: u64) -> u64 {
+        let part = disk_bytes(folder) / DISK_FRACTION;
+        2 * reserve_bytes.min(part) + CACHE_MARGIN_BYTES.min(part)
+    }
+
     /// Allocates a reserve of up to `reserve_bytes`, or releases it if the disk is full.
     #[must_use]
     pub fn open(folder: &Path, reserve_bytes: u64) -> Self {
-        let size = rustix::fs::statvfs(folder)
-            .map_or(0, |disk| disk.f_blocks.saturating_mul(disk.f_frsize));
         let space = Self {
             folder: folder.to_owned(),
-            reserve_bytes: reserve_bytes.min(size / DISK_FRACTION),
+            reserve_bytes: reserve_bytes.min(disk_bytes(folder) / DISK_FRACTION),
             ..Self::default()
         };
+        if space.available_bytes() < Self::free_of_caches(folder, reserve_bytes) / 2 {
+            space.delete_cache();
+        }
         if space.has_recovered() {
             space.resize(space.reserve_bytes);
         } else {
@@ -73,6 +90,9 @@ impl DiskSpace {
             return;
         }
         let _one_at_a_time = self.resizing.lock();
+        if self.is_low() || self.available_bytes() <= self.reserve_bytes / 2 {
+            self.delete_cache();
+        }
         if self.is_low() && self.has_recovered() {
             self.resize(self.reserve_bytes);
             self.is_low.store(false, Ordering::Release);
@@ -101,6 +121,15 @@ impl DiskSpace {
             self.refresh();
         }
         !self.is_low()
+    }
+
+    /// Its content can be read from the lake again.
+    fn delete_cache(&self) {
+        if let Err(error) = std::fs::remove_dir_all(self.folder.join(Self::CACHE_FOLDER))
+            && error.kind() != io::ErrorKind::NotFound
+        {
+            tracing::debug!(%error, "cannot delete the lake's cache");
+        }
     }
 
     fn has_recovered(&self) -> bool {

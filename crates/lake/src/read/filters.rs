@@ -17,26 +17,23 @@ use crate::format::bloom::{self, OfColumn, OfFile, Wanted};
 use crate::{Lake, LakeError};
 
 /// Concurrent reads of the disk cache, and of the lake.
-const CONCURRENT_READS: usize = 32;
+const CONCURRENT_READS: usize = 64;
 /// Files per blocking task: starting one costs more than a probe of a cached page.
 const TASK_FILES: usize = 32;
 
 impl Lake {
-    /// Removes the filters of files that no table lists any more from this node's disk. They contain
-    /// hashes of ids, and only the node that deletes a file removes its filters by itself.
+    /// Removes the contents and filters of files that no table lists any more from this node's caches.
+    /// They may have deleted rows, and only the node that deletes a file removes them by itself.
     ///
     /// # Errors
     /// When the catalog or the storage fails.
     pub async fn prune_disk_cache(&self) -> Result<(), LakeError> {
-        let Some(disk) = &self.shared.files.cache().disk else {
-            return Ok(());
-        };
         let (all, mut paths) = (FileFilter::default(), Vec::new());
         for table in self.pin_all().await? {
             let listed = table.select(&all, |entry| Some(entry.file.path.clone()));
             paths.extend(listed.await?);
         }
-        disk.retain(&paths).await;
+        self.shared.files.cache().retain(&paths).await;
         Ok(())
     }
 }
@@ -84,7 +81,7 @@ impl Pinned {
     /// Whether a file that is not in the disk cache may hold one value of each.
     async fn may_hold(&self, file: &FileToRead, wanted: &[Wanted]) -> Result<bool, LakeError> {
         if let Some(disk) = &self.files.cache().disk
-            && !disk.rests()
+            && !disk.folder.rests()
         {
             return self.load(file, disk, wanted).await;
         }

@@ -11,10 +11,11 @@ use iceberg::table::Table;
 use watershed_schema::Column;
 
 use super::{FileFilter, Pinned};
+use crate::cache::counted;
 use crate::manifest_entry::Entry;
 use crate::{FileStatistics, LakeError, Partitioning};
 
-const CONCURRENT_READS: usize = 8;
+const CONCURRENT_READS: usize = 32;
 
 /// The partition spec of a manifest's entries.
 pub(crate) fn spec_of<'a>(
@@ -73,7 +74,7 @@ impl Pinned {
 
     pub(crate) async fn entries(&self, manifest: &ManifestFile) -> Result<Arc<[Entry]>, LakeError> {
         let (cache, path) = (&self.files.cache().manifests, &manifest.manifest_path);
-        if let Some(entries) = cache.get(path).await {
+        if let Some(entries) = counted("manifests", cache.get(path).await) {
             return Ok(entries);
         }
         let spec = spec_of(&self.table, manifest)?;

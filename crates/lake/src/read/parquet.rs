@@ -6,13 +6,13 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use iceberg::io::FileRead;
 use parquet::arrow::async_reader::MetadataFetch;
 use parquet::errors::ParquetError;
 use parquet::file::metadata::{PageIndexPolicy, ParquetMetaData, ParquetMetaDataReader};
 
 use super::Pinned;
-use crate::LakeError;
+use crate::cache::counted;
+use crate::{FileReader, LakeError};
 
 /// Read from a file's end at first: what our footers take with their page index, for a row group or two.
 const TAIL_BYTES: usize = 128 * 1024;
@@ -39,7 +39,7 @@ impl Pinned {
         size: u64,
     ) -> Result<Arc<ParquetMetaData>, LakeError> {
         let kept = &self.files.cache().footers;
-        if let Some(footer) = kept.get(path).await {
+        if let Some(footer) = counted("footers", kept.get(path).await) {
             return Ok(footer);
         }
         let whole = self.footer(path, size).await?;
@@ -57,14 +57,15 @@ impl Pinned {
     ) -> Result<(Ranges, ParquetMetaData), LakeError> {
         let mut file = self.open(path, size).await?;
         let footer = footer(&mut file, size, PageIndexPolicy::Skip).await?;
+        file.reader = file.reader.once();
         Ok((file, footer))
     }
 
     pub(super) async fn open(&self, path: &str, size: u64) -> Result<Ranges, LakeError> {
-        let reader = self.table.file_io().new_input(path)?.reader().await?;
+        let reader = self.reader(path, size)?;
         let tail_from = size.saturating_sub(TAIL_BYTES as u64);
         Ok(Ranges {
-            tail: reader.read(tail_from..size).await?,
+            tail: reader.read_range(tail_from..size).await?,
             tail_from,
             reader,
         })
@@ -84,13 +85,13 @@ pub(super) async fn footer(
 
 /// A file whose end is read already: there are the footer, the page index and, of files that are not long, the filters.
 pub(crate) struct Ranges {
-    reader: Box<dyn FileRead>,
+    reader: FileReader,
     tail: Bytes,
     tail_from: u64,
 }
 
 impl Ranges {
-    pub(super) async fn read(&self, range: Range<u64>) -> Result<Bytes, iceberg::Error> {
+    pub(super) async fn read(&self, range: Range<u64>) -> Result<Bytes, LakeError> {
         let inside = |at: u64| {
             usize::try_from(at.checked_sub(self.tail_from)?)
                 .ok()
@@ -98,7 +99,7 @@ impl Ranges {
         };
         match inside(range.start).zip(inside(range.end)) {
             Some((from, to)) if from <= to => Ok(self.tail.slice(from..to)),
-            _ => self.reader.read(range).await,
+            _ => self.reader.read_range(range).await,
         }
     }
 }

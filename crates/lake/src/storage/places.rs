@@ -61,6 +61,8 @@ pub(super) struct Stores {
     s3: S3,
     local: Arc<dyn ObjectStore>,
     open: Arc<Mutex<Open>>,
+    /// Replaces the S3 client.
+    pub(super) buckets: Option<Arc<dyn ObjectStore>>,
     pub(super) guard: Option<Arc<dyn Guard>>,
 }
 
@@ -76,6 +78,7 @@ impl Stores {
             s3,
             local: Arc::new(LocalFileSystem::new()),
             open: Arc::default(),
+            buckets: None,
             guard: None,
         }
     }
@@ -132,6 +135,9 @@ impl Stores {
     }
 
     fn bucket(&self, bucket: &str) -> object_store::Result<Arc<dyn ObjectStore>> {
+        if let Some(store) = &self.buckets {
+            return Ok(Arc::clone(store));
+        }
         let mut open = self.open.lock();
         if let Some((_, store)) = open
             .iter()

@@ -2,12 +2,7 @@
 
 use std::time::Duration;
 
-use async_trait::async_trait;
 use chrono::{DateTime, Utc};
-use object_store::ClientOptions;
-use object_store::client::{
-    HttpClient, HttpConnector, HttpError, HttpRequest, HttpResponse, HttpService, ReqwestConnector,
-};
 use reqwest::StatusCode;
 use reqwest::header::{HeaderMap, RETRY_AFTER};
 
@@ -32,39 +27,6 @@ pub(super) fn delay(status: StatusCode, headers: &HeaderMap) -> Option<Duration>
             .ok()?,
     };
     Some(delay.min(DELAY_MAX))
-}
-
-/// Delays throttled responses, because the retry loop of `object_store` ignores the header.
-#[derive(Debug)]
-pub(super) struct Connector {
-    pub(super) delay_max: Duration,
-}
-
-impl HttpConnector for Connector {
-    fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
-        let inner = ReqwestConnector::default().connect(options)?;
-        Ok(HttpClient::new(Service {
-            inner,
-            delay_max: self.delay_max,
-        }))
-    }
-}
-
-#[derive(Debug)]
-struct Service {
-    inner: HttpClient,
-    delay_max: Duration,
-}
-
-#[async_trait]
-impl HttpService for Service {
-    async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
-        let response = self.inner.execute(request).await?;
-        if let Some(delay) = delay(response.status(), response.headers()) {
-            tokio::time::sleep(delay.min(self.delay_max)).await;
-        }
-        Ok(response)
-    }
 }
 
 #[cfg(test)]

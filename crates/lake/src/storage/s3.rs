@@ -9,9 +9,9 @@ use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey as ConfigKe
 use object_store::limit::LimitStore;
 use object_store::{BackoffConfig, ClientOptions, ObjectStore, Result, RetryConfig};
 
+use super::connector::Connector;
 use super::credentials_file::CredentialsFile;
 use super::multipart::AbortOnDrop;
-use super::retry_after::Connector;
 use crate::Secret;
 
 /// The source of credentials. Configured ones take precedence over vended ones.

@@ -1,4 +1,4 @@
-//! Writes a file to its store. It is durable when it is closed.
+//! Writes a file to its store. It is durable when it is closed. Files of buckets are cached on the way.
 
 use std::fs::File;
 use std::io;
@@ -14,7 +14,9 @@ use object_store::path::Path;
 use tokio::io::AsyncWriteExt;
 
 use super::places::check;
-use super::{Guard, ObjectLocation, failed};
+use super::{Guard, ObjectLocation, failed, is_kept};
+use crate::cache::Cache;
+use crate::cache::blocks::Filling;
 
 /// Smaller files are one request, bigger ones parts of this size.
 const PART_BYTES: usize = 8 * 1024 * 1024;
@@ -29,13 +31,32 @@ pub(super) struct Writer {
     upload: BufWriter,
     size: u64,
     guard: Option<Arc<dyn Guard>>,
+    cached: Cached,
+}
+
+/// The copy of the file for the cache.
+enum Cached {
+    None,
+    Data(Filling),
+    Metadata(moka::future::Cache<String, Bytes>, String, Vec<u8>),
 }
 
 impl Writer {
     pub(super) fn new(
         ObjectLocation { store, key, bucket }: ObjectLocation,
         guard: Option<Arc<dyn Guard>>,
+        cache: &Cache,
+        path: &str,
     ) -> Self {
+        let cached = match bucket {
+            Some(_) if is_kept(path) => {
+                Cached::Metadata(cache.metadata.clone(), path.to_owned(), Vec::new())
+            }
+            Some(_) if path.ends_with(".parquet") => {
+                Cached::Data(Filling::new(cache.blocks.clone(), path))
+            }
+            _ => Cached::None,
+        };
         let upload = BufWriter::with_capacity(store, key.clone(), PART_BYTES)
             .with_max_concurrency(PARTS_IN_FLIGHT);
         Self {
@@ -44,6 +65,7 @@ impl Writer {
             key,
             is_local: bucket.is_none(),
             guard,
+            cached,
         }
     }
 }
@@ -53,6 +75,11 @@ impl FileWrite for Writer {
     async fn write(&mut self, bytes: Bytes) -> Result<()> {
         check(self.guard.clone()).await?;
         self.size += bytes.len() as u64;
+        match &mut self.cached {
+            Cached::None => {}
+            Cached::Data(filling) => filling.push(&bytes).await,
+            Cached::Metadata(_, _, content) => content.extend_from_slice(&bytes),
+        }
         self.upload
             .put(bytes)
             .await
@@ -65,6 +92,13 @@ impl FileWrite for Writer {
             .shutdown()
             .await
             .map_err(|error| failed(self.key.as_ref(), error))?;
+        match std::mem::replace(&mut self.cached, Cached::None) {
+            Cached::None => {}
+            Cached::Data(mut filling) => filling.flush().await,
+            Cached::Metadata(cache, path, content) => {
+                cache.insert(path, content.into_boxed_slice().into()).await;
+            }
+        }
         let written = FileMetadata { size: self.size };
         if !self.is_local {
             return Ok(written);

@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 use watershed_lake::rest::{self, Login};
 use watershed_lake::storage::{Keys, S3};
 use watershed_lake::{
-    CACHE_BYTES_DEFAULT, Encodings, FILTER_CACHE_BYTES_DEFAULT, Partitioning, Secret,
-    UnknownPartitioning, table_name,
+    CACHE_BYTES_DEFAULT, DATA_CACHE_BYTES_DEFAULT, Encodings, FILTER_CACHE_BYTES_DEFAULT,
+    Partitioning, Secret, UnknownPartitioning, table_name,
 };
 use watershed_schema::TenantId;
 use watershed_storage::Catalog;
@@ -85,18 +85,24 @@ pub struct LakeConfig {
     pub upkeep_deadline: DurationSetting,
     /// `retention` for individual tenants: `[lake.tenant_retention]`, only in the settings file.
     pub tenant_retention: BTreeMap<String, DurationSetting>,
-    /// Time span of a partition: `hour`, `day` or `month`. A change applies to new files.
+    /// Shortest time span of a partition: `hour`, `day` or `month`.
     pub partition: String,
+    /// Longest time span that sparse partitions are merged into; `hour` keeps all files in
+    /// `partition`.
+    pub partition_max: String,
     /// Parquet encodings of new files: `compact`, or `compatible` for engines that lack the delta
     /// and byte-stream-split encodings. Compatible files are larger.
     pub encodings: Encodings,
     /// Tenants whose new events go to a table of their own, `events_<tenant>`, instead of `events`.
     pub own_tables: Vec<String>,
-    /// Memory for cached manifests, Parquet footers and Bloom filters; 0 disables the cache.
+    /// Memory for cached manifests, Parquet footers, Bloom filters and file contents; 0 disables the cache.
     pub cache: SizeSetting,
     /// Disk space for Bloom filters in `lake-cache` of the data folder, 3 to 6 bytes per event; 0
     /// keeps them in memory only.
     pub disk_cache: SizeSetting,
+    /// Disk space for the contents of data files in a bucket, in `lake-cache/data`. The cache shrinks
+    /// when the disk gets full; 0 disables it.
+    pub data_cache: SizeSetting,
     /// S3 and compatible object stores.
     pub s3: S3Config,
 }
@@ -174,10 +180,12 @@ impl Default for LakeConfig {
             retention_interval: DurationSetting::from_secs(DAY_S),
             upkeep_deadline: DurationSetting::from_secs(60),
             partition: Partitioning::default().as_str().to_owned(),
+            partition_max: Partitioning::Month.as_str().to_owned(),
             encodings: Encodings::default(),
             own_tables: Vec::new(),
             cache: SizeSetting(CACHE_BYTES_DEFAULT),
             disk_cache: SizeSetting(FILTER_CACHE_BYTES_DEFAULT),
+            data_cache: SizeSetting(DATA_CACHE_BYTES_DEFAULT),
             s3: S3Config::default(),
         }
     }
@@ -222,9 +230,12 @@ impl LakeConfig {
 
     /// The partitioning of new files.
     pub(crate) fn partitioning(&self) -> Result<Partitioning, ConfigError> {
-        self.partition
-            .parse()
-            .or_else(|unknown: UnknownPartitioning| range("lake.partition", &unknown.to_string()))
+        span("lake.partition", &self.partition)
+    }
+
+    /// The partitioning that sparse data is merged into.
+    pub(crate) fn coarsest_partition(&self) -> Result<Partitioning, ConfigError> {
+        span("lake.partition_max", &self.partition_max)
     }
 
     /// Tenants with a table of their own.
@@ -408,6 +419,11 @@ impl S3Config {
             (None, None) => Ok(Keys::Found),
         }
     }
+}
+
+fn span(key: &'static str, text: &str) -> Result<Partitioning, ConfigError> {
+    let parsed = text.parse();
+    parsed.or_else(|unknown: UnknownPartitioning| range(key, &unknown.to_string()))
 }
 
 fn set(text: &str) -> Option<String> {

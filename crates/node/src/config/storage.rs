@@ -28,10 +28,12 @@ impl Config {
                 dir: self.lake.dir.clone(),
                 buckets: self.lake.buckets()?,
                 partitioning: self.lake.partitioning()?,
+                coarsest_partition: self.lake.coarsest_partition()?,
                 encodings: self.lake.encodings,
                 own_tables: self.lake.own_tables()?,
                 cache_bytes: self.lake.cache.0,
                 disk_cache_bytes: self.lake.disk_cache.0,
+                data_cache_bytes: self.lake.data_cache.0,
             },
         })
     }

@@ -14,7 +14,7 @@ use crate::{Engine, QueryError};
 
 /// The newest files of a table whose footers are read, and the number read concurrently.
 const FILES_MAX: usize = 1_000;
-const FILES_AT_ONCE: usize = 16;
+const FILES_AT_ONCE: usize = 64;
 /// The newest events that are read as well, because the hot tier has no footers.
 const NEWEST_EVENTS: usize = 500;
 

@@ -142,6 +142,11 @@ impl Scope {
         self.budget.empty(self.purpose)
     }
 
+    /// The memory that work which only saves time may take: a quarter of what is free.
+    pub(crate) fn spare_bytes(&self) -> usize {
+        self.budget.available_bytes(self.purpose) / 4
+    }
+
     /// Lowers the batch size to at most `rows`, and returns it.
     pub(crate) fn limit_batch_rows(&self, rows: usize) -> usize {
         self.batch_rows.fetch_min(rows, Relaxed).min(rows)

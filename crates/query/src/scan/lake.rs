@@ -8,9 +8,11 @@ pub(crate) mod conditions;
 mod counts;
 mod files;
 pub(crate) mod pages;
+mod read_ahead;
 mod repeated;
 mod source;
 mod tenant_rows;
+mod tickets;
 mod used_values;
 mod words;
 
@@ -30,7 +32,7 @@ use datafusion::physical_expr::expressions::{Column as ColumnExpr, Literal};
 use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::union::UnionExec;
 use datafusion::physical_plan::{ExecutionPlan, PhysicalExpr};
-use object_store::{ObjectMeta, ObjectStore};
+use object_store::ObjectMeta;
 use watershed_lake::{FileFilter, FileToRead, Pinned};
 use watershed_schema::arrow::schema_of;
 use watershed_schema::{Column, TenantId};
@@ -113,7 +115,7 @@ impl Scan<'_> {
         if files.is_empty() {
             return Ok(None);
         }
-        let store = self.store(state, &files[0].path)?;
+        let url = self.store(state, &files[0].path)?;
         let is_count = self.schema.fields().is_empty() && filters.is_empty();
         let (counted, read): (Vec<_>, Vec<_>) = files.into_iter().partition(|file| {
             is_count
@@ -129,7 +131,7 @@ impl Scan<'_> {
             parts.push(counts::plan(self.schema, &counted, self.progress));
         }
         if !read.is_empty() {
-            let rows = self.read(state, store, read, filters);
+            let rows = self.read(state, url, read, filters);
             parts.push(rows.and_then(|rows| self.project(rows)));
         }
         let parts = parts.into_iter().collect::<Result<_>>();
@@ -137,7 +139,7 @@ impl Scan<'_> {
     }
 
     /// Makes the store of this file known to the query; all files of a table are in one.
-    fn store(&self, state: &dyn Session, path: &str) -> Result<Store, QueryError> {
+    fn store(&self, state: &dyn Session, path: &str) -> Result<ObjectStoreUrl, QueryError> {
         let place = self.pinned.place(path)?;
         let url = match place.bucket {
             Some(bucket) => ObjectStoreUrl::parse(format!("s3://{bucket}"))
@@ -146,11 +148,8 @@ impl Scan<'_> {
         };
         state
             .runtime_env()
-            .register_object_store(url.as_ref(), Arc::clone(&place.store));
-        Ok(Store {
-            url,
-            store: place.store,
-        })
+            .register_object_store(url.as_ref(), place.store);
+        Ok(url)
     }
 
     fn partitioned(
@@ -179,7 +178,7 @@ impl Scan<'_> {
     fn read(
         &self,
         state: &dyn Session,
-        Store { url, store }: Store,
+        url: ObjectStoreUrl,
         files: Vec<PartitionedFile>,
         filters: &[Expr],
     ) -> Result<Arc<dyn ExecutionPlan>> {
@@ -203,7 +202,6 @@ impl Scan<'_> {
         let all = schema_of(&columns);
         let opened = LakeFiles {
             pinned: self.pinned.clone(),
-            store,
             progress: self.progress.clone(),
         };
         let is_selected =
@@ -306,12 +304,6 @@ fn physical(
     state
         .create_physical_expr(unqualified.data, &schema)
         .map(Some)
-}
-
-#[derive(Clone)]
-struct Store {
-    url: ObjectStoreUrl,
-    store: Arc<dyn ObjectStore>,
 }
 
 fn grouped(files: Vec<PartitionedFile>, groups: usize) -> Vec<FileGroup> {

@@ -52,8 +52,11 @@ impl PartitionStream for Matches {
 
     fn execute(&self, _: Arc<TaskContext>) -> SendableRecordBatchStream {
         let (sources, to) = (Arc::clone(&self.sources), self.to);
+        let largest = self.indices.iter().map(|index| sources.bytes(*index)).max();
+        let files = largest.filter(|bytes| *bytes > 0);
+        let at_once = cores().max(files.map_or(0, |bytes| sources.overlap().files(bytes)));
         let batches =
-            stream::iter(self.indices.clone()).flat_map_unordered(cores(), move |index| {
+            stream::iter(self.indices.clone()).flat_map_unordered(at_once, move |index| {
                 let sources = Arc::clone(&sources);
                 let open = async move {
                     let shape = &sources.shape;

@@ -21,6 +21,7 @@ use watershed_schema::{Column, Seq};
 
 use super::candidates::Candidates;
 use super::conditions::{Conditions, OnError};
+use super::overlap::Overlap;
 use super::shape::{Rank, Shape};
 use crate::HotRange;
 use crate::scan::predicates::Predicates;
@@ -51,6 +52,8 @@ pub(super) struct Sources {
     pub(super) planner: Planner,
     pub(super) shape: Shape,
     sorted: Vec<Source>,
+    /// The size of the files before each source, and of all.
+    bytes_before: Vec<u64>,
     /// Whether a condition names ids, so that nearly every source has a match.
     is_lookup: bool,
     /// The columns of the first step.
@@ -88,6 +91,13 @@ impl Sources {
             }
         }
         sorted.sort_by_key(|source| Reverse(source.best_possible));
+        let mut bytes_before = vec![0];
+        for (index, source) in sorted.iter().enumerate() {
+            bytes_before.push(match &source.data {
+                Data::Hot(_) => bytes_before[index],
+                Data::Lake { file, .. } => bytes_before[index] + file.size,
+            });
+        }
 
         let all = events.schema();
         let filtered = shape
@@ -114,6 +124,7 @@ impl Sources {
             planner,
             shape,
             sorted,
+            bytes_before,
             schema,
             conditions,
         })
@@ -142,6 +153,24 @@ impl Sources {
         });
         (self.is_lookup && rest.len() <= FEW_SOURCES && rows.sum::<u64>() <= FEW_ROWS)
             .then_some(first..self.sorted.len())
+    }
+
+    pub(super) fn overlap(&self) -> Overlap<'_> {
+        Overlap(self.shape.events.tables())
+    }
+
+    /// Whether these sources may be examined at once, after all earlier ones.
+    pub(super) fn may_overlap(&self, indices: Range<usize>) -> bool {
+        let before = |index: usize| self.bytes_before.get(index).copied();
+        let Some((start, end)) = before(indices.start).zip(before(indices.end)) else {
+            return false;
+        };
+        self.overlap().allows(indices.len(), end - start, start)
+    }
+
+    /// The size of a source's file; 0 for hot batches.
+    pub(super) fn bytes(&self, index: usize) -> u64 {
+        self.bytes_before[index + 1] - self.bytes_before[index]
     }
 
     /// A source's rows of at least this rank. Some may not satisfy the conditions.

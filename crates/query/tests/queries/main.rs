@@ -8,6 +8,7 @@ mod foreign_readers;
 mod history;
 mod live;
 mod optimizations;
+mod round_trips;
 mod scans;
 mod sql_files;
 mod support;

@@ -1,10 +1,14 @@
 //! No state of the cache folder hides a row.
 
+use std::path::{Path, PathBuf};
+use std::time::{Instant, SystemTime};
+
 use parquet::bloom_filter::Sbbf;
 use watershed_schema::Column;
 
 use super::pages::PAGE_BYTES;
 use super::*;
+use crate::cache::folder::REST;
 
 const TRACES: usize = 4_000;
 
@@ -47,8 +51,16 @@ impl FilterCache {
     }
 }
 
+fn settings(folder: &Path, bytes_max: u64) -> DiskCache {
+    DiskCache {
+        folder: folder.to_owned(),
+        bytes_max,
+        free_bytes_min: 0,
+    }
+}
+
 fn opened(folder: &Path, bytes_max: u64) -> Arc<FilterCache> {
-    Arc::new(FilterCache::open(folder, bytes_max).unwrap())
+    FilterCache::open(settings(folder, bytes_max)).unwrap()
 }
 
 fn names(folder: &Path) -> Vec<PathBuf> {
@@ -98,7 +110,7 @@ async fn cached_filters_survive_a_restart() {
         None,
         "a recreated table"
     );
-    cache.forget(&key("a").path).await;
+    cache.folder.remove(name(&key("a").path));
     assert!(names(dir.path()).is_empty());
 }
 
@@ -150,7 +162,7 @@ async fn half_files_and_those_of_others_are_not_believed() {
         assert_eq!(found, None, "{} bytes", content.len());
         assert!(!a.exists(), "it is gone, to be written again");
     }
-    let b = cache.at(name(&key("b").path));
+    let b = cache.folder.at(name(&key("b").path));
     fs::write(&b, &whole).unwrap();
     assert_eq!(
         cache.may_hold(key("b"), &request).await,
@@ -224,22 +236,22 @@ async fn a_folder_that_cannot_be_written_keeps_nothing_and_is_left_alone_for_a_w
     let dir = tempfile::tempdir().unwrap();
     let folder = dir.path().join("cache");
     fs::write(&folder, "a file").unwrap();
-    assert!(FilterCache::open(&folder, 1 << 20).is_err());
+    assert!(FilterCache::open(settings(&folder, 1 << 20)).is_none());
     fs::remove_file(&folder).unwrap();
     let cache = opened(&folder, 1 << 20);
-    fs::remove_dir(&folder).unwrap();
-    assert!(!cache.rests());
-    assert!(!cache.keep(key("a"), filters()).await && cache.rests());
+    fs::write(&folder, "a file").unwrap();
+    assert!(!cache.folder.rests());
+    assert!(!cache.keep(key("a"), filters()).await && cache.folder.rests());
     assert_eq!(
         cache
             .may_hold(key("a"), &wanted(Column::TraceId, &[trace(1)]))
             .await,
         None
     );
-    fs::create_dir(&folder).unwrap();
+    fs::remove_file(&folder).unwrap();
     assert!(!cache.keep(key("a"), filters()).await, "it rests");
-    *lock(&cache.failed) = Some(Instant::now() - REST);
-    assert!(cache.keep(key("a"), filters()).await && !cache.rests());
+    *cache.folder.failed.lock() = Some(Instant::now() - REST);
+    assert!(cache.keep(key("a"), filters()).await && !cache.folder.rests());
 }
 
 #[tokio::test]

@@ -6,9 +6,6 @@ use std::sync::Arc;
 
 use arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef};
 use bytes::{Buf as _, Bytes};
-use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
-use iceberg::arrow::ArrowFileReader;
-use iceberg::io::{FileMetadata, FileRead};
 use iceberg::table::Table;
 use parquet::arrow::ProjectionMask;
 use parquet::arrow::arrow_reader::{
@@ -23,22 +20,21 @@ use parquet::file::properties::{DEFAULT_PAGE_SIZE, DEFAULT_WRITE_BATCH_SIZE};
 use parquet::file::reader::{ChunkReader, Length};
 
 use super::live::LiveFile;
-use crate::LakeError;
 use crate::format::file_columns::{self, FileColumn};
 use crate::statistics::footer::{is_all_null, only_value};
+use crate::storage::Files;
+use crate::{FileReader, LakeError};
 
 /// Read from a file's end at first: what our footers take, for a row group or two.
 const TAIL_BYTES: usize = 64 * 1024;
 /// Chunks with at most this gap are read in one request.
 const GAP_BYTES_MAX: u64 = 64 * 1024;
-/// Requests to a file that are on their way at once.
-const READS: usize = 4;
 /// The overhead per value: view and validity.
 const VALUE_BYTES: i64 = 17;
 
 pub(crate) struct Source {
     bytes: u64,
-    file: Box<dyn FileRead>,
+    file: FileReader,
     footer: ArrowReaderMetadata,
     /// The columns that may have values, by field id.
     columns: BTreeMap<i32, FileColumn>,
@@ -49,15 +45,17 @@ impl Source {
         self.footer.metadata()
     }
 
-    pub(crate) async fn open(table: &Table, file: &LiveFile) -> Result<Self, LakeError> {
-        let input = table.file_io().new_input(&file.path)?;
-        let mut reader =
-            ArrowFileReader::new(FileMetadata { size: file.bytes }, input.reader().await?);
+    pub(crate) async fn open(
+        table: &Table,
+        file: &LiveFile,
+        files: &Files,
+    ) -> Result<Self, LakeError> {
+        let reader = FileReader::new(files, table.file_io(), &file.path, file.bytes)?.once();
         // All pages are read: where each begins need not be known, and there are thousands.
         let footer = ParquetMetaDataReader::new()
             .with_prefetch_hint(Some(TAIL_BYTES))
             .with_page_index_policy(PageIndexPolicy::Skip);
-        let footer = Arc::new(footer.load_and_finish(&mut reader, file.bytes).await?);
+        let footer = Arc::new(footer.load_and_finish(&reader, file.bytes).await?);
         let options = ArrowReaderOptions::new().with_skip_arrow_metadata(true);
         let footer = ArrowReaderMetadata::try_new(footer, options)?;
         // Texts stay where they were decoded to: what moves is their places.
@@ -73,7 +71,7 @@ impl Source {
         });
         Ok(Self {
             bytes: file.bytes,
-            file: input.reader().await?,
+            file: reader,
             footer,
             columns,
         })
@@ -130,19 +128,11 @@ impl Source {
         let chunks =
             (ids.iter().flat_map(|id| self.chunks(*id))).map(ColumnChunkMetaData::byte_range);
         let ranges = joined(chunks.map(|(from, bytes)| from..from + bytes).collect());
-        let reads: Vec<_> = ranges
-            .into_iter()
-            .map(|range| self.part(range).boxed())
-            .collect();
-        let parts: Vec<_> = stream::iter(reads).buffered(READS).try_collect().await?;
+        let parts = self.file.read(&ranges).await?;
         Ok(Chunks {
-            parts: parts.into(),
+            parts: ranges.iter().map(|range| range.start).zip(parts).collect(),
             file_bytes: self.bytes,
         })
-    }
-
-    async fn part(&self, range: Range<u64>) -> Result<(u64, Bytes), LakeError> {
-        Ok((range.start, self.file.read(range).await?))
     }
 
     /// Rows of these columns in batches of about so many bytes; of each column its place in a batch, if the file has any.

@@ -1,4 +1,4 @@
-//! Files of the lake for DataFusion's Parquet source: their footers come from the lake, which keeps them.
+//! Files of the lake for DataFusion's Parquet source: their footers and bytes come from the lake, which caches them.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -9,17 +9,20 @@ use datafusion::datasource::listing::PartitionedFile;
 use datafusion::datasource::physical_plan::{ParquetFileMetrics, ParquetFileReaderFactory};
 use datafusion::error::{DataFusionError, Result};
 use datafusion::parquet::arrow::arrow_reader::ArrowReaderOptions;
-use datafusion::parquet::arrow::async_reader::{AsyncFileReader, ParquetObjectReader};
+use datafusion::parquet::arrow::async_reader::AsyncFileReader;
 use datafusion::parquet::errors::{ParquetError, Result as ParquetResult};
 use datafusion::parquet::file::metadata::ParquetMetaData;
 use datafusion::physical_plan::metrics::ExecutionPlanMetricsSet;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
-use object_store::ObjectStore;
 use parking_lot::Mutex;
-use watershed_lake::{FileToRead, Pinned};
+use watershed_lake::{FileReader, FileToRead, LakeError, Pinned};
 
+use super::tickets::Ticket;
 use crate::Progress;
+
+/// The memory of a byte that is read ahead: itself, and its part of the decompressed pages.
+const DECODED_FACTOR: usize = 3;
 
 /// A file as the lake knows it; goes along with its key in the store.
 pub(crate) struct Location {
@@ -46,7 +49,6 @@ impl Location {
 #[derive(Debug)]
 pub(crate) struct LakeFiles {
     pub(crate) pinned: Pinned,
-    pub(crate) store: Arc<dyn ObjectStore>,
     pub(crate) progress: Progress,
 }
 
@@ -78,23 +80,33 @@ impl ParquetFileReaderFactory for LakeFiles {
         metrics: &ExecutionPlanMetricsSet,
     ) -> Result<Box<dyn AsyncFileReader + Send>> {
         let part = self.part(&file)?;
-        let (key, size) = (file.object_meta.location, file.object_meta.size);
-        let metrics = ParquetFileMetrics::new(partition, key.as_ref(), metrics);
-        let bytes = ParquetObjectReader::new(Arc::clone(&self.store), key).with_file_size(size);
-        Ok(Box::new(LakeFile {
-            pinned: self.pinned.clone(),
-            bytes,
-            metrics,
-            part,
+        Ok(Box::new(ScannedFile {
+            file: LakeFile::open(&self.pinned, &part.location.file)?,
+            metrics: ParquetFileMetrics::new(
+                partition,
+                file.object_meta.location.as_ref(),
+                metrics,
+            ),
+            ticket: file.extensions.get::<Arc<Ticket>>().cloned(),
+            _part: part,
         }))
     }
 }
 
-struct LakeFile {
+/// A file for Parquet's reader.
+pub(super) struct LakeFile {
     pinned: Pinned,
-    bytes: ParquetObjectReader,
+    file: FileToRead,
+    bytes: FileReader,
+}
+
+/// A file that a scan reads.
+struct ScannedFile {
+    file: LakeFile,
     metrics: ParquetFileMetrics,
-    part: Part,
+    /// Set if it is read ahead.
+    ticket: Option<Arc<Ticket>>,
+    _part: Part,
 }
 
 /// The part of a file that a reader is for: it was read when the reader is gone.
@@ -120,37 +132,78 @@ impl Drop for Part {
 }
 
 impl LakeFile {
-    fn scanned(&self, bytes: u64) {
-        self.metrics
-            .bytes_scanned
-            .add(usize::try_from(bytes).unwrap_or(usize::MAX));
+    pub(super) fn open(pinned: &Pinned, file: &FileToRead) -> ParquetResult<Self> {
+        Ok(Self {
+            bytes: pinned.reader(&file.path, file.size).map_err(external)?,
+            pinned: pinned.clone(),
+            file: file.clone(),
+        })
     }
+}
+
+fn external(error: LakeError) -> ParquetError {
+    ParquetError::External(Box::new(error))
 }
 
 impl AsyncFileReader for LakeFile {
     fn get_bytes(&mut self, range: Range<u64>) -> BoxFuture<'_, ParquetResult<Bytes>> {
-        self.scanned(range.end - range.start);
-        self.bytes.get_bytes(range)
+        async { self.bytes.read_range(range).await.map_err(external) }.boxed()
     }
 
     fn get_byte_ranges(
         &mut self,
         ranges: Vec<Range<u64>>,
     ) -> BoxFuture<'_, ParquetResult<Vec<Bytes>>> {
-        self.scanned(ranges.iter().map(|range| range.end - range.start).sum());
-        self.bytes.get_byte_ranges(ranges)
+        async move { self.bytes.read(&ranges).await.map_err(external) }.boxed()
     }
 
     fn get_metadata<'a>(
         &'a mut self,
         _: Option<&'a ArrowReaderOptions>,
     ) -> BoxFuture<'a, ParquetResult<Arc<ParquetMetaData>>> {
-        let (pinned, file) = (&self.pinned, &self.part.location.file);
+        let (pinned, file) = (&self.pinned, &self.file);
         async move {
             let footer = pinned.scan_footer(&file.path, file.size).await;
-            let footer = footer.map_err(|error| ParquetError::External(Box::new(error)))?;
-            file.statistics.footer_for_pruning(footer)
+            file.statistics
+                .footer_for_pruning(footer.map_err(external)?)
         }
         .boxed()
+    }
+}
+
+impl AsyncFileReader for ScannedFile {
+    fn get_bytes(&mut self, range: Range<u64>) -> BoxFuture<'_, ParquetResult<Bytes>> {
+        let parts = self.get_byte_ranges(vec![range]);
+        async { Ok(parts.await?.pop().unwrap_or_default()) }.boxed()
+    }
+
+    fn get_byte_ranges(
+        &mut self,
+        ranges: Vec<Range<u64>>,
+    ) -> BoxFuture<'_, ParquetResult<Vec<Bytes>>> {
+        let lengths = ranges
+            .iter()
+            .map(|range| range.end.saturating_sub(range.start));
+        let bytes = usize::try_from(lengths.sum::<u64>()).unwrap_or(usize::MAX);
+        self.metrics.bytes_scanned.add(bytes);
+        let Some(ticket) = &self.ticket else {
+            return self.file.get_byte_ranges(ranges);
+        };
+        let file = &mut self.file;
+        async move {
+            ticket.reserve(bytes.saturating_mul(DECODED_FACTOR)).await;
+            let parts = file.get_byte_ranges(ranges).await;
+            // The first batches of other files may have used up the room meanwhile.
+            ticket.reserve(0).await;
+            parts
+        }
+        .boxed()
+    }
+
+    fn get_metadata<'a>(
+        &'a mut self,
+        options: Option<&'a ArrowReaderOptions>,
+    ) -> BoxFuture<'a, ParquetResult<Arc<ParquetMetaData>>> {
+        self.file.get_metadata(options)
     }
 }

@@ -20,9 +20,7 @@ use datafusion::parquet::file::metadata::{ColumnChunkMetaData, ParquetMetaData};
 use datafusion::parquet::file::page_index::column_index::ColumnIndexMetaData;
 use datafusion::parquet::file::serialized_reader::SerializedPageReader;
 use futures::stream::{self, StreamExt as _};
-use object_store::ObjectStoreExt as _;
-use watershed_lake::storage::ObjectLocation;
-use watershed_lake::{FileToRead, FoundRows, Pinned, RowLookup};
+use watershed_lake::{FileReader, FileToRead, FoundRows, Pinned, RowLookup};
 use watershed_memory::Reservation;
 use watershed_schema::Column;
 
@@ -31,7 +29,6 @@ use crate::runtime::{self, Scope, check_cancelled};
 
 /// This work precedes the first row of the scan, so it is done for few files only.
 const FILES_MAX: usize = 32;
-const CONCURRENT_FILES: usize = 8;
 /// Each value is a pass over the pages.
 const VALUES_MAX: usize = 4;
 const CHUNK_BYTES_MAX: u64 = 16 << 20;
@@ -64,7 +61,7 @@ pub(crate) async fn select(
         let mut leaves = schema.columns().iter();
         let lookup = Lookup {
             leaf: leaves.position(|leaf| leaf.path().parts() == [column.name()])?,
-            location: pinned.place(&file.path).ok()?,
+            file: pinned.reader(&file.path, file.size).ok()?,
             footer: &footer,
             values,
         };
@@ -77,7 +74,7 @@ pub(crate) async fn select(
         let found = pinned.rows_of(key, search).await.ok()?;
         Some((file.path.clone(), access_plan(&footer, &found)?))
     }));
-    let found = stream::iter(lookups).buffer_unordered(CONCURRENT_FILES);
+    let found = stream::iter(lookups).buffer_unordered(FILES_MAX);
     found.filter_map(std::future::ready).collect().await
 }
 
@@ -120,7 +117,7 @@ pub(crate) fn page_starts(
 }
 
 struct Lookup<'a> {
-    location: ObjectLocation,
+    file: FileReader,
     footer: &'a ParquetMetaData,
     leaf: usize,
     values: &'a [String],
@@ -205,8 +202,7 @@ impl Lookup<'_> {
         memory
             .try_grow(bytes.filter(|_| length <= CHUNK_BYTES_MAX)?)
             .ok()?;
-        let ObjectLocation { store, key, .. } = &self.location;
-        let bytes = store.get_range(key, offset..offset + length).await.ok()?;
+        let bytes = self.file.read_range(offset..offset + length).await.ok()?;
         Some((bytes, memory))
     }
 }

@@ -8,7 +8,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use datafusion::common::config::ConfigOptions;
-use datafusion::common::{Result, internal_datafusion_err, internal_err};
+use datafusion::common::{DataFusionError, Result, internal_datafusion_err, internal_err};
 use datafusion::datasource::listing::PartitionedFile;
 use datafusion::datasource::physical_plan::parquet::{ParquetAccessPlan, RowGroupAccess};
 use datafusion::datasource::physical_plan::{
@@ -23,11 +23,13 @@ use datafusion::physical_plan::metrics::ExecutionPlanMetricsSet;
 use datafusion::physical_plan::{DisplayFormatType, PhysicalExpr, SortOrderPushdownResult};
 use datafusion_datasource::morsel::{MorselPlan, MorselPlanner, Morselizer};
 use object_store::ObjectStore;
+use watershed_lake::FileToRead;
 use watershed_schema::TenantId;
 
 use super::adapter::{Dictionaries, SharedDictionaries};
 use super::files::{LakeFiles, Location};
-use super::{conditions, pages, tenant_rows};
+use super::words::Words;
+use super::{conditions, pages, read_ahead, tenant_rows};
 
 /// DataFusion's Parquet source, restricted to one tenant.
 #[derive(Clone)]
@@ -35,6 +37,7 @@ pub(super) struct TenantSource {
     parquet: Arc<dyn FileSource>,
     files: Arc<LakeFiles>,
     tenant: TenantId,
+    read_ahead: Arc<read_ahead::Shared>,
 }
 
 impl TenantSource {
@@ -44,12 +47,14 @@ impl TenantSource {
             parquet: Arc::new(parquet.with_parquet_file_reader_factory(Arc::clone(&files) as _)),
             files,
             tenant,
+            read_ahead: Arc::default(),
         }
     }
 
     fn around(&self, parquet: Arc<dyn FileSource>) -> Arc<dyn FileSource> {
         Arc::new(Self {
             parquet,
+            read_ahead: Arc::default(),
             ..self.clone()
         })
     }
@@ -77,13 +82,15 @@ impl FileSource for TenantSource {
                 .build();
             parquet.create_morselizer(Arc::clone(&store), &config, partition)
         };
-        Ok(Box::new(Opener {
+        let opener = Box::new(Opener {
             own: opener(Arc::new(Dictionaries), config.preserve_order)?.into(),
             // Without an order, a limit would skip row groups by their rows of all tenants.
             shared: opener(Arc::new(SharedDictionaries), true)?.into(),
             files: Arc::clone(&self.files),
             tenant: self.tenant.clone(),
-        }))
+            words: self.filter().and_then(|predicate| Words::of(&predicate)),
+        });
+        Ok(self.read_ahead.around(opener, config, &self.files.pinned))
     }
 
     fn create_file_opener(
@@ -159,11 +166,13 @@ struct Opener {
     shared: Arc<dyn Morselizer>,
     files: Arc<LakeFiles>,
     tenant: TenantId,
+    /// The conditions that the word index can check.
+    words: Option<Words>,
 }
 
 impl Morselizer for Opener {
     fn plan_file(&self, file: PartitionedFile) -> Result<Box<dyn MorselPlanner>> {
-        if Location::of(&file)?.file.owner.as_deref() == Some(self.tenant.as_str()) {
+        if self.words.is_none() && self.owns(&Location::of(&file)?.file) {
             return self.own.plan_file(file);
         }
         Ok(Box::new(Step::Select(self.clone(), Box::new(file))))
@@ -171,34 +180,57 @@ impl Morselizer for Opener {
 }
 
 impl Opener {
-    async fn open_shared(self, mut file: PartitionedFile) -> Result<Box<dyn MorselPlanner>> {
-        let location = Location::of(&file)?;
-        let (footer, found) =
-            tenant_rows::find(&self.files.pinned, &location.file, &self.tenant).await?;
-        let mut rows = pages::access_plan(&footer, &found)
-            .ok_or_else(|| internal_datafusion_err!("a row group has a negative length"))?;
-        let wanted = file.extensions.get::<ParquetAccessPlan>();
-        for (group, access) in wanted.iter().flat_map(|plan| plan.inner()).enumerate() {
-            match access {
-                RowGroupAccess::Scan => {}
-                RowGroupAccess::Skip => rows.skip(group),
-                RowGroupAccess::Selection(some) => rows.scan_selection(group, some.clone()),
+    fn owns(&self, file: &FileToRead) -> bool {
+        file.owner.as_deref() == Some(self.tenant.as_str())
+    }
+
+    fn skip(&self, file: &PartitionedFile) -> Result<Box<dyn MorselPlanner>> {
+        self.files.skip(file)?;
+        Ok(Box::new(Step::Done))
+    }
+
+    /// Restricts a file to the rows that may have the words, and to those of the tenant.
+    async fn select(self, mut file: PartitionedFile) -> Result<Box<dyn MorselPlanner>> {
+        let (pinned, location) = (&self.files.pinned, Location::of(&file)?);
+        let (stored, is_own) = (&location.file, self.owns(&location.file));
+        let mut found = Vec::new();
+        if let Some(words) = &self.words {
+            found.extend(words.rows(pinned, stored).await?);
+        }
+        if found.iter().any(|rows| rows.iter().all(Vec::is_empty)) {
+            return self.skip(&file);
+        }
+        if !is_own {
+            found.push(tenant_rows::find(pinned, stored, &self.tenant).await?);
+        }
+        for rows in found {
+            let footer = pinned.scan_footer(&stored.path, stored.size).await;
+            let footer = footer.map_err(|error| DataFusionError::External(Box::new(error)))?;
+            let mut rows = pages::access_plan(&footer, &rows)
+                .ok_or_else(|| internal_datafusion_err!("a row group has a negative length"))?;
+            let wanted = file.extensions.get::<ParquetAccessPlan>();
+            for (group, access) in wanted.iter().flat_map(|plan| plan.inner()).enumerate() {
+                match access {
+                    RowGroupAccess::Scan => {}
+                    RowGroupAccess::Skip => rows.skip(group),
+                    RowGroupAccess::Selection(some) => rows.scan_selection(group, some.clone()),
+                }
             }
+            if rows.row_group_index_iter().next().is_none() {
+                return self.skip(&file);
+            }
+            file.extensions.insert(rows);
         }
-        if rows.row_group_index_iter().next().is_none() {
-            self.files.skip(&file)?;
-            return Ok(Box::new(Step::Done));
-        }
-        file.extensions.insert(rows);
-        self.shared.plan_file(file)
+        let opener = if is_own { &self.own } else { &self.shared };
+        opener.plan_file(file)
     }
 }
 
-/// The work on a shared file before DataFusion opens it.
+/// The choice of rows before DataFusion opens it.
 #[derive(Debug)]
 enum Step {
     Select(Opener, Box<PartitionedFile>),
-    /// It has no row of the tenant.
+    /// It has no row that is wanted.
     Done,
 }
 
@@ -206,7 +238,7 @@ impl MorselPlanner for Step {
     fn plan(self: Box<Self>) -> Result<Option<MorselPlan>> {
         Ok(match *self {
             Self::Select(opener, file) => {
-                Some(MorselPlan::new().with_pending_planner(opener.open_shared(*file)))
+                Some(MorselPlan::new().with_pending_planner(opener.select(*file)))
             }
             Self::Done => None,
         })

@@ -12,7 +12,6 @@ use datafusion::error::{DataFusionError, Result};
 use datafusion::parquet::arrow::arrow_reader::{
     ArrowReaderMetadata, ArrowReaderOptions, RowSelection,
 };
-use datafusion::parquet::arrow::async_reader::ParquetObjectReader;
 use datafusion::parquet::arrow::{ParquetRecordBatchStreamBuilder, ProjectionMask};
 use datafusion::parquet::file::metadata::ParquetMetaData;
 use datafusion::parquet::file::page_index::column_index::ColumnIndexMetaData;
@@ -20,14 +19,15 @@ use futures::TryStreamExt as _;
 use watershed_lake::{FileToRead, FoundRows, LakeError, Pinned, RowLookup};
 use watershed_schema::{Column, TenantId};
 
+use super::files::LakeFile;
 use crate::runtime::check_cancelled;
 
-/// The footer of a file, and exactly the tenant's rows in it. Both are cached.
+/// Exactly the tenant's rows in a file. They are cached.
 pub(super) async fn find(
     pinned: &Pinned,
     file: &FileToRead,
     tenant: &TenantId,
-) -> Result<(Arc<ParquetMetaData>, FoundRows)> {
+) -> Result<FoundRows> {
     let footer = pinned.scan_footer(&file.path, file.size).await;
     let footer = footer.map_err(external)?;
     let key = RowLookup {
@@ -41,8 +41,7 @@ pub(super) async fn find(
         footer: &footer,
         tenant: tenant.as_str(),
     };
-    let rows = pinned.rows_of(key, Box::pin(search.in_file())).await?;
-    Ok((footer, rows))
+    pinned.rows_of(key, Box::pin(search.in_file())).await
 }
 
 fn external(error: LakeError) -> DataFusionError {
@@ -88,8 +87,7 @@ impl Search<'_> {
         if possible.is_empty() {
             return Ok(found);
         }
-        let place = self.pinned.place(&self.file.path).map_err(external)?;
-        let bytes = ParquetObjectReader::new(place.store, place.key).with_file_size(self.file.size);
+        let bytes = LakeFile::open(self.pinned, self.file)?;
         let footer =
             ArrowReaderMetadata::try_new(Arc::clone(self.footer), ArrowReaderOptions::new())?;
         let column = ProjectionMask::leaves(footer.parquet_schema(), [leaf]);

@@ -11,7 +11,7 @@ use arrow::datatypes::Int64Type;
 use futures::TryStreamExt as _;
 use uuid::Uuid;
 use watershed_catalog::SqliteCatalog;
-use watershed_lake::storage::Files;
+use watershed_lake::storage::{DiskCache, Files};
 use watershed_lake::{
     CommitRequest, FILTER_CACHE_BYTES_DEFAULT, Lake, Rows, Staged, StagedRange, updates_by,
 };
@@ -202,17 +202,30 @@ async fn open(
         .with_local(Arc::clone(store) as _)
         .with_cache(bytes_max);
     let files = kept.iter().fold(files, |files, folder| {
-        files.with_filter_cache(folder, FILTER_CACHE_BYTES_DEFAULT)
+        files.with_filter_cache(disk_cache(folder))
     });
     open_with(dir, files).await
+}
+
+pub(crate) fn disk_cache(folder: &Path) -> DiskCache {
+    DiskCache {
+        folder: folder.to_owned(),
+        bytes_max: FILTER_CACHE_BYTES_DEFAULT as u64,
+        free_bytes_min: 0,
+    }
 }
 
 /// Opens the lake in a folder with these storage settings.
 pub(crate) async fn open_with(dir: &tempfile::TempDir, files: Files) -> Lake {
     let warehouse = format!("file://{}/warehouse", dir.path().display());
+    open_at(dir, &warehouse, files).await
+}
+
+/// The same with its files in another place.
+pub(crate) async fn open_at(dir: &tempfile::TempDir, warehouse: &str, files: Files) -> Lake {
     let path = dir.path().join("catalog.db");
     let catalog = Arc::new(
-        SqliteCatalog::open(&path, "watershed", &warehouse, files.io())
+        SqliteCatalog::open(&path, "watershed", warehouse, files.io())
             .await
             .expect("opens"),
     );

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -16,12 +17,27 @@ use object_store::{
     CopyOptions, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta, ObjectStore,
     PutMultipartOptions, PutOptions, PutPayload, PutResult, Result,
 };
+use tokio::sync::watch;
+
+const QUIET: Duration = Duration::from_millis(100);
 
 /// Counts reads by file.
 #[derive(Debug, Default)]
 pub(crate) struct Counting {
     inner: LocalFileSystem,
     request: Mutex<BTreeMap<String, usize>>,
+    rounds: watch::Sender<Rounds>,
+}
+
+/// Reads of data files that wait, to be answered together.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Rounds {
+    is_holding: bool,
+    waiting: usize,
+    /// The times that all waiting reads were answered.
+    pub(crate) count: usize,
+    /// The most reads in one round.
+    pub(crate) widest: usize,
 }
 
 impl Counting {
@@ -37,6 +53,39 @@ impl Counting {
             .partition(|(path, _)| path.ends_with(ending));
         *request = rest;
         taken
+    }
+
+    /// Runs `work`, answering its reads of data files only when it makes no more. This counts round
+    /// trips on a machine of any speed, unless it is so slow that a round is split.
+    pub(crate) async fn rounds_of<T>(&self, work: impl Future<Output = T>) -> (T, Rounds) {
+        self.rounds.send_replace(Rounds {
+            is_holding: true,
+            ..Rounds::default()
+        });
+        let answer = async {
+            let mut changes = self.rounds.subscribe();
+            loop {
+                let quiet = tokio::time::timeout(QUIET, changes.changed()).await;
+                if quiet.is_err() && changes.borrow().waiting > 0 {
+                    self.rounds.send_modify(|rounds| {
+                        rounds.widest = rounds.widest.max(std::mem::take(&mut rounds.waiting));
+                        rounds.count += 1;
+                    });
+                }
+            }
+        };
+        let result = tokio::select! { result = work => result, never = answer => never };
+        (result, self.rounds.send_replace(Rounds::default()))
+    }
+
+    async fn wait_for_round(&self) {
+        let mut round = 0;
+        self.rounds.send_modify(|rounds| {
+            rounds.waiting += 1;
+            round = rounds.count;
+        });
+        let is_over = |rounds: &Rounds| !rounds.is_holding || rounds.count > round;
+        drop(self.rounds.subscribe().wait_for(is_over).await);
     }
 
     fn note(&self, path: &Path) {
@@ -76,6 +125,9 @@ impl ObjectStore for Counting {
 
     async fn get_opts(&self, path: &Path, options: GetOptions) -> Result<GetResult> {
         self.note(path);
+        if path.extension() == Some("parquet") {
+            self.wait_for_round().await;
+        }
         self.inner.get_opts(path, options).await
     }
 

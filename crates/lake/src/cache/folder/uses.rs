@@ -29,17 +29,18 @@ impl Uses {
         }
     }
 
-    pub(super) fn fits(&self, bytes: u64) -> bool {
-        bytes <= self.bytes_max
-    }
-
     /// Adds a file; those that must go for it come back.
     pub(super) fn add(&mut self, name: u64, bytes: u64, touched: SystemTime) -> Vec<u64> {
         self.remove(name);
         self.files.insert(name, Use { bytes, touched });
         self.bytes += bytes;
+        self.shrink_to(self.bytes_max)
+    }
+
+    /// Evicts files and returns their names.
+    pub(super) fn shrink_to(&mut self, bytes: u64) -> Vec<u64> {
         let mut gone = Vec::new();
-        while self.bytes > self.bytes_max
+        while self.bytes > bytes
             && let Some((oldest, used)) = self.files.remove_lru()
         {
             self.bytes -= used.bytes;
@@ -70,11 +71,11 @@ impl Uses {
         self.files.iter().map(|(name, _)| *name).collect()
     }
 
-    pub(super) fn has(&self, name: u64) -> bool {
-        self.files.contains_key(&name)
+    /// 0 for an unknown file.
+    pub(super) fn bytes_of(&self, name: u64) -> u64 {
+        self.files.peek(&name).map_or(0, |used| used.bytes)
     }
 
-    #[cfg(test)]
     pub(super) fn bytes(&self) -> u64 {
         self.bytes
     }
@@ -91,10 +92,9 @@ mod tests {
         assert!(!uses.note(1, start + TOUCH_AFTER / 2) && uses.note(1, start + TOUCH_AFTER));
         assert!(!uses.note(1, start + TOUCH_AFTER), "touched a moment ago");
         assert_eq!(uses.add(4, 15, start), [2, 3]);
-        assert_eq!((uses.has(1), uses.bytes()), (true, 25));
+        assert_eq!((uses.bytes_of(1), uses.bytes()), (10, 25));
         uses.remove(1);
         assert_eq!(uses.add(4, 5, start), [0; 0], "written again");
         assert_eq!(uses.bytes(), 5);
-        assert!(uses.fits(30) && !uses.fits(31));
     }
 }
