@@ -1,5 +1,6 @@
 //! Archiving and the lake on a real node.
 
+mod cache;
 mod crash;
 mod dead_letters;
 mod erasure;

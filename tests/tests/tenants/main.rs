@@ -16,6 +16,8 @@ mod responses;
 mod storage;
 mod world;
 
+use watershed_test_support::servers::{BUCKET, Moto};
+
 use events::{SECRET, Stage};
 use requests::Grammar;
 use world::World;
@@ -58,10 +60,9 @@ async fn compare(worlds: &[World; 2], grammar: &mut Grammar, tier: &str, count: 
     assert!((1..all / 2).contains(&failed), "{tier}: {failed} errors");
 }
 
-async fn responses_are_the_same(nodes: usize, seed: u64, count: u64) {
+async fn responses_are_the_same(mut worlds: [World; 2], seed: u64, count: u64) {
     let mut grammar = Grammar::new(setting("TENANTS_SEED", seed));
     let count = setting("TENANTS_REQUESTS", count);
-    let mut worlds = [World::start(nodes).await, World::start(nodes).await];
     worlds[1].send_others(Stage::First).await;
     for world in &mut worlds {
         world.send_own(Stage::First).await;
@@ -82,10 +83,32 @@ async fn responses_are_the_same(nodes: usize, seed: u64, count: u64) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn other_tenants_change_no_response_on_one_node() {
-    responses_are_the_same(1, 1, 60).await;
+    responses_are_the_same([World::start(1).await, World::start(1).await], 1, 60).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn other_tenants_change_no_response_on_three_nodes() {
-    responses_are_the_same(3, 2, 30).await;
+    responses_are_the_same([World::start(3).await, World::start(3).await], 2, 30).await;
+}
+
+/// Without a cache every scan reads ahead; with one, it has the rows of all tenants.
+#[tokio::test(flavor = "multi_thread")]
+async fn other_tenants_change_no_response_in_a_bucket() {
+    let moto = Moto::start();
+    let endpoint = format!("http://{}", moto.address);
+    for (seed, memory, disk) in [(3, "0", "0"), (4, "64MiB", "1GiB")] {
+        let start = async |name: &str| {
+            let warehouse = format!("s3://{BUCKET}/{name}-{seed}");
+            let settings = [
+                ("WATERSHED_LAKE_WAREHOUSE", warehouse.as_str()),
+                ("WATERSHED_LAKE_S3_ENDPOINT", &endpoint),
+                ("WATERSHED_LAKE_S3_ACCESS_KEY_ID", "test"),
+                ("WATERSHED_LAKE_S3_SECRET_ACCESS_KEY", "test"),
+                ("WATERSHED_LAKE_CACHE", memory),
+                ("WATERSHED_LAKE_DATA_CACHE", disk),
+            ];
+            World::start_with(1, &settings).await
+        };
+        responses_are_the_same([start("alone").await, start("shared").await], seed, 10).await;
+    }
 }

@@ -29,14 +29,19 @@ pub(crate) struct World {
 
 impl World {
     pub(crate) async fn start(nodes: usize) -> Self {
+        Self::start_with(nodes, &[]).await
+    }
+
+    pub(crate) async fn start_with(nodes: usize, more: &[(&str, &str)]) -> Self {
         let dir = tempfile::tempdir().expect("a folder");
+        let settings = [&SETTINGS, more].concat();
         let nodes = match nodes {
             1 => vec![Server::start_with(
                 dir.path(),
                 &["--shards", "1"],
-                &SETTINGS,
+                &settings,
             )],
-            _ => Cluster::start_with(dir.path(), nodes, &SETTINGS).nodes,
+            _ => Cluster::start_with(dir.path(), nodes, &settings).nodes,
         };
         let http = reqwest::Client::builder()
             .no_proxy()

@@ -174,3 +174,23 @@ impl DiskSpace {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cache_is_deleted_only_when_appends_would_be_refused() {
+        let dir = tempfile::tempdir().unwrap();
+        let cache = dir.path().join(DiskSpace::CACHE_FOLDER);
+        std::fs::create_dir_all(cache.join("data")).unwrap();
+        for (reserve_bytes, stays) in [(1, true), (u64::MAX / 2, false)] {
+            let space = DiskSpace {
+                folder: dir.path().to_owned(),
+                reserve_bytes,
+                ..DiskSpace::default()
+            };
+            assert_eq!((space.admit(1), cache.exists()), (stays, stays));
+        }
+    }
+}
