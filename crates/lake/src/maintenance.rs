@@ -31,7 +31,7 @@ impl Lake {
             .any(|pinned| erasure::recorded(pinned.table.metadata()).next().is_some()))
     }
 
-    /// Runs a round of compaction in each table, up to one that has more to do; `None` when there is
+    /// Runs a round of compaction in each table, up to one that has much to do; `None` when there is
     /// nothing to gain in any.
     ///
     /// # Errors
@@ -45,11 +45,12 @@ impl Lake {
         for table in self.tables().await? {
             match table.compact(limits, epoch).await {
                 Ok(None) => {}
-                Ok(Some(mut done)) => {
+                Ok(Some(done)) => {
                     tables += 1;
-                    done.has_more |= tables == COMPACTED_TABLES_MAX;
-                    all = Some(all.unwrap_or_default().and(done));
-                    if done.has_more {
+                    let sum = all.insert(all.unwrap_or_default().and(done));
+                    sum.has_more |= tables == COMPACTED_TABLES_MAX
+                        || sum.bytes_before >= limits.target_bytes / 8;
+                    if sum.has_more {
                         return Ok(all);
                     }
                 }

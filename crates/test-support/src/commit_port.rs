@@ -41,6 +41,11 @@ impl Port {
         self.faults.lock().extend(faults);
     }
 
+    /// Drops the faults that did not come up.
+    pub fn clear(&self) {
+        self.faults.lock().clear();
+    }
+
     /// Faults that did not come up yet.
     pub fn planned(&self) -> usize {
         self.faults.lock().len()

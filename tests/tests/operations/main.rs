@@ -9,4 +9,5 @@ mod load;
 mod objects;
 mod quorum;
 mod removal;
+mod retries;
 mod rolling;

@@ -92,7 +92,7 @@ pub struct Compacted {
     pub bytes_after: u64,
     /// Most bytes of decoded rows that were in memory at a time.
     pub decoded_bytes_peak: usize,
-    /// Whether another round would find work even without a new commit.
+    /// Whether another round may find work even without a new commit.
     pub has_more: bool,
 }
 

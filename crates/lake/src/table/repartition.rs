@@ -77,7 +77,7 @@ impl EventTable {
             if by.spec_in(table.metadata()).is_none() {
                 let added = (|| self.add_spec(by))
                     .retry(backoff::commit())
-                    .when(LakeError::is_retryable);
+                    .when(|error| error.is_retryable() && !error.is_permanent());
                 Box::pin(added).await.map_err(|error| refusal(by, error))?;
                 table = Box::pin(self.load_complete()).await?;
             }

@@ -186,7 +186,7 @@ async fn a_round_does_as_much_as_it_may() {
         rounds.push(done.files_before);
         assert_eq!(content(&world.table().await).await, before);
     }
-    assert_eq!((rounds, world.files().await.len()), (vec![7, 7, 7, 2], 4));
+    assert_eq!((rounds, world.files().await.len()), (vec![5; 4], 4));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -202,7 +202,7 @@ async fn a_compaction_that_is_overtaken_changes_nothing() {
     assert!(matches!(lost, Err(LakeError::Overtaken)), "{lost:?}");
     let left: Vec<_> = world.on_disk("").difference(&on_disk).cloned().collect();
     assert!(
-        left.iter().all(|path| !path.contains("compacted")
+        left.iter().all(|path| !path.contains("settled")
             && !path.contains("manifest-")
             && !path.contains("list-")),
         "{left:?}"
@@ -265,7 +265,7 @@ async fn a_refused_or_half_heard_compaction_is_done_once() {
             .map(|file| file.path)
             .collect();
         assert_eq!(files.len(), 4, "{parts}");
-        assert_eq!(world.on_disk("compacted").len(), 4, "{parts}: written once");
+        assert_eq!(world.on_disk("settled").len(), 4, "{parts}: written once");
     }
 }
 

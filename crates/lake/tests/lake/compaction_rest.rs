@@ -6,7 +6,7 @@ use serde_json::json;
 use watershed_lake::storage::Files;
 use watershed_lake::{
     CompactionLimits, DeleteFilter, GivenUp, Lake, LakeError, Logged, OrphanRule, Orphans,
-    SnapshotRetention, rest,
+    Partitioning, SnapshotRetention, rest,
 };
 use watershed_schema::{Epoch, ShardId};
 use watershed_test_support::lake as support;
@@ -61,12 +61,12 @@ fn is_commit(requested: &ProxiedRequest) -> bool {
     requested.method == "POST" && requested.path.ends_with("/tables/events")
 }
 
-/// A commit that is applied but reports a failure, once.
-fn one_lost_answer() -> impl FnMut(&ProxiedRequest) -> Option<Fault> + Send {
-    let mut left = Some(Fault::Applied(500));
+/// So many commits are applied but report a failure.
+fn lost_answers(count: usize) -> impl FnMut(&ProxiedRequest) -> Option<Fault> + Send {
+    let mut left = vec![Fault::Applied(500); count];
     move |requested| {
         if is_commit(requested) {
-            left.take()
+            left.pop()
         } else {
             None
         }
@@ -77,7 +77,8 @@ fn one_lost_answer() -> impl FnMut(&ProxiedRequest) -> Option<Fault> + Send {
 async fn a_rest_catalog_takes_a_compaction_once() {
     let (moto, rustberg, rest, lake) = archived(RUNS).await;
     let watermark = lake.watermark().await.expect("reads");
-    rest.plan(one_lost_answer());
+    let lake = lake.with_files(Files::new(moto.s3()).with_coarsest_partition(Partitioning::Month));
+    rest.plan(lost_answers(2));
     let done = lake
         .compact(&CompactionLimits::default(), EPOCH)
         .await
@@ -89,8 +90,8 @@ async fn a_rest_catalog_takes_a_compaction_once() {
     );
     assert_eq!(
         rest.injected().values().sum::<usize>(),
-        1,
-        "an answer was lost"
+        2,
+        "the responses to the month's spec and to the snapshot were lost"
     );
     assert_eq!(
         (rows_in(&lake).await, lake.watermark().await.expect("reads")),
@@ -176,7 +177,7 @@ async fn a_bucket_keeps_what_is_named_and_nothing_else() {
         "all is named"
     );
 
-    rest.plan(one_lost_answer());
+    rest.plan(lost_answers(1));
     let newest = SnapshotRetention {
         age: Duration::ZERO,
         count: 1,
@@ -224,7 +225,7 @@ async fn a_bucket_keeps_what_is_named_and_nothing_else() {
         (&json!(RUNS * 4), &json!(RUNS * 4))
     );
 
-    rest.plan(one_lost_answer());
+    rest.plan(lost_answers(1));
     let delete_filter = DeleteFilter::Tenant {
         ns: "default".to_owned(),
         actor: None,

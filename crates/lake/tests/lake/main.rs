@@ -12,5 +12,6 @@ mod filters;
 mod join;
 mod orphans;
 mod partitioning;
+mod periods;
 mod production;
 mod storage;

@@ -200,7 +200,7 @@ async fn what_was_staged_before_the_change_is_committed_after_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn compaction_joins_files_of_one_spec_alone() {
+async fn compaction_moves_old_files_into_a_coarser_default() {
     let dir = tempfile::tempdir().expect("a folder");
     let lake = lake(dir.path()).await;
     for from in [1, 4, 7] {
@@ -216,12 +216,9 @@ async fn compaction_joins_files_of_one_spec_alone() {
         .expect("something");
     assert_eq!(
         (round.files_before, round.files_after, round.rows),
-        (2, 1, 6)
+        (5, 1, 15)
     );
-    let mut left = partitions(&lake).await;
-    left.sort();
-    let hour = "hour=1970-01-01-02/event_type=log";
-    assert_eq!(left, ["day=1970-01-01/event_type=log", hour, hour, hour]);
+    assert_eq!(partitions(&lake).await, ["day=1970-01-01/event_type=log"]);
     let seen = seen(dir.path());
     assert_eq!(
         (&seen["rows"], &seen["places"]),

@@ -17,7 +17,7 @@ async fn maintenance_goes_over_all_tables() {
     }
     assert_eq!(
         rounds,
-        [(4, 1), (3, 1)],
+        [(4 + 3, 2)],
         "default's in the shared table, acme's in its own"
     );
     assert_eq!(seen(&lake, "acme").await, (41, vec![(6, 11), (16, 41)]));

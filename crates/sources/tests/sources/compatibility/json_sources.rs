@@ -46,6 +46,28 @@ fn records() -> Vec<(&'static str, String)> {
 }
 
 #[test]
+fn numbered_ids_keep_the_identity_of_every_record() {
+    for (path, record) in records() {
+        let [hashed, numbered] = [false, true].map(|numbers_ids| {
+            let context = Context {
+                numbers_ids,
+                ..context()
+            };
+            let body = record.replace('%', "1789000000");
+            let done = endpoint(path).transform(body.as_bytes(), &context);
+            done.unwrap().batch.unwrap()
+        });
+        assert_eq!(hashed.id_hashes(), numbered.id_hashes(), "{path}");
+        let id = numbered.row(0).get(watershed_schema::Column::Id).unwrap();
+        let request = id
+            .unwrap()
+            .as_str()
+            .and_then(watershed_schema::request_of_id);
+        assert!(request.is_some(), "{path}");
+    }
+}
+
+#[test]
 fn records_without_id_and_time_are_new_unless_keyed() {
     for (path, record) in records() {
         let id = |time, request: &str, key: Option<&str>| {
