@@ -28,9 +28,9 @@ from typing import Any
 DAY_EVENTS, LAKE_DAYS, HOT_DAYS, REQUEST_EVENTS = 50_000, 6, 2, 5_000
 RUNS = 40
 START = datetime(2025, 3, 1, tzinfo=timezone.utc)
-SETTINGS = ["grpc_addr=127.0.0.1:0", "http_addr=127.0.0.1:0", "shards=1", "lake.compaction=false", "lake.partition=day", "query_memory=1GiB"]
+SETTINGS = ["grpc_addr=127.0.0.1:0", "http_addr=127.0.0.1:0", "shards=1", "lake.partition=day", "lake.partition_max=day", "query_memory=1GiB"]
 ARCHIVING = ["flush_interval=2s", "archive_rows=500000", "archive_bytes=256MiB"]
-KEEPING = ["flush_interval=1h", "archive_rows=100000000", "archive_bytes=8GiB"]
+KEEPING = ["lake.compaction=false", "flush_interval=1h", "archive_rows=100000000", "archive_bytes=8GiB"]
 WORDS = "the request for order item of user was sent to payment service and card declined after retry".split()
 
 LAKE = f"FROM events WHERE timestamp < '{(START + timedelta(days=LAKE_DAYS)).date()}'"
@@ -45,6 +45,7 @@ REQUESTS = {
     "search": NEWEST,
     "direct_lookup": "trace {run:032x}",
     "page_search": f"SELECT * {LAKE} AND session_id = '{{session}}' ORDER BY id",
+    "word_index": f"SELECT count(*) {LAKE} AND has_word(log_message, '{{run}}')",
     "hot_ids": f"SELECT count(properties) {HOT} AND id = 'event-{LAKE_DAYS}-{{run}}'",
     "header_counts": "SELECT count(*) FROM events",
     "manifest_counts": "SELECT count(*) FROM events",
@@ -123,6 +124,7 @@ def store(node: Node, days: range) -> None:
                 "session_id": session(day * DAY_EVENTS + n // 4),
                 "outcome_reason": " ".join(rng.choices(WORDS, k=24)),
                 "properties": {"page": f"/items/{rng.randrange(9_999)}", "plan": rng.choice(["free", "pro", "team"]), "price": n},
+                "log_message": f"order {day * DAY_EVENTS + n} was paid",
             }
             for n in range(DAY_EVENTS)
         ]
@@ -159,6 +161,8 @@ def main(binary: str, names: list[str]) -> None:
             store(node, range(LAKE_DAYS))
             while node.count("lake") < LAKE_DAYS * DAY_EVENTS:
                 time.sleep(0.5)
+            # Only compaction builds word indexes.
+            subprocess.check_output([binary, "lake", "maintain", "--endpoint", node.grpc_url])
         with serve(binary, folder, KEEPING) as node:
             store(node, range(LAKE_DAYS, LAKE_DAYS + HOT_DAYS))
             for name in names:

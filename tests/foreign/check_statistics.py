@@ -8,6 +8,7 @@ add-column FOLDER   adds a column to the table in this lake folder
 import json
 import random
 import sys
+from collections import defaultdict
 from typing import Any
 
 import duckdb
@@ -50,6 +51,10 @@ def check_metrics(table: Table) -> list[dict[str, Any]]:
         file = task.file
         data = pq.ParquetFile(file.file_path.removeprefix("file://")).read()
         columns = {name: values_of(data[name]) for name in data.column_names}
+        for field in table.schema().fields:
+            if field.name not in columns and field.name != "added_later":
+                key = field.field_id
+                assert file.null_value_counts[key] == file.value_counts[key] == data.num_rows, (file.file_path, field.name)
         for name, values in columns.items():
             field = table.schema().find_field(name)
             key, where = field.field_id, (file.file_path, name)
@@ -60,7 +65,7 @@ def check_metrics(table: Table) -> list[dict[str, Any]]:
             if present and not nans:
                 assert from_bytes(field.field_type, file.lower_bounds[key]) <= min(present), where
                 assert from_bytes(field.field_type, file.upper_bounds[key]) >= max(present), where
-        rows += [dict(zip(columns, row)) for row in zip(*columns.values())]
+        rows += [defaultdict(lambda: None, zip(columns, row)) for row in zip(*columns.values())]
     return rows
 
 

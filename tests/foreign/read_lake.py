@@ -34,5 +34,7 @@ table = catalog.load_table("watershed." + (sys.argv[3] if len(sys.argv) > 3 else
 paths = [task.file.file_path.removeprefix("file://") for task in table.scan().plan_files()]
 # Not read_table(path): it would take hour=… and event_type=… of the path for columns.
 iceberg = table.scan(selected_fields=tuple(COLUMNS)).to_arrow()
-files = pa.concat_tables(pq.ParquetFile(path).read(columns=COLUMNS) for path in paths) if paths else iceberg.slice(0, 0)
+# A file has only the columns that it has values in.
+parts = [pq.ParquetFile(path).read(columns=COLUMNS) for path in paths]
+files = pa.concat_tables([iceberg.slice(0, 0), *parts], promote_options="permissive")
 print(json.dumps({"iceberg": seen(iceberg), "parquet": seen(files), "files": len(paths), "watermark": table.properties.get("watershed.watermark")}))

@@ -81,8 +81,8 @@ pub fn events() -> Result<Schema> {
     Schema::builder().with_fields(initial).build()
 }
 
-/// The field ids and the columns of a new data file: those that are `wanted`, and our required ones.
-/// Ours have their own names, whatever the table calls them.
+/// The field ids and the columns of a new data file: those that are `wanted`, our required ones, and
+/// `timestamp`, which retention reads. Ours have their own names, whatever the table calls them.
 pub(crate) fn of_file(
     table: &Schema,
     wanted: impl Fn(i32) -> bool,
@@ -97,7 +97,11 @@ pub(crate) fn of_file(
         .filter_map(|(id, field)| {
             let renamed = |name: &str| Arc::new(Field::clone(field).with_name(name));
             let field = match (column(id), Column::from_name(field.name())) {
-                (Some(_), _) if field.is_nullable() && !wanted(id) => return None,
+                (Some(ours), _)
+                    if ours != Column::Timestamp && field.is_nullable() && !wanted(id) =>
+                {
+                    return None;
+                }
                 (Some(ours), named) if named != Some(ours) => renamed(ours.name()),
                 (None, _) if !wanted(id) => return None,
                 (None, Some(taken)) => renamed(&format!("{}_{id}", taken.name())),

@@ -65,14 +65,16 @@ impl Collector {
         for (text, row) in values.as_string_view().iter().zip(self.rows..) {
             let Some(text) = text else { continue };
             let block = (row / self.block_rows) as u64;
-            if last.replace((block, text)) == Some((block, text)) {
+            let before = last.replace((block, text));
+            let before = before.and_then(|(other, text)| (other == block).then_some(text));
+            if before == Some(text) {
                 continue;
             }
             let mut found = |hash: u64| self.pairs.add(hash & !BLOCK_MASK | block);
             if self.is_id {
                 found(tokens::of_id(text));
             } else {
-                tokens::of_row(text, &mut found);
+                tokens::of_row(text, before.unwrap_or_default(), &mut found);
             }
         }
         self.rows += values.len();

@@ -41,7 +41,7 @@ impl WordCondition {
         let mut add = |rest: &[u8], length, is_unicode| {
             words.push((Reverse(length), tokens::hash(rest, length), is_unicode));
         };
-        tokens::ascii_runs(text, |rest, length| add(rest, length, false));
+        tokens::ascii_runs(text.as_bytes(), |rest, length| add(rest, length, false));
         tokens::other_words(text).for_each(|word| add(word.as_bytes(), word.len(), true));
         words.sort_unstable();
         words.dedup();

@@ -48,16 +48,19 @@ pub(super) fn of_id(id: &str) -> u64 {
     hash(word.as_bytes(), word.len())
 }
 
-/// Reports the hash of each word that a row with this text is indexed with, some more than once.
-pub(super) fn of_row(text: &str, found: &mut impl FnMut(u64)) {
-    in_both_cases(text, found);
+/// Reports the hash of each word that a row with this text is indexed with. It may repeat some, and
+/// leave out those that `last` has too.
+pub(super) fn of_row(text: &str, last: &str, found: &mut impl FnMut(u64)) {
+    in_both_cases(text, last, found);
     if text.trim_ascii_start().starts_with(['{', '[']) && text.contains('\\') {
-        in_both_cases(&unescaped(text), found);
+        in_both_cases(&unescaped(text), "", found);
     }
 }
 
-fn in_both_cases(text: &str, found: &mut impl FnMut(u64)) {
-    ascii_runs(text, |rest, length| found(hash(rest, length)));
+fn in_both_cases(text: &str, last: &str, found: &mut impl FnMut(u64)) {
+    for part in changed(text.as_bytes(), last.as_bytes()) {
+        ascii_runs(part, |rest, length| found(hash(rest, length)));
+    }
     if text.is_ascii() {
         return;
     }
@@ -65,9 +68,32 @@ fn in_both_cases(text: &str, found: &mut impl FnMut(u64)) {
     // The lower case of `İ` and of the Kelvin sign has ASCII letters.
     let lower = text.to_lowercase();
     if !lower.eq_ignore_ascii_case(text) {
-        ascii_runs(&lower, |rest, length| found(hash(rest, length)));
+        ascii_runs(lower.as_bytes(), |rest, length| found(hash(rest, length)));
         other_words(&lower).for_each(|word| found(hash(word.as_bytes(), word.len())));
     }
+}
+
+/// The parts of `text` with the ASCII runs that `last` may lack: from each run that differs to the
+/// next comma. Consecutive documents mostly have the same keys, and many of the same values.
+fn changed<'a>(mut text: &'a [u8], mut last: &[u8]) -> impl Iterator<Item = &'a [u8]> {
+    std::iter::from_fn(move || {
+        if text.is_empty() {
+            return None;
+        }
+        let eights = text.as_chunks::<8>().0.iter().zip(last.as_chunks::<8>().0);
+        let mut same = 8 * eights.take_while(|(a, b)| a == b).count();
+        same += (text[same..].iter().zip(&last[same..]))
+            .take_while(|(a, b)| a == b)
+            .count();
+        let comma = |of: &[u8]| memchr::memchr(b',', &of[same..]).map(|at| same + at + 1);
+        let (end, last_end) = comma(text)
+            .zip(comma(last))
+            .unwrap_or((text.len(), last.len()));
+        let before = text[..same].iter().rposition(|byte| !is_in_run(*byte));
+        let part = &text[before.map_or(0, |at| at + 1)..end];
+        (text, last) = (&text[end..], &last[last_end..]);
+        Some(part)
+    })
 }
 
 /// The words that are not all ASCII. They depend on the version of Unicode.
@@ -79,8 +105,7 @@ pub(super) fn other_words(text: &str) -> impl Iterator<Item = &str> {
 /// Reports each maximal run of ASCII letters, digits and `_`: the text from its start on, and its
 /// length.
 #[inline]
-pub(super) fn ascii_runs(text: &str, mut found: impl FnMut(&[u8], usize)) {
-    let bytes = text.as_bytes();
+pub(super) fn ascii_runs(bytes: &[u8], mut found: impl FnMut(&[u8], usize)) {
     let (whole, rest) = bytes.as_chunks::<64>();
     // Its padding ends the last run.
     let mut last = [0; 64];
@@ -110,15 +135,19 @@ pub(super) fn ascii_runs(text: &str, mut found: impl FnMut(&[u8], usize)) {
     }
 }
 
-/// A bit for each byte that is an ASCII letter, a digit or `_`. The first loop becomes vector code.
+#[inline]
+fn is_in_run(byte: u8) -> bool {
+    ((byte | 0x20).wrapping_sub(b'a') < 26) | (byte.wrapping_sub(b'0') < 10) | (byte == b'_')
+}
+
+/// A bit for each byte that is in a run. The first loop becomes vector code.
 #[inline]
 fn word_bytes(chunk: &[u8; 64]) -> u64 {
     /// Moves the lowest bit of each byte into the highest byte.
     const GATHER: u64 = 0x0102_0408_1020_4080;
     let mut flags = [0; 64];
     for (flag, byte) in flags.iter_mut().zip(chunk) {
-        let is_letter = (byte | 0x20).wrapping_sub(b'a') < 26;
-        *flag = u8::from(is_letter | (byte.wrapping_sub(b'0') < 10) | (*byte == b'_'));
+        *flag = is_in_run(*byte).into();
     }
     let eights = flags.as_chunks::<8>().0.iter().rev();
     eights.fold(0, |bits, eight| {
@@ -150,6 +179,8 @@ fn unescaped(json: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use watershed_schema::Column;
+
     use super::*;
 
     /// A change here makes the indexes of stored files hide rows.
@@ -170,6 +201,54 @@ mod tests {
     }
 
     #[test]
+    fn row_has_the_words_of_every_derived_text() {
+        const PARTS: &str =
+            r#"a B 7 _ İ K Σ ς É 日 — . ' \n \" \\ \/ \u0041 \u03a3 \uD835\uDC9C u00e9"#;
+        let parts = Vec::from_iter(PARTS.split(' '));
+        let mut random = fastrand::Rng::with_seed(1);
+        for _ in 0..3_000 {
+            let raw: String = (0..5).map(|_| parts[random.usize(..parts.len())]).collect();
+            let value: String = serde_json::from_str(&format!(r#""{raw}""#)).unwrap();
+            let (document, mut row) = (format!(r#" ["\ud800\\","{raw}"]"#), Vec::new());
+            of_row(&document, "", &mut |hash| row.push(hash));
+            for text in [value.to_lowercase(), value, document.to_lowercase()] {
+                for word in text.split(|one| !is_in_word(one)) {
+                    let words = crate::WordCondition::has_words(Column::Attributes, word).words();
+                    let is_found = words.iter().all(|word| row.contains(&word.hash));
+                    assert!(is_found, "{word} in {document}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn row_leaves_out_only_words_of_the_last() {
+        let mut random = fastrand::Rng::with_seed(1);
+        let words = |text: &str, last: &str| {
+            let mut words = std::collections::BTreeSet::new();
+            of_row(text, last, &mut |hash| words.extend([hash]));
+            words
+        };
+        let mut last = String::new();
+        for _ in 0..5_000 {
+            let mut text = last.clone();
+            for _ in 0..random.u8(1..4) {
+                let from = random.usize(..=text.len());
+                let to = text.len().min(from + random.usize(..=text.len() / 8));
+                let new = ["", "a", "b", "cd", " ", ",", ",e,"][random.usize(..7)];
+                text.replace_range(from..to, new);
+            }
+            let (all, before) = (words(&text, ""), words(&last, ""));
+            assert_eq!(
+                &words(&text, &last) | &before,
+                &all | &before,
+                "{last} {text}"
+            );
+            last = text;
+        }
+    }
+
+    #[test]
     fn ascii_runs_agree_with_splitting() {
         let mut random = fastrand::Rng::with_seed(1);
         for round in 0..2_000 {
@@ -180,7 +259,9 @@ mod tests {
             };
             let text: String = (0..round % 200).map(character).collect();
             let mut runs = Vec::new();
-            ascii_runs(&text, |rest, length| runs.push(rest[..length].to_vec()));
+            ascii_runs(text.as_bytes(), |rest, length| {
+                runs.push(rest[..length].to_vec())
+            });
             let parts = text.split(|one: char| !one.is_ascii() || !is_in_word(one));
             let parts = parts.filter(|part| !part.is_empty()).map(str::as_bytes);
             assert_eq!(runs, Vec::from_iter(parts), "{text:?}");

@@ -9,8 +9,6 @@ use watershed_test_support::lake as support;
 const ROWS: u64 = 4_000;
 /// Rows of a trace.
 const SPANS: u64 = 8;
-/// The size of a filter with one value: a block and its header.
-const LEAST: i32 = 64;
 
 fn rows() -> Rows {
     rows_of(|_| "default")
@@ -115,12 +113,7 @@ async fn filters_are_as_long_as_the_values_need_and_pages_are_indexed() {
         "{:?}",
         bytes(Column::TraceId)
     );
-    assert!(
-        bytes(Column::SessionId).expect("a filter") <= LEAST,
-        "no session, {:?} bytes",
-        bytes(Column::SessionId)
-    );
-    assert_eq!(bytes(Column::ServiceName), None);
+    assert_eq!(bytes(Column::EventName), None);
 }
 
 #[tokio::test(flavor = "multi_thread")]

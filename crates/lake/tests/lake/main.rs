@@ -9,6 +9,7 @@ mod evolution;
 mod expiry;
 mod faults;
 mod filters;
+mod format;
 mod join;
 mod orphans;
 mod partitioning;

@@ -36,6 +36,10 @@ fn case(optimization: Optimization) -> (Option<&'static str>, Sign) {
             "SELECT id FROM events WHERE actor_id = 'user 7' ORDER BY id",
             Sign::None,
         ),
+        Optimization::WordIndex => (
+            "SELECT id FROM events WHERE json_get(properties, 'n') = '7' ORDER BY id",
+            Sign::None,
+        ),
         Optimization::HeaderCounts | Optimization::ManifestCounts => {
             ("SELECT count(*) FROM events", Sign::FewerReads)
         }

@@ -8,3 +8,4 @@ mod lookups;
 mod model;
 mod search;
 mod statistics;
+mod words;
