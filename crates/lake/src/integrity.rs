@@ -53,7 +53,7 @@ pub async fn peek_file(location: &str, files: &Files) -> Result<Pinned, LakeErro
     pinned(table.into_table(), files)
 }
 
-fn pinned(table: Table, files: &Files) -> Result<Pinned, LakeError> {
+pub(crate) fn pinned(table: Table, files: &Files) -> Result<Pinned, LakeError> {
     Ok(Pinned {
         snapshot_id: table.metadata().current_snapshot_id(),
         watermark: watermark_of(&table)?,

@@ -7,10 +7,11 @@ use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use iceberg::spec::ManifestFile;
 use iceberg::table::Table;
 
+use crate::LakeError;
+use crate::integrity::pinned;
 use crate::manifest_entry::Entry;
 use crate::storage::Files;
-use crate::table::{fit, watermark_of};
-use crate::{LakeError, Pinned};
+use crate::table::fit;
 
 /// Manifests that are read at a time; a decoded one takes up to 10 MB.
 pub(crate) const CONCURRENT_READS: usize = 8;
@@ -38,12 +39,7 @@ pub(crate) type Listed = (ManifestFile, Arc<[Entry]>);
 
 /// The manifests of the current snapshot that have live entries.
 pub(crate) async fn manifests(table: &Table, files: &Files) -> Result<Vec<Listed>, LakeError> {
-    let pinned = Pinned {
-        snapshot_id: table.metadata().current_snapshot_id(),
-        watermark: watermark_of(table)?,
-        table: table.clone(),
-        files: files.clone(),
-    };
+    let pinned = pinned(table.clone(), files)?;
     let manifests = pinned.manifests().await?;
     let reads = Vec::from_iter(manifests.iter().map(|one| pinned.entries(one).boxed()));
     let entries: Vec<_> = stream::iter(reads)
