@@ -107,7 +107,7 @@ async fn other_tenants_change_no_response_in_a_bucket() {
                 ("WATERSHED_LAKE_CACHE", memory),
                 ("WATERSHED_LAKE_DATA_CACHE", disk),
             ];
-            World::start_with(1, &settings).await
+            World::one_node(&settings).await
         };
         responses_are_the_same([start("alone").await, start("shared").await], seed, 10).await;
     }

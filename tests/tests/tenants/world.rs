@@ -29,20 +29,23 @@ pub(crate) struct World {
 
 impl World {
     pub(crate) async fn start(nodes: usize) -> Self {
-        Self::start_with(nodes, &[]).await
+        if nodes == 1 {
+            return Self::one_node(&[]).await;
+        }
+        let dir = tempfile::tempdir().expect("a folder");
+        Self::of(Cluster::start_with(dir.path(), nodes, &SETTINGS).nodes, dir).await
     }
 
-    pub(crate) async fn start_with(nodes: usize, more: &[(&str, &str)]) -> Self {
-        let dir = tempfile::tempdir().expect("a folder");
-        let settings = [&SETTINGS, more].concat();
-        let nodes = match nodes {
-            1 => vec![Server::start_with(
-                dir.path(),
-                &["--shards", "1"],
-                &settings,
-            )],
-            _ => Cluster::start_with(dir.path(), nodes, &settings).nodes,
-        };
+    pub(crate) async fn one_node(more: &[(&str, &str)]) -> Self {
+        let (dir, settings) = (
+            tempfile::tempdir().expect("a folder"),
+            [&SETTINGS, more].concat(),
+        );
+        let node = Server::start_with(dir.path(), &["--shards", "1"], &settings);
+        Self::of(vec![node], dir).await
+    }
+
+    async fn of(nodes: Vec<Option<Server>>, dir: TempDir) -> Self {
         let http = reqwest::Client::builder()
             .no_proxy()
             .tls_built_in_root_certs(false);

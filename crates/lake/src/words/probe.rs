@@ -34,7 +34,7 @@ impl Pinned {
         if ranges.is_empty() {
             return Ok(None);
         }
-        let reader = self.reader(&file.path, file.size).await?;
+        let reader = self.reader(&file.path, file.size)?;
         let read = reader.read(&ranges).await?;
         let buckets: BTreeMap<u64, &[u8]> = (ranges.iter().zip(&read))
             .filter_map(|(range, bytes)| Some((range.start, verified(range.start, bytes)?)))

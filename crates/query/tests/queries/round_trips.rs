@@ -26,13 +26,14 @@ struct Bucket {
 
 impl Bucket {
     async fn filled() -> Self {
-        let (store, dir) = (Counting::new(), tempfile::tempdir().unwrap());
+        let (store, dir) = (Counting::new(), tempfile::tempdir().expect("valid"));
         let (bucket, hot) = (Self { store, dir }, Hot::default());
         for hour in 0..FILES {
             for tenant in ["acme", "globex"] {
-                let mut batch = BatchBuilder::new(TenantId::new(tenant).unwrap(), 0);
+                let mut batch = BatchBuilder::new(TenantId::new(tenant).expect("valid"), 0);
                 for n in 0..ROWS {
-                    let at = i64::try_from(hour).unwrap() * HOUR_US + i64::try_from(n).unwrap();
+                    let at = i64::try_from(hour).expect("valid") * HOUR_US
+                        + i64::try_from(n).expect("valid");
                     batch.row(None, |row| {
                         row.str(Column::Id, &format!("{hour}-{n}"));
                         row.str(Column::Ns, tenant);
@@ -45,7 +46,7 @@ impl Bucket {
                         row.float(Column::DurationMs, 1.0);
                     });
                 }
-                hot.push(SHARD, Arc::new(batch.finish().unwrap()));
+                hot.push(SHARD, Arc::new(batch.finish().expect("valid")));
             }
         }
         let lake = bucket.lake(64, None).await;
@@ -78,7 +79,7 @@ impl Bucket {
 }
 
 async fn rows(engine: &Engine, tenant: &str, sql: &str) -> Vec<Vec<String>> {
-    let tenant = TenantId::new(tenant).unwrap();
+    let tenant = TenantId::new(tenant).expect("valid");
     texts(engine.sql(&tenant, sql, None).await)
         .await
         .expect(sql)
