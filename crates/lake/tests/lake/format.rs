@@ -49,7 +49,7 @@ async fn merged_file_has_the_columns_and_the_id_filter_of_its_inputs() {
     for (last_id, has_filter) in [(generated(9), false), ("chosen".to_owned(), true)] {
         let dir = tempfile::tempdir().unwrap();
         let lake = support::lake(dir.path()).await;
-        for (id, column) in [(generated(1), Column::Url), (last_id, Column::Outcome)] {
+        for (id, column) in [(generated(1), Column::HttpUrl), (last_id, Column::Outcome)] {
             let mut batch = BatchBuilder::new(TenantId::default(), 0);
             batch.row(None, |row| {
                 row.str(Column::Id, &id);
@@ -72,7 +72,7 @@ async fn merged_file_has_the_columns_and_the_id_filter_of_its_inputs() {
         names.sort_unstable();
         assert_eq!(
             names.join(" "),
-            "_seq _shard event_name event_type id ns outcome timestamp url"
+            "_seq _shard event_name event_type http_url id ns outcome timestamp"
         );
         assert_eq!(chunks[0].bloom_filter_offset().is_some(), has_filter);
         assert!(file.statistics.is_all_null(Column::TraceId));
