@@ -13,8 +13,7 @@ use crate::manifest_entry::Entry;
 use crate::storage::Files;
 use crate::table::fit;
 
-/// Manifests that are read at a time; a decoded one takes up to 10 MB.
-pub(crate) const CONCURRENT_READS: usize = 8;
+const CONCURRENT_READS: usize = 32;
 
 /// A data file of the snapshot.
 #[derive(Clone, Debug)]

@@ -24,6 +24,9 @@ use crate::catalog::pinned::unchanged;
 use crate::read::manifests::spec_of;
 use crate::table::erasure;
 
+/// Manifests that are read ahead; a decoded one takes up to 10 MB.
+const DECODED_MANIFESTS_MAX: usize = 8;
+
 /// Files that take the place of others.
 pub(crate) struct Replacement<'a> {
     table: &'a Table,
@@ -168,7 +171,7 @@ impl<'a> Replacement<'a> {
                 kept.push(manifest);
             }
         }
-        let mut reads = stream::iter(reads).buffered(live::CONCURRENT_READS);
+        let mut reads = stream::iter(reads).buffered(DECODED_MANIFESTS_MAX);
         let mut rewritten = Manifests::new(table, self.written, id);
         while let Some((manifest, entries)) = reads.try_next().await? {
             let alive = entries.entries().iter().filter(|entry| entry.is_alive());
