@@ -51,7 +51,7 @@ def check(engine: str, column: list[int], query: dict[str, Any]) -> None:
 
 def open_clickhouse(table: str, *settings: str) -> Engine:
     """`table` is an expression that replaces `events`."""
-    connection = session.Session()
+    connection: Any = session.Session()  # type: ignore[no-untyped-call]
     connection.query(", ".join(["SET use_hive_partitioning = 0, session_timezone = 'UTC'", *settings]))
 
     def column_n(sql: str) -> list[int]:
