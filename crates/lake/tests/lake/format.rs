@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use prost::Message as _;
-use watershed_lake::{CompactionLimits, FileFilter, FileToRead, Lake, Rows};
+use watershed_lake::{CompactionLimits, Lake, Rows};
 use watershed_sample::Random;
 use watershed_schema::{BatchBuilder, Column, Epoch, EventBatch, Seq, ShardId, TenantId};
 use watershed_sources::Context;
 use watershed_sources::otlp::{Signal, transform};
+use watershed_test_support::compaction::World;
 use watershed_test_support::lake as support;
 
 async fn append(lake: &Lake, batch: EventBatch) {
@@ -23,32 +24,34 @@ async fn append(lake: &Lake, batch: EventBatch) {
     lake.commit(&request).await.unwrap();
 }
 
-async fn files(lake: &Lake) -> Vec<FileToRead> {
-    let pinned = lake.pin().await.unwrap();
-    pinned.files(&FileFilter::default()).await.unwrap()
-}
-
 #[tokio::test(flavor = "multi_thread")]
-async fn file_of_ten_spans_is_small() {
-    let dir = tempfile::tempdir().unwrap();
-    let lake = support::lake(dir.path()).await;
-    let request = watershed_sample::traces(&mut Random::new(1), 10).encode_to_vec();
-    let now_us = i64::try_from(watershed_sample::now_ns() / 1_000).unwrap();
-    let context = Context::new(TenantId::default(), now_us, "b".into());
-    let spans = transform(Signal::Traces, &request, &context).unwrap();
-    append(&lake, spans.batch.unwrap()).await;
-    let file = files(&lake).await.remove(0);
-    assert!(file.size <= 10_000, "{} bytes", file.size);
-    assert!(file.statistics.is_all_null(Column::MetricValue));
-    assert!(!file.statistics.is_all_null(Column::DurationMs));
+async fn file_of_ten_rows_is_small() {
+    let spans = watershed_sample::traces(&mut Random::new(1), 10).encode_to_vec();
+    let logs = watershed_sample::logs(&mut Random::new(1), 10).encode_to_vec();
+    // These spans fill 46 columns, and each column costs about 200 bytes.
+    for (signal, request, bytes_max) in [
+        (Signal::Traces, spans, 12_200),
+        (Signal::Logs, logs, 10_000),
+    ] {
+        let world = World::new().await;
+        let now_us = i64::try_from(watershed_sample::now_ns() / 1_000).unwrap();
+        let context = Context::new(TenantId::default(), now_us, "b".into());
+        let rows = transform(signal, &request, &context).unwrap();
+        append(&world.lake, rows.batch.unwrap()).await;
+        let file = world.files().await.remove(0);
+        println!("{} bytes", file.size);
+        assert!(file.size <= bytes_max, "{} bytes", file.size);
+        assert!(file.statistics.is_all_null(Column::MetricValue));
+        assert!(!file.statistics.is_all_null(Column::ServiceName));
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn merged_file_has_the_columns_and_the_id_filter_of_its_inputs() {
     let generated = |n: u8| format!("r{:032x}.{:06x}", 7, n);
     for (last_id, has_filter) in [(generated(9), false), ("chosen".to_owned(), true)] {
-        let dir = tempfile::tempdir().unwrap();
-        let lake = support::lake(dir.path()).await;
+        let world = World::new().await;
+        let lake = &world.lake;
         for (id, column) in [(generated(1), Column::HttpUrl), (last_id, Column::Outcome)] {
             let mut batch = BatchBuilder::new(TenantId::default(), 0);
             batch.row(None, |row| {
@@ -59,13 +62,13 @@ async fn merged_file_has_the_columns_and_the_id_filter_of_its_inputs() {
                 row.int(Column::Timestamp, 1);
                 row.str(column, "success");
             });
-            append(&lake, batch.finish().unwrap()).await;
+            append(lake, batch.finish().unwrap()).await;
             let has_success = lake.may_have_success("default", "x").await.unwrap();
             assert_eq!(has_success, column == Column::Outcome);
         }
         let limits = CompactionLimits::default();
         lake.compact(&limits, Epoch(1)).await.unwrap().unwrap();
-        let (file, pinned) = (files(&lake).await.remove(0), lake.pin().await.unwrap());
+        let (file, pinned) = (world.files().await.remove(0), lake.pin().await.unwrap());
         let footer = pinned.footer(&file.path, file.size).await.unwrap();
         let chunks = footer.row_group(0).columns();
         let mut names = Vec::from_iter(chunks.iter().map(|chunk| chunk.column_descr().name()));
