@@ -39,7 +39,6 @@ async fn file_of_ten_rows_is_small() {
         let rows = transform(signal, &request, &context).unwrap();
         append(&world.lake, rows.batch.unwrap()).await;
         let file = world.files().await.remove(0);
-        println!("{} bytes", file.size);
         assert!(file.size <= bytes_max, "{} bytes", file.size);
         assert!(file.statistics.is_all_null(Column::MetricValue));
         assert!(!file.statistics.is_all_null(Column::ServiceName));
