@@ -53,7 +53,7 @@ fn numbered_ids_keep_the_identity_of_every_record() {
                 numbers_ids,
                 ..context()
             };
-            let body = record.replace('%', "1789000000");
+            let body = record.replace('%', "null");
             let done = endpoint(path).transform(body.as_bytes(), &context);
             done.unwrap().batch.unwrap()
         });
