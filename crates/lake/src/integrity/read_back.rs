@@ -10,6 +10,7 @@ use watershed_schema::Epoch;
 
 use super::{archived_below, has_live_files, watermark_at};
 use crate::maintenance::compact::files::Written;
+use crate::maintenance::compact::live;
 use crate::maintenance::compact::replace::Replacement;
 use crate::storage::failed;
 use crate::{Lake, LakeError, Pinned, Watermark};
@@ -76,8 +77,9 @@ impl Lake {
                 continue;
             }
             let written = Written::new(&pinned.table, "compacted", &table.files);
+            let listed = live::manifests(&pinned.table, &table.files).await?;
             let replacement =
-                Replacement::new(&pinned.table, missing.clone(), Vec::new(), &written);
+                Replacement::new(&pinned.table, listed, missing.clone(), Vec::new(), &written);
             let next = replacement.snapshot(Operation::Delete).await?;
             table
                 .publish(table.updates()?, &next, Some(epoch), &written)

@@ -130,8 +130,8 @@ impl EventTable {
         let mut files = Vec::new();
         let manifests = live::rewritable(&table, &self.files).await?;
         let (finest, coarsest) = self.spans(&table)?;
-        for (manifest, entries) in manifests {
-            let spec = spec_of(&table, &manifest)?;
+        for (manifest, entries) in &manifests {
+            let spec = spec_of(&table, manifest)?;
             let classified = |entry| place::classified(entry, spec, finest);
             files.extend(entries.iter().filter_map(classified));
         }
@@ -145,7 +145,11 @@ impl EventTable {
             return Ok(None);
         }
         let spans = groups.iter().map(|group| group.partition.period.by);
+        let snapshot_id = table.metadata().current_snapshot_id();
         let table = self.with_specs(table, spans.collect()).await?;
+        if table.metadata().current_snapshot_id() != snapshot_id {
+            return Err(LakeError::Overtaken);
+        }
         let written = Written::new(&table, "compacted", &self.files);
         let (round, added) = match merged(&table, &groups, limits, &written).await {
             Ok(done) => done,
@@ -161,7 +165,7 @@ impl EventTable {
             files.extend(place::classified(&Entry::of(file, spec), spec, finest));
         }
         let has_more = !pick(files).is_empty();
-        let next = match Replacement::new(&table, replaced, added, &written)
+        let next = match Replacement::new(&table, manifests, replaced, added, &written)
             .snapshot(Operation::Replace)
             .await
         {

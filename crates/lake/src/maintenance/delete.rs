@@ -14,10 +14,9 @@ use iceberg::table::Table;
 use watershed_schema::Epoch;
 
 use crate::maintenance::compact::files::Written;
-use crate::maintenance::compact::live::{self, LiveFile};
+use crate::maintenance::compact::live::{self, Listed, LiveFile};
 use crate::maintenance::compact::replace::Replacement;
 use crate::read::manifests::spec_of;
-use crate::storage::Files;
 use crate::table::{erasure, fence};
 use crate::{CompactionLimits, EventTable, LakeError};
 
@@ -66,7 +65,8 @@ impl EventTable {
         let updates = self.updates()?;
         let table = self.load_complete().await?;
         fence(&table, epoch)?;
-        let hits = hits(&table, &self.files, delete_filter, limits).await?;
+        let manifests = live::rewritable(&table, &self.files).await?;
+        let hits = hits(&table, &manifests, delete_filter, limits).await?;
         let tenant = match delete_filter {
             DeleteFilter::Tenant { ns, .. } => Some(ns.as_str()),
             DeleteFilter::Older { .. } => None,
@@ -89,7 +89,7 @@ impl EventTable {
             Operation::Overwrite
         };
         let taken: BTreeSet<String> = hits.into_iter().map(|hit| hit.file.path).collect();
-        let next = match Replacement::new(&table, taken, added, &written)
+        let next = match Replacement::new(&table, manifests, taken, added, &written)
             .erasing(tenant)
             .snapshot(operation)
             .await
@@ -105,13 +105,13 @@ impl EventTable {
 /// Files with rows that go, as many as a round may touch.
 async fn hits(
     table: &Table,
-    files: &Files,
+    manifests: &[Listed],
     delete_filter: &DeleteFilter,
     limits: &CompactionLimits,
 ) -> Result<Vec<Hit>, LakeError> {
     let (mut hits, mut bytes_left) = (Vec::new(), limits.bytes_max);
-    for (manifest, entries) in live::rewritable(table, files).await? {
-        let spec = spec_of(table, &manifest)?;
+    for (manifest, entries) in manifests {
+        let spec = spec_of(table, manifest)?;
         for entry in entries.iter() {
             let (file, statistics) = (LiveFile::of(entry), &entry.file.statistics);
             let filter = delete_filter.for_file(statistics);

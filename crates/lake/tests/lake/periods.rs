@@ -8,7 +8,7 @@ use std::process::Command;
 
 use iceberg::ErrorKind;
 use serde_json::{Value, json};
-use watershed_lake::{CompactionLimits, DeleteFilter, Partitioning, StagedFile};
+use watershed_lake::{CompactionLimits, DeleteFilter, LakeError, Partitioning, StagedFile};
 use watershed_test_support::commit_port::Fault;
 use watershed_test_support::lake::request;
 use watershed_test_support::target;
@@ -128,6 +128,20 @@ async fn spec_is_added_once_and_its_refusal_makes_no_dead_letter() {
     let table = world.table().await;
     assert_eq!(table.metadata().partition_specs_iter().len(), 2);
     assert_eq!(table.metadata().default_partition_spec_id(), 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn commit_while_compaction_adds_a_spec_is_kept() {
+    let mut model = Model::new(Partitioning::Hour).await;
+    model.append(&daily(0..2)).await;
+    let rival = request(&model.world.lake, &model.run(&daily(2..3)), EPOCH).await;
+    model.allow(Partitioning::Month);
+    model.world.port.plan([Fault::Overtaken(rival)]);
+    let limits = CompactionLimits::default();
+    let lost = model.world.lake.compact(&limits, EPOCH).await;
+    assert!(matches!(lost, Err(LakeError::Overtaken)), "{lost:?}");
+    model.compact(&limits).await;
+    assert_eq!(model::stored(&model.world.lake).await.len(), 3);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -16,7 +16,7 @@ use iceberg::{TableRequirement, TableUpdate};
 use uuid::Uuid;
 
 use super::files::Written;
-use super::live;
+use super::live::{self, Listed};
 use super::manifests::Manifests;
 use super::summary::Changes;
 use crate::LakeError;
@@ -30,6 +30,7 @@ const DECODED_MANIFESTS_MAX: usize = 8;
 /// Files that take the place of others.
 pub(crate) struct Replacement<'a> {
     table: &'a Table,
+    listed: Vec<Listed>,
     replaced: BTreeSet<String>,
     added: Vec<(PartitionSpecRef, DataFile)>,
     written: &'a Written,
@@ -110,15 +111,18 @@ impl Next {
 }
 
 impl<'a> Replacement<'a> {
-    /// `replaced` are files of the table's current snapshot; `added` come in their place.
+    /// `listed` are the manifests of the table's current snapshot, and `replaced` some of their
+    /// files; `added` come in their place.
     pub(crate) fn new(
         table: &'a Table,
+        listed: Vec<Listed>,
         replaced: BTreeSet<String>,
         added: Vec<(PartitionSpecRef, DataFile)>,
         written: &'a Written,
     ) -> Self {
         Self {
             table,
+            listed,
             replaced,
             added,
             written,
@@ -160,7 +164,7 @@ impl<'a> Replacement<'a> {
         changes: &mut Changes<'a>,
     ) -> Result<Vec<ManifestFile>, LakeError> {
         let (table, mut kept, mut reads) = (self.table, Vec::new(), Vec::new());
-        for (manifest, entries) in live::manifests(table, self.written.files()).await? {
+        for (manifest, entries) in std::mem::take(&mut self.listed) {
             // The cache has no entries of removed files, whose bounds a deletion must clear.
             let may_be_stale = removes_rows
                 && manifest.content == ManifestContentType::Data
