@@ -9,6 +9,7 @@ mod parquet;
 mod scan_footer;
 pub(crate) mod time_travel;
 pub(crate) mod view;
+mod words;
 
 use std::sync::Arc;
 

@@ -7,7 +7,6 @@ mod bits;
 pub(crate) mod collector;
 pub(crate) mod condition;
 pub(crate) mod directory;
-mod probe;
 pub(crate) mod segment;
 pub(crate) mod tokens;
 
@@ -22,7 +21,7 @@ pub(crate) const COLUMNS: [Column; 4] = [
 ];
 
 /// A set of the blocks of one row group, with a bit for each.
-type Blocks = u128;
+pub(crate) type Blocks = u128;
 
 /// The rows of a block, in files whose row groups have at most so many.
 pub(crate) fn block_rows(group_rows_max: usize) -> usize {
@@ -30,7 +29,7 @@ pub(crate) fn block_rows(group_rows_max: usize) -> usize {
 }
 
 /// The members of a set, in order.
-fn members(mut set: Blocks) -> impl Iterator<Item = u32> {
+pub(crate) fn members(mut set: Blocks) -> impl Iterator<Item = u32> {
     std::iter::from_fn(move || {
         let next = (set != 0).then(|| set.trailing_zeros())?;
         set &= set - 1;

@@ -21,11 +21,11 @@ enum Node {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Word {
-    pub(super) column: Column,
-    pub(super) hash: u64,
+pub(crate) struct Word {
+    pub(crate) column: Column,
+    pub(crate) hash: u64,
     /// Whether an index of another version of Unicode may lack it.
-    pub(super) is_unicode: bool,
+    pub(crate) is_unicode: bool,
 }
 
 impl WordCondition {
@@ -87,7 +87,7 @@ impl WordCondition {
     }
 
     /// Sorted, and each once.
-    pub(super) fn words(&self) -> Vec<Word> {
+    pub(crate) fn words(&self) -> Vec<Word> {
         let mut words = Vec::new();
         self.blocks(&mut |word| {
             words.push(word);
@@ -99,7 +99,7 @@ impl WordCondition {
     }
 
     /// The blocks that may have a matching row, given those of each word.
-    pub(super) fn blocks(&self, of: &mut impl FnMut(Word) -> Blocks) -> Blocks {
+    pub(crate) fn blocks(&self, of: &mut impl FnMut(Word) -> Blocks) -> Blocks {
         match &self.0 {
             Node::Word(word) => of(*word),
             Node::All(parts) => (parts.iter()).fold(Blocks::MAX, |set, part| set & part.blocks(of)),

@@ -28,23 +28,23 @@ struct Envelope<'a> {
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Directory {
     /// The version that decided what letters are.
-    pub(super) unicode: (u8, u8, u8),
-    pub(super) block_rows: usize,
-    pub(super) groups: Vec<Group>,
+    pub(crate) unicode: (u8, u8, u8),
+    pub(crate) block_rows: usize,
+    pub(crate) groups: Vec<Group>,
 }
 
 /// The index of a row group.
 #[derive(Serialize, Deserialize)]
-pub(super) struct Group {
-    pub(super) rows: usize,
-    pub(super) segments: Vec<Stored>,
+pub(crate) struct Group {
+    pub(crate) rows: usize,
+    pub(crate) segments: Vec<Stored>,
 }
 
 /// A segment in the file.
 #[derive(Serialize, Deserialize)]
-pub(super) struct Stored {
-    pub(super) field_id: i32,
-    pub(super) coding: Coding,
+pub(crate) struct Stored {
+    pub(crate) field_id: i32,
+    pub(crate) coding: Coding,
     offset: u64,
     bucket_bytes: Vec<u64>,
 }
@@ -102,7 +102,7 @@ impl Directory {
     }
 
     /// `None` unless the footer has an intact directory of this version and of these row groups.
-    pub(super) fn of(footer: &ParquetMetaData) -> Option<Self> {
+    pub(crate) fn of(footer: &ParquetMetaData) -> Option<Self> {
         let mut entries = footer.file_metadata().key_value_metadata()?.iter();
         let entry = entries.find(|entry| entry.key == WORDS_KEY)?;
         let envelope: Envelope<'_> = serde_json::from_str(entry.value.as_ref()?).ok()?;
@@ -123,7 +123,7 @@ impl Directory {
 
 impl Stored {
     /// The position of the bucket that a hash belongs in.
-    pub(super) fn bucket(&self, hash: u64) -> Option<Range<u64>> {
+    pub(crate) fn bucket(&self, hash: u64) -> Option<Range<u64>> {
         let (before, rest) = (self.bucket_bytes).split_at_checked(self.coding.bucket(hash))?;
         let from = (before.iter()).try_fold(self.offset, |at, bytes| at.checked_add(*bytes))?;
         Some(from..from.checked_add(*rest.first()?)?)
@@ -131,7 +131,7 @@ impl Stored {
 }
 
 /// The contents of a bucket that was read from this offset, if its checksum is right.
-pub(super) fn verified(offset: u64, stored: &[u8]) -> Option<&[u8]> {
+pub(crate) fn verified(offset: u64, stored: &[u8]) -> Option<&[u8]> {
     let (expected, bucket) = stored.split_first_chunk()?;
     (*expected == checksum(offset, bucket)).then_some(bucket)
 }

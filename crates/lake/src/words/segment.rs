@@ -18,7 +18,7 @@ const BUCKET_BITS: u32 = GAP_BITS + 11;
 
 /// The parameters of a segment's codes.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(super) struct Coding {
+pub(crate) struct Coding {
     words: u32,
     first_block: u8,
     blocks: u8,
@@ -63,7 +63,7 @@ impl Coding {
     }
 
     /// The blocks of a hash according to its bucket; `None` if that is malformed.
-    pub(super) fn find(self, bucket: &[u8], hash: u64) -> Option<Blocks> {
+    pub(crate) fn find(self, bucket: &[u8], hash: u64) -> Option<Blocks> {
         let (mut bits, wanted) = (BitReader::new(bucket), self.key_in_bucket(hash));
         let mut key = 0;
         for _ in 1..bits.gamma()? {

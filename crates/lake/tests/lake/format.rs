@@ -1,4 +1,4 @@
-//! What a file leaves out, and what its manifest entry says about that.
+//! Files leave out what readers do not need, and their manifest entries account for it.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use watershed_test_support::compaction::World;
 use watershed_test_support::lake as support;
 
 async fn append(lake: &Lake, batch: EventBatch) {
-    let watermark = lake.watermark().await.unwrap();
+    let watermark = lake.watermark().await.expect("reads");
     let from_seq = watermark.get(&ShardId(0)).copied().unwrap_or(Seq::FIRST);
     let rows = Rows {
         shard: ShardId(0),
@@ -21,7 +21,7 @@ async fn append(lake: &Lake, batch: EventBatch) {
         blocks: vec![(from_seq, Arc::new(batch))],
     };
     let request = support::request(lake, &rows, Epoch(1)).await;
-    lake.commit(&request).await.unwrap();
+    lake.commit(&request).await.expect("commits");
 }
 
 #[tokio::test(flavor = "multi_thread")]

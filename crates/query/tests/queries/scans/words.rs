@@ -34,7 +34,7 @@ impl Table {
         cold.lake = open_with(&cold.dir, files).await;
         for first in (0..ROWS).step_by(100) {
             let tenant = if first < theirs { "default" } else { "other" };
-            let mut batch = BatchBuilder::new(TenantId::new(tenant).unwrap(), 0);
+            let mut batch = BatchBuilder::new(TenantId::new(tenant).expect("a tenant"), 0);
             for n in first..first + 100 {
                 batch.row(None, |row| {
                     row.str(Column::Id, &id(n));
@@ -45,11 +45,15 @@ impl Table {
                     fill(n, row);
                 });
             }
-            hot.push(SHARD, Arc::new(batch.finish().unwrap()));
+            hot.push(SHARD, Arc::new(batch.finish().expect("rows")));
             hot.archive(&cold.lake, &[(SHARD, hot.tail(SHARD))]).await;
         }
         let limits = CompactionLimits::default();
-        cold.lake.compact(&limits, Epoch(1)).await.unwrap().unwrap();
+        cold.lake
+            .compact(&limits, Epoch(1))
+            .await
+            .expect("compacts")
+            .expect("has work");
         Self(cold)
     }
 
@@ -65,17 +69,21 @@ impl Table {
     }
 
     async fn file(&self) -> FileToRead {
-        let pinned = self.0.lake.pin().await.unwrap();
-        let mut files = pinned.files(&FileFilter::default()).await.unwrap();
+        let pinned = self.0.lake.pin().await.expect("pins");
+        let mut files = pinned.files(&FileFilter::default()).await.expect("reads");
         assert_eq!(files.len(), 1);
         files.remove(0)
     }
 
     /// The rows that the index of a file leaves, read without any cache.
     async fn left_in(&self, file: &FileToRead, condition: &WordCondition) -> Vec<usize> {
-        let pinned = self.0.restarted_lake().await.pin().await.unwrap();
-        let Some(groups) = pinned.rows_with_words(file, condition).await.unwrap() else {
-            return (0..usize::try_from(file.rows).unwrap()).collect();
+        let pinned = self.0.restarted_lake().await.pin().await.expect("pins");
+        let Some(groups) = pinned
+            .rows_with_words(file, condition)
+            .await
+            .expect("reads")
+        else {
+            return (0..usize::try_from(file.rows).expect("few")).collect();
         };
         let rows = groups.iter().enumerate().flat_map(|(group, ranges)| {
             let rows = ranges.iter().flat_map(Range::clone);

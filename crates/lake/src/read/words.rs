@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use super::condition::{Word, WordCondition};
-use super::directory::{Directory, Group, Stored, verified};
-use super::{Blocks, members};
+use crate::words::condition::{Word, WordCondition};
+use crate::words::directory::{Directory, Group, Stored, verified};
+use crate::words::{Blocks, members};
 use crate::{FileToRead, FoundRows, LakeError, Pinned, schema};
 
 impl Pinned {
