@@ -15,11 +15,10 @@ pub use relocate::{RelocateError, is_relocating, local_path, relocate};
 use std::sync::Arc;
 
 use iceberg::spec::{ManifestFile, Snapshot};
-use iceberg::table::Table;
 use iceberg::{Catalog, ErrorKind, TableIdent};
 
 use crate::storage::{Files, Guard};
-use crate::table::{WATERMARK, watermark_of};
+use crate::table::WATERMARK;
 use crate::{Lake, LakeError, Pinned, Watermark};
 
 /// Pins the shared table if it exists, without creating or changing anything.
@@ -29,7 +28,7 @@ use crate::{Lake, LakeError, Pinned, Watermark};
 pub async fn peek(catalog: Arc<dyn Catalog>, files: &Files) -> Result<Option<Pinned>, LakeError> {
     let ident = TableIdent::from_strs(["watershed", "events"])?;
     match catalog.load_table(&ident).await {
-        Ok(table) => pinned(table, files).map(Some),
+        Ok(table) => Pinned::current(table, files).map(Some),
         Err(error)
             if matches!(
                 error.kind(),
@@ -50,17 +49,7 @@ pub async fn peek_file(location: &str, files: &Files) -> Result<Pinned, LakeErro
     let ident = TableIdent::from_strs(["watershed", "events"])?;
     let table =
         iceberg::table::StaticTable::from_metadata_file(location, ident, files.io()).await?;
-    pinned(table.into_table(), files)
-}
-
-pub(crate) fn pinned(table: Table, files: &Files) -> Result<Pinned, LakeError> {
-    Ok(Pinned {
-        snapshot_id: table.metadata().current_snapshot_id(),
-        watermark: watermark_of(&table)?,
-        table,
-        files: files.clone(),
-        has_missed: Default::default(),
-    })
+    Pinned::current(table.into_table(), files)
 }
 
 impl Lake {

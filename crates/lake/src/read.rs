@@ -66,18 +66,7 @@ impl EventTable {
     /// # Errors
     /// When the catalog or the storage fails.
     pub async fn pin(&self) -> Result<Pinned, LakeError> {
-        let table = self.load().await?;
-        let (snapshot_id, watermark) = (
-            table.metadata().current_snapshot_id(),
-            watermark_of(&table)?,
-        );
-        Ok(Pinned {
-            snapshot_id,
-            watermark,
-            table,
-            files: self.files.clone(),
-            has_missed: watch::Sender::default(),
-        })
+        Pinned::current(self.load().await?, &self.files)
     }
 }
 
@@ -107,6 +96,17 @@ impl Lake {
 }
 
 impl Pinned {
+    /// The current snapshot of a loaded table.
+    pub(crate) fn current(table: Table, files: &Files) -> Result<Self, LakeError> {
+        Ok(Self {
+            snapshot_id: table.metadata().current_snapshot_id(),
+            watermark: watermark_of(&table)?,
+            table,
+            files: files.clone(),
+            has_missed: watch::Sender::default(),
+        })
+    }
+
     /// Resolves a file's location for direct reading.
     ///
     /// # Errors

@@ -7,11 +7,10 @@ use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use iceberg::spec::ManifestFile;
 use iceberg::table::Table;
 
-use crate::LakeError;
-use crate::integrity::pinned;
 use crate::manifest_entry::Entry;
 use crate::storage::Files;
 use crate::table::fit;
+use crate::{LakeError, Pinned};
 
 const CONCURRENT_READS: usize = 32;
 
@@ -38,7 +37,7 @@ pub(crate) type Listed = (ManifestFile, Arc<[Entry]>);
 
 /// The manifests of the current snapshot that have live entries.
 pub(crate) async fn manifests(table: &Table, files: &Files) -> Result<Vec<Listed>, LakeError> {
-    let pinned = pinned(table.clone(), files)?;
+    let pinned = Pinned::current(table.clone(), files)?;
     let manifests = pinned.manifests().await?;
     let reads = Vec::from_iter(manifests.iter().map(|one| pinned.entries(one).boxed()));
     let entries: Vec<_> = stream::iter(reads)

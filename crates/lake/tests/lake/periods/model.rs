@@ -99,7 +99,7 @@ impl Model {
             rounds += 1;
             assert!(done.files_before <= limits.files_max, "{done:?}");
             if !done.has_more {
-                assert_eq!(round().await, None, "the last round said so");
+                assert_eq!(round().await, None, "the last round left work");
             }
         }
         rounds
