@@ -89,7 +89,7 @@ impl Folder {
         self.settings.folder.join(format!("{name:016x}"))
     }
 
-    /// Makes room for `bytes` more of a file, and calls `write` with its path. Returns whether the
+    /// Makes space for `bytes` more of a file, and calls `write` with its path. Returns whether the
     /// file is in the cache afterwards.
     pub(super) fn write(
         &self,
@@ -121,7 +121,7 @@ impl Folder {
         found.is_ok_and(|found| self.add(name, allocated(&found), SystemTime::now()))
     }
 
-    /// Evicts files until the disk has room for `bytes` beside the part that stays free.
+    /// Evicts files until the disk has space for `bytes` beside the part that stays free.
     fn leave_space(&self, bytes: u64) -> io::Result<()> {
         let disk = rustix::fs::statvfs(&self.settings.folder)?;
         let free = disk.f_bavail.saturating_mul(disk.f_frsize);

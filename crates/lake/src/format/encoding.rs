@@ -122,6 +122,8 @@ pub(crate) const FILTERED: [Column; 4] = [
 /// False positive rates. Traces, sessions and actors are looked up in every file, so their filters
 /// are more precise; `id` is unique, so its filter is the largest.
 const FALSE_YES: [f64; 4] = [0.001, 0.001, 0.01, 0.001];
+/// Up to this many rows, dictionaries and the bounds of long texts cost more than they save.
+const TINY_ROWS_MAX: usize = 16;
 /// Rows of a row group, Parquet's default.
 pub(crate) const GROUP_ROWS_MAX: u64 = 1 << 20;
 
@@ -162,6 +164,13 @@ impl FileShape {
             settings = settings
                 .set_statistics_enabled(EnabledStatistics::Chunk)
                 .set_offset_index_disabled(true);
+        }
+        if self.group_rows_max <= TINY_ROWS_MAX {
+            settings = settings.set_dictionary_enabled(false);
+            for column in ALIKE.into_iter().chain([Column::LogMessage]) {
+                settings =
+                    settings.set_column_statistics_enabled(path(column), EnabledStatistics::None);
+            }
         }
         let values_max = (self.group_rows_max as u64).clamp(1, GROUP_ROWS_MAX);
         for (column, false_yes) in FILTERED.into_iter().zip(FALSE_YES) {

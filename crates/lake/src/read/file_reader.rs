@@ -56,8 +56,8 @@ impl Pinned {
     /// The number of requests that may be in flight; `None` for a table in a folder.
     #[must_use]
     pub fn requests_max(&self) -> Option<usize> {
-        let folder = crate::integrity::local_path(self.table.metadata().location());
-        folder.is_none().then_some(self.files.requests().max)
+        let is_in_bucket = self.table.metadata().location().starts_with("s3");
+        is_in_bucket.then_some(self.files.requests().max)
     }
 
     /// Whether a reader of this value, or of a clone, has had to wait for the bucket.

@@ -28,18 +28,14 @@ async fn append(lake: &Lake, batch: EventBatch) {
 async fn file_of_ten_rows_is_small() {
     let spans = watershed_sample::traces(&mut Random::new(1), 10).encode_to_vec();
     let logs = watershed_sample::logs(&mut Random::new(1), 10).encode_to_vec();
-    // These spans fill 46 columns, and each column costs about 200 bytes.
-    for (signal, request, bytes_max) in [
-        (Signal::Traces, spans, 12_200),
-        (Signal::Logs, logs, 10_000),
-    ] {
+    for (signal, request) in [(Signal::Traces, spans), (Signal::Logs, logs)] {
         let world = World::new().await;
         let now_us = i64::try_from(watershed_sample::now_ns() / 1_000).unwrap();
         let context = Context::new(TenantId::default(), now_us, "b".into());
         let rows = transform(signal, &request, &context).unwrap();
         append(&world.lake, rows.batch.unwrap()).await;
         let file = world.files().await.remove(0);
-        assert!(file.size <= bytes_max, "{} bytes", file.size);
+        assert!(file.size <= 10_000, "{} bytes", file.size);
         assert!(file.statistics.is_all_null(Column::MetricValue));
         assert!(!file.statistics.is_all_null(Column::ServiceName));
     }

@@ -32,7 +32,7 @@ impl Overlap<'_> {
         fitting.min(self.requests_max())
     }
 
-    /// Waits for the first cache miss; for ever if there has been one.
+    /// Waits for the first cache miss; indefinitely if there has been one.
     pub(super) async fn first_miss(&self) {
         if self.requests_max() == 0 || self.has_missed() {
             return std::future::pending().await;

@@ -193,7 +193,7 @@ impl AsyncFileReader for ScannedFile {
         async move {
             ticket.reserve(bytes.saturating_mul(DECODED_FACTOR)).await;
             let parts = file.get_byte_ranges(ranges).await;
-            // The first batches of other files may have used up the room meanwhile.
+            // The first batches of other files may have used up the space meanwhile.
             ticket.reserve(0).await;
             parts
         }

@@ -1,6 +1,6 @@
 //! The memory of the files that a scan reads ahead.
 //!
-//! Such a file waits before a request or a batch that does not fit, until there is room or the scan
+//! Such a file waits before a request or a batch that does not fit, until there is space or the scan
 //! has reached it. So reading ahead never fails a query and never blocks it.
 
 use std::sync::Arc;
@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn file_waits_for_room_unless_the_scan_has_reached_it() {
+    async fn file_waits_for_space_unless_the_scan_has_reached_it() {
         let allowance = Allowance::new();
         let [first, second, third] = [(); 3].map(|()| allowance.ticket());
         first.reserve(BYTES_MAX - 10).await;
