@@ -180,12 +180,13 @@ impl FileShape {
                     .set_column_bloom_filter_ndv(path(column), values_max);
             }
         }
+        // Records with generated ids follow each other in time, and so do the times in their `data`.
         let of_id = if self.has_id_filter {
             Encoding::DELTA_LENGTH_BYTE_ARRAY
         } else {
             Encoding::DELTA_BYTE_ARRAY
         };
-        let id = (&[Column::Id][..], of_id, LEVEL_OF_TEXT);
+        let id = (&[Column::Id, Column::Data][..], of_id, LEVEL_OF_TEXT);
         for (columns, encoding, level) in ENCODINGS.into_iter().chain([id]) {
             let encoding = match self.encodings {
                 Encodings::Compact => encoding,
