@@ -7,7 +7,7 @@ pub(crate) const TENANT: &str = "mine";
 pub(crate) const OTHERS: [&str; 8] = ["a", "b", "c", "min", "mine2", "x", "y", "z"];
 /// A part of the other tenants' values, and of no request.
 pub(crate) const SECRET: &str = "SECRET";
-pub(crate) const OWN_EVENTS: usize = 150;
+const OWN_EVENTS: usize = 150;
 /// The first stage has events in this many hours.
 pub(crate) const HOURS: usize = 3;
 const NAMES: [&str; 3] = ["View", "Signup", "Purchase"];

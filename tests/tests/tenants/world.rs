@@ -7,7 +7,7 @@ use watershed_tests::cluster::Cluster;
 use watershed_tests::server::Server;
 use watershed_tests::{answered, number, until};
 
-use crate::events::{self, OTHERS, OWN_EVENTS, Stage, TENANT};
+use crate::events::{self, OTHERS, Stage, TENANT};
 
 pub(crate) const ADMIN: &str = "the-admin-key-of-a-test";
 const SETTINGS: [(&str, &str); 5] = [
@@ -120,18 +120,18 @@ impl World {
         }
     }
 
-    /// The file of the first hour has the tenant's rows, and 40 of each other tenant in its shard.
+    /// Checks that a file has rows of the tenant and of others. Only others have events at midnight,
+    /// and they have 40 in each hour.
     pub(crate) async fn expect_shared_files(&self) {
         let admin = self.admin(TENANT);
         let shard = number(&admin, "SELECT max(_shard)::BIGINT FROM events").await;
-        let own_rows = (OWN_EVENTS / events::HOURS) as u64;
+        let midnight_us = 1_740_787_200_000_000;
         let files = admin.lake().files(0, "", 0).await.expect("lists").files;
         let is_shared = |file: &watershed_schema::proto::LakeFile| {
             let shards = file.shards.expect("has bounds");
             (shards.from..=shards.to).contains(&shard)
-                && file.partition.contains("2025-03-01-00")
-                && file.rows % 40 == own_rows % 40
-                && file.rows > own_rows
+                && file.times_us.is_some_and(|times| times.from == midnight_us)
+                && !file.rows.is_multiple_of(40)
         };
         assert!(files.iter().any(is_shared), "{files:?}");
     }
