@@ -127,6 +127,9 @@ fn metrics_page_is_current_and_complete() {
         "crates/streams/src",
         "crates/query/src",
         "crates/actors/src",
+        "crates/lake/src/cache.rs",
+        "crates/lake/src/cache",
+        "crates/lake/src/storage",
     ]);
     let literals = code
         .match_indices("\"watershed_")

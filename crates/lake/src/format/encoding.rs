@@ -64,16 +64,11 @@ pub(crate) enum Grade {
 const LEVEL: i32 = 3;
 /// For ids and JSON: levels 2 to 5 search longer and find matches that cost more than they save.
 const LEVEL_OF_TEXT: i32 = 1;
-/// Takes 5 to 25 % off long texts, at five times the CPU.
+/// Takes a sixth off messages, at five times the CPU.
 const LEVEL_OF_SETTLED: i32 = 9;
-/// The columns that get this level. `data` would grow: it is mostly digits.
-const LONG: [Column; 5] = [
-    Column::LogMessage,
-    Column::ErrorMessage,
-    Column::ErrorStack,
-    Column::Attributes,
-    Column::Properties,
-];
+/// The columns that get this level. It would double the cost of settling spans for 2 to 6 % of their
+/// size, and `data`, which is mostly digits, would grow.
+const MESSAGES: [Column; 3] = [Column::LogMessage, Column::ErrorMessage, Column::ErrorStack];
 /// So few rows are one page, so their page index would only repeat the footer.
 const UNINDEXED_ROWS_MAX: usize = 512;
 
@@ -200,7 +195,7 @@ impl FileShape {
             }
         }
         if self.grade == Grade::Settled {
-            for column in LONG {
+            for column in MESSAGES {
                 settings = settings.set_column_compression(path(column), zstd(LEVEL_OF_SETTLED));
             }
         }
