@@ -98,7 +98,7 @@ async fn open_hours_that_are_listed_under_a_month_merge_by_hour() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn retention_takes_whole_days_from_a_month() {
+async fn retention_takes_whole_hours_from_a_month() {
     let mut model = Model::new(Partitioning::Month).await;
     model.append(&daily(0..10)).await;
     let written_and_left = async |than_us| {
@@ -110,8 +110,8 @@ async fn retention_takes_whole_days_from_a_month() {
         (written, model::stored(&model.world.lake).await.len())
     };
     assert_eq!(written_and_left(3 * DAY_US).await, (1, 7));
-    assert_eq!(written_and_left(4 * DAY_US - 1).await, (0, 7));
-    assert_eq!(written_and_left(4 * DAY_US).await, (1, 6));
+    assert_eq!(written_and_left(3 * DAY_US + 2 * HOUR_US - 1).await, (0, 7));
+    assert_eq!(written_and_left(3 * DAY_US + 2 * HOUR_US).await, (1, 6));
     assert_eq!(written_and_left(9 * DAY_US + HOUR_US + 1).await, (0, 0));
 }
 

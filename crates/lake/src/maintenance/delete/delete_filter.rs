@@ -20,7 +20,7 @@ pub enum DeleteFilter {
         actor: Option<String>,
     },
     /// Rows that are older than their tenant keeps them. A file that also has newer rows loses only
-    /// whole UTC days, so that it is rewritten at most once a day.
+    /// whole hours, so that it is rewritten at most once an hour.
     Older {
         /// Rows before this time, in microseconds since the epoch, are deleted; `None` keeps all.
         than_us: Option<i64>,
@@ -41,10 +41,10 @@ pub(super) enum Verdict {
 /// The columns that identify an actor.
 const ACTORS: [Column; 2] = [Column::ActorId, Column::AnonymousId];
 
-const DAY_US: i64 = 86_400_000_000;
+const HOUR_US: i64 = 3_600_000_000;
 
 impl DeleteFilter {
-    /// The filter that applies to a file: an end that some of its rows follow is rounded down to a day.
+    /// The filter that applies to a file: an end that some of its rows follow is rounded down to an hour.
     pub(super) fn for_file(&self, file: &FileStatistics) -> Self {
         let newest_us = file.range(Column::Timestamp).map(|(_, newest)| newest);
         let mut filter = self.clone();
@@ -55,7 +55,7 @@ impl DeleteFilter {
         {
             for end in of_tenants.values_mut().chain([than_us]).flatten() {
                 if newest_us.is_none_or(|newest| *end <= newest) {
-                    *end = end.saturating_sub(end.rem_euclid(DAY_US));
+                    *end = end.saturating_sub(end.rem_euclid(HOUR_US));
                 }
             }
         }
@@ -284,17 +284,17 @@ mod tests {
     }
 
     #[test]
-    fn file_with_newer_rows_loses_whole_days() {
+    fn file_with_newer_rows_loses_whole_hours() {
         let older = |than_us, short| DeleteFilter::Older {
             than_us: Some(than_us),
             of_tenants: BTreeMap::from([("short".to_owned(), Some(short))]),
         };
-        let file = bounds(texts("a", "a", false), None, 3 * DAY_US);
-        let filter = older(2 * DAY_US + 7, 3 * DAY_US + 1).for_file(&file);
-        assert_eq!(filter, older(2 * DAY_US, 3 * DAY_US + 1));
+        let file = bounds(texts("a", "a", false), None, 3 * HOUR_US);
+        let filter = older(2 * HOUR_US + 7, 3 * HOUR_US + 1).for_file(&file);
+        assert_eq!(filter, older(2 * HOUR_US, 3 * HOUR_US + 1));
         assert_eq!(filter.verdict(&file), Verdict::Some);
-        let first_day = older(DAY_US - 1, 0).for_file(&file);
-        assert_eq!(first_day.verdict(&file), Verdict::None);
+        let first_hour = older(HOUR_US - 1, 0).for_file(&file);
+        assert_eq!(first_hour.verdict(&file), Verdict::None);
     }
 
     #[test]

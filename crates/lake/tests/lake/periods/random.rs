@@ -59,8 +59,8 @@ async fn retain(model: &mut Model, rng: &mut Rng) {
     let left = BTreeSet::from_iter(stored(&model.world.lake).await);
     model.events.retain(|(seq, event)| {
         let end = if event.ns == "a" { of_a } else { of_b };
-        let is_same_day = event.at_us.div_euclid(DAY_US) == end.div_euclid(DAY_US);
-        event.at_us >= end || is_same_day && left.contains(&(*seq, event.at_us))
+        let is_same_hour = event.at_us.div_euclid(HOUR_US) == end.div_euclid(HOUR_US);
+        event.at_us >= end || is_same_hour && left.contains(&(*seq, event.at_us))
     });
 }
 
