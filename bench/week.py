@@ -11,6 +11,7 @@ import shutil
 import sys
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
 from datetime import datetime, timedelta, timezone
 from pathlib import Path
 from typing import Any
@@ -90,8 +91,10 @@ def main(binary: str, writer: str | None, hours: int) -> None:
         for name, requests in queries(start, end, trace_id).items():
             shutil.rmtree(data / "lake-cache", ignore_errors=True)
             runs = report["queries"][name] = {}
-            with serve(binary, data, settings) as node:
-                bucket.wait_until_quiet()
+            with ExitStack() as stack:
+                with bucket.measure() as report["start"]:
+                    node = stack.enter_context(serve(binary, data, settings))
+                    bucket.wait_until_quiet()
                 for run in ("first", "repeated"):
                     with bucket.measure(node) as runs[run]:
                         responses = send(node, requests)
