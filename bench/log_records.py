@@ -12,7 +12,7 @@ SPAN_NS = 6 * 3600 * 10**9
 # Each of these occurs in one record. They have no long numbers, whose digits would be replaced.
 RARE_WORDS = [re.sub(r"(\d{4})\d", r"\1f", hashlib.sha256(bytes([n])).hexdigest()[:32]) for n in range(7)]
 DIGITS = [b"%03d" % n for n in range(1000)]
-# Stands for three random digits.
+# A placeholder for three random digits.
 BLANK = b"\xff\xfe\xfd"
 
 

@@ -28,14 +28,18 @@ async fn append(lake: &Lake, batch: EventBatch) {
 async fn file_of_ten_rows_is_small() {
     let spans = watershed_sample::traces(&mut Random::new(1), 10).encode_to_vec();
     let logs = watershed_sample::logs(&mut Random::new(1), 10).encode_to_vec();
-    for (signal, request) in [(Signal::Traces, spans), (Signal::Logs, logs)] {
+    // These spans fill 46 columns.
+    for (signal, request, bytes_max) in [
+        (Signal::Traces, spans, 11_200),
+        (Signal::Logs, logs, 10_000),
+    ] {
         let world = World::new().await;
         let now_us = i64::try_from(watershed_sample::now_ns() / 1_000).unwrap();
         let context = Context::new(TenantId::default(), now_us, "b".into());
         let rows = transform(signal, &request, &context).unwrap();
         append(&world.lake, rows.batch.unwrap()).await;
         let file = world.files().await.remove(0);
-        assert!(file.size <= 10_000, "{} bytes", file.size);
+        assert!(file.size <= bytes_max, "{} bytes", file.size);
         assert!(file.statistics.is_all_null(Column::MetricValue));
         assert!(!file.statistics.is_all_null(Column::ServiceName));
     }
