@@ -59,7 +59,7 @@ pub fn local() -> FileIO {
 }
 
 /// Access to local files and buckets (`s3://bucket/key`). Clones share connections, caches and the
-/// lock that limits the memory of writers.
+/// lock that limits the memory of writers. The default has no access to buckets.
 #[derive(Clone, Debug, Default)]
 pub struct Files {
     places: Stores,
@@ -75,7 +75,7 @@ impl Files {
     pub fn new(s3: S3) -> Self {
         Self {
             requests: Arc::new(Requests::new(s3.requests_max)),
-            places: Stores::new(s3),
+            places: Stores::new(Some(s3)),
             ..Self::default()
         }
     }

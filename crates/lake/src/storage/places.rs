@@ -6,6 +6,7 @@
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
+use anyhow::Context as _;
 use iceberg::{Error, ErrorKind, Result};
 use object_store::ObjectStore;
 use object_store::local::LocalFileSystem;
@@ -58,7 +59,8 @@ type Open = VecDeque<((String, S3), Arc<dyn ObjectStore>)>;
 /// This machine's files and all buckets. Clones share what is open.
 #[derive(Clone, Debug)]
 pub(super) struct Stores {
-    s3: S3,
+    /// Without settings no bucket is opened, so that nothing looks for credentials by accident.
+    s3: Option<S3>,
     local: Arc<dyn ObjectStore>,
     open: Arc<Mutex<Open>>,
     /// Replaces the S3 client.
@@ -68,12 +70,12 @@ pub(super) struct Stores {
 
 impl Default for Stores {
     fn default() -> Self {
-        Self::new(S3::default())
+        Self::new(None)
     }
 }
 
 impl Stores {
-    pub(super) fn new(s3: S3) -> Self {
+    pub(super) fn new(s3: Option<S3>) -> Self {
         Self {
             s3,
             local: Arc::new(LocalFileSystem::new()),
@@ -91,7 +93,7 @@ impl Stores {
     /// Applies the storage properties that a catalog returned for a table.
     pub(super) fn vended(&self, properties: &HashMap<String, String>) -> Self {
         Self {
-            s3: self.s3.vended(properties),
+            s3: self.s3.as_ref().map(|s3| s3.vended(properties)),
             ..self.clone()
         }
     }
@@ -134,20 +136,21 @@ impl Stores {
         })
     }
 
-    fn bucket(&self, bucket: &str) -> object_store::Result<Arc<dyn ObjectStore>> {
+    fn bucket(&self, bucket: &str) -> anyhow::Result<Arc<dyn ObjectStore>> {
         if let Some(store) = &self.buckets {
             return Ok(Arc::clone(store));
         }
+        let settings = self.s3.as_ref().context("no buckets are configured")?;
         let mut open = self.open.lock();
         if let Some((_, store)) = open
             .iter()
-            .find(|((name, s3), _)| name == bucket && *s3 == self.s3)
+            .find(|((name, s3), _)| name == bucket && s3 == settings)
         {
             return Ok(Arc::clone(store));
         }
-        let store = self.s3.open(bucket)?;
+        let store = settings.open(bucket)?;
         open.truncate(OPEN_STORES_MAX - 1);
-        open.push_front(((bucket.to_owned(), self.s3.clone()), Arc::clone(&store)));
+        open.push_front(((bucket.to_owned(), settings.clone()), Arc::clone(&store)));
         Ok(store)
     }
 }
@@ -157,10 +160,10 @@ mod tests {
     use super::*;
 
     fn places() -> Stores {
-        Stores::new(S3 {
+        Stores::new(Some(S3 {
             keys: crate::storage::Keys::of("id", "secret"),
             ..S3::default()
-        })
+        }))
     }
 
     #[test]
@@ -185,6 +188,12 @@ mod tests {
             .expect_err("unknown")
             .to_string();
         assert!(other.contains("gs://lake/a"), "{other}");
+    }
+
+    #[test]
+    fn no_bucket_is_opened_without_settings() {
+        let error = Stores::default().find("s3://lake/a").unwrap_err();
+        assert!(error.to_string().contains("no buckets"), "{error}");
     }
 
     #[test]

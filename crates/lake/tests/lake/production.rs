@@ -73,8 +73,11 @@ impl World {
             request_timeout: REQUEST_MAX,
             connect_timeout: REQUEST_MAX,
         };
-        let lake = Lake::open(rest::catalog(&settings, &Files::new(s3)).await?).await?;
-        Ok(lake.with_updates(rest::updates(&settings)?))
+        let files = Files::new(s3);
+        let lake = Lake::open(rest::catalog(&settings, &files).await?).await?;
+        Ok(lake
+            .with_files(files)
+            .with_updates(rest::updates(&settings)?))
     }
 
     fn calm(&self) {
