@@ -25,7 +25,7 @@ NEWEST = "ORDER BY timestamp DESC LIMIT 100"
 QUERIES = {
     "rare_word": (RARE_WORDS, f"SELECT * FROM events WHERE has_word(log_message, '{{}}') {NEWEST}", "{} | sort by (_time desc) limit 100"),
     "rare_substring": (
-        RARE_WORDS[:3],
+        RARE_WORDS[:1],
         f"SELECT * FROM events WHERE log_message ILIKE '%{{}}%' {NEWEST}",
         '~"(?i){}" | sort by (_time desc) limit 100',
     ),
@@ -73,7 +73,8 @@ def wait_until_idle(server: Server) -> None:
 
 
 def victoria_logs(binary: str, folder: str, bodies: Iterator[bytes], records: int) -> dict[str, Any]:
-    with serve_other([binary, "-httpListenAddr=127.0.0.1:0", f"-storageDataPath={folder}", "-loggerLevel=ERROR"]) as server:
+    options = ["-httpListenAddr=127.0.0.1:0", f"-storageDataPath={folder}", "-search.maxQueryDuration=10m", "-loggerLevel=ERROR"]
+    with serve_other([binary, *options]) as server:
 
         def query(_: str, logsql: str) -> list[dict[str, Any]]:
             lines = server.call(f"/select/logsql/query?{urllib.parse.urlencode({'query': logsql})}").splitlines()
@@ -98,9 +99,10 @@ def main(samples: Path, binaries: list[str], other: str | None, records: int) ->
     # The hours of the records are over, so their files settle.
     end_ns = (int(time.time()) // 3600 - 1) * 3600 * 10**9
     servers = {}
-    for binary, measure in [*((binary, watershed) for binary in binaries), *([(other, victoria_logs)] if other else [])]:
+    for binary, measure in [*([(other, victoria_logs)] if other else []), *((binary, watershed) for binary in binaries)]:
         with tempfile.TemporaryDirectory(dir=".") as folder:
             servers[Path(binary).name] = measure(binary, folder, requests(samples, records, end_ns), records)
+        print(json.dumps(servers), file=sys.stderr)
     print_report({"records": records, "servers": servers})
     if len({tuple(query["matches"] for query in server["queries"].values()) for server in servers.values()}) > 1:
         sys.exit("the results differ")
