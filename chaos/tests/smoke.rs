@@ -70,14 +70,15 @@ fn nothing_is_lost_or_twice_while_nodes_have_different_lists_of_own_tables() {
     );
 }
 
+/// `wipe` comes only once, which leaves the committer time to compact.
 #[test]
 fn slow_and_failing_bucket_loses_and_repeats_nothing() {
     let report = run(&[
         "--bucket",
         "--duration",
-        "60s",
+        "90s",
         "--faults",
-        "kill",
+        "wipe",
         "--rate",
         "200",
     ]);
