@@ -9,28 +9,22 @@ its optimization. Needs Linux.
 """
 
 import json
-import os
 import random
-import re
 import shutil
-import subprocess
 import sys
 import tempfile
 import time
-import urllib.request
 import uuid
-from collections.abc import Iterator
-from contextlib import contextmanager
-from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
-from typing import Any
+
+from node import Node, serve
 
 DAY_EVENTS, LAKE_DAYS, HOT_DAYS, REQUEST_EVENTS = 50_000, 6, 2, 5_000
 RUNS = 40
 START = datetime(2025, 3, 1, tzinfo=timezone.utc)
-SETTINGS = ["grpc_addr=127.0.0.1:0", "http_addr=127.0.0.1:0", "shards=1", "lake.partition=day", "lake.partition_max=day", "query_memory=1GiB"]
-ARCHIVING = ["flush_interval=2s", "archive_rows=500000", "archive_bytes=256MiB"]
-KEEPING = ["lake.compaction=false", "flush_interval=1h", "archive_rows=100000000", "archive_bytes=8GiB"]
+SETTINGS = ["shards=1", "lake.partition=day", "lake.partition_max=day", "query_memory=1GiB"]
+ARCHIVING = [*SETTINGS, "flush_interval=2s", "archive_rows=500000", "archive_bytes=256MiB"]
+KEEPING = [*SETTINGS, "lake.compaction=false", "flush_interval=1h", "archive_rows=100000000", "archive_bytes=8GiB"]
 WORDS = "the request for order item of user was sent to payment service and card declined after retry".split()
 
 LAKE = f"FROM events WHERE timestamp < '{(START + timedelta(days=LAKE_DAYS)).date()}'"
@@ -60,49 +54,12 @@ REQUESTS = {
 }
 
 
-@dataclass
-class Node:
-    binary: str
-    url: str
-    grpc_url: str
-    pid: int
-
-    def call(self, path: str, body: Any = None) -> bytes:
-        data = None if body is None else json.dumps(body).encode()
-        request = urllib.request.Request(self.url + path, data, {"Content-Type": "application/json"})
-        with urllib.request.urlopen(request, timeout=120) as response:
-            return bytes(response.read())
-
-    def ask(self, request: str) -> bytes:
-        if request.startswith("trace "):
-            return subprocess.check_output([self.binary, *request.split(), "--endpoint", self.grpc_url])
-        return self.call("/v1/sql", {"sql": request})
-
-    def count(self, tier: str) -> int:
-        return int(json.loads(self.ask(f"SELECT count(*) AS n FROM events WHERE _tier = '{tier}'"))[0]["n"])
-
-    def cpu_ms(self) -> float:
-        # The id of a process's CPU clock, as `clock_getcpuclockid` computes it.
-        return time.clock_gettime(~self.pid << 3 | 2) * 1000
+def ask(node: Node, request: str) -> bytes:
+    return node.run(*request.split()) if request.startswith("trace ") else node.call("/v1/sql", {"sql": request})
 
 
-@contextmanager
-def serve(binary: str, folder: str, settings: list[str], disabled: str = "") -> Iterator[Node]:
-    command = [binary, "serve", "--data-dir", folder, *(f"--set={setting}" for setting in SETTINGS + settings)]
-    environment = os.environ | ({"WATERSHED_DISABLED_OPTIMIZATIONS": disabled} if disabled else {})
-    with tempfile.NamedTemporaryFile("r") as log, open(log.name, "w") as output:
-        with subprocess.Popen(command, stderr=output, env=environment) as process:
-            try:
-                text = ""
-                while len(urls := re.findall(r"OTLP_ENDPOINT=(\S+)\s", text)) < 2:
-                    if process.poll() is not None:
-                        sys.exit(text + log.read())
-                    time.sleep(0.02)
-                    text += log.read()
-                yield Node(binary, urls[1], urls[0], process.pid)
-            finally:
-                # A node that shuts down archives its hot events.
-                process.kill()
+def count(node: Node, tier: str) -> int:
+    return int(node.sql(f"SELECT count(*) AS n FROM events WHERE _tier = '{tier}'")[0]["n"])
 
 
 def session(number: int) -> str:
@@ -139,18 +96,18 @@ def measure(nodes: list[Node], name: str) -> list[float]:
         results = set()
         for index, node in enumerate(nodes):
             before = node.cpu_ms()
-            results.add(node.ask(REQUESTS[name].format(run=1 + run, session=session(1 + run))))
+            results.add(ask(node, REQUESTS[name].format(run=1 + run, session=session(1 + run))))
             cpu_ms[index] += (node.cpu_ms() - before) / RUNS if run else 0
         if len(results) > 1:
             sys.exit(f"{name}: the results differ")
-    if any(node.count("hot") != HOT_DAYS * DAY_EVENTS for node in nodes):
+    if any(count(node, "hot") != HOT_DAYS * DAY_EVENTS for node in nodes):
         sys.exit("a node has archived its hot events")
     return cpu_ms
 
 
 def check_use(node: Node, name: str) -> None:
     if not REQUESTS[name].startswith("trace "):
-        rows = json.loads(node.ask("EXPLAIN ANALYZE " + REQUESTS[name].format(run=0, session=session(0))))
+        rows = json.loads(ask(node, "EXPLAIN ANALYZE " + REQUESTS[name].format(run=0, session=session(0))))
         if name not in rows[-1]["plan"].split(", "):
             sys.exit(f"{name}: the statement uses only {rows[-1]}")
 
@@ -159,10 +116,10 @@ def main(binary: str, names: list[str]) -> None:
     with tempfile.TemporaryDirectory() as folder, tempfile.TemporaryDirectory() as copy:
         with serve(binary, folder, ARCHIVING) as node:
             store(node, range(LAKE_DAYS))
-            while node.count("lake") < LAKE_DAYS * DAY_EVENTS:
+            while count(node, "lake") < LAKE_DAYS * DAY_EVENTS:
                 time.sleep(0.5)
             # Only compaction builds word indexes.
-            subprocess.check_output([binary, "lake", "maintain", "--endpoint", node.grpc_url])
+            node.run("lake", "maintain")
         with serve(binary, folder, KEEPING) as node:
             store(node, range(LAKE_DAYS, LAKE_DAYS + HOT_DAYS))
             for name in names:
@@ -170,7 +127,8 @@ def main(binary: str, names: list[str]) -> None:
         shutil.copytree(folder, copy, dirs_exist_ok=True)
         print("| optimization | on (CPU ms) | off (CPU ms) | off / on |\n|---|---|---|---|")
         for name in names:
-            with serve(binary, folder, KEEPING) as first, serve(binary, copy, KEEPING, name) as second:
+            without = {"WATERSHED_DISABLED_OPTIMIZATIONS": name}
+            with serve(binary, folder, KEEPING) as first, serve(binary, copy, KEEPING, without) as second:
                 on, off = measure([first, second], name)
             print(f"| `{name}` | {on:.1f} | {off:.1f} | {off / on:.2f} |", flush=True)
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use iceberg::spec::{DataContentType, DataFile, DataFileFormat, Literal, PartitionSpec, Struct};
+use iceberg::spec::{DataContentType, DataFile, DataFileFormat, PartitionSpec, Struct};
 use watershed_schema::Column;
 
 use crate::FileStatistics;
@@ -56,7 +56,7 @@ impl Entry {
 
     pub(crate) fn memory_bytes(&self) -> usize {
         let texts = self.file.path.len() + self.partition.len();
-        let values = size_of::<Option<Literal>>() * self.partition_values.fields().len();
+        let values = size_of_val(self.partition_values.fields());
         size_of::<Self>() + texts + values + self.file.statistics.memory_bytes()
     }
 }

@@ -260,7 +260,7 @@ mod tests {
             let text: String = (0..round % 200).map(character).collect();
             let mut runs = Vec::new();
             ascii_runs(text.as_bytes(), |rest, length| {
-                runs.push(rest[..length].to_vec())
+                runs.push(rest[..length].to_vec());
             });
             let parts = text.split(|one: char| !one.is_ascii() || !is_in_word(one));
             let parts = parts.filter(|part| !part.is_empty()).map(str::as_bytes);
