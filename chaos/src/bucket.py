@@ -31,6 +31,8 @@ moto = DomainDispatcherApplication(create_backend_app)
 moto_lock, is_healed = threading.Lock(), threading.Event()
 rng, began = random.Random(sys.argv[2]), time.monotonic()
 counts: Counter[str] = Counter()
+deck: list[str] = []
+deck_lock = threading.Lock()
 
 
 def draw() -> str:
@@ -38,7 +40,12 @@ def draw() -> str:
         return "none"
     if (time.monotonic() - began) % OUTAGE_INTERVAL_S > OUTAGE_INTERVAL_S - OUTAGE_S:
         return "outage"
-    return rng.choices(list(FAULT_WEIGHTS), list(FAULT_WEIGHTS.values()))[0]
+    # Drawn without replacement, so that a short run has every fault.
+    with deck_lock:
+        if not deck:
+            deck.extend(Counter(FAULT_WEIGHTS).elements())
+            rng.shuffle(deck)
+        return deck.pop()
 
 
 def count_write(path: str, body: bytes) -> None:
