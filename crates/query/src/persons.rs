@@ -5,6 +5,7 @@
 
 mod cache;
 mod links;
+mod presence;
 mod traits;
 
 use std::hash::{Hash, Hasher};
@@ -19,6 +20,7 @@ use datafusion::logical_expr::{
 
 pub(crate) use cache::{Known, LinkCache};
 pub(crate) use links::Links;
+pub(crate) use presence::PersonPresence;
 pub(crate) use traits::{Keys, latest_traits};
 
 /// The person of an `actor_id` and an `anonymous_id`.

@@ -84,6 +84,10 @@ impl Links {
         }
     }
 
+    pub(super) fn placeholders(&self) -> &Placeholders {
+        &self.placeholders
+    }
+
     fn key(&self, anonymous: &str) -> Key {
         let hash = xxh3_128_with_seed(anonymous.as_bytes(), self.seed).to_le_bytes();
         Key(std::array::from_fn(|at| hash[at]))

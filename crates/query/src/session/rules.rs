@@ -20,6 +20,7 @@ use datafusion::physical_plan::ExecutionPlan;
 use crate::optimizer::distinct::SharedDistinct;
 use crate::optimizer::into_scans::IntoScans;
 use crate::optimizer::single_phase::SinglePhase;
+use crate::persons::PersonPresence;
 use crate::runtime::check_cancelled;
 use crate::upstream::aggregate_statistics;
 use crate::upstream::join_filters::BelowJoins;
@@ -40,6 +41,7 @@ pub(super) fn logical() -> Result<Vec<LogicalRule>> {
             rules.insert(at, Arc::new(ForgetWrongKeys::default()));
         }
     }
+    rules.push(Arc::new(PersonPresence));
     Ok(rules)
 }
 
