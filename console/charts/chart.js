@@ -11,12 +11,17 @@ const DRAG_PIXELS_MIN = 4;
 export class Chart extends HTMLElement {
   #resizes;
 
-  /** @param {string} label @param {number} height @param {(width: number) => Element[]} draw */
+  /** @param {string} label @param {number} height 0 to fill a column @param {(width: number, height: number) => Element[]} draw */
   constructor(label, height, draw) {
     super();
-    this.redraw = () => this.replaceChildren(...(this.clientWidth > 0 ? draw(this.clientWidth) : []));
+    this.redraw = () =>
+      this.replaceChildren(...(this.clientWidth > 0 ? draw(this.clientWidth, this.clientHeight) : []));
     this.#resizes = new ResizeObserver(this.redraw);
-    fill(this, { role: "group", "aria-label": label, style: { height: `${height}px` } });
+    fill(this, {
+      role: "group",
+      "aria-label": label,
+      style: height ? { height: `${height}px` } : { flex: "1 0 200px" },
+    });
   }
 
   connectedCallback() {

@@ -8,8 +8,9 @@ import { link, param, setParams, submit } from "../../lib/url.js";
 import { tabs, toggleButton, watch } from "../../ui/controls.js";
 import { button, empty, heading, muted, select, toolbar } from "../../ui/parts.js";
 import { region } from "../../ui/region.js";
+import { CHART_PARAMS, resultChart } from "./chart.js";
 import { editor } from "./editor.js";
-import { resultChart, resultTable } from "./result.js";
+import { resultTable } from "./result.js";
 
 /** @import { Row } from "../../lib/api.js" */
 
@@ -89,13 +90,17 @@ function remember(statement) {
 /** Shows rows in the form that the URL names. @param {Row[]} rows @param {string[]} described @param {AbortSignal} signal */
 function display(rows, described, signal) {
   const body = h("div", "stack grow");
-  const draw = () => {
+  const draw = (isUpdate = false) => {
     const names = described.length > 0 ? described : [...new Set(rows.flatMap(Object.keys))];
     const scrollTop = body.firstElementChild?.scrollTop ?? 0;
+    // A live result must not close a menu that is open.
+    if (isUpdate && body.querySelector("select:focus")) return;
+    const focused = body.querySelector(":focus")?.getAttribute("name");
     if (names.length > 0) body.replaceChildren((param("as") === "chart" ? resultChart : resultTable)(rows, names));
     body.firstElementChild?.scrollTo(0, scrollTop);
+    if (focused) /** @type {HTMLElement?} */ (body.querySelector(`[name=${focused}]`))?.focus();
   };
-  watch(["as"], signal, draw);
+  watch(["as", ...CHART_PARAMS], signal, draw);
   return { body, draw, switcher: tabs("as", { "": "Table", chart: "Chart" }, signal) };
 }
 
@@ -175,7 +180,7 @@ function runLive(statement, signal) {
         rows.splice(LIVE_ROWS_MAX);
         if (message.late + message.lost > 0)
           missed.textContent = `Not counted: ${count(message.late)} late, ${count(message.lost)} lost`;
-        draw();
+        draw(true);
       },
     },
   ).catch((error) => {
