@@ -8,18 +8,25 @@ import { currentView, link, navigate, param } from "./lib/url.js";
  */
 
 const page = /** @type {HTMLElement} */ (document.querySelector("main"));
-const tabs = new Map([...document.querySelectorAll("#views a")].map((tab) => [tab.getAttribute("href") ?? "", tab]));
+const menu = /** @type {HTMLElement} */ (document.getElementById("menu"));
+/** The entries of the navigation by view, with the parameters that each opens its view with. */
+const tabs = new Map(
+  [...document.querySelectorAll("#views a")].map((tab) => {
+    const [view, query] = (tab.getAttribute("href") ?? "").split("?");
+    return [view, { tab, values: Object.fromEntries(new URLSearchParams(query)) }];
+  }),
+);
 let shown = { key: "", lifetime: new AbortController(), update() {} };
 
 async function route() {
   const name = currentView();
-  for (const [view, tab] of tabs) {
-    tab.setAttribute("href", link(view));
+  for (const [view, { tab, values }] of tabs) {
+    tab.setAttribute("href", link(view, values));
     tab.ariaCurrent = view === name ? "page" : null;
-    // On a narrow screen, the entries scroll sideways.
-    if (view === name)
-      tab.parentElement?.scrollTo({ left: /** @type {HTMLElement} */ (tab).offsetLeft - innerWidth / 2 });
   }
+  // On a narrow screen, the entries are behind a button that names the current one.
+  menu.ariaExpanded = "false";
+  menu.lastChild?.replaceWith(tabs.get(name)?.tab.textContent ?? "");
   const key = JSON.stringify([name, param("id"), param("tab"), param("tenant")]);
   if (key === shown.key) return shown.update();
   shown.lifetime.abort();
@@ -43,7 +50,7 @@ async function open(name, signal) {
   if (!tabs.has(name)) throw new Error(`There is no view "${name}".`);
   const [view] = await Promise.all([import(`./views/${name}/view.js`), loadStyle(`views/${name}/style.css`)]);
   signal.throwIfAborted();
-  document.title = [tabs.get(name)?.textContent, param("tenant"), "Watershed"].filter(Boolean).join(" · ");
+  document.title = [tabs.get(name)?.tab.textContent, param("tenant"), "Watershed"].filter(Boolean).join(" · ");
   shown.update = view.default(page, signal);
   shown.update();
 }
@@ -74,8 +81,8 @@ addEventListener(
 document
   .getElementById("settings")
   ?.addEventListener("click", async () => (await import("./ui/dialogs.js")).editSettings());
+menu.addEventListener("click", () => menu.setAttribute("aria-expanded", `${menu.ariaExpanded !== "true"}`));
 document.documentElement.dataset.theme = localStorage.getItem("theme") ?? "";
 addEventListener("popstate", route);
-// Explore leads on to the instructions if it finds that nothing is stored.
-if (!currentView()) history.replaceState({ isFirstView: true }, "", link("explore"));
+if (!currentView()) history.replaceState(null, "", link("overview"));
 route();

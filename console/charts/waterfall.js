@@ -1,9 +1,9 @@
 /** @file The three pictures of a trace: the overview, the rows of the waterfall, and the lanes of the flame graph. */
 import { h } from "../lib/dom.js";
+import { titleOf } from "../lib/event.js";
 import { colorOf, duration, plural, RED } from "../lib/format.js";
-import { labelOf } from "../lib/trace.js";
 import { ROW_HEIGHT } from "../ui/list.js";
-import { typeBadge } from "../ui/parts.js";
+import { statusBadge, typeBadge } from "../ui/parts.js";
 import { brush, Chart, roundStep, scale } from "./chart.js";
 
 /** @import { Range } from "../lib/time.js" */
@@ -73,7 +73,7 @@ export function ruler({ from, to }) {
 /** @param {TraceNode} node @param {Range} zoom @param {boolean} showCritical */
 export function waterfallRow(node, zoom, showCritical) {
   const { event, failed, folded, links = [], marks = [] } = node;
-  const title = folded ? plural(folded, "replay event") : labelOf(event);
+  const title = folded ? plural(folded, "replay event") : titleOf(event);
   const x = (/** @type {number} */ time) => Math.min(100, Math.max(0, scale(zoom.from, zoom.to, 0, 100).at(time)));
   /** @param {string} className @param {Range} range @param {string} [hint] */
   const mark = (className, { from, to }, hint) =>
@@ -90,7 +90,7 @@ export function waterfallRow(node, zoom, showCritical) {
     ),
     !node.isSpan && typeBadge(event),
     h("span", `clip ${node.isSpan ? "dot" : ""} ${failed ? "bad" : ""}`, title),
-    node.isSpan && failed && h("span", "badge bad", "error"),
+    event.http_status >= 400 ? statusBadge(event) : node.isSpan && failed && h("span", "badge bad", "error"),
     links.length > 0 && h("span", "badge", plural(links.length, "link")),
     node.isSpan && h("span", "service muted clip", event.service_name),
   );
@@ -175,7 +175,7 @@ export function flameLane(lane, zoom, width, showCritical) {
 }
 
 /** @param {TraceNode} span */
-const describe = ({ event }) => `${labelOf(event)}  ${duration(event.duration_ms)}`;
+const describe = ({ event }) => `${titleOf(event)}  ${duration(event.duration_ms)}`;
 
 /** @param {TraceNode[]} lane @param {Range} zoom @param {number} position 0 to 1 */
 export function spanAt(lane, { from, to }, position) {

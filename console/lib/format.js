@@ -7,14 +7,10 @@ export const GREY = "#a3afc2";
 /** Readable in both themes, and without red, which marks errors. */
 export const PALETTE = [BLUE, "#35b8a4", "#e9a93c", "#a488ee", "#86bd55", "#e08ac6", "#4fc0e0", "#c49a74"];
 
-/** @type {Map<string, string>} */
-const colors = new Map();
-
-/** A name keeps its colour in all views until the page is reloaded. @param {string} name */
+/** A name has the same colour in every view and on every visit: one of 11 hues but red, in one of two shades. @param {string} name */
 export function colorOf(name) {
-  const color = colors.get(name) ?? PALETTE[colors.size % PALETTE.length];
-  if (colors.size < 10_000) colors.set(name, color);
-  return color;
+  const hash = [...name].reduce((sum, char) => Math.imul(sum ^ char.charCodeAt(0), 16_777_619) >>> 0, 17);
+  return `oklch(${hash & 0x10000 ? 0.66 : 0.78} 0.125 ${65 + (hash % 11) * 27})`;
 }
 
 /** @param {number} value */

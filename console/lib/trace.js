@@ -1,6 +1,6 @@
 /** @file Loads the tree of a trace, and arranges it for display. */
 import { json } from "./api.js";
-import { SUMMARY_COLUMNS, titleOf } from "./event.js";
+import { SUMMARY_COLUMNS } from "./event.js";
 import { parseTime } from "./time.js";
 
 /** @import { Row } from "./api.js" */
@@ -28,7 +28,7 @@ const LANE_PROBES = 64;
 
 /** @param {string} id @param {AbortSignal} signal */
 export async function loadTrace(id, signal) {
-  const path = `traces/${encodeURIComponent(id)}/tree?columns=${SUMMARY_COLUMNS},span_id,session_id,http_method,http_path,db_statement`;
+  const path = `traces/${encodeURIComponent(id)}/tree?columns=${SUMMARY_COLUMNS},span_id,session_id`;
   /** @type {Row & { rows: Row[], services: { name: string, own_ms: number, shift_ms: number }[] }} */
   const tree = await json(path, { signal });
   /** @type {TraceNode[]} */
@@ -64,14 +64,6 @@ export async function loadTrace(id, signal) {
     missingParents: tree.missing_parents,
     services: tree.services,
   };
-}
-
-/** Instrumentation often names a span by its verb alone; the path or statement says what it did. @param {Row} event */
-export function labelOf(event) {
-  const { event_name, http_method, http_path, db_statement } = event;
-  if (event.event_type !== "trace") return titleOf(event);
-  if (event_name === http_method && http_path) return `${event_name} ${http_path}`.slice(0, 300);
-  return db_statement?.startsWith(event_name) ? db_statement.slice(0, 300) : titleOf(event);
 }
 
 /** Leaves out the descendants of collapsed nodes. @param {TraceNode[]} nodes */

@@ -1,19 +1,21 @@
-/** @file All fields of one event, with links to its trace and to its moment in the session. */
+/** @file One event: what happened, where it leads, and its fields in sections. */
 import { request, sql } from "../lib/api.js";
 import { h, loadStyle } from "../lib/dom.js";
-import { asText, flatten, parseExact, parsePayload, titleOf } from "../lib/event.js";
+import { exceptionOf, parseExact, titleOf } from "../lib/event.js";
 import { duration, timestamp } from "../lib/format.js";
-import { toggle } from "../lib/search.js";
-import { parseTime, rangeSql } from "../lib/time.js";
-import { currentView, link, navigate, param, setParams } from "../lib/url.js";
-import { button, closeButton, empty, heading, linkButton, muted, typeBadge } from "./parts.js";
-import { table } from "./table.js";
+import { currentRange, parseTime, rangeParams, rangeSql } from "../lib/time.js";
+import { currentView, link, setParams } from "../lib/url.js";
+import { colored } from "./ansi.js";
+import { fieldSections } from "./fields.js";
+import { closeButton, copyButton, empty, heading, linkButton, muted, statusBadge, typeBadge } from "./parts.js";
+import { rowChange } from "./row-change.js";
+import { stackTrace } from "./stack.js";
 
 /** @import { Row } from "../lib/api.js" */
 
-const VALUE_CHARS_MAX = 20_000;
-const TECHNICAL =
-  /^(_.*|id|ns|hour|day|visibility|schema_version|timestamp(_ns)?|\w+_at|(batch|span|parent)_id|is_root|event_source|db_before|db_after|replay_data)$/;
+const TEXT_CHARS_MAX = 2000;
+const RESIZE_STEP = 40;
+const HALF_HOUR_MS = 1_800_000;
 
 /** @param {string} ref see `refOf` @param {AbortSignal} signal */
 export async function details(ref, signal) {
@@ -25,48 +27,93 @@ export async function details(ref, signal) {
       heading("Event", close),
       empty("Event not found", "It may have been deleted, or belong to another tenant."),
     ];
-  const time = parseTime(event.timestamp);
-  const hasPerson = (event.actor_id || event.anonymous_id) && currentView() !== "people";
-  const [person] = hasPerson ? await sql(`SELECT person_id FROM events WHERE ${where}`, signal) : [];
-  const { main = [], technical = [] } = Object.groupBy(flatten(event), ([name]) =>
-    TECHNICAL.test(name) ? "technical" : "main",
-  );
+  const wanted = [
+    (event.actor_id || event.anonymous_id) && "person_id",
+    (event.error_type || event.error_stack) && "error_fingerprint",
+  ].filter(Boolean);
+  const [computed] = wanted.length > 0 ? await sql(`SELECT ${wanted} FROM events WHERE ${where}`, signal) : [];
+  const exception = exceptionOf(event);
   return [
-    h("header", "row", typeBadge(event), muted(timestamp(time)), h("b", "grow", duration(event.duration_ms)), close),
+    resizer(),
+    h(
+      "header",
+      "row",
+      typeBadge(event),
+      muted(timestamp(parseTime(event.timestamp))),
+      statusBadge(event),
+      h("b", "grow", duration(event.duration_ms)),
+      close,
+    ),
     h(
       "div",
-      "stack pad",
-      h("h2", {}, titleOf(event)),
-      event.error_message && h("p", "alert bad", event.error_message),
-      h(
-        "div",
-        "row",
-        event.trace_id &&
-          currentView() !== "trace" &&
-          linkButton("Open trace", link("trace", { id: event.trace_id, event: ref })),
-        event.session_id &&
-          currentView() !== "session" &&
-          linkButton("Watch in session", link("session", { id: event.session_id, at: Math.ceil(time) })),
-        person?.person_id && linkButton("Open person", link("people", { id: person.person_id })),
-      ),
-      (event.db_before || event.db_after) && rowChange(event),
-      h(
-        "dl",
-        {},
-        main.map(([name, value]) => field(name, asText(value))),
-      ),
-      h(
-        "details",
-        {},
-        h("summary", "muted", "Ids and storage"),
+      "stack pad scroll",
+      h("h2", {}, event.log_message ? colored(event.log_message.slice(0, 300)) : titleOf(event)),
+      exception && h("p", "alert bad", exception.slice(0, TEXT_CHARS_MAX)),
+      h("div", "row", links({ ...event, ...computed }, ref)),
+      event.error_stack &&
         h(
-          "dl",
+          "section",
           {},
-          technical.map(([name, value]) => field(name, asText(value))),
+          h(
+            "div",
+            "row",
+            h("h3", "grow", "Stack trace"),
+            copyButton("Copy", () => event.error_stack, { "aria-label": "Copy the stack trace" }),
+          ),
+          stackTrace(event.error_stack),
         ),
-      ),
+      (event.db_before || event.db_after) && h("section", {}, h("h3", {}, "Row change"), rowChange(event)),
+      ...fieldSections(event),
     ),
   ];
+}
+
+/** @param {Row} event @param {string} ref */
+function links(event, ref) {
+  const time = parseTime(event.timestamp);
+  const { from, to } = currentRange();
+  const range = time < from || time > to ? rangeParams({ from: time - HALF_HOUR_MS, to: time + HALF_HOUR_MS }) : {};
+  /** A view has no link to itself. @param {string} label @param {string} view @param {import("../lib/url.js").Params} values */
+  const open = (label, view, values) => values.id && view !== currentView() && linkButton(label, link(view, values));
+  return [
+    open("Error group", "errors", { id: event.error_fingerprint, ...range }),
+    (event.event_type === "log" || event.log_message) && linkButton("Lines around", link("logs", { around: ref })),
+    event.db_table && open("Row history", "rows", { id: event.db_row_id, table: event.db_table }),
+    open("Open trace", "trace", { id: event.trace_id, event: ref }),
+    open("Watch in session", "session", { id: event.session_id, at: Math.ceil(time) }),
+    open("Open person", "people", { id: event.person_id }),
+  ];
+}
+
+/** The left edge of the panel, which changes its width. The browser remembers the width. */
+function resizer() {
+  const handle = h("div", {
+    class: "resizer",
+    role: "separator",
+    tabindex: 0,
+    "aria-label": "Width of the details",
+    "aria-orientation": "vertical",
+    "aria-valuemax": innerWidth,
+    onpointerdown(/** @type {PointerEvent} */ down) {
+      down.preventDefault();
+      handle.setPointerCapture(down.pointerId);
+    },
+    onpointermove: (/** @type {PointerEvent} */ move) =>
+      handle.hasPointerCapture(move.pointerId) && resize(box().right - move.x),
+    onkeydown({ key }) {
+      if (key === "ArrowLeft" || key === "ArrowRight")
+        resize(box().width + RESIZE_STEP * (key === "ArrowLeft" ? 1 : -1));
+    },
+  });
+  const box = () => (handle.parentElement ?? handle).getBoundingClientRect();
+  /** @param {number} width */
+  function resize(width) {
+    handle.ariaValueNow = `${Math.round(width)}`;
+    localStorage.setItem("details-width", handle.ariaValueNow);
+    document.body.style.setProperty("--details-width", `${width}px`);
+  }
+  resize(Number(localStorage.getItem("details-width")) || 420);
+  return handle;
 }
 
 /** Returns the condition that selects an event, or nothing for an invalid reference. @param {string} ref */
@@ -80,55 +127,4 @@ function refSql(ref) {
 async function load(where, signal) {
   const sql = `SELECT * FROM events WHERE ${where} LIMIT 1`;
   return parseExact(await (await request("sql", { body: { sql }, signal })).text())[0];
-}
-
-/** @param {string} name @param {string} value */
-function field(name, value) {
-  const filter = (/** @type {boolean} */ negated) => () => {
-    const q = toggle(param("q"), name, value, negated);
-    if (currentView() === "explore") setParams({ q });
-    else navigate(link("explore", { q }));
-  };
-  const actions =
-    value.length < 1000 &&
-    name !== "_tier" &&
-    h(
-      "span",
-      "actions",
-      button("+", filter(false), { class: "small", "aria-label": `Filter by ${name}` }),
-      button("−", filter(true), { class: "small", "aria-label": `Exclude ${name}` }),
-    );
-  const omitted = value.length > VALUE_CHARS_MAX && muted(` … ${value.length - VALUE_CHARS_MAX} more characters`);
-  return h(
-    "div",
-    value.length > 80 ? "field long" : "field",
-    h("dt", "muted", name),
-    h("dd", "mono", value.slice(0, VALUE_CHARS_MAX), omitted, actions),
-  );
-}
-
-/** The database row before and after a change. @param {Row} event */
-function rowChange(event) {
-  const [before, after] = [event.db_before, event.db_after].map((text) => {
-    const row = parsePayload(text ?? "{}");
-    return new Map(
-      Object.entries(typeof row === "object" ? (row ?? {}) : { value: row }).map(([name, value]) => [
-        name,
-        asText(value),
-      ]),
-    );
-  });
-  const changed = (/** @type {string} */ name) => before.get(name) !== after.get(name);
-  return h(
-    "div",
-    "card change",
-    table(
-      [...new Set([...before.keys(), ...after.keys()])],
-      [
-        { title: "Column", cell: (name) => name },
-        { title: "Before", cell: (name) => h(changed(name) ? "del" : "span", "mono", before.get(name)) },
-        { title: "After", cell: (name) => h(changed(name) ? "ins" : "span", "mono", after.get(name)) },
-      ],
-    ),
-  );
 }

@@ -1,4 +1,7 @@
-/** @file A virtual list: only the visible rows exist. Keys: `j`, `k`, arrows, Home, End, Enter. */
+/**
+ * @file A virtual list: only the visible rows exist. Keys: `j`, `k`, arrows, Home, End, Enter.
+ * If its style sets `--wraps`, rows have their own heights, and exist from the first to just below the visible ones.
+ */
 import { fill, h } from "../lib/dom.js";
 
 export const ROW_HEIGHT = 28;
@@ -15,6 +18,7 @@ export class VirtualList extends HTMLElement {
   #content = h("div");
   #resizes = new ResizeObserver(() => this.#resized());
   #revealPending = false;
+  #wraps = false;
   #options;
 
   /** @param {{ label: string, render: (item: T) => HTMLElement, open: (item: T, click?: MouseEvent) => void, onEnd?: () => void }} options */
@@ -41,15 +45,19 @@ export class VirtualList extends HTMLElement {
   /** @param {T[]} items */
   show(items) {
     this.items = items;
-    this.#content.style.height = `${items.length * ROW_HEIGHT}px`;
+    this.#content.style.setProperty("--height", `${items.length * ROW_HEIGHT}px`);
     this.#draw();
   }
 
   /** Renders the visible rows again. */
   redraw() {
+    const { scrollTop } = this;
+    this.#wraps = getComputedStyle(this).getPropertyValue("--wraps") !== "";
+    this.classList.toggle("flowing", this.#wraps);
     this.#rows.clear();
     this.#content.replaceChildren();
-    this.#draw();
+    this.#draw(scrollTop);
+    if (this.#wraps) this.scrollTop = scrollTop;
   }
 
   /** Highlights an item and scrolls it into view. @param {T | undefined} item */
@@ -57,6 +65,10 @@ export class VirtualList extends HTMLElement {
     this.selected = item;
     this.#revealPending = this.clientHeight === 0;
     const top = item === undefined ? -1 : this.items.indexOf(item) * ROW_HEIGHT;
+    if (this.#wraps && item !== undefined) {
+      this.#draw(Math.max(top, this.scrollTop));
+      return this.#rows.get(item)?.scrollIntoView({ block: "nearest" });
+    }
     if (top >= 0 && (top < this.scrollTop || top + ROW_HEIGHT > this.scrollTop + this.clientHeight))
       this.scrollTop = top - this.clientHeight / 2;
     this.#draw();
@@ -80,13 +92,15 @@ export class VirtualList extends HTMLElement {
     this.select(this.items[next] ?? this.selected);
   };
 
-  #draw() {
+  #draw(scrollTop = this.scrollTop) {
     if (!this.isConnected) return;
-    const first = Math.max(0, Math.floor(this.scrollTop / ROW_HEIGHT) - OVERSCAN);
-    const end = first + Math.ceil(this.clientHeight / ROW_HEIGHT) + 2 * OVERSCAN;
+    const above = Math.max(0, Math.floor(scrollTop / ROW_HEIGHT) - OVERSCAN);
+    const end = above + Math.ceil(this.clientHeight / ROW_HEIGHT) + 2 * OVERSCAN;
+    const first = this.#wraps ? 0 : above;
     const visible = this.items.slice(first, end);
+    const kept = new Set(visible);
     for (const [item, row] of this.#rows) {
-      if (visible.includes(item)) continue;
+      if (kept.has(item)) continue;
       row.remove();
       this.#rows.delete(item);
     }
@@ -113,7 +127,8 @@ export class VirtualList extends HTMLElement {
         });
       if (item === this.selected) this.setAttribute("aria-activedescendant", row.id);
     }
-    if (first > 0 && end >= this.items.length) this.#options.onEnd?.();
+    const isAtEnd = this.#wraps ? scrollTop + 2 * this.clientHeight > this.scrollHeight : end >= this.items.length;
+    if (above > 0 && isAtEnd) this.#options.onEnd?.();
   }
 }
 customElements.define("ws-list", VirtualList);

@@ -53,6 +53,27 @@ export const select = (labels, current, attributes) =>
   );
 
 /** @param {import("../lib/api.js").Row} event */
+export const statusBadge = ({ http_status }) =>
+  http_status > 0 && h("span", http_status >= 400 ? "badge bad" : "badge", http_status);
+
+/** @param {string} label @param {() => string} text @param {Attributes} attributes */
+export function copyButton(label, text, attributes = {}) {
+  // The clipboard API does not exist on plain HTTP.
+  function copy() {
+    const oncopy = (/** @type {ClipboardEvent} */ event) => {
+      event.clipboardData?.setData("text/plain", text());
+      event.preventDefault();
+    };
+    addEventListener("copy", oncopy);
+    element.textContent = document.execCommand("copy") ? "Copied" : "Not copied";
+    removeEventListener("copy", oncopy);
+    setTimeout(() => element.replaceChildren(label), 1500);
+  }
+  const element = button(label, copy, { class: "small", ...attributes });
+  return element;
+}
+
+/** @param {import("../lib/api.js").Row} event */
 export function typeBadge(event) {
   const label = event.event_type === "trace" ? "span" : (event.log_level ?? event.event_type).slice(0, 7);
   if (isError(event) || label === "warn") return h("span", isError(event) ? "badge bad" : "badge warn", label);

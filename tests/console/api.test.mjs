@@ -32,7 +32,7 @@ test("a page preloads the files of its view", async () => {
     assert(trace.includes(name), name);
   assert.equal(new Set(trace).size, trace.length);
   assert(!trace.includes("ui/dialogs.js"), "it is imported on demand");
-  assert((await preloads("")).includes("views/explore/events.js"));
+  assert((await preloads("")).includes("views/overview/view.js"));
   assert.deepEqual(await preloads("a%22%3E"), ["lib/dom.js", "lib/url.js"]);
 });
 

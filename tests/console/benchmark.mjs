@@ -47,10 +47,10 @@ async function eventToScreen() {
     /** @type {number[]} */
     const measured = [];
     const show = list.show.bind(list);
-    list.show = (/** @type {{ log_message: string }[]} */ items) => {
+    list.show = (/** @type {{ text: string }[]} */ items) => {
       const added = items.slice(0, list.items.length > 0 ? items.indexOf(list.items[0]) : undefined);
       show(items);
-      setTimeout(() => measured.push(...added.map((event) => Date.now() - Number(event.log_message))));
+      setTimeout(() => measured.push(...added.map((event) => Date.now() - Number(event.text))));
     };
     return measured;
   });

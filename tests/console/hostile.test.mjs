@@ -44,7 +44,7 @@ test("hostile text in every field is shown as text, and filters and links still 
   await click(page.locator("td a", { hasText: "injected" }));
   await click(page.locator("td a"));
   await assertShownAsText();
-  await press(page, "Compare");
+  await press(page, "Outliers");
   await press(page, "Select the slowest 5%");
   await assertShownAsText();
   for (const [tab, part] of [

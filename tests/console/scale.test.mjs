@@ -29,7 +29,7 @@ test("the views show the load generator's spans", async () => {
   assert.equal(await page.locator(".summary h2").innerText(), `${spans.toLocaleString("en")} events`);
   await press(page, "Services");
   assert.equal(await page.locator("tbody tr").count(), services);
-  await press(page, "Compare");
+  await press(page, "Outliers");
   await press(page, "Select the slowest 5%");
   await page.getByText("Fields that differ most").waitFor();
   await press(page, "Sessions");

@@ -35,11 +35,11 @@ test("start: shown while nothing is stored, and every curl line works", async ()
   assert.equal(await total(), 6);
 });
 
-test("the first page is Explore and is below 100 KB", async () => {
+test("the first page is Overview and is below 100 KB", async () => {
   await (await page.context().newCDPSession(page)).send("Network.clearBrowserCache");
   await page.goto(server.http);
   await settled(page);
-  assert.equal(await text("h1"), "Explore");
+  assert.equal(await text("h1"), "Overview");
   const bytes = await page.evaluate(() =>
     performance
       .getEntries()
@@ -149,7 +149,7 @@ test("four clicks lead from a lost funnel step to the person, the replay, the sp
   assert.deepEqual([...new URL(page.url()).searchParams.keys()], ["id", "last"]);
   assert.equal(await page.frameLocator("iframe").locator("h1").textContent(), "Ridge 2 Tent");
   await press(page, "Open trace");
-  assert.match(await text(".details"), /POST \/checkout\s+payment provider timed out/);
+  assert.match(await text(".details"), /POST \/checkout\s+.*payment provider timed out/);
   await click(rows(page).filter({ hasText: "orders.update" }));
   assert.deepEqual([await text("del"), await text("ins")], ["pending", "payment_failed"]);
   await page.reload();

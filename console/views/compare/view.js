@@ -1,4 +1,4 @@
-/** @file Compare: finds what sets the events in a region of the latency heat map apart from the others. */
+/** @file Outliers: finds what sets the events in a region of the latency heat map apart from the others. */
 import { BANDS_PER_DECADE, bandStart, heatmap } from "../../charts/heatmap.js";
 import { sql } from "../../lib/api.js";
 import { h } from "../../lib/dom.js";
@@ -21,7 +21,7 @@ const BAND_SQL = `CAST(floor(log10(least(greatest(duration_ms, 0.001), 1e9)) * $
 /** @type {import("../../main.js").View} */
 export default function compare(page, signal) {
   const content = region("compare");
-  page.append(toolbar("Compare", searchBox(signal), rangePicker(signal)), content);
+  page.append(toolbar("Outliers", searchBox(signal), rangePicker(signal)), content);
   return () =>
     content.load([param("q"), rangeKey()], async (loading) => {
       const range = currentRange();

@@ -3,7 +3,8 @@ import { json } from "../../lib/api.js";
 import { h } from "../../lib/dom.js";
 import { dateTime } from "../../lib/format.js";
 import { bounds, currentRange, DAY } from "../../lib/time.js";
-import { param } from "../../lib/url.js";
+import { link, param } from "../../lib/url.js";
+import { swatch } from "../../ui/parts.js";
 
 /** @import { Row } from "../../lib/api.js" */
 
@@ -27,3 +28,21 @@ export function ago(text) {
   const [unit, ms] = age >= 2 * DAY ? ["d", DAY] : age >= 7_200_000 ? ["h", 3_600_000] : ["min", 60_000];
   return h("time", { title: dateTime(time) }, age < 60_000 ? "just now" : `${Math.floor(age / ms)} ${unit} ago`);
 }
+
+/** @param {Row} group */
+export const title = (group) => [
+  h(
+    "a",
+    { class: "clip", href: link("errors", { id: group.fingerprint, q: param("q") }) },
+    h("b", {}, group.type ?? "Error"),
+    " ",
+    h("span", {}, group.message),
+  ),
+  h(
+    "div",
+    "row muted",
+    badge(group),
+    group.services.map((/** @type {string} */ name) => swatch(name)),
+    group.culprit && h("span", "mono clip", group.culprit),
+  ),
+];

@@ -1,15 +1,15 @@
 /** @file Errors: exceptions in groups. */
-import { errorBox, h } from "../../lib/dom.js";
+import { errorBox } from "../../lib/dom.js";
 import { count, plural, RED } from "../../lib/format.js";
 import { rangeKey } from "../../lib/time.js";
-import { link, param } from "../../lib/url.js";
+import { param } from "../../lib/url.js";
 import { rangePicker, searchBox, tabs } from "../../ui/controls.js";
-import { empty, heading, muted, swatch, toolbar } from "../../ui/parts.js";
+import { empty, heading, muted, toolbar } from "../../ui/parts.js";
 import { region } from "../../ui/region.js";
 import { table } from "../../ui/table.js";
 import { trend } from "../../ui/trend.js";
 import { groupPage } from "./group.js";
-import { ago, badge, load } from "./parts.js";
+import { ago, load, title } from "./parts.js";
 
 /** @import { Row } from "../../lib/api.js" */
 
@@ -57,21 +57,3 @@ const groupTable = (groups) =>
     { title: "First seen", numeric: true, sortBy: (group) => group.first_seen, cell: (group) => ago(group.first_seen) },
     { title: "Last seen", numeric: true, sortBy: (group) => group.last_seen, cell: (group) => ago(group.last_seen) },
   ]);
-
-/** @param {Row} group */
-const title = (group) => [
-  h(
-    "a",
-    { class: "clip", href: link("errors", { id: group.fingerprint, q: param("q") }) },
-    h("b", {}, group.type ?? "Error"),
-    " ",
-    h("span", {}, group.message),
-  ),
-  h(
-    "div",
-    "row muted",
-    badge(group),
-    group.services.map((/** @type {string} */ name) => swatch(name)),
-    group.culprit && h("span", "mono clip", group.culprit),
-  ),
-];

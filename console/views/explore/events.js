@@ -1,14 +1,16 @@
 /** @file The events of a search, newest first. Older ones load on scrolling. */
 import { sql } from "../../lib/api.js";
 import { errorBox, h } from "../../lib/dom.js";
-import { LIST_COLUMNS, refOf, titleOf } from "../../lib/event.js";
-import { compact, duration, timestamp } from "../../lib/format.js";
-import { searchSql } from "../../lib/search.js";
+import { exceptionOf, refOf } from "../../lib/event.js";
+import { duration, timestamp } from "../../lib/format.js";
 import { currentRange, parseTime, rangeSql } from "../../lib/time.js";
-import { link, navigate, param, setParams } from "../../lib/url.js";
+import { link, linkWith, param, setParams } from "../../lib/url.js";
+import { colored } from "../../ui/ansi.js";
+import { chosenFields, chosenValue, lineOf, selectList } from "../../ui/columns.js";
 import { watch } from "../../ui/controls.js";
 import { VirtualList } from "../../ui/list.js";
-import { empty, heading, linkButton, swatch, typeBadge } from "../../ui/parts.js";
+import { empty, heading, linkButton, statusBadge, typeBadge } from "../../ui/parts.js";
+import { conditionSql, currentKind, KINDS } from "./kinds.js";
 
 /** @import { Row } from "../../lib/api.js" */
 
@@ -16,7 +18,7 @@ const PAGE_ROWS = 200;
 
 /** @param {AbortSignal} signal @param {() => void} onArrival */
 export async function eventList(signal, onArrival) {
-  const condition = searchSql(param("q"));
+  const condition = conditionSql();
   const list = new VirtualList({
     label: "Events",
     render: row,
@@ -28,8 +30,9 @@ export async function eventList(signal, onArrival) {
     ? await (await import("./tail.js")).liveTail(list, condition, signal, onArrival)
     : undefined;
   const where = `${rangeSql(currentRange())}\n  AND ${condition}`;
+  const columns = await selectList();
   const statement = (older = "") =>
-    `SELECT ${LIST_COLUMNS.replaceAll(",", ", ")}\nFROM events\nWHERE ${where}${older}\nORDER BY timestamp DESC, _shard DESC, _seq DESC LIMIT ${PAGE_ROWS}`;
+    `SELECT ${columns}\nFROM events\nWHERE ${where}${older}\nORDER BY timestamp DESC, _shard DESC, _seq DESC LIMIT ${PAGE_ROWS}`;
   let page = await sql(statement(), signal);
 
   async function loadOlder() {
@@ -42,16 +45,21 @@ export async function eventList(signal, onArrival) {
         statement(` AND timestamp <= '${last.timestamp}' AND (timestamp < '${last.timestamp}' OR ${tie})`),
         signal,
       );
-      list.show(list.items.concat(page));
+      list.show(list.items.concat(page.map(lineOf)));
     } catch (error) {
       if (!signal.aborted) list.after(errorBox(error));
     }
   }
 
-  if (page.length === 0 && history.state?.isFirstView) await startIfNothingIsStored(signal);
-  if (page.length === 0 && !tail) return empty("No events match", "Remove a filter or choose a longer time range.");
-  list.show(page);
+  if (page.length === 0 && !tail) {
+    const note = empty("No events match", "Remove a filter or choose a longer time range.");
+    if (currentKind() !== KINDS[""])
+      note.append(h("a", { href: linkWith({ show: "" }) }, "Search all kinds of events"));
+    return note;
+  }
+  list.show(page.map(lineOf));
   tail?.start();
+  watch(["wrap"], signal, () => list.redraw());
   watch(
     ["event"],
     signal,
@@ -60,30 +68,19 @@ export async function eventList(signal, onArrival) {
   return [heading("Newest first", tail?.status, linkButton("Open in SQL", link("sql", { sql: statement() }))), list];
 }
 
-/** @param {AbortSignal} signal */
-async function startIfNothingIsStored(signal) {
-  const stored = await sql("SELECT event_type FROM events LIMIT 1", signal);
-  if (stored.length === 0) navigate(link("start"), { replace: true });
-}
-
-/** @param {Row} event */
-function row(event) {
-  const value = event.metric_value ?? event.vital_value;
-  const time = timestamp(parseTime(event.timestamp));
+/** @param {Row} line */
+function row(line) {
+  const time = timestamp(parseTime(line.timestamp));
+  const exception = exceptionOf(line);
   return h(
     "div",
     {},
-    h("time", "mono muted", h("span", "wide", time.slice(5, 11)), time.slice(11)),
-    h("span", "type", typeBadge(event)),
-    h("span", "service clip", event.service_name && swatch(event.service_name)),
-    h(
-      "span",
-      "clip grow",
-      titleOf(event),
-      event.error_message && h("span", "bad", ` ${event.error_message.slice(0, 300)}`),
-    ),
-    event.http_status && h("span", event.http_status >= 400 ? "badge bad wide" : "badge wide", event.http_status),
-    h("span", "actor mono muted clip wide", event.actor_id),
-    h("span", "value number muted", typeof value === "number" ? compact(value) : duration(event.duration_ms)),
+    h("time", "mono muted", time.slice(time.startsWith(timestamp(Date.now()).slice(0, 10)) ? 11 : 5)),
+    h("span", "type", typeBadge(line)),
+    chosenFields().map((field) => h("span", { class: "chosen clip", title: field }, chosenValue(line, field))),
+    h("span", "text clip grow", colored(line.text), exception && h("span", "bad", ` ${exception}`)),
+    line.actor_id && h("span", "actor muted clip", line.actor_id),
+    statusBadge(line),
+    line.event_type !== "vital" && line.duration_ms >= 0 && h("span", "value number muted", duration(line.duration_ms)),
   );
 }

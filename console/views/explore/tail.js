@@ -1,36 +1,24 @@
 /** @file The live tail. New events wait while the reader has scrolled away or has an event open, so nothing moves. */
 import { errorBox, h } from "../../lib/dom.js";
-import { LIST_COLUMNS } from "../../lib/event.js";
 import { count, plural } from "../../lib/format.js";
 import { follow } from "../../lib/stream.js";
 import { param, setParams } from "../../lib/url.js";
+import { lineOf } from "../../ui/columns.js";
 import { watch } from "../../ui/controls.js";
 import { button, muted } from "../../ui/parts.js";
 
 /** @import { Row } from "../../lib/api.js" */
 
 const ROWS_MAX = 10_000;
-const TEXT_CHARS_MAX = 300;
-const COLUMNS = LIST_COLUMNS.split(",");
 
 /** @param {Row} event */
 const positionOf = (event) => `${event._shard}.${event._seq}`;
 
-/** Keeps only what a row shows. The clone frees long texts, which a slice would keep alive. @param {Row} event */
-const summarize = (event) =>
-  Object.fromEntries(
-    COLUMNS.map((name) => [
-      name,
-      event[name]?.length > TEXT_CHARS_MAX ? structuredClone(event[name].slice(0, TEXT_CHARS_MAX)) : event[name],
-    ]),
-  );
-
 /**
  * Resolves once the subscription exists. Call `start` when the list has the stored events.
  * @param {HTMLElement & { items: Row[], show: (events: Row[]) => void }} list @param {string} where @param {AbortSignal} signal @param {() => void} onArrival
- * @param {(event: Row) => Row} keep what the list shows of an event
  */
-export async function liveTail(list, where, signal, onArrival, keep = summarize) {
+export async function liveTail(list, where, signal, onArrival) {
   const state = h("span", { role: "status" });
   const gaps = h("span", "warn");
   const trimmed = muted();
@@ -83,7 +71,7 @@ export async function liveTail(list, where, signal, onArrival, keep = summarize)
           gaps.textContent = `Skipped up to ${plural(skipped, "event")} (${message.reason === "passed_over" ? "the tail fell behind" : message.reason})`;
         }
         if (!message.events?.length) return;
-        for (const event of message.events) if (!stored?.has(positionOf(event))) waiting.push(keep(event));
+        for (const event of message.events) if (!stored?.has(positionOf(event))) waiting.push(lineOf(event));
         overflow += waiting.splice(0, waiting.length - ROWS_MAX).length;
         onArrival();
         schedule();

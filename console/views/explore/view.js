@@ -1,15 +1,17 @@
 /** @file Explore: a search with its facets, its histogram and its events. */
-import { bars, legend } from "../../charts/series.js";
+import { bars, byOutcome, legend } from "../../charts/series.js";
 import { facets } from "../../lib/api.js";
 import { h } from "../../lib/dom.js";
-import { BLUE, compact, GREY, plural, RED } from "../../lib/format.js";
-import { filters, searchSql, toggle } from "../../lib/search.js";
+import { compact, plural } from "../../lib/format.js";
+import { filters, toggle } from "../../lib/search.js";
 import { bounds, currentRange, rangeKey, rangeParams, stepOf } from "../../lib/time.js";
 import { param, params, setParams } from "../../lib/url.js";
-import { detailsPanel, rangePicker, searchBox, toggleButton } from "../../ui/controls.js";
-import { button, heading, toolbar } from "../../ui/parts.js";
+import { columnControls } from "../../ui/columns.js";
+import { detailsPanel, rangePicker, searchBox, tabs, toggleButton } from "../../ui/controls.js";
+import { button, heading, muted, toolbar } from "../../ui/parts.js";
 import { region } from "../../ui/region.js";
 import { eventList } from "./events.js";
+import { conditionSql, currentKind, KINDS } from "./kinds.js";
 
 const FACETS = ["event_type", "service_name", "outcome", "log_level", "event_name"];
 const RECOUNT_MS_MIN = 5000;
@@ -24,6 +26,16 @@ export default function explore(page, signal) {
     placeholder: "More facets: geo_country …",
     onchange: () => setParams({ facet: added.value.split(/[\s,]+/) }),
   });
+  const aside = h("aside", { class: "facets stack scroll", "aria-label": "Facets" }, facetList, added);
+  const showFacets = button(
+    "Facets",
+    () => showFacets.setAttribute("aria-pressed", `${aside.classList.toggle("open")}`),
+    {
+      class: "show-facets",
+      "aria-pressed": false,
+    },
+  );
+  const labels = Object.fromEntries(Object.entries(KINDS).map(([name, { label }]) => [name, label]));
   page.append(
     toolbar(
       "Explore",
@@ -31,39 +43,27 @@ export default function explore(page, signal) {
       rangePicker(signal),
       toggleButton("live", "Live", signal, () => ({ from: "", to: "" })),
     ),
-    h(
-      "div",
-      "split explore",
-      h("aside", { class: "facets stack scroll", "aria-label": "Facets" }, facetList, added),
-      h("div", "stack grow", summary, events),
-      detailsPanel(signal),
-    ),
+    h("div", "row", tabs("show", labels, signal, { event: "" }), showFacets, columnControls(events, signal)),
+    h("div", "split explore", aside, h("div", "stack grow", summary, events), detailsPanel(signal)),
   );
 
   let arrivals = 0;
   let nextCountAt = 0;
   const count = () =>
-    summary.load([param("q"), params("facet"), rangeKey(), arrivals], async (loading) => {
+    summary.load([param("q"), param("show"), params("facet"), rangeKey(), arrivals], async (loading) => {
       const startedAt = Date.now();
       const range = currentRange();
       const step = stepOf(range, 120);
       const fields = [...new Set([...params("facet"), ...FACETS])];
-      const found = await facets(
-        { fields, filters: [searchSql(param("q"))], bucket_ms: step, ...bounds(range) },
-        loading,
-      );
+      const found = await facets({ fields, filters: [conditionSql()], bucket_ms: step, ...bounds(range) }, loading);
       // A live tail keeps the server counting for at most a tenth of the time.
       nextCountAt = Date.now() + Math.max(RECOUNT_MS_MIN, 10 * (Date.now() - startedAt));
       const focused = document.activeElement?.getAttribute("title");
       facetList.replaceChildren(...found.facets.filter(({ total }) => total > 0).map(facet));
       [...facetList.querySelectorAll("button")].find(({ title }) => title === focused)?.focus({ preventScroll: true });
-      const series = Object.entries({ error: RED, success: BLUE, other: GREY }).map(([name, color]) => ({
-        name,
-        color,
-        points: new Map(found.histogram.map((bucket) => [Date.parse(bucket.start), bucket[name]])),
-      }));
+      const series = byOutcome(found.histogram);
       return [
-        heading(plural(found.total, "event"), legend(series)),
+        heading(plural(found.total, "event"), muted(currentKind().note), legend(series)),
         bars({
           label: "Events over time; drag to zoom",
           series,
@@ -79,7 +79,9 @@ export default function explore(page, signal) {
 
   return () => {
     added.value = params("facet").join(" ");
-    events.load([param("q"), param("live"), rangeKey()], (loading) => eventList(loading, () => arrivals++));
+    events.load([["q", "show", "live", "columns"].map(params), rangeKey()], (loading) =>
+      eventList(loading, () => arrivals++),
+    );
     count();
   };
 }

@@ -5,9 +5,10 @@ import { count } from "../../lib/format.js";
 import { searchSql } from "../../lib/search.js";
 import { currentRange, DAY, rangeSql } from "../../lib/time.js";
 import { linkWith, param } from "../../lib/url.js";
+import { lineOf, selectList } from "../../ui/columns.js";
 import { watch } from "../../ui/controls.js";
 import { button, empty, heading, linkButton, muted } from "../../ui/parts.js";
-import { LINES_MAX, lineOf, lineTable, selectList } from "./columns.js";
+import { LINES_MAX, lineTable } from "./table.js";
 
 /** @import { Row } from "../../lib/api.js" */
 
@@ -44,7 +45,7 @@ export async function newest(signal) {
   const list = lineTable();
   // Subscribing before the query leaves no gap between the two.
   const tail = param("live")
-    ? await (await import("../explore/tail.js")).liveTail(list, condition, signal, () => {}, lineOf)
+    ? await (await import("../explore/tail.js")).liveTail(list, condition, signal, () => {})
     : undefined;
   const where = `${rangeSql(currentRange())} AND ${condition}`;
   const lines = await read(where, "DESC", PAGE_LINES, signal);

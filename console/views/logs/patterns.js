@@ -3,13 +3,13 @@ import { json } from "../../lib/api.js";
 import { h } from "../../lib/dom.js";
 import { BLUE, count, plural, RED } from "../../lib/format.js";
 import { bounds, currentRange } from "../../lib/time.js";
-import { linkWith, param } from "../../lib/url.js";
+import { link, param } from "../../lib/url.js";
 import { withoutColors } from "../../ui/ansi.js";
 import { toggleButton } from "../../ui/controls.js";
 import { empty, heading, muted, swatch } from "../../ui/parts.js";
 import { table } from "../../ui/table.js";
 import { trend } from "../../ui/trend.js";
-import { levelLabel } from "./columns.js";
+import { levelLabel } from "./table.js";
 
 /** @import { Row } from "../../lib/api.js" */
 
@@ -39,9 +39,13 @@ export async function patterns(signal) {
 }
 
 /** @param {Row} pattern */
-function template({ template, search, example, is_new }) {
+export function template({ template, search, example, is_new }) {
   const parts = `${template}`.split("<*>").flatMap((text, at) => [at > 0 && h("var", {}, "*"), text]);
-  const href = linkWith({ tab: "", new: "", q: param("q") ? `(${param("q")}) ${search}` : search });
+  const href = link("logs", {
+    columns: param("columns"),
+    wrap: param("wrap"),
+    q: param("q") ? `(${param("q")}) ${search}` : search,
+  });
   const absent = "Absent in the preceding range of the same length";
   return h(
     "div",

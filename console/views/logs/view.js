@@ -2,10 +2,10 @@
 import { h } from "../../lib/dom.js";
 import { rangeKey } from "../../lib/time.js";
 import { param, params, setParams } from "../../lib/url.js";
+import { columnControls } from "../../ui/columns.js";
 import { detailsPanel, rangePicker, searchBox, tabs, toggleButton } from "../../ui/controls.js";
 import { toolbar } from "../../ui/parts.js";
 import { region } from "../../ui/region.js";
-import { chosenFields } from "./columns.js";
 import { around, newest } from "./lines.js";
 import { patterns } from "./patterns.js";
 
@@ -21,24 +21,10 @@ export default function logs(page, signal) {
   page.append(bar, h("div", "split", content, detailsPanel(signal)));
   if (param("tab") === "patterns") return () => content.load([param("q"), param("new"), rangeKey()], patterns);
 
-  const columns = h("input", {
-    class: "mono",
-    title: "Columns, or paths such as attributes.code.function",
-    onchange: () =>
-      setParams({
-        columns:
-          columns.value
-            .trim()
-            .split(/[\s,]+/)
-            .join() || "-",
-      }),
-  });
   bar.append(toggleButton("live", "Live", signal, () => ({ from: "", to: "", around: "" })));
-  bar.after(h("div", "row log-options", h("label", "grow", "Columns", columns), toggleButton("wrap", "Wrap", signal)));
+  bar.after(h("div", "row", columnControls(content, signal)));
   bar.querySelector("form")?.addEventListener("submit", () => setParams({ around: "" }, { replace: true }));
   return () => {
-    columns.value = chosenFields().join(" ");
-    content.classList.toggle("wraps", param("wrap") !== "");
     content.load([["q", "live", "columns", "around"].map(params), rangeKey()], param("around") ? around : newest);
   };
 }

@@ -52,7 +52,7 @@ export function groupTable(groups, lastWeek, service) {
     const targets = service
       ? {
           "Slowest trace": link("trace", { q, sort: "slowest", first: 1 }),
-          Compare: link("compare", { q: `event_type:trace ${q}` }),
+          Outliers: link("compare", { q: `event_type:trace ${q}` }),
           Failed: row.errors > 0 && link("trace", { q: `${q} (outcome:error OR http_status:>=500)` }),
         }
       : { Traces: link("trace", { q }), Errors: link("errors", { q }), Logs: link("logs", { q }) };

@@ -2,10 +2,11 @@
 import { json } from "../../lib/api.js";
 import { errorBox, h } from "../../lib/dom.js";
 import { refOf, titleOf } from "../../lib/event.js";
+import { isEmpty } from "../../lib/lookup.js";
 import { follow } from "../../lib/stream.js";
 import { parseTime, rangeParams } from "../../lib/time.js";
 import { link, param } from "../../lib/url.js";
-import { button, muted, typeBadge } from "../../ui/parts.js";
+import { copyButton, muted, typeBadge } from "../../ui/parts.js";
 import { region } from "../../ui/region.js";
 import { sources } from "./sources.js";
 
@@ -15,11 +16,12 @@ const HALF_HOUR_MS = 1_800_000;
 /** @type {import("../../main.js").View} */
 export default function start(page, signal) {
   const list = region("card");
+  const title = h("h1", {}, "Add data");
   page.append(
     h(
       "div",
       "start stack",
-      h("h1", {}, "Send your first event"),
+      title,
       muted("Traces, logs, clicks, replays and database changes all become rows of one table. Copy a line to begin."),
       arrival(signal),
       list,
@@ -27,7 +29,8 @@ export default function start(page, signal) {
   );
   return () =>
     list.load([], async (loading) => {
-      // A key may lack the scope for the status.
+      // A key may lack the scope for queries or for the status.
+      if (await isEmpty(loading).catch(() => false)) title.textContent = "Send your first event";
       const { grpc_port = DEFAULT_GRPC_PORT } = await json("status", { signal: loading }).catch(() => ({}));
       return sources({
         http: new URL("..", location.href).href.slice(0, -1),
@@ -40,17 +43,8 @@ export default function start(page, signal) {
 
 /** @param {{ name: string, hint: string, line: string }} source */
 function source({ name, hint, line }) {
-  const code = h("pre", {}, line);
-  const copy = button(
-    "Copy",
-    () => {
-      getSelection()?.selectAllChildren(code);
-      // Unlike the clipboard API, this also works on plain HTTP.
-      copy.textContent = document.execCommand("copy") ? "Copied" : "Selected";
-    },
-    { class: "small", "aria-label": `Copy: ${name}` },
-  );
-  return h("div", "source", h("div", {}, h("h2", {}, name), muted(hint)), code, copy);
+  const copy = copyButton("Copy", () => line, { "aria-label": `Copy: ${name}` });
+  return h("div", "source", h("div", {}, h("h2", {}, name), muted(hint)), h("pre", {}, line), copy);
 }
 
 /** @param {AbortSignal} signal */

@@ -1,10 +1,10 @@
 /** @file One trace as a waterfall or a flame graph; without an id, the list of recent traces. */
 import { flameLane, overview, ruler, spanAt, waterfallLegend, waterfallRow } from "../../charts/waterfall.js";
 import { h } from "../../lib/dom.js";
-import { refOf } from "../../lib/event.js";
+import { refOf, titleOf } from "../../lib/event.js";
 import { count, dateTime, duration, percent, plural } from "../../lib/format.js";
-import { expanded, labelOf, lanesOf, loadTrace } from "../../lib/trace.js";
-import { link, param, setParams } from "../../lib/url.js";
+import { expanded, lanesOf, loadTrace } from "../../lib/trace.js";
+import { link, linkWith, param, setParams } from "../../lib/url.js";
 import { detailsPanel, tabs, toggleButton, watch } from "../../ui/controls.js";
 import { VirtualList } from "../../ui/list.js";
 import { button, card, empty, linkButton, muted, stats, swatch, toolbar } from "../../ui/parts.js";
@@ -13,9 +13,6 @@ import recentTraces from "./recent.js";
 
 /** @import { Range } from "../../lib/time.js" */
 /** @import { Trace, TraceNode } from "../../lib/trace.js" */
-
-/** The details panel lists all links of a span. */
-const LINKS_MAX = 5;
 
 /** @type {import("../../main.js").View} */
 export default function traceView(page, signal) {
@@ -67,7 +64,6 @@ function render(trace, signal) {
   const map = overview(trace, () => zoomOf(trace), zoomTo);
   const axis = h("div", "ruler muted");
   const key = h("footer", "row key muted");
-  const links = h("span", "row");
   const reset = button("Reset zoom", () => setParams({ zoom: "" }), { class: "small" });
   const zoomIn = button(
     "Zoom to span",
@@ -87,7 +83,6 @@ function render(trace, signal) {
       errors.length > 0 && button("Next error", () => openNext(errors), { class: "small" }),
       zoomIn,
       reset,
-      links,
       h("span", "grow"),
       session && linkButton("Watch session", link("session", { id: session, at: Math.ceil(startedAt) })),
     ),
@@ -114,23 +109,12 @@ function render(trace, signal) {
     list.redraw();
   });
   watch(["event"], signal, () => {
-    const span = selectedAmong(spans);
-    zoomIn.hidden = !span;
-    links.replaceChildren(
-      ...(span?.links ?? [])
-        .slice(0, LINKS_MAX)
-        .map(({ trace_id, span_id }, index, all) =>
-          linkButton(
-            all.length > 1 ? `Link ${index + 1}` : "Follow link",
-            link("trace", { id: trace_id, span: span_id }),
-          ),
-        ),
-    );
+    zoomIn.hidden = !selectedAmong(spans);
   });
 
   return [
     toolbar(
-      labelOf(root.event),
+      titleOf(root.event),
       h("span", "mono muted clip grow", param("id")),
       tabs("mode", { "": "Waterfall", flame: "Flame graph" }, signal),
       toggleButton("critical", "Critical path", signal),
@@ -152,11 +136,29 @@ function render(trace, signal) {
             .map(({ name, own_ms }) => h("span", "clip", swatch(name), muted(` ${percent(own_ms / ownTime)}`))),
         ),
       }),
+      slowestStep(trace),
       skewed.length > 0 && skewNote(skewed),
       h("div", "pad", map),
     ),
     h("div", "split", picture, detailsPanel(signal)),
   ];
+}
+
+/** Names the span that the trace spent most of its critical path in. @param {Trace} trace */
+function slowestStep({ spans, length }) {
+  if (spans.length < 2) return undefined;
+  const timeOf = (/** @type {TraceNode} */ { critical = [] }) =>
+    critical.reduce((sum, [from, to]) => sum + to - from, 0);
+  const span = spans.reduce((slowest, other) => (timeOf(other) > timeOf(slowest) ? other : slowest));
+  return h(
+    "p",
+    "slowest",
+    muted("Slowest step: "),
+    h("a", { href: linkWith({ event: refOf(span.event) }) }, titleOf(span.event)),
+    muted(
+      ` in ${span.event.service_name ?? "unknown"}, ${duration(timeOf(span))} (${percent(timeOf(span) / length)} of the trace)`,
+    ),
+  );
 }
 
 /** @param {Trace["services"]} services */
@@ -179,7 +181,7 @@ function finder(nodes) {
     if (key !== "Enter") return;
     const wanted = input.value.toLowerCase();
     const matches = nodes.filter(({ event }) =>
-      `${labelOf(event)} ${event.service_name ?? ""}`.toLowerCase().includes(wanted),
+      `${titleOf(event)} ${event.service_name ?? ""}`.toLowerCase().includes(wanted),
     );
     result.textContent = `${count(matches.length)} found`;
     openNext(matches);

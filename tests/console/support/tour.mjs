@@ -8,7 +8,9 @@ export async function tour(page, server, stop) {
   await visit(page, server, "start");
   await page.getByText("Listening.").waitFor();
   await stop("start");
-  await visit(page, server, "explore", { q: "-event_type:replay", live: "1" });
+  await press(page, "Overview");
+  await stop("overview");
+  await visit(page, server, "explore", { show: "activity", live: "1" });
   await stop("explore");
   await press(page, "Errors");
   await stop("errors");
@@ -38,7 +40,7 @@ export async function tour(page, server, stop) {
   await press(page, "Critical path");
   await press(page, "Flame graph");
   await stop("flame");
-  await press(page, "Compare");
+  await press(page, "Outliers");
   await drag(page.locator("ws-chart"), [0.52, 0.04], [0.85, 0.2]);
   await stop("compare");
   await press(page, "Services");

@@ -11,7 +11,7 @@ use super::read;
 const MARKER: &str = "<!-- preload -->";
 const ENTRY: &str = "main.js";
 /// The view of `/console/`.
-const FIRST_VIEW: &str = "explore";
+const FIRST_VIEW: &str = "overview";
 
 /// Adds links to the modules and the style sheet of a view. An unknown view gets none of its own.
 pub(super) async fn add(page: &[u8], folder: &Path, view: &str) -> Bytes {

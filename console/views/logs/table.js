@@ -1,60 +1,15 @@
-/** @file The columns that a reader has chosen, and the table of log lines. */
-import { fields } from "../../lib/api.js";
+/** @file The table of log lines. */
 import { h } from "../../lib/dom.js";
-import { asText, flatten, PAYLOADS, parsePayload, refOf } from "../../lib/event.js";
+import { exceptionOf, refOf } from "../../lib/event.js";
 import { timestamp } from "../../lib/format.js";
 import { parseTime } from "../../lib/time.js";
 import { link, linkWith, param, setParams } from "../../lib/url.js";
 import { colored } from "../../ui/ansi.js";
-import { swatch } from "../../ui/parts.js";
+import { chosenFields, chosenValue } from "../../ui/columns.js";
 
 /** @import { Row } from "../../lib/api.js" */
 
-const FIXED = [
-  "_shard",
-  "_seq",
-  "timestamp",
-  "log_level",
-  "log_message",
-  "event_name",
-  "trace_id",
-  "error_type",
-  "error_message",
-];
-const TEXT_CHARS_MAX = 2000;
 export const LINES_MAX = 2000;
-
-export const chosenFields = () =>
-  param("columns", "service_name")
-    .split(",")
-    .filter((name) => name && name !== "-");
-
-/** The stored columns that the table needs, for a `SELECT`. */
-export async function selectList() {
-  const known = (await fields()).columns.map(({ name }) => name);
-  const chosen = chosenFields().map((field) => {
-    const [name, key] = field.split(".");
-    if (known.includes(name) && (!key || name === "log_message" || PAYLOADS.includes(name))) return name;
-    throw new Error(`"${field}" is neither a column nor a path such as attributes.http.route.`);
-  });
-  return [...new Set([...FIXED, ...chosen])].map((name) => `"${name}"`).join(", ");
-}
-
-/** Keeps only what a line shows. @param {Row} event @returns {Row} */
-export function lineOf(event) {
-  const chosen = chosenFields();
-  const hasPath = chosen.some((field) => field.includes("."));
-  const flat = hasPath ? flatten(event) : new Map();
-  const body = hasPath ? flatten({ body: parsePayload(event.log_message ?? "") }) : flat;
-  /** @param {string} field */
-  function value(field) {
-    const found = event[field] ?? flat.get(field) ?? body.get(field.replace(/^log_message/, "body"));
-    return FIXED.includes(field) && typeof found !== "string"
-      ? found
-      : structuredClone(asText(found).slice(0, TEXT_CHARS_MAX));
-  }
-  return Object.fromEntries([...FIXED, ...chosen].map((field) => [field, value(field)]));
-}
 
 /** @param {string | undefined} level */
 export const levelLabel = (level) => h("span", { class: "level", "data-level": level }, level);
@@ -84,7 +39,7 @@ function row(line, chosen) {
   const ref = refOf(line);
   const time = timestamp(parseTime(line.timestamp));
   const today = timestamp(Date.now()).slice(0, 10);
-  const exception = [line.error_type, line.error_message].filter(Boolean).join(": ");
+  const exception = exceptionOf(line);
   /** @param {MouseEvent} click */
   function onclick({ target }) {
     if (!(/** @type {Element} */ (target).closest("a")) && getSelection()?.isCollapsed) setParams({ event: ref });
@@ -94,8 +49,8 @@ function row(line, chosen) {
     { "data-ref": ref, "data-level": line.log_level, "aria-current": ref === param("around"), onclick },
     h("td", {}, h("button", { type: "button", title: "Show all fields" }, time.slice(time.startsWith(today) ? 11 : 5))),
     h("td", {}, levelLabel(line.log_level)),
-    chosen.map((field) => h("td", {}, field === "service_name" && line[field] ? swatch(line[field]) : line[field])),
-    h("td", "text", colored(line.log_message ?? line.event_name), exception && h("span", "bad", ` ${exception}`)),
+    chosen.map((field) => h("td", {}, chosenValue(line, field))),
+    h("td", "text", colored(line.text), exception && h("span", "bad", ` ${exception}`)),
     h(
       "td",
       "context",

@@ -1,0 +1,75 @@
+/** @file The columns that a reader has chosen for a list of events, and what such a list keeps of an event. */
+import { fields } from "../lib/api.js";
+import { h } from "../lib/dom.js";
+import { asText, flatten, parsePayload, SUMMARY_COLUMNS, titleOf } from "../lib/event.js";
+import { param, setParams } from "../lib/url.js";
+import { toggleButton, watch } from "./controls.js";
+import { swatch } from "./parts.js";
+
+/** @import { Row } from "../lib/api.js" */
+
+/** Columns that a line shows besides its text and the chosen ones. */
+const KEPT =
+  "_shard,_seq,timestamp,event_type,duration_ms,outcome,log_level,error_type,error_message,http_status,trace_id,actor_id".split(
+    ",",
+  );
+const TEXT_CHARS_MAX = 2000;
+
+export const chosenFields = () =>
+  param("columns", "service_name")
+    .split(",")
+    .filter((name) => name && name !== "-");
+
+/** @param {string[]} names */
+export const chooseFields = (names) => setParams({ columns: names.filter(Boolean).join() || "-" });
+
+/** The stored columns that `lineOf` needs, for a `SELECT`. */
+export async function selectList() {
+  const { columns } = await fields();
+  const chosen = chosenFields().map((field) => {
+    const [name, key] = field.split(".");
+    const type = columns.find((column) => column.name === name)?.type;
+    if (type && (!key || name === "log_message" || type === "json")) return name;
+    throw new Error(`"${field}" is neither a column nor a path such as attributes.http.route.`);
+  });
+  return [...new Set([...SUMMARY_COLUMNS.split(","), ...KEPT, ...chosen])].join(", ");
+}
+
+/** The clone frees a long text, which a slice would keep alive. @param {unknown} value */
+const shortened = (value) =>
+  typeof value === "string" && value.length > TEXT_CHARS_MAX ? structuredClone(value.slice(0, TEXT_CHARS_MAX)) : value;
+
+/** Keeps only what a line shows. @param {Row} event @returns {Row} */
+export function lineOf(event) {
+  /** @param {string} field */
+  function value(field) {
+    const [name] = field.split(".");
+    if (name === field) return event[name];
+    return flatten({ root: parsePayload(event[name] ?? "") }).get(`root${field.slice(name.length)}`);
+  }
+  return {
+    ...Object.fromEntries(KEPT.map((name) => [name, shortened(event[name])])),
+    text: shortened(event.log_message || titleOf(event)),
+    chosen: new Map(chosenFields().map((field) => [field, shortened(asText(value(field)))])),
+  };
+}
+
+/** @param {Row} line @param {string} field */
+export function chosenValue(line, field) {
+  const value = line.chosen.get(field);
+  return field === "service_name" && value ? swatch(value) : value;
+}
+
+/** @param {HTMLElement} list gets the class `wraps` while long lines wrap @param {AbortSignal} signal */
+export function columnControls(list, signal) {
+  const input = h("input", {
+    class: "mono",
+    title: "Columns, or paths such as attributes.code.function",
+    onchange: () => chooseFields(input.value.split(/[\s,]+/)),
+  });
+  watch(["columns", "wrap"], signal, () => {
+    input.value = chosenFields().join(" ");
+    list.classList.toggle("wraps", param("wrap") !== "");
+  });
+  return [h("label", "columns", "Columns", input), toggleButton("wrap", "Wrap", signal)];
+}

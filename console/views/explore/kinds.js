@@ -1,0 +1,28 @@
+/** @file The tabs of Explore. A URL without `show` has all events. */
+import { PRODUCT_SQL } from "../../lib/event.js";
+import { searchSql } from "../../lib/search.js";
+import { param } from "../../lib/url.js";
+
+/** @type {Record<string, { label: string, where?: string, note?: string }>} */
+export const KINDS = {
+  activity: {
+    label: "Activity",
+    where: "event_type NOT IN ('metric', 'replay')",
+    note: "Without metric points and replay fragments",
+  },
+  logs: { label: "Logs", where: "event_type = 'log'" },
+  spans: { label: "Spans", where: "event_type = 'trace'" },
+  product: { label: "Product", where: PRODUCT_SQL },
+  browser: { label: "Browser", where: "event_type IN ('snippet', 'vital')" },
+  database: { label: "Database", where: "event_type = 'cdc'" },
+  metrics: { label: "Metrics", where: "event_type = 'metric'" },
+  "": { label: "All" },
+};
+
+export function currentKind() {
+  if (Object.hasOwn(KINDS, param("show"))) return KINDS[param("show")];
+  throw new Error(`show is "${param("show")}", not one of ${Object.keys(KINDS).filter(Boolean).join(", ")}.`);
+}
+
+/** The condition of the tab and the search. */
+export const conditionSql = () => [currentKind().where, searchSql(param("q"))].filter(Boolean).join(" AND ");

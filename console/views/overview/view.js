@@ -1,0 +1,144 @@
+/** @file The start page: events, services, errors and log patterns of the time range, each leading to its view. */
+import { bars, byOutcome, legend } from "../../charts/series.js";
+import { facets, json, sql } from "../../lib/api.js";
+import { h } from "../../lib/dom.js";
+import { count, dateTime, RED } from "../../lib/format.js";
+import { bounds, currentRange, DAY, parseTime, rangeKey, rangeParams, stepOf } from "../../lib/time.js";
+import { link, navigate, setParams } from "../../lib/url.js";
+import { rangePicker } from "../../ui/controls.js";
+import { empty, heading, stats, toolbar } from "../../ui/parts.js";
+import { region } from "../../ui/region.js";
+import { table } from "../../ui/table.js";
+import { trend } from "../../ui/trend.js";
+import { title } from "../errors/parts.js";
+import { template } from "../logs/patterns.js";
+import { levelLabel } from "../logs/table.js";
+import { groupTable } from "../services/groups.js";
+
+/** @import { Row } from "../../lib/api.js" */
+
+const ROWS_MAX = 5;
+/** By event type: its name, and the view that shows it. @type {[string, string, string, Record<string, string>?][]} */
+const TYPES = [
+  ["trace", "Spans", "trace"],
+  ["log", "Log lines", "logs"],
+  ["page", "Page views", "session"],
+  ["track", "Product events", "analytics"],
+  ["vital", "Vitals", "vitals"],
+  ["cdc", "Row changes", "rows"],
+  ["metric", "Metric points", "explore", { show: "metrics" }],
+];
+
+/** @type {import("../../main.js").View} */
+export default function overview(page, signal) {
+  const cards = Object.entries({ volume, services, errors, logs }).map(([name, render]) => ({
+    element: region(`card ${name}`),
+    render,
+  }));
+  page.append(
+    toolbar("Overview", h("span", "grow"), rangePicker(signal)),
+    h(
+      "div",
+      "overview",
+      cards.map(({ element }) => element),
+    ),
+  );
+  return () => {
+    for (const { element, render } of cards) element.load([rangeKey()], render);
+  };
+}
+
+/** @param {string} path @param {AbortSignal} signal */
+const load = (path, signal) => json(`${path}?${new URLSearchParams(bounds(currentRange()))}`, { signal });
+
+/** @param {string} label @param {string} href */
+const more = (label, href) => h("a", { href }, label);
+
+/** @param {AbortSignal} signal */
+async function volume(signal) {
+  const range = currentRange();
+  const step = stepOf(range, 120);
+  const found = await facets({ fields: ["event_type"], limit: 20, bucket_ms: step, ...bounds(range) }, signal);
+  if (found.total === 0) return nothing(signal);
+  const counts = new Map(found.facets[0].values.map(({ value, count }) => [value, count]));
+  const total = h("a", { href: link("explore") }, count(found.total));
+  const series = byOutcome(found.histogram);
+  const figures = TYPES.filter(([type]) => counts.has(type)).map(([type, label, view, values]) => [
+    label,
+    h("a", { href: link(view, values) }, count(counts.get(type) ?? 0)),
+  ]);
+  return [
+    h("div", "row", stats({ Events: total, ...Object.fromEntries(figures) }), h("span", "grow"), legend(series)),
+    bars({
+      label: "Events over time; drag to zoom",
+      series,
+      range,
+      step,
+      height: 90,
+      onZoom: (zoom) => setParams(rangeParams(zoom)),
+    }),
+  ];
+}
+
+/** Leads to the newest events, or to the instructions if there are none. @param {AbortSignal} signal */
+async function nothing(signal) {
+  const [newest] = await sql("SELECT timestamp FROM events ORDER BY timestamp DESC LIMIT 1", signal);
+  if (!newest) return void navigate(link("start"), { replace: true });
+  const time = parseTime(newest.timestamp);
+  const note = empty("No events in this time range", `The newest event is from ${dateTime(time)}.`);
+  note.append(more("Show the day before it", link("overview", rangeParams({ from: time - DAY, to: time + 1 }))));
+  return note;
+}
+
+/** @param {AbortSignal} signal */
+async function services(signal) {
+  /** @type {{ groups: Row[] }} */
+  const { groups } = await load("services", signal);
+  const isFailing = (/** @type {Row} */ { error_rate }) => Number(error_rate >= 0.01);
+  const shown = groups.toSorted((a, b) => isFailing(b) - isFailing(a)).slice(0, ROWS_MAX);
+  return (
+    groups.length > 0 && [
+      heading("Services", more(`All ${groups.length} and their map`, link("services"))),
+      groupTable(shown, [], ""),
+    ]
+  );
+}
+
+/** @param {AbortSignal} signal */
+async function errors(signal) {
+  /** @type {{ groups: Row[] }} */
+  const { groups } = await load("errors", signal);
+  const open = groups.filter(({ status }) => status === "open" || status === "regressed");
+  const isNews = (/** @type {Row} */ { is_new, status }) => Number(is_new || status === "regressed");
+  return (
+    open.length > 0 && [
+      heading("Errors, new ones first", more(`All ${count(open.length)}`, link("errors"))),
+      table(open.toSorted((a, b) => isNews(b) - isNews(a)).slice(0, ROWS_MAX), [
+        { title: "Error", cell: title },
+        { title: "Trend", cell: (group) => trend(group.trend, RED) },
+        { title: "Count", numeric: true, cell: (group) => count(group.count) },
+      ]),
+    ]
+  );
+}
+
+/** @param {AbortSignal} signal */
+async function logs(signal) {
+  /** @type {{ patterns: Row[] }} */
+  const { patterns } = await load("logs/patterns", signal);
+  const weight = (/** @type {Row} */ { level, is_new }) =>
+    2 * ["warn", "error", "fatal"].indexOf(level) + Number(is_new);
+  return (
+    patterns.length > 0 && [
+      heading(
+        "Log patterns, severe ones first",
+        more(`All ${count(patterns.length)}`, link("logs", { tab: "patterns" })),
+      ),
+      table(patterns.toSorted((a, b) => weight(b) - weight(a)).slice(0, ROWS_MAX + 3), [
+        { title: "Level", cell: (pattern) => levelLabel(pattern.level) },
+        { title: "Pattern", cell: template },
+        { title: "Lines", numeric: true, cell: (pattern) => count(pattern.count) },
+      ]),
+    ]
+  );
+}
