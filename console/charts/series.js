@@ -106,7 +106,7 @@ export function lines(options) {
 }
 
 /** Round values from zero to beyond both extremes; whole ones for whole values. @param {number[]} values @param {number} height */
-export function ticksOf(values, height) {
+function ticksOf(values, height) {
   const low = values.reduce((a, b) => Math.min(a, b), 0);
   const high = values.reduce((a, b) => Math.max(a, b), 0) || Number(low === 0);
   const tick = Math.max(values.every(Number.isInteger) ? 1 : 0, roundStep((high - low) / Math.min(8, height / 28)));

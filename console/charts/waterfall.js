@@ -1,9 +1,9 @@
 /** @file The three pictures of a trace: the overview, the rows of the waterfall, and the lanes of the flame graph. */
 import { h } from "../lib/dom.js";
-import { titleOf } from "../lib/event.js";
 import { colorOf, duration, plural, RED } from "../lib/format.js";
 import { ROW_HEIGHT } from "../ui/list.js";
 import { statusBadge, typeBadge } from "../ui/parts.js";
+import { titleOf } from "../ui/title.js";
 import { brush, Chart, roundStep, scale } from "./chart.js";
 
 /** @import { Range } from "../lib/time.js" */

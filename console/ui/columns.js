@@ -1,10 +1,11 @@
 /** @file The columns that a reader has chosen for a list of events, and what such a list keeps of an event. */
 import { fields } from "../lib/api.js";
 import { h } from "../lib/dom.js";
-import { asText, flatten, parsePayload, SUMMARY_COLUMNS, titleOf } from "../lib/event.js";
+import { asText, flatten, parsePayload, SUMMARY_COLUMNS } from "../lib/event.js";
 import { param, setParams } from "../lib/url.js";
 import { toggleButton, watch } from "./controls.js";
 import { swatch } from "./parts.js";
+import { titleOf } from "./title.js";
 
 /** @import { Row } from "../lib/api.js" */
 

@@ -1,7 +1,7 @@
 /** @file One event: what happened, where it leads, and its fields in sections. */
 import { request, sql } from "../lib/api.js";
 import { h, loadStyle } from "../lib/dom.js";
-import { exceptionOf, parseExact, titleOf } from "../lib/event.js";
+import { exceptionOf, parseExact } from "../lib/event.js";
 import { duration, timestamp } from "../lib/format.js";
 import { currentRange, parseTime, rangeParams, rangeSql } from "../lib/time.js";
 import { currentView, link, setParams } from "../lib/url.js";
@@ -10,6 +10,7 @@ import { fieldSections } from "./fields.js";
 import { closeButton, copyButton, empty, heading, linkButton, muted, statusBadge, typeBadge } from "./parts.js";
 import { rowChange } from "./row-change.js";
 import { stackTrace } from "./stack.js";
+import { titleOf } from "./title.js";
 
 /** @import { Row } from "../lib/api.js" */
 
@@ -78,7 +79,8 @@ function links(event, ref) {
   return [
     open("Error group", "errors", { id: event.error_fingerprint, ...range }),
     (event.event_type === "log" || event.log_message) && linkButton("Lines around", link("logs", { around: ref })),
-    event.db_table && open("Row history", "rows", { id: event.db_row_id, table: event.db_table }),
+    event.db_table &&
+      open("Row history", "rows", { id: event.db_row_id, table: event.db_table, schema: event.db_name }),
     open("Open trace", "trace", { id: event.trace_id, event: ref }),
     open("Watch in session", "session", { id: event.session_id, at: Math.ceil(time) }),
     open("Open person", "people", { id: event.person_id }),

@@ -56,6 +56,9 @@ export const select = (labels, current, attributes) =>
 export const statusBadge = ({ http_status }) =>
   http_status > 0 && h("span", http_status >= 400 ? "badge bad" : "badge", http_status);
 
+/** @param {string | undefined} level */
+export const levelLabel = (level) => h("span", { class: "level", "data-level": level }, level);
+
 /** @param {string} label @param {() => string} text @param {Attributes} attributes */
 export function copyButton(label, text, attributes = {}) {
   // The clipboard API does not exist on plain HTTP.

@@ -1,12 +1,13 @@
 /** @file Persons, sessions and their events, as several views show them. */
 import { h } from "../lib/dom.js";
-import { asText, isError, isFailure, parsePayload, SUMMARY_COLUMNS, titleOf } from "../lib/event.js";
+import { asText, isError, isFailure, parsePayload, SUMMARY_COLUMNS } from "../lib/event.js";
 import { clock, count, dateTime, duration, PALETTE, plural } from "../lib/format.js";
 import { deviceOf } from "../lib/sessions.js";
 import { parseTime } from "../lib/time.js";
 import { link } from "../lib/url.js";
 import { muted, typeBadge } from "./parts.js";
 import { table } from "./table.js";
+import { titleOf } from "./title.js";
 
 /** @import { Row } from "../lib/api.js" */
 /** @import { Person } from "../lib/persons.js" */

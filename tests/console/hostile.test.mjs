@@ -32,6 +32,8 @@ test("hostile text in every field is shown as text, and filters and links still 
       { event_type, event_name: "plain", service_name: "__proto__", duration_ms: 1 },
     ]),
   );
+  await visit(page, server, "overview");
+  await assertShownAsText();
   await visit(page, server, "explore");
   await click(page.getByLabel("service_name").getByText("injected"));
   await click(rows(page));

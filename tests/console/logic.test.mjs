@@ -3,10 +3,12 @@ import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
+import { bytes, colorOf, compact, count, duration } from "../../console/lib/format.js";
 import { parse, term, toggle } from "../../console/lib/search.js";
 import { parseTime } from "../../console/lib/time.js";
 import { lanesOf } from "../../console/lib/trace.js";
 import { readRecording } from "../../console/replay/recording.js";
+import { quantityOf } from "../../console/ui/table.js";
 import { rank } from "../../console/views/compare/rank.js";
 import { seeded } from "./support/data.mjs";
 import { ROOT } from "./support/server.mjs";
@@ -73,6 +75,26 @@ test("ranking finds a shifted number and ignores unique ids", () => {
     }));
   const [first, second] = rank(events(1e6), events(0));
   assert(first.field === "attributes.items" && first.score > 0.8 && second.score < 0.05);
+});
+
+test("tables read every number back that the console formats", () => {
+  const random = seeded(5);
+  for (let round = 0; round < 5000; round++) {
+    const value = (1 + random(9999)) * 10 ** random(8);
+    for (const [format, number] of /** @type {const} */ ([
+      [count, value],
+      [compact, -value],
+      [bytes, value],
+      [duration, value / 1000],
+    ]))
+      assert(Math.abs((quantityOf(format(number)) ?? 0) / number - 1) < 0.006, format(number));
+  }
+  assert.deepEqual(["12:05", "5.5%", "3 sessions", "–"].map(quantityOf), [725, 5.5, 3, undefined]);
+});
+
+test("a service's colour does not depend on the services before it", () => {
+  assert.equal(colorOf("payments"), "oklch(0.66 0.125 119)");
+  assert.equal(new Set(["web", "orders", "payments", "worker"].map(colorOf)).size, 4);
 });
 
 test("a recording of unreadable events reports them", () => {

@@ -1,6 +1,6 @@
 /** @file Events, unique people or a number in events over time, optionally split by a field. */
 import { h } from "../../lib/dom.js";
-import { dateTime, plural } from "../../lib/format.js";
+import { dateTime, formatOf, plural } from "../../lib/format.js";
 import { periodSql, rangeSql } from "../../lib/time.js";
 import { linkWith, param } from "../../lib/url.js";
 import { card, stats } from "../../ui/parts.js";
@@ -53,6 +53,7 @@ export const counts = {
         overTime(points, scope, {
           label,
           isAdditive: ["count", "sum"].includes(measure()),
+          format: needsField() ? formatOf([param("field")]) : undefined,
           href: (time, group) => linkWith({ people: [`${time}`, group] }),
         }),
       ),

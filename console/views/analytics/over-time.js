@@ -24,9 +24,9 @@ const byTime = (points) =>
 /**
  * Values that can be added are stacked, and the small groups become one. Others are lines.
  * @param {Row[]} points with `group`, `bucket` and `value` @param {import("./scope.js").Scope} scope
- * @param {{ label: string, isAdditive: boolean, href?: (time: number, group: string) => string }} options
+ * @param {{ label: string, isAdditive: boolean, format?: (value: number) => string, href?: (time: number, group: string) => string }} options
  */
-export function overTime(points, { range, timezone }, { label, isAdditive, href }) {
+export function overTime(points, { range, timezone }, { label, isAdditive, format, href }) {
   const measured = points.filter(({ value }) => typeof value === "number");
   const groups = [...Map.groupBy(measured, ({ group }) => group)].sort(([, a], [, b]) => sum(b) - sum(a));
   const rest = groups.splice(PALETTE.length);
@@ -45,6 +45,7 @@ export function overTime(points, { range, timezone }, { label, isAdditive, href 
       range,
       step: STEPS[every()],
       height: 300,
+      format,
       href: (time, index) => (groups[index] && href?.(time, groupParam(groups[index][0]))) ?? "",
     }),
     h(

@@ -6,10 +6,9 @@ import { bounds, currentRange } from "../../lib/time.js";
 import { link, param } from "../../lib/url.js";
 import { withoutColors } from "../../ui/ansi.js";
 import { toggleButton } from "../../ui/controls.js";
-import { empty, heading, muted, swatch } from "../../ui/parts.js";
+import { empty, heading, levelLabel, muted, swatch } from "../../ui/parts.js";
 import { table } from "../../ui/table.js";
 import { trend } from "../../ui/trend.js";
-import { levelLabel } from "./table.js";
 
 /** @import { Row } from "../../lib/api.js" */
 

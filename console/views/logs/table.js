@@ -6,13 +6,11 @@ import { parseTime } from "../../lib/time.js";
 import { link, linkWith, param, setParams } from "../../lib/url.js";
 import { colored } from "../../ui/ansi.js";
 import { chosenFields, chosenValue } from "../../ui/columns.js";
+import { levelLabel } from "../../ui/parts.js";
 
 /** @import { Row } from "../../lib/api.js" */
 
 export const LINES_MAX = 2000;
-
-/** @param {string | undefined} level */
-export const levelLabel = (level) => h("span", { class: "level", "data-level": level }, level);
 
 /** A scrolling table. It has the members of a virtual list that the live tail uses, but its rows can wrap. */
 export function lineTable() {

@@ -6,13 +6,12 @@ import { count, dateTime, RED } from "../../lib/format.js";
 import { bounds, currentRange, DAY, parseTime, rangeKey, rangeParams, stepOf } from "../../lib/time.js";
 import { link, navigate, setParams } from "../../lib/url.js";
 import { rangePicker } from "../../ui/controls.js";
-import { empty, heading, stats, toolbar } from "../../ui/parts.js";
+import { empty, heading, levelLabel, stats, toolbar } from "../../ui/parts.js";
 import { region } from "../../ui/region.js";
 import { table } from "../../ui/table.js";
 import { trend } from "../../ui/trend.js";
 import { title } from "../errors/parts.js";
 import { template } from "../logs/patterns.js";
-import { levelLabel } from "../logs/table.js";
 import { groupTable } from "../services/groups.js";
 
 /** @import { Row } from "../../lib/api.js" */

@@ -2,7 +2,7 @@
 import { bars, legend, lines } from "../../charts/series.js";
 import { h } from "../../lib/dom.js";
 import { asText } from "../../lib/event.js";
-import { bytes, compact, count, duration, GREY, PALETTE, plural } from "../../lib/format.js";
+import { compact, count, formatOf, GREY, PALETTE, plural } from "../../lib/format.js";
 import { DAY } from "../../lib/time.js";
 import { param, setParams } from "../../lib/url.js";
 import { empty, muted } from "../../ui/parts.js";
@@ -17,14 +17,6 @@ const NONE = "-";
 
 /** Times without a zone are UTC. @param {string} text */
 const timeOf = (text) => Date.parse(/T[\d:.]+$/.test(text) ? `${text}Z` : text);
-
-/** The unit that the names of these columns end in. @param {string[]} names */
-const formatOf = (names) =>
-  names.every((name) => /_ms\)?$/.test(name))
-    ? duration
-    : names.every((name) => /(bytes|_size)\)?$/.test(name))
-      ? bytes
-      : undefined;
 
 /** @param {Row} row @param {string[]} names */
 const labelOf = (row, names) => names.map((name) => asText(row[name] ?? null)).join(", ");
@@ -89,7 +81,7 @@ export function resultChart(rows, names) {
 }
 
 /** The width of the buckets that these times start, or 0 if they are single moments. @param {number[]} times */
-export function bucketOf(times) {
+function bucketOf(times) {
   const sorted = [...new Set(times)].sort((a, b) => a - b);
   const gaps = sorted.slice(1).map((time, index) => time - sorted[index]);
   if (gaps.length === 0) return 0;

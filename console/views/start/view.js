@@ -1,13 +1,14 @@
 /** @file Getting started: how to send events to this server, and the first one as it arrives. */
 import { json } from "../../lib/api.js";
 import { errorBox, h } from "../../lib/dom.js";
-import { refOf, titleOf } from "../../lib/event.js";
+import { refOf } from "../../lib/event.js";
 import { isEmpty } from "../../lib/lookup.js";
 import { follow } from "../../lib/stream.js";
 import { parseTime, rangeParams } from "../../lib/time.js";
 import { link, param } from "../../lib/url.js";
 import { copyButton, muted, typeBadge } from "../../ui/parts.js";
 import { region } from "../../ui/region.js";
+import { titleOf } from "../../ui/title.js";
 import { sources } from "./sources.js";
 
 const DEFAULT_GRPC_PORT = 4317;

@@ -1,7 +1,7 @@
 /** @file One trace as a waterfall or a flame graph; without an id, the list of recent traces. */
 import { flameLane, overview, ruler, spanAt, waterfallLegend, waterfallRow } from "../../charts/waterfall.js";
 import { h } from "../../lib/dom.js";
-import { refOf, titleOf } from "../../lib/event.js";
+import { refOf } from "../../lib/event.js";
 import { count, dateTime, duration, percent, plural } from "../../lib/format.js";
 import { expanded, lanesOf, loadTrace } from "../../lib/trace.js";
 import { link, linkWith, param, setParams } from "../../lib/url.js";
@@ -9,6 +9,7 @@ import { detailsPanel, tabs, toggleButton, watch } from "../../ui/controls.js";
 import { VirtualList } from "../../ui/list.js";
 import { button, card, empty, linkButton, muted, stats, swatch, toolbar } from "../../ui/parts.js";
 import { region } from "../../ui/region.js";
+import { titleOf } from "../../ui/title.js";
 import recentTraces from "./recent.js";
 
 /** @import { Range } from "../../lib/time.js" */
