@@ -13,7 +13,7 @@ import { titleOf } from "./title.js";
 /** @import { Person } from "../lib/persons.js" */
 
 /** The columns that `timelineRow` needs. */
-export const TIMELINE_COLUMNS = `${SUMMARY_COLUMNS},trace_id,actor_id,http_path,http_status,page_title,vital_value,properties`;
+export const TIMELINE_COLUMNS = `${SUMMARY_COLUMNS},trace_id,actor_id,http_url,outcome_reason,properties`;
 
 /** @param {Person} person */
 export function personLink({ id, isIdentified, label }) {
