@@ -6,7 +6,10 @@ import psycopg2
 import requests
 from flask import Flask, jsonify, request
 from opentelemetry import metrics, trace
+from opentelemetry.instrumentation.psycopg2 import Psycopg2Instrumentor
 
+# The comment with the traceparent lets the trigger of schema.sql tie row changes to their trace.
+Psycopg2Instrumentor().instrument(enable_commenter=True, skip_dep_check=True)
 app = Flask("orders")
 log = logging.getLogger("orders")
 log.setLevel(logging.INFO)

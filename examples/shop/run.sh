@@ -8,6 +8,8 @@ export OTEL_EXPORTER_OTLP_ENDPOINT=$TELEMETRY_URL OTEL_EXPORTER_OTLP_PROTOCOL=ht
 export OTEL_TRACES_EXPORTER=otlp OTEL_METRICS_EXPORTER=otlp OTEL_LOGS_EXPORTER=otlp OTEL_METRIC_EXPORT_INTERVAL=30000
 export OTEL_RESOURCE_ATTRIBUTES=deployment.environment.name=production,service.version=1.4.0
 export OTEL_PYTHON_LOGGING_AUTO_INSTRUMENTATION_ENABLED=true OTEL_NODE_RESOURCE_DETECTORS=env,os
+# The services turn this one on themselves, with an option.
+export OTEL_PYTHON_DISABLED_INSTRUMENTATIONS=psycopg2
 trap 'kill $(jobs -p)' EXIT
 OTEL_SERVICE_NAME=payments PORT=$payments opentelemetry-instrument python3 payments.py &
 OTEL_SERVICE_NAME=orders PORT=$orders opentelemetry-instrument python3 orders.py &

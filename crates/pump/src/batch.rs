@@ -5,7 +5,7 @@ use std::ops::Range;
 use serde::Deserialize;
 
 use crate::slot::Origin;
-use crate::{Lsn, PumpError, Settings};
+use crate::{Lsn, PumpError, Settings, trace};
 
 /// Changes for one request: a JSON object a line.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -40,6 +40,8 @@ pub(crate) struct Batcher {
     in_transaction: bool,
     /// The LSN of the last change, and the number of changes at that LSN.
     run: (Lsn, u64),
+    /// The trace that the open transaction has named last.
+    traceparent: Option<String>,
 }
 
 /// Reading it walks over everything else: a record that is no JSON would make the node refuse its whole request.
@@ -61,6 +63,7 @@ impl Batcher {
             open: Batch::default(),
             in_transaction: false,
             run: (Lsn::default(), 0),
+            traceparent: None,
         }
     }
 
@@ -74,11 +77,15 @@ impl Batcher {
             "B" => Record::Begin,
             "C" => Record::Commit,
             "I" | "U" | "D" | "T" => Record::Change(self.line(at, text)?),
+            "M" => {
+                trace::apply(at, text, &mut self.traceparent);
+                Record::Other
+            }
             _ => Record::Other,
         })
     }
 
-    /// The change with its origin; where several are at one LSN, with their number.
+    /// The change with its origin and trace; where several are at one LSN, with their number.
     fn line(&mut self, at: Lsn, text: &[u8]) -> Result<Vec<u8>, PumpError> {
         self.run = if self.run.0 == at {
             (at, self.run.1 + 1)
@@ -89,6 +96,9 @@ impl Batcher {
         let mut line = Vec::with_capacity(open.len() + self.origin.len() + 32);
         line.extend_from_slice(open);
         line.extend_from_slice(self.origin.as_bytes());
+        if let Some(traceparent) = &self.traceparent {
+            line.extend_from_slice(format!(",\"traceparent\":\"{traceparent}\"").as_bytes());
+        }
         if self.run.1 > 0 {
             line.extend_from_slice(format!(",\"ordinal\":{}", self.run.1).as_bytes());
         }
@@ -105,6 +115,7 @@ impl Batcher {
 
     pub(crate) fn begin(&mut self) {
         self.in_transaction = true;
+        self.traceparent = None;
         self.run = (Lsn::default(), 0);
     }
 

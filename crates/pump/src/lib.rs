@@ -33,6 +33,7 @@ mod settings;
 mod slot;
 mod ssl;
 mod tls;
+mod trace;
 mod waits;
 
 use std::future::Future;

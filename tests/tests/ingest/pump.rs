@@ -74,6 +74,60 @@ async fn changes_become_rows_with_their_key_values_and_place() {
     );
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn changes_get_the_trace_that_their_transaction_names() {
+    let (postgres, dir) = (
+        Postgres::start(&LOGICAL),
+        tempfile::tempdir().expect("a folder"),
+    );
+    let server = Server::start(dir.path(), &[]);
+    postgres.psql("CREATE TABLE item (id int PRIMARY KEY); CREATE TABLE orders (id int PRIMARY KEY, note text);");
+    let page = include_str!("../../../docs/databases.md");
+    let mut recipes = page
+        .split("```")
+        .filter_map(|block| block.strip_prefix("sql"));
+    postgres.psql(recipes.find(|sql| sql.contains("CREATE TRIGGER")).unwrap());
+    let pump = Pump::start(&postgres.url, SLOT, &server.http, &CREATE);
+    streaming(&postgres).await;
+    let parent = |digit: &str| format!("00-{}-{}-01", digit.repeat(32), digit.repeat(16));
+    let emit = |is_transactional: bool, prefix: &str, content: &str| {
+        format!("SELECT pg_logical_emit_message({is_transactional}, '{prefix}', '{content}');")
+    };
+    let name = |content: &str| emit(true, "traceparent", content);
+    let insert = |id: u8| format!("INSERT INTO item VALUES ({id});");
+    let (a, b, c) = (parent("a"), parent("b"), parent("c"));
+    for statements in [
+        vec![
+            insert(1),
+            name(&a),
+            insert(2),
+            emit(true, "other", &c),
+            insert(3),
+            name(&b),
+            insert(4),
+        ],
+        vec![insert(5)],
+        vec![name(&a), name("no \"trace\""), insert(6)],
+        vec![emit(false, "traceparent", &a), insert(7)],
+        vec![
+            format!("INSERT INTO orders VALUES (8) /*driver='x',traceparent='{c}'*/;"),
+            format!("INSERT INTO orders VALUES (9, 'traceparent=''{a}''');"),
+        ],
+    ] {
+        postgres.psql(&format!("BEGIN;\n{}\nCOMMIT;", statements.join("\n")));
+    }
+    let client = server.client().await;
+    arrived(&client, "true", 9).await;
+    let traces = "SELECT coalesce(trace_id || parent_id, '-') FROM events ORDER BY db_row_id";
+    let expected = "-aab---c-".chars().map(|digit| match digit {
+        '-' => "-".to_owned(),
+        _ => digit.to_string().repeat(48),
+    });
+    assert_eq!(texts(&client, traces).await, Vec::from_iter(expected));
+    let (_, log) = pump.terminate();
+    assert_eq!(log.matches("ignored a traceparent").count(), 2, "{log}");
+}
+
 /// The set checker of the pump: what PostgreSQL committed is there once, whoever died meanwhile.
 #[tokio::test(flavor = "multi_thread")]
 async fn every_committed_row_is_there_once_whoever_is_killed() {

@@ -1,6 +1,7 @@
 //! `examples/shop` with Chromium and PostgreSQL: the figures that its visitors really produce.
 
 mod errors;
+mod rows;
 mod services;
 
 use std::io::{BufRead as _, BufReader};
@@ -92,7 +93,7 @@ fn analyse(server: &Server, kind: &str, request: &Value) -> Value {
 #[tokio::test(flavor = "multi_thread")]
 async fn funnel_crosses_the_sign_in_and_the_failed_payment_explains_the_loss() {
     let [data, folder] = [(); 2].map(|()| tempfile::tempdir().expect("a folder"));
-    let (server, database) = (Server::start(data.path(), &[]), Postgres::start(&[]));
+    let (server, database) = (Server::start(data.path(), &[]), rows::database());
     let (_services, shop_url) = open_and_visit(folder.path(), &server, &database);
     let client = server.client().await;
     let count = async |rows: &str| number(&client, &format!("SELECT count(*) FROM {rows}")).await;
@@ -123,5 +124,6 @@ async fn funnel_crosses_the_sign_in_and_the_failed_payment_explains_the_loss() {
     let first = &reasons["features"][0]["label"];
     assert!(first.to_string().contains("GatewayTimeout"), "{reasons}");
 
+    rows::changes_name_their_buyer(&server, &database).await;
     errors::each_exception_counts_once(&server, &shop_url).await;
 }

@@ -2,8 +2,8 @@
 //! change, format 1 one per transaction.
 //!
 //! `include-lsn` lets redeliveries be recognised and `include-pk` names the key. `watershed-pump`
-//! adds `cluster` and `database`, which distinguish equal LSNs of two servers, and `ordinal`,
-//! which numbers the rows at one LSN from 1.
+//! adds `cluster` and `database`, which distinguish equal LSNs of two servers, `ordinal`, which
+//! numbers the rows at one LSN from 1, and the `traceparent` that the transaction has named.
 
 use std::borrow::Cow;
 use std::collections::HashSet;
@@ -18,7 +18,7 @@ use crate::json::{self, Members, Object};
 use crate::trace_context::TraceParent;
 
 /// The fields that have a column. The types of `columns` stay in `context`.
-const OWN: [&str; 8] = [
+const OWN: [&str; 9] = [
     "action",
     "xid",
     "timestamp",
@@ -27,6 +27,7 @@ const OWN: [&str; 8] = [
     "table",
     "columns",
     "identity",
+    "traceparent",
 ];
 
 pub(super) fn change<'a>(record: &Object<'a>) -> Result<Option<Change<'a>>, Fault> {
@@ -55,7 +56,7 @@ pub(super) fn change<'a>(record: &Object<'a>) -> Result<Option<Change<'a>>, Faul
         transaction: record.id("xid")?,
         version: None,
         at: record.time("timestamp")?,
-        trace: TraceParent::default(),
+        trace: TraceParent::of(record),
         session: None,
         context: context(record.rest(&OWN), &columns, &identity),
     }))
