@@ -6,6 +6,8 @@ import { param } from "./url.js";
 /** @typedef {{ field: string, values: { value: string, count: number }[], total: number, max_error: number }} Facet */
 /** @typedef {{ body?: object, signal?: AbortSignal, headers?: Record<string, string> }} Options */
 
+const UNAUTHENTICATED = 16;
+
 export class ApiError extends Error {
   /** @param {string} message @param {number} status 0 when there was no response */
   constructor(message, status) {
@@ -14,24 +16,44 @@ export class ApiError extends Error {
   }
 }
 
+/** Consoles under different paths of one host may belong to different clusters. */
+const rememberedName = () => `key ${new URL(".", location.href).pathname}`;
+
+export const isKeyRemembered = () => localStorage.getItem(rememberedName()) !== null;
+
+/** The key of this tab, or an empty text. A new tab starts with the remembered one. */
+export function apiKey() {
+  const key = sessionStorage.getItem("key") || (localStorage.getItem(rememberedName()) ?? "");
+  sessionStorage.setItem("key", key);
+  return key;
+}
+
+/** @param {string} key empty to sign out @param {boolean} remembers */
+export function setApiKey(key, remembers) {
+  sessionStorage.setItem("key", key);
+  if (key && remembers) localStorage.setItem(rememberedName(), key);
+  else localStorage.removeItem(rememberedName());
+}
+
 /** @param {string} path below `/v1/` @param {Options} options @returns {Promise<Response>} */
 export async function request(path, options = {}) {
   const { body, signal } = options;
-  const key = sessionStorage.getItem("key");
+  const key = apiKey();
   const headers = new Headers(options.headers);
   if (body) headers.set("content-type", "application/json");
-  if (key) headers.set("authorization", `Bearer ${key}`);
+  // `Authorization` may carry the password of a proxy, which the browser would forget after a 401.
+  if (key) headers.set("x-api-key", key);
+  headers.set("x-no-challenge", "1");
   if (param("tenant")) headers.set("x-scope-orgid", param("tenant"));
   const init = { method: body ? "POST" : "GET", body: JSON.stringify(body), headers, signal };
   const response = await fetch(`../v1/${path}`, init).catch(() => {
     throw new ApiError("The server cannot be reached.", 0);
   });
   if (response.ok) return response;
-  const { message = `HTTP status ${response.status}` } = await response.json().catch(() => ({}));
-  if (response.status === 401) {
+  const { code, message = `HTTP status ${response.status}` } = await response.json().catch(() => ({}));
+  if (code === UNAUTHENTICATED) {
     const { promptForKey } = await import("../ui/dialogs.js");
-    if (key !== sessionStorage.getItem("key") || (await promptForKey(key ? message : "")))
-      return request(path, options);
+    if (key !== apiKey() || (await promptForKey(key ? message : ""))) return request(path, options);
   }
   throw new ApiError(message, response.status);
 }

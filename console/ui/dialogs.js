@@ -1,4 +1,5 @@
 /** @file The dialogs for the API key, the settings and a custom time range. */
+import { apiKey, isKeyRemembered, setApiKey } from "../lib/api.js";
 import { errorBox, h } from "../lib/dom.js";
 import { dateTime } from "../lib/format.js";
 import { currentRange, rangeParams, zoneOffset } from "../lib/time.js";
@@ -6,7 +7,7 @@ import { linkWith, param, setParams } from "../lib/url.js";
 import { button, muted, select } from "./parts.js";
 
 /** Resolves to whether the form was submitted. @param {string} title @param {string} action @param {import("../lib/dom.js").Child[]} content @returns {Promise<boolean>} */
-function showForm(title, action, content) {
+export function showForm(title, action, content) {
   const dialog = h("dialog", { "aria-label": title });
   const actions = h(
     "div",
@@ -28,19 +29,27 @@ function showForm(title, action, content) {
 /** The pattern admits only what an HTTP header can carry. @param {boolean} required */
 const keyInput = (required) => h("input", { type: "password", autocomplete: "off", pattern: "[ -~]*", required });
 
+/** The box "Remember on this device" and its label. */
+function rememberBox() {
+  const box = h("input", { type: "checkbox", checked: isKeyRemembered(), style: { height: "auto", margin: "0" } });
+  return { box, label: h("label", { style: { display: "flex" } }, box, "Remember on this device") };
+}
+
 /** Requests that fail together share one prompt. @type {Promise<boolean> | undefined} */
 let prompt;
 
 /** Resolves to whether a key was entered. @param {string} rejection the server's reason for refusing the previous key */
 export function promptForKey(rejection) {
   const key = keyInput(true);
-  const hint = muted("This server requires an API key with the query scope. The key is kept until you close this tab.");
+  const remember = rememberBox();
+  const hint = muted("This server requires an API key with the query scope.");
   prompt ??= showForm("Sign in", "Sign in", [
     hint,
     rejection && errorBox(rejection),
     h("label", {}, "API key", key),
+    remember.label,
   ]).then((entered) => {
-    if (entered) sessionStorage.setItem("key", key.value.trim());
+    if (entered) setApiKey(key.value.trim(), remember.box.checked);
     prompt = undefined;
     return entered;
   });
@@ -52,19 +61,21 @@ export async function editSettings() {
   const zone = select({ "": "Local", utc: "UTC" }, localStorage.getItem("zone") ?? "", {});
   const tenant = h("input", { value: param("tenant"), placeholder: "default", pattern: "[!-~]*" });
   const key = keyInput(false);
-  key.value = sessionStorage.getItem("key") ?? "";
+  key.value = apiKey();
+  const remember = rememberBox();
   const controls = { Theme: theme, "Time zone": zone, Tenant: tenant, "API key (clear it to sign out)": key };
   const labels = Object.entries(controls).map(([label, control]) => h("label", {}, label, control));
   if (
     !(await showForm("Settings", "Save", [
       ...labels,
+      remember.label,
       muted("Keyboard: / searches, j and k move, Enter opens, Esc closes."),
     ]))
   )
     return;
   localStorage.setItem("theme", theme.value);
   localStorage.setItem("zone", zone.value);
-  sessionStorage.setItem("key", key.value.trim());
+  setApiKey(key.value.trim(), remember.box.checked);
   location.assign(linkWith({ tenant: tenant.value }));
 }
 

@@ -15,7 +15,9 @@ pub(crate) fn prepare(root: &Path, all: bool) -> anyhow::Result<()> {
     // `test` finds and reports the programs that remain missing.
     if Path::new("/usr/bin/apt-get").exists()
         && output(Command::new("id").arg("-u"))? == "0\n"
-        && let Err(error) = debian(all).and_then(|()| promtool(root))
+        && let Err(error) = debian(all)
+            .and_then(|()| unpack(root, "prometheus", &promtool_path(root)))
+            .and_then(|()| unpack(root, "nginx", &nginx_path(root)))
     {
         crate::report(&format!("{error:#}"));
     }
@@ -77,16 +79,22 @@ fn environment(pins: &Path, folder: &Path) -> anyhow::Result<()> {
     })
 }
 
-/// Unpacks Debian's Prometheus for its `promtool`; installing the package would start a service.
-fn promtool(root: &Path) -> anyhow::Result<()> {
-    if promtool_path(root).exists() {
+/// Unpacks a package of Debian for one program; installing it would start a service.
+fn unpack(root: &Path, package: &str, program: &Path) -> anyhow::Result<()> {
+    if program.exists() {
         return Ok(());
     }
-    let folder = target(root).join("foreign/prometheus");
+    let folder = target(root).join("foreign").join(package);
     fs::create_dir_all(&folder)?;
     let script =
-        "apt-get update -qq && apt-get download -qq prometheus && dpkg-deb -x *.deb . && rm *.deb";
-    run(Command::new("sh").args(["-c", script]).current_dir(folder))
+        "apt-get update -qq && apt-get download -qq \"$0\" && dpkg-deb -x *.deb . && rm *.deb";
+    run(Command::new("sh")
+        .args(["-c", script, package])
+        .current_dir(folder))
+}
+
+pub(crate) fn nginx_path(root: &Path) -> PathBuf {
+    target(root).join("foreign/nginx/usr/sbin/nginx")
 }
 
 pub(crate) fn promtool_path(root: &Path) -> PathBuf {

@@ -186,7 +186,11 @@ fn failure(response: &Response) -> Option<String> {
 /// A `google.rpc.Status` in the encoding of the request, as OTLP requires.
 fn http_denial(refusal: &Refusal, request: &HeaderMap) -> Response {
     const PROTOBUF: &str = "application/x-protobuf";
-    let status = codes::http(refusal);
+    let status = match codes::http(refusal) {
+        // After a 401, browsers forget the password of a proxy. The body still has the code.
+        StatusCode::UNAUTHORIZED if request.contains_key("x-no-challenge") => StatusCode::FORBIDDEN,
+        status => status,
+    };
     let (code, message) = (
         codes::grpc(refusal) as i32,
         redact(&refusal.to_string()).into_owned(),

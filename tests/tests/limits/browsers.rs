@@ -53,6 +53,16 @@ async fn origin_and_host_are_checked_exactly() {
             "{header}"
         );
     }
+    for (path, header, status) in [
+        ("/console/main.js", "Origin: https://other.example", 200),
+        ("/console/", "Host: other.example", 200),
+        ("/v1/keys", "Origin: https://app.example", 200),
+        ("/v1/keys", "Origin: http://[::1]:5173", 403),
+        ("/v1/keys", "Host: other.example", 403),
+    ] {
+        let response = curl::get_with(&format!("{}{path}", node.http), &[header]);
+        assert_eq!(response.status, status, "{path} {header}");
+    }
     let text = "Content-Type: text/plain";
     assert_eq!(post(&node, "/v1/sql", &[text], SELECT).status, 200);
     assert_eq!(

@@ -65,11 +65,19 @@ pub(super) fn missing(root: &Path, all: bool) -> Vec<Missing> {
             });
         }
     }
-    if !prepare::promtool_path(root).exists() {
-        missing.push(Missing {
-            reason: "promtool is unpacked from Debian's package, which needs apt and root".into(),
-            tests: NEED_PROMTOOL,
-        });
+    for (name, path, tests) in [
+        ("promtool", prepare::promtool_path(root), NEED_PROMTOOL),
+        (
+            "nginx",
+            prepare::nginx_path(root),
+            "binary(console) & test(=proxy)",
+        ),
+    ] {
+        if !path.exists() {
+            let reason =
+                format!("{name} is unpacked from Debian's package, which needs apt and root");
+            missing.push(Missing { reason, tests });
+        }
     }
     missing
 }

@@ -66,6 +66,8 @@ impl BrowserPolicy {
             .headers()
             .get("sec-fetch-site")
             .is_some_and(|site| site == "same-origin");
+        // The first key of an open node locks out all other clients, so no wildcard covers keys.
+        let takes_wildcards = !paths::manages_keys(request.uri().path());
         let is_allowed = |origin: Url| {
             // A proxy may terminate TLS, so the node does not know its own scheme.
             let own =
@@ -74,13 +76,18 @@ impl BrowserPolicy {
                 .iter()
                 .chain(&own)
                 .any(|allowed| is_same_origin(allowed, &origin))
-                || (is_loopback && origin.host().is_some_and(|host| is_local(&host)))
+                || (takes_wildcards
+                    && is_loopback
+                    && origin.host().is_some_and(|host| is_local(&host)))
         };
-        if self.allows_any_origin || is_own || Url::parse(text).is_ok_and(is_allowed) {
+        if (takes_wildcards && self.allows_any_origin)
+            || is_own
+            || Url::parse(text).is_ok_and(is_allowed)
+        {
             return Ok(Some(value.clone()));
         }
         let message = format!(
-            "header origin: pages of `{text:.100}` may not read from this node; add the origin to the setting http.allowed_origins"
+            "header origin: pages of `{text:.100}` may not read from this node; add the origin to the setting http.allowed_origins, or make your proxy pass on the header host"
         );
         Err(Problem::new(StatusCode::FORBIDDEN, message))
     }

@@ -162,6 +162,7 @@ impl Dispatcher {
         // Browsers add `Origin` to every POST, and gRPC has no other method.
         if (!has_origin && (self.port == Port::Grpc || paths::is_probe(path)))
             || paths::is_ingest(path)
+            || paths::is_console(path)
         {
             return Ok(None);
         }

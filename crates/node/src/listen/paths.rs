@@ -20,6 +20,16 @@ pub(super) fn is_ingest(path: &str) -> bool {
         || (path.starts_with("/v1/projects/") && path.ends_with("/settings"))
 }
 
+/// Whether a path serves the files of the console. They hold no data, and once they have loaded,
+/// the console can show why the API refuses its origin or host.
+pub(super) fn is_console(path: &str) -> bool {
+    ["/", "/console"].contains(&path) || path.starts_with("/console/")
+}
+
+pub(super) fn manages_keys(path: &str) -> bool {
+    path == "/v1/keys" || path.starts_with("/v1/keys/")
+}
+
 /// Whether the body of a request to this path contains SQL.
 pub(super) fn takes_sql(path: &str) -> bool {
     path == "/v1/sql" || path.starts_with("/v1/analytics/")

@@ -3,6 +3,7 @@
 mod events;
 mod fields;
 mod groups;
+mod keys;
 mod search;
 mod status;
 mod traces;
@@ -34,6 +35,8 @@ pub(super) fn routes() -> Router<Context> {
         .route("/v1/logs/patterns", get(groups::log_patterns))
         .route("/v1/fields", get(fields::fields))
         .route("/v1/facets", post(fields::facets))
+        .route("/v1/keys", get(keys::list).post(keys::create))
+        .route("/v1/keys/{id}/revoke", post(keys::revoke))
         .route("/v1/status", get(status::status))
         .route("/v1/cluster", get(status::cluster))
         .route("/v1/lake", get(status::lake))

@@ -18,6 +18,8 @@ use watershed_sources::snippet;
 use super::{Authenticated, Context, answer};
 use crate::{headers, inbound};
 
+const PREFIX_BYTES_MAX: usize = 256;
+
 pub(super) fn routes() -> Router<Context> {
     let script = Router::new().route("/snippet.js", get(script)).route(
         "/v1/projects/{write_key}/settings",
@@ -50,6 +52,10 @@ async fn segment_settings(Path(key): Path<String>, request: Request) -> Response
         .or(header(HOST.as_str()))
         .or(authority)
         .unwrap_or_default();
+    let prefix = match path_prefix(header("x-forwarded-prefix").unwrap_or_default()) {
+        Ok(prefix) => prefix,
+        Err(refusal) => return answer::refusal_json(&refusal),
+    };
     // A browser does not let an HTTPS page load these settings over HTTP.
     let is_secure = [
         header("x-forwarded-proto"),
@@ -62,7 +68,7 @@ async fn segment_settings(Path(key): Path<String>, request: Request) -> Response
     let settings = json!({
         "integrations": { "Segment.io": {
             "apiKey": key,
-            "apiHost": format!("{host}/v1"),
+            "apiHost": format!("{host}{prefix}/v1"),
             "protocol": if is_secure { "https" } else { "http" },
         } },
         "metrics": { "sampleRate": 0 },
@@ -73,6 +79,20 @@ async fn segment_settings(Path(key): Path<String>, request: Request) -> Response
         HeaderValue::from_static("private, max-age=300"),
     );
     response
+}
+
+/// The path under which a proxy serves this node, without a final slash.
+fn path_prefix(header: &str) -> Result<&str, Refusal> {
+    let prefix = header.strip_suffix('/').unwrap_or(header);
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~".contains(&byte);
+    let is_segment = |text: &str| !["", ".", ".."].contains(&text) && text.bytes().all(is_plain);
+    let mut segments = prefix.split('/');
+    if prefix.len() <= PREFIX_BYTES_MAX && segments.next() == Some("") && segments.all(is_segment) {
+        return Ok(prefix);
+    }
+    Err(Refusal::Invalid(format!(
+        "header x-forwarded-prefix: `{header:.100}` is not a path such as /watershed, of at most {PREFIX_BYTES_MAX} letters, digits and `/-._~`"
+    )))
 }
 
 async fn script() -> Response {
