@@ -77,10 +77,9 @@ export function rowChange(event, earlier) {
     const values =
       state === "changed"
         ? [before && cellValue(before, "del"), before && after && " → ", after && cellValue(after, "ins")]
-        : [cellValue(after), state === "unknown" && h("small", "muted", "old value not sent")];
+        : [cellValue(after), " ", state === "unknown" && h("small", "muted", "old value not sent")];
     return h("div", state, h("dt", {}, name), h("dd", {}, values));
   };
-  const table = [event.db_name, event.db_table].filter(Boolean).join(".");
   const isInferred = unknown.length < differences(event).filter(({ state }) => state === "unknown").length;
   return h(
     "div",
@@ -88,14 +87,14 @@ export function rowChange(event, earlier) {
     h("dl", {}, [...changed, ...unknown].map(line)),
     same.length === columns.length && isUpdate(event) && h("p", "muted", "No value changed."),
     same.length > 0 && h("details", {}, h("summary", "muted", `${same.length} unchanged`), h("dl", {}, same.map(line))),
-    isInferred && h("p", "muted", "Old values were not sent: compared with the previous stored change of this row."),
-    unknown.length > 0 &&
-      event.db_system === "postgresql" &&
-      h(
-        "p",
-        "muted",
-        "PostgreSQL sends old values after ",
-        h("code", {}, `ALTER TABLE ${table} REPLICA IDENTITY FULL`),
-      ),
+    isInferred && h("p", "muted", "Old values not sent: compared with the previous stored change."),
+    unknown.length > 0 && !earlier && identityHint(event),
   );
+}
+
+/** Says how to make the database send old values, if that is known. @param {Row} event */
+export function identityHint(event) {
+  const table = [event.db_name, event.db_table].filter(Boolean).join(".");
+  const statement = h("span", "mono", `ALTER TABLE ${table} REPLICA IDENTITY FULL`);
+  return event.db_system === "postgresql" && h("p", "muted", "PostgreSQL sends old values after ", statement);
 }

@@ -55,8 +55,18 @@ fn persons() {
 }
 
 #[test]
+fn proxy() {
+    run("proxy");
+}
+
+#[test]
 fn replay() {
     run("replay");
+}
+
+#[test]
+fn rows() {
+    run("rows");
 }
 
 #[test]

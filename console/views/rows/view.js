@@ -1,0 +1,135 @@
+/** @file Rows: the tables that changed, the rows of a table that changed last, and the history of a row. */
+import { sql } from "../../lib/api.js";
+import { h } from "../../lib/dom.js";
+import { refOf } from "../../lib/event.js";
+import { count, dateTime, plural } from "../../lib/format.js";
+import { searchSql } from "../../lib/search.js";
+import { currentRange, parseTime, rangeKey, rangeSql } from "../../lib/time.js";
+import { link, linkWith, param, submit } from "../../lib/url.js";
+import { detailsPanel, rangePicker, searchBox } from "../../ui/controls.js";
+import { button, card, empty, heading, muted, toolbar } from "../../ui/parts.js";
+import { region } from "../../ui/region.js";
+import { cellValue, differences } from "../../ui/row-change.js";
+import { table } from "../../ui/table.js";
+import { personLink } from "../../ui/visits.js";
+import { findAuthors, isRemoval, loadChanges, rowKey, withValues } from "./changes.js";
+import { history } from "./history.js";
+import { operationBadge } from "./parts.js";
+
+/** @import { Row } from "../../lib/api.js" */
+
+const TABLES_MAX = 1000;
+const CHANGES_MAX = 500;
+const ROWS_MAX = 100;
+const SUMMARY_COLUMNS_MAX = 6;
+const OPERATIONS = { Inserts: "INSERT", Updates: "UPDATE", Deletes: "DELETE" };
+
+/** @type {import("../../main.js").View} */
+export default function rows(page, signal) {
+  const path = h("nav", { class: "row crumbs", "aria-label": "Path" });
+  const content = region("db-rows grow");
+  const controls = param("id")
+    ? [h("span", "grow"), button("Refresh", () => submit())]
+    : [searchBox(signal, "Search: db_row_id:5 or db_after.status:failed"), ...rangePicker(signal)];
+  page.append(toolbar("Rows", path, controls), h("div", "split", content, detailsPanel(signal)));
+  return () => {
+    const [table, schema, id] = ["table", "schema", "id"].map((name) => param(name));
+    path.replaceChildren();
+    if (table) path.append(h("a", { href: link("rows") }, "Tables"), muted("/"));
+    if (table) path.append(id ? h("a", { href: link("rows", { table, schema }) }, table) : h("b", {}, table));
+    if (table && id) path.append(muted("/"), h("b", "clip", id));
+    content.load([table, schema, param("q"), rangeKey()], !table ? tables : id ? history : recentRows);
+  };
+}
+
+const selection = () => `${rangeSql(currentRange())} AND ${searchSql(param("q"))}`;
+
+const nothing = () =>
+  card(
+    empty(
+      "No database changes match",
+      "Try a longer time range, or send changes with `watershed cdc postgres` or Debezium.",
+    ),
+  );
+
+/** @param {Row} row */
+const lastChange = ({ timestamp }) => h("span", "mono muted", dateTime(parseTime(timestamp)));
+
+/** @param {AbortSignal} signal */
+async function tables(signal) {
+  const counts = Object.values(OPERATIONS).map(
+    (name) => `count(*) FILTER (WHERE db_operation = '${name}') AS "${name}"`,
+  );
+  const found = await sql(
+    `SELECT db_name, db_table, count(*) AS changes, ${counts}, max(timestamp) AS timestamp FROM events
+    WHERE event_type = 'cdc' AND db_table IS NOT NULL AND ${selection()} GROUP BY 1, 2 ORDER BY 3 DESC, 2 LIMIT ${TABLES_MAX}`,
+    signal,
+  );
+  if (found.length === 0) return nothing();
+  const name = (/** @type {Row} */ { db_name: schema, db_table: table }) => [
+    h("a", { href: link("rows", { table, schema, q: param("q") }) }, table),
+    " ",
+    muted(schema),
+  ];
+  return card(
+    heading(
+      plural(found.length, "table"),
+      found.length === TABLES_MAX && muted("Tables with fewer changes are left out"),
+    ),
+    table(found, [
+      { title: "Table", sortBy: (row) => row.db_table, cell: name },
+      ...Object.entries({ Changes: "changes", ...OPERATIONS }).map(([title, field]) => ({
+        title,
+        numeric: true,
+        sortBy: (/** @type {Row} */ row) => row[field],
+        cell: (/** @type {Row} */ row) => count(row[field]),
+      })),
+      { title: "Last change", numeric: true, sortBy: (row) => row.timestamp, cell: lastChange },
+    ]),
+  );
+}
+
+/** @param {AbortSignal} signal */
+async function recentRows(signal) {
+  const events = await loadChanges(selection(), CHANGES_MAX, signal);
+  if (events.length === 0) return nothing();
+  // A search leaves gaps, across which values cannot be compared.
+  const changes = param("q") ? events.flatMap((event) => withValues([event])) : withValues(events);
+  const byRow = Map.groupBy(changes, ({ event }) => (event.db_row_id === undefined ? event : rowKey(event)));
+  const newest = [...byRow.values()].slice(0, ROWS_MAX).map(([change]) => change);
+  const authorOf = await findAuthors(
+    newest.map(({ event }) => event),
+    signal,
+  );
+  const author = (/** @type {Row} */ event) => {
+    const { person, service } = authorOf(event);
+    return person ? personLink(person) : muted(service);
+  };
+  const isCut = events.length === CHANGES_MAX || byRow.size > ROWS_MAX;
+  const list = table(newest, [
+    { title: "Row", cell: ({ event }) => rowLink(event) },
+    { title: "Last change", cell: summary },
+    { title: "By", cell: ({ event }) => author(event) },
+    { title: "Time", numeric: true, sortBy: ({ event }) => event.timestamp, cell: ({ event }) => lastChange(event) },
+  ]);
+  list.classList.add("recent");
+  return card(heading(plural(newest.length, "row"), isCut && muted("Rows that changed earlier are left out")), list);
+}
+
+/** @param {Row} event */
+function rowLink(event) {
+  const { db_table: table, db_name: schema, db_row_id: id } = event;
+  const href = id ? link("rows", { table, schema, id }) : linkWith({ event: refOf(event) });
+  return h("a", { class: "mono", href }, id || (event.db_operation === "TRUNCATE" ? "all rows" : "no key"));
+}
+
+/** @param {import("./changes.js").Change} change */
+function summary({ event, earlier }) {
+  const columns = isRemoval(event) ? [] : differences(event, earlier).filter(({ state }) => state !== "same");
+  const shown = columns
+    .slice(0, SUMMARY_COLUMNS_MAX)
+    .map(({ name, before, after }) =>
+      h("span", "column", muted(name), " ", before ? [cellValue(before), " → "] : [], cellValue(after)),
+    );
+  return [operationBadge(event), ...shown];
+}
