@@ -11,6 +11,7 @@ mod rows;
 mod rules;
 mod suspicion;
 mod text;
+mod url;
 mod words;
 
 use watershed_schema::{BatchError, EventBatch};
@@ -52,7 +53,8 @@ impl Redaction {
         replacements.extend(names.parameters());
         if rules.builtin {
             suspicion.add_word(builtin::BEARER_WORD);
-            suspicion.add_cards();
+            suspicion.add_builtin();
+            replacements.extend(url::replacements()?);
             replacements.push(Replacement::new(
                 builtin::BEARER,
                 builtin::BEARER_REPLACEMENT,

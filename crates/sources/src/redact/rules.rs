@@ -11,7 +11,7 @@ use super::{Redaction, builtin};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Rules {
-    /// The usual secrets: passwords, tokens, cookies, authorization headers, card numbers. Those are looked for in texts and
+    /// The usual secrets: passwords, tokens, cookies, authorization headers, secrets in URLs, card numbers. Those are looked for in texts and
     /// in JSON, also where they are numbers; integers of OTLP and of columns are left alone.
     pub builtin: bool,
     /// Names whose members, attributes and columns disappear, whatever their case, at any depth; `password` is also the
@@ -35,7 +35,7 @@ pub struct Pattern {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Settings {
-    /// Remove credentials, cookies and card numbers.
+    /// Remove credentials, cookies, secrets in URLs and card numbers.
     pub builtin: bool,
     /// Keys to remove, at any depth and in any letter case.
     pub keys: Vec<String>,

@@ -8,16 +8,16 @@ use regex::bytes::Regex;
 use regex_syntax::hir::{Hir, HirKind};
 
 use super::InvalidRules;
-use super::card;
 use super::names::expression;
 use super::rules::invalid;
 use super::words::{WORD_BYTES_MIN, Words};
+use super::{card, url};
 
-/// One look for words, one for card numbers, one for all else.
+/// One look for words, one for card numbers, one for URLs, one for all else.
 #[derive(Clone, Debug)]
 pub(super) struct Suspicion {
     words: Option<Words>,
-    cards: bool,
+    builtin: bool,
     others: Option<Regex>,
 }
 
@@ -33,13 +33,13 @@ impl Suspicion {
                 .as_ref()
                 .is_some_and(|others| others.is_match(bytes))
         };
-        words() || (self.cards && card::may_be_in(bytes)) || others()
+        words() || (self.builtin && (card::may_be_in(bytes) || url::may_be_in(bytes))) || others()
     }
 }
 
 pub(super) struct Builder {
     words: Vec<String>,
-    cards: bool,
+    builtin: bool,
     others: Vec<Hir>,
     escape: &'static str,
 }
@@ -69,7 +69,7 @@ impl Builder {
             .collect::<Result<_, _>>()?;
         Ok(Self {
             words,
-            cards: false,
+            builtin: false,
             others,
             escape,
         })
@@ -94,16 +94,17 @@ impl Builder {
         self.words.push(word.to_owned());
     }
 
-    pub(super) fn add_cards(&mut self) {
-        self.cards = true;
+    /// Card numbers and secrets in URLs.
+    pub(super) fn add_builtin(&mut self) {
+        self.builtin = true;
     }
 
     pub(super) fn finish(mut self) -> Result<Suspicion, InvalidRules> {
         let words = (!self.words.is_empty()).then(|| Words::new(&self.words));
-        if words.is_none() && !self.cards && self.others.is_empty() {
+        if words.is_none() && !self.builtin && self.others.is_empty() {
             return Ok(Suspicion {
                 words,
-                cards: false,
+                builtin: false,
                 others: None,
             });
         }
@@ -113,7 +114,7 @@ impl Builder {
             Regex::new(&others).map_err(|error| invalid("all patterns together", &error))?;
         Ok(Suspicion {
             words,
-            cards: self.cards,
+            builtin: self.builtin,
             others: Some(others),
         })
     }

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 mod sources;
+mod urls;
 
 use std::fmt::Write as _;
 use std::sync::LazyLock;
