@@ -15,13 +15,15 @@ const PHONE = {
   userAgent: "Mozilla/5.0 (Linux; Android 10; K) AppleWebKit/537.36 (KHTML, like Gecko) Chrome/140.0.0.0 Mobile Safari/537.36",
 };
 
+const flush = (page) => page.evaluate(() => watershed.flush());
+
 async function visit(browser, n) {
   const context = await browser.newContext(n % 4 === 3 ? PHONE : DESKTOP);
   const own = [SHOP_URL, TELEMETRY_URL].map((url) => new URL(url).origin);
   await context.route((url) => !own.includes(url.origin), (route) => route.abort());
   const page = await context.newPage();
   const click = (selector) => page.click(selector).then(() => pause(200));
-  if (n === 5) await page.goto(`${SHOP_URL}/reset?token=reset-token-7731`).then(() => pause(1000));
+  if (n === 5) await page.goto(`${SHOP_URL}/reset?token=reset-token-7731`).then(() => pause(1000)).then(() => flush(page));
   await page.goto(n % 2 ? SHOP_URL : `${SHOP_URL}/?utm_source=newsletter&utm_campaign=winter`);
   await page.waitForSelector(".banner");
   await page.mouse.wheel(0, 300);
@@ -45,7 +47,8 @@ async function visit(browser, n) {
   await pause(500);
   console.log(`visitor ${n} leaves at ${new URL(page.url()).pathname}`);
   // A browser that is closed takes the requests with it that are under way.
-  await Promise.all([page.waitForResponse(`${TELEMETRY_URL}/v1/replay`), page.mouse.click(1, 300).then(() => page.evaluate(() => watershed.flush()))]);
+  await page.mouse.click(1, 300);
+  await flush(page);
   await page.goto("about:blank");
   await pause(500);
   await context.close();

@@ -1,24 +1,26 @@
-// Watershed's browser snippet: page views, product events, requests, web vitals and, if wanted, a recording of the page.
+// Watershed's browser snippet: page views, product events, errors, requests, web vitals and, if wanted, a recording.
 //
-//   <script src="https://collect.example/snippet.js" data-endpoint="https://collect.example" data-replay></script>
+//   <script src="https://collect.example/snippet.js"></script>
 //
 // data-endpoint  where to send; without it, where the script came from
 // data-key       write key, sent in the body: a beacon has no headers
-// data-replay    record with window.rrweb, if the page has it; what is typed is masked unless the value is "unmasked"
-// data-off       what to do without, of: pages resources vitals storage
+// data-replay    record with window.rrweb; what is typed is masked unless the value is "unmasked"
+// data-mask      selector of the elements whose text is masked in the recording; without a value, all
+// data-keep      parameters of URLs that are no secrets, although they are named like one
+// data-off       what to do without, of: pages errors resources vitals storage
 // <meta name="traceparent">  the trace that the page belongs to
 //
 // Page views, track and identify are Segment calls to /v1/batch, the others go to /v1/snippet, /v1/vitals and /v1/replay.
 // A session is one visitor in one tab (sessionStorage). The visitor's ids, and requests that the next page has to try
 // again, are in localStorage. Only sentAt differs when a request is sent again, so its events keep their ids. Comment
-// lines and indentation are not served.
+// lines and indentation are not served, and a regular expression must not contain a quote (see src/snippet/script.rs).
 ((w, d) => {
   const tag = d.currentScript || d.querySelector('script[src*="snippet.js"]')
   const early = w.watershed || []
   if (!tag || !Array.isArray(early)) return
   const KEY = "watershed."
   const TICK_MS = 5e3
-  const { endpoint, key: writeKey, replay, off = "" } = tag.dataset
+  const { endpoint, key: writeKey, replay, mask, keep: harmless = "", off = "" } = tag.dataset
   const base = new URL(endpoint || new URL("/", tag.src), d.baseURI).href.replace(/\/$/, "")
   const traceparent = d.querySelector("meta[name=traceparent]")?.content
   const hex = (bytes) => Array.from(crypto.getRandomValues(new Uint8Array(bytes)), (b) => (b + 256).toString(16).slice(1)).join("")
@@ -27,6 +29,16 @@
   const isHidden = () => d.visibilityState === "hidden"
   const beganHidden = isHidden()
   const on = (name, then, options) => w.addEventListener(name, then, options)
+  const now = () => performance.now()
+  const warn = (...given) => console.warn("watershed:", ...given)
+  const isOurs = (url) => url.startsWith(base + "/v1/")
+  const { fetch } = w
+
+  // Secrets in URLs, wherever a text has one: user and password, and the values of these parameters, also in a URL that
+  // is itself a parameter. The position in a stack frame and the end of a CSS url() stay. src/redact/url.rs has the same names.
+  const USERINFO = /(:\/\/)[^\s\x22/?#@:]*:[^\s\x22/?#]*@/g
+  const SECRET = /((?:[?&#]|&amp;|%3F|%26|%23)([\w.%[-]{0,40}?(?:token|secret|password|passwd|signature|credential|api[_-]?key)|code|key|sig|pwd|otp|jwt|auth|authorization)(?:]|%5D)?(?:=|%3D))[^\s\x22&#]*?(?=(?::\d+:\d+)?\x27?(?:\)[;,]|\)?(?:[\s\x22&#]|$)))/gi
+  const clean = (text) => text.replace(USERINFO, "$1").replace(SECRET, (all, start, name) => (harmless.split(" ").includes(name) ? all : start))
 
   // Storage may be blocked or switched off: then a visitor and a session last as long as the page.
   const attempt = (what) => { try { return what() } catch (e) {} }
@@ -88,8 +100,12 @@
   // Records waiting to be sent, as JSON text by path, and the name of their list in the request.
   const lists = { batch: "batch", snippet: "entries", vitals: "metrics", replay: "events" }
   const open = {}
-  // Elements are not JSON, and libraries hang whole applications on them.
-  const plain = (_, value) => (value instanceof Node ? { tagName: value.tagName } : value)
+  // Elements are not JSON, and libraries hang whole applications on them. Frameworks repeat a form's token in a meta tag.
+  const plain = (_, value) => {
+    if (typeof value === "string") return clean(value)
+    if (value instanceof Node) return { tagName: value.tagName }
+    return value?.tagName === "meta" && /[cx]srf|token/i.test(value.attributes?.name) ? { ...value, attributes: {} } : value
+  }
   // A beacon takes 64 KiB, so requests are closed at 50 000 characters.
   const push = (path, record) => {
     const text = json(record, plain)
@@ -113,10 +129,27 @@
       writeKey, sessionId: session.id, anonymousId, userId, pageUrl, traceparent, userAgent, timeOrigin: performance.timeOrigin
     }
     if (path === "replay") Object.assign(shared, { sequence, sessionStart: session.start })
-    const body = json(shared).slice(0, -1) + `,"${lists[path]}":[${texts}]}`
+    const body = json(shared, plain).slice(0, -1) + `,"${lists[path]}":[${texts}]}`
     if (waiting.length < 60) waiting.push([base + "/v1/" + path, body])
   }
-  const flushAll = () => keys(open).forEach(flush)
+
+  // The browser's timing of a request and our note of its failure come in any order, and become one record. A timing that
+  // comes after the note was sent is left out.
+  const timings = [], failed = []
+  const flushAll = () => {
+    for (const timing of timings.splice(0)) {
+      const { name, startTime, responseStatus } = timing
+      const same = failed.find(({ note, timing }) => !timing && note.name === name && startTime > note.startTime - 2
+        && startTime < note.startTime + note.duration + 2 && (!responseStatus || responseStatus === note.responseStatus))
+      if (same) same.timing = timing
+      else push("snippet", timing)
+    }
+    for (const one of failed) {
+      if (!one.isSent) push("snippet", { ...one.timing, ...one.note })
+      one.isSent = true
+    }
+    keys(open).forEach(flush)
+  }
 
   // While the page is seen, requests are answered: what fails waits longer and longer.
   let busy, failures = 0, pause = 0
@@ -124,9 +157,8 @@
   const stamped = (body) => '{"sentAt":' + json(new Date()) + "," + body.slice(1)
   const post = (url, body) => fetch(url, { method: "POST", body: stamped(body), keepalive: body.length < 6e4, credentials: "omit" })
     .then((answer) => answer.status, () => 599)
-  const drain = async () => {
-    if (busy || Date.now() < pause) return
-    busy = true
+  const sendAll = async () => {
+    if (Date.now() < pause) return
     while (waiting[0]) {
       const [first] = waiting
       const status = await post(...first)
@@ -137,10 +169,10 @@
       failures = 0
       waiting = waiting.filter((one) => one !== first)
     }
-    busy = false
     keep()
   }
-  const tick = () => { sync(); flushAll(); drain() }
+  const drain = () => (busy ||= sendAll().finally(() => { busy = false }))
+  const tick = () => { sync(); flushAll(); return drain() }
 
   // A page that is hidden may never be seen again: a beacon outlives it, and what no beacon takes, or a
   // server in trouble would refuse, is kept for the next, up to 200 000 characters.
@@ -186,6 +218,12 @@
   // are kept by path.
   let seen, referrer
   const views = {}
+  // The URL that was loaded, and the last 200 that followed it, with their times.
+  const [navigation = {}] = performance.getEntriesByType("navigation")
+  let loaded = /^http/.test(navigation.name) ? navigation.name : location.href
+  const moves = []
+  const move = () => moves[0]?.[1] === location.href || (moves.unshift([now(), location.href]) > 200 && moves.pop())
+  const urlAt = (time) => moves.find(([since]) => since <= time)?.[1] || loaded
   const page = () => ({ url: location.href, path: location.pathname, search: location.search, referrer, title: d.title })
   const view = (time) => {
     sync()
@@ -197,12 +235,12 @@
     if (!off.includes("pages") && !isReported) views[location.pathname] = call({ type: "page", properties: page() }, time)
   }
   const track = (event, properties) => {
-    if (!event || typeof event !== "string") return console.warn("watershed.track: the name must be a text, not", event)
+    if (!event || typeof event !== "string") return warn("the name in track() must be a text, not", event)
     view()
     call({ type: "track", event, properties })
   }
   const identify = (id, traits) => {
-    if (!(id && typeof id === "string") && !Number.isFinite(id)) return console.warn("watershed.identify: the id must be a text or a number, not", id)
+    if (!(id && typeof id === "string") && !Number.isFinite(id)) return warn("the id in identify() must be a text or a number, not", id)
     view()
     if (userId && userId !== String(id)) reset()
     store(USER, String(id))
@@ -218,6 +256,9 @@
     view(event.timestamp)
     if (!stores) Object.assign(event, { anonymousId, userId })
     event.context = { sessionId: session.id, traceparent, ...event.context }
+    for (const part of [event.context.page, event.type === "page" && event.properties]) {
+      for (const name of ["url", "search", "referrer"]) if (typeof part?.[name] === "string") part[name] = clean(part[name])
+    }
     const path = [event.context.page?.path, location.pathname].find((one) => views[one])
     if (event.type === "page" && path) {
       event.messageId = views[path]
@@ -250,34 +291,105 @@
   }
 
   const watchViews = () => {
+    const moved = () => {
+      move()
+      setTimeout(view)
+    }
+    move()
     view()
     for (const name of ["pushState", "replaceState"]) {
       const original = history[name]
       history[name] = (...given) => {
         original.apply(history, given)
-        setTimeout(view)
+        moved()
       }
     }
-    on("popstate", () => setTimeout(view))
+    on("popstate", moved)
+  }
+
+  // A page reports 100 errors, each at most 10 times. Frames of this script are left out of stacks.
+  const watchErrors = () => {
+    const counts = new Map()
+    let total = 0, hasWarned
+    const report = (name, thrown, message, stack) => attempt(() => {
+      const isObject = thrown === Object(thrown)
+      message = clean(String(thrown?.message ?? (isObject ? "object with " + keys(thrown) : thrown ?? message))).slice(0, 1e3)
+      stack = clean(String(thrown?.stack || stack).split("\n").filter((line) => !line.includes(tag.src)).join("\n")).slice(0, 8e3)
+      const count = counts.get(message + stack) || 0
+      if (count > 9 || total > 99) {
+        if (!hasWarned) warn("a page reports 100 errors, each at most 10 times; the others are left out")
+        return (hasWarned = true)
+      }
+      counts.set(message + stack, count + 1)
+      push("snippet", {
+        entryType: "error", name, errorType: String(thrown?.name || (name === "error" ? "Error" : "UnhandledRejection")).slice(0, 200),
+        message, stack, number: ++total, timestamp: Date.now(), pageUrl: location.href
+      })
+    })
+    on("error", (e) => e.message && report("error", e.error, e.message, e.filename && ` at ${e.filename}:${e.lineno}:${e.colno}`))
+    on("unhandledrejection", (e) => report("unhandledrejection", e.reason, "", ""))
+  }
+
+  // A timing does not show whether a request without a response failed or was aborted, and not all browsers put the
+  // status into it. A page notes 100 failures. The requests that end because the page is left are none.
+  const watchRequests = () => {
+    const begin = (initiatorType, url, method = "GET") => {
+      const startTime = now(), pageUrl = location.href
+      return (responseStatus, failure) => attempt(() => {
+        const name = new URL(url, pageUrl === location.href ? d.baseURI : pageUrl).href
+        if (!(failure || responseStatus > 499) || isOurs(name) || !session.inUse || failed[99]) return
+        const duration = now() - startTime
+        failed.push({ note: { name, initiatorType, method: method.toUpperCase(), startTime, duration, responseStatus, failure, pageUrl } })
+      })
+    }
+    // Chromium hides an unhandled rejection from the page if its stack begins in a script of another origin, such as this
+    // one. So the caller gets the error that it would have got without us.
+    const watched = (w.fetch = (...given) => {
+      const own = new TypeError("Failed to fetch")
+      Error.captureStackTrace?.(own, watched)
+      const [input, options] = given
+      const end = begin("fetch", input?.url || input, options?.method || input?.method)
+      return fetch(...given).then((answer) => {
+        end(answer.status)
+        return answer
+      }, (error) => {
+        end(0, error?.name === "TimeoutError" ? "timeout" : !(options?.signal || input?.signal)?.aborted && "network error")
+        throw error?.name === own.name && error.message === own.message ? own : error
+      })
+    })
+    const { prototype } = XMLHttpRequest, { open: openRequest, send } = prototype
+    const opened = new WeakMap(), ends = new WeakMap()
+    const ended = ({ target, type }) => ends.get(target)(target.status, { error: "network error", timeout: type }[type])
+    prototype.open = function (...given) {
+      opened.set(this, given)
+      return openRequest.apply(this, given)
+    }
+    prototype.send = function (...given) {
+      const [method, url] = opened.get(this) || []
+      ends.set(this, begin("xmlhttprequest", url, method))
+      if (url) for (const name of ["load", "error", "timeout"]) this.addEventListener(name, ended, true)
+      return send.apply(this, given)
+    }
   }
 
   const observe = (type, each, more) =>
     new PerformanceObserver((list) => list.getEntries().forEach(each)).observe({ type, buffered: true, ...more })
 
   // By the web-vitals library, if the page has it. Else our own, which are near: INP is the slowest interaction (not the
-  // 98th percentile), a page that comes back from the cache is not measured again.
+  // 98th percentile), a page that comes back from the cache is not measured again. INP and CLS belong to the URL of their
+  // first entry, the others to the one that was loaded.
   const watchVitals = () => {
     const report = (metric) => push("vitals", { ...metric, timestamp: Date.now() })
     const library = w.webVitals
-    if (library) return keys(library).forEach((name) => /^on[A-Z]+$/.test(name) && library[name](report))
+    const place = ({ name, entries, navigationURL }) => (/INP|CLS|FID/.test(name) && entries?.[0] ? urlAt(entries[0].startTime) : navigationURL || loaded)
+    if (library) return keys(library).forEach((name) => /^on[A-Z]+$/.test(name) && library[name]((metric) => report({ ...metric, pageUrl: place(metric) })))
     const limits = { CLS: [0.1, 0.25], FCP: [1800, 3000], INP: [200, 500], LCP: [2500, 4000], TTFB: [800, 1800] }
-    const [navigation = {}] = performance.getEntriesByType("navigation")
-    const known = {}, sent = {}, id = hex(8)
+    const known = {}, sent = {}, id = hex(8), firstUrl = loaded
     tell = () => keys(known).forEach((name) => {
-      const [value, element] = known[name], [fair, poor] = limits[name]
+      const [value, element, pageUrl = firstUrl] = known[name], [fair, poor] = limits[name]
       if (sent[name] === value) return
       report({
-        name, value, delta: value - (sent[name] || 0), id: id + name, navigationType: navigation.type,
+        name, value, pageUrl, delta: value - (sent[name] || 0), id: id + name, navigationType: navigation.type,
         rating: value > poor ? "poor" : value > fair ? "needs-improvement" : "good",
         attribution: element && { target: element.tagName.toLowerCase() + (element.id && "#" + element.id) }
       })
@@ -293,25 +405,35 @@
     if (PerformanceObserver.supportedEntryTypes.includes("layout-shift")) known.CLS = [0]
     observe("layout-shift", (e) => {
       if (e.hadRecentInput) return
-      if (e.startTime - last > 1e3 || e.startTime - first > 5e3) [cls, first] = [0, e.startTime]
+      if (!cls || e.startTime - last > 1e3 || e.startTime - first > 5e3) [cls, first] = [0, e.startTime]
       ;[cls, last] = [cls + e.value, e.startTime]
-      if (cls > known.CLS[0]) known.CLS = [cls]
+      if (cls > known.CLS[0]) known.CLS = [cls, undefined, urlAt(first)]
     })
     observe("event", (e) => {
-      if (e.interactionId && e.duration > (known.INP || [0])[0]) known.INP = [e.duration, e.target]
+      if (e.interactionId && e.duration > (known.INP || [0])[0]) known.INP = [e.duration, e.target, urlAt(e.startTime)]
     }, { durationThreshold: 40 })
   }
 
-  const start = () => {
-    if (!off.includes("resources")) observe("resource", (e) => e.name.startsWith(base + "/v1/") || push("snippet", e))
-    if (!off.includes("vitals")) watchVitals()
-    if (replay != null && w.rrweb) w.rrweb.record({
-      maskAllInputs: replay !== "unmasked",
+  // The option maskAllInputs of rrweb leaves out hidden inputs, and rrweb ignores a selector that is not valid.
+  const record = () => {
+    if (!w.rrweb?.record) return warn("data-replay records nothing, because window.rrweb is missing; load rrweb before this script")
+    const isValid = !mask || attempt(() => [d.querySelector(mask)])
+    if (!isValid) warn("all text is masked, because data-mask is not a selector:", mask)
+    w.rrweb.record({
+      maskTextSelector: mask === "" || !isValid ? "*" : mask,
+      maskInputOptions: replay === "unmasked" ? { password: true, hidden: true } : { input: true, textarea: true, select: true },
+      maskInputFn: (text, input) => (/^(submit|button|radio|checkbox)$/.test(input?.type) ? text : "*".repeat(text.length)),
       emit(event) {
         session.start ||= event.timestamp
         push("replay", event)
       }
     })
+  }
+
+  const start = () => {
+    if (!off.includes("resources")) observe("resource", (e) => isOurs(e.name) || timings.push({ ...e.toJSON(), pageUrl: urlAt(e.startTime) }))
+    if (!off.includes("vitals")) watchVitals()
+    if (replay != null) record()
     setInterval(tick, TICK_MS)
     // The page view waits for the next tick, so that analytics.js, which may know the page's name, comes first.
     keys(open).forEach((path) => path === "batch" || flush(path))
@@ -320,6 +442,10 @@
 
   resume()
   sync()
+  if (!off.includes("errors")) {
+    watchErrors()
+    if (!off.includes("resources")) watchRequests()
+  }
   on("visibilitychange", () => isHidden() && leave())
   on("pagehide", () => {
     session.inUse = false
@@ -332,13 +458,18 @@
     if (!event.persisted) return
     resume(true)
     seen = undefined
+    loaded = location.href
     view()
     snapshot()
   })
   const api = (w.watershed = {
     get sessionId() { return session.id },
     get anonymousId() { return anonymousId },
-    traceparent, track, identify, reset, flush: tick,
+    traceparent, track, identify, reset,
+    flush() {
+      tell()
+      return tick()
+    },
     push: ([name, ...given]) => api[name](...given)
   })
   connect(w.analytics)

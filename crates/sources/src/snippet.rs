@@ -4,8 +4,10 @@
 //! A request is an array of entries, an entry, or `{"sessionId":…,"pageUrl":…,"timeOrigin":…,"entries":[…]}`
 //! (form: `browser.rs`). `timeOrigin` is `performance.timeOrigin`, milliseconds since 1970: without it, and without a
 //! `timestamp`, an entry has the time of its arrival. What has no column, and the times that columns are differences of,
-//! stay in `data`.
+//! stay in `data`. The script adds `method` and `failure` to a request that failed. An entry whose `entryType` is `error`
+//! is an exception (`exception.rs`).
 
+mod exception;
 mod script;
 mod timing;
 
@@ -45,6 +47,14 @@ pub fn transform(request: &[u8], context: &Context) -> Result<Transformed, Inval
 fn write(sent: &Sent<'_, '_>, row: &mut Row<'_, '_>) -> Result<(), Fault> {
     let entry = sent.record;
     let name = entry.required("name", Object::text)?;
+    if entry.text("entryType").or_absent().as_deref() == Some("error") {
+        let time = sent.either(|object| object.time("timestamp"))?;
+        write_id(sent, time, row)?;
+        row.name(&name);
+        sent.write_time(time, row)?;
+        row.data(KIND.rest(entry, &exception::KNOWN).finish());
+        return exception::write(sent, row);
+    }
     let url = Url::parse(&name).map_err(|error| {
         (
             "name",
@@ -120,6 +130,11 @@ fn write_response(entry: &Object<'_>, row: &mut Row<'_, '_>) -> Result<(), Fault
         Some(cache_state(transferred, decoded, status)),
     );
     row.int(Column::HttpStatus, status.filter(|status| *status != 0));
+    row.text(Column::HttpMethod, entry.text("method").or_absent());
+    let failure = entry.text("failure").or_absent();
+    let has_failed = failure.is_some() || status.is_some_and(|status| status >= 500);
+    row.text(Column::Outcome, has_failed.then_some("error"));
+    row.text(Column::OutcomeReason, failure);
     row.text(
         Column::HttpProtocol,
         entry

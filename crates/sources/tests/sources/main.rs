@@ -23,6 +23,7 @@ mod replay;
 mod round_trip;
 mod segment;
 mod snippet;
+mod snippet_errors;
 mod support;
 mod tail;
 mod times;

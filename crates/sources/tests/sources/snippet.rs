@@ -401,7 +401,7 @@ fn entries_that_break_a_rule_are_named() {
 
 #[test]
 fn the_script_is_small_and_whole() {
-    assert!(SCRIPT.len() < 10_240, "{} bytes", SCRIPT.len());
+    assert!(SCRIPT.len() < 15_360, "{} bytes", SCRIPT.len());
     assert!(
         SCRIPT.starts_with("((w,d)=>{") && SCRIPT.trim_end().ends_with("})(window,document)"),
         "{SCRIPT}"
