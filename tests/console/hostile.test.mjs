@@ -59,11 +59,13 @@ test("hostile text in every field is shown as text, and filters and links still 
     assert.equal(await page.locator(".people td").first().textContent(), TEXT);
     await assertShownAsText();
   }
+  await server.send([{ ...everyField, id: "vital", event_type: "vital", vital_name: "LCP", vital_value: 1 }]);
   await click(page.locator(".people .person"));
   await assertShownAsText();
   await press(page, "People");
   await assertShownAsText();
   for (const [view, params] of /** @type {[string, Record<string, string | string[]>][]} */ ([
+    ["vitals", { q: term("http_path", TEXT) }],
     ["people", { who: TEXT.slice(0, -3) }],
     ["analytics", { tab: "sessions", by: `properties.${TEXT}` }],
     ["analytics", { tab: "paths", around: TEXT }],

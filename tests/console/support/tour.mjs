@@ -18,6 +18,8 @@ export async function tour(page, server, stop) {
   await stop("logs");
   await press(page, "Patterns");
   await stop("patterns");
+  await press(page, "Web vitals");
+  await stop("vitals");
   await press(page, "People");
   await stop("people");
   await visit(page, server, "analytics", { step: DEMO_STEPS, by: "properties.plan" });
