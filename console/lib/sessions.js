@@ -5,7 +5,7 @@ import { FAILURE_SQL } from "./event.js";
 /** Summarizes all events of the given sessions, newest session first. @param {string[]} ids @param {AbortSignal} signal */
 export async function summarizeSessions(ids, signal) {
   if (ids.length === 0) return [];
-  const agent = "max(http_user_agent) FILTER (WHERE event_type IN ('page', 'replay'))";
+  const agent = "max(http_user_agent) FILTER (WHERE event_type IN ('page', 'replay', 'snippet', 'vital'))";
   return sql(
     `SELECT session_id, min(timestamp) AS started, max(timestamp) AS ended,
       coalesce(max(person_id) FILTER (WHERE person_id = actor_id), max(person_id)) AS person_id,

@@ -34,6 +34,8 @@ export class Player extends HTMLElement {
   #speed = select({ 1: "1×", 2: "2×", 4: "4×", 8: "8×" }, "1", { "aria-label": "Speed" });
   #notes = h("div", "notes warn");
   #resizes = new ResizeObserver(() => this.#fit());
+  /** The URLs of the page, by time. @type {{ time: number, url: string }[]} */
+  #addresses = [];
   /** @type {RecordedPage | undefined} */
   #page;
   /** @type {Set<ReplayEvent>} */
@@ -51,6 +53,7 @@ export class Player extends HTMLElement {
     super();
     this.recording = recording;
     this.time = recording.start;
+    this.followViews([]);
     fill(this.#slider, {
       max: recording.end - recording.start,
       oninput: () => this.#moveTo(recording.start + this.#slider.valueAsNumber),
@@ -84,6 +87,15 @@ export class Player extends HTMLElement {
     cancelAnimationFrame(this.#animation);
   }
 
+  /** A recording only names the pages that were loaded; these are all that were viewed. @param {{ time: number, url: string }[]} views */
+  followViews(views) {
+    this.#addresses = this.recording.events
+      .filter(({ type, data }) => type === EventType.meta && data.href)
+      .map(({ timestamp, data }) => ({ time: timestamp, url: data.href }))
+      .concat(views)
+      .sort((a, b) => a.time - b.time);
+  }
+
   /** Marks moments above the slider. @param {{ time: number, isError: boolean }[]} moments */
   mark(moments) {
     const { start, end } = this.recording;
@@ -102,6 +114,7 @@ export class Player extends HTMLElement {
     this.time = Math.min(end, Math.max(start, time));
     this.#slider.valueAsNumber = this.time - start;
     this.#clock.textContent = this.#slider.ariaValueText = `${clock(this.time - start)} / ${clock(end - start)}`;
+    this.#address.textContent = this.#addresses.findLast(({ time }) => time <= this.time)?.url ?? "";
     if (!this.#page) return;
     if (events[this.#next - 1]?.timestamp > this.time) {
       this.#next = this.#clickedAt = this.#hoveredId = 0;
@@ -131,7 +144,6 @@ export class Player extends HTMLElement {
       this.#hoveredId = 0;
       page.rebuild(data);
     } else if (type === EventType.meta || source === Source.viewport) {
-      if (data.href) this.#address.textContent = data.href;
       if (data.width > 0 && data.height > 0) this.#viewport = { width: data.width, height: data.height };
       this.#fit();
     } else if (isPointer(event)) {

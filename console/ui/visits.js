@@ -40,20 +40,30 @@ export const sessionLink = ({ session_id, started, recorded, errors }) =>
     errors > 0 && h("span", "bad", plural(errors, "error")),
   );
 
-/** @param {Row[]} sessions @param {(id: string) => Person} [personOf] adds the column of persons */
+/** @param {Row[]} sessions @param {(id: string) => Person} personOf */
 export function sessionTable(sessions, personOf) {
-  /** @type {Parameters<typeof table<Row>>[1]} */
-  const person = personOf
-    ? [{ title: "Person", cell: (row) => row.person_id && personLink(personOf(row.person_id)) }]
-    : [];
+  const length = (/** @type {Row} */ row) => parseTime(row.ended) - parseTime(row.started);
   return table(sessions, [
-    { title: "Session", cell: sessionLink },
-    ...person,
-    { title: "Entry page", cell: (row) => h("span", "mono", row.entry) },
-    { title: "Device", cell: (row) => muted(deviceOf(row)) },
-    { title: "Pages", numeric: true, cell: (row) => count(row.pages) },
-    { title: "Events", numeric: true, cell: (row) => count(row.events) },
-    { title: "Length", numeric: true, cell: (row) => clock(parseTime(row.ended) - parseTime(row.started)) },
+    {
+      title: "Person",
+      sortBy: (row) => row.person_id && personOf(row.person_id).label,
+      cell: (row) => (row.person_id ? personLink(personOf(row.person_id)) : muted("Unknown")),
+    },
+    { title: "Session", sortBy: (row) => parseTime(row.started), cell: (row) => sessionLink({ ...row, errors: 0 }) },
+    {
+      title: "Errors",
+      numeric: true,
+      sortBy: (row) => row.errors,
+      cell: ({ session_id: id, errors }) =>
+        errors > 0
+          ? h("a", { class: "badge bad", href: link("session", { id, only: "errors" }) }, plural(errors, "error"))
+          : muted("–"),
+    },
+    { title: "Entry page", sortBy: (row) => row.entry, cell: (row) => h("span", "mono", row.entry) },
+    { title: "Device", sortBy: deviceOf, cell: (row) => muted(deviceOf(row)) },
+    { title: "Pages", numeric: true, sortBy: (row) => row.pages, cell: (row) => count(row.pages) },
+    { title: "Events", numeric: true, sortBy: (row) => row.events, cell: (row) => count(row.events) },
+    { title: "Length", numeric: true, sortBy: length, cell: (row) => clock(length(row)) },
   ]);
 }
 
@@ -74,7 +84,7 @@ export function timelineRow(event, time) {
       muted(detail.slice(0, 300)),
     ),
     status > 0 && h("span", status >= 400 ? "badge bad" : "badge", status),
-    h("span", "muted number", duration(event.duration_ms)),
+    h("span", "muted number", duration(event.duration_ms) || event.vital_value?.toFixed(3)),
   );
 }
 
@@ -82,8 +92,10 @@ export function timelineRow(event, time) {
 export function describe(event) {
   const { event_type: type, event_name: name, http_path: path } = event;
   if (type === "page") return [path ?? name, event.page_title];
-  if (type === "snippet") return [path ?? name, name];
-  if (type === "vital") return [name, event.duration_ms === undefined ? event.vital_value?.toFixed(3) : ""];
+  if (type === "snippet" && event.error_type) return [event.error_type, event.error_message];
+  if (type === "snippet")
+    return [[event.http_method, path ?? name].filter(Boolean).join(" "), event.outcome_reason ?? name.split(".")[0]];
+  if (type === "vital") return [name, path];
   if (type !== "track" || isError(event))
     return [titleOf(event), [event.service_name, event.error_message].filter(Boolean).join(": ")];
   if (name === "identify") return [name, event.actor_id];

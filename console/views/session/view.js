@@ -19,6 +19,7 @@ import { describe, personLink, TIMELINE_COLUMNS, timelineRow } from "../../ui/vi
 import recentSessions from "./recent.js";
 
 /** @import { Row } from "../../lib/api.js" */
+/** @typedef {{ content: HTMLElement | (HTMLElement | false)[], player?: Player, hasTabs?: boolean }} Replay */
 
 const RECORDING_CHARS_MAX = 256 << 20;
 
@@ -32,7 +33,7 @@ export default function sessionView(page, signal) {
       const [all, [summary], replay] = await Promise.all([
         lookup("sessions", id, TIMELINE_COLUMNS, loading),
         summarizeSessions([id], loading),
-        loadReplay(id, loading).catch(errorBox),
+        loadReplay(id, loading).catch((error) => ({ content: errorBox(error) })),
       ]);
       if (all.length === 0 || !summary) return empty("Session not found", `No event has the session id ${id}.`);
       for (const event of all) event.time = parseTime(event.timestamp);
@@ -50,19 +51,15 @@ export default function sessionView(page, signal) {
         h(
           "div",
           "split",
-          h("section", "card grow", replay),
-          timeline(
-            events,
-            [replay].flat().find((part) => part instanceof Player),
-            loading,
-          ),
+          h("section", "card grow", replay.content),
+          timeline(events, replay, loading),
           detailsPanel(loading),
         ),
       ];
     });
 }
 
-/** @param {string} id @param {AbortSignal} signal */
+/** @param {string} id @param {AbortSignal} signal @returns {Promise<Replay>} */
 async function loadReplay(id, signal) {
   const sql = `SELECT replay_sequence AS sequence, TRY_CAST(replay_data AS TEXT) AS json,
       json_number(context, 'timeOrigin') AS page,
@@ -76,24 +73,27 @@ async function loadReplay(id, signal) {
       rows.push(JSON.parse(line));
     }
     if (size > RECORDING_CHARS_MAX)
-      return empty("This replay cannot be played", `The recording is larger than ${RECORDING_CHARS_MAX >> 20} MiB.`);
+      return { content: cannotPlay(`The recording is larger than ${RECORDING_CHARS_MAX >> 20} MiB.`) };
   }
   if (rows.length === 0)
-    return empty(
-      "This session was not recorded",
-      "To record sessions, load rrweb and add data-replay to the snippet's tag.",
-    );
+    return { content: empty("This session was not recorded", "Add data shows the tags that record sessions.") };
   const recorded = splitTabs(rows);
   const recording = readRecording(recorded[Number(param("tab"))] ?? recorded[0]);
   const labels = Object.fromEntries(recorded.map((_, index) => [index, `Tab ${index + 1}`]));
-  return [
-    recorded.length > 1 && heading("This session has several tabs", tabs("tab", labels, signal, {}, "0")),
-    recording.problem ? empty("This replay cannot be played", recording.problem) : new Player(recording),
+  const hasTabs = recorded.length > 1;
+  const player = recording.problem ? undefined : new Player(recording);
+  const content = [
+    hasTabs && heading("This session has several tabs", tabs("tab", labels, signal, {}, "0")),
+    player ?? cannotPlay(recording.problem),
   ];
+  return { content, player, hasTabs };
 }
 
-/** @param {Row[]} events by time @param {Player | undefined} player @param {AbortSignal} signal */
-function timeline(events, player, signal) {
+/** @param {string} reason */
+const cannotPlay = (reason) => empty("This replay cannot be played", reason);
+
+/** @param {Row[]} events by time @param {Replay} replay @param {AbortSignal} signal */
+function timeline(events, { player, hasTabs }, signal) {
   const start = player?.recording.start ?? events[0]?.time;
   const errors = events.filter(isFailure);
   const userEvents = events.filter(({ event_type }) => event_type === "track" || event_type === "page");
@@ -133,6 +133,11 @@ function timeline(events, player, signal) {
     if (event !== list.selected) select(event);
   }
 
+  // The views of a session with several tabs cannot be told apart.
+  if (!hasTabs)
+    player?.followViews(
+      events.flatMap(({ event_type, time, http_url: url }) => (event_type === "page" && url ? { time, url } : [])),
+    );
   watch(["only"], signal, () =>
     list.show(param("only") === "errors" ? errors : param("only") === "user" ? userEvents : events),
   );
@@ -161,7 +166,7 @@ function timeline(events, player, signal) {
       h(
         "div",
         "first-error row",
-        h("p", "bad", h("b", {}, "First error: "), (first.error_message ?? describe(first)[0]).slice(0, 120)),
+        h("p", "bad", h("b", {}, "First error: "), (first.error_message ?? describe(first).join(" ")).slice(0, 120)),
         linkButton(
           `Jump to ${clock(first.time - start)}`,
           link("session", { id: param("id"), at: Math.ceil(first.time) }),

@@ -16,6 +16,9 @@ export function sources({ http, grpc, tenant, needsKey }) {
     .join(",");
   /** @param {string} path @param {object} body */
   const post = (path, body) => `curl ${http}/v1/${path}${headers} --json '${JSON.stringify(body)}'`;
+  /** @param {string} more */
+  const tag = (more) =>
+    `<script src="${http}/snippet.js" data-endpoint="${http}"${needsKey ? ' data-key="PUBLIC_KEY"' : ""}${more}></script>`;
   return [
     { name: "Any event", hint: "Columns by name", line: post("native", { event_type: "log", event_name: "hello" }) },
     { name: "Demo shop", hint: "Sample data for every view", line: `watershed demo --shop --endpoint ${grpc}` },
@@ -24,10 +27,11 @@ export function sources({ http, grpc, tenant, needsKey }) {
       hint: "Traces, logs and metrics",
       line: `export OTEL_EXPORTER_OTLP_ENDPOINT=${http} OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf${otelHeaders && ` OTEL_EXPORTER_OTLP_HEADERS=${otelHeaders}`}`,
     },
+    { name: "Web pages", hint: "Views, errors, requests, vitals", line: tag("") },
     {
-      name: "Web pages",
-      hint: "Views, vitals; replay with rrweb",
-      line: `<script src="${http}/snippet.js" data-endpoint="${http}"${needsKey ? ' data-key="PUBLIC_KEY"' : ""} data-replay></script>`,
+      name: "Web pages with replay",
+      hint: "Copy umd/rrweb.min.js from the npm package rrweb to your site",
+      line: `<script src="/rrweb.min.js"></script>\n${tag(" data-replay")}`,
     },
     {
       name: "Segment",
