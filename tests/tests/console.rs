@@ -50,6 +50,11 @@ fn logic() {
 }
 
 #[test]
+fn page() {
+    run("page");
+}
+
+#[test]
 fn persons() {
     run("persons");
 }
@@ -87,4 +92,9 @@ fn views() {
 #[test]
 fn visitor() {
     run("visitor");
+}
+
+#[test]
+fn vitals() {
+    run("vitals");
 }

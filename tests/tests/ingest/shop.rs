@@ -1,5 +1,6 @@
 //! `examples/shop` with Chromium and PostgreSQL: the figures that its visitors really produce.
 
+mod browser;
 mod errors;
 mod rows;
 mod services;
@@ -93,7 +94,8 @@ fn analyse(server: &Server, kind: &str, request: &Value) -> Value {
 #[tokio::test(flavor = "multi_thread")]
 async fn funnel_crosses_the_sign_in_and_the_failed_payment_explains_the_loss() {
     let [data, folder] = [(); 2].map(|()| tempfile::tempdir().expect("a folder"));
-    let (server, database) = (Server::start(data.path(), &[]), rows::database());
+    let server = Server::start(data.path(), &["--set", "redaction.builtin=true"]);
+    let database = rows::database();
     let (_services, shop_url) = open_and_visit(folder.path(), &server, &database);
     let client = server.client().await;
     let count = async |rows: &str| number(&client, &format!("SELECT count(*) FROM {rows}")).await;
@@ -125,5 +127,8 @@ async fn funnel_crosses_the_sign_in_and_the_failed_payment_explains_the_loss() {
     assert!(first.to_string().contains("GatewayTimeout"), "{reasons}");
 
     rows::changes_name_their_buyer(&server, &database).await;
+    browser::vitals_belong_to_their_pages(&client).await;
+    browser::sessions_have_their_errors(&client).await;
+    browser::secrets_are_stored_nowhere(&client).await;
     errors::each_exception_counts_once(&server, &shop_url).await;
 }

@@ -37,12 +37,12 @@ pub(super) async fn each_exception_counts_once(server: &Server, shop_url: &str) 
 
     let labels_before = count(labels).await;
     let url = format!(
-        "{}/v1/errors?q=service:(orders+OR+payments+OR+worker)",
+        "{}/v1/errors?q=service:(orders+OR+payments+OR+worker)+OR+event_type:snippet",
         server.http
     );
     let response: Value = serde_json::from_str(&curl::get(&url).body).expect("JSON");
     let groups = response["groups"].as_array().expect("groups");
-    assert_eq!(groups.len(), 4, "{response}");
+    assert_eq!(groups.len(), 5, "{response}");
     // The job fails once a minute.
     let labels = labels_before..=count(labels).await;
     for (kind, culprit, counts) in [
@@ -50,6 +50,7 @@ pub(super) async fn each_exception_counts_once(server: &Server, shop_url: &str) 
         ("IndexError", "one_product (orders.py)", 2..=2),
         ("GatewayTimeout", "charge (payments.py)", 1..=1),
         ("ValueError", "<module> (worker.py)", labels),
+        ("TypeError", "onclick (shop.js)", 4..=4),
     ] {
         let group = groups
             .iter()

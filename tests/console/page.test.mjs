@@ -1,0 +1,274 @@
+/** @file What `snippet.js` reports about a page in Chromium, what it leaves out, and how the console shows it. */
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { createServer } from "node:http";
+import { after, test } from "node:test";
+import { sources } from "../../console/views/start/sources.js";
+import { click, packaged, press, rows, startBrowser, visit } from "./support/browser.mjs";
+import { DEADLINE_MS, eventually, listen, ROOT, startServer } from "./support/server.mjs";
+
+const server = await startServer();
+const { page: viewer, close } = await startBrowser();
+after(() => server.kill().then(close));
+
+const snippet = (attributes = "") => `<script src="${server.http}/snippet.js" ${attributes}></script>`;
+const RRWEB = '<script src="/rrweb.min.js"></script>';
+/** @type {Record<string, string>} */
+const SCRIPTS = {
+  "/rrweb.min.js": packaged("rrweb/umd/rrweb.min.js"),
+  "/vitals.js": packaged("web-vitals/dist/web-vitals.iife.js"),
+  "/app.js": "function addToList() { window.list.push(1) }\nasync function loadStock() { await fetch('/api/reset') }",
+};
+let html = "";
+const site = `http://${await listen(
+  createServer(({ url = "" }, response) => {
+    const [, first, second] = url.split(/[/?]/);
+    if (SCRIPTS[url]) response.end(SCRIPTS[url]);
+    else if (first === "umd") response.end(packaged(`@segment/analytics-next/dist/umd/${second}`));
+    else if (first !== "api")
+      response.setHeader("content-type", "text/html").end(`<!doctype html><meta charset="utf-8">${html}`);
+    else if (second === "reset") response.destroy();
+    else if (second !== "never") response.writeHead(Number(second)).end("body");
+  }),
+)}`;
+
+/** Opens a page as a new visitor. @param {import("node:test").TestContext} t @param {string} content */
+async function open(t, content, path = "/") {
+  html = content;
+  const page = await viewer.context().browser()?.newPage();
+  assert(page);
+  t.after(() => page.close());
+  page.setDefaultTimeout(DEADLINE_MS);
+  /** @type {string[]} */
+  const warnings = [];
+  page.on("console", (message) => message.type() === "warning" && warnings.push(message.text()));
+  await page.goto(site + path);
+  const session = await page.evaluate("new Promise((done) => setTimeout(done, 1, watershed.sessionId))");
+  /** The sorted values of an expression over the session's events. @param {string} value @param {string} rest */
+  async function stored(value, rest = "true") {
+    await page?.evaluate("window.watershed?.flush()");
+    const found = await server.sql(`SELECT ${value} AS value FROM events WHERE session_id = '${session}' AND ${rest}`);
+    return found.map((row) => row.value).sort();
+  }
+  /** @param {string} value @param {string} rest @param {unknown[]} expected */
+  const expect = (value, rest, expected) =>
+    eventually(async () => assert.deepEqual(await stored(value, rest), expected.toSorted()));
+  /** All columns of all events. */
+  const everything = async () => {
+    const recording = await stored("CAST(replay_data AS TEXT)");
+    return recording.join() + JSON.stringify(await server.sql(`SELECT * FROM events WHERE session_id = '${session}'`));
+  };
+  return { page, session, warnings, stored, expect, everything };
+}
+
+test("with the tags of Add data, an error leads from Errors to its moment in the replay", async (t) => {
+  const tags = sources({ http: server.http, grpc: "", tenant: "", needsKey: false }).filter(({ line }) =>
+    line.includes("data-replay"),
+  );
+  const content = `${tags[0].line}<script src="/app.js"></script><button onclick="addToList()">Add</button>`;
+  const { page, session, warnings, expect } = await open(t, content, "/home");
+  await page.evaluate("watershed.identify('ann'); history.pushState(null, '', '/cart')");
+  await expect("http_path", "event_type = 'page'", ["/cart", "/home"]);
+  await page.click("button");
+  await page.evaluate("void loadStock()");
+  await expect(
+    "concat_ws(' ', event_name, error_type, exception_culprit(error_stack), http_path, person_id)",
+    "error_fingerprint IS NOT NULL",
+    ["error TypeError addToList (app.js) /cart ann", "unhandledrejection TypeError loadStock (app.js) /cart ann"],
+  );
+  assert.deepEqual(warnings, []);
+
+  await visit(viewer, server, "errors");
+  await click(viewer.getByRole("link", { name: "reading 'push'" }));
+  assert.equal(await viewer.locator(".affected").innerText(), "ann");
+  await press(viewer, "Watch replay");
+  assert.equal(await viewer.frameLocator("iframe").locator("button").innerText(), "Add");
+  assert.equal(await viewer.locator(".address").innerText(), `${site}/cart`);
+  await click(rows(viewer).filter({ hasText: "/home" }));
+  assert.equal(await viewer.locator(".address").innerText(), `${site}/home`);
+  assert.match(await rows(viewer).filter({ hasText: "CLS" }).first().innerText(), /0\.\d{3}$/);
+
+  await visit(viewer, server, "session", { q: `session_id:${session}` });
+  assert.match(await viewer.locator("tbody tr").innerText(), /^ann\s.*3 errors\s+\/home\s+desktop · [\w ]+\t2\t/s);
+  await press(viewer, "3 errors");
+  assert.match((await rows(viewer).allInnerTexts()).join(), /TypeError Cannot read.*GET \/api\/reset network error/s);
+});
+
+test("anything can be thrown, and errors are limited in number and size", async (t) => {
+  const { page, warnings, expect } = await open(t, snippet());
+  await page.evaluate(
+    `Promise.reject("text"); Promise.reject({ status: 4, body: "private" }); Promise.reject(); reportError(7)`,
+  );
+  await expect("concat_ws(': ', error_type, error_message)", "error_fingerprint IS NOT NULL", [
+    "Error: 7",
+    "UnhandledRejection: no message",
+    "UnhandledRejection: object with status,body",
+    "UnhandledRejection: text",
+  ]);
+  await page.evaluate(`for (let n = 0; n < 30; n++) reportError(new RangeError("x".repeat(20000)));
+    for (let n = 0; n < 200; n++) reportError(new SyntaxError(n))`);
+  const sizes = "concat_ws(' ', count(*), max(length(error_message)), max(length(error_stack)))";
+  await expect(sizes, "error_type = 'RangeError'", ["10 1000 8000"]);
+  await expect("count(*)", "outcome = 'error'", [100]);
+  assert.match(warnings.join("\n"), /^watershed: a page reports 100 errors.*$/);
+});
+
+test("a request fails once, by a 5xx or without a response, and not by an abort or by leaving", async (t) => {
+  const { page, expect, stored } = await open(t, snippet());
+  const results = await page.evaluate(`(async () => {
+    const get = (...given) => fetch(...given).then(async (answer) => answer.status + await answer.text(), (error) => error.name ?? error);
+    const xhr = (url, timeout, aborts) => new Promise((done) => {
+      const request = Object.assign(new XMLHttpRequest(), { timeout, onloadend: () => done(request.status) });
+      request.open("put", url);
+      request.send();
+      if (aborts) request.abort();
+    });
+    const stop = new AbortController(), { signal } = stop;
+    const all = [get("/api/200"), get("/api/404"), get("/api/500"), get("/api/500"), get(new Request("/api/503", { method: "POST" })),
+      get(new URL("/api/reset", location)), get("/api/never?abort", { signal }), get(new Request("/api/never?own", { signal })),
+      get("/api/never", { signal: AbortSignal.timeout(50) }),
+      xhr("/api/200"), xhr("/api/502"), xhr("/api/reset"), xhr("/api/never", 50), xhr("/api/never?abort", 0, true)];
+    stop.abort("mine");
+    return (await Promise.all(all)).join();
+  })()`);
+  assert.equal(results, "200body,404body,500body,500body,503body,TypeError,mine,mine,TimeoutError,200,502,0,0,0");
+  await expect("http_status", "http_status < 500 AND http_path LIKE '/api/%'", [200, 200, 404]);
+  await page.evaluate(`fetch("/api/never?left").catch(() => {}); watershed.track("Left")`);
+  await page.goto(`${site}/next`);
+  await expect("event_name", "event_type = 'track'", ["Left"]);
+  const line = "concat_ws(' ', snippet_initiator, http_method, http_path, http_status, outcome_reason)";
+  assert.deepEqual(await stored(line, "(outcome = 'error' OR http_path = '/api/reset')"), [
+    "fetch GET /api/500 500",
+    "fetch GET /api/500 500",
+    "fetch GET /api/never timeout",
+    "fetch GET /api/reset network error",
+    "fetch POST /api/503 503",
+    "xmlhttprequest PUT /api/502 502",
+    "xmlhttprequest PUT /api/never timeout",
+    "xmlhttprequest PUT /api/reset network error",
+  ]);
+});
+
+for (const library of ["", '<script src="/vitals.js"></script>']) {
+  test(`vitals have the URL that was loaded, or at which they happened: ${library ? "web-vitals" : "own"}`, async (t) => {
+    const { page, expect } = await open(
+      t,
+      `${library}${snippet()}<div></div><h1>Tea</h1><button>Pay</button><script>
+        const go = (path) => history.pushState(null, "", path);
+        const seen = {};
+        for (const type of ["largest-contentful-paint", "layout-shift", "event"])
+          new PerformanceObserver(() => setTimeout(() => { seen[type] = true })).observe({ type, buffered: true });
+        document.querySelector("button").onclick = () => {
+          go("/thanks");
+          for (const end = Date.now() + 150; Date.now() < end; );
+        };
+      </script>`,
+      "/home",
+    );
+    await page.waitForFunction("seen['largest-contentful-paint']");
+    await page.evaluate(`go("/product"); document.querySelector("div").style.height = "300px"`);
+    await page.waitForFunction("seen['layout-shift']");
+    await page.evaluate(`go("/cart"); seen.event = false`);
+    await page.click("button");
+    await page.waitForFunction("seen.event");
+    // On a busy machine, the library has not read the interaction until the first of these events.
+    await page.evaluate(`Object.defineProperty(document, "visibilityState", { value: "hidden" });
+      for (const _ of [1, 2]) document.dispatchEvent(new Event("visibilitychange", { bubbles: true }))`);
+    await expect("DISTINCT concat_ws(' ', vital_name, http_path)", "vital_value > 0", [
+      "CLS /product",
+      "FCP /home",
+      "INP /cart",
+      "LCP /home",
+      "TTFB /home",
+    ]);
+  });
+}
+
+for (const mode of ["", "unmasked"]) {
+  test(`hidden inputs and secrets in URLs are stored nowhere: data-replay="${mode}"`, async (t) => {
+    const { page, expect, everything } = await open(
+      t,
+      `${RRWEB}${snippet(`data-replay="${mode}"`)}<script src="/umd/index.js"></script><meta name="csrf-token" content="SECRET">
+      <form action="/save?sig=SECRET"><input type="hidden" name="csrf" value="SECRET"><input id="name"><input type="password" id="word">
+      <input type="submit" value="Save it"></form><img src="/api/200?X-Amz-Signature=SECRET"><a href="https://ann:SECRET@a.example/">Link</a>
+      <script>function fail() { throw new Error("not " + location.href) }</script>`,
+      "/reset?token=SECRET&utm_campaign=winter#id_token=SECRET",
+    );
+    await page.fill("#name", "Typed");
+    await page.fill("#word", "SECRET");
+    await page.evaluate(`(async () => {
+      const form = document.forms[0], pause = () => new Promise((done) => setTimeout(done));
+      for (const change of [
+        fail,
+        () => { form.csrf.value = "SECRET 2" },
+        () => form.csrf.setAttribute("value", "SECRET 3"),
+        () => form.csrf.dispatchEvent(new Event("change", { bubbles: true })),
+        () => form.insertAdjacentHTML("beforeend", '<input type="HIDDEN" name="added" value="SECRET 4">'),
+        () => { form.word.type = "text" },
+        () => { form.word.value = "SECRET 5"; document.links[0].href = "/?code=SECRET" },
+        () => rrweb.record.takeFullSnapshot(),
+      ]) await pause(setTimeout(change));
+      await fetch("/api/500?key=SECRET");
+      const analytics = AnalyticsNext.AnalyticsBrowser.load({ writeKey: "k", cdnURL: "${server.http}" });
+      await analytics.page();
+      await analytics.page("Again");
+      await analytics.track("Theirs");
+      history.pushState(null, "", "/done");
+    })()`);
+    await expect("DISTINCT event_type", "http_url LIKE '%/reset?token=&utm_campaign=winter%'", [
+      "page",
+      "replay",
+      "snippet",
+      "track",
+      "vital",
+    ]);
+    await expect("DISTINCT campaign_name", "event_type = 'page' AND http_path = '/reset'", ["winter"]);
+    await expect("count(*)", "event_type = 'page'", [3]);
+    const all = await everything();
+    assert.doesNotMatch(all, /.{0,200}SECRET/);
+    for (const kept of ['"added"', "Save it", "/save?sig=", "/?code=", "/api/500?key=", "X-Amz-Signature="])
+      assert(all.includes(kept), kept);
+    assert.equal(all.includes("Typed"), mode === "unmasked");
+  });
+}
+
+test("the script removes from URLs what the server does, except for data-keep", async (t) => {
+  /** @type {string[][]} */
+  const cases = JSON.parse(readFileSync(`${ROOT}/crates/sources/tests/sources/redact/urls.json`, "utf8"));
+  cases.push(["/?page_token=2&token=abc", "/?page_token=2&token="]);
+  const { page, expect } = await open(t, snippet('data-keep="other page_token"'));
+  await page.evaluate(`${JSON.stringify(cases)}.forEach(([url]) => watershed.track("Link", { url }))`);
+  await expect(
+    "json_get(properties, 'url')",
+    "event_name = 'Link'",
+    cases.map(([, kept]) => kept),
+  );
+});
+
+test("data-mask masks all text, or that of a selector, and all if the selector is none", async (t) => {
+  for (const [mask, shown, warned] of /** @type {const} */ ([
+    ["data-mask", "", 0],
+    ['data-mask=".mail, h2"', "Welcome", 0],
+    ['data-mask="p["', "", 1],
+  ])) {
+    const content = `${RRWEB}${snippet(`data-replay ${mask}`)}<h1>Welcome</h1><p class="mail"><b>Annie</b></p>`;
+    const { page, warnings, everything } = await open(t, content);
+    await page.evaluate(
+      `document.querySelector("b").firstChild.data = "Bertram"; document.querySelector("p").append("Caroline")`,
+    );
+    const all = await everything();
+    assert.equal((all.match(/Welcome|Annie|Bertram|Caroline/g) ?? []).join(), shown);
+    for (const length of [5, 8]) assert(all.includes(`"${"*".repeat(length)}"`));
+    assert.equal(warnings.length, warned);
+  }
+});
+
+test("data-replay without rrweb warns, and data-off=errors wraps and reports nothing", async (t) => {
+  const { page, warnings, stored } = await open(t, snippet('data-replay data-off="errors"'));
+  assert.match(warnings.join(), /data-replay records nothing.*rrweb/);
+  assert.match(
+    await page.evaluate("reportError(new Error('x')); watershed.track('After'); String(fetch)"),
+    /native code/,
+  );
+  assert.deepEqual(await stored("event_name", "event_name IN ('error', 'After')"), ["After"]);
+});
