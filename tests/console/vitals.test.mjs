@@ -14,7 +14,14 @@ const DESKTOP = "Mozilla/5.0 (Windows NT 10.0; Win64; x64) Chrome/140.0.0.0 Safa
 const timestamp = Date.now() - 60_000;
 /** @param {string} sessionId @param {string} path @param {string} userAgent @param {object[]} metrics */
 const report = (sessionId, path, userAgent, metrics) =>
-  server.json("/v1/vitals", { sessionId, pageUrl: `https://a.example${path}`, userAgent, timestamp, metrics });
+  server.json("/v1/vitals", {
+    sessionId,
+    anonymousId: sessionId,
+    pageUrl: `https://a.example${path}`,
+    userAgent,
+    timestamp,
+    metrics,
+  });
 
 for (const value of [1000, 1500, 2000, 2500, 9000])
   await report(`home-${value}`, "/", DESKTOP, [{ name: "LCP", id: `l${value}`, value }]);
@@ -54,7 +61,7 @@ test("the view and the statement in the docs count final values only", async () 
   assert.deepEqual(await lines("By device"), [`desktop | ${HOME}`, `mobile | ${CART}`, UNKNOWN]);
   assert.match(
     await page.locator(".metrics button").first().innerText(),
-    /3\.63 s\s+Needs improvement\s+66\.7% good of 6/,
+    /3\.63 s\s+Needs improvement\s+66\.7% of 6 are good/,
   );
   const statement = /watershed sql "(WITH reports[^"]+)"/.exec(readFileSync(`${ROOT}/docs/browser.md`, "utf8"))?.[1];
   const documented = await server.sql(`${statement}`);
@@ -67,6 +74,9 @@ test("the view and the statement in the docs count final values only", async () 
 test("a search does not bring back a replaced value; rows sort, filter and lead to sessions and events", async () => {
   await visit(page, server, "vitals", { q: "vital_value:80" });
   await page.getByText("No web vitals match").waitFor();
+  await server.json("/v1/identify", { anonymousId: "buyer", userId: "ann", traits: { plan: "pro" } });
+  await visit(page, server, "vitals", { q: "person.plan:pro" });
+  assert.deepEqual(await lines("By page"), [`/cart | ${CART}`]);
   await visit(page, server, "vitals", { q: "vital_name:LCP OR vital_name:INP" });
   await click(page.locator(".metrics button", { hasText: "INP" }));
   await page.getByLabel("INP over time").waitFor();

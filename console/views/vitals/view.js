@@ -63,12 +63,8 @@ function tile(name, found, signal) {
   const element = button(
     [
       h("span", "clip", h("b", {}, name), " ", muted(METRICS[name].title)),
-      h(
-        "span",
-        "row",
-        h("strong", {}, found ? format(name, found.p75) : "–"),
-        found && h("span", `badge ${rate(found)}`, RATINGS[rate(found)]),
-      ),
+      h("strong", {}, found ? format(name, found.p75) : "–"),
+      found && h("span", `rated ${rate(found)}`, RATINGS[rate(found)]),
       ...(found ? shares(found) : [muted("No samples")]),
     ],
     () => setParams({ metric: name }, { replace: true }),
@@ -83,7 +79,7 @@ function shares({ samples, good, poor }) {
     const share = [good, samples - good - poor, poor][at] / samples;
     return share > 0 && h("i", { class: tone, title: `${label}: ${percent(share)}`, style: { flex: `${share}` } });
   });
-  return [h("span", "shares", parts), muted(`${percent(good / samples)} good of ${plural(samples, "sample")}`)];
+  return [h("span", "shares", parts), muted(`${percent(good / samples)} of ${count(samples)} are good`)];
 }
 
 /** @param {Groups} times @param {import("../../lib/time.js").Range} range @param {number} step */
