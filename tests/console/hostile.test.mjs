@@ -66,6 +66,9 @@ test("hostile text in every field is shown as text, and filters and links still 
   await assertShownAsText();
   for (const [view, params] of /** @type {[string, Record<string, string | string[]>][]} */ ([
     ["vitals", { q: term("http_path", TEXT) }],
+    ["rows", {}],
+    ["rows", { table: TEXT }],
+    ["rows", { table: TEXT, schema: TEXT, id: TEXT }],
     ["people", { who: TEXT.slice(0, -3) }],
     ["analytics", { tab: "sessions", by: `properties.${TEXT}` }],
     ["analytics", { tab: "paths", around: TEXT }],

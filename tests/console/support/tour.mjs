@@ -59,6 +59,14 @@ export async function tour(page, server, stop) {
   await press(page, "Latency by service");
   await press(page, "Chart");
   await stop("sql");
+  await press(page, "Rows");
+  await click(page.locator("td a"));
+  await stop("rows");
+  await click(page.locator("td a"));
+  await stop("row");
+  await press(page, "Keys");
+  await press(page, "Create key");
+  await stop("keys");
   await press(page, "Cluster");
   await stop("cluster");
 }
