@@ -31,7 +31,7 @@ const isUpdate = (event) =>
   ["UPDATE", "UPSERT"].includes(event.db_operation) || Boolean(event.db_before && event.db_after);
 
 /**
- * Compares the columns of a change: changed ones first.
+ * Compares the columns of a change.
  * @param {Row} event @param {Values} earlier the row as earlier changes left it @returns {Difference[]}
  */
 export function differences(event, earlier = new Map()) {
@@ -41,15 +41,13 @@ export function differences(event, earlier = new Map()) {
   const sent = (/** @type {string | undefined} */ value) => (value && PLACEHOLDER.test(value) ? undefined : value);
   const isInsert = !isUpdate(event) && now.size > 0;
   const names = new Set([...now.keys(), ...old.keys(), ...(now.size > 0 ? [] : earlier.keys())]);
-  /** @type {Difference[]} */
-  const all = [...names].map((name) => {
+  return [...names].map((name) => {
     const after = sent(now.get(name));
     const before = isInsert ? undefined : (sent(old.get(name)) ?? (isWhole ? undefined : earlier.get(name)));
     if (isWhole || !isUpdate(event)) return { name, before, after, state: before === after ? "same" : "changed" };
     if (after === undefined) return { name, before, after: before, state: "same" };
     return { name, before, after, state: before === undefined ? "unknown" : before === after ? "same" : "changed" };
   });
-  return ["changed", "unknown", "same"].flatMap((state) => all.filter((column) => column.state === state));
 }
 
 /** The columns that an update changed; `null` for other operations, and if old values were not sent. @param {Row} event */
@@ -68,7 +66,7 @@ export function cellValue(json, tag = "span") {
   return h(tag, json === "null" ? "mono null" : "mono", text.slice(0, VALUE_CHARS_MAX), omitted);
 }
 
-/** Shows a change. @param {Row} event @param {Values} [earlier] see `differences` @returns {HTMLElement} */
+/** Shows a change, changed columns first. @param {Row} event @param {Values} [earlier] see `differences` @returns {HTMLElement} */
 export function rowChange(event, earlier) {
   loadStyle("ui/row-change.css");
   const columns = differences(event, earlier);

@@ -52,6 +52,7 @@ test("a row's history is two clicks away, compares with the previous change and 
   await server.json("/v1/cdc", changes.reverse());
   const span = { event_type: "trace", event_name: "POST /checkout", service_name: "web" };
   await server.send([
+    { ...span, event_name: "middleware", trace_id: OWN, parent_id: "1".repeat(16), timestamp: new Date(START) },
     { ...span, trace_id: OWN, actor_id: "ada", session_id: "visit" },
     ...["bob", "eve"].map((actor_id) => ({ ...span, trace_id: SHARED, actor_id, session_id: actor_id })),
   ]);
@@ -62,7 +63,7 @@ test("a row's history is two clicks away, compares with the previous change and 
   await visit(page, server, "rows");
   assert.match(await page.locator("tbody").innerText(), /^products public\s+4\s+1\s+3\s+0\s.*\norders public\s+1\s/);
   await press(page, "products");
-  assert.match(await page.locator("tbody").innerText(), /^2\s+insert.*\n1\s+update\s*text long → NULL\s+web/);
+  assert.match(await page.locator("tbody").innerText(), /^2\s+insert.*\s+1\s+update\s*text long → NULL\s+web/);
   await press(page, "1");
   const compared = "2 unchanged Old values not sent: compared with the previous stored change.";
   assert.deepEqual(await entries(), [

@@ -30,7 +30,7 @@ export default function rows(page, signal) {
   const content = region("db-rows grow");
   const controls = param("id")
     ? [h("span", "grow"), button("Refresh", () => submit())]
-    : [searchBox(signal, "Search: db_row_id:5 or db_after.status:failed"), ...rangePicker(signal)];
+    : [searchBox(signal, "Search: db_row_id:5 OR db_after.status:failed"), ...rangePicker(signal)];
   page.append(toolbar("Rows", path, controls), h("div", "split", content, detailsPanel(signal)));
   return () => {
     const [table, schema, id] = ["table", "schema", "id"].map((name) => param(name));
@@ -48,7 +48,7 @@ const nothing = () =>
   card(
     empty(
       "No database changes match",
-      "Try a longer time range, or send changes with `watershed cdc postgres` or Debezium.",
+      "Try a longer time range, or send changes with “watershed cdc postgres” or Debezium.",
     ),
   );
 
