@@ -129,6 +129,6 @@ async fn funnel_crosses_the_sign_in_and_the_failed_payment_explains_the_loss() {
     rows::changes_name_their_buyer(&server, &database).await;
     browser::vitals_belong_to_their_pages(&client).await;
     browser::sessions_have_their_errors(&client).await;
-    browser::secrets_are_stored_nowhere(&client).await;
+    browser::secrets_are_stored_nowhere(&server, &client).await;
     errors::each_exception_counts_once(&server, &shop_url).await;
 }

@@ -1,7 +1,11 @@
 //! What the shop's page reports: vitals by page, sessions with errors, and no secrets.
 
+use std::collections::BTreeSet;
+
+use serde_json::{Value, json};
 use watershed_client::Client;
-use watershed_tests::{number, texts};
+use watershed_tests::server::Server;
+use watershed_tests::{curl, number, texts};
 
 /// The definition of `docs/browser.md`.
 const FINAL_VITALS: &str = "(SELECT *, row_number() OVER (
@@ -33,42 +37,38 @@ pub(super) async fn vitals_belong_to_their_pages(client: &Client) {
     );
 }
 
-/// Four visitors click on the wish list, and one payment fails.
+/// Four visitors click on the wish list, and one payment is refused. The console counts both as errors.
 pub(super) async fn sessions_have_their_errors(client: &Client) {
-    let failures = "SELECT concat_ws(' ', error_type, http_method, http_path, http_status, count(*), count(DISTINCT session_id))
-        FROM events WHERE event_type = 'snippet' AND outcome = 'error'
-        GROUP BY error_type, http_method, http_path, http_status ORDER BY 1";
+    let failures = "SELECT concat_ws(' ', error_type, http_path, http_status, count(*), count(DISTINCT session_id))
+        FROM events WHERE event_type = 'snippet' AND (outcome = 'error' OR http_status >= 400)
+        GROUP BY error_type, http_path, http_status ORDER BY 1";
     assert_eq!(
         texts(client, failures).await,
-        ["POST /api/checkout 500 1 1", "TypeError /product/2 4 4"]
+        ["/api/checkout 402 1 1", "TypeError /product/2 4 4"]
     );
 }
 
-pub(super) async fn secrets_are_stored_nowhere(client: &Client) {
-    let columns = texts(
-        client,
-        "SELECT column_name FROM information_schema.columns
-         WHERE table_name = 'events' AND data_type LIKE 'Utf8%'",
+pub(super) async fn secrets_are_stored_nowhere(server: &Server, client: &Client) {
+    let sql = "SELECT *, CAST(replay_data AS TEXT) AS recording FROM events";
+    let request = json!({ "sql": sql, "format": "ndjson" }).to_string();
+    let url = format!("{}/v1/sql", server.http);
+    let all = curl::post(
+        &url,
+        &["Content-Type: application/json"],
+        request.as_bytes(),
     )
-    .await;
-    let all = format!(
-        "concat(TRY_CAST(replay_data AS TEXT), \"{}\")",
-        columns.join("\", \"")
-    );
-    let types_with = async |text: &str| {
-        let sql = format!(
-            "SELECT DISTINCT event_type FROM events WHERE strpos({all}, '{text}') > 0 ORDER BY 1"
-        );
-        texts(client, &sql).await
+    .body;
+    let types_with = |text: &str| {
+        let rows = all.lines().filter(|row| row.contains(text));
+        let rows = rows.map(|row| serde_json::from_str::<Value>(row).expect("JSON"));
+        let types = rows.map(|row| row["event_type"].as_str().expect("a type").to_owned());
+        Vec::from_iter(types.collect::<BTreeSet<_>>()).join(" ")
     };
     // The rows that would hold them are there.
-    assert_eq!(
-        types_with("/reset?token=").await,
-        ["page", "replay", "snippet", "trace", "vital"]
-    );
-    assert_eq!(types_with("\"csrf\"").await, ["replay"]);
+    assert_eq!(types_with("token="), "page replay snippet trace vital");
+    assert_eq!(types_with("csrf"), "replay");
     for secret in ["reset-token-7731", "hidden-token-5150", "typed-secret"] {
-        assert_eq!(types_with(secret).await, [""; 0], "{secret}");
+        assert_eq!(types_with(secret), "", "{secret}");
     }
     let from_newsletter = "SELECT count(DISTINCT anonymous_id) FROM events
         WHERE event_type = 'page' AND campaign_name = 'winter' AND http_url LIKE '%utm_source=newsletter%'";
