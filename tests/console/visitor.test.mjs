@@ -138,7 +138,7 @@ test("a window that a script opens has its own recording, and a wrong clock move
     await two.evaluate("watershed.flush()");
     const rows = await server.sql(`SELECT DISTINCT event_type FROM events WHERE session_id = '${b.session}'
       AND anonymous_id = '${a.visitor}' AND http_user_agent LIKE '%Chrome%' AND timestamp > '${started}' ORDER BY 1`);
-    assert.equal(rows.map((row) => row.event_type).join(), "page,replay,snippet");
+    assert.equal(rows.map((row) => row.event_type).join(), "page,replay,snippet,vital");
   });
   await visit(viewer, server, "session", { id: b.session });
   assert.equal(await viewer.frameLocator("iframe").locator("h1").textContent(), "/recorded/two");
