@@ -133,7 +133,7 @@ function timeline(events, { player, hasTabs }, signal) {
     if (event !== list.selected) select(event);
   }
 
-  // The views of a session with several tabs cannot be told apart.
+  // A page view does not name its tab.
   if (!hasTabs)
     player?.followViews(
       events.flatMap(({ event_type, time, http_url: url }) => (event_type === "page" && url ? { time, url } : [])),

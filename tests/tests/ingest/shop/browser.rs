@@ -1,4 +1,4 @@
-//! What the shop's page reports: vitals by page, sessions with errors, and no secrets.
+//! The reports of the shop's page: vitals by page, sessions with errors, and no secrets.
 
 use std::collections::BTreeSet;
 
