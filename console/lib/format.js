@@ -10,7 +10,7 @@ export const PALETTE = [BLUE, "#35b8a4", "#e9a93c", "#a488ee", "#86bd55", "#e08a
 /** A name has the same colour in every view and on every visit: one of 11 hues but red, in one of two shades. @param {string} name */
 export function colorOf(name) {
   const hash = [...name].reduce((sum, char) => Math.imul(sum ^ char.charCodeAt(0), 16_777_619) >>> 0, 17);
-  return `oklch(${hash & 0x10000 ? 0.66 : 0.78} 0.125 ${65 + (hash % 11) * 27})`;
+  return `oklch(${hash & 0x10000 ? 0.7 : 0.8} 0.14 ${65 + (hash % 11) * 27})`;
 }
 
 /** @param {number} value */

@@ -31,7 +31,7 @@ export async function selectList() {
     const [name, key] = field.split(".");
     const type = columns.find((column) => column.name === name)?.type;
     if (type && (!key || name === "log_message" || type === "json")) return name;
-    throw new Error(`"${field}" is neither a column nor a path such as attributes.http.route.`);
+    throw new Error(`"${field}" is neither a stored column nor a path such as attributes.http.route.`);
   });
   return [...new Set([...SUMMARY_COLUMNS.split(","), ...KEPT, ...chosen])].join(", ");
 }

@@ -23,10 +23,14 @@ const SECTIONS = [
   { title: "Properties", pattern: /^(properties\.)|^traits\./ },
   { title: "HTTP", pattern: /^(http_)/ },
   { title: "Database", pattern: /^(db_)(?!before|after)/ },
-  { title: "Fields" },
   { title: "Span events" },
   { title: "Links" },
-  { title: "Resource", pattern: /^(context\.resource\.)|^context\b|^(os|host|cloud|container|k8s)_/, folded: true },
+  { title: "Fields" },
+  {
+    title: "Resource",
+    pattern: /^(context\.resource\.)|^context\b|^(os|host|cloud|container|k8s)_|^service_(?!name$|version)/,
+    folded: true,
+  },
   {
     title: "Ids and storage",
     pattern:

@@ -93,7 +93,7 @@ test("tables read every number back that the console formats", () => {
 });
 
 test("a service's colour does not depend on the services before it", () => {
-  assert.equal(colorOf("payments"), "oklch(0.66 0.125 119)");
+  assert.equal(colorOf("payments"), "oklch(0.7 0.14 119)");
   assert.equal(new Set(["web", "orders", "payments", "worker"].map(colorOf)).size, 4);
 });
 

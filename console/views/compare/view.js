@@ -111,7 +111,13 @@ async function differences(where, signal) {
       linkButton("Show events", link("explore", { q, ...rangeParams(box) })),
     ),
     h("div", "differences", different.map(fieldCard)),
-    alike.length > 0 && h("p", "muted", `No difference: ${alike.map(({ field }) => field).join(", ")}`),
+    alike.length > 0 &&
+      h(
+        "details",
+        "muted",
+        h("summary", {}, `No difference in ${plural(alike.length, "field")}`),
+        alike.map(({ field }) => field).join(", "),
+      ),
   ];
 }
 
