@@ -30,6 +30,11 @@ fn cluster() {
 }
 
 #[test]
+fn design() {
+    run("design");
+}
+
+#[test]
 fn errors() {
     run("errors");
 }
@@ -37,6 +42,11 @@ fn errors() {
 #[test]
 fn hostile() {
     run("hostile");
+}
+
+#[test]
+fn jobs() {
+    run("jobs");
 }
 
 #[test]
