@@ -86,7 +86,7 @@ test("people: an e-mail address or any id finds the person, whose page merges al
   await press(page, "Watch in session");
   assert.deepEqual(await texts("h1"), ["cat@example.com"]);
   await visit(page, server, "session", { ...RANGE, q: "person.plan:pro" });
-  assert.match((await texts("tbody tr")).join(), /^03-28 11:00ann@example.com\/mobile · [^,]*Safari14/);
+  assert.match((await texts("tbody tr")).join(), /^ann@example.com03-28 11:00–\/mobile · [^,]*Safari14/);
   await visit(page, server, "explore", { ...RANGE, q: "anonymous_id:a-ann event_type:page" });
   await click(rows(page));
   await press(page, "Open person");
