@@ -1,19 +1,21 @@
 """Times Services, Errors and log patterns over one hour of spans, logs and exceptions.
 
-    python bench/debugging.py target/release/watershed [--events 10000000]
+    python bench/debugging.py target/release/watershed FOLDER [--events 10000000]
 
-A trace passes through 3 of 30 services, and has 7 spans and 3 logs; one in 50 fails. Prints JSON.
+A trace passes through 3 of 30 services, and has 7 spans and 3 logs; one in 50 fails.
+The events stay in FOLDER for the next run. Prints JSON.
 """
 
 import argparse
+import json
 import random
 import re
 import statistics
 import struct
-import tempfile
 import time
 from collections.abc import Iterator
 from datetime import UTC, datetime
+from pathlib import Path
 from typing import Any
 
 from log_records import field
@@ -125,24 +127,32 @@ def timed(node: Node, path: str, rounds: int) -> dict[str, Any]:
     }
 
 
-def main(binary: str, events: int, rounds: int, paths: list[str]) -> None:
+def fill(node: Node, events: int) -> None:
     count = max(1, events // (REQUEST_TRACES * TRACE_EVENTS))
     # Files settle only when their hour is over.
     first_ns = (time.time_ns() // HOUR_NS - 2) * HOUR_NS
-    bounds = [datetime.fromtimestamp(ns // 10**9, UTC).strftime("%Y-%m-%dT%H:%M:%SZ") for ns in (first_ns, first_ns + HOUR_NS)]
-    with tempfile.TemporaryDirectory(dir=".") as folder, serve(binary, folder, SETTINGS) as node:
-        for signal in ["traces", "logs"]:
-            send(node, f"/v1/{signal}", requests(signal, count, first_ns))
-        node.wait_until_archived()
-        node.run("lake", "maintain")
-        stored = count * REQUEST_TRACES * TRACE_EVENTS
-        report = {"events": stored, "lake": node.lake_size(stored)}
+    for signal in ["traces", "logs"]:
+        send(node, f"/v1/{signal}", requests(signal, count, first_ns))
+    node.wait_until_archived()
+    node.run("lake", "maintain")
+
+
+def main(binary: str, folder: Path, events: int, rounds: int, paths: list[str]) -> None:
+    is_new = not folder.exists()
+    with serve(binary, folder, SETTINGS) as node:
+        if is_new:
+            fill(node, events)
+        sql = "SELECT count(*) AS n, CAST(date_trunc('hour', min(timestamp)) AS BIGINT) / 1000000 AS s FROM events"
+        [stored] = json.loads(node.run("query", "--format", "json", sql))
+        bounds = [datetime.fromtimestamp(stored["s"] + s, UTC).strftime("%Y-%m-%dT%H:%M:%SZ") for s in (0, 3600)]
+        report = {"events": stored["n"], "lake": node.lake_size(stored["n"])}
         print_report(report | {path: timed(node, f"{path}?from={bounds[0]}&to={bounds[1]}", rounds) for path in paths})
 
 
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("binary")
+    parser.add_argument("folder", type=Path)
     parser.add_argument("--events", type=int, default=10_000_000)
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--paths", nargs="+", default=PATHS)
