@@ -52,6 +52,6 @@ pub use table::lake::Lake;
 pub use table::own::table_name;
 pub use table::{EventTable, Watermark};
 pub use words::condition::WordCondition;
-pub use words::tokens::is_in_word;
+pub use words::tokens::{after_colour_code, is_in_word};
 pub use write::rows::Rows;
 pub use write::{Staged, StagedFile};

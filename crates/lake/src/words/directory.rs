@@ -15,7 +15,7 @@ use serde_json::value::RawValue;
 use super::segment::{Coding, Segment};
 
 pub(crate) const WORDS_KEY: &str = "watershed.words";
-const VERSION: u32 = 1;
+const VERSION: u32 = 2;
 
 #[derive(Serialize, Deserialize)]
 struct Envelope<'a> {

@@ -15,6 +15,14 @@ pub fn is_in_word(character: char) -> bool {
     character.is_alphanumeric() || character == '_'
 }
 
+/// The text after a terminal's colour code such as `[1;31m`, given the text after the escape character.
+#[must_use]
+pub fn after_colour_code(text: &str) -> Option<&str> {
+    let parameters = text.strip_prefix('[')?;
+    let rest = parameters.trim_start_matches(|one: char| one.is_ascii_digit() || one == ';');
+    rest.strip_prefix(['m', 'M'])
+}
+
 /// Hashes the first `length` bytes, ignoring the case of ASCII letters.
 #[inline]
 pub(super) fn hash(mut bytes: &[u8], mut length: usize) -> u64 {
@@ -51,9 +59,17 @@ pub(super) fn of_id(id: &str) -> u64 {
 /// Reports the hash of each word that a row with this text is indexed with. It may repeat some, and
 /// leave out those that `last` has too.
 pub(super) fn of_row(text: &str, last: &str, found: &mut impl FnMut(u64)) {
-    in_both_cases(text, last, found);
+    with_colour_codes(text, last, found);
     if text.trim_ascii_start().starts_with(['{', '[']) && text.contains('\\') {
-        in_both_cases(&unescaped(text), "", found);
+        with_colour_codes(&unescaped(text), "", found);
+    }
+}
+
+/// The last letter of a colour code would hide the word that follows it.
+fn with_colour_codes(text: &str, last: &str, found: &mut impl FnMut(u64)) {
+    in_both_cases(text, last, found);
+    for rest in text.split('\x1b').skip(1).filter_map(after_colour_code) {
+        in_both_cases(rest, "", found);
     }
 }
 
@@ -202,8 +218,7 @@ mod tests {
 
     #[test]
     fn row_has_the_words_of_every_derived_text() {
-        const PARTS: &str =
-            r#"a B 7 _ İ K Σ ς É 日 — . ' \n \" \\ \/ \u0041 \u03a3 \uD835\uDC9C u00e9"#;
+        const PARTS: &str = r#"a B 7 _ İ K Σ ς É 日 — . ' \n \" \\ \/ \u0041 \u03a3 \uD835\uDC9C u00e9 \u001b[1;31m"#;
         let parts = Vec::from_iter(PARTS.split(' '));
         let mut random = fastrand::Rng::with_seed(1);
         for _ in 0..3_000 {
@@ -212,7 +227,8 @@ mod tests {
             let (document, mut row) = (format!(r#" ["\ud800\\","{raw}"]"#), Vec::new());
             of_row(&document, "", &mut |hash| row.push(hash));
             for text in [value.to_lowercase(), value, document.to_lowercase()] {
-                for word in text.split(|one| !is_in_word(one)) {
+                let plain = text.replace("\x1b[1;31m", " ");
+                for word in (text + " " + &plain).split(|one| !is_in_word(one)) {
                     let words = crate::WordCondition::has_words(Column::Attributes, word).words();
                     let is_found = words.iter().all(|word| row.contains(&word.hash));
                     assert!(is_found, "{word} in {document}");

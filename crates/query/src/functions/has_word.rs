@@ -7,7 +7,7 @@ use arrow::datatypes::DataType::{Boolean, Utf8};
 use datafusion::common::{Result, ScalarValue, exec_err};
 use datafusion::logical_expr::{ColumnarValue, ScalarUDF, Volatility, create_udf};
 use memchr::memmem::Finder;
-use watershed_lake::is_in_word;
+use watershed_lake::{after_colour_code, is_in_word};
 
 use super::internal::map_values;
 
@@ -47,15 +47,34 @@ pub(crate) fn is_word(text: &str) -> bool {
 }
 
 fn contains(text: &str, word: &Finder<'_>) -> bool {
-    word.find_iter(text.as_bytes()).any(|start| {
-        !text[..start].ends_with(is_in_word)
-            && !text[start + word.needle().len()..].starts_with(is_in_word)
-    })
+    // Chinese and Japanese have no spaces, so their characters end an ASCII word.
+    let is_ascii = word.needle().is_ascii();
+    let joins = |next: char| is_in_word(next) && !(is_ascii && is_unspaced(next));
+    let has_word = |text: &str| {
+        word.find_iter(text.as_bytes()).any(|start| {
+            !text[..start].ends_with(joins)
+                && !text[start + word.needle().len()..].starts_with(joins)
+        })
+    };
+    let mut coloured = text.split('\x1b').skip(1).filter_map(after_colour_code);
+    has_word(text) || coloured.any(has_word)
+}
+
+/// Kana and Han characters.
+fn is_unspaced(character: char) -> bool {
+    matches!(character, '\u{3040}'..='\u{30ff}' | '\u{3400}'..='\u{9fff}')
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn colour_codes_and_chinese_characters_end_a_word() {
+        let has = |text| contains(text, &Finder::new("timeout"));
+        assert!(has("\x1b[1;31mtimeout\x1b[0m") && has("连接timeout错误"));
+        assert!(!has("31mtimeout") && !has("\x1b[31mtimeouts") && !has("étimeout"));
+    }
 
     #[test]
     fn search_agrees_with_splitting() {
