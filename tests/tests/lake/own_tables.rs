@@ -235,7 +235,11 @@ async fn maintenance_keeps_answers_and_deletion_empties_both_tables() {
         .filter(|step| step.job == "compaction")
         .map(|step| (step.files_removed, step.files_added))
         .collect();
-    assert!(rounds.contains(&(3, 1)), "the own table's three: {steps:?}");
+    assert_eq!(
+        rounds[0],
+        (4 + 3, 2),
+        "one round for both tables: {steps:?}"
+    );
     assert!(
         steps
             .iter()
