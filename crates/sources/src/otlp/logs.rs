@@ -175,7 +175,8 @@ impl<'a> Record<'a> {
             count(list, "time_unix_nano", self.time_ns);
             count(list, "observed_time_unix_nano", self.observed_ns);
             count(list, "flags", self.flags.into());
-            count(list, "dropped_attributes_count", self.dropped);
+            let dropped = self.dropped.saturating_add(self.attributes.dropped);
+            count(list, "dropped_attributes_count", dropped);
             time.write_original(list);
         });
     }
