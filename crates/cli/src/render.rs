@@ -6,6 +6,7 @@ mod table;
 
 use arrow::array::RecordBatch;
 use clap::{Args, ValueEnum};
+use watershed_protocols::Csv;
 
 use crate::out::Failure;
 use crate::{hint, text};
@@ -137,8 +138,8 @@ impl Printer {
                     String::new()
                 })
             }
-            Format::Csv => self.csv(&batch),
-            Format::CsvSpreadsheet => self.csv(&convert::without_formulas(&batch)?),
+            Format::Csv => self.csv(Csv::Exact, &batch),
+            Format::CsvSpreadsheet => self.csv(Csv::Spreadsheet, &batch),
             Format::Ndjson => json_lines(&batch),
             Format::Json => Ok((json_lines(&batch)?.lines().zip(self.rows..))
                 .flat_map(|(line, row)| [if row == 0 { "[" } else { ",\n " }, line])
@@ -157,13 +158,9 @@ impl Printer {
         }
     }
 
-    fn csv(&mut self, batch: &RecordBatch) -> anyhow::Result<String> {
+    fn csv(&mut self, kind: Csv, batch: &RecordBatch) -> anyhow::Result<String> {
         let needs_header = !std::mem::replace(&mut self.has_header, true);
-        let mut writer = arrow::csv::WriterBuilder::new()
-            .with_header(needs_header)
-            .build(Vec::new());
-        writer.write(batch)?;
-        Ok(String::from_utf8(writer.into_inner())?)
+        Ok(String::from_utf8(kind.write(batch, needs_header)?)?)
     }
 }
 

@@ -4,6 +4,7 @@
 //! the result. It cannot reach the cluster, the lake or the query engine.
 
 mod codes;
+mod csv;
 mod grpc;
 mod guard;
 mod headers;
@@ -19,6 +20,7 @@ use watershed_service::Service;
 
 pub use self::http::{HttpSettings, refusal_json};
 pub use codes::status;
+pub use csv::Csv;
 pub use grpc::{raw, set_health};
 pub use port::Port;
 

@@ -21,10 +21,11 @@ use tokio::time::{Instant, timeout_at};
 use watershed_service::{Caller, Encoder, ParquetWriter, Refusal, Service, Statement};
 
 use super::{Authenticated, Context, answer};
+use crate::Csv;
 use crate::sql::{self, ArrowStream};
 use crate::{headers, inbound};
 pub(super) use write::Format;
-use write::{Csv, JsonArray, JsonLines};
+use write::{JsonArray, JsonLines};
 
 const BODY_BYTES_MAX: usize = 1 << 20;
 /// The response starts when this much of the result is ready, or this long after its first row.

@@ -1,13 +1,12 @@
 //! The text formats of SQL results.
 
-use std::borrow::Cow;
-use std::sync::Arc;
-
-use arrow::array::{ArrayRef, AsArray as _, RecordBatch, StringArray};
-use arrow::datatypes::{DataType, Field, Schema};
+use arrow::array::RecordBatch;
+use arrow::datatypes::Schema;
 use arrow::error::ArrowError;
 use serde::Deserialize;
 use watershed_service::Encoder;
+
+use crate::Csv;
 
 type Encoded = Result<Vec<u8>, ArrowError>;
 
@@ -65,26 +64,6 @@ impl Encoder for JsonArray {
     }
 }
 
-pub(super) enum Csv {
-    Exact,
-    Spreadsheet,
-}
-
-impl Csv {
-    fn write(&self, batch: &RecordBatch, has_header: bool) -> Encoded {
-        let mut writer = arrow::csv::WriterBuilder::new()
-            .with_header(has_header)
-            .build(Vec::new());
-        match self {
-            Self::Spreadsheet if batch.num_columns() > 0 => {
-                writer.write(&without_formulas(batch)?)?;
-            }
-            _ => writer.write(batch)?,
-        }
-        Ok(writer.into_inner())
-    }
-}
-
 impl Encoder for Csv {
     fn begin(&mut self, schema: &Schema) -> Encoded {
         self.write(&RecordBatch::new_empty(schema.clone().into()), true)
@@ -92,50 +71,5 @@ impl Encoder for Csv {
 
     fn rows(&mut self, batch: &RecordBatch) -> Encoded {
         self.write(batch, false)
-    }
-}
-
-/// Neutralizes column names and texts. Numbers keep their sign.
-fn without_formulas(batch: &RecordBatch) -> Result<RecordBatch, ArrowError> {
-    let (mut fields, mut columns) = (Vec::new(), Vec::new());
-    for (field, values) in batch.schema_ref().fields().iter().zip(batch.columns()) {
-        let values: ArrayRef = if is_text(field.data_type()) {
-            let texts = arrow::compute::cast(values, &DataType::Utf8)?;
-            let texts = texts.as_string::<i32>().iter();
-            Arc::new(
-                texts
-                    .map(|text| text.map(neutralize))
-                    .collect::<StringArray>(),
-            )
-        } else {
-            Arc::clone(values)
-        };
-        fields.push(Field::new(
-            neutralize(field.name()),
-            values.data_type().clone(),
-            true,
-        ));
-        columns.push(values);
-    }
-    RecordBatch::try_new(Schema::new(fields).into(), columns)
-}
-
-fn is_text(data_type: &DataType) -> bool {
-    match data_type {
-        DataType::Dictionary(_, values) => is_text(values),
-        other => matches!(
-            other,
-            DataType::Utf8 | DataType::Utf8View | DataType::LargeUtf8
-        ),
-    }
-}
-
-/// Puts an apostrophe before a text that a spreadsheet would evaluate.
-fn neutralize(text: &str) -> Cow<'_, str> {
-    const FORMULA: [char; 8] = ['=', '+', '-', '@', '＝', '＋', '－', '＠'];
-    if text.starts_with(['\t', '\r', '\n']) || text.trim_start().starts_with(FORMULA) {
-        format!("'{text}").into()
-    } else {
-        text.into()
     }
 }
