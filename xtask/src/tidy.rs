@@ -85,7 +85,7 @@ const LAYERS: &[Layer] = &[
     layer(
         "storage",
         &["schema", "hot", "catalog", "lake", "actors"],
-        &[],
+        &["iceberg"],
     ),
     layer(
         "access",
@@ -140,8 +140,18 @@ const LAYERS: &[Layer] = &[
     layer(
         "cli",
         &[
-            "schema", "sources", "node", "storage", "backup", "client", "pump", "sample", "bench",
-            "import", "traces",
+            "schema",
+            "sources",
+            "node",
+            "storage",
+            "backup",
+            "client",
+            "pump",
+            "sample",
+            "bench",
+            "import",
+            "traces",
+            "protocols",
         ],
         &["clap", "tonic", "opentelemetry-proto"],
     ),

@@ -39,6 +39,7 @@ mod storage;
 mod store;
 mod subscriber;
 mod supervisor;
+mod table_log;
 mod tick;
 
 pub use archive::{ArchiveError, MaintenanceError};
@@ -59,3 +60,4 @@ pub use settings::{Maintenance, Settings};
 pub use shard::{ShardHandle, StaleReplica};
 pub use storage::{DiskSpace, Storage, StorageSettings};
 pub use subscriber::{Cursor, Filter, FilterError, OnLag, Pages, Step, Subscriber};
+pub use table_log::{TableLog, TableLogError, TablePointers};

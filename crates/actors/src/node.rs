@@ -28,6 +28,7 @@ use crate::shard::ShardHandle;
 use crate::shards::Shards;
 use crate::subscriber::{Cursor, Filter, Hub, OnLag, Pages, Subscriber};
 use crate::supervisor::{self, Supervisor};
+use crate::table_log::TableLog;
 use crate::tick::{Now, Tick as _};
 use crate::{Aggregates, Backlog, Budget, Gateway, Peers, Permit, Settings, StartError};
 
@@ -47,6 +48,8 @@ pub struct Membership {
     pub founding: Option<FoundCluster>,
     /// This node's address and zone, which may have changed since the last start.
     pub member: JoinNode,
+    /// Opened as soon as this node has joined, for a lake whose catalog is the cluster.
+    pub tables: TableLog,
 }
 
 impl Membership {
@@ -74,6 +77,7 @@ impl Membership {
             peers: Arc::new(Alone),
             founding: Some(founding),
             member: founder,
+            tables: TableLog::default(),
         }
     }
 }
@@ -121,6 +125,7 @@ impl Node {
             peers,
             founding,
             member,
+            tables,
         } = cluster;
         let opening = Opening {
             me,
@@ -133,6 +138,7 @@ impl Node {
         };
         let control = join(&opening, &gateway, founding).await?;
         control.announce_address(me, member);
+        tables.open(control.clone());
         let control_log = ControlLog::new(control.clone(), settings.storage.clone());
         let control_log = control_log.start(supervisor.get_cell()).await?;
         crate::archive::replace_lost_shards(&settings, &control, lake.as_deref())

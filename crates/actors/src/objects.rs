@@ -211,9 +211,10 @@ impl ObjectLog {
             Refusal::TooManyObjects { .. }
             | Refusal::TenantFull { .. }
             | Refusal::ClusterFull { .. } => ObjectError::Full(refusal),
-            Refusal::Forgotten | Refusal::Invalid | Refusal::TooOld { .. } => {
-                ObjectError::Unavailable(refusal.to_string())
-            }
+            Refusal::Forgotten
+            | Refusal::Invalid
+            | Refusal::TableMoved
+            | Refusal::TooOld { .. } => ObjectError::Unavailable(refusal.to_string()),
         })
     }
 

@@ -16,7 +16,7 @@ use watershed_cluster::{Control, ControlView};
 use watershed_hot::{Options, Store};
 use watershed_lake::Watermark;
 use watershed_schema::proto::control_command::Command;
-use watershed_schema::proto::{AssignShard, ControlCommand, NodeState, SetNodeState};
+use watershed_schema::proto::{AssignShard, ControlCommand, NodeState, SetNodeState, SwapTable};
 use watershed_schema::{EntryKind, NodeId, ShardId};
 
 pub use shard::ShardPlan;
@@ -153,6 +153,14 @@ impl Plan {
                 .into_iter()
                 .map(|node| set_state(node, NodeState::Removed)),
         );
+        // This log may lack the last commits, so the tables are looked for in the warehouse again.
+        commands.extend(self.control.view.tables.iter().map(|(folder, location)| {
+            Command::SwapTable(SwapTable {
+                folder: folder.clone(),
+                expected: location.clone(),
+                location: String::new(),
+            })
+        }));
         for shard in &self.shards {
             shard.execute(&self.target).await?;
             commands.push(Command::Assign(AssignShard {

@@ -383,6 +383,8 @@ impl Job<'_> {
             cluster_id: std::mem::replace(&mut state.cluster_id, self.cluster_id.clone()),
             backup_id: self.backup_id.to_owned(),
         };
+        // The catalog finds the tables in the warehouse, as they are now.
+        state.tables.clear();
         state.restored_from.insert(0, origin);
         state.restored_from.truncate(ANCESTORS_MAX);
         let marker = Marker::of(&config.data_dir);

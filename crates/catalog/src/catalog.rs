@@ -1,22 +1,19 @@
-//! The implementation of [`Catalog`].
+//! The catalog in a SQLite file.
 
 use std::collections::{BTreeSet, HashMap};
 use std::path::Path;
-use std::str::FromStr;
-use std::sync::Arc;
 
 use async_trait::async_trait;
 use iceberg::io::FileIO;
-use iceberg::spec::{MetadataLog, TableMetadata, TableMetadataBuilder, TableMetadataRef};
 use iceberg::table::Table;
 use iceberg::{
-    Catalog, Error, ErrorKind, MetadataLocation, Namespace, NamespaceIdent, Result, Runtime,
-    TableCommit, TableCreation, TableIdent, TableRequirement, TableUpdate,
+    Catalog, Error, ErrorKind, Namespace, NamespaceIdent, Result, TableCommit, TableCreation,
+    TableIdent, TableRequirement, TableUpdate,
 };
-use parking_lot::Mutex;
 use rusqlite::params;
 
 use crate::db::{Db, Guard, all, execute, first};
+use crate::tables::{Pointers, Tables, no_table, taken};
 
 /// PyIceberg's mark of a namespace without properties.
 const EXISTS: &str = "exists";
@@ -26,11 +23,7 @@ const EXISTS: &str = "exists";
 pub struct SqliteCatalog {
     db: Db,
     name: String,
-    warehouse: String,
-    io: FileIO,
-    runtime: Runtime,
-    /// The last metadata file read for each table. Every query needs it, and it never changes.
-    newest: Arc<Mutex<HashMap<TableIdent, (String, TableMetadataRef)>>>,
+    tables: Tables,
 }
 
 impl SqliteCatalog {
@@ -50,14 +43,10 @@ impl SqliteCatalog {
     /// # Errors
     /// Outside a tokio runtime.
     pub fn new(name: &str, warehouse: &str, io: FileIO) -> Result<Self> {
-        let warehouse = warehouse.trim_end_matches('/').to_owned();
         Ok(Self {
             db: Db::default(),
             name: name.to_owned(),
-            warehouse,
-            io,
-            runtime: Runtime::try_current()?,
-            newest: Arc::default(),
+            tables: Tables::new(warehouse, io)?,
         })
     }
 
@@ -66,7 +55,7 @@ impl SqliteCatalog {
     /// # Errors
     /// When the file cannot be opened or is not a catalog.
     pub async fn connect(&self, path: &Path) -> Result<()> {
-        self.newest.lock().clear();
+        self.tables.clear_cache();
         self.db.connect(path).await
     }
 
@@ -95,58 +84,12 @@ impl SqliteCatalog {
             .await
     }
 
-    async fn location_of(&self, table: &TableIdent) -> Result<Option<String>> {
-        let (name, ns, table) = self.key(table);
-        let sql = "SELECT metadata_location FROM iceberg_tables
-                   WHERE catalog_name = ?1 AND table_namespace = ?2 AND table_name = ?3";
-        self.db
-            .read(move |db| first(db, sql, params![name, ns, table], |row| row.get(0)))
-            .await
-    }
-
     fn key(&self, table: &TableIdent) -> (String, String, String) {
         (
             self.name.clone(),
             table.namespace().join("."),
             table.name().to_owned(),
         )
-    }
-
-    async fn metadata(&self, ident: &TableIdent, location: &str) -> Result<TableMetadataRef> {
-        let newest = || self.newest.lock();
-        if let Some((_, known)) = newest().get(ident).filter(|(at, _)| at == location) {
-            return Ok(Arc::clone(known));
-        }
-        let read = TableMetadataRef::from(TableMetadata::read_from(&self.io, location).await?);
-        newest().insert(ident.clone(), (location.to_owned(), Arc::clone(&read)));
-        Ok(read)
-    }
-
-    fn table(
-        &self,
-        ident: &TableIdent,
-        metadata: impl Into<TableMetadataRef>,
-        location: String,
-    ) -> Result<Table> {
-        Table::builder()
-            .identifier(ident.clone())
-            .metadata(metadata)
-            .metadata_location(location)
-            .file_io(self.io.clone())
-            .runtime(self.runtime.clone())
-            .build()
-    }
-
-    async fn insert(&self, ident: &TableIdent, location: String) -> Result<()> {
-        let (name, ns, table) = self.key(ident);
-        // Only the columns that both of PyIceberg's layouts have; a null `iceberg_type` means a table.
-        let sql = "INSERT OR IGNORE INTO iceberg_tables (catalog_name, table_namespace, table_name, metadata_location)
-                   VALUES (?1, ?2, ?3, ?4)";
-        let rows = self
-            .db
-            .write(move |db| execute(db, sql, params![name, ns, table, location]))
-            .await?;
-        if rows == 1 { Ok(()) } else { Err(taken(ident)) }
     }
 
     /// Applies updates to a table that meets the requirements; what [`Catalog::update_table`] does, for updates that no
@@ -160,56 +103,7 @@ impl SqliteCatalog {
         requirements: Vec<TableRequirement>,
         updates: Vec<TableUpdate>,
     ) -> Result<Table> {
-        let current = self.load_table(ident).await?;
-        requirements
-            .iter()
-            .try_for_each(|requirement| requirement.check(Some(current.metadata())))?;
-        let previous = current.metadata_location_result()?.to_owned();
-        let builder = current
-            .metadata()
-            .clone()
-            .into_builder(Some(previous.clone()));
-        let built = updates
-            .into_iter()
-            .try_fold(builder, |builder, update| update.apply(builder))?
-            .build()?;
-        let metadata = built.metadata;
-        let next = MetadataLocation::from_str(&previous)?
-            .with_next_version()
-            .try_with_new_metadata(&metadata)?;
-        metadata.write_to(&self.io, &next).await?;
-        self.swap(ident, previous, next.to_string()).await?;
-        if deletes_metadata(&metadata) {
-            self.delete(&built.expired_metadata_logs).await;
-        }
-        self.table(ident, metadata, next.to_string())
-    }
-
-    /// Deletes metadata files that left the table's log. A failure does not affect the commit.
-    async fn delete(&self, expired: &[MetadataLog]) {
-        for MetadataLog { metadata_file, .. } in expired {
-            if let Err(error) = self.io.delete(metadata_file).await {
-                tracing::warn!(file = metadata_file, %error, "cannot delete an old metadata file");
-            }
-        }
-    }
-
-    async fn swap(&self, ident: &TableIdent, previous: String, next: String) -> Result<()> {
-        let (name, ns, table) = self.key(ident);
-        let sql = "UPDATE iceberg_tables SET metadata_location = ?5, previous_metadata_location = ?4
-                   WHERE catalog_name = ?1 AND table_namespace = ?2 AND table_name = ?3 AND metadata_location = ?4";
-        let rows = self
-            .db
-            .write(move |db| execute(db, sql, params![name, ns, table, previous, next]))
-            .await?;
-        let lost = || {
-            Error::new(
-                ErrorKind::CatalogCommitConflicts,
-                format!("{ident} moved on"),
-            )
-            .with_retryable(true)
-        };
-        if rows == 1 { Ok(()) } else { Err(lost()) }
+        self.tables.commit(self, ident, requirements, updates).await
     }
 
     async fn put_namespace(
@@ -246,6 +140,33 @@ impl SqliteCatalog {
             })
             .await?;
         Ok((!rows.is_empty()).then(|| rows.into_iter().filter(|(key, _)| key != EXISTS).collect()))
+    }
+}
+
+#[async_trait]
+impl Pointers for SqliteCatalog {
+    async fn location(&self, table: &TableIdent) -> Result<Option<String>> {
+        let (name, ns, table) = self.key(table);
+        let sql = "SELECT metadata_location FROM iceberg_tables
+                   WHERE catalog_name = ?1 AND table_namespace = ?2 AND table_name = ?3";
+        self.db
+            .read(move |db| first(db, sql, params![name, ns, table], |row| row.get(0)))
+            .await
+    }
+
+    async fn swap(&self, table: &TableIdent, previous: Option<&str>, next: &str) -> Result<bool> {
+        let ((name, ns, table), next) = (self.key(table), next.to_owned());
+        // Only the columns that both of PyIceberg's layouts have; a null `iceberg_type` means a table.
+        let insert = "INSERT OR IGNORE INTO iceberg_tables (catalog_name, table_namespace, table_name, metadata_location)
+                      VALUES (?1, ?2, ?3, ?4)";
+        let update = "UPDATE iceberg_tables SET metadata_location = ?4, previous_metadata_location = ?5
+                      WHERE catalog_name = ?1 AND table_namespace = ?2 AND table_name = ?3 AND metadata_location = ?5";
+        let previous = previous.map(str::to_owned);
+        let rows = self.db.write(move |db| match previous {
+            None => execute(db, insert, params![name, ns, table, next]),
+            Some(previous) => execute(db, update, params![name, ns, table, next, previous]),
+        });
+        Ok(rows.await? == 1)
     }
 }
 
@@ -341,34 +262,14 @@ impl Catalog for SqliteCatalog {
     async fn create_table(
         &self,
         namespace: &NamespaceIdent,
-        mut creation: TableCreation,
+        creation: TableCreation,
     ) -> Result<Table> {
         self.get_namespace(namespace).await?;
-        let ident = TableIdent::new(namespace.clone(), creation.name.clone());
-        let default = || {
-            format!(
-                "{}/{}/{}",
-                self.warehouse,
-                namespace.join("/"),
-                ident.name()
-            )
-        };
-        creation.location.get_or_insert_with(default);
-        let metadata = TableMetadataBuilder::from_table_creation(creation)?
-            .build()?
-            .metadata;
-        let at = MetadataLocation::try_new_with_metadata(&metadata)?;
-        metadata.write_to(&self.io, &at).await?;
-        self.insert(&ident, at.to_string()).await?;
-        self.table(&ident, metadata, at.to_string())
+        self.tables.create(self, namespace, creation).await
     }
 
     async fn load_table(&self, ident: &TableIdent) -> Result<Table> {
-        let location = self
-            .location_of(ident)
-            .await?
-            .ok_or_else(|| no_table(ident))?;
-        self.table(ident, self.metadata(ident, &location).await?, location)
+        self.tables.load(self, ident).await
     }
 
     async fn drop_table(&self, ident: &TableIdent) -> Result<()> {
@@ -393,7 +294,7 @@ impl Catalog for SqliteCatalog {
     }
 
     async fn table_exists(&self, ident: &TableIdent) -> Result<bool> {
-        Ok(self.location_of(ident).await?.is_some())
+        Ok(self.location(ident).await?.is_some())
     }
 
     async fn rename_table(&self, from: &TableIdent, to: &TableIdent) -> Result<()> {
@@ -415,9 +316,7 @@ impl Catalog for SqliteCatalog {
 
     async fn register_table(&self, ident: &TableIdent, location: String) -> Result<Table> {
         self.get_namespace(ident.namespace()).await?;
-        let metadata = TableMetadata::read_from(&self.io, &location).await?;
-        self.insert(ident, location.clone()).await?;
-        self.table(ident, metadata, location)
+        self.tables.register(self, ident, location).await
     }
 
     async fn update_table(&self, mut commit: TableCommit) -> Result<Table> {
@@ -427,22 +326,6 @@ impl Catalog for SqliteCatalog {
     }
 }
 
-/// `write.metadata.delete-after-commit.enabled`; how many old files stay is `write.metadata.previous-versions-max` (100).
-fn deletes_metadata(metadata: &TableMetadata) -> bool {
-    let value = metadata
-        .properties()
-        .get("write.metadata.delete-after-commit.enabled");
-    value.is_some_and(|value| value.eq_ignore_ascii_case("true"))
-}
-
 fn no_namespace(namespace: &NamespaceIdent) -> Error {
     Error::new(ErrorKind::NamespaceNotFound, format!("{namespace:?}"))
-}
-
-fn no_table(table: &TableIdent) -> Error {
-    Error::new(ErrorKind::TableNotFound, table.to_string())
-}
-
-fn taken(table: &TableIdent) -> Error {
-    Error::new(ErrorKind::TableAlreadyExists, table.to_string())
 }

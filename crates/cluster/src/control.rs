@@ -1,4 +1,4 @@
-//! The control group: the cluster's members, the placement of shards, API keys and stored objects.
+//! The control group: the cluster's members, the placement of shards, API keys, stored objects and the pointers of tables.
 //!
 //! [`Control`] is what its log amounts to, the same on every node; [`next_step`] says what the controller on its
 //! leader should do next. Both are pure: the log, the clock and the network are others'.
@@ -21,7 +21,7 @@ pub use outcome::{Accepted, Outcome, Refusal, decode_outcome};
 pub use plan::{Seen, Step, next_step};
 pub use revision::{
     CONTROL_REVISION, NUMBERED_IDS_REVISION, OBJECTS_REVISION, RELEASE, SELECTIONS_REVISION,
-    check_minimum, own_minimum, release_name,
+    TABLES_REVISION, check_minimum, own_minimum, release_name,
 };
 pub use state::{ControlView, Node};
 pub use text::group_name;

@@ -13,7 +13,8 @@ mod transport;
 pub use control::{
     Accepted, CONTROL_REVISION, Control, ControlView, KEYS_MAX, Key, Keys, NUMBERED_IDS_REVISION,
     Node, OBJECTS_REVISION, Objects, Outcome, RELEASE, Refusal, SELECTIONS_REVISION, Seen, Step,
-    check_minimum, decode_outcome, group_name, next_step, own_minimum, release_name,
+    TABLES_REVISION, check_minimum, decode_outcome, group_name, next_step, own_minimum,
+    release_name,
 };
 pub use group::offline;
 pub use group::{

@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use watershed_actors::recovery::StoredControl;
-use watershed_actors::{Backlog, Budget, Gateway, Membership, Peers};
+use watershed_actors::{Backlog, Budget, Gateway, Membership, Peers, TableLog};
 use watershed_peer::{Config as PeerConfig, Fabric, Security};
 use watershed_schema::NodeId;
 use watershed_schema::proto::{FoundCluster, JoinNode, NodeState};
@@ -35,6 +35,7 @@ const PLACEHOLDER: &str = "replace-me";
 pub(crate) async fn membership(
     config: &Config,
     shards: u16,
+    tables: TableLog,
     presence: &Presence,
 ) -> anyhow::Result<Membership> {
     let identity = match Identity::read(&config.data_dir)? {
@@ -62,6 +63,7 @@ pub(crate) async fn membership(
         peers,
         founding,
         member,
+        tables,
     })
 }
 
@@ -80,7 +82,7 @@ async fn connect(
         return Ok(Arc::new(watershed_actors::Alone));
     }
     anyhow::ensure!(
-        !config.advertise_addr.is_empty() && !config.lake.is_in_the_data_folder()?,
+        !config.advertise_addr.is_empty() && !config.has_own_lake()?,
         "data_dir {folder} belongs to node {me} of a cluster; start it with the cluster's settings \
          (join, advertise_addr, secret or certificates, lake), or see `watershed cluster recover --help`"
     );

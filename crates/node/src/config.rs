@@ -302,10 +302,10 @@ impl Config {
         self.limits.records()?;
         self.cluster_security()?;
         self.check_tls()?;
-        if !self.join.is_empty() && self.lake.is_in_the_data_folder()? {
+        if !self.join.is_empty() && self.has_own_lake()? {
             return range(
                 "lake.catalog",
-                "must be rest, none, or sqlite with a dir that all nodes share: nodes that join have one lake",
+                "nodes that join have one lake: set lake.warehouse = \"s3://BUCKET/PREFIX\" with catalog = \"auto\", or use catalog = \"rest\" or \"none\"",
             );
         }
         if self.archive_rows == 0 {

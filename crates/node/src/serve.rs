@@ -19,7 +19,7 @@ use watershed_protocols::{HttpSettings, Port, grpc_router, http_router, set_heal
 use watershed_query::{Engine, Limits};
 use watershed_service::{ClusterShards, IntakeLimits, Parts, Service, Slices};
 use watershed_sources::redact::Redactions;
-use watershed_storage::{DataFolder, identity, open_lake, recorded};
+use watershed_storage::{DataFolder, identity, open_lake, prepare_in_cluster, recorded};
 use watershed_streams::Streams;
 
 use crate::cluster::{self, Gauges, Presence};
@@ -84,6 +84,9 @@ async fn run(
         let lake = open_lake(&storage, &folder).await.context("lake")?;
         lost_keys::before_start(&storage, &access, lake.as_deref()).await?;
         let node = start(&config, &folder, lake.clone(), &presence).await?;
+        prepare_in_cluster(&storage, lake.as_deref())
+            .await
+            .context("lake")?;
         lost_keys::after_start(&access, &node).await?;
         anyhow::Ok((node, lake))
     };
@@ -93,7 +96,7 @@ async fn run(
         () = presence.removed() => anyhow::bail!(identity::mark_removed(&config.data_dir)?),
         () = &mut shutdown => return Ok(()),
     };
-    let engine = engine(&config, &node, lake.clone())?.with_memory(memory);
+    let engine = engine(&config, &node, lake.as_deref())?.with_memory(memory);
     node.aggregate_with(Arc::new(Slices::new(engine.clone())));
     let (auth, drain) = (Auth::start(access, &node), CancellationToken::new());
     let streams = streams(&config, &node, &engine, drain.child_token())?;
@@ -195,7 +198,8 @@ fn streams(
     ))
 }
 
-fn engine(config: &Config, node: &Node, lake: Option<Arc<Lake>>) -> anyhow::Result<Engine> {
+fn engine(config: &Config, node: &Node, lake: Option<&Lake>) -> anyhow::Result<Engine> {
+    let lake = lake.map(|lake| Arc::new(lake.for_queries()));
     watershed_query::set_query_niceness(config.query_nice);
     let limits = Limits {
         deadline: config.query_deadline.0,
@@ -232,6 +236,7 @@ async fn start(
         archive_attempts: config.archive_attempts,
         maintenance: config.maintenance()?,
     };
-    let membership = cluster::membership(config, settings.shards, presence).await?;
+    let tables = folder.tables.clone();
+    let membership = cluster::membership(config, settings.shards, tables, presence).await?;
     Ok(Node::start(settings, membership, lake).await?)
 }

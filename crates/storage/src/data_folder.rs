@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use watershed_actors::{DiskSpace, Node, Storage, StorageSettings};
+use watershed_actors::{DiskSpace, Node, Storage, StorageSettings, TableLog};
 use watershed_hot::{HotError, available_bytes, inode};
 use watershed_lake::Lake;
 
@@ -29,6 +29,8 @@ pub struct DataFolder {
     survey: Survey,
     /// Disk space and ownership, as the actors see them.
     pub storage: Storage,
+    /// The pointers of the cluster's catalog; the node opens them.
+    pub tables: TableLog,
     /// The folder of the catalog file, if the lake has one.
     pub(crate) lake: Option<Arc<LakeFolder>>,
 }
@@ -69,6 +71,7 @@ impl DataFolder {
             _lock: lock,
             survey,
             storage,
+            tables: TableLog::default(),
             lake,
         })
     }

@@ -3,19 +3,21 @@
 use std::collections::BTreeMap;
 use std::fs::{File, TryLockError};
 use std::os::unix::fs::PermissionsExt as _;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytesize::ByteSize;
 use tokio::time::timeout;
 use watershed_actors::recovery::verify_log;
 use watershed_actors::seed::{DAMAGED_SHARD_ADVICE, control_file, shard_file};
-use watershed_actors::{ArchiveError, DiskSpace};
+use watershed_actors::{ArchiveError, DiskSpace, TableLog};
 use watershed_hot::Summary;
 use watershed_lake::integrity::{archived_below, describe_missing, peek, peek_file};
 use watershed_lake::storage::Files;
 use watershed_lake::{Pinned, rest};
 use watershed_schema::{Seq, ShardId};
 
+use crate::cluster_catalog::ClusterPointers;
 use crate::error::StorageError;
 use crate::lake_survey::{Found, Layout, SHARED_TABLE, resolved};
 use crate::settings::Catalog;
@@ -241,6 +243,10 @@ impl Doctor<'_> {
             let shared = peek(rest::catalog(&settings, &files).await?, &files).await;
             tables.extend(shared.map_err(|error| anyhow::anyhow!("{uri}: {error}"))?);
             uri
+        } else if let Catalog::Cluster(warehouse) = &self.config.lake.catalog {
+            let pointers = ClusterPointers::new(warehouse, &files, TableLog::default(), false);
+            tables.extend(peek(Arc::new(pointers.catalog()?), &files).await?);
+            format!("the cluster's catalog of {warehouse}")
         } else {
             self.report(
                 Severity::Warn,

@@ -52,7 +52,7 @@ pub(crate) fn warn_of_network_file_system(catalog_dir: &Path) {
         tracing::warn!(
             dir = %dir.display(),
             file_system,
-            "the SQLite catalog is on a network file system, where access from more than one host corrupts it: use a REST catalog (lake.catalog = \"rest\")"
+            "the SQLite catalog is on a network file system, where access from more than one host corrupts it: put the lake into a bucket (lake.warehouse) and leave lake.dir empty"
         );
     }
 }

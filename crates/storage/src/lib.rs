@@ -8,6 +8,7 @@
 )]
 
 mod bucket;
+mod cluster_catalog;
 mod data_folder;
 mod doctor;
 mod durable;
@@ -16,6 +17,7 @@ pub mod identity;
 mod lake_folder;
 mod lake_start;
 mod lake_survey;
+mod move_catalog;
 mod open_lake;
 mod permissions;
 pub mod recorded;
@@ -27,7 +29,8 @@ pub use doctor::{Finding, Severity, check_storage};
 pub use durable::write_durably;
 pub use error::StorageError;
 pub use lake_survey::absolute;
-pub use open_lake::{connect_lake, open_lake};
+pub use move_catalog::move_catalog;
+pub use open_lake::{connect_lake, open_lake, prepare_in_cluster};
 pub use permissions::apply_umask;
 pub use settings::{Catalog, LakeSettings, Settings};
 pub use survey::RESTORING_FILE;

@@ -1,12 +1,12 @@
-//! Opens the configured lake: a catalog file or a catalog server, over a folder or a bucket.
+//! Opens the configured lake: a catalog file, the cluster's catalog or a catalog server, over a folder or a bucket.
 
 use std::sync::Arc;
 
 use watershed_actors::DiskSpace;
-use watershed_catalog::SqliteCatalog;
 use watershed_lake::storage::{DiskCache, Files};
-use watershed_lake::{Lake, Updates, rest, updates_by};
+use watershed_lake::{Lake, rest, updates_by};
 
+use crate::cluster_catalog::ClusterPointers;
 use crate::data_folder::{DataFolder, REMOTE_CHECK_TIMEOUT};
 use crate::error::StorageError;
 use crate::lake_start;
@@ -21,8 +21,18 @@ pub async fn open_lake(
     let Some(lake) = connect_lake(config, folder).await? else {
         return Ok(None);
     };
-    lake_start::prepare(&lake).await?;
+    if !matches!(config.lake.catalog, Catalog::Cluster(_)) {
+        lake_start::prepare(&lake).await?;
+    }
     Ok(Some(Arc::new(lake)))
+}
+
+/// Starts to create or upgrade the tables of the cluster's catalog, which needs a running node.
+pub async fn prepare_in_cluster(config: &Settings, lake: Option<&Lake>) -> anyhow::Result<()> {
+    match (&config.lake.catalog, lake) {
+        (Catalog::Cluster(_), Some(lake)) => lake_start::prepare(lake).await,
+        _ => Ok(()),
+    }
 }
 
 /// Opens the lake without changing its tables. Fails if it is known to have another owner.
@@ -43,7 +53,32 @@ pub async fn connect_lake(config: &Settings, folder: &DataFolder) -> anyhow::Res
         files = files.with_guard(Arc::clone(lake_folder) as _);
         let catalog = Arc::new(lake_folder.open(&files).await?);
         lake_start::warn_of_network_file_system(lake_folder.path());
-        Lake::new(Arc::clone(&catalog) as _, by).with_updates(updates_of(catalog))
+        Lake::new(Arc::clone(&catalog) as _, by).with_updates(updates_by(
+            move |table, requirements, updates| {
+                let catalog = Arc::clone(&catalog);
+                async move {
+                    catalog
+                        .commit_updates(&table, requirements, updates)
+                        .await
+                        .map(drop)
+                }
+            },
+        ))
+    } else if let Catalog::Cluster(warehouse) = &config.lake.catalog {
+        let pointers =
+            ClusterPointers::new(warehouse, &files, folder.tables.clone(), config.adopt_lake);
+        let catalog = pointers.catalog()?;
+        let stale = catalog.with_pointers(Arc::new(pointers.stale()));
+        let lake = Lake::new(Arc::new(catalog.clone()), by).with_query_catalog(Arc::new(stale));
+        lake.with_updates(updates_by(move |table, requirements, updates| {
+            let catalog = catalog.clone();
+            async move {
+                catalog
+                    .commit_updates(&table, requirements, updates)
+                    .await
+                    .map(drop)
+            }
+        }))
     } else if let Catalog::Rest(settings) = config.lake.catalog.clone() {
         let catalog = Arc::new(rest::RestCatalog::new(&settings, &files)?);
         Lake::new(Arc::clone(&catalog) as _, by).with_updates(catalog)
@@ -61,17 +96,4 @@ pub async fn connect_lake(config: &Settings, folder: &DataFolder) -> anyhow::Res
             .map_err(StorageError::Owner)?;
     }
     Ok(Some(lake))
-}
-
-/// Lets maintenance commit to the catalog file.
-fn updates_of(catalog: Arc<SqliteCatalog>) -> Arc<dyn Updates> {
-    updates_by(move |table, requirements, updates| {
-        let catalog = Arc::clone(&catalog);
-        async move {
-            catalog
-                .commit_updates(&table, requirements, updates)
-                .await
-                .map(drop)
-        }
-    })
 }

@@ -44,6 +44,8 @@ pub enum Catalog {
     None,
     /// A file in the data folder; files go under the address, or into the data folder.
     Sqlite(Option<String>),
+    /// The control group; files go under the address.
+    Cluster(String),
     /// A server.
     Rest(rest::Settings),
 }

@@ -198,6 +198,9 @@ fn lake_locations(config: &Settings, layout: Option<&Layout>) -> anyhow::Result<
             .collect::<Vec<_>>()
             .join(" ")]));
     }
+    if let Catalog::Cluster(warehouse) = &config.lake.catalog {
+        return Ok(BTreeSet::from([warehouse.clone()]));
+    }
     let shown = |path: &Path| resolved(path).display().to_string();
     let locations = |layout: &Layout| {
         [

@@ -229,7 +229,8 @@ impl Fleet {
             fs::write(fleet.path("secret"), "the first secret of a test").expect("written");
             fleet.set("join", &join.join(","));
             fleet.set("cluster_secret_file", &fleet.path("secret"));
-            fleet.set("lake_dir", &fleet.path("lake"));
+            let warehouse = format!("file://{}", fleet.path("lake/warehouse"));
+            fleet.set("lake_warehouse", &warehouse);
             fleet.set("high_volume_tenants", "default");
             for (node, address) in fleet.nodes.iter_mut().zip(join) {
                 node.set("advertise_addr", &address);
@@ -242,6 +243,11 @@ impl Fleet {
         let mut fleet = Self::new(count).await;
         fleet.start().await;
         fleet
+    }
+
+    /// Release 0.1.0 cannot be its own catalog.
+    pub(crate) fn use_catalog_file(&mut self) {
+        self.set("lake_dir", &self.path("lake"));
     }
 
     pub(crate) fn path(&self, name: &str) -> String {

@@ -18,6 +18,7 @@ fn track(node: &Node, key: &str) -> u16 {
 #[tokio::test(flavor = "multi_thread")]
 async fn key_committed_by_released_nodes_applies_after_their_upgrade() {
     let mut fleet = Fleet::new(3).await;
+    fleet.use_catalog_file();
     let released = released::binary("0ec39cf", fleet.path("released"));
     for node in &mut fleet.nodes {
         node.binary.clone_from(&released);

@@ -1,7 +1,7 @@
 //! Writes that touch every shard, and the check that each event is stored once.
 
 use watershed_tests::otlp::{Exporter, spans};
-use watershed_tests::{answered, number};
+use watershed_tests::{answered, number, until};
 
 use crate::fleet::Node;
 
@@ -13,6 +13,22 @@ pub(crate) async fn send(node: &Node, index: u64) {
     let mut exporter = Exporter::connect(&node.grpc()).await;
     exporter.key = node.key().cloned();
     exporter.until_taken(spans(index * BATCH, BATCH)).await;
+}
+
+pub(crate) async fn archived(node: &Node) {
+    let client = node.client().await;
+    let hot = async || {
+        client
+            .query("SELECT id FROM events WHERE _tier = 'hot' LIMIT 1")
+            .await
+    };
+    until("everything is archived", async || {
+        answered(hot)
+            .await
+            .iter()
+            .all(|batch| batch.num_rows() == 0)
+    })
+    .await;
 }
 
 pub(crate) async fn assert_stored_once(node: &Node, batches: u64) {

@@ -2,6 +2,7 @@
 
 mod alerts;
 mod availability;
+mod catalog;
 mod fleet;
 mod keys;
 mod lifecycle;

@@ -271,7 +271,7 @@ async fn objects_and_keys_survive_a_trimmed_log() {
     second.stop().await;
 
     first.set("data_dir", &restored);
-    first.set("lake_dir", &lake);
+    first.set("lake_warehouse", &format!("file://{lake}"));
     first.cli(&["restore", &backups], 0);
     start(first).await;
     check(first, "a restored node").await;

@@ -4,30 +4,14 @@ use std::time::{Duration, Instant};
 
 use tonic_types::StatusExt as _;
 use watershed_tests::otlp::{Exporter, spans};
-use watershed_tests::{answered, curl, number, until};
+use watershed_tests::{curl, number, until};
 
 use crate::fleet::{Fleet, Node, assert_contains};
-use crate::load::{assert_stored_once, send};
+use crate::load::{archived, assert_stored_once, send};
 
 const COUNT: &str = "SELECT count(*) AS n FROM events";
 /// A node that did not notice the loss of quorum would take this long to refuse a write.
 const APPEND_DEADLINE: Duration = Duration::from_secs(10);
-
-async fn archived(node: &Node) {
-    let client = node.client().await;
-    let hot = async || {
-        client
-            .query("SELECT id FROM events WHERE _tier = 'hot' LIMIT 1")
-            .await
-    };
-    until("everything is archived", async || {
-        answered(hot)
-            .await
-            .iter()
-            .all(|batch| batch.num_rows() == 0)
-    })
-    .await;
-}
 
 async fn start(node: &mut Node) {
     node.start();

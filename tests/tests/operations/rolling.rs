@@ -54,6 +54,7 @@ async fn restart(fleet: &mut Fleet, index: usize, batches: &mut u64, change: imp
 #[tokio::test(flavor = "multi_thread")]
 async fn upgrade_from_the_released_binary_loses_nothing() {
     let (mut fleet, mut batches) = (Fleet::new(3).await, 0);
+    fleet.use_catalog_file();
     let released = watershed_tests::released::binary("0ec39cf", fleet.path("released"));
     for node in &mut fleet.nodes {
         node.binary.clone_from(&released);
@@ -85,6 +86,7 @@ fn assert_versions(node: &Node, nodes: [&str; 3], minimum: &str) {
 #[tokio::test(flavor = "multi_thread")]
 async fn upgrade_with_keys_enables_objects_after_the_last_node() {
     let (mut fleet, mut batches) = (Fleet::new(3).await, 0);
+    fleet.use_catalog_file();
     let released = watershed_tests::released::binary("6210f52", fleet.path("released"));
     let upgrade = |node: &mut Node| node.binary = binary();
     let downgrade = |node: &mut Node| node.binary.clone_from(&released);

@@ -6,6 +6,7 @@ mod dead_letters;
 use clap::{Args, Subcommand};
 use watershed_client::{CountRowsToDeleteResponse, Deletion, UpkeepStep};
 
+use super::settings;
 use crate::Target;
 use crate::out::{self, Failure};
 
@@ -53,6 +54,14 @@ enum What {
         #[arg(long)]
         dry_run: bool,
     },
+    /// Move the tables from the configured REST catalog to the cluster's own. Stop all nodes first.
+    MoveCatalog {
+        /// The `lake.warehouse` of the new settings, such as `s3://BUCKET/PREFIX`.
+        #[arg(value_name = "URL")]
+        warehouse: String,
+        #[command(flatten)]
+        settings: settings::Flags,
+    },
 }
 
 /// Without any of these: all rows of the tenant.
@@ -79,6 +88,19 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
             rows,
             dry_run,
         } => delete(&target, &rows, dry_run).await,
+        What::MoveCatalog {
+            warehouse,
+            settings,
+        } => {
+            let config = settings.load_storage()?;
+            for file in Box::pin(watershed_storage::move_catalog(&config, &warehouse)).await? {
+                out::data(&format!("{file}\n"))?;
+            }
+            out::print_note(&format!(
+                "start the nodes with lake.warehouse = {warehouse:?} and without the REST settings"
+            ));
+            Ok(())
+        }
         What::Maintain { target, dry_run } => {
             print_steps(&target.connect().await?.maintain(dry_run).await?)
         }

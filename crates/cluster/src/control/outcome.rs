@@ -79,6 +79,9 @@ pub enum Refusal {
     /// The command is so late that an earlier attempt may have been applied and forgotten.
     #[error("too many other changes came first, and the outcome is unknown; read the object again")]
     Forgotten,
+    /// The table does not point at the expected file.
+    #[error("the table has another metadata file")]
+    TableMoved,
 }
 
 pub(super) fn encode_outcome(outcome: &Outcome) -> Bytes {

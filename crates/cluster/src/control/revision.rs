@@ -9,6 +9,7 @@
 //! | 0 | 0.1.0 | members, placement, API keys |
 //! | 1 | 0.1.2 | `AddKey::capacity` |
 //! | 2 | 0.1.2 | the minimum, snapshots, objects, numbered event ids, deletion of persons and imports |
+//! | 3 | 0.1.2 | the pointers of the lake's tables |
 
 use std::io;
 
@@ -17,7 +18,7 @@ use watershed_schema::proto::MinimumVersion;
 /// This release.
 pub const RELEASE: &str = env!("CARGO_PKG_VERSION");
 /// The revision of this release.
-pub const CONTROL_REVISION: u32 = 2;
+pub const CONTROL_REVISION: u32 = 3;
 /// The first release with [`CONTROL_REVISION`].
 const REVISION_RELEASE: &str = "0.1.2";
 /// The minimum that objects need.
@@ -26,6 +27,8 @@ pub const OBJECTS_REVISION: u32 = 2;
 pub const NUMBERED_IDS_REVISION: u32 = 2;
 /// The minimum that deleting a person or an import needs: an older committer would delete an actor.
 pub const SELECTIONS_REVISION: u32 = 2;
+/// The minimum that the pointers of tables need.
+pub const TABLES_REVISION: u32 = 3;
 
 /// The minimum of a cluster whose nodes all run this release.
 #[must_use]

@@ -1,18 +1,19 @@
 //! The state of the control group, and the effect of each command on it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use watershed_schema::proto::control_command::Command;
 use watershed_schema::proto::{
     AssignShard, ControlNode, ControlState, FoundCluster, JoinNode, MinimumVersion, NodeState,
-    RestoredBackup,
+    RestoredBackup, SwapTable,
 };
 use watershed_schema::{NodeId, ShardId, TenantId};
 
 use super::keys::Keys;
 use super::objects::Objects;
 use super::outcome::{Accepted, Outcome, Refusal};
-use super::revision::{OBJECTS_REVISION, release_name};
+use super::revision::{OBJECTS_REVISION, TABLES_REVISION, release_name};
 use crate::Member;
 
 /// A node of the cluster.
@@ -53,6 +54,8 @@ pub struct ControlView {
     pub minimum: MinimumVersion,
     /// Stored objects.
     pub objects: Objects,
+    /// The current metadata file of each table, by its folder.
+    pub tables: Arc<BTreeMap<String, String>>,
 }
 
 impl ControlView {
@@ -182,6 +185,25 @@ impl ControlView {
         Ok(Accepted::Done)
     }
 
+    /// A swap that is already in effect is accepted: a node that looked for a table in the
+    /// warehouse may have found the file before its writer proposed it.
+    fn swap_table(&mut self, swap: SwapTable) -> Outcome {
+        if self.minimum.revision < TABLES_REVISION {
+            return Err(Refusal::Invalid);
+        }
+        let current = self.tables.get(&swap.folder).map_or("", String::as_str);
+        if current != swap.expected && current != swap.location {
+            return Err(Refusal::TableMoved);
+        }
+        let tables = Arc::make_mut(&mut self.tables);
+        if swap.location.is_empty() {
+            tables.remove(&swap.folder);
+        } else {
+            tables.insert(swap.folder, swap.location);
+        }
+        Ok(Accepted::Done)
+    }
+
     pub(super) fn apply(&mut self, command: Command) -> Outcome {
         let node = |node: Option<NodeId>| node.map(Accepted::Node).ok_or(Refusal::Invalid);
         match command {
@@ -213,6 +235,7 @@ impl ControlView {
                 Err(Refusal::Invalid)
             }
             Command::ObjectChange(change) => self.objects.apply(change),
+            Command::SwapTable(swap) => self.swap_table(swap),
         }
     }
 
@@ -232,7 +255,13 @@ impl ControlView {
             shard,
             nodes: nodes.iter().map(|node| node.0).collect(),
         };
+        let table = |(folder, location): (&String, &String)| SwapTable {
+            folder: folder.clone(),
+            expected: String::new(),
+            location: location.clone(),
+        };
         ControlState {
+            tables: self.tables.iter().map(table).collect(),
             cluster_id: self.cluster_id.clone(),
             replicas: u32::try_from(self.replicas).unwrap_or(u32::MAX),
             nodes: self.nodes.iter().map(node).collect(),
@@ -264,7 +293,9 @@ impl ControlView {
                 },
             )
         };
+        let tables = kept.tables.into_iter();
         Self {
+            tables: Arc::new(tables.map(|table| (table.folder, table.location)).collect()),
             cluster_id: kept.cluster_id,
             replicas: kept.replicas as usize,
             nodes: kept.nodes.into_iter().map(node).collect(),

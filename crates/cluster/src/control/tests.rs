@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use watershed_schema::proto::control_command::Command;
 use watershed_schema::proto::{
     AssignShard, ControlCommand, FoundCluster, JoinNode, KeyChange, MinimumVersion, NodeState,
-    SetNodeState, SpreadTenant,
+    SetNodeState, SpreadTenant, SwapTable,
 };
 use watershed_schema::{EntryKind, Lsn, NodeId, ShardId};
 
@@ -221,6 +221,31 @@ fn checkpoint_waits_for_the_minimum_and_then_for_a_long_log() {
     assert!(grow(&mut control, 0));
     assert!(!grow(&mut control, LOG_COMMANDS_MAX - 1));
     assert!(grow(&mut control, 1));
+}
+
+#[test]
+fn table_moves_only_from_the_expected_file() {
+    let (mut control, view) = founded();
+    let swap = |control: &mut Control, expected: &str, location: &str| {
+        let swap = SwapTable {
+            folder: "t".to_owned(),
+            expected: expected.to_owned(),
+            location: location.to_owned(),
+        };
+        applied(control, Command::SwapTable(swap))
+    };
+    assert_eq!(swap(&mut control, "", "a"), Err(Refusal::Invalid));
+    raise(&mut control).unwrap();
+    for (expected, location) in [("", "a"), ("a", "b"), ("a", "b")] {
+        assert_eq!(swap(&mut control, expected, location), Ok(Accepted::Done));
+    }
+    for expected in ["", "a"] {
+        assert_eq!(swap(&mut control, expected, "c"), Err(Refusal::TableMoved));
+    }
+    let copy = restored(&control.snapshot(Lsn(1)).unwrap());
+    assert_eq!(copy.watch().borrow().tables["t"], "b");
+    swap(&mut control, "b", "").unwrap();
+    assert!(view.borrow().tables.is_empty());
 }
 
 #[test]

@@ -1,12 +1,47 @@
 //! A new committer writes its epoch into every table before its first commit: then no older one can commit to any.
 
+use iceberg::spec::TableMetadata;
 use iceberg::table::Table;
 use watershed_schema::Epoch;
 
 use crate::table::{EPOCH, EventTable, WATERMARK, epoch_of, fence, watermark_of};
-use crate::{Lake, LakeError};
+use crate::{Lake, LakeError, Pinned};
+
+/// Higher than the term of any control group.
+const CLOSED: Epoch = Epoch(1 << 62);
+
+impl Pinned {
+    /// The epoch of the table's last committer.
+    ///
+    /// # Errors
+    /// When the property is malformed.
+    pub fn epoch(&self) -> Result<Epoch, LakeError> {
+        epoch_of(&self.table)
+    }
+
+    /// The table's metadata without the effect of [`Lake::close`].
+    ///
+    /// # Errors
+    /// When the metadata is invalid.
+    pub fn reopened(&self) -> Result<TableMetadata, LakeError> {
+        let builder = self.table.metadata().clone().into_builder(None);
+        let builder = builder.set_properties([(EPOCH.to_owned(), "0".to_owned())].into())?;
+        Ok(builder.build()?.metadata)
+    }
+}
 
 impl Lake {
+    /// Fences every committer out of all tables, until [`Lake::take_over`].
+    ///
+    /// # Errors
+    /// When the catalog or the storage fails, or a commit came between.
+    pub async fn close(&self) -> Result<(), LakeError> {
+        for table in self.tables().await? {
+            table.hold(CLOSED).await?;
+        }
+        Ok(())
+    }
+
     /// Fences the shared table and those that it names, where this process has not done so; whether the shared one may be
     /// another than was read. Without tables of tenants a commit is its own fence.
     pub(crate) async fn fence_all(&self, shared: &Table, epoch: Epoch) -> Result<bool, LakeError> {

@@ -30,6 +30,8 @@ pub struct Lake {
     pub(super) by: Partitioning,
     pub(super) preparation: Arc<tokio::sync::Mutex<Preparation>>,
     pub(crate) fenced: Arc<Mutex<Fenced>>,
+    /// The catalog for queries, if they have their own.
+    query_catalog: Option<Arc<dyn Catalog>>,
 }
 
 impl Lake {
@@ -50,6 +52,7 @@ impl Lake {
             by,
             preparation: Arc::default(),
             fenced: Arc::default(),
+            query_catalog: None,
         }
     }
 
@@ -131,6 +134,23 @@ impl Lake {
             },
             ..self
         }
+    }
+
+    /// The same lake with a catalog that prefers an outdated table to an error.
+    #[must_use]
+    pub fn with_query_catalog(mut self, catalog: Arc<dyn Catalog>) -> Self {
+        self.query_catalog = Some(catalog);
+        self
+    }
+
+    /// The lake for queries. They check the watermark against the shards themselves.
+    #[must_use]
+    pub fn for_queries(&self) -> Self {
+        let mut lake = self.clone();
+        if let Some(catalog) = &self.query_catalog {
+            lake.shared.catalog = Arc::clone(catalog);
+        }
+        lake
     }
 
     /// Waits for the turn to hold many rows in memory. Call it before reading a run; merges take

@@ -19,8 +19,9 @@ use super::{ConfigError, DurationSetting, SizeSetting, range};
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct LakeConfig {
-    /// The Iceberg catalog: `sqlite` (a file), `rest`, or `none` to keep all events in the hot
-    /// tier.
+    /// The Iceberg catalog: `sqlite` (a file), `cluster` (the control group), `rest`, or `none` to
+    /// keep all events in the hot tier. `auto` is `cluster` with `join` and without `dir`, and
+    /// otherwise `sqlite`.
     pub catalog: String,
     /// Folder of the SQLite catalog; empty means `lake` in the data folder. Nodes that share it
     /// must run on one host: a network file system is not safe.
@@ -32,8 +33,8 @@ pub struct LakeConfig {
     pub account: String,
     /// R2: the bucket.
     pub bucket: String,
-    /// With `sqlite`, the location of the files: `s3://bucket/prefix` or `file:///folder`; empty
-    /// means beside the catalog. With `rest`, the catalog's name for the warehouse.
+    /// The location of the files: `s3://bucket/prefix` or `file:///folder`; empty means beside the
+    /// SQLite catalog. With `rest`, the catalog's name for the warehouse.
     pub warehouse: String,
     /// REST: URL of the catalog, without `/v1`.
     pub uri: String,
@@ -148,7 +149,7 @@ const RETRY_TIMEOUT_MAX: DurationSetting = DurationSetting::from_secs(300);
 impl Default for LakeConfig {
     fn default() -> Self {
         Self {
-            catalog: "sqlite".to_owned(),
+            catalog: "auto".to_owned(),
             dir: String::new(),
             profile: String::new(),
             account: String::new(),
@@ -212,20 +213,23 @@ impl Default for S3Config {
 }
 
 impl LakeConfig {
-    /// The catalog of these settings.
+    /// The catalog of these settings, for a node without `join`.
     pub(crate) fn catalog(&self) -> Result<Catalog, ConfigError> {
         let filled = self.filled()?;
         match filled.catalog.as_str() {
-            "sqlite" => filled.sqlite(),
+            "auto" | "sqlite" => filled.location().map(Catalog::Sqlite),
+            "cluster" if !filled.dir.is_empty() => range("lake.dir", "is for catalog = \"sqlite\""),
+            "cluster" => match filled.location()? {
+                Some(warehouse) => Ok(Catalog::Cluster(warehouse)),
+                None => range("lake.warehouse", "is required with catalog = \"cluster\""),
+            },
             "rest" => Ok(Catalog::Rest(filled.rest()?)),
             "none" => Ok(Catalog::None),
-            _ => range("lake.catalog", "must be sqlite, rest or none"),
+            _ => range(
+                "lake.catalog",
+                "must be auto, sqlite, cluster, rest or none",
+            ),
         }
-    }
-
-    /// Whether it is this node's own.
-    pub(crate) fn is_in_the_data_folder(&self) -> Result<bool, ConfigError> {
-        Ok(self.catalog()?.is_in_the_data_folder(&self.dir))
     }
 
     /// The partitioning of new files.
@@ -315,7 +319,8 @@ impl LakeConfig {
         Ok(filled)
     }
 
-    fn sqlite(&self) -> Result<Catalog, ConfigError> {
+    /// The warehouse of a catalog that is not a server.
+    fn location(&self) -> Result<Option<String>, ConfigError> {
         if !self.uri.is_empty() {
             return range("lake.uri", "is for catalog = \"rest\"");
         }
@@ -325,7 +330,7 @@ impl LakeConfig {
         if !self.warehouse.is_empty() && !known {
             return range("lake.warehouse", "must begin with s3:// or file:///");
         }
-        Ok(Catalog::Sqlite(set(&self.warehouse)))
+        Ok(set(&self.warehouse))
     }
 
     fn rest(&self) -> Result<rest::Settings, ConfigError> {

@@ -59,7 +59,7 @@ impl LakeConfig {
             tenant_retention.collect::<Result<_, ConfigError>>()?;
         let deletes = !self.retention.0.is_zero() || tenant_retention.values().any(Option::is_some);
         let count = usize::try_from(self.snapshots_kept).unwrap_or(usize::MAX);
-        let with_metadata = matches!(self.catalog()?, Catalog::Sqlite(_));
+        let with_metadata = matches!(self.catalog()?, Catalog::Sqlite(_) | Catalog::Cluster(_));
         Ok(Maintenance {
             compaction: self.compaction_limits(),
             compaction_interval: self.compaction.then_some(self.compaction_interval.0),

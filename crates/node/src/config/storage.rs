@@ -1,10 +1,24 @@
 //! The settings of the data folder and its lake.
 
-use watershed_storage::{LakeSettings, Settings};
+use watershed_storage::{Catalog, LakeSettings, Settings};
 
 use super::{Config, ConfigError, range};
 
 impl Config {
+    fn catalog(&self) -> Result<Catalog, ConfigError> {
+        let lake = &self.lake;
+        let is_shared = lake.catalog == "auto" && lake.dir.is_empty() && !self.join.is_empty();
+        Ok(match lake.catalog()? {
+            Catalog::Sqlite(Some(warehouse)) if is_shared => Catalog::Cluster(warehouse),
+            other => other,
+        })
+    }
+
+    /// Whether the lake's catalog is in the data folder, where no other node can use it.
+    pub(crate) fn has_own_lake(&self) -> Result<bool, ConfigError> {
+        Ok(self.catalog()?.is_in_the_data_folder(&self.lake.dir))
+    }
+
     /// The settings for opening, checking, backing up and restoring the data folder.
     ///
     /// # Errors
@@ -24,7 +38,7 @@ impl Config {
             advertise_addr: self.advertise_addr.clone(),
             zone: self.zone.clone(),
             lake: LakeSettings {
-                catalog: self.lake.catalog()?,
+                catalog: self.catalog()?,
                 dir: self.lake.dir.clone(),
                 buckets: self.lake.buckets()?,
                 partitioning: self.lake.partitioning()?,
