@@ -62,7 +62,7 @@ const LAYERS: &[Layer] = &[
     layer(
         "query",
         &[
-            "schema", "memory", "lake", "catalog", "visitor", "grouping", "sources",
+            "schema", "memory", "lake", "catalog", "visitor", "grouping", "sources", "traces",
         ],
         &["datafusion", "object_store", "parquet"],
     ),

@@ -15,6 +15,7 @@ mod json_get;
 pub(crate) mod json_syntax;
 pub(crate) mod pattern;
 pub(crate) mod percentile;
+mod request_tallies;
 mod single;
 pub(crate) mod time_bucket;
 pub(crate) mod value_counts;
@@ -83,6 +84,7 @@ pub(crate) fn session(state: SessionStateBuilder) -> SessionContext {
     session.register_udf(has_word::function());
     session.register_udf(json_get::has::JsonHas::default().into());
     session.register_udaf(value_counts::function());
+    session.register_udaf(request_tallies::function());
     session.register_udf(signum().as_ref().clone().with_aliases(["sign"]));
     for function in [&EXACT_SUM, &WINDOW_FUNNEL, &COHORT_RETENTION] {
         session.register_udaf(function.as_ref().clone());
@@ -101,6 +103,7 @@ pub fn function_names() -> &'static [String] {
             .chain(state.aggregate_functions().keys());
         let mut names: Vec<_> = names
             .chain(state.window_functions().keys())
+            .filter(|name| !name.starts_with('_'))
             .cloned()
             .collect();
         names.sort_unstable();

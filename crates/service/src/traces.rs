@@ -98,7 +98,7 @@ impl Service {
         let mut reading = Reading::new(self, caller);
         let bins = reading.table(Some(figures::sql(&scope))).await?;
         reading
-            .respond(move || json(&Report::of(&scope, &bins)))
+            .respond(move || json(&Report::of(&scope, &bins).map_err(refusal)?))
             .await
     }
 

@@ -1,25 +1,22 @@
 //! Rate, errors and latency of requests, by service or by the operations of one service.
 //!
-//! A request is a server span, a consumer span, or a span without a parent. One scan counts them
-//! by sampling threshold and in bins of durations; weights and percentiles are applied here.
+//! A request is a server span, a consumer span, or a span without a parent. One scan makes
+//! [`Tallies`] of them, and the percentiles are computed here.
 
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
 
+use arrow::error::ArrowError;
 use serde::Serialize;
 
-use crate::scope::{FAILED, THRESHOLD, time, weight};
-use crate::table::Row;
-use crate::{Scope, Table};
+use crate::scope::{FAILED, time};
+use crate::tallies::{Counts, Tally};
+use crate::{Error, Scope, Table, Tallies};
 
 /// The most services or operations of a report.
 pub const GROUPS_MAX: usize = 500;
-/// Most spans are internal or client spans, and the start of `data` says so without parsing.
-const IS_REQUEST: &str = r#"(parent_id IS NULL OR CASE
-    WHEN data LIKE '{"kind":1%' OR data LIKE '{"kind":3%' THEN false
-    ELSE span_kind IN ('server', 'consumer') END)"#;
+/// The SQL aggregate that makes [`Tallies`]. The underscore marks it as internal.
+pub const AGGREGATE: &str = "_request_tallies";
 const BUCKETS_MAX: i64 = 40;
-/// Durations in one bin differ by at most 2%.
-const BINS_PER_E: u32 = 51;
 const STEPS_S: [i64; 16] = [
     1, 2, 5, 10, 30, 60, 120, 300, 600, 1800, 3600, 10_800, 21_600, 43_200, 86_400, 172_800,
 ];
@@ -76,23 +73,15 @@ pub struct Report {
 /// The statement for [`Report::of`]. The groups are operations if the scope names a service.
 #[must_use]
 pub fn sql(scope: &Scope) -> String {
-    let (columns, keys) = if scope.service.is_empty() {
-        (
-            "service_name AS name, service_namespace, resource_ns",
-            "name, service_namespace, resource_ns",
-        )
+    let group = if scope.service.is_empty() {
+        "service_name, service_namespace, resource_ns"
     } else {
-        ("event_name AS name", "name")
+        "event_name, NULL, NULL"
     };
     let steps = Steps::of(scope);
     format!(
-        "SELECT {keys}, threshold, bucket, bin, count(*) AS spans, sum(failed) AS failed, \
-         min(duration_ms) AS shortest, max(duration_ms) AS longest FROM (\
-         SELECT {columns}, {THRESHOLD} AS threshold, duration_ms, CAST({FAILED} AS BIGINT) AS failed, \
-         (CAST(timestamp AS BIGINT) - ({})) / {} AS bucket, \
-         coalesce(TRY_CAST(floor(ln(abs(duration_ms) + 1e-9) * {BINS_PER_E}) AS BIGINT), -9999) AS bin \
-         FROM events WHERE {} AND service_name IS NOT NULL AND {IS_REQUEST}) \
-         GROUP BY GROUPING SETS (({keys}, threshold, bin), ({keys}, threshold, bucket), (threshold, bucket, bin))",
+        "SELECT {AGGREGATE}({group}, (CAST(timestamp AS BIGINT) - ({})) / {}, duration_ms, {FAILED}, \
+         parent_id IS NULL, data) AS tallies FROM events WHERE {} AND service_name IS NOT NULL",
         steps.first_us,
         steps.step_us,
         scope.condition()
@@ -120,101 +109,72 @@ impl Steps {
     }
 }
 
-/// Requests of similar duration.
-struct Bin {
-    weight: f64,
-    spans: i64,
-    shortest_ms: f64,
-    longest_ms: f64,
-}
-
-#[derive(Default)]
-struct Tally {
-    counts: [f64; 2],
-    spans: i64,
-    bins: Vec<Bin>,
-    trend: BTreeMap<i64, [f64; 2]>,
-}
-
-/// Adds the requests and errors of a row.
-fn count(row: Row<'_>, counts: &mut [f64; 2]) {
-    let weight = weight(row.text("threshold"));
-    for (sum, column) in counts.iter_mut().zip(["spans", "failed"]) {
-        *sum += weight * row.int(column).unwrap_or_default() as f64;
-    }
-}
-
 impl Tally {
-    fn add(&mut self, row: Row<'_>) {
-        let spans = row.int("spans").unwrap_or_default();
-        count(row, &mut self.counts);
-        self.spans += spans;
-        if let (Some(shortest_ms), Some(longest_ms)) = (row.float("shortest"), row.float("longest"))
-        {
-            self.bins.push(Bin {
-                weight: weight(row.text("threshold")) * spans as f64,
-                spans,
-                shortest_ms,
-                longest_ms,
-            });
-        }
+    fn total(&self) -> Counts {
+        let mut total = Counts::default();
+        self.counts
+            .iter()
+            .for_each(|(_, counts)| total.add(*counts));
+        total
     }
 
-    fn figures(&mut self, over_us: i64) -> Figures {
-        (self.bins).sort_by(|a, b| a.shortest_ms.total_cmp(&b.shortest_ms));
-        let [requests, errors] = self.counts;
+    fn figures(&self, over_us: i64) -> Figures {
+        let total = self.total();
+        let [requests, errors] = total.weighted();
         Figures {
             requests,
             errors,
-            spans: self.spans,
+            spans: total.spans,
             per_minute: requests * 60e6 / over_us.max(1) as f64,
             error_rate: (requests > 0.0).then(|| errors / requests),
             p50_ms: self.percentile(50.0),
             p95_ms: self.percentile(95.0),
             p99_ms: self.percentile(99.0),
-            max_ms: self.bins.iter().map(|bin| bin.longest_ms).reduce(f64::max),
+            max_ms: self.bins.last().map(|(_, bin)| bin.longest_ms),
         }
     }
 
     /// The nearest rank. The spans of a bin are taken to be evenly spaced.
     fn percentile(&self, percent: f64) -> Option<f64> {
-        let mut rest = self.bins.iter().map(|bin| bin.weight).sum::<f64>() * percent / 100.0;
-        for bin in &self.bins {
-            if rest <= bin.weight {
-                let rank = (rest * bin.spans as f64 / bin.weight).ceil() - 1.0;
+        let all: u128 = self.bins.iter().map(|(_, bin)| bin.weight).sum();
+        let mut rest = all as f64 * percent / 100.0;
+        for (_, bin) in &self.bins {
+            let weight = bin.weight as f64;
+            if rest <= weight {
+                let rank = (rest * bin.spans as f64 / weight).ceil() - 1.0;
                 let share = (rank / (bin.spans - 1).max(1) as f64).clamp(0.0, 1.0);
                 return Some(bin.shortest_ms + share * (bin.longest_ms - bin.shortest_ms));
             }
-            rest -= bin.weight;
+            rest -= weight;
         }
-        self.bins.last().map(|bin| bin.longest_ms)
+        self.bins.last().map(|(_, bin)| bin.longest_ms)
     }
+}
+
+/// The entry of a step in a list that is ordered by steps.
+fn of_step<T>(list: &[(i64, T)], step: i64) -> Option<&T> {
+    let at = list.binary_search_by_key(&step, |(step, _)| *step).ok()?;
+    Some(&list[at].1)
 }
 
 impl Report {
     /// Reads the result of [`sql`].
-    #[must_use]
-    pub fn of(scope: &Scope, table: &Table) -> Self {
-        let (mut groups, mut buckets) = (BTreeMap::<_, Tally>::new(), BTreeMap::<_, Tally>::new());
-        for row in table.rows() {
-            let key = ["name", "service_namespace", "resource_ns"].map(|column| row.text(column));
-            match (row.int("bucket"), row.int("bin")) {
-                (Some(bucket), Some(_)) => buckets.entry(bucket).or_default().add(row),
-                (Some(bucket), None) => {
-                    let trend = &mut groups.entry(key).or_default().trend;
-                    count(row, trend.entry(bucket).or_default());
-                }
-                (None, _) => groups.entry(key).or_default().add(row),
-            }
-        }
-        let steps = Steps::of(scope);
-        let mut groups: Vec<_> = groups.into_iter().collect();
-        groups.sort_by(|(_, a), (_, b)| b.counts[0].total_cmp(&a.counts[0]));
+    ///
+    /// # Errors
+    /// When the result is not that of the statement.
+    pub fn of(scope: &Scope, table: &Table) -> Result<Self, Error> {
+        let json = table.rows().find_map(|row| row.text("tallies"));
+        let tallies: Tallies = serde_json::from_str(json.unwrap_or_default())
+            .map_err(|error| ArrowError::JsonError(error.to_string()))?;
+        let (steps, mut groups) = (Steps::of(scope), tallies.groups);
+        groups.sort_by(|(a, _), (b, _)| a.cmp(b));
+        // The bits of positive numbers have their order.
+        groups.sort_by_cached_key(|(_, tally)| Reverse(tally.total().weighted()[0].to_bits()));
         let groups_omitted = groups.len().saturating_sub(GROUPS_MAX);
-        let groups = groups.into_iter().take(GROUPS_MAX).map(|(key, mut tally)| {
-            let [name, namespace, environment] = key.map(|text| text.map(str::to_owned));
-            let trend =
-                (0..steps.count).map(|at| tally.trend.get(&at).copied().unwrap_or_default());
+        let groups = groups.into_iter().take(GROUPS_MAX).map(|(key, tally)| {
+            let [name, namespace, environment] = key;
+            let counts = |step| of_step(&tally.counts, step).copied().unwrap_or_default();
+            let trend = (0..steps.count).map(|step| counts(step).weighted());
             Group {
                 name: name.unwrap_or_default(),
                 // The column repeats the environment for a service without a namespace.
@@ -229,14 +189,15 @@ impl Report {
             let covered_us = (at_us + steps.step_us).min(scope.to_us) - at_us.max(scope.from_us);
             Point {
                 at: time(at_us),
-                figures: buckets.entry(bucket).or_default().figures(covered_us),
+                figures: (of_step(&tallies.steps, bucket).unwrap_or(&Tally::default()))
+                    .figures(covered_us),
             }
         });
-        Self {
+        Ok(Self {
             groups: groups.collect(),
             groups_omitted,
             step_ms: steps.step_us / 1000,
             series: series.collect(),
-        }
+        })
     }
 }

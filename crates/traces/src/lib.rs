@@ -11,9 +11,11 @@ pub mod map;
 mod parents;
 mod scope;
 mod table;
+mod tallies;
 pub mod tree;
 
 pub use error::Error;
 pub use event::{Event, Kind};
 pub use scope::Scope;
 pub use table::Table;
+pub use tallies::{Spans, Tallies};

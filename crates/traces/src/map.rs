@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 
 use crate::parents::Spans;
-use crate::scope::{THRESHOLD, weight};
+use crate::scope::weight;
 use crate::{Event, Kind, Scope, Table};
 
 /// Above this number of spans, whole traces are sampled by the end of their id.
@@ -84,7 +84,7 @@ impl Sample {
             })
         };
         format!(
-            "SELECT {}, db_system, {THRESHOLD} AS threshold, {own} AS is_sampled, \
+            "SELECT {}, db_system, CASE WHEN data LIKE '%th:%' THEN json_get(data, 'trace_state') END AS trace_state, {own} AS is_sampled, \
              CASE WHEN msg_operation IS NOT NULL THEN json_get(data, 'links') END AS _links \
              FROM events WHERE {} AND ({own} OR CASE WHEN msg_operation IS NOT NULL THEN {} END) LIMIT {}",
             Event::columns(),
@@ -124,7 +124,7 @@ impl Sample {
                 .filter(|caller| *caller != service)
                 .map(|caller| (caller, service, via));
             let database = row.text("db_system").filter(|_| is_sampled);
-            let weight = weight(row.text("threshold")) / share;
+            let weight = weight(row.text("trace_state")) / share;
             for edge in calls.chain(database.map(|system| (service, system, Via::Database))) {
                 let [calls, errors] = counts.entry(edge).or_default();
                 *calls += weight;

@@ -8,10 +8,6 @@ use crate::Error;
 pub(crate) const FAILED: &str =
     "coalesce(outcome = 'error' OR coalesce(status_code, 0) = 0 AND http_status >= 500, false)";
 
-/// The sampling threshold in OpenTelemetry's entry of the trace state.
-pub(crate) const THRESHOLD: &str = "CASE WHEN data LIKE '%th:%' THEN regexp_match(json_get(data, 'trace_state'), \
-     '(?:^|[, ])ot=(?:[^,]*;)?th:([0-9a-f]{1,14})(?:[;, ]|$)')[1] END";
-
 pub(crate) const HOUR_US: i64 = 3_600_000_000;
 
 /// The spans that a request covers. An empty text does not filter.
@@ -92,9 +88,12 @@ pub(crate) fn millis(us: i64) -> f64 {
     us as f64 / 1000.0
 }
 
-/// The number of spans that a sampled one represents. The threshold is the share that was
-/// dropped, as the hexadecimal digits after the point.
-pub(crate) fn weight(threshold: Option<&str>) -> f64 {
+/// The number of spans that a sampled one represents. The threshold in OpenTelemetry's entry of
+/// the trace state is the share that was dropped, as the hexadecimal digits after the point.
+pub(crate) fn weight(trace_state: Option<&str>) -> f64 {
+    let mut entries = trace_state.unwrap_or_default().split(',');
+    let own = entries.find_map(|entry| entry.trim().strip_prefix("ot="));
+    let threshold = own.and_then(|own| own.split(';').find_map(|part| part.strip_prefix("th:")));
     let weight = threshold
         .filter(|digits| digits.len() <= 14)
         .and_then(|digits| {

@@ -62,7 +62,8 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
         .await?
         .query(&figures::sql(&scope))
         .await?;
-    let report = Report::of(&scope, &Table::new(bins).map_err(anyhow::Error::from)?);
+    let report = Table::new(bins).and_then(|table| Report::of(&scope, &table));
+    let report = report.map_err(anyhow::Error::from)?;
     let batch = batch(&scope, &report.groups, flags.layout.is_for_people())?;
     let mut printer = Printer::new(flags.layout);
     printer.batch(&batch)?;
