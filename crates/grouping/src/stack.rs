@@ -63,6 +63,14 @@ const JAVA_LIBRARIES: &[&str] = &[
 ];
 const RUST_LIBRARIES: &[&str] = &["std", "core", "alloc", "tokio", "anyhow", "__rustc"];
 
+/// One pass over a short path is several times faster than a search for each part.
+fn is_library_path(path: &[u8]) -> bool {
+    path.windows(2).enumerate().any(|(at, start)| {
+        let mut parts = LIBRARY_PATHS.iter().map(|part| part.as_bytes());
+        parts.any(|part| part[..2] == *start && path[at..].starts_with(part))
+    })
+}
+
 impl<'a> Stack<'a> {
     pub(crate) fn of(text: &'a str) -> Self {
         let has = |frame: fn(&str) -> Option<Frame<'_>>| text.lines().find_map(frame).is_some();
@@ -77,7 +85,7 @@ impl<'a> Stack<'a> {
             Self::python(text)
         };
         for frame in &mut stack.frames {
-            frame.is_library |= LIBRARY_PATHS.iter().any(|part| frame.path.contains(part));
+            frame.is_library |= is_library_path(frame.path.as_bytes());
         }
         stack
     }

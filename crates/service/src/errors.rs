@@ -90,8 +90,9 @@ impl Service {
         counts_persons: bool,
     ) -> Result<ErrorGroups, Refusal> {
         caller.require(Access::Query)?;
-        let statement = sql::groups(selection, &[], GROUPS_MAX + 1);
+        let statement = sql::groups(selection, &[], GROUPS_MAX + 2);
         let mut rows: Vec<Row> = self.select(caller, statement).await?;
+        rows.retain(|row| !row.fingerprint.is_empty());
         let is_truncated = rows.len() > GROUPS_MAX;
         rows.truncate(GROUPS_MAX);
         let mut groups = self.groups(caller, selection, rows, counts_persons).await?;

@@ -3,7 +3,8 @@
 use crate::trend::{Selection, between, trend};
 
 /// Discards most events before their stack traces are parsed.
-const MAY_BE_EXCEPTION: &str = "(error_type IS NOT NULL OR error_stack IS NOT NULL)";
+const MAY_BE_EXCEPTION: &str =
+    "(error_stack IS NOT NULL OR error_type IS NOT NULL AND error_message IS NOT NULL)";
 const MICROS: &str = "CAST(timestamp AS BIGINT)";
 
 /// The condition for the exceptions of some groups, or of all if `fingerprints` is empty.
@@ -21,6 +22,7 @@ fn selected(selection: &Selection, fingerprints: &[&str]) -> String {
 }
 
 /// The most frequent groups. In one trace and service, spans count once, and only if no other event reports the exception.
+/// Events without a fingerprint are one more row: a condition would compute all fingerprints again.
 pub(super) fn groups(selection: &Selection, fingerprints: &[&str], limit: usize) -> String {
     let (selected, bucket) = (
         selected(selection, fingerprints),
@@ -28,7 +30,7 @@ pub(super) fn groups(selection: &Selection, fingerprints: &[&str], limit: usize)
     );
     format!(
         "WITH reports AS (
-           SELECT error_fingerprint AS fingerprint, service_name, coalesce(trace_id, id) AS request,
+           SELECT coalesce(error_fingerprint, '') AS fingerprint, service_name, coalesce(trace_id, id) AS request,
              greatest(1, sum(CASE WHEN event_type = 'trace' THEN 0 ELSE 1 END)) AS n,
              min({MICROS}) AS first_us, max({MICROS}) AS last_us, max(service_version) AS version,
              max(left(error_type, 200)) AS kind, max(left(error_message, 300)) AS message,
@@ -39,7 +41,7 @@ pub(super) fn groups(selection: &Selection, fingerprints: &[&str], limit: usize)
            array_slice(array_sort(array_agg(DISTINCT service_name), 'ASC', 'NULLS LAST'), 1, 20) AS services,
            array_slice(array_sort(array_agg(DISTINCT version), 'DESC', 'NULLS LAST'), 1, 20) AS releases,
            {} AS trend
-         FROM (SELECT *, {bucket} AS bucket FROM reports WHERE fingerprint IS NOT NULL)
+         FROM (SELECT *, {bucket} AS bucket FROM reports)
          GROUP BY 1 ORDER BY 2 DESC, 1 LIMIT {limit}",
         trend()
     )
