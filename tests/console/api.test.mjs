@@ -16,7 +16,7 @@ test("files have a content security policy and an ETag", async () => {
   assert.equal(response.url, `${server.http}/console/`);
   assert.equal(response.headers.get("content-security-policy"), "default-src 'self'");
   const cached = { "if-none-match": response.headers.get("etag") ?? "" };
-  for (const [path, status] of Object.entries({ explore: 304, "main.js": 200, "absent.js": 404 })) {
+  for (const [path, status] of Object.entries({ overview: 304, "main.js": 200, "absent.js": 404 })) {
     assert.equal((await server.request(`/console/${path}`, undefined, cached)).status, status, path);
   }
 });
