@@ -123,6 +123,17 @@ impl Caller {
         self.key.as_ref().is_none_or(is_admin)
     }
 
+    /// Whether the caller may query a tenant, or all of them for `None`.
+    #[must_use]
+    pub fn may_query(&self, tenant: Option<&TenantId>) -> bool {
+        self.key.as_ref().is_none_or(|key| {
+            let is_own = tenant.map_or(rights::has_tenant(&key.record, rights::ALL), |tenant| {
+                rights::check_tenant(&key.record, tenant).is_ok()
+            });
+            is_own && rights::check_access(&key.record, Access::Query).is_ok()
+        })
+    }
+
     /// Completes when the caller loses access. For responses and connections that last.
     pub fn ended(&self) -> BoxFuture<'static, Denial> {
         Arc::clone(&self.keyring).ended(self.key.clone()).boxed()

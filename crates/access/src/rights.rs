@@ -26,6 +26,8 @@ pub enum Access {
     Ingest,
     /// `query` for the tenant of the request.
     Query,
+    /// `query`; the service limits the caller to the tables of its tenants.
+    Catalog,
     /// `edit` for the tenant of the request.
     Edit,
     /// `admin` for the tenant of the request.
@@ -60,7 +62,7 @@ pub(crate) fn check_access(key: &ApiKey, access: Access) -> Result<(), Denial> {
     match access {
         Access::Public | Access::AnyKey => {}
         Access::Ingest => check_scope(key, INGEST)?,
-        Access::Query | Access::Metrics => check_scope(key, QUERY)?,
+        Access::Query | Access::Catalog | Access::Metrics => check_scope(key, QUERY)?,
         Access::Edit => check_scope(key, EDIT)?,
         Access::Admin | Access::KeyAdmin | Access::ClusterAdmin => check_scope(key, ADMIN)?,
     }

@@ -53,6 +53,12 @@ impl EventTable {
         self.ident.name()
     }
 
+    /// Its tenant; `None` for the shared table.
+    #[must_use]
+    pub fn tenant(&self) -> Option<&TenantId> {
+        self.tenant.as_ref()
+    }
+
     /// Makes namespace, table and columns where they are missing. A table of ours stays partitioned as it is.
     pub(crate) async fn open(&self, by: Partitioning) -> Result<(), LakeError> {
         (|| self.create(by))

@@ -29,6 +29,7 @@ use watershed_access::{Access, Auth, Caller, Credential, Refusal, redact};
 use watershed_schema::TenantId;
 use watershed_sources::registry::{self, Protocol};
 
+use crate::http::iceberg;
 use crate::port::Port;
 use crate::{codes, headers};
 use endpoints::Endpoint;
@@ -62,6 +63,7 @@ async fn handle(State(guard): State<Arc<Guard>>, request: Request, next: Next) -
             response.headers_mut().remove(CONTENT_LENGTH);
             response.map(|_| Body::empty())
         }
+        None if entries[0].path == iceberg::PATH => iceberg::refuse_write(),
         None => {
             let methods: Vec<_> = entries.iter().map(|entry| entry.method).collect();
             let allow = [(http::header::ALLOW, methods.join(", "))];

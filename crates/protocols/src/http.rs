@@ -5,6 +5,7 @@ mod answer;
 mod api;
 mod console;
 mod health;
+pub(crate) mod iceberg;
 mod otlp;
 mod sources;
 mod sql;
@@ -51,6 +52,7 @@ pub(crate) fn routes() -> Router<Context> {
         .merge(analytics::routes())
         .merge(api::routes())
         .merge(console::routes())
+        .merge(iceberg::routes())
         .merge(sql::routes())
         .merge(stream::routes())
         .merge(health::routes())

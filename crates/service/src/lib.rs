@@ -103,6 +103,7 @@ impl Service {
     }
 }
 
+mod tables;
 #[cfg(test)]
 mod tests;
 mod time_range;

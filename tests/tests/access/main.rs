@@ -6,6 +6,7 @@ mod clients;
 mod cluster;
 mod common;
 mod grants;
+mod iceberg;
 mod keys;
 mod matrix;
 mod modes;

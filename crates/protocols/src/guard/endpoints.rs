@@ -9,7 +9,9 @@ use watershed_access::Access;
 use watershed_sources::registry;
 
 use crate::port::Port;
-use Access::{Admin, AnyKey, ClusterAdmin, Edit, Ingest, KeyAdmin, Metrics, Public, Query};
+use Access::{
+    Admin, AnyKey, Catalog, ClusterAdmin, Edit, Ingest, KeyAdmin, Metrics, Public, Query,
+};
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Endpoint {
@@ -62,6 +64,7 @@ const TABLE: &[Endpoint] = &[
     get("/v1/keys", KeyAdmin),
     post("/v1/keys", KeyAdmin).audited("key.created"),
     post("/v1/keys/{id}/revoke", KeyAdmin).audited("key.revoked"),
+    get("/iceberg/{*path}", Catalog),
     get("/v1/status", Query),
     get("/v1/cluster", ClusterAdmin),
     get("/v1/lake", ClusterAdmin),
@@ -274,7 +277,7 @@ mod tests {
                 Public | Metrics => "none | -",
                 AnyKey => "any | -",
                 Ingest => "ingest | own",
-                Query => "query | own",
+                Query | Catalog => "query | own",
                 Edit => "edit | own",
                 Admin | KeyAdmin => "admin | own",
                 ClusterAdmin => "admin | all",
