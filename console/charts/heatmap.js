@@ -38,7 +38,12 @@ export function heatmap({ cells, range: requested, step, selection, onSelect }) 
     const marks = cells.map(({ time, band, events }) =>
       svg(
         "rect",
-        { ...size, x: x.at(time), y: y.at(band + 1), "fill-opacity": 0.2 + (0.8 * Math.log(events)) / Math.log(most) },
+        {
+          ...size,
+          x: x.at(time),
+          y: y.at(band + 1),
+          "fill-opacity": 0.35 + (0.65 * Math.log(events)) / Math.log(most),
+        },
         svg("title", {}, `${dateTime(time)}, ${duration(bandStart(band))}: ${plural(events, "event")}`),
       ),
     );

@@ -14,6 +14,7 @@ export const ERROR_SQL = "(outcome = 'error' OR log_level IN ('error', 'fatal'))
 export const FAILURE_SQL = `(${ERROR_SQL} OR event_type = 'snippet' AND http_status >= 400)`;
 /** Page views and tracked events: what the analytics API calls any event. */
 export const PRODUCT_SQL = "event_type IN ('track', 'page')";
+export const ACTIVITY_SQL = "event_type NOT IN ('metric', 'replay')";
 export const PAYLOADS = ["attributes", "properties", "labels", "context", "traits", "data"];
 
 /** @param {Row} event */

@@ -33,7 +33,7 @@ test("the views show the load generator's spans", async () => {
   await press(page, "Select the slowest 5%");
   await page.getByText("Fields that differ most").waitFor();
   await press(page, "Sessions");
-  await click(page.locator("td a"));
+  await click(page.locator("td a.button"));
   await page.getByText("This session was not recorded").waitFor();
   await press(page, "Traces");
   await click(page.locator("td a"));

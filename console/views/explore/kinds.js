@@ -1,5 +1,5 @@
 /** @file The tabs of Explore. A URL without `show` has all events. */
-import { PRODUCT_SQL } from "../../lib/event.js";
+import { ACTIVITY_SQL, PRODUCT_SQL } from "../../lib/event.js";
 import { searchSql } from "../../lib/search.js";
 import { param } from "../../lib/url.js";
 
@@ -7,7 +7,7 @@ import { param } from "../../lib/url.js";
 export const KINDS = {
   activity: {
     label: "Activity",
-    where: "event_type NOT IN ('metric', 'replay')",
+    where: ACTIVITY_SQL,
     note: "Without metric points and replay fragments",
   },
   logs: { label: "Logs", where: "event_type = 'log'" },

@@ -2,6 +2,7 @@
 import { bars, byOutcome, legend } from "../../charts/series.js";
 import { facets, json, sql } from "../../lib/api.js";
 import { h } from "../../lib/dom.js";
+import { ACTIVITY_SQL } from "../../lib/event.js";
 import { count, dateTime, RED } from "../../lib/format.js";
 import { bounds, currentRange, DAY, parseTime, rangeKey, rangeParams, stepOf } from "../../lib/time.js";
 import { link, navigate, setParams } from "../../lib/url.js";
@@ -57,10 +58,13 @@ const more = (label, href) => h("a", { href }, label);
 async function volume(signal) {
   const range = currentRange();
   const step = stepOf(range, 120);
-  const found = await facets({ fields: ["event_type"], limit: 20, bucket_ms: step, ...bounds(range) }, signal);
+  const request = { fields: ["event_type"], limit: 20, bucket_ms: step, ...bounds(range) };
+  // Metric points arrive in bursts that would dwarf all other events, so they count only if there is nothing else.
+  const activity = await facets({ ...request, filters: [ACTIVITY_SQL] }, signal);
+  const found = activity.total > 0 ? activity : await facets(request, signal);
   if (found.total === 0) return nothing(signal);
   const counts = new Map(found.facets[0].values.map(({ value, count }) => [value, count]));
-  const total = h("a", { href: link("explore") }, count(found.total));
+  const total = h("a", { href: link("explore", { show: found === activity ? "activity" : "" }) }, count(found.total));
   const series = byOutcome(found.histogram);
   const figures = TYPES.filter(([type]) => counts.has(type)).map(([type, label, view, values]) => [
     label,
