@@ -7,10 +7,10 @@ const shellQuote = (text) => `'${text.replaceAll("'", "'\\''")}'`;
 export function sources({ http, grpc, tenant, needsKey }) {
   const headers =
     (tenant && ` -H ${shellQuote(`x-scope-orgid: ${tenant}`)}`) +
-    (needsKey ? ' -H "authorization: Bearer $WATERSHED_KEY"' : "");
+    (needsKey ? ' -H "x-api-key: $WATERSHED_KEY"' : "");
   const otelHeaders = [
     tenant && shellQuote(`x-scope-orgid=${tenant}`),
-    needsKey && "authorization=Bearer%20$WATERSHED_KEY",
+    needsKey && "x-api-key=$WATERSHED_KEY",
   ]
     .filter(Boolean)
     .join(",");
