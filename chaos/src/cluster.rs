@@ -94,7 +94,7 @@ impl Cluster {
             .collect();
         let mut cluster = Self {
             nodes: Vec::new(),
-            lake: lake.clone(),
+            lake,
             secret: secret.clone(),
             network: Arc::clone(network),
         };
@@ -104,7 +104,6 @@ impl Cluster {
                 ("ADVERTISE_ADDR", seeds[place].clone()),
                 ("JOIN", seeds[..settings.nodes].join(",")),
                 ("CLUSTER_SECRET_FILE", secret.display().to_string()),
-                ("LAKE_DIR", lake.display().to_string()),
                 ("GRPC_ADDR", format!("{address}:4317")),
                 ("HTTP_ADDR", format!("{address}:4318")),
                 ("SHARDS", settings.shards.to_string()),

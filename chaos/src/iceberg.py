@@ -1,4 +1,4 @@
-"""Prints every row of all tables of a lake as JSON: [[tenant, span_id, shard, seq], ...]. Usage: CATALOG_DB WAREHOUSE [PROPERTIES]
+"""Prints every row of all tables of a lake as JSON: [[tenant, span_id, shard, seq], ...]. Usage: URI [PROPERTIES]
 
 Nothing but the catalog's list says which tables there are, so a row in two of them is there twice.
 """
@@ -6,11 +6,11 @@ Nothing but the catalog's list says which tables there are, so a row in two of t
 import json
 import sys
 
-from pyiceberg.catalog.sql import SqlCatalog
+from pyiceberg.catalog.rest import RestCatalog
 
 COLUMNS = ("ns", "span_id", "_shard", "_seq")
-properties = json.loads(sys.argv[3]) if len(sys.argv) > 3 else {}
-catalog = SqlCatalog("watershed", uri=f"sqlite:///{sys.argv[1]}", warehouse=sys.argv[2], **properties)
+properties = json.loads(sys.argv[2]) if len(sys.argv) > 2 else {}
+catalog = RestCatalog("watershed", uri=sys.argv[1], **properties)
 found = []
 for table in catalog.list_tables("watershed"):
     rows = catalog.load_table(table).scan(selected_fields=COLUMNS).to_arrow()

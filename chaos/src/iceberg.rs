@@ -1,6 +1,7 @@
 //! Reads the whole lake with PyIceberg, an independent reader.
 
 use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
 use std::path::Path;
 use std::process::Command;
 
@@ -16,21 +17,21 @@ const SCRIPT: &str = include_str!("iceberg.py");
 #[derive(Deserialize)]
 struct Line(String, String, u32, u64);
 
-/// Rows of each tenant. `properties` give access to a bucket.
+/// Rows of each tenant, through a node's REST API. `properties` give access to a bucket.
 ///
 /// # Errors
 /// When the lake cannot be read.
 pub fn read(
     python: &Path,
-    lake: &Path,
+    node: Ipv4Addr,
     properties: Option<Value>,
     tenants: &[String],
 ) -> anyhow::Result<Vec<Read>> {
     let mut command = Command::new(python);
     command
         .args(["-c", SCRIPT])
-        .arg(lake.join("catalog.db"))
-        .arg(format!("file://{}/warehouse", lake.display()))
+        .arg(format!("http://{node}:4318/iceberg"))
+        .env("NO_PROXY", node.to_string() + ",127.0.0.1")
         .args(properties.map(|properties| properties.to_string()))
         .env("AWS_EC2_METADATA_DISABLED", "true");
     let output = command

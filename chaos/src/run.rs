@@ -76,10 +76,13 @@ pub async fn run(
     } else {
         None
     };
-    let variables = bucket
-        .as_ref()
-        .map(Bucket::node_settings)
-        .unwrap_or_default();
+    let lake = dir.join("lake").display().to_string();
+    let variables = match &bucket {
+        Some(bucket) => bucket.node_settings(),
+        // A day takes the folder of a SQLite catalog away.
+        None if scenario.day.is_some() => vec![("LAKE_DIR", lake)],
+        None => vec![("LAKE_WAREHOUSE", format!("file://{lake}"))],
+    };
     let cluster = Arc::new(Cluster::start(&scenario.cluster, &variables, dir, network)?);
     let keeper = keep(&cluster);
     let mut run = Run {
@@ -235,9 +238,11 @@ impl Run<'_> {
             return reads;
         }
         reads.extend(self.read_all("lake").await);
-        if let Some(python) = &self.scenario.python {
+        if let Some(python) = &self.scenario.python
+            && let Some(node) = self.cluster.members().next()
+        {
             let properties = self.bucket.as_ref().map(Bucket::reader_properties);
-            let read = iceberg::read(python, &self.cluster.lake, properties, tenants);
+            let read = iceberg::read(python, node.address(), properties, tenants);
             reads.extend(self.note(read).await);
         }
         reads
