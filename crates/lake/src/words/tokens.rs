@@ -65,7 +65,7 @@ pub(super) fn of_row(text: &str, last: &str, found: &mut impl FnMut(u64)) {
     }
 }
 
-/// The last letter of a colour code would hide the word that follows it.
+/// The `m` at the end of a colour code would hide the word that follows it.
 fn with_colour_codes(text: &str, last: &str, found: &mut impl FnMut(u64)) {
     in_both_cases(text, last, found);
     for rest in text.split('\x1b').skip(1).filter_map(after_colour_code) {
