@@ -165,6 +165,7 @@ impl Controller {
             }
             Step::Voters { group, voters } => self.operator.voters(group, voters).await,
             Step::Transfer { group, to } => self.operator.transfer(group, to).await,
+            Step::Retire { node, state } => self.operator.set_state(node, state).await,
         }
     }
 }

@@ -7,11 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use watershed_cluster::{ControlView, Group, group_name};
+use watershed_cluster::{ControlView, Group, due_groups, group_name};
 use watershed_schema::proto::NodeState;
 use watershed_schema::{GroupId, NodeId, ShardId};
 
 use crate::control::ControlHandle;
+use crate::replica::Replica;
 
 /// A missing leader or a stalled disk is an outage after this time; an election takes less.
 const GRACE: Duration = Duration::from_secs(3);
@@ -112,10 +113,14 @@ pub struct Health {
     pub me: NodeId,
     /// Members and placement.
     pub view: Arc<ControlView>,
-    /// The members that this node is not connected to.
+    /// The members that this node is not connected to, except drained ones, which may be stopped.
     pub unreachable: BTreeSet<NodeId>,
     /// The control group, then the shards.
     pub groups: Vec<GroupHealth>,
+    /// The groups that this node has been waiting for since its start.
+    pub awaited: Vec<GroupId>,
+    /// Whether a replica on this node refuses writes for lack of space.
+    pub is_disk_full: bool,
 }
 
 impl Health {
@@ -135,13 +140,17 @@ impl Health {
             .map(ShardId)
             .take(view.shards.len())
             .map(GroupId::of_shard);
-        let members = view
-            .nodes
-            .iter()
-            .filter(|(_, node)| node.state != NodeState::Removed);
+        let voters = route.voters_of(GroupId::CONTROL);
+        let members = view.current_nodes().filter(|(id, node)| {
+            node.state == NodeState::Active
+                || voters.contains(id)
+                || view.shards_of(*id).next().is_some()
+        });
         Self {
             me: route.me,
-            unreachable: members.map(|(id, _)| *id).filter(is_unreachable).collect(),
+            awaited: Vec::new(),
+            is_disk_full: route.local.replicas().iter().any(Replica::is_full),
+            unreachable: members.map(|(id, _)| id).filter(is_unreachable).collect(),
             groups: [GroupId::CONTROL]
                 .into_iter()
                 .chain(shards)
@@ -151,12 +160,28 @@ impl Health {
         }
     }
 
-    /// Whether the control group and all shards with a replica on this node work.
+    /// The groups that would not survive the loss of another node as well as they should, because of this one.
+    pub(crate) fn incomplete(&self, control: &ControlHandle) -> Vec<GroupId> {
+        let voters = self.groups[0].voters.iter().copied().collect();
+        let is_member = |id: GroupId| {
+            let group = control.route().local.group(id);
+            group.is_some_and(|group| group.is_full_member())
+        };
+        due_groups(&self.view, self.me, &self.unreachable, &voters)
+            .into_iter()
+            .filter(|(id, has_predecessor)| *has_predecessor || !is_member(*id))
+            .map(|(id, _)| id)
+            .collect()
+    }
+
+    /// Whether this node has its replicas, and their groups work.
     #[must_use]
     pub fn is_ready(&self) -> bool {
-        self.groups
-            .iter()
-            .all(|group| group.replica.is_none() || group.outage().is_none())
+        self.awaited.is_empty()
+            && self
+                .groups
+                .iter()
+                .all(|group| group.replica.is_none() || group.outage().is_none())
     }
 
     /// Whether the cluster may be storing events that this node does not receive.
@@ -248,7 +273,24 @@ impl Health {
                 group_names(&degraded)
             )
         });
-        unreachable.chain(degraded).collect()
+        let me = self.view.node_name(self.me);
+        let awaited = (!self.awaited.is_empty()).then(|| {
+            format!(
+                "{me} is not ready: it is still catching up with {}",
+                group_names(&self.awaited)
+            )
+        });
+        let full = self.is_disk_full.then(|| {
+            format!(
+                "a disk is full: {me} refuses writes to the shards that it leads; enlarge the disk, \
+                 or set `lake.retention` or, without a lake, `hot_max_size`"
+            )
+        });
+        unreachable
+            .chain(degraded)
+            .chain(awaited)
+            .chain(full)
+            .collect()
     }
 }
 

@@ -24,6 +24,7 @@ use crate::operator::Operator;
 use crate::peers::Alone;
 use crate::replica::{AppendError, Appended, ReadError, Replica};
 use crate::replica_manager::ReplicaManager;
+use crate::retention::Retention;
 use crate::shard::ShardHandle;
 use crate::shards::Shards;
 use crate::subscriber::{Cursor, Filter, Hub, OnLag, Pages, Subscriber};
@@ -95,6 +96,7 @@ struct Inner {
     objects: ObjectLog,
     replica_manager: ActorRef<Now>,
     controller: ActorRef<Now>,
+    retention: Option<ActorRef<Now>>,
     operator: Operator,
     shards: Arc<Shards>,
     ingest: Ingest,
@@ -166,6 +168,15 @@ impl Node {
             }
             None => None,
         };
+        let mut retention = None;
+        if archiver.is_none() {
+            let task = Retention::new(
+                control.clone(),
+                shards.handles.clone(),
+                settings.storage.clone(),
+            );
+            retention = Some(task.start(supervisor.get_cell()).await?);
+        }
         let hub = Hub::start(shards.handles.clone(), supervisor.get_cell()).await?;
         let ingest = Ingest::start(settings.ingest_actors, &shards, &supervisor.get_cell()).await?;
         let inner = Inner {
@@ -175,6 +186,7 @@ impl Node {
             control_log,
             replica_manager,
             controller,
+            retention,
             operator,
             shards,
             ingest,
@@ -344,6 +356,10 @@ impl Node {
         self.inner.hub.stop().await;
         if let Some(archiver) = &self.inner.archiver {
             archiver.stop().await;
+        }
+        // Its purge, like that of the control log below, is safe to abandon.
+        if let Some(retention) = &self.inner.retention {
+            retention.kill();
         }
         supervisor::join(&self.inner.controller).await;
         supervisor::join(&self.inner.replica_manager).await;

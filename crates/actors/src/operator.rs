@@ -1,6 +1,8 @@
 //! Administrative operations on the cluster, from any node: for the controller and for operators.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -32,11 +34,18 @@ const STATUS_DEADLINE: Duration = Duration::from_secs(1);
 pub struct Operator {
     control: ControlHandle,
     shards: Vec<ShardHandle>,
+    /// Set once this node has had all its replicas. It stays set: replicas that are due later, after
+    /// another node's failure, must not make every node unready.
+    has_caught_up: Arc<AtomicBool>,
 }
 
 impl Operator {
     pub(crate) fn new(control: ControlHandle, shards: Vec<ShardHandle>) -> Self {
-        Self { control, shards }
+        Self {
+            control,
+            shards,
+            has_caught_up: Arc::default(),
+        }
     }
 
     fn route(&self, group: GroupId) -> Option<&Route> {
@@ -123,7 +132,13 @@ impl Operator {
     /// The state of the cluster as this node sees it.
     #[must_use]
     pub fn health(&self) -> Health {
-        Health::of(&self.control)
+        let mut health = Health::of(&self.control);
+        if !self.has_caught_up.load(Ordering::Relaxed) {
+            health.awaited = health.incomplete(&self.control);
+            self.has_caught_up
+                .fetch_or(health.awaited.is_empty(), Ordering::Relaxed);
+        }
+        health
     }
 
     /// Returns when the control log records that this node was removed.

@@ -91,10 +91,9 @@ impl Replica {
     #[must_use]
     pub fn archive_lag(&self) -> Duration {
         let state = self.committed.state();
-        let archived = state.positions.archived();
         state
             .ages
-            .since(archived)
+            .since(state.positions.waiting())
             .map_or(Duration::ZERO, |since| since.elapsed())
     }
 

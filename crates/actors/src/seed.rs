@@ -50,7 +50,7 @@ impl SeededLog {
     }
 
     /// Creates a shard's log that continues at `next_seq`. The lake's watermark is `archived`; if it
-    /// is lower, the first commit moves it up to `next_seq`.
+    /// is lower, the first commit moves it up to `next_seq`. Events before `expired` are in no tier.
     ///
     /// # Errors
     /// When the file cannot be written.
@@ -58,6 +58,7 @@ impl SeededLog {
         file: &Path,
         node: NodeId,
         archived: Seq,
+        expired: Seq,
         next_seq: Seq,
         dead_letters: Vec<DeadLetter>,
         ids: Option<RecentIds>,
@@ -75,6 +76,7 @@ impl SeededLog {
             dead_letters,
             ids,
             erased: None,
+            expired_seq: expired.0,
         };
         Self::create(
             file,

@@ -1,6 +1,7 @@
 //! Handles on all shards, wherever their replicas are.
 
 mod erasure;
+mod expiry;
 mod handle;
 mod mirror;
 mod stale;

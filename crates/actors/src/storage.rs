@@ -27,6 +27,10 @@ pub struct StorageSettings {
     pub adopt_lake: bool,
     /// The longest time that the start waits for the first check of the lake.
     pub check_timeout: Duration,
+    /// Whether the node has a `join` list.
+    pub is_member: bool,
+    /// The retention of a node without a lake.
+    pub hot_limits: crate::HotLimits,
 }
 
 /// Shared by the replicas, the archiver and the health endpoints. Cheap to clone.
@@ -57,6 +61,7 @@ pub(crate) enum Topic {
     LostShard(ShardId),
     MissingFiles,
     Trimming,
+    Retention,
     Tables,
 }
 
@@ -82,6 +87,12 @@ impl Storage {
     #[must_use]
     pub fn space(&self) -> &DiskSpace {
         &self.0.settings.space
+    }
+
+    /// Whether the node has a `join` list.
+    #[must_use]
+    pub fn is_member(&self) -> bool {
+        self.0.settings.is_member
     }
 
     /// The reason why all writes are refused until an operator acts.

@@ -248,7 +248,8 @@ impl Subscriber {
     async fn step(&mut self, index: usize) -> Result<Option<Step>, ReadError> {
         let follow = &self.follows[index];
         let (shard, from) = (follow.shard.id(), follow.next);
-        let tail = follow.shard.positions().tail();
+        let positions = follow.shard.positions();
+        let tail = positions.tail();
         if from >= tail {
             return Ok(None);
         }
@@ -258,6 +259,12 @@ impl Subscriber {
                 from,
                 to: tail,
                 reason: GapReason::PassedOver,
+            },
+            _ if from < positions.expired() => Step::Gap {
+                shard,
+                from,
+                to: positions.expired(),
+                reason: GapReason::Lost,
             },
             _ if from < follow.erased.below => Step::Trimmed {
                 shard,

@@ -57,6 +57,7 @@ pub async fn create(
 ) -> anyhow::Result<Created> {
     watershed_storage::apply_umask(config.umask);
     let mut repository = Repository::open(config, destination).await?;
+    repository.check_writable()?;
     let files_verified = match options.verify {
         true => repository.verify().await?,
         false => 0,

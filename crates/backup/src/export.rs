@@ -194,19 +194,26 @@ impl Job {
     async fn shard(
         &mut self,
         shard: &ShardHandle,
-        from: Seq,
+        mut from: Seq,
         end: Positions,
     ) -> anyhow::Result<manifest::Shard> {
         anyhow::ensure!(from <= end.tail(), "the lake is ahead of it");
         let (mut next, mut segments, mut segment) = (from, Vec::new(), LogAppend::default());
-        let mut bytes = 0;
+        let (mut bytes, mut expired) = (0, end.expired());
         while next < end.tail() {
-            let page = shard
-                .read(ScanRequest {
-                    to_seq_exclusive: end.tail(),
-                    ..ScanRequest::from(next)
-                })
-                .await?;
+            let request = ScanRequest {
+                to_seq_exclusive: end.tail(),
+                ..ScanRequest::from(next)
+            };
+            let read =
+                async |request: ScanRequest| Ok((request.from_seq, shard.read(request).await?));
+            let (start, page) = shard.unexpired(request, read).await?;
+            if start > next {
+                // The backup begins after the expired events, even if it has read some of them.
+                (from, next, expired, bytes) = (start, start, start, 0);
+                (segments, segment) = Default::default();
+                continue;
+            }
             anyhow::ensure!(
                 !page.blocks.is_empty(),
                 "the log has no events at position {next}"
@@ -231,6 +238,7 @@ impl Job {
             from_seq: from.0,
             to_seq_exclusive: next.0,
             segments,
+            expired_seq: (expired > Seq::FIRST).then_some(expired.min(from).0),
             ids: self.small(RECENT_IDS, ids.into()).await?,
         })
     }
@@ -267,7 +275,7 @@ impl Job {
                 if let Some(damage) = checked.damage() {
                     anyhow::bail!(
                         "{} is damaged in the lake ({damage}): put a good copy back, or delete it and start once \
-                         with --set adopt_lake=true to give up its events",
+                         with the setting adopt_lake=true to give up its events",
                         file.path
                     );
                 }

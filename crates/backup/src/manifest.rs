@@ -37,6 +37,9 @@ pub(crate) struct Shard {
     pub(crate) to_seq_exclusive: u64,
     /// Files with a `LogAppend` each: the events of this range, in order.
     pub(crate) segments: Vec<String>,
+    /// Retention had deleted the events before it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) expired_seq: Option<u64>,
     /// A file with the ids that recognise retries: a `RecentIds` message if its label is [`RECENT_IDS`],
     /// otherwise the hashes of the last events before this range.
     pub(crate) ids: String,

@@ -36,7 +36,7 @@ impl Recovery {
         let folders = identify([&config.data_dir].into_iter().chain(others))?;
         ensure!(
             !config.lake.catalog.is_in_the_data_folder(&config.lake.dir),
-            "recovery needs the cluster's lake: give the node's settings, for example with --config FILE or --set lake_dir=DIR"
+            "recovery needs the cluster's lake: give the node's settings, such as lake.warehouse or lake.dir"
         );
         let target = DataFolder::open(config)?;
         let locks = others

@@ -81,6 +81,17 @@ impl Repository {
         Ok(repository)
     }
 
+    /// Creates the folder, unless this is a bucket, and checks that files can be written there.
+    pub(crate) fn check_writable(&self) -> anyhow::Result<()> {
+        let Some(folder) = self.root.strip_prefix("file://") else {
+            return Ok(());
+        };
+        let probe = Path::new(folder).join(format!(".{}", uuid::Uuid::new_v4().simple()));
+        std::fs::create_dir_all(&probe)
+            .and_then(|()| std::fs::remove_dir(&probe))
+            .with_context(|| format!("cannot write a backup to {folder}"))
+    }
+
     async fn scan(&mut self) -> anyhow::Result<()> {
         let mut lengths = self.list("files").await?;
         lengths.extend(self.list("backups").await?);

@@ -329,20 +329,23 @@ impl Job<'_> {
         dead_letters: Vec<DeadLetter>,
     ) -> anyhow::Result<()> {
         let shard = &self.manifest.shards[usize::from(id.0)];
+        let expired = shard.expired_seq.map_or(Seq::FIRST, Seq);
         anyhow::ensure!(
-            shard.from_seq <= archived.0,
+            shard.from_seq <= archived.max(expired).0,
             "the backup has archived events that the configured lake lacks: restore into an empty lake"
         );
         anyhow::ensure!(
             archived == start || shard.to_seq_exclusive <= archived.0,
             "the lake has an unfinished commit of events in the backup: restore into an empty lake"
         );
+        let start = start.max(expired);
         let ids = self.repository.read(&shard.ids).await?;
         let is_recent = shard.ids.ends_with(RECENT_IDS);
         let mut log = SeededLog::shard(
             &shard_file(&self.config.data_dir.join("shards"), id),
             NODE,
             archived,
+            expired,
             start,
             dead_letters,
             is_recent.then(|| RecentIds::decode(&*ids)).transpose()?,

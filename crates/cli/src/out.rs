@@ -2,10 +2,15 @@
 
 use std::io::{self, IsTerminal as _, Write};
 use std::process::ExitCode;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::SystemTime;
 
 use watershed_client::Error;
 
 use crate::{progress, text};
+
+/// Whether a failure is reported as a line of the JSON log.
+pub(crate) static REPORTS_JSON: AtomicBool = AtomicBool::new(false);
 
 /// Why the program ends without success.
 #[derive(Debug)]
@@ -25,6 +30,16 @@ impl Failure {
             Self::Usage(error) => (error, 2),
             Self::Unreachable(error) => (error, 3),
         };
+        if REPORTS_JSON.load(Ordering::Relaxed) {
+            let line = serde_json::json!({
+                "timestamp": humantime::format_rfc3339_micros(SystemTime::now()).to_string(),
+                "level": "ERROR",
+                "fields": { "message": text::plain_lines(&format!("{error:#}")) },
+                "target": "watershed",
+            });
+            print_note(&line.to_string());
+            return ExitCode::from(code);
+        }
         let has_colour = io::stderr().is_terminal()
             && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
         let prefix = if has_colour {

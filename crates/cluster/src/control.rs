@@ -18,10 +18,10 @@ pub use keys::{KEYS_MAX, Key, Keys};
 pub use machine::Control;
 pub use objects::Objects;
 pub use outcome::{Accepted, Outcome, Refusal, decode_outcome};
-pub use plan::{Seen, Step, next_step};
+pub use plan::{Seen, Step, due_groups, next_step};
 pub use revision::{
-    CONTROL_REVISION, NUMBERED_IDS_REVISION, OBJECTS_REVISION, RELEASE, SELECTIONS_REVISION,
-    TABLES_REVISION, check_minimum, own_minimum, release_name,
+    CONTROL_REVISION, EXPIRY_REVISION, NUMBERED_IDS_REVISION, OBJECTS_REVISION, RELEASE,
+    SELECTIONS_REVISION, TABLES_REVISION, check_minimum, own_minimum, release_name,
 };
 pub use state::{ControlView, Node};
 pub use text::group_name;

@@ -53,7 +53,7 @@ pub(crate) async fn membership(
     let gateway = Gateway::new(
         me,
         Budget::new(config.budget.0),
-        Backlog::new(config.archive_backlog.0 as u64),
+        Backlog::new(config.backlog_bytes_max()),
     );
     presence.set_gateway(gateway.clone());
     let peers = connect(config, identity, &gateway, presence).await?;

@@ -10,6 +10,7 @@ mod layers;
 mod limits;
 mod maintenance;
 mod persons;
+mod retention;
 mod security;
 mod storage;
 mod streams;
@@ -104,7 +105,7 @@ pub struct Config {
     pub cluster_tls_ca_file: PathBuf,
     /// Failure domain. Replicas of a shard are placed in different zones where possible.
     pub zone: String,
-    /// Number of shards, 1 to 1024; fixed when the data folder is created.
+    /// Number of shards, 1 to 1024; fixed when the cluster is founded. If it is not set, a node with `join` takes the cluster's.
     pub shards: u16,
     /// Tenants that are spread over all shards by trace. A tenant stays spread after it is removed from the list.
     pub high_volume_tenants: Vec<String>,
@@ -114,6 +115,10 @@ pub struct Config {
     pub budget: SizeSetting,
     /// Minimum time that archived events stay in the hot tier; at least the deduplication window of ten minutes.
     pub hot_retention: DurationSetting,
+    /// Without a lake: the time since their arrival after which events are deleted. `0s` keeps them.
+    pub hot_max_age: DurationSetting,
+    /// Without a lake: the compressed events that a node keeps; the oldest are deleted. Use at most half of the disk. `0B` is no limit.
+    pub hot_max_size: SizeSetting,
     /// Maximum time until a committed event is in the lake.
     pub flush_interval: DurationSetting,
     /// Rows of a shard that start archiving before `flush_interval`.
@@ -160,6 +165,8 @@ pub struct Config {
     pub persons: PersonsConfig,
     /// The Iceberg lake: `[lake]`.
     pub lake: LakeConfig,
+    #[serde(skip)]
+    pub(crate) is_shards_set: bool,
 }
 
 impl Default for Config {
@@ -194,6 +201,8 @@ impl Default for Config {
             memory_budget: SizeSetting(0),
             budget: SizeSetting(64 << 20),
             hot_retention: DurationSetting::from_secs(300),
+            hot_max_age: DurationSetting::from_secs(0),
+            hot_max_size: SizeSetting(0),
             flush_interval: DurationSetting::from_secs(60),
             archive_rows: 32_768,
             archive_bytes: SizeSetting(32 << 20),
@@ -217,6 +226,7 @@ impl Default for Config {
             streams: StreamsConfig::default(),
             persons: PersonsConfig::default(),
             lake: LakeConfig::default(),
+            is_shards_set: false,
         }
     }
 }
@@ -262,11 +272,19 @@ impl Config {
         file: Option<&Path>,
         flags: impl IntoIterator<Item = (String, String)>,
     ) -> Result<Self, ConfigError> {
-        Self::merge(
-            file,
-            std::env::vars().filter_map(|(name, value)| setting_of(&name).map(|key| (key, value))),
-            flags,
-        )
+        Self::merge(file, environment(), flags)
+    }
+
+    /// Whether `log_format` is `json`, even if other settings are wrong.
+    pub fn logs_json(
+        file: Option<&Path>,
+        flags: impl IntoIterator<Item = (String, String)>,
+    ) -> bool {
+        let mut settings = file.and_then(|path| read(path).ok()).unwrap_or_default();
+        for (key, text) in environment().chain(flags) {
+            settings.insert(key.replace(['.', '-'], "_"), text.into());
+        }
+        settings.get("log_format").and_then(toml::Value::as_str) == Some("json")
     }
 
     fn merge(
@@ -276,16 +294,19 @@ impl Config {
     ) -> Result<Self, ConfigError> {
         let mut settings =
             Table::try_from(Self::default()).expect("invariant: the defaults are TOML");
-        if let Some(path) = file {
-            layers::lay(&mut settings, read(path)?);
-        }
+        let file = file.map(read).transpose()?.unwrap_or_default();
+        let mut is_shards_set = file.contains_key("shards");
+        layers::lay(&mut settings, file);
         for (key, text) in environment.into_iter().chain(flags) {
+            is_shards_set |= key == "shards";
             layers::set(&mut settings, key.replace(['.', '-'], "_"), &text);
         }
-        settings
-            .try_into::<Self>()
-            .map_err(ConfigError::Setting)?
-            .checked()
+        let config = settings.try_into().map_err(ConfigError::Setting)?;
+        Self {
+            is_shards_set,
+            ..config
+        }
+        .checked()
     }
 
     fn checked(self) -> Result<Self, ConfigError> {
@@ -365,6 +386,10 @@ fn range<T>(key: &'static str, reason: &str) -> Result<T, ConfigError> {
         key,
         reason: reason.to_owned(),
     })
+}
+
+fn environment() -> impl Iterator<Item = (String, String)> {
+    std::env::vars().filter_map(|(name, value)| setting_of(&name).map(|key| (key, value)))
 }
 
 /// The setting of an environment variable. Kubernetes adds `WATERSHED_SERVICE_*` and `WATERSHED_PORT*` by itself.

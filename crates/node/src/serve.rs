@@ -47,9 +47,11 @@ impl Started {
         let Self {
             grpc_addr,
             http_addr,
+            scheme,
             ..
         } = self;
-        tracing::info!(%grpc_addr, %http_addr, data_dir = %self.data_dir.display(), "watershed is ready");
+        let console = format!("{scheme}://{http_addr}/console/");
+        tracing::info!(%grpc_addr, %http_addr, console, data_dir = %self.data_dir.display(), "watershed is ready");
     }
 }
 
@@ -74,6 +76,9 @@ async fn run(
     let (intake, access, storage) = (intake(&config)?, config.access()?, config.storage()?);
     let folder = DataFolder::open(&storage)?;
     identity::check_folder(&config.data_dir)?;
+    for warning in config.retention_warnings() {
+        tracing::warn!("{warning}");
+    }
     let metrics = telemetry::recorder()?;
     let memory = MemoryBudget::new(config.memory_budget_bytes());
     let server = Server::bind(&config, &memory).await?;
@@ -120,7 +125,7 @@ async fn run(
         }),
     };
     let (grpc, health) = grpc_router(&service)?;
-    set_health(&health, ServingStatus::Serving).await;
+    lifecycle::report(&health, node.operator().health().is_ready()).await;
     server.route(Port::Grpc, grpc);
     server.route(Port::Http, http_router(&service, http));
     started(&Started {
@@ -226,7 +231,7 @@ async fn start(
     let settings = Settings {
         data_dir: config.data_dir.join("shards"),
         storage: folder.storage.clone(),
-        shards: recorded::shards(&config.data_dir, config.shards)?,
+        shards: config.shards,
         high_volume: recorded::spread(&config.data_dir, config.tenants()?)?,
         ingest_actors: std::thread::available_parallelism().map_or(1, usize::from),
         hot_retention: config.hot_retention.0,
@@ -238,5 +243,10 @@ async fn start(
     };
     let tables = folder.tables.clone();
     let membership = cluster::membership(config, settings.shards, tables, presence).await?;
-    Ok(Node::start(settings, membership, lake).await?)
+    if config.is_shards_set || config.join.is_empty() {
+        recorded::shards(&config.data_dir, config.shards)?;
+    }
+    let node = Node::start(settings, membership, lake).await?;
+    recorded::shards(&config.data_dir, u16::try_from(node.shards().len())?)?;
+    Ok(node)
 }

@@ -48,6 +48,11 @@ pub trait HotTier: Send + Sync + Debug {
         false
     }
 
+    /// The end of the events that retention has deleted, as of [`Self::tails`]; no tier has them.
+    fn expired(&self, _shard: ShardId) -> Seq {
+        Seq::FIRST
+    }
+
     /// Whether a shard's events are read on this node.
     fn is_here(&self, shard: ShardId) -> bool;
 

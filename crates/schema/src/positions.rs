@@ -1,6 +1,7 @@
 //! The one axis of a shard, and the order that holds on it.
 //!
 //! `trimmed ≤ archived ≤ staged ≤ tail`; every position is exclusive ("all below it").
+//! Without a lake, retention moves `expired`. Such events count as staged, in no files.
 
 use crate::Seq;
 
@@ -11,6 +12,7 @@ pub struct Positions {
     archived: Seq,
     staged: Seq,
     tail: Seq,
+    expired: Seq,
 }
 
 impl Default for Positions {
@@ -20,6 +22,7 @@ impl Default for Positions {
             archived: Seq::FIRST,
             staged: Seq::FIRST,
             tail: Seq::FIRST,
+            expired: Seq::FIRST,
         }
     }
 }
@@ -47,6 +50,29 @@ impl Positions {
     #[must_use]
     pub fn tail(&self) -> Seq {
         self.tail
+    }
+
+    /// Retention has deleted everything below, and no lake has it.
+    #[must_use]
+    pub fn expired(&self) -> Seq {
+        self.expired
+    }
+
+    /// The first event that the hot tier returns.
+    #[must_use]
+    pub fn first(&self) -> Seq {
+        self.trimmed.max(self.expired)
+    }
+
+    /// The first event that is neither archived nor expired.
+    #[must_use]
+    pub fn waiting(&self) -> Seq {
+        self.archived.max(self.expired)
+    }
+
+    /// Retention has deleted everything below; an earlier position changes nothing.
+    pub fn expire(&mut self, below: Seq) {
+        self.expired = self.expired.max(below.min(self.tail));
     }
 
     /// More events were committed.

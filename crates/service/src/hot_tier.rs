@@ -58,9 +58,9 @@ impl HotTier for ClusterShards {
         if let Some(pause) = pause() {
             tokio::time::sleep(pause).await;
         }
-        let page = self
-            .shard(shard)?
-            .read(scan(request))
+        let handle = self.shard(shard)?;
+        let page = handle
+            .unexpired(scan(request), |request| handle.read(request))
             .await
             .map_err(|error| unreadable(shard, error))?;
         Ok(HotPage {
@@ -74,9 +74,9 @@ impl HotTier for ClusterShards {
         shard: ShardId,
         request: &HotRequest,
     ) -> Result<Vec<HotHead>, HotTierError> {
-        let heads = self
-            .shard(shard)?
-            .heads(scan(request))
+        let handle = self.shard(shard)?;
+        let heads = handle
+            .unexpired(scan(request), |request| handle.heads(request))
             .await
             .map_err(|error| unreadable(shard, error))?;
         Ok(heads
@@ -90,9 +90,9 @@ impl HotTier for ClusterShards {
         shard: ShardId,
         request: &HotRequest,
     ) -> Result<Vec<HotTimeBounds>, HotTierError> {
-        let heads = self
-            .shard(shard)?
-            .heads(scan(request))
+        let handle = self.shard(shard)?;
+        let heads = handle
+            .unexpired(scan(request), |request| handle.heads(request))
             .await
             .map_err(|error| unreadable(shard, error))?;
         Ok(heads
@@ -109,6 +109,11 @@ impl HotTier for ClusterShards {
             .read_index()
             .await
             .is_ok_and(|now| now.archived() == Seq::FIRST)
+    }
+
+    fn expired(&self, shard: ShardId) -> Seq {
+        self.shard(shard)
+            .map_or(Seq::FIRST, |shard| shard.positions().expired())
     }
 
     fn is_here(&self, shard: ShardId) -> bool {

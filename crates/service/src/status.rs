@@ -5,7 +5,7 @@ use std::time::Duration;
 use watershed_access::{Access, Caller, Refusal};
 use watershed_actors::Replica;
 use watershed_memory::Purpose;
-use watershed_schema::proto;
+use watershed_schema::proto::{self, NodeState};
 
 use crate::Service;
 use crate::failure::Failures;
@@ -48,35 +48,47 @@ impl Service {
         if self.parts.drain.is_cancelled() {
             return Err("draining\n".to_owned());
         }
-        if node.replicas().iter().any(Replica::is_full) {
+        // Members fill up together, and would all leave their load balancer.
+        let (health, is_single) = (node.operator().health(), !node.storage().is_member());
+        if is_single && health.is_disk_full {
             return Err("a disk is full\n".to_owned());
         }
         if let Some(reason) = node.storage().refusal() {
             return Err(format!("{reason}\n"));
         }
-        let health = node.operator().health();
         let cluster = lines(health.outages()) + &lines(health.warnings());
         if !health.is_ready() {
             return Err(cluster);
         }
         let backlog = node.backlog();
-        let failing = backlog.failing().map_or_else(String::new, |failing| {
+        let mut failing = backlog.failing().map_or_else(String::new, |failing| {
             let seconds = failing.since.elapsed().as_secs();
             format!("archiving fails for {seconds} s: {}\n", failing.reason)
         });
         if backlog.is_full() {
             let (used, max) = (backlog.used(), backlog.max());
-            return Err(format!(
-                "{used} bytes wait for the lake, archive_backlog is {max}\n{failing}"
-            ));
+            failing =
+                format!("{used} bytes wait for the lake, archive_backlog is {max}\n{failing}");
+            if is_single {
+                return Err(failing);
+            }
         }
+        let drained = match health.view.nodes.get(&health.me) {
+            Some(me) if me.state == NodeState::Draining => format!(
+                "this node is drained and gets no replicas: watershed cluster add {}\n",
+                health.me
+            ),
+            _ => String::new(),
+        };
         let dead_letters = match node.dead_letter_count() {
             0 => String::new(),
             count => format!("{count} dead letters: watershed lake dead-letters list\n"),
         };
         let storage = lines(node.storage().warnings());
         let access = lines(self.parts.auth.warning().into_iter().collect());
-        Ok(format!("{cluster}{failing}{dead_letters}{storage}{access}"))
+        Ok(format!(
+            "{cluster}{drained}{failing}{dead_letters}{storage}{access}"
+        ))
     }
 
     /// Sets the gauges that are computed at each scrape.
@@ -104,12 +116,12 @@ impl Service {
         metrics::gauge!("watershed_dead_letters").set(node.dead_letter_count() as f64);
         for shard in node.replicas() {
             let (id, positions) = (shard.id().to_string(), shard.positions());
-            let lag = positions.tail().0 - positions.archived().0;
+            let lag = positions.tail().0 - positions.waiting().0;
             metrics::gauge!("watershed_archive_lag_events", "shard" => id.clone()).set(lag as f64);
             metrics::gauge!("watershed_archive_lag_seconds", "shard" => id.clone())
                 .set(shard.archive_lag().as_secs_f64());
             metrics::gauge!("watershed_hot_events", "shard" => id.clone())
-                .set((positions.tail().0 - positions.trimmed().0) as f64);
+                .set((positions.tail().0 - positions.first().0) as f64);
             metrics::gauge!("watershed_hot_bytes", "shard" => id.clone())
                 .set(shard.hot_bytes() as f64);
             metrics::gauge!("watershed_disk_full", "shard" => id)
@@ -127,7 +139,7 @@ fn shard_status(replica: &Replica) -> proto::ShardStatus {
         leader_node: group.leader.map_or(0, |node| node.0),
         voters: group.voters.iter().map(|node| node.0).collect(),
         term: group.term.0,
-        trimmed_seq: positions.trimmed().0,
+        trimmed_seq: positions.first().0,
         archived_seq: positions.archived().0,
         staged_seq: positions.staged().0,
         tail_seq: positions.tail().0,

@@ -14,6 +14,7 @@ use crate::error::{StorageError, at};
 use crate::lake_folder::LakeFolder;
 use crate::lake_survey::{Expected, Layout};
 use crate::permissions::{self, apply_umask};
+use crate::recorded;
 use crate::settings::Settings;
 use crate::survey::{LOCK_FILE, START_BYTES_MIN, Survey};
 
@@ -52,6 +53,10 @@ impl DataFolder {
             permissions::restrict(&path, config.umask);
         }
         survey.record.write(&path)?;
+        let count = path.join(recorded::SHARDS_FILE);
+        if count.exists() && !recorded::has_logs(&path) {
+            std::fs::remove_file(&count).map_err(at(&count))?;
+        }
         let is_local = layout.as_ref().is_some_and(Layout::is_local);
         let storage = Storage::new(StorageSettings {
             space,
@@ -59,6 +64,8 @@ impl DataFolder {
             has_run: survey.has_run,
             may_be_outdated: survey.record.may_be_outdated,
             adopt_lake: config.adopt_lake,
+            is_member: !config.is_single,
+            hot_limits: config.hot_limits,
             check_timeout: if is_local {
                 LOCAL_CHECK_TIMEOUT
             } else {

@@ -14,7 +14,7 @@ pub enum StorageError {
     Unusable { folder: PathBuf, cause: io::Error },
     #[error("data_dir {}: another process uses it", .0.display())]
     Locked(PathBuf),
-    #[error("shards: {} was made with {created}, the settings say {configured}; use --shards {created}", folder.display())]
+    #[error("shards: {} was made with {created}, the settings say {configured}; change the setting `shards` to {created}", folder.display())]
     Shards {
         folder: PathBuf,
         created: u16,
@@ -26,7 +26,7 @@ pub enum StorageError {
     Restoring(PathBuf),
     #[error(
         "{} is missing: put it back or restore a backup. A cluster member can join again with an empty data folder; a single node can \
-         start once with --set adopt_lake=true, which keeps the lake and the remaining shards but loses all API keys, \
+         start once with the setting adopt_lake=true, which keeps the lake and the remaining shards but loses all API keys, \
          so a node that had keys needs an admin key",
         .0.display()
     )]
@@ -45,22 +45,22 @@ pub enum StorageError {
     Gone { folder: PathBuf, cause: HotError },
     #[error(
         "the lake folder {} is missing or empty: mount it or put it back; if it is lost, restore a backup \
-         or start once with --set adopt_lake=true and an empty lake folder",
+         or start once with the setting adopt_lake=true and an empty lake folder",
         .0.display()
     )]
     LakeMissing(PathBuf),
     #[error(
-        "the lake folder {} was replaced by another lake: put the right one back, or start once with --set adopt_lake=true to use this one",
+        "the lake folder {} was replaced by another lake: put the right one back, or start once with the setting adopt_lake=true to use this one",
         .0.display()
     )]
     LakeReplaced(PathBuf),
     #[error(
         "{} is missing or empty, but the lake has data: put the file back, restore a backup, or start once with \
-         --set adopt_lake=true to rebuild the catalog from the newest metadata files",
+         the setting adopt_lake=true to rebuild the catalog from the newest metadata files",
         .0.display()
     )]
     CatalogLost(PathBuf),
-    #[error("{}: {reason}; if it is damaged, move it away and start once with --set adopt_lake=true to rebuild it", file.display())]
+    #[error("{}: {reason}; if it is damaged, move it away and start once with the setting adopt_lake=true to rebuild it", file.display())]
     Catalog { file: PathBuf, reason: String },
     #[error(
         "the catalog points to {}, outside this node's lake: copy that warehouse folder into the lake folder, or set lake.warehouse to it",

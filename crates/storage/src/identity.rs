@@ -52,7 +52,7 @@ impl Identity {
     pub fn removal(&self, folder: &Path) -> String {
         format!(
             "node {} was removed from the cluster, and its data folder {} cannot be used again; \
-             to rejoin as a new node, start with an empty folder",
+             to rejoin as a new node, start with an empty folder (on Kubernetes, delete the volume claim and the pod)",
             self.node,
             folder.display()
         )

@@ -7,13 +7,26 @@ use crate::durable::write_durably;
 use anyhow::Context as _;
 use watershed_schema::TenantId;
 
-/// Records the number of shards of a new folder. Opening the folder refuses any other number later.
-pub fn shards(folder: &Path, shards: u16) -> anyhow::Result<u16> {
-    let path = folder.join("shards.count");
+pub(crate) const SHARDS_FILE: &str = "shards.count";
+
+/// Records the number of shards, unless one is recorded. Opening the folder refuses any other number later.
+pub fn shards(folder: &Path, shards: u16) -> anyhow::Result<()> {
+    let path = folder.join(SHARDS_FILE);
     if !path.exists() {
         write_durably(&path, &shards.to_string())?;
     }
-    Ok(shards)
+    Ok(())
+}
+
+/// The recorded number of shards. It does not count in a folder that never joined a cluster or founded one.
+#[must_use]
+pub fn shard_count(folder: &Path) -> Option<u16> {
+    let count = crate::error::read_json(&folder.join(SHARDS_FILE)).ok()?;
+    count.filter(|_| has_logs(folder))
+}
+
+pub(crate) fn has_logs(folder: &Path) -> bool {
+    folder.join("shards").exists()
 }
 
 /// Returns the tenants that are spread over all shards: the configured ones, and those that ever were,

@@ -13,6 +13,7 @@ pub struct Settings {
     pub disk_reserve_bytes: u64,
     pub umask: u32,
     pub shards: u16,
+    pub hot_limits: watershed_actors::HotLimits,
     pub adopt_lake: bool,
     /// Whether `join` is empty.
     pub is_single: bool,

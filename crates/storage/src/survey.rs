@@ -15,6 +15,7 @@ use watershed_schema::{Seq, ShardId};
 use crate::durable::write_durably;
 use crate::error::{StorageError, at, read_json};
 use crate::lake_survey::{Expected, Layout, resolved};
+use crate::recorded::{SHARDS_FILE, has_logs};
 use crate::settings::Catalog;
 use crate::settings::Settings;
 
@@ -119,8 +120,8 @@ impl Survey {
             !folder.join(RESTORING_FILE).exists(),
             StorageError::Restoring(folder)
         );
-        if let Some(created) = read_json::<u16>(&folder.join("shards.count"))?
-            .filter(|created| *created != config.shards)
+        if let Some(created) = read_json::<u16>(&folder.join(SHARDS_FILE))?
+            .filter(|created| *created != config.shards && has_logs(&folder))
         {
             anyhow::bail!(StorageError::Shards {
                 folder,

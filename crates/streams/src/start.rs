@@ -41,8 +41,10 @@ impl Starts<'_> {
             let next = match (&start, known) {
                 (Some(Start::ResumeToken(_)), Some(next)) => within(shard, next).await?,
                 (Some(Start::ResumeToken(_)), None) => Seq::FIRST,
-                (Some(Start::Earliest(_)), _) if self.streams.engine.has_lake() => Seq::FIRST,
-                (Some(Start::Earliest(_)), _) => shard.read_index().await?.trimmed(),
+                (Some(Start::Earliest(_)), _) if self.streams.engine.has_lake() => {
+                    shard.read_index().await?.expired()
+                }
+                (Some(Start::Earliest(_)), _) => shard.read_index().await?.first(),
                 (Some(Start::TimestampUs(from_us)), _) => self.first_at(shard, *from_us).await?,
                 (Some(Start::Now(_)) | None, _) => shard.read_index().await?.tail(),
             };
@@ -56,8 +58,8 @@ impl Starts<'_> {
 
     /// The first event at or after a time: in the lake where the hot tier begins later, else in the hot tier.
     async fn first_at(&self, shard: &ShardHandle, from_us: i64) -> Result<Seq, StreamError> {
-        let tail = shard.read_index().await?.tail();
-        let mut next = Seq::FIRST;
+        let positions = shard.read_index().await?;
+        let (mut next, tail) = (positions.expired(), positions.tail());
         while next < tail {
             let request = ScanRequest {
                 tenant: Some(self.tenant.clone()),

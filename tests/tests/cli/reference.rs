@@ -32,7 +32,8 @@ fn read(paths: &[&str]) -> String {
 fn documented<'a>(source: &'a str, opening: &str) -> Vec<(&'a str, &'a str, String)> {
     let (_, block) = source.split_once(opening).unwrap_or_default();
     let (mut items, mut doc) = (Vec::new(), String::new());
-    for line in block.lines().take_while(|line| *line != "}").map(str::trim) {
+    let is_public = |line: &&str| *line != "}" && line.trim() != "#[serde(skip)]";
+    for line in block.lines().take_while(is_public).map(str::trim) {
         if let Some(text) = line.strip_prefix("///") {
             doc += &text.replace('|', "\\|");
         } else if let Some((name, definition)) = line.split_once(": ") {

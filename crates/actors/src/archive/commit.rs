@@ -38,8 +38,13 @@ pub(super) async fn commit(check: &LakeCheck, epoch: Epoch) -> Result<(), Archiv
     }
     let pinned = check.run().await?;
     let (watermark, mut ranges) = (known(&pinned), Vec::new());
-    for (shard, range) in staged {
-        if range.to_seq > archived_below(&watermark, shard.id()) {
+    for (shard, mut range) in staged {
+        let archived = archived_below(&watermark, shard.id());
+        if range.to_seq > archived {
+            // A node that has no lake yet may have extended the expired range since its commit.
+            if *range.files == Staged::default() {
+                range.from_seq = range.from_seq.max(archived);
+            }
             ranges.push(with_files(check, &pinned, shard, &range, epoch).await?);
         }
     }

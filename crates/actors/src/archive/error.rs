@@ -38,7 +38,7 @@ pub enum ArchiveError {
     #[error(
         "shard {shard}: the lake is ahead of this data folder (position {watermark} in the lake, {staged} in the shard): \
          the folder is an outdated copy or has lost files; use the current folder, or start once with \
-         --set adopt_lake=true to continue after the lake's last event"
+         the setting adopt_lake=true to continue after the lake's last event"
     )]
     LakeAhead {
         /// The shard.
@@ -51,7 +51,7 @@ pub enum ArchiveError {
     /// The lake lacks events that were committed to it.
     #[error(
         "shard {shard}: the lake ends at position {watermark}, but events up to {archived} were archived: it was replaced \
-         by an empty or older one; put the right lake back, or start once with --set adopt_lake=true to continue with this one"
+         by an empty or older one; put the right lake back, or start once with the setting adopt_lake=true to continue with this one"
     )]
     LakeBehind {
         /// The shard.

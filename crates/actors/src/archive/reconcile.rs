@@ -53,7 +53,7 @@ pub(crate) async fn replace_lost_shards(
         };
         if is_lost || summary.map_or(Seq::FIRST, |summary| summary.next_seq) < next_seq {
             move_aside(&file).map_err(ArchiveError::Folder)?;
-            SeededLog::shard(&file, me, archived, next_seq, Vec::new(), None)?;
+            SeededLog::shard(&file, me, archived, Seq::FIRST, next_seq, Vec::new(), None)?;
             let warning = format!(
                 "{} was lost or outdated: shard {shard} continues at position {next_seq}, and its events that were not archived yet are lost",
                 file.display()

@@ -84,6 +84,9 @@ impl Gateway {
             Method::Replicas if self.local.is_stopping() => Ok(PeerAnswer::default()),
             Method::Replicas => Ok(PeerAnswer {
                 replicas: status::replicas(&self.local),
+                shards: self.control().map_or(0, |control| {
+                    u32::try_from(control.view().shards.len()).unwrap_or(0)
+                }),
                 ..PeerAnswer::default()
             }),
         };

@@ -135,6 +135,7 @@ impl ShardPlan {
                 &file,
                 target.node,
                 self.shared,
+                Seq::FIRST,
                 self.highest,
                 dead_letters.unwrap_or_default(),
                 None,

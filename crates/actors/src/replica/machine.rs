@@ -52,7 +52,7 @@ pub(crate) struct State {
     /// The staged and archived ranges after earlier entries, oldest first.
     marks: VecDeque<Mark>,
     no_files: Arc<watershed_lake::Staged>,
-    /// The store's first event when the state was restored. A snapshot knows less of what is archived than the purge
+    /// The store's first event. A snapshot knows less of what is archived than the purge
     /// did, so `trimmed` gets there only when that is applied again.
     floor: Seq,
     /// This replica's share of the archive backlog.
@@ -88,7 +88,7 @@ impl State {
 
     fn weigh_backlog(&mut self) {
         self.backlog
-            .set(self.ages.bytes_behind(self.positions.archived()));
+            .set(self.ages.bytes_behind(self.positions.waiting()));
     }
 
     fn mark(&mut self, lsn: Lsn) {
@@ -183,6 +183,7 @@ impl Committed {
         // A snapshot may have replaced the state since the caller looked.
         let (trimmed, archived) = (state.positions.trimmed(), state.positions.archived());
         state.positions.set_trimmed(below.clamp(trimmed, archived));
+        state.floor = state.floor.max(below);
         state.recent.forget(below);
         drop(state);
         self.publish();
@@ -219,6 +220,8 @@ impl StateMachine for ShardMachine {
             tail_seq: tail.0,
             archived_seq,
             staged_seq,
+            // The entry that expired them comes later, but the events are purged with this snapshot.
+            expired_seq: state.positions.expired().min(tail).0,
             ids: Some(state.dedupe.export(at, tail, ids_max)),
             ..proto::ShardSnapshot::default()
         };
@@ -238,6 +241,7 @@ impl StateMachine for ShardMachine {
         state.positions.set_tail(Seq(snapshot.tail_seq));
         state.positions.set_staged(Seq(snapshot.staged_seq));
         state.positions.set_archived(Seq(snapshot.archived_seq));
+        state.positions.expire(Seq(snapshot.expired_seq));
         state.floor = first;
         state.raise_trimmed();
         state.staged = snapshot
@@ -331,7 +335,8 @@ impl ShardMachine {
     fn staged(&self, lsn: Lsn, payload: &Bytes) -> bool {
         let staged = proto::Staged::decode(payload.clone())
             .expect("invariant: the log holds what was proposed");
-        let range = StagedFiles::from_proto(staged);
+        let is_expired = staged.is_expired;
+        let mut range = StagedFiles::from_proto(staged);
         let mut state = self.committed.state();
         let next =
             range.from_seq == state.positions.staged() && range.to_seq <= state.positions.tail();
@@ -339,6 +344,14 @@ impl ShardMachine {
             state.positions.set_staged(range.to_seq);
             if let Some(dead_letter) = &range.dead_letter {
                 Arc::make_mut(&mut state.dead_letters).push(DeadLetter::clone(dead_letter));
+            }
+            if is_expired {
+                // All earlier events have expired too, so one range stands for them.
+                if let Some(earlier) = state.staged.pop_back() {
+                    range.from_seq = earlier.from_seq;
+                }
+                state.positions.expire(range.to_seq);
+                state.weigh_backlog();
             }
             state.staged.push_back(range);
             state.mark(lsn);

@@ -1,8 +1,8 @@
-//! Removes archived entries from a replica's log.
+//! Removes archived and expired entries from a replica's log.
 //!
 //! A snapshot carries the remembered ids of the entries that it replaces. To keep snapshots small,
-//! entries normally stay until their ids are forgotten, whatever `hot_retention` is. A deletion and a
-//! full disk do not wait for that.
+//! entries normally stay until their ids are forgotten, whatever `hot_retention` is. A deletion,
+//! expiry and a full disk do not wait for that.
 
 use std::time::Duration;
 
@@ -28,6 +28,17 @@ impl Replica {
         let erasure = state.ages.erasure(hot_retention.min(ERASURE_DELAY), end);
         let expired = expired(&state, hot_retention, end);
         expired.into_iter().chain(erasure).max_by_key(|age| age.lsn)
+    }
+
+    /// The last entry that holds only expired events.
+    pub(crate) fn last_expired(&self) -> Option<Age> {
+        let free_bytes = (self.storage.space().is_low()).then(|| self.store.available_bytes());
+        let state = self.committed.state();
+        let end = state.positions.expired();
+        match free_bytes {
+            Some(free_bytes) => on_full_disk(&state, end, free_bytes),
+            None => state.ages.expired(Duration::ZERO, end).last(),
+        }
     }
 
     /// Purges the log up to `last`; readers learn of it first.

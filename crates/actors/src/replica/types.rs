@@ -48,6 +48,7 @@ impl StagedFiles {
             files: text(&self.files.shared),
             own: self.files.own.iter().map(own).collect(),
             dead_letter: self.dead_letter.as_deref().cloned(),
+            is_expired: false,
         }
     }
 

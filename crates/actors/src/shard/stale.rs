@@ -18,6 +18,8 @@ pub struct StaleReplica {
     node: NodeId,
     /// The first event that it holds.
     pub trimmed: Seq,
+    /// The end of the events that retention has deleted.
+    pub expired: Seq,
     /// The end of the events that it has applied.
     pub tail: Seq,
 }
@@ -34,6 +36,7 @@ impl StaleReplica {
             shard: shard.clone(),
             node: NodeId(newest.node),
             trimmed: Seq(newest.trimmed_seq),
+            expired: Seq(newest.expired_seq),
             tail: Seq(newest.tail_seq),
         })
     }

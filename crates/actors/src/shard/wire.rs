@@ -13,6 +13,7 @@ pub(crate) fn positions(now: &Positions) -> proto::PeerPositions {
         archived_seq: now.archived().0,
         staged_seq: now.staged().0,
         tail_seq: now.tail().0,
+        expired_seq: now.expired().0,
     }
 }
 
@@ -23,6 +24,7 @@ pub(crate) fn positions_of(reported: &proto::PeerPositions) -> Option<Positions>
         archived_seq,
         staged_seq,
         tail_seq,
+        expired_seq,
     } = reported;
     let in_order = [
         Seq::FIRST.0,
@@ -38,6 +40,7 @@ pub(crate) fn positions_of(reported: &proto::PeerPositions) -> Option<Positions>
         positions.set_staged(Seq(staged_seq));
         positions.set_archived(Seq(archived_seq));
         positions.set_trimmed(Seq(trimmed_seq));
+        positions.expire(Seq(expired_seq));
         positions
     })
 }

@@ -53,6 +53,7 @@ pub(crate) async fn run(flags: &Flags) -> Result<(), Failure> {
                 .err()
                 .map(|error| Finding::Fail(format!("cluster: {error:#}"))),
         )
+        .chain(config.retention_warnings().into_iter().map(Finding::Warn))
         .chain(access)
         .chain(cluster::check(&config).await)
     {

@@ -1,5 +1,7 @@
 //! `watershed serve`: a node until SIGTERM or Ctrl-C.
 
+use std::sync::atomic::Ordering;
+
 use watershed_node::Started;
 
 use super::settings::Flags;
@@ -12,6 +14,8 @@ pub(crate) const EXAMPLES: &str = "Examples:
   watershed serve --set budget=128MiB --set high_volume_tenants=acme";
 
 pub(crate) fn run(flags: &Flags) -> Result<(), Failure> {
+    let is_json = flags.logs_json();
+    out::REPORTS_JSON.store(is_json, Ordering::Relaxed);
     let config = flags.load()?;
     watershed_node::init_telemetry(&config).map_err(Failure::Usage)?;
     #[cfg(feature = "failpoints")]
@@ -20,7 +24,6 @@ pub(crate) fn run(flags: &Flags) -> Result<(), Failure> {
         .enable_all()
         .build()?;
     let shutdown = signals::shutdown_signal_within(config.shutdown_limit())?;
-    let is_json = config.log_format == "json";
     let ready = |started: &Started| {
         if is_json {
             started.log();

@@ -54,6 +54,16 @@ impl Flags {
 
     /// The effective settings.
     pub(crate) fn load(&self) -> Result<Config, Failure> {
+        Config::load(self.config.as_deref(), self.pairs()?)
+            .map_err(|error| Failure::Usage(error.into()))
+    }
+
+    /// Whether `log_format` is `json`, even if other settings are wrong.
+    pub(crate) fn logs_json(&self) -> bool {
+        Config::logs_json(self.config.as_deref(), self.pairs().unwrap_or_default())
+    }
+
+    fn pairs(&self) -> Result<Vec<(String, String)>, Failure> {
         let named = [
             ("data_dir", &self.data_dir),
             ("grpc_addr", &self.grpc_addr),
@@ -75,7 +85,7 @@ impl Flags {
                 .into_iter()
                 .filter_map(|(key, value)| Some((key.to_owned(), value.clone()?))),
         );
-        Config::load(self.config.as_deref(), flags).map_err(|error| Failure::Usage(error.into()))
+        Ok(flags)
     }
 
     /// Those of them that describe the data folder and its lake.

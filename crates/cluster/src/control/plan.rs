@@ -2,9 +2,13 @@
 //!
 //! Voters change one at a time, and a replica is opened before it votes. A silent node keeps its
 //! replicas until another node can take them, and groups with a silent voter are left alone.
+//!
+//! A silent node is not waited for once a new node has joined at its address: it is drained, and
+//! removed when it holds nothing. Until then its folder can still return and complete a quorum.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use watershed_schema::proto::NodeState;
 use watershed_schema::{GroupId, NodeId, ShardId};
 
 use super::ControlView;
@@ -46,6 +50,13 @@ pub enum Step {
         /// The new leader.
         to: NodeId,
     },
+    /// Drains or removes a node that another has replaced.
+    Retire {
+        /// The replaced node.
+        node: NodeId,
+        /// Its next state.
+        state: NodeState,
+    },
 }
 
 /// The next step towards where replicas should be, if any. `alive`: nodes that answer, or have not been silent for
@@ -67,9 +78,29 @@ pub fn next_step(
     if members.is_empty() {
         return None;
     }
+    let mut silent = silent.clone();
+    let answering = alive - &silent;
+    for (node, known) in view.current_nodes() {
+        if answering.contains(&node) || view.successors(node).next().is_none() {
+            continue;
+        }
+        let control = &seen.get(&GroupId::CONTROL)?.voters;
+        let is_empty = |node| view.shards_of(node).next().is_none() && !control.contains(&node);
+        let state = match known.state {
+            // A successor with replicas may be a member that has only moved to this address.
+            NodeState::Active if view.successors(node).any(is_empty) => NodeState::Draining,
+            NodeState::Draining if is_empty(node) => NodeState::Removed,
+            NodeState::Draining => {
+                silent.remove(&node);
+                continue;
+            }
+            NodeState::Active | NodeState::Removed => continue,
+        };
+        return Some(Step::Retire { node, state });
+    }
     let whole = seen
         .iter()
-        .filter(|(_, now)| now.voters.is_disjoint(silent));
+        .filter(|(_, now)| now.voters.is_disjoint(&silent));
     let seen = &whole.map(|(group, now)| (*group, now.clone())).collect();
     let shards = (0..view.shards.len())
         .filter_map(|number| u16::try_from(number).ok())
@@ -83,6 +114,54 @@ pub fn next_step(
         .or_else(|| balance(&members, shards, seen))
 }
 
+/// The groups that `me` waits for before another node may stop: those that it should vote in
+/// (`false`), and those that still count on the node that it replaces (`true`).
+///
+/// Only the controller knows which silent nodes are given up. A group is therefore named only if it
+/// is due both with and without them, so that no node waits for a replica that never comes.
+#[must_use]
+pub fn due_groups(
+    view: &ControlView,
+    me: NodeId,
+    unreachable: &BTreeSet<NodeId>,
+    control: &BTreeSet<NodeId>,
+) -> BTreeMap<GroupId, bool> {
+    let is_replaced = |node: &NodeId| {
+        let is_gone =
+            unreachable.contains(node) || !view.current_nodes().any(|(id, _)| id == *node);
+        is_gone && view.successors(*node).any(|successor| successor == me)
+    };
+    let mut all = view.members();
+    all.retain(|member| !is_replaced(&member.node));
+    let mut reachable = all.clone();
+    reachable.retain(|member| !unreachable.contains(&member.node));
+    let mut due = BTreeMap::new();
+    if !all.iter().any(|member| member.node == me) {
+        return due;
+    }
+    let staying = all.iter().filter(|member| control.contains(&member.node));
+    let has_predecessor = control.iter().any(is_replaced);
+    if has_predecessor || control.contains(&me) || staying.count() < control_voters(reachable.len())
+    {
+        due.insert(GroupId::CONTROL, has_predecessor);
+    }
+    for (shard, nodes) in (0..).map(ShardId).zip(&view.shards) {
+        let is_placed = |members| place(shard, members, view.replicas).contains(&me);
+        let has_predecessor = nodes.iter().any(is_replaced);
+        if has_predecessor || is_placed(&all) && is_placed(&reachable) {
+            due.insert(GroupId::of_shard(shard), has_predecessor);
+        }
+    }
+    due
+}
+
+fn control_voters(members: usize) -> usize {
+    match members {
+        CONTROL_VOTERS_MAX.. => CONTROL_VOTERS_MAX,
+        count => count.min(3),
+    }
+}
+
 /// An odd number of voters, those that are there first.
 fn control_step(
     view: &ControlView,
@@ -90,11 +169,7 @@ fn control_step(
     seen: &BTreeMap<GroupId, Seen>,
 ) -> Option<Step> {
     let now = seen.get(&GroupId::CONTROL)?;
-    let count = match members.len() {
-        count if count >= CONTROL_VOTERS_MAX => CONTROL_VOTERS_MAX,
-        count if count >= 3 => 3,
-        count => count,
-    };
+    let count = control_voters(members.len());
     let stay = members
         .iter()
         .filter(|member| now.voters.contains(&member.node));
@@ -212,266 +287,4 @@ fn balance(
 }
 
 #[cfg(test)]
-mod tests {
-    use watershed_schema::proto::NodeState;
-
-    use super::*;
-    use crate::control::Node;
-
-    /// A cluster that executes each step at once.
-    struct Model {
-        view: ControlView,
-        alive: BTreeSet<NodeId>,
-        silent: BTreeSet<NodeId>,
-        seen: BTreeMap<GroupId, Seen>,
-        moved: usize,
-    }
-
-    impl Model {
-        fn founded(shards: u16) -> Self {
-            let first = Seen {
-                leader: NodeId(1),
-                voters: [NodeId(1)].into(),
-            };
-            let groups = (0..shards)
-                .map(|shard| GroupId::of_shard(ShardId(shard)))
-                .chain([GroupId::CONTROL]);
-            let view = ControlView {
-                replicas: 3,
-                shards: vec![vec![NodeId(1)]; usize::from(shards)],
-                ..ControlView::default()
-            };
-            let seen = groups.map(|group| (group, first.clone())).collect();
-            let mut model = Self {
-                view,
-                alive: BTreeSet::new(),
-                silent: BTreeSet::new(),
-                seen,
-                moved: 0,
-            };
-            model.join(1);
-            model
-        }
-
-        fn join(&mut self, node: u64) {
-            let new = Node {
-                join_id: node.to_string(),
-                address: String::new(),
-                zone: String::new(),
-                state: NodeState::Active,
-                revision: 0,
-                version: String::new(),
-            };
-            self.view.nodes.insert(NodeId(node), new);
-            self.alive.insert(NodeId(node));
-        }
-
-        /// Steps until nothing is left to do.
-        fn settle(&mut self) -> &mut Self {
-            self.moved = 0;
-            for _ in 0..2_000 {
-                let Some(step) = next_step(&self.view, &self.alive, &self.silent, &self.seen)
-                else {
-                    return self;
-                };
-                self.carry_out(step);
-            }
-            panic!(
-                "it never settles: {:?}",
-                next_step(&self.view, &self.alive, &self.silent, &self.seen)
-            );
-        }
-
-        fn carry_out(&mut self, step: Step) {
-            match step {
-                Step::Assign { shard, nodes } => {
-                    let seen = &self.seen[&GroupId::of_shard(shard)];
-                    assert!(
-                        seen.voters.iter().all(|voter| nodes.contains(voter)),
-                        "a voter's replica is not closed"
-                    );
-                    self.moved += nodes
-                        .len()
-                        .saturating_sub(self.view.replicas_of(shard).len());
-                    self.view.shards[usize::from(shard.0)] = nodes;
-                }
-                Step::Voters { group, voters } => {
-                    let before = self.seen.get_mut(&group).expect("seen");
-                    assert_eq!(
-                        before.voters.symmetric_difference(&voters).count(),
-                        1,
-                        "one at a time"
-                    );
-                    assert!(
-                        voters.contains(&before.leader),
-                        "a leader does not remove itself"
-                    );
-                    let shard = group
-                        .shard()
-                        .map(|shard| self.view.replicas_of(shard).to_vec());
-                    assert!(
-                        shard.is_none_or(|nodes| voters.iter().all(|voter| nodes.contains(voter))),
-                        "opened before"
-                    );
-                    before.voters = voters;
-                }
-                Step::Transfer { group, to } => {
-                    let now = self.seen.get_mut(&group).expect("seen");
-                    assert!(now.voters.contains(&to) && now.leader != to);
-                    now.leader = to;
-                }
-            }
-        }
-
-        /// It is dead, and given up.
-        fn die(&mut self, node: u64) {
-            self.fall_silent(node);
-            self.silent.remove(&NodeId(node));
-            self.alive.remove(&NodeId(node));
-        }
-
-        /// It does not answer; others lead instead.
-        fn fall_silent(&mut self, node: u64) {
-            self.silent.insert(NodeId(node));
-            for seen in self
-                .seen
-                .values_mut()
-                .filter(|seen| seen.leader == NodeId(node))
-            {
-                seen.leader = *seen
-                    .voters
-                    .iter()
-                    .find(|voter| !self.silent.contains(voter))
-                    .expect("a quorum");
-            }
-        }
-
-        fn leads(&self, node: u64) -> usize {
-            let shards = self
-                .seen
-                .iter()
-                .filter(|(group, _)| group.shard().is_some());
-            shards
-                .filter(|(_, seen)| seen.leader == NodeId(node))
-                .count()
-        }
-
-        fn placed(&self) -> bool {
-            let voters = |shard: usize| {
-                &self.seen[&GroupId::of_shard(ShardId(u16::try_from(shard).expect("small")))].voters
-            };
-            self.view.shards.iter().enumerate().all(|(shard, nodes)| {
-                let nodes: BTreeSet<NodeId> = nodes.iter().copied().collect();
-                nodes == *voters(shard) && nodes.len() == 3
-            })
-        }
-    }
-
-    #[test]
-    fn three_nodes_hold_everything_and_share_the_leaders() {
-        let mut model = Model::founded(16);
-        assert!(
-            next_step(&model.view, &model.alive, &model.silent, &model.seen).is_none(),
-            "alone there is nothing to do"
-        );
-        (2..=3).for_each(|node| model.join(node));
-        assert!(model.settle().placed());
-        assert_eq!(model.seen[&GroupId::CONTROL].voters.len(), 3);
-        assert!((1..=3).all(|node| (5..=6).contains(&model.leads(node))));
-    }
-
-    #[test]
-    fn a_fourth_node_takes_its_share_and_no_more() {
-        let mut model = Model::founded(64);
-        (2..=3).for_each(|node| model.join(node));
-        model.settle();
-        model.join(4);
-        assert!(model.settle().placed());
-        let ideal = 64 * 3 / 4;
-        assert!(
-            model.moved * 10 <= ideal * 13,
-            "{} replicas moved, ideal is {ideal}",
-            model.moved
-        );
-        assert!((1..=4).all(|node| model.leads(node) <= 17));
-    }
-
-    #[test]
-    fn a_dead_node_is_replaced_where_another_can_take_its_place() {
-        let mut model = Model::founded(16);
-        (2..=3).for_each(|node| model.join(node));
-        model.settle();
-        model.die(2);
-        let before = model.view.clone();
-        assert_eq!(
-            model.settle().view,
-            before,
-            "two nodes cannot hold three replicas: the place is kept"
-        );
-        model.join(4);
-        model.settle();
-        assert!(
-            model
-                .view
-                .shards
-                .iter()
-                .all(|nodes| nodes.len() == 3 && !nodes.contains(&NodeId(2)))
-        );
-        assert!(!model.seen[&GroupId::CONTROL].voters.contains(&NodeId(2)));
-    }
-
-    /// Otherwise leadership would be handed to a dead node repeatedly, each time with seconds without a leader; and a
-    /// node that joined in its place pushed out a voter that lived.
-    #[test]
-    fn while_a_voter_is_silent_its_groups_are_left_alone() {
-        let mut model = Model::founded(16);
-        (2..=3).for_each(|node| model.join(node));
-        model.settle();
-        model.fall_silent(3);
-        let (before, seen) = (model.view.clone(), model.seen.clone());
-        assert_eq!(
-            model.settle().seen,
-            seen,
-            "a silent node is not made leader"
-        );
-        model.join(4);
-        assert_eq!(
-            model.settle().view.shards,
-            before.shards,
-            "a new node waits until the silent one is given up"
-        );
-        model.die(3);
-        model.settle();
-        assert!(
-            model.placed()
-                && model
-                    .view
-                    .shards
-                    .iter()
-                    .all(|nodes| !nodes.contains(&NodeId(3)))
-        );
-        assert!(model.leads(4) > 0);
-    }
-
-    #[test]
-    fn who_drains_gives_everything_away() {
-        let mut model = Model::founded(16);
-        (2..=4).for_each(|node| model.join(node));
-        model.settle();
-        model.view.nodes.get_mut(&NodeId(1)).expect("known").state = NodeState::Draining;
-        model.settle();
-        assert!(
-            model
-                .view
-                .shards
-                .iter()
-                .all(|nodes| nodes.len() == 3 && !nodes.contains(&NodeId(1)))
-        );
-        assert!(
-            model
-                .seen
-                .values()
-                .all(|seen| !seen.voters.contains(&NodeId(1)) && seen.leader != NodeId(1))
-        );
-    }
-}
+mod tests;

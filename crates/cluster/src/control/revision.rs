@@ -9,7 +9,7 @@
 //! | 0 | 0.1.0 | members, placement, API keys |
 //! | 1 | 0.1.2 | `AddKey::capacity` |
 //! | 2 | 0.1.2 | the minimum, snapshots, objects, numbered event ids, deletion of persons and imports |
-//! | 3 | 0.1.2 | the pointers of the lake's tables |
+//! | 3 | 0.1.2 | the pointers of the lake's tables, retention without a lake |
 
 use std::io;
 
@@ -29,6 +29,8 @@ pub const NUMBERED_IDS_REVISION: u32 = 2;
 pub const SELECTIONS_REVISION: u32 = 2;
 /// The minimum that the pointers of tables need.
 pub const TABLES_REVISION: u32 = 3;
+/// The minimum that retention without a lake needs: older nodes would look for the deleted events.
+pub const EXPIRY_REVISION: u32 = 3;
 
 /// The minimum of a cluster whose nodes all run this release.
 #[must_use]

@@ -107,6 +107,17 @@ impl ControlView {
             .collect()
     }
 
+    /// The active nodes that joined after `node` and have its address.
+    pub fn successors(&self, node: NodeId) -> impl Iterator<Item = NodeId> + '_ {
+        let address = self.nodes.get(&node).map_or("", |known| &known.address);
+        let later = self.nodes.range(node..).skip(1);
+        later
+            .filter(move |(_, other)| {
+                other.state == NodeState::Active && !address.is_empty() && other.address == address
+            })
+            .map(|(id, _)| *id)
+    }
+
     /// The node whose folder has this name.
     #[must_use]
     pub fn by_join_id(&self, join_id: &str) -> Option<NodeId> {

@@ -1,5 +1,6 @@
 //! Nodes, groups and steps as they appear in logs and in `cluster status`.
 
+use watershed_schema::proto::NodeState;
 use watershed_schema::{GroupId, NodeId};
 
 use super::{ControlView, Step};
@@ -64,6 +65,17 @@ impl ControlView {
                 self.node_name(*to),
                 group_name(*group)
             ),
+            Step::Retire { node, state } => {
+                let verb = if *state == NodeState::Removed {
+                    "remove"
+                } else {
+                    "drain"
+                };
+                format!(
+                    "{verb} {}, which a new node replaces",
+                    self.node_name(*node)
+                )
+            }
         }
     }
 }

@@ -225,6 +225,12 @@ impl Group {
             .any(|voter| voter == metrics.id)
     }
 
+    /// Whether it has a vote, is in contact, and has received what its group had when it was created.
+    #[must_use]
+    pub fn is_full_member(&self) -> bool {
+        self.votes() && !self.catch_up.is_pending() && self.live_leader().is_some()
+    }
+
     /// Watches for changes of the leader.
     #[must_use]
     pub fn watch_leader(&self) -> LeaderWatch {

@@ -84,7 +84,7 @@ pub struct Claimant {
 #[derive(Clone, Debug, thiserror::Error)]
 #[error(
     "the lake belongs to another owner (cluster {}, data folder {}{}): give this node its own lake \
-     (lake.dir, lake.warehouse), or, if that owner is permanently gone, start once with --set adopt_lake=true",
+     (lake.dir, lake.warehouse), or, if that owner is permanently gone, start once with the setting adopt_lake=true",
     .0.cluster_id, .0.data_dir, .0.lease_text()
 )]
 pub struct OtherOwner(pub Owner);

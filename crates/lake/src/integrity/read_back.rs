@@ -34,7 +34,7 @@ pub fn describe_missing(missing: &BTreeSet<String>) -> Option<String> {
     let (count, first) = (missing.len(), missing.first()?);
     Some(format!(
         "the lake has missing or truncated files ({count}, the first is {first}): put them back, restore a backup, \
-         or start once with --set adopt_lake=true to give up their events"
+         or start once with the setting adopt_lake=true to give up their events"
     ))
 }
 

@@ -13,7 +13,7 @@ use futures::future::join_all;
 use prost::Message as _;
 use tokio::time::{sleep, timeout};
 use watershed_actors::Method;
-use watershed_peer::limits::GUEST_NODE_MIN;
+use watershed_peer::limits::{BODY_BYTES_MAX, GUEST_NODE_MIN};
 use watershed_peer::{Fabric, Refused, Request, Service};
 use watershed_schema::proto::{JoinNode, PeerAnswer};
 use watershed_schema::{GroupId, NodeId};
@@ -40,6 +40,8 @@ enum Reply {
     Joined(NodeId, String),
     /// It looks for a cluster itself.
     Guest,
+    /// Its cluster has this number of shards, which contradicts the setting.
+    OtherShards(u32),
     Nothing,
 }
 
@@ -53,6 +55,7 @@ pub(super) async fn join(
         return Ok(None);
     }
     let may_found = config.join.first() == Some(&config.advertise_addr);
+    let shards = config.is_shards_set.then_some(u32::from(config.shards));
     let random = uuid::Uuid::new_v4().as_u64_pair().0 >> 16;
     let settings = super::peer_config(config, NodeId(GUEST_NODE_MIN + random), String::new())?;
     let fabric = Fabric::start(settings, Arc::new(Guest)).await?;
@@ -63,22 +66,30 @@ pub(super) async fn join(
             .iter()
             .filter(|address| **address != config.advertise_addr);
         let replies =
-            join_all(others.map(|address| request(&fabric, address, member, presence))).await;
+            join_all(others.map(|address| request(&fabric, address, member, shards, presence)))
+                .await;
         match decided(replies, may_found) {
-            Decision::Join(node, cluster_id) => break Some((node, cluster_id)),
-            Decision::Found => break None,
+            Decision::Join(node, cluster_id) => break Ok(Some((node, cluster_id))),
+            Decision::Found => break Ok(None),
+            Decision::OtherShards(count) => {
+                break Err(anyhow::anyhow!(
+                    "shards: the cluster has {count}, the settings say {}; remove the setting `shards` or change it to {count}",
+                    config.shards
+                ));
+            }
             Decision::Retry => {}
         }
         sleep(LOOK_AGAIN).await;
     };
     fabric.stop().await;
-    Ok(joined)
+    joined
 }
 
 #[derive(Debug, PartialEq)]
 enum Decision {
     Join(NodeId, String),
     Found,
+    OtherShards(u32),
     Retry,
 }
 
@@ -86,6 +97,7 @@ fn decided(replies: Vec<Reply>, may_found: bool) -> Decision {
     let all_look = replies.iter().all(|reply| matches!(reply, Reply::Guest));
     let joined = replies.into_iter().find_map(|reply| match reply {
         Reply::Joined(node, cluster_id) => Some(Decision::Join(node, cluster_id)),
+        Reply::OtherShards(count) => Some(Decision::OtherShards(count)),
         Reply::Guest | Reply::Nothing => None,
     });
     joined.unwrap_or(if may_found && all_look {
@@ -95,18 +107,39 @@ fn decided(replies: Vec<Reply>, may_found: bool) -> Decision {
     })
 }
 
-async fn request(fabric: &Fabric, address: &str, member: &JoinNode, presence: &Presence) -> Reply {
-    let reply = try_request(fabric, address, member).await;
+async fn request(
+    fabric: &Fabric,
+    address: &str,
+    member: &JoinNode,
+    shards: Option<u32>,
+    presence: &Presence,
+) -> Reply {
+    let reply = try_request(fabric, address, member, shards).await;
     presence.dialled(address, reply.as_ref().err().map(ToString::to_string));
     reply.unwrap_or(Reply::Nothing)
 }
 
-async fn try_request(fabric: &Fabric, address: &str, joining: &JoinNode) -> anyhow::Result<Reply> {
+async fn try_request(
+    fabric: &Fabric,
+    address: &str,
+    joining: &JoinNode,
+    shards: Option<u32>,
+) -> anyhow::Result<Reply> {
     let member = timeout(SEED_DEADLINE, fabric.dial_seed(address))
         .await
         .context("no answer")??;
     if member.0 >= GUEST_NODE_MIN {
         return Ok(Reply::Guest);
+    }
+    // Asked first, so that a node that is refused leaves no member behind.
+    if let Some(shards) = shards {
+        let request = Request::new(Method::Replicas as u8, GroupId::CONTROL.0, Bytes::new())
+            .answer_bytes_max(BODY_BYTES_MAX);
+        let count =
+            PeerAnswer::decode(fabric.call_chunked(member, request, JOIN_DEADLINE).await?)?.shards;
+        if count != 0 && count != shards {
+            return Ok(Reply::OtherShards(count));
+        }
     }
     let request = Request::new(
         Method::Join as u8,

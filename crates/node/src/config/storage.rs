@@ -1,6 +1,6 @@
 //! The settings of the data folder and its lake.
 
-use watershed_storage::{Catalog, LakeSettings, Settings};
+use watershed_storage::{Catalog, LakeSettings, Settings, recorded};
 
 use super::{Config, ConfigError, range};
 
@@ -28,11 +28,14 @@ impl Config {
             let reason = format!("{:?} is not an octal number from 000 to 077", self.umask);
             return range("umask", &reason);
         };
+        let follows_cluster = !self.is_shards_set && !self.join.is_empty();
+        let recorded = recorded::shard_count(&self.data_dir).filter(|_| follows_cluster);
         Ok(Settings {
             data_dir: self.data_dir.clone(),
             disk_reserve_bytes: self.disk_reserve.0 as u64,
             umask,
-            shards: self.shards,
+            shards: recorded.unwrap_or(self.shards),
+            hot_limits: self.hot_limits()?,
             adopt_lake: self.adopt_lake,
             is_single: self.join.is_empty(),
             advertise_addr: self.advertise_addr.clone(),

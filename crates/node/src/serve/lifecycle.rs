@@ -24,21 +24,26 @@ const RESIGN_DEADLINE: Duration = Duration::from_secs(2);
 
 /// Keeps the log and the gRPC health service up to date, until the future is dropped.
 pub(super) async fn watch(node: &Node, reporter: &HealthReporter) -> Infallible {
-    let (mut monitor, mut was_ready) = (Monitor::default(), true);
+    let (mut monitor, mut was_ready) = (Monitor::default(), None);
     loop {
-        sleep(WATCH_INTERVAL).await;
         let health = node.operator().health();
         monitor.observe(&health);
-        if health.is_ready() != was_ready {
-            was_ready = !was_ready;
-            let status = if was_ready {
-                ServingStatus::Serving
-            } else {
-                ServingStatus::NotServing
-            };
-            watershed_protocols::set_health(reporter, status).await;
+        let is_ready = health.is_ready();
+        if was_ready.replace(is_ready) != Some(is_ready) {
+            report(reporter, is_ready).await;
         }
+        sleep(WATCH_INTERVAL).await;
     }
+}
+
+/// Sets the status of the gRPC health service.
+pub(super) async fn report(reporter: &HealthReporter, is_ready: bool) {
+    let status = if is_ready {
+        ServingStatus::Serving
+    } else {
+        ServingStatus::NotServing
+    };
+    watershed_protocols::set_health(reporter, status).await;
 }
 
 /// Sends the clients of streams elsewhere while this node is cut off, until the future is dropped.

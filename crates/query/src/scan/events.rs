@@ -136,7 +136,9 @@ impl Events {
                 .and_then(|pinned| pinned.watermark.get(&range.shard).copied())
         };
         let from = |range: HotRange| HotRange {
-            trimmed: watermark(&range).unwrap_or(Seq::FIRST),
+            trimmed: watermark(&range)
+                .unwrap_or(Seq::FIRST)
+                .max(hot.expired(range.shard)),
             ..range
         };
         let ranges = tails

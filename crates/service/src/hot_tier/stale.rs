@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use watershed_actors::{Node, StaleReplica};
 use watershed_query::{Engine, HotHead, HotPage, HotRange, HotRequest, HotTier, HotTierError};
 use watershed_schema::proto::{PeerPartial, PeerStates};
-use watershed_schema::{ShardId, TenantId};
+use watershed_schema::{Seq, ShardId, TenantId};
 
 use super::{ClusterShards, head, scan, unreadable};
 
@@ -61,9 +61,9 @@ impl HotTier for StaleShards {
     }
 
     async fn page(&self, shard: ShardId, request: &HotRequest) -> Result<HotPage, HotTierError> {
-        let page = self
-            .replica(shard)?
-            .read(scan(request))
+        let (handle, replica) = (self.shards.shard(shard)?, self.replica(shard)?);
+        let page = handle
+            .unexpired(scan(request), |request| replica.read(request))
             .await
             .map_err(|error| unreadable(shard, error))?;
         Ok(HotPage {
@@ -77,15 +77,20 @@ impl HotTier for StaleShards {
         shard: ShardId,
         request: &HotRequest,
     ) -> Result<Vec<HotHead>, HotTierError> {
-        let heads = self
-            .replica(shard)?
-            .heads(scan(request))
+        let (handle, replica) = (self.shards.shard(shard)?, self.replica(shard)?);
+        let heads = handle
+            .unexpired(scan(request), |request| replica.heads(request))
             .await
             .map_err(|error| unreadable(shard, error))?;
         Ok(heads
             .iter()
             .map(|(first_seq, header)| head(*first_seq, header))
             .collect())
+    }
+
+    fn expired(&self, shard: ShardId) -> Seq {
+        self.replica(shard)
+            .map_or(Seq::FIRST, |replica| replica.expired)
     }
 
     /// Only leaders aggregate, so every shard is read in pages.

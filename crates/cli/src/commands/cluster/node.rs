@@ -43,7 +43,8 @@ impl Node {
         if wait {
             until(&cluster, |now| remaining(now, number)).await?;
             out::print_note(&format!(
-                "{name} is drained; to remove it, run `watershed cluster remove {number}`"
+                "{name} is drained and may be stopped; with its data folder it returns drained, with an empty one as a new node; \
+                 to remove it, run `watershed cluster remove {number}`"
             ));
         }
         Ok(())
@@ -60,7 +61,7 @@ impl Node {
             ""
         };
         out::print_note(&format!(
-            "removed {}; {exit}its data folder cannot be used again",
+            "removed {}; {exit}its data folder cannot be used again: delete it, or its volume claim",
             name(node)
         ));
         warn_of_fewer_replicas(&nodes, node.node);

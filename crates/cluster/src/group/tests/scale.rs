@@ -161,7 +161,7 @@ impl Simulation {
                         .await;
                     all.insert(group, seen(cluster));
                 }
-                Some(Step::Transfer { .. }) | None => return steps,
+                Some(Step::Transfer { .. } | Step::Retire { .. }) | None => return steps,
             }
         }
         panic!("the placement does not settle");
