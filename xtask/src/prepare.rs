@@ -27,6 +27,10 @@ pub(crate) fn prepare(root: &Path, all: bool) -> anyhow::Result<()> {
             &root.join("tests/foreign/requirements-debezium.txt"),
             &folder.join("debezium"),
         )?;
+        environment(
+            &root.join("tests/foreign/requirements-clickhouse.txt"),
+            &folder.join("clickhouse"),
+        )?;
         let shop = root.join("examples/shop");
         environment(&shop.join("requirements.txt"), &folder.join("shop-python"))?;
         node(&shop.join("package.json"), &folder.join("shop"))?;
