@@ -238,8 +238,9 @@ impl Run<'_> {
             return reads;
         }
         reads.extend(self.read_all("lake").await);
+        let first = self.cluster.members().next();
         if let Some(python) = &self.scenario.python
-            && let Some(node) = self.cluster.members().next()
+            && let Some(node) = first
         {
             let properties = self.bucket.as_ref().map(Bucket::reader_properties);
             let read = iceberg::read(python, node.address(), properties, tenants);
