@@ -13,11 +13,13 @@ use std::{fs, io};
 use prost::Message as _;
 use watershed_cluster::offline::{self, LogEnd};
 use watershed_cluster::{Control, ControlView};
-use watershed_hot::{Options, Store};
+use watershed_hot::{HotError, Options, Store, Summary};
 use watershed_lake::Watermark;
 use watershed_schema::proto::control_command::Command;
-use watershed_schema::proto::{AssignShard, ControlCommand, NodeState, SetNodeState, SwapTable};
-use watershed_schema::{EntryKind, NodeId, ShardId};
+use watershed_schema::proto::{
+    AssignShard, ControlCommand, NodeState, SetNodeState, ShardSnapshot, SwapTable,
+};
+use watershed_schema::{EntryKind, NodeId, Seq, ShardId};
 
 pub use shard::ShardPlan;
 
@@ -56,7 +58,26 @@ impl StoredControl {
 /// When the file is damaged.
 pub fn verify_log(file: &Path) -> io::Result<()> {
     watershed_hot::verify(file).map_err(io::Error::other)?;
-    offline::verify_snapshot(|key| watershed_hot::read_meta(file, key).map_err(io::Error::other))
+    snapshot_state(file).map(drop)
+}
+
+fn snapshot_state(file: &Path) -> io::Result<Option<bytes::Bytes>> {
+    offline::snapshot_state(|key| watershed_hot::read_meta(file, key).map_err(io::Error::other))
+}
+
+/// Like [`watershed_hot::inspect`], but events that retention has deleted do not count as archived.
+///
+/// # Errors
+/// When the file is damaged or is not a shard file.
+pub fn inspect_shard(file: &Path) -> Result<Option<Summary>, HotError> {
+    let mut summary = watershed_hot::inspect(file)?;
+    if let Some(summary) = summary.as_mut().filter(|one| one.archived > Seq::FIRST)
+        && let Ok(Some(state)) = snapshot_state(file)
+        && ShardSnapshot::decode(state).is_ok_and(|state| summary.archived.0 <= state.expired_seq)
+    {
+        summary.archived = Seq::FIRST;
+    }
+    Ok(summary)
 }
 
 /// A node whose data still exists.

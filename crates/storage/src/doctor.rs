@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytesize::ByteSize;
 use tokio::time::timeout;
-use watershed_actors::recovery::verify_log;
+use watershed_actors::recovery::{inspect_shard, verify_log};
 use watershed_actors::seed::{DAMAGED_SHARD_ADVICE, control_file, shard_file};
 use watershed_actors::{ArchiveError, DiskSpace, TableLog};
 use watershed_hot::Summary;
@@ -187,7 +187,7 @@ impl Doctor<'_> {
             } else {
                 verify_log(&file)
             };
-            match verified.and_then(|()| watershed_hot::inspect(&file).map_err(std::io::Error::other)) {
+            match verified.and_then(|()| inspect_shard(&file).map_err(std::io::Error::other)) {
                 Ok(Some(summary)) => drop(self.shards.insert(shard, summary)),
                 // A member of a cluster need not hold every shard.
                 Ok(None) if !self.config.is_single => {}

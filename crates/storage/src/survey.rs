@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
+use watershed_actors::recovery::inspect_shard;
 use watershed_actors::seed::{control_file, shard_file};
 use watershed_hot::inode;
 use watershed_lake::integrity::{Claimant, Owner, local_path};
@@ -139,7 +140,7 @@ impl Survey {
         let (logs, is_single) = (folder.join("shards"), config.is_single);
         let mut shards = (0..config.shards)
             .filter_map(|shard| {
-                watershed_hot::inspect(&shard_file(&logs, ShardId(shard)))
+                inspect_shard(&shard_file(&logs, ShardId(shard)))
                     .ok()
                     .flatten()
             })

@@ -62,12 +62,15 @@ pub fn replay(store: &dyn ReplicaStore, state: &mut dyn StateMachine) -> io::Res
     }
 }
 
-/// Checks the checksum of the stored snapshot, if there is one; `meta` reads a value beside the log.
+/// The state in the stored snapshot, if there is one, after a check of its checksum; `meta` reads a value beside the log.
 ///
 /// # Errors
 /// When the snapshot is damaged or cannot be read.
-pub fn verify_snapshot(meta: impl FnOnce(&str) -> io::Result<Option<Bytes>>) -> io::Result<()> {
-    meta(SNAPSHOT)?.map_or(Ok(()), |bytes| StoredSnapshot::decode(&bytes).map(drop))
+pub fn snapshot_state(
+    meta: impl FnOnce(&str) -> io::Result<Option<Bytes>>,
+) -> io::Result<Option<Bytes>> {
+    let state = |bytes| Ok(StoredSnapshot::decode(&bytes)?.state);
+    meta(SNAPSHOT)?.map(state).transpose()
 }
 
 impl LogEnd {

@@ -228,7 +228,15 @@ impl Group {
     /// Whether it has a vote, is in contact, and has received what its group had when it was created.
     #[must_use]
     pub fn is_full_member(&self) -> bool {
-        self.votes() && !self.catch_up.is_pending() && self.live_leader().is_some()
+        // In the middle of a change, the former voters must form a majority too.
+        let metrics = self.raft.server_metrics();
+        let sets = metrics
+            .borrow_watched()
+            .membership_config
+            .membership()
+            .get_joint_config()
+            .len();
+        sets == 1 && self.votes() && !self.catch_up.is_pending() && self.live_leader().is_some()
     }
 
     /// Watches for changes of the leader.
