@@ -7,6 +7,7 @@ pub mod browser;
 pub mod cluster;
 pub mod curl;
 pub mod debezium;
+pub mod disk;
 pub mod mariadb;
 pub mod otlp;
 pub mod ports;

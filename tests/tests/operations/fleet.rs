@@ -63,6 +63,10 @@ impl Node {
         self.settings.insert(name, value.to_owned());
     }
 
+    pub(crate) fn unset(&mut self, name: &str) {
+        self.settings.remove(name);
+    }
+
     pub(crate) fn grpc(&self) -> String {
         format!("http://{}", self.setting("grpc_addr"))
     }
@@ -145,6 +149,12 @@ impl Node {
     /// Waits until this process reports that it serves on its ports.
     pub(crate) async fn ready(&self) {
         self.logged("watershed is ready").await;
+    }
+
+    /// Waits until `/readyz` answers 200.
+    pub(crate) async fn probed(&self) {
+        self.ready().await;
+        until("/readyz", async || self.get("/readyz").status == 200).await;
     }
 
     /// Waits until all groups have a leader and three reachable voters, and nothing is to move.

@@ -4,6 +4,8 @@ use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 
+use watershed_tests::until;
+
 use crate::fleet::{Fleet, assert_contains};
 use crate::load::{assert_stored_once, send};
 
@@ -41,24 +43,28 @@ async fn removed_node_ends_its_streams_and_exits() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn replaced_node_is_removed_by_address_and_its_folder_refused() {
+async fn new_node_takes_over_a_lost_volume_and_the_old_folder_is_refused() {
     let mut fleet = Fleet::running(3).await;
     let old_folder = fleet.path("old");
-    let [first, _, replaced] = &mut fleet.nodes[..] else {
+    let [first, second, replaced] = &mut fleet.nodes[..] else {
         unreachable!()
     };
     send(first, 0).await;
-    let (number, address) = (replaced.number().await, replaced.setting("cluster_addr"));
+    let number = replaced.number().await;
     replaced.kill();
     fs::rename(replaced.setting("data_dir"), &old_folder).expect("moved");
     replaced.start();
-    replaced.ready().await;
-    assert_contains(
-        &first.cli(&["cluster", "remove", &address], 0),
-        &format!("removed node {number} ({address})"),
-    );
-    first.settled().await;
-    assert_stored_once(replaced, 1).await;
+    replaced.probed().await;
+    // Once it is ready, its neighbour may go.
+    first.kill();
+    send(second, 1).await;
+    assert_stored_once(replaced, 2).await;
+    first.start();
+    until("the old member is removed", async || {
+        let metrics = second.get("/metrics").body;
+        metrics.contains("watershed_cluster_nodes{state=\"removed\"} 1")
+    })
+    .await;
 
     replaced.kill();
     replaced.set("data_dir", &old_folder);
@@ -67,6 +73,56 @@ async fn replaced_node_is_removed_by_address_and_its_folder_refused() {
     assert_contains(
         &replaced.log(),
         &format!("node {number} was removed from the cluster"),
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn drained_node_is_not_missed_and_its_address_can_be_used_again() {
+    let mut fleet = Fleet::running(4).await;
+    let [first, .., last] = &mut fleet.nodes[..] else {
+        unreachable!()
+    };
+    send(first, 0).await;
+    let number = last.number().await;
+    first.cli(&["cluster", "drain", &number], 0);
+    last.stop().await;
+    let cluster = first.client().await.cluster();
+    until("it is gone", async || {
+        let nodes = cluster.describe().await.expect("a description").nodes;
+        nodes.iter().any(|node| !node.reachable)
+    })
+    .await;
+    first.settled().await;
+    assert_contains(
+        &first.get("/metrics").body,
+        "watershed_cluster_nodes_unreachable 0",
+    );
+
+    last.start();
+    last.probed().await;
+    assert_contains(
+        &last.get("/readyz").body,
+        &format!("watershed cluster add {number}"),
+    );
+    last.stop().await;
+
+    fs::remove_dir_all(last.setting("data_dir")).expect("deleted");
+    last.start();
+    last.probed().await;
+    assert!(
+        !last
+            .client()
+            .await
+            .status()
+            .await
+            .expect("a status")
+            .shards
+            .is_empty()
+    );
+    assert_stored_once(last, 1).await;
+    assert_contains(
+        &first.get("/metrics").body,
+        "watershed_cluster_nodes{state=\"removed\"} 1",
     );
 }
 

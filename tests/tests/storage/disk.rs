@@ -1,56 +1,13 @@
 //! Full disks, and shard files that shrink.
 
 use std::fs;
-use std::io::Write as _;
-use std::process::Command;
 
-use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use tonic::Code;
-use watershed_tests::otlp::{Exporter, spans, text};
+use watershed_tests::disk::{BATCH, SmallDisk, large};
+use watershed_tests::otlp::{Exporter, spans};
 use watershed_tests::until;
 
 use crate::common::*;
-
-const BATCH: u64 = 20;
-
-/// A file system of 40 MiB.
-pub(crate) struct SmallDisk(String);
-
-impl SmallDisk {
-    pub(crate) fn mount(path: String) -> Self {
-        fs::create_dir(&path).expect("a folder");
-        let mounted = Command::new("mount")
-            .args(["-t", "tmpfs", "-o", "size=40m", "tmpfs", &path])
-            .status();
-        let is_mounted = mounted.is_ok_and(|status| status.success());
-        assert!(is_mounted, "this test needs root, to mount a tmpfs");
-        Self(path)
-    }
-
-    /// Takes all free space, as another program would.
-    pub(crate) fn fill(&self) {
-        let mut file = fs::File::create(format!("{}/ballast", self.0)).expect("a file");
-        while file.write_all(&[1; 4096]).is_ok() {}
-    }
-}
-
-impl Drop for SmallDisk {
-    fn drop(&mut self) {
-        drop(Command::new("umount").args(["--lazy", &self.0]).status());
-    }
-}
-
-/// Spans of 8 KiB each that compress badly.
-fn large(first: u64) -> ExportTraceServiceRequest {
-    let (mut request, mut random) = (spans(first, BATCH), fastrand::Rng::with_seed(first));
-    for span in &mut request.resource_spans[0].scope_spans[0].spans {
-        let noise: String = (0..512)
-            .map(|_| format!("{:016x}", random.u64(..)))
-            .collect();
-        span.attributes.push(text("noise", &noise));
-    }
-    request
-}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn node_killed_on_a_full_disk_starts_and_frees_space() {
@@ -149,4 +106,18 @@ async fn shard_file_shrinks_after_trimming() {
     })
     .await;
     assert_stored(&server, 0..30 * BATCH).await;
+}
+
+#[test]
+fn backup_to_a_read_only_folder_names_the_path_and_the_cause() {
+    let root = Root::new();
+    let _disk = SmallDisk::mount(root.path("disk"));
+    run("mount", &["-o", "remount,ro", &root.path("disk")]);
+    let (server, folder) = (start(&root.path("data"), &[]), root.path("disk/backups"));
+    assert_eq!(
+        watershed(1, &["backup", &folder, "--endpoint", &server.grpc], &[]),
+        format!(
+            "watershed: cannot write a backup to {folder}: Read-only file system (os error 30)\n"
+        )
+    );
 }

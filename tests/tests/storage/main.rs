@@ -13,4 +13,5 @@ mod lost;
 mod lost_keys;
 mod moved;
 mod released;
+mod retention;
 mod retries;

@@ -7,12 +7,12 @@ use std::path::Path;
 use prost::Message as _;
 use serde_json::{Value, json};
 use watershed_tests::cluster::Cluster;
+use watershed_tests::disk::SmallDisk;
 use watershed_tests::otlp::{Exporter, spans};
 use watershed_tests::server::Server;
 use watershed_tests::{curl, until};
 
 use crate::common::*;
-use crate::disk::SmallDisk;
 
 fn duplicates(server: &Server) -> u64 {
     let event = json!({ "id": "1", "event_type": "track", "event_name": "Click" });
