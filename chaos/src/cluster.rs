@@ -10,7 +10,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use watershed_client::{Client, ShardStatus, StatusResponse};
-use watershed_kubelet::network::Network;
+
+use crate::network::Network;
 
 pub use fail_points::FailPoints;
 pub use node::Node;

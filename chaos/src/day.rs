@@ -7,11 +7,11 @@ use anyhow::Context as _;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use tokio::time::sleep;
 use watershed_client::{Client, ClusterAdmin};
-use watershed_kubelet::shell::print_note;
 
 use crate::cluster::{Cluster, Node};
 use crate::history::Clock;
 use crate::settle;
+use crate::shell::print_note;
 use crate::silence::{Episode, OPERATION_MAX};
 
 /// The number of founders, and of the spare nodes that replace them.

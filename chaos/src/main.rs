@@ -11,11 +11,11 @@ use anyhow::Context as _;
 use clap::Parser as _;
 use serde::Serialize;
 use tokio::signal::unix::{SignalKind, signal};
+use watershed_chaos::isolation;
+use watershed_chaos::network::Network;
 use watershed_chaos::prove::prove;
 use watershed_chaos::run::run;
-use watershed_kubelet::isolation;
-use watershed_kubelet::network::Network;
-use watershed_kubelet::shell::print_note;
+use watershed_chaos::shell::print_note;
 
 use flags::{Command, Flags};
 

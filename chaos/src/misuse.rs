@@ -18,7 +18,8 @@ use std::time::Duration;
 use serde::Serialize;
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinSet;
-use watershed_kubelet::shell::print_note;
+
+use crate::shell::print_note;
 
 use clients::{Tally, Target};
 use load::{Load, Measured};

@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use tokio::time::{Instant, sleep, sleep_until};
-use watershed_kubelet::shell::print_note;
 
 use crate::cluster::Cluster;
 use crate::fault::{Fault, Kind, Target};
 use crate::history::Clock;
 use crate::settle;
+use crate::shell::print_note;
 use crate::silence::{Episode, FAILOVER_MAX, OPERATION_MAX};
 
 /// Longest a node may take to end after SIGTERM; the product's drain timeouts are shorter.

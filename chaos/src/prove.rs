@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use watershed_kubelet::network::Network;
-use watershed_kubelet::shell::print_note;
+use crate::network::Network;
+use crate::shell::print_note;
 
 use crate::checker::Trouble;
 use crate::cluster::{FailPoints, Settings};

@@ -8,15 +8,15 @@ use std::time::Duration;
 use anyhow::Context as _;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
-use watershed_kubelet::network::Network;
-use watershed_kubelet::shell::print_note;
 
 use crate::bucket::Bucket;
 use crate::checker::{self, Read};
 use crate::cluster::{Cluster, Settings};
 use crate::day::Day;
 use crate::fault::Fault;
+use crate::network::Network;
 use crate::report::{Counts, Report, listed, troubles};
+use crate::shell::print_note;
 use crate::silence::{self, Episode};
 use crate::workload::{Load, Shared, Times, Workload};
 use crate::{iceberg, nemesis, settle};

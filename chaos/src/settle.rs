@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use anyhow::anyhow;
 use tokio::time::{Instant, sleep};
-use watershed_kubelet::shell::print_note;
 
 use crate::checker::{Moment, Read};
 use crate::cluster::Cluster;
+use crate::shell::print_note;
 use crate::sql;
 use crate::workload::{Shared, Workload};
 

@@ -2,7 +2,7 @@
 
 mod deb;
 mod files;
-pub(crate) mod image;
+mod image;
 mod sbom;
 
 use std::fs;
@@ -21,13 +21,18 @@ const COMPLETIONS: [(&str, &str); 3] = [
 pub(crate) fn run(root: &Path, mut arguments: impl Iterator<Item = String>) -> anyhow::Result<()> {
     let target = crate::prepare::target(root);
     let (mut binary, mut out, mut level) = (None, target.join("packages"), 9);
+    let mut image_only = false;
     while let Some(flag) = arguments.next() {
+        if flag == "--image-only" {
+            image_only = true;
+            continue;
+        }
         match (flag.as_str(), arguments.next()) {
             ("--binary", Some(path)) => binary = Some(PathBuf::from(path)),
             ("--out", Some(path)) => out = std::path::absolute(path)?,
             ("--compression", Some(number)) => level = number.parse()?,
             _ => anyhow::bail!(
-                "usage: cargo xtask dist [--binary FILE] [--out DIR] [--compression 1-9]"
+                "usage: cargo xtask dist [--binary FILE] [--out DIR] [--compression 1-9] [--image-only]"
             ),
         }
     }
@@ -49,7 +54,7 @@ pub(crate) fn run(root: &Path, mut arguments: impl Iterator<Item = String>) -> a
         time: commit_time.map_or_else(|_| "0".to_owned(), |time| time.trim().to_owned()),
         level,
     };
-    stage(
+    strip(
         &release,
         &binary.unwrap_or_else(|| target.join("dist/watershed")),
     )?;
@@ -61,6 +66,11 @@ pub(crate) fn run(root: &Path, mut arguments: impl Iterator<Item = String>) -> a
         format!("{name}.cdx.json"),
     ];
     let [archive, package, image, sbom] = names.each_ref().map(|name| out.join(name));
+    image::build(&release, &image)?;
+    if image_only {
+        return Ok(());
+    }
+    stage(&release)?;
     output(
         release
             .tar(&release.work, 0)
@@ -70,23 +80,26 @@ pub(crate) fn run(root: &Path, mut arguments: impl Iterator<Item = String>) -> a
             .arg(&name),
     )?;
     deb::build(&release, &package)?;
-    image::build(&release, &image)?;
     write(&sbom, &sbom::describe(root)?)?;
     let checksums = output(Command::new("sha256sum").args(&names).current_dir(&out))?;
     crate::report(&format!("{}:\n{checksums}", out.display()));
     write(&out.join("SHA256SUMS"), &checksums)
 }
 
-/// Lays out the files as they are installed below `/usr` or `/usr/local`.
-fn stage(release: &Release, binary: &Path) -> anyhow::Result<()> {
-    let Release { root, prefix, .. } = release;
-    fs::create_dir_all(prefix.join("bin"))?;
+fn strip(release: &Release, binary: &Path) -> anyhow::Result<()> {
+    fs::create_dir_all(release.prefix.join("bin"))?;
     output(
         Command::new("strip")
             .arg(binary)
             .arg("-o")
             .arg(release.binary()),
-    )?;
+    )
+    .map(drop)
+}
+
+/// Lays out the files beside the binary as they are installed below `/usr` or `/usr/local`.
+fn stage(release: &Release) -> anyhow::Result<()> {
+    let Release { root, prefix, .. } = release;
     for (shell, path) in COMPLETIONS {
         write(
             &prefix.join(path),

@@ -1,6 +1,5 @@
 //! Development tasks: lints, tests and packages.
 
-mod deploy;
 mod dist;
 mod javascript;
 mod licences;
@@ -20,7 +19,6 @@ const HELP: &str = "cargo xtask <task>
   lint     format, tidy, licences, JavaScript, Python, clippy
   tidy     project rules: layers, terms, links
   prepare  installs the clients of all tests, if absent
-  deploy   renders and checks the manifests of deploy/k8s
   package  packages the client crate and builds its example outside the workspace
   dist     builds the archive, .deb, container image, checksums and SBOM
   fix      formats and applies clippy's suggestions
@@ -32,7 +30,6 @@ fn main() -> ExitCode {
         "lint" => lint(),
         "tidy" => tidy(),
         "prepare" => prepare::prepare(&root(), true),
-        "deploy" => deploy(),
         "test" => test::Options::parse(std::env::args().skip(2))
             .and_then(|options| test::run(&root(), options)),
         "dist" => dist::run(&root(), std::env::args().skip(2)),
@@ -109,11 +106,6 @@ fn tidy() -> anyhow::Result<()> {
         faults.join("\n")
     );
     Ok(())
-}
-
-fn deploy() -> anyhow::Result<()> {
-    prepare::python(&root())?;
-    deploy::check(&root())
 }
 
 fn fix() -> anyhow::Result<()> {

@@ -1,5 +1,7 @@
-//! Installs the programs that tests need: pinned Python environments, an Iceberg REST catalog and node modules, in the target
-//! folder; and programs of Debian: a browser, PostgreSQL with wal2json, MariaDB, Java.
+//! Installs the programs that tests need: pinned Python environments, an Iceberg REST catalog, Kubernetes and node modules, in
+//! the target folder; and programs of Debian: a browser, PostgreSQL with wal2json, MariaDB, Java.
+
+pub(crate) mod kubernetes;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -18,6 +20,7 @@ pub(crate) fn prepare(root: &Path, all: bool) -> anyhow::Result<()> {
         && let Err(error) = debian(all)
             .and_then(|()| unpack(root, "prometheus", &promtool_path(root)))
             .and_then(|()| unpack(root, "nginx", &nginx_path(root)))
+            .and_then(|()| kubernetes::install(root))
     {
         crate::report(&format!("{error:#}"));
     }
@@ -60,7 +63,7 @@ pub(crate) fn target(root: &Path) -> PathBuf {
     std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root.join("target"), PathBuf::from)
 }
 
-/// Clients in Python, and what manifests are checked with.
+/// Clients in Python.
 pub(crate) fn python(root: &Path) -> anyhow::Result<()> {
     environment(
         &root.join("tests/foreign/requirements.txt"),
@@ -157,8 +160,8 @@ impl Program {
 }
 
 pub(crate) const IPROUTE: Program = Program {
-    files: &["/usr/bin/ip"],
-    packages: &["iproute2"],
+    files: &["/usr/bin/ip", "/usr/bin/pgrep", "/usr/bin/openssl"],
+    packages: &["iproute2", "procps", "openssl"],
     is_long: false,
 };
 /// Playwright's own browser would have to be downloaded.

@@ -50,7 +50,6 @@ pub(crate) fn run(root: &Path, options: Options) -> anyhow::Result<()> {
         let reasons = Vec::from_iter(missing.iter().map(|one| one.reason.as_str()));
         anyhow::bail!("prerequisites are missing:\n  {}", reasons.join("\n  "));
     }
-    steps.run("manifests", || crate::deploy::check(root))?;
     steps.run("doc tests", || {
         cargo(&[&["test", "--doc", "--quiet"], &WORKSPACE[..]].concat())
     })?;

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use watershed_kubelet::shell::{finish, print_note, run};
+use crate::shell::{finish, print_note, run};
 
 /// Enough for a run, little enough to be filled at once.
 const IMAGE_BYTES: u64 = 512 << 20;

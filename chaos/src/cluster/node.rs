@@ -4,7 +4,7 @@ use std::net::Ipv4Addr;
 use std::path::Path;
 use std::time::Duration;
 
-use watershed_kubelet::shell::run;
+use crate::shell::run;
 
 use super::Settings;
 use super::disk::Disk;

@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 use anyhow::Context as _;
 use parking_lot::{Mutex, MutexGuard};
 use serde::Serialize;
-use watershed_kubelet::shell::{print_note, signal};
 
 use super::FailPoints;
+use crate::shell::{print_note, signal};
 
 /// The command that starts a node.
 #[derive(Debug)]

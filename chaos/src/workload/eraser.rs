@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use tokio::time::{sleep, timeout};
 use watershed_client::Client;
-use watershed_kubelet::shell::print_note;
 
 use super::Shared;
 use crate::random::Random;
+use crate::shell::print_note;
 
 const STREAM: u64 = 7 << 8;
 const PAUSE: Duration = Duration::from_secs(3);

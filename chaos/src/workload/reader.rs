@@ -5,11 +5,11 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tokio::time::sleep;
-use watershed_kubelet::shell::print_note;
 
 use super::Shared;
 use crate::checker::{Moment, Read};
 use crate::random::Random;
+use crate::shell::print_note;
 use crate::sql;
 
 const STREAM: u64 = 3 << 8;

@@ -1,8 +1,8 @@
 # One node. Overlays say how many and where; see ../README.md.
+# The namespace and the secrets come from ../install.sh: `kubectl delete -k` must not take them, or the volume claims, away.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-  - namespace.yaml
   - service-account.yaml
   - services.yaml
   - stateful-set.yaml
@@ -15,10 +15,8 @@ configMapGenerator:
     options:
       labels:
         app.kubernetes.io/name: watershed
-secretGenerator:
-  # A public placeholder: see ../README.md, "Before production". A new key restarts the pods.
-  - name: watershed-admin
-    literals: [key=replace-me-this-admin-key-is-public]
+  # WATERSHED_* variables, for overlays to add to with `behavior: merge`.
+  - name: watershed-env
     options:
       labels:
         app.kubernetes.io/name: watershed

@@ -10,6 +10,9 @@ spec:
   selector:
     matchLabels:
       app.kubernetes.io/name: watershed
+  # All at once: a node of a cluster is ready when its shards have a quorum. Restarts are still one by one.
+  # This field cannot be changed, so a single node has it too.
+  podManagementPolicy: Parallel
   updateStrategy:
     type: RollingUpdate
   # A volume is a node's identity and its share of the events: nothing but a person deletes it.
@@ -56,6 +59,16 @@ spec:
           image: watershed
           command: [/usr/local/bin/watershed]
           args: [serve, --config, /etc/watershed/watershed.toml]
+          # Later entries override earlier ones, and all of them the file.
+          envFrom:
+            # Settings that install.sh has kept from an earlier release.
+            - configMapRef: { name: watershed-kept, optional: true }
+            - configMapRef: { name: watershed-env }
+          env:
+            # For commands in `kubectl exec`.
+            - name: WATERSHED_KEY_FILE
+              value: /etc/watershed-admin/key
+          terminationMessagePolicy: FallbackToLogsOnError
           ports:
             - name: grpc
               containerPort: 4317

@@ -3,7 +3,6 @@
 mod analytics_cluster;
 mod cluster;
 mod dead_letters_cluster;
-mod deploy;
 mod lake_cluster;
 mod membership;
 mod own_tables_cluster;

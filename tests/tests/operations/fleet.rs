@@ -172,7 +172,7 @@ impl Node {
     }
 
     pub(crate) fn signal(&self, name: &str) {
-        watershed_kubelet::shell::signal(self.child.as_ref().expect("it is running").id(), name)
+        watershed_chaos::shell::signal(self.child.as_ref().expect("it is running").id(), name)
             .expect("sent");
     }
 

@@ -10,11 +10,10 @@ use serde_json::{Value, json};
 use super::files::{self, Release, copy, write};
 use crate::process::output;
 
-/// `cargo xtask deploy` checks the manifests against these four.
-pub(crate) const NAME: &str = concat!("watershed:", env!("CARGO_PKG_VERSION"));
-pub(crate) const USER: u32 = 65_532;
-pub(crate) const PROGRAM: &str = "/usr/local/bin/watershed";
-pub(crate) const PORTS: [u16; 3] = [4317, 4318, 4319];
+const NAME: &str = concat!("watershed:", env!("CARGO_PKG_VERSION"));
+const USER: u32 = 65_532;
+const PROGRAM: &str = "/usr/local/bin/watershed";
+const PORTS: [u16; 3] = [4317, 4318, 4319];
 const DATA: &str = "var/lib/watershed";
 const CERTIFICATES: &str = "/etc/ssl/certs/ca-certificates.crt";
 const MEDIA: &str = "application/vnd.oci.image";

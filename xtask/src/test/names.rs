@@ -25,7 +25,8 @@ fn sources(folder: &Path) -> Vec<(PathBuf, String)> {
 
 /// The arguments of `test(…)` in `text` that are neither an existing test nor an existing module.
 fn unknown(text: &str) -> Vec<String> {
-    let sources = ["chaos", "crates", "tests/tests"].map(|name| sources(&crate::root().join(name)));
+    let sources = ["chaos", "crates", "tests/tests", "tests/kubernetes"]
+        .map(|name| sources(&crate::root().join(name)));
     let has = |module: &str, part: &str| {
         let file = format!("{}.rs", module.replace("::", "/"));
         sources.iter().flatten().any(|(path, text)| {

@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::process::Command;
 
-use crate::prepare::{self, Program};
+use crate::prepare::{self, Program, kubernetes};
 
 /// Tests that cannot run here.
 pub(super) struct Missing {
@@ -15,9 +15,6 @@ pub(super) struct Missing {
 
 /// Tests that create namespaces or mount file systems.
 const NEED_ROOT: &str = "binary(smoke) | test(#documented::*) | test(#packages::*)
-    | test(=deploy::a_pod_that_is_restarted_and_killed_keeps_what_it_acknowledged)
-    | test(=deploy::three_pods_are_restarted_one_by_one_and_killed)
-    | test(=deploy::three_pods_become_five_and_three_again)
     | test(=disk::node_killed_on_a_full_disk_starts_and_frees_space)
     | test(=disk::retry_is_recognised_after_early_trimming_and_a_restart)
     | test(=disk::write_that_waits_for_space_has_an_unknown_outcome)
@@ -44,7 +41,10 @@ const PROGRAMS: &[(&Program, &str)] = &[
     (&prepare::POSTGRESQL, NEED_POSTGRESQL),
     (&prepare::JAVA, NEED_JAVA),
     (&prepare::MARIADB, "test(#debezium_mysql::*)"),
-    (&prepare::PACKAGING, "test(#packages::*)"),
+    (
+        &prepare::PACKAGING,
+        "test(#packages::*) | test(#upgrade::*) & binary(kubernetes)",
+    ),
 ];
 
 /// Looks at the machine after `prepare` has installed what it could.
@@ -54,6 +54,12 @@ pub(super) fn missing(root: &Path, all: bool) -> Vec<Missing> {
         missing.push(Missing {
             reason: format!("namespaces and mounts need root on Linux ({error})"),
             tests: NEED_ROOT,
+        });
+    }
+    if let Some(lack) = namespace_error().or_else(|| kubernetes::lack(root)) {
+        missing.push(Missing {
+            reason: format!("Kubernetes cannot run here: {lack}"),
+            tests: "binary(kubernetes) - test(#manifests::*)",
         });
     }
     for (program, tests) in PROGRAMS {

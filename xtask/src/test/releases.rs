@@ -13,7 +13,8 @@ use crate::prepare;
 const COMMITS: [&str; 2] = ["0ec39cf", "6210f52"];
 const NEED_BINARIES: &str = "(test(#rolling::*)
     - test(=rolling::secret_and_tls_are_rolled_out_without_an_outage))
-    | test(=keys::key_committed_by_released_nodes_applies_after_their_upgrade)";
+    | test(=keys::key_committed_by_released_nodes_applies_after_their_upgrade)
+    | test(#upgrade::*) & binary(kubernetes)";
 /// A lake of a million rows, too large for the repository.
 const BOUNDS_SAMPLE: &str = "data-format-1-bounds.tar.zst";
 const NEED_BOUNDS_SAMPLE: &str = "test(#lake_compat::repair::*)";

@@ -3,9 +3,7 @@ kind: StatefulSet
 metadata:
   name: watershed
 spec:
-  # All at once: a node is ready when its shards have a quorum, so the first would wait for the second indefinitely.
-  # Restarts are still one by one, highest number first.
-  podManagementPolicy: Parallel
+  replicas: 3
   # Leaders settle before the next node goes.
   minReadySeconds: 5
   template:
@@ -16,7 +14,8 @@ spec:
             # In this order: $(…) only sees variables defined above it.
             - name: POD_NAME
               valueFrom:
-                fieldRef: { fieldPath: metadata.name }
+                # The label instead of the name, so that the restore Job can act as pod 0.
+                fieldRef: { fieldPath: "metadata.labels['statefulset.kubernetes.io/pod-name']" }
             - name: NAMESPACE
               valueFrom:
                 fieldRef: { fieldPath: metadata.namespace }
@@ -30,9 +29,6 @@ spec:
             - name: WATERSHED_JOIN
               value: >-
                 watershed-0.watershed-cluster.$(NAMESPACE).svc:4319,watershed-1.watershed-cluster.$(NAMESPACE).svc:4319,watershed-2.watershed-cluster.$(NAMESPACE).svc:4319
-            # Fixed when the cluster is founded: enough for nine nodes.
-            - name: WATERSHED_SHARDS
-              value: "16"
             - name: WATERSHED_CLUSTER_SECRET_FILE
               value: /etc/watershed-cluster/secret
             # Kubernetes 1.35 puts it on the pod; before, it is empty and zones are ignored.

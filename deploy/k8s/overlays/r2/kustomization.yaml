@@ -12,12 +12,5 @@ configMapGenerator:
     options:
       labels:
         app.kubernetes.io/name: watershed
-secretGenerator:
-  - name: watershed-r2
-    # A placeholder: see ../../README.md, "Before production".
-    literals: [token=replace-me]
-    options:
-      labels:
-        app.kubernetes.io/name: watershed
 patches:
   - path: stateful-set.yaml

@@ -4,3 +4,10 @@ kind: Kustomization
 namespace: watershed
 resources:
   - ../../base
+patches:
+  # A single node with a full disk is unready but still answers queries, and there is no other pod to ask.
+  - patch: |
+      apiVersion: v1
+      kind: Service
+      metadata: { name: watershed }
+      spec: { publishNotReadyAddresses: true }

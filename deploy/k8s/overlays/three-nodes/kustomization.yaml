@@ -1,4 +1,4 @@
-# Three nodes, one store: each event is on two of them before it is acknowledged.
+# Three nodes without a lake: events stay on the volumes until the retention deletes them.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: watershed
@@ -13,6 +13,3 @@ configMapGenerator:
         app.kubernetes.io/name: watershed
 components:
   - ../../components/cluster
-replicas:
-  - name: watershed
-    count: 3

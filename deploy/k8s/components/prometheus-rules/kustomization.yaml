@@ -1,0 +1,5 @@
+# The alerts of deploy/prometheus, for the Prometheus operator.
+apiVersion: kustomize.config.k8s.io/v1alpha1
+kind: Component
+resources:
+  - rules.yaml

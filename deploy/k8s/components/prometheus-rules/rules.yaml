@@ -1,0 +1,124 @@
+# Generated from deploy/prometheus/alerts.yml by `UPDATE_DOCS=1 cargo xtask test`.
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+metadata:
+  name: watershed
+  labels:
+    app.kubernetes.io/name: watershed
+spec:
+  # Prometheus alert rules. Each alert has a page in docs/alerts.
+  groups:
+    - name: watershed
+      rules:
+        - alert: WatershedNodeDown
+          expr: up{job=~".*watershed.*"} == 0
+          for: 2m
+          labels: { severity: warning }
+          annotations:
+            summary: Prometheus cannot scrape a node
+            runbook: docs/alerts/WatershedNodeDown.md
+        - alert: WatershedNodeNotReady
+          expr: watershed_ready == 0
+          for: 5m
+          labels: { severity: warning }
+          annotations:
+            summary: A node is not ready
+            runbook: docs/alerts/WatershedNodeNotReady.md
+        - alert: WatershedQuorumLost
+          expr: min without (shard) (watershed_shard_has_quorum) == 0 or watershed_control_has_quorum == 0
+          for: 1m
+          labels: { severity: critical }
+          annotations:
+            summary: A node cannot reach a majority of the replicas
+            runbook: docs/alerts/WatershedQuorumLost.md
+        - alert: WatershedShardWithoutLeader
+          expr: watershed_shard_has_leader == 0 and watershed_shard_has_quorum == 1
+          for: 1m
+          labels: { severity: critical }
+          annotations:
+            summary: A shard has a quorum but no leader
+            runbook: docs/alerts/WatershedShardWithoutLeader.md
+        - alert: WatershedNoControlLeader
+          expr: watershed_control_leader == 0 and watershed_control_has_quorum == 1
+          for: 1m
+          labels: { severity: critical }
+          annotations:
+            summary: The control group has no leader
+            runbook: docs/alerts/WatershedNoControlLeader.md
+        - alert: WatershedNodeUnreachable
+          expr: watershed_cluster_nodes_unreachable > 0
+          for: 2m
+          labels: { severity: warning }
+          annotations:
+            summary: A member of the cluster is unreachable
+            runbook: docs/alerts/WatershedNodeUnreachable.md
+        - alert: WatershedReplicasMissing
+          expr: max without (shard) (watershed_shard_replicas_missing) > 0
+          for: 10m
+          labels: { severity: warning }
+          annotations:
+            summary: Shards have fewer than three replicas
+            runbook: docs/alerts/WatershedReplicasMissing.md
+        - alert: WatershedReplicaLagging
+          expr: watershed_shard_replica_lag_entries > 1000
+          for: 10m
+          labels: { severity: warning }
+          annotations:
+            summary: A replica is far behind its leader
+            runbook: docs/alerts/WatershedReplicaLagging.md
+        - alert: WatershedDiskLow
+          expr: watershed_disk_free_bytes / watershed_disk_size_bytes < 0.15
+          for: 5m
+          labels: { severity: warning }
+          annotations:
+            summary: Less than 15 % of a data disk is free
+            runbook: docs/alerts/WatershedDiskLow.md
+        - alert: WatershedDiskUnwritable
+          expr: max without (shard) (watershed_disk_full) == 1 or watershed_disk_stalled_seconds > 10
+          for: 1m
+          labels: { severity: critical }
+          annotations:
+            summary: A data disk is full or hangs
+            runbook: docs/alerts/WatershedDiskUnwritable.md
+        - alert: WatershedCertificateExpiring
+          expr: watershed_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+          for: 10m
+          labels: { severity: warning }
+          annotations:
+            summary: A certificate expires within 14 days
+            runbook: docs/alerts/WatershedCertificateExpiring.md
+        - alert: WatershedArchivingFails
+          expr: watershed_archive_failing_seconds > 300
+          for: 1m
+          labels: { severity: warning }
+          annotations:
+            summary: Archiving has been failing for five minutes
+            runbook: docs/alerts/WatershedArchivingFails.md
+        - alert: WatershedArchiveBacklogHigh
+          expr: watershed_archive_backlog_bytes / watershed_archive_backlog_max_bytes > 0.8
+          for: 5m
+          labels: { severity: critical }
+          annotations:
+            summary: The archive backlog is above 80 % of its limit
+            runbook: docs/alerts/WatershedArchiveBacklogHigh.md
+        - alert: WatershedDeadLetters
+          expr: watershed_dead_letters > 0
+          for: 5m
+          labels: { severity: warning }
+          annotations:
+            summary: The lake has rejected events
+            runbook: docs/alerts/WatershedDeadLetters.md
+        - alert: WatershedWritesRefused
+          expr: rate(watershed_requests_refused_total{reason=~"unavailable|overloaded|internal"}[5m]) > 0.1
+          for: 10m
+          labels: { severity: warning }
+          annotations:
+            summary: A node keeps refusing writes
+            runbook: docs/alerts/WatershedWritesRefused.md
+        - alert: WatershedQueriesFailing
+          expr: rate(watershed_queries_failed_total{reason!="invalid"}[5m]) > 0.05
+          for: 10m
+          labels: { severity: warning }
+          annotations:
+            summary: Queries keep failing
+            runbook: docs/alerts/WatershedQueriesFailing.md

@@ -1,0 +1,55 @@
+//! Checks of `deploy/k8s` that need no cluster.
+
+use std::fs;
+use std::path::Path;
+
+use crate::cluster::ROOT;
+
+fn read(path: &str) -> String {
+    fs::read_to_string(Path::new(ROOT).join(path)).unwrap()
+}
+
+/// Kustomize cannot put a file into an object, so the component has a copy.
+#[test]
+fn prometheus_rule_has_the_alerts() {
+    const PATH: &str = "deploy/k8s/components/prometheus-rules/rules.yaml";
+    let mut rule =
+        "# Generated from deploy/prometheus/alerts.yml by `UPDATE_DOCS=1 cargo xtask test`.
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+metadata:
+  name: watershed
+  labels:
+    app.kubernetes.io/name: watershed
+spec:
+"
+        .to_owned();
+    for line in read("deploy/prometheus/alerts.yml").lines() {
+        rule.extend([format!("  {line}").trim_end(), "\n"]);
+    }
+    if std::env::var_os("UPDATE_DOCS").is_some() {
+        fs::write(Path::new(ROOT).join(PATH), &rule).unwrap();
+    }
+    assert!(
+        read(PATH) == rule,
+        "{PATH} is out of date: run this test with UPDATE_DOCS=1"
+    );
+}
+
+/// No scenario keeps requests in flight for that long.
+#[test]
+fn grace_period_outlasts_the_sleep_and_two_drains() {
+    let number = |text: &str, label: &str| -> u32 {
+        let after = text.split_once(label).unwrap().1;
+        after.split(['s', '\n']).next().unwrap().parse().unwrap()
+    };
+    let pod = read("deploy/k8s/base/stateful-set.yaml");
+    for folder in ["base", "overlays/three-nodes", "overlays/r2"] {
+        let drain = number(
+            &read(&format!("deploy/k8s/{folder}/watershed.toml")),
+            "drain_timeout = \"",
+        );
+        let grace = number(&pod, "terminationGracePeriodSeconds: ");
+        assert!(grace > number(&pod, " seconds: ") + 2 * drain, "{folder}");
+    }
+}
