@@ -16,7 +16,7 @@ use watershed_schema::{Column, EventBatch, Seq, Value};
 use crate::control::ControlHandle;
 use crate::replica::{ReadError, Replica};
 use crate::shard::ShardHandle;
-use crate::storage::Topic;
+use crate::storage::{HotLimits, Topic};
 use crate::tick::Tick;
 use crate::{Storage, now_us};
 
@@ -25,15 +25,6 @@ const STEPS: u32 = 20;
 const AGE_INTERVAL_MAX: Duration = Duration::from_secs(60);
 /// The bytes that a round reads; the next one continues.
 const ROUND_BYTES_MAX: u64 = 256 << 20;
-
-/// The settings `hot_max_age` and `hot_max_size`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct HotLimits {
-    /// The time since its arrival after which an event is deleted.
-    pub age: Option<Duration>,
-    /// The compressed events that a node keeps.
-    pub bytes: Option<u64>,
-}
 
 pub(crate) struct Retention {
     control: ControlHandle,

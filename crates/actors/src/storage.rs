@@ -12,6 +12,15 @@ use watershed_schema::ShardId;
 
 pub use space::DiskSpace;
 
+/// The settings `hot_max_age` and `hot_max_size`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct HotLimits {
+    /// The time since its arrival after which an event is deleted.
+    pub age: Option<Duration>,
+    /// The compressed events that a node keeps.
+    pub bytes: Option<u64>,
+}
+
 /// Facts about the data folder that the actors need.
 #[derive(Debug, Default)]
 pub struct StorageSettings {
@@ -30,7 +39,7 @@ pub struct StorageSettings {
     /// Whether the node has a `join` list.
     pub is_member: bool,
     /// The retention of a node without a lake.
-    pub hot_limits: crate::HotLimits,
+    pub hot_limits: HotLimits,
 }
 
 /// Shared by the replicas, the archiver and the health endpoints. Cheap to clone.

@@ -108,6 +108,9 @@ async fn size_limit_frees_a_full_disk_and_reads_never_fail() {
     let end = sent + 6_000;
     let writing = async {
         for first in (sent..end).step_by(20) {
+            if (first - sent).is_multiple_of(1_000) {
+                backup(&server, &[&root.path("backups"), "--keep", "1"], &[]);
+            }
             until("it is accepted", async || {
                 exporter.traces(large(first)).await.is_ok()
             })
@@ -117,9 +120,6 @@ async fn size_limit_frees_a_full_disk_and_reads_never_fail() {
     let reading = async {
         loop {
             texts(&client, "SELECT span_id FROM events").await;
-            tokio::task::block_in_place(|| {
-                backup(&server, &[&root.path("backups"), "--keep", "1"], &[])
-            });
         }
     };
     tokio::select! {

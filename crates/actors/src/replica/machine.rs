@@ -346,7 +346,7 @@ impl ShardMachine {
                 Arc::make_mut(&mut state.dead_letters).push(DeadLetter::clone(dead_letter));
             }
             if is_expired {
-                // All earlier events have expired too, so one range stands for them.
+                // All earlier events have expired too, so one range covers them.
                 if let Some(earlier) = state.staged.pop_back() {
                     range.from_seq = earlier.from_seq;
                 }
