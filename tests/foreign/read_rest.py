@@ -61,7 +61,8 @@ def clickhouse(url: str, token: str, s3: dict[str, str], table: str) -> list[str
 def main(engine: str, url: str, token: str, s3: str, table: str = "events") -> None:
     os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
     read = {"pyiceberg": pyiceberg, "duckdb": duckdb, "clickhouse": clickhouse}[engine]
-    print(json.dumps(sorted(read(url, token, json.loads(s3), table), key=str)))
+    # Audit events have none.
+    print(json.dumps(sorted(filter(None, read(url, token, json.loads(s3), table)))))
 
 
 main(*sys.argv[1:])
