@@ -290,11 +290,8 @@ impl Job<'_> {
         shared: &watershed_lake::Pinned,
         known: &[DeadLetter],
     ) -> anyhow::Result<()> {
-        let folder = shared.place(
-            shared
-                .dead_letter_path(&DeadLetter::default())
-                .trim_end_matches('/'),
-        )?;
+        let path = shared.dead_letter_path(&DeadLetter::default());
+        let folder = shared.place(path.rsplit_once('/').map_or(&*path, |(folder, _)| folder))?;
         let has_backed_up_events = |name: &str| {
             let mut parts = name.split('-');
             let shard = self
@@ -312,7 +309,7 @@ impl Job<'_> {
             let name = object.location.filename().unwrap_or_default();
             anyhow::ensure!(
                 has_backed_up_events(name) != Some(true)
-                    || known.iter().any(|one| one.file == name),
+                    || known.iter().any(|one| name.starts_with(&one.file)),
                 "--keep-lake: the dead letter {} is not in the backup but has events of it: restore into an empty lake, or delete that file to give them up",
                 object.location
             );

@@ -15,7 +15,7 @@ use watershed_schema::proto::DeadLetter;
 pub use checked_file::CheckedFile;
 pub use import::Import;
 
-use crate::format::paths::dead_letter_path;
+use crate::format::side_files::dead_letter_path;
 use crate::integrity::{archived_below, has_live_files, watermark_at};
 use crate::{Lake, LakeError, Pinned, Watermark};
 
@@ -196,6 +196,6 @@ impl Pinned {
     /// The location of a dead letter of the shared table.
     #[must_use]
     pub fn dead_letter_path(&self, dead_letter: &DeadLetter) -> String {
-        dead_letter_path(self.table.metadata().location(), dead_letter)
+        dead_letter_path(self.table.metadata(), dead_letter)
     }
 }

@@ -4,3 +4,4 @@ pub(crate) mod bloom;
 pub(crate) mod encoding;
 pub(crate) mod file_columns;
 pub(crate) mod paths;
+pub(crate) mod side_files;

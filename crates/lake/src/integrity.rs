@@ -7,8 +7,9 @@ mod read_back;
 mod relocate;
 mod restage;
 
+pub use crate::format::side_files::OWNER_FILE;
 pub use crate::table::archived_below;
-pub use owner::{Claimant, OWNER_FILE, OtherOwner, Owner};
+pub use owner::{Claimant, OtherOwner, Owner};
 pub use read_back::{ReadBack, describe_missing};
 pub use relocate::{RelocateError, is_relocating, local_path, relocate};
 

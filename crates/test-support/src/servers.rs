@@ -1,5 +1,7 @@
 //! Third-party servers, on free ports: an S3 server (moto), a REST catalog (rustberg), and PyIceberg.
 
+pub mod seaweed;
+
 use std::fs::File;
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -61,6 +63,14 @@ impl Process {
             std::thread::sleep(Duration::from_millis(50));
         }
     }
+
+    /// The address that a server in Python reports.
+    fn address(&mut self, what: &str) -> SocketAddr {
+        self.wait_for(what, |log| {
+            let (line, _) = log.split_once("Running on http://")?.1.split_once('\n')?;
+            line.trim().parse().ok()
+        })
+    }
 }
 
 impl Drop for Process {
@@ -85,15 +95,7 @@ impl Moto {
             .args(["-H", "127.0.0.1", "-p", "0"])
             .env("PYTHONUNBUFFERED", "1");
         let mut process = Process::spawn(&mut command, dir.path());
-        let address = process.wait_for("moto", |log| {
-            log.split_once("Running on http://")?
-                .1
-                .split_once('\n')?
-                .0
-                .trim()
-                .parse::<SocketAddr>()
-                .ok()
-        });
+        let address = process.address("moto");
         assert_eq!(
             get(address, "PUT", &format!("/{BUCKET}")),
             Some(200),
@@ -167,6 +169,28 @@ impl Rustberg {
         });
         Self {
             address,
+            _process: process,
+            _dir: dir,
+        }
+    }
+}
+
+/// A proxy before a catalog that checks SigV4 signatures with botocore.
+pub struct SignatureProxy {
+    pub address: SocketAddr,
+    _process: Process,
+    _dir: tempfile::TempDir,
+}
+
+impl SignatureProxy {
+    /// `signer` has the service, the region, the key's id, its secret and the session token.
+    pub fn start(catalog: SocketAddr, signer: [&str; 5]) -> Self {
+        let dir = tempfile::tempdir().expect("a folder");
+        let mut command = Command::new(foreign("python/bin/python"));
+        command.arg(script("signature_proxy.py"));
+        let mut process = Process::spawn(command.arg(catalog.to_string()).args(signer), dir.path());
+        Self {
+            address: process.address("the proxy"),
             _process: process,
             _dir: dir,
         }

@@ -1,8 +1,10 @@
 //! Archiving and the lake on a real node.
 
 mod cache;
+mod catalogs;
 mod crash;
 mod dead_letters;
+mod engines;
 mod erasure;
 mod history;
 mod lake_compat;

@@ -17,7 +17,7 @@ use uuid::Uuid;
 use watershed_schema::proto::DeadLetter;
 use watershed_schema::{Row, Seq};
 
-use crate::format::paths::{DEAD_LETTER_ENDING, dead_letter_path};
+use crate::format::side_files::{DEAD_LETTER_ENDING, dead_letter_path};
 use crate::{Lake, LakeError, Rows};
 
 /// The reason is stored in the log and in every snapshot of the shard, so it is truncated.
@@ -141,7 +141,7 @@ impl Lake {
         dead_letter: &DeadLetter,
     ) -> Result<(iceberg::io::FileIO, String), LakeError> {
         let table = self.shared.load().await?;
-        let path = dead_letter_path(table.metadata().location(), dead_letter);
+        let path = dead_letter_path(table.metadata(), dead_letter);
         Ok((table.file_io().clone(), path))
     }
 }

@@ -1,4 +1,4 @@
-//! Paths of data files and dead letters. Partition values are escaped, so that no path leaves the table's folder.
+//! Paths of data files. Partition values are escaped, so that no path leaves the table's folder.
 //! Readers take paths from manifests, so older folder layouts remain readable.
 
 use std::fmt::Write;
@@ -10,14 +10,9 @@ use iceberg::spec::{
 };
 use iceberg::writer::file_writer::location_generator::{FileNameGenerator, LocationGenerator};
 use uuid::Uuid;
-use watershed_schema::proto::DeadLetter;
 use watershed_schema::{Epoch, Seq, ShardId};
 
 use crate::partitioning::Partitioning;
-
-/// Under the location of the shared table.
-pub(crate) const DEAD_LETTER_FOLDER: &str = "_dead_letters";
-pub(crate) const DEAD_LETTER_ENDING: &str = ".dead";
 
 /// The parts of a file name. They differ between writers, so that a deposed leader never overwrites
 /// another's file.
@@ -43,15 +38,6 @@ impl LocationGenerator for Folders {
         let folder = key.map_or_else(|| "all".to_owned(), |key| folder(key.spec(), key.data()));
         format!("{}/data/{folder}/{file}", self.0.trim_end_matches('/'))
     }
-}
-
-/// The path of a dead letter of the table at this location.
-pub(crate) fn dead_letter_path(location: &str, dead_letter: &DeadLetter) -> String {
-    format!(
-        "{}/{DEAD_LETTER_FOLDER}/{}",
-        location.trim_end_matches('/'),
-        dead_letter.file
-    )
 }
 
 /// A partition for people: `hour=2026-11-26-13/event_type=trace`.

@@ -6,11 +6,9 @@
 use object_store::ObjectStoreExt as _;
 use serde::{Deserialize, Serialize};
 
+use crate::format::side_files::owner_path;
 use crate::table::{EPOCH, epoch_of};
 use crate::{Lake, LakeError, Pinned};
-
-/// The file's name. Other engines do not treat names that start with `_` as orphans.
-pub const OWNER_FILE: &str = "_owner.json";
 
 /// Three of the archiver's checks.
 const LEASE_S: i64 = 180;
@@ -119,7 +117,7 @@ impl Pinned {
     /// # Errors
     /// When the storage fails or the file is damaged.
     pub async fn lake_owner(&self) -> Result<Option<Owner>, LakeError> {
-        let path = self.owner_path();
+        let path = owner_path(self.table.metadata());
         let place = self.place(&path)?;
         let read = async { place.store.get(&place.key).await?.bytes().await };
         match read.await {
@@ -136,13 +134,11 @@ impl Pinned {
     /// # Errors
     /// When the storage fails.
     pub async fn claim(&self, owner: &Owner) -> Result<(), LakeError> {
-        let file = self.table.file_io().new_output(self.owner_path())?;
+        let file = self
+            .table
+            .file_io()
+            .new_output(owner_path(self.table.metadata()))?;
         Ok(file.write(serde_json::to_vec(owner)?.into()).await?)
-    }
-
-    fn owner_path(&self) -> String {
-        let location = self.table.metadata().location().trim_end_matches('/');
-        format!("{location}/{OWNER_FILE}")
     }
 }
 

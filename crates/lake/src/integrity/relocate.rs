@@ -106,8 +106,8 @@ impl Target {
         let mut files: Vec<PathBuf> = files.map_err(failed(&self.metadata))?;
         // Manifest lists come last, because they record the lengths of manifests.
         files.sort_by_key(|file| {
-            file.file_name()
-                .is_some_and(|name| name.as_encoded_bytes().starts_with(b"snap-"))
+            let name = file.file_name().unwrap_or_default().as_encoded_bytes();
+            name.starts_with(b"snap-") || name.starts_with(b"list-")
         });
         for file in files {
             match self.rewrite(&file) {

@@ -19,7 +19,7 @@ use object_store::path::Path;
 use watershed_schema::Epoch;
 use watershed_schema::proto::DeadLetter;
 
-use crate::format::paths::dead_letter_path;
+use crate::format::side_files::dead_letter_path;
 use crate::maintenance::expire::collectable;
 use crate::storage::ObjectLocation;
 use crate::table::erasure;
@@ -97,7 +97,7 @@ impl EventTable {
             names.may_be(&path_of(file)?)?;
         }
         for dead_letter in logged.dead_letters.iter().filter(|_| self.tenant.is_none()) {
-            names.may_be(&dead_letter_path(table.metadata().location(), dead_letter))?;
+            names.may_be(&dead_letter_path(table.metadata(), dead_letter))?;
         }
         names.of_table(&table).await?;
         for other in tables.iter().filter(|other| other.ident != self.ident) {

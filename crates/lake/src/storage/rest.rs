@@ -6,6 +6,7 @@
 
 mod catalog;
 mod client;
+mod signature;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +15,7 @@ use iceberg::{Catalog, Result};
 
 pub use catalog::RestCatalog;
 
-use crate::storage::Files;
+use crate::storage::{Files, S3};
 use crate::{Secret, Updates};
 
 /// Authentication with the catalog.
@@ -36,6 +37,13 @@ pub enum Login {
         /// Scope; none means `catalog`.
         scope: Option<String>,
     },
+    /// AWS Signature Version 4.
+    Signature {
+        /// The signing name, such as `glue` or `s3tables`.
+        service: String,
+        /// The source of the region and the credentials.
+        s3: Box<S3>,
+    },
 }
 
 /// Settings of a REST catalog.
@@ -47,6 +55,8 @@ pub struct Settings {
     pub warehouse: Option<String>,
     /// The percent-encoded path between `/v1` and `/namespaces`; usually provided by the catalog.
     pub prefix: Option<String>,
+    /// The folder of new tables, for a catalog that chooses none.
+    pub location: Option<String>,
     /// Authentication.
     pub login: Login,
     /// Whether to request vended storage credentials.

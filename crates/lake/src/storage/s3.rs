@@ -5,7 +5,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey as ConfigKey};
+use object_store::aws::{
+    AmazonS3, AmazonS3Builder, AmazonS3ConfigKey as ConfigKey, AwsCredentialProvider,
+};
 use object_store::limit::LimitStore;
 use object_store::{BackoffConfig, ClientOptions, ObjectStore, Result, RetryConfig};
 
@@ -120,6 +122,18 @@ impl S3 {
             AbortOnDrop(self.build(bucket)?),
             self.requests_max,
         )))
+    }
+
+    /// The region and the credentials, for signing requests to another service of AWS.
+    pub(super) fn identity(&self) -> Result<(String, AwsCredentialProvider)> {
+        let builder = self.builder("unused", AmazonS3Builder::from_env());
+        let region = builder.get_config_value(&ConfigKey::Region);
+        let region = region.filter(|region| !region.is_empty());
+        let credentials = Arc::clone(builder.build()?.credentials());
+        Ok((
+            region.unwrap_or_else(|| "us-east-1".to_owned()),
+            credentials,
+        ))
     }
 
     fn build(&self, bucket: &str) -> Result<AmazonS3> {

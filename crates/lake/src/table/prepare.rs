@@ -33,6 +33,8 @@ impl Lake {
             self.upgrade(&table).await?;
             if table.tenant.is_some() {
                 self.shared.name_own(&table).await?;
+            } else {
+                table.place_side_files().await?;
             }
             done.insert(table.name().to_owned());
         }

@@ -201,12 +201,9 @@ async fn a_compaction_that_is_overtaken_changes_nothing() {
     let lost = world.lake.compact(&LIMITS, EPOCH).await;
     assert!(matches!(lost, Err(LakeError::Overtaken)), "{lost:?}");
     let left: Vec<_> = world.on_disk("").difference(&on_disk).cloned().collect();
-    assert!(
-        left.iter().all(|path| !path.contains("settled")
-            && !path.contains("manifest-")
-            && !path.contains("list-")),
-        "{left:?}"
-    );
+    let count = |part| left.iter().filter(|path| path.contains(part)).count();
+    // The manifest and the list are the rival's.
+    assert_eq!((count("settled"), count(".avro")), (0, 2), "{left:?}");
     assert_eq!(world.files().await.len(), 16);
     assert_eq!(content(&world.table().await).await.len(), 32);
     assert_eq!(

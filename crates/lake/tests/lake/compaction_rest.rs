@@ -25,6 +25,7 @@ async fn lake(moto: &Moto, rest: &Proxy) -> Lake {
         uri: format!("http://{}/", rest.address),
         warehouse: Some(format!("s3://{BUCKET}/rest")),
         prefix: None,
+        location: None,
         login: rest::Login::None,
         vended: false,
         request_timeout: Duration::from_secs(10),

@@ -68,6 +68,7 @@ impl World {
             uri: format!("http://{}", self.rest.address),
             warehouse: Some(format!("s3://{BUCKET}/rest")),
             prefix: None,
+            location: None,
             login,
             vended: false,
             request_timeout: REQUEST_MAX,

@@ -22,6 +22,7 @@ fn rest_settings(rustberg: &Rustberg) -> rest::Settings {
         uri: format!("http://{}/", rustberg.address),
         warehouse: Some(format!("s3://{BUCKET}/rest")),
         prefix: None,
+        location: None,
         login: rest::Login::None,
         vended: false,
         request_timeout: Duration::from_secs(10),

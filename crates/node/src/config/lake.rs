@@ -1,17 +1,20 @@
 //! `[lake]`: where old events go. By default a catalog file and a folder beside the shards.
 
+mod s3;
+
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 use watershed_lake::rest::{self, Login};
-use watershed_lake::storage::{Keys, S3};
+use watershed_lake::storage::S3;
 use watershed_lake::{
     CACHE_BYTES_DEFAULT, DATA_CACHE_BYTES_DEFAULT, Encodings, FILTER_CACHE_BYTES_DEFAULT,
     Partitioning, Secret, UnknownPartitioning, table_name,
 };
 use watershed_schema::TenantId;
 use watershed_storage::Catalog;
+
+pub use s3::S3Config;
 
 use super::{ConfigError, DurationSetting, SizeSetting, range};
 
@@ -53,6 +56,13 @@ pub struct LakeConfig {
     pub oauth2_uri: String,
     /// REST: OAuth2 scope; empty means `catalog`.
     pub scope: String,
+    /// REST: sign requests with AWS Signature Version 4 for this service, `glue` or `s3tables`,
+    /// with the credentials of `lake.s3`.
+    pub signing_name: String,
+    /// REST: the region of the signatures; empty means that of `lake.s3`.
+    pub signing_region: String,
+    /// REST: `s3://bucket/prefix` for new tables, if the catalog chooses no location.
+    pub location: String,
     /// REST: request storage credentials from the catalog.
     pub vended_credentials: bool,
     /// Timeout of one request.
@@ -108,43 +118,7 @@ pub struct LakeConfig {
     pub s3: S3Config,
 }
 
-/// Connection settings of the object store.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct S3Config {
-    /// URL of the service; empty means the one that the catalog provides, or AWS.
-    pub endpoint: String,
-    /// Region.
-    pub region: String,
-    /// Put the bucket name in the URL path instead of the host name.
-    pub path_style: bool,
-    /// Access key id. Without one, credentials come from the catalog, `AWS_*` variables, a web
-    /// identity or the instance.
-    pub access_key_id: String,
-    /// Secret access key.
-    pub secret_access_key: Secret,
-    /// Session token.
-    pub session_token: Secret,
-    /// A file like `~/.aws/credentials` to read keys from; read again when it changes.
-    pub credentials_file: String,
-    /// The profile to use in `credentials_file`.
-    pub credentials_profile: String,
-    /// Maximum number of concurrent requests.
-    pub requests: u32,
-    /// Timeout of one request.
-    pub request_timeout: DurationSetting,
-    /// Timeout for establishing a connection.
-    pub connect_timeout: DurationSetting,
-    /// Maximum number of retries of one request.
-    pub retries: u32,
-    /// Time limit of a request including its retries; at most `5m`.
-    pub retry_timeout: DurationSetting,
-}
-
 const DAY_S: u64 = 24 * 3_600;
-
-/// Request signatures expire.
-const RETRY_TIMEOUT_MAX: DurationSetting = DurationSetting::from_secs(300);
 
 impl Default for LakeConfig {
     fn default() -> Self {
@@ -163,6 +137,9 @@ impl Default for LakeConfig {
             client_secret: Secret::default(),
             oauth2_uri: String::new(),
             scope: String::new(),
+            signing_name: String::new(),
+            signing_region: String::new(),
+            location: String::new(),
             vended_credentials: false,
             request_timeout: DurationSetting::from_secs(30),
             connect_timeout: DurationSetting::from_secs(5),
@@ -192,34 +169,14 @@ impl Default for LakeConfig {
     }
 }
 
-impl Default for S3Config {
-    fn default() -> Self {
-        Self {
-            endpoint: String::new(),
-            region: String::new(),
-            path_style: true,
-            access_key_id: String::new(),
-            secret_access_key: Secret::default(),
-            session_token: Secret::default(),
-            credentials_file: String::new(),
-            credentials_profile: "default".to_owned(),
-            requests: 64,
-            request_timeout: DurationSetting::from_secs(30),
-            connect_timeout: DurationSetting::from_secs(5),
-            retries: 8,
-            retry_timeout: DurationSetting::from_secs(120),
-        }
-    }
-}
-
 impl LakeConfig {
     /// The catalog of these settings, for a node without `join`.
     pub(crate) fn catalog(&self) -> Result<Catalog, ConfigError> {
         let filled = self.filled()?;
         match filled.catalog.as_str() {
-            "auto" | "sqlite" => filled.location().map(Catalog::Sqlite),
+            "auto" | "sqlite" => filled.own_warehouse().map(Catalog::Sqlite),
             "cluster" if !filled.dir.is_empty() => range("lake.dir", "is for catalog = \"sqlite\""),
-            "cluster" => match filled.location()? {
+            "cluster" => match filled.own_warehouse()? {
                 Some(warehouse) => Ok(Catalog::Cluster(warehouse)),
                 None => range("lake.warehouse", "is required with catalog = \"cluster\""),
             },
@@ -320,9 +277,15 @@ impl LakeConfig {
     }
 
     /// The warehouse of a catalog that is not a server.
-    fn location(&self) -> Result<Option<String>, ConfigError> {
-        if !self.uri.is_empty() {
-            return range("lake.uri", "is for catalog = \"rest\"");
+    fn own_warehouse(&self) -> Result<Option<String>, ConfigError> {
+        for (key, value) in [
+            ("lake.uri", &self.uri),
+            ("lake.signing_name", &self.signing_name),
+            ("lake.location", &self.location),
+        ] {
+            if !value.is_empty() {
+                return range(key, "is for catalog = \"rest\"");
+            }
         }
         let known = ["s3://", "file:///"]
             .iter()
@@ -342,6 +305,7 @@ impl LakeConfig {
             uri,
             warehouse: set(&self.warehouse),
             prefix: set(&self.prefix),
+            location: set(&self.location),
             login: self.login()?,
             vended: self.vended_credentials,
             request_timeout: self.request_timeout.0,
@@ -356,6 +320,12 @@ impl LakeConfig {
                 "lake.client_secret",
                 "client_id and client_secret must be set together",
             );
+        }
+        if !self.signing_name.is_empty() || !self.signing_region.is_empty() {
+            if has_token || has_client {
+                return range("lake.signing_name", "excludes token and client_id");
+            }
+            return self.signature();
         }
         match (has_token, has_client) {
             (true, true) => range(
@@ -375,54 +345,25 @@ impl LakeConfig {
             }),
         }
     }
-}
 
-impl S3Config {
-    fn checked(&self) -> Result<S3, ConfigError> {
-        if self.requests == 0 {
-            return range("lake.s3.requests", "must be at least 1");
+    fn signature(&self) -> Result<Login, ConfigError> {
+        let service = needed("lake.signing_name", &self.signing_name)?.to_owned();
+        let mut s3 = Box::new(self.s3.checked()?);
+        s3.region = set(&self.signing_region).or(s3.region);
+        let is_name = |text: &str| text.chars().all(|c| c.is_ascii_alphanumeric() || c == '-');
+        let region = s3.region.as_deref().unwrap_or_default();
+        for (key, value) in [
+            ("lake.signing_name", &*service),
+            ("lake.signing_region", region),
+        ] {
+            if !is_name(value) {
+                return range(
+                    key,
+                    &format!("{value:?} may have only letters, digits and -"),
+                );
+            }
         }
-        if self.retry_timeout.0 > RETRY_TIMEOUT_MAX.0 {
-            return range(
-                "lake.s3.retry_timeout",
-                "must be at most 5m, because request signatures expire",
-            );
-        }
-        let count = |number: u32| usize::try_from(number).unwrap_or(usize::MAX);
-        Ok(S3 {
-            endpoint: set(&self.endpoint),
-            region: set(&self.region),
-            path_style: self.path_style,
-            keys: self.keys()?,
-            requests_max: count(self.requests),
-            request_timeout: self.request_timeout.0,
-            connect_timeout: self.connect_timeout.0,
-            retries_max: count(self.retries),
-            retry_timeout: self.retry_timeout.0,
-        })
-    }
-
-    fn keys(&self) -> Result<Keys, ConfigError> {
-        let id = set(&self.access_key_id);
-        if id.is_some() == self.secret_access_key.is_empty() {
-            return range(
-                "lake.s3.secret_access_key",
-                "access_key_id and secret_access_key must be set together",
-            );
-        }
-        match (id, set(&self.credentials_file)) {
-            (Some(_), Some(_)) => range("lake.s3.credentials_file", "set either a file or keys"),
-            (Some(id), None) => Ok(Keys::Static {
-                id,
-                secret: self.secret_access_key.clone(),
-                session: self.session_token.clone(),
-            }),
-            (None, Some(path)) => Ok(Keys::File {
-                path: PathBuf::from(path),
-                profile: self.credentials_profile.clone(),
-            }),
-            (None, None) => Ok(Keys::Found),
-        }
+        Ok(Login::Signature { service, s3 })
     }
 }
 

@@ -19,6 +19,7 @@ async fn lake(world: &World) -> Lake {
         uri: format!("http://{}", world.rest.address),
         warehouse: None,
         prefix: None,
+        location: None,
         login: Login::None,
         vended: false,
         request_timeout: Duration::from_secs(60),

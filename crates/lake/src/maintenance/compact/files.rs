@@ -64,14 +64,20 @@ impl Written {
         Names(self.clone(), grade)
     }
 
-    /// A new file of metadata.
-    pub(crate) fn metadata(&self, kind: &str) -> Result<OutputFile, LakeError> {
+    /// A new manifest. Some buckets admit only the names that Iceberg's own writers use.
+    pub(crate) fn manifest(&self) -> Result<OutputFile, LakeError> {
+        self.metadata(&format!("{}-m{}", self.round, self.paths().len()))
+    }
+
+    /// A new manifest list, named by the same rule.
+    pub(crate) fn list(&self, snapshot_id: i64) -> Result<OutputFile, LakeError> {
         let count = self.paths().len();
-        let path = format!(
-            "{}/metadata/{kind}-{}-{count}.avro",
-            self.folders.0.trim_end_matches('/'),
-            self.round
-        );
+        self.metadata(&format!("snap-{snapshot_id}-{count}-{}", self.round))
+    }
+
+    fn metadata(&self, name: &str) -> Result<OutputFile, LakeError> {
+        let location = self.folders.0.trim_end_matches('/');
+        let path = format!("{location}/metadata/{name}.avro");
         Ok(self.io.new_output(self.noted(path))?)
     }
 

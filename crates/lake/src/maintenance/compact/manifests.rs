@@ -126,7 +126,7 @@ fn another(
         table.metadata().current_schema().clone(),
         spec.as_ref().clone(),
     );
-    let file = written.metadata("manifest")?;
+    let file = written.manifest()?;
     Ok(ManifestWriterBuilder::new(file, Some(snapshot_id), schema, spec).build_v2_data())
 }
 

@@ -60,7 +60,7 @@ impl Next {
             metadata.current_snapshot_id(),
             metadata.next_sequence_number(),
         );
-        let list = written.metadata("list")?;
+        let list = written.list(id)?;
         let location = list.location().to_owned();
         let mut writer = ManifestListWriter::v2(list.writer().await?, id, parent, sequence_number);
         writer.add_manifests(manifests.into_iter())?;

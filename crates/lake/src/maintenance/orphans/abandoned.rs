@@ -48,7 +48,7 @@ impl Abandoned {
 fn is_of_commit(name: &str) -> bool {
     let id = match name.split_once('-') {
         Some(("compacted" | SETTLED | "joined" | "manifest", rest)) => rest,
-        _ if name.ends_with("-m0.avro") => name,
+        _ if name.ends_with(".avro") => name,
         _ => return false,
     };
     let id = id.get(..Hyphenated::LENGTH).map(Uuid::try_parse);

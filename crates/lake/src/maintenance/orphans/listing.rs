@@ -4,13 +4,13 @@ use std::path::PathBuf;
 
 use chrono::{DateTime, TimeDelta, Utc};
 use futures::TryStreamExt as _;
-use object_store::path::Path;
+use object_store::path::{Path, PathPart};
 use object_store::{ObjectMeta, ObjectStore as _};
 
 use super::abandoned::Abandoned;
 use super::{Known, OrphanRule, Seen, hash};
 use crate::LakeError;
-use crate::format::paths::{DEAD_LETTER_ENDING, DEAD_LETTER_FOLDER};
+use crate::format::side_files::{DEAD_LETTER_ENDING, DEAD_LETTER_FOLDER};
 use crate::storage::{ObjectLocation, failed};
 
 pub(super) struct Listing<'a> {
@@ -87,7 +87,10 @@ impl Listing<'_> {
         let folder = parts.next();
         let name = location.filename().unwrap_or_default();
         match folder.as_ref().map(AsRef::as_ref) {
-            Some("data") => name.ends_with(".parquet"),
+            Some("data") => {
+                let is_dead_letter = |inner: PathPart<'_>| inner.as_ref() == DEAD_LETTER_FOLDER;
+                name.ends_with(".parquet") || parts.next().is_some_and(is_dead_letter)
+            }
             Some("metadata") => {
                 name.ends_with(".avro")
                     || self.rule.with_metadata && name.ends_with(".metadata.json")

@@ -25,6 +25,7 @@ const NO_TABLE: (StatusCode, ErrorKind) = (StatusCode::NOT_FOUND, ErrorKind::Tab
 #[derive(Debug)]
 pub struct RestCatalog {
     client: Client,
+    location: Option<String>,
     files: Files,
     runtime: Runtime,
 }
@@ -37,6 +38,7 @@ impl RestCatalog {
     pub fn new(settings: &Settings, files: &Files) -> Result<Self> {
         Ok(Self {
             client: Client::new(settings)?,
+            location: settings.location.clone(),
             files: files.clone(),
             runtime: Runtime::try_current()?,
         })
@@ -155,9 +157,13 @@ impl Catalog for RestCatalog {
         namespace: &NamespaceIdent,
         creation: TableCreation,
     ) -> Result<Table> {
+        let location = self.location.as_ref().map(|folder| {
+            let (folder, namespace) = (folder.trim_end_matches('/'), namespace.to_url_string());
+            format!("{folder}/{namespace}/{}", creation.name)
+        });
         let body = CreateTableRequest {
             name: creation.name,
-            location: creation.location,
+            location: creation.location.or(location),
             schema: creation.schema,
             partition_spec: creation.partition_spec,
             write_order: creation.sort_order,

@@ -13,6 +13,7 @@ use serde::de::DeserializeOwned;
 use tokio::sync::OnceCell;
 use tokio::time::Instant;
 
+use super::signature::Signer;
 use super::{Login, Settings};
 use crate::Secret;
 use crate::storage::retry_after;
@@ -27,6 +28,7 @@ const AUTHENTICATION_TIMEOUT: u16 = 419;
 pub(super) struct Client {
     http: reqwest::Client,
     settings: Settings,
+    signer: Option<Signer>,
     /// The response to `GET /v1/config`, merged with the settings. It may contain credentials.
     config: OnceCell<BTreeMap<String, Secret>>,
     token: tokio::sync::Mutex<Option<Secret>>,
@@ -54,8 +56,13 @@ impl Client {
             .user_agent(concat!("watershed/", env!("CARGO_PKG_VERSION")))
             .build()
             .map_err(|error| failed("cannot create the HTTP client", error))?;
+        let signer = match &settings.login {
+            Login::Signature { service, s3 } => Some(Signer::new(service, s3)?),
+            _ => None,
+        };
         Ok(Self {
             http,
+            signer,
             settings: settings.clone(),
             config: OnceCell::new(),
             token: tokio::sync::Mutex::default(),
@@ -140,6 +147,7 @@ impl Client {
     async fn token(&self, rejected: Option<&Secret>) -> Result<Option<Secret>> {
         let configured = self.config.get().and_then(|config| config.get("token"));
         let (id, secret, token_uri, scope) = match &self.settings.login {
+            Login::Signature { .. } => return Ok(None),
             Login::None => return Ok(configured.cloned()),
             Login::Token(token) => return Ok(Some(configured.unwrap_or(token).clone())),
             Login::Client {
@@ -194,8 +202,12 @@ impl Client {
             if let Some(token) = token {
                 attempt = attempt.bearer_auth(token.reveal());
             }
-            let response = attempt
-                .send()
+            let mut attempt =
+                (attempt.build()).map_err(|error| failed("invalid request", error))?;
+            if let Some(signer) = &self.signer {
+                signer.sign(&mut attempt).await?;
+            }
+            let response = (self.http.execute(attempt))
                 .await
                 .map_err(|error| failed("no response", error))?;
             let Some(delay) = retry_after::delay(response.status(), response.headers()) else {

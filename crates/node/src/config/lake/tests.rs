@@ -1,5 +1,7 @@
 //! Tests of the lake settings.
 
+use watershed_lake::storage::Keys;
+
 use super::*;
 
 fn parsed(text: &str) -> LakeConfig {
@@ -104,6 +106,20 @@ fn what_does_not_go_together_is_refused_by_name() {
         (
             "token = \"t\"\ntoken_file = \"/nowhere\"",
             "lake.token_file",
+        ),
+        ("signing_name = \"glue\"", "lake.signing_name"),
+        ("location = \"s3://b/p\"", "lake.location"),
+        (
+            "catalog = \"rest\"\nuri = \"https://x\"\nsigning_region = \"eu\"",
+            "lake.signing_name: is required",
+        ),
+        (
+            "catalog = \"rest\"\nuri = \"https://x\"\nsigning_name = \"a b\"",
+            "lake.signing_name: \"a b\"",
+        ),
+        (
+            "catalog = \"rest\"\nuri = \"https://x\"\nsigning_name = \"glue\"\ntoken = \"t\"",
+            "lake.signing_name: excludes",
         ),
         ("partition = \"week\"", "lake.partition"),
         (
