@@ -14,3 +14,22 @@ fn seaweedfs_needs_nothing_outside_and_keeps_its_bucket() {
             kubectl -n watershed rollout status statefulset/seaweedfs");
     });
 }
+
+#[test]
+fn single_nodes_become_three() {
+    let cluster = Cluster::start();
+    cluster
+        .sh("deploy/k8s/install.sh deploy/k8s/overlays/single-s3 --lake s3://my-bucket/watershed");
+    let mut spans = Spans::new(&cluster, ALL_ENGINES);
+    spans.survive(|| ());
+    spans.survive_section("From `single-s3`");
+    cluster.sh("kubectl delete namespace watershed");
+
+    cluster.sh("deploy/k8s/install.sh deploy/k8s/overlays/single");
+    let mut spans = Spans::new(&cluster, &[]);
+    spans.survive_section("From `single`");
+    cluster.follow("Back up");
+    cluster.follow("Restore");
+    (spans.namespace, spans.engines) = ("restored", ALL_ENGINES);
+    spans.survive(|| ());
+}

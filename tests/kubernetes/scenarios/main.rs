@@ -6,6 +6,7 @@ mod cluster;
 mod faults;
 mod growth;
 mod manifests;
+mod manual;
 mod readme;
 mod restart;
 mod spans;

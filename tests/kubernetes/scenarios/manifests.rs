@@ -4,9 +4,25 @@ use std::fs;
 use std::path::Path;
 
 use crate::cluster::ROOT;
+use crate::readme;
 
 fn read(path: &str) -> String {
     fs::read_to_string(Path::new(ROOT).join(path)).unwrap()
+}
+
+#[test]
+fn every_command_of_the_manual_is_in_a_scenario() {
+    let files = fs::read_dir(Path::new(ROOT).join("tests/kubernetes/scenarios")).unwrap();
+    let scenarios =
+        String::from_iter(files.map(|file| fs::read_to_string(file.unwrap().path()).unwrap()));
+    let sections = readme::sections();
+    assert!(sections.len() > 10, "{sections:?}");
+    for heading in sections.keys() {
+        assert!(
+            scenarios.contains(&format!("({heading:?})")),
+            "no scenario follows {heading:?}"
+        );
+    }
 }
 
 /// Kustomize cannot put a file into an object, so the component has a copy.

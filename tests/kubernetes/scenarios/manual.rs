@@ -1,0 +1,44 @@
+//! An operator follows the manual on the overlay `s3`, under load.
+
+use crate::cluster::Cluster;
+use crate::spans::{ALL_ENGINES, Spans};
+
+#[test]
+fn cluster_is_changed_scaled_stopped_and_restored() {
+    let cluster = Cluster::start();
+    cluster.refuses(
+        "deploy/k8s/install.sh deploy/k8s/overlays/s3",
+        "needs --lake",
+    );
+    cluster.refuses(
+        "deploy/k8s/install.sh deploy/k8s/overlays/s3 --lake my-bucket",
+        "--lake my-bucket",
+    );
+    cluster.follow("Watershed on Kubernetes");
+    let mut spans = Spans::new(&cluster, ALL_ENGINES);
+    spans.survive_section("Your own overlay");
+    let output = cluster.follow("Connect");
+    assert!(output.contains("\"endpoints\""), "{output}");
+
+    spans.survive_section("Add nodes");
+    cluster.refuses(
+        "deploy/k8s/install.sh deploy/k8s/overlays/single",
+        "one at a time",
+    );
+    spans.survive_section("Remove a node");
+    let status = cluster.sh("kubectl -n watershed exec watershed-0 -- watershed cluster status");
+    assert!(
+        status.contains(" removed ") && !status.contains("warning"),
+        "{status}"
+    );
+
+    spans.survive_section("Stop and start again");
+
+    cluster.follow("Back up");
+    cluster.follow("Restore");
+    // The restored cluster needs nothing of the old one.
+    cluster.sh("kubectl delete namespace watershed
+        echo 'fs.rm -r /buckets/my-bucket/watershed' | weed shell -master 127.0.0.1:9333");
+    spans.namespace = "restored";
+    spans.survive(|| ());
+}
