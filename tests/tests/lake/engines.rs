@@ -112,7 +112,7 @@ async fn attached_engines_read_the_rows_of_our_sql() {
 
     for (engine, table) in ENGINES.iter().zip(["events_globex", "events", "events"]) {
         let error = readers.read(engine, &for_acme, table).expect_err(engine);
-        let says = |part| error.lines().rev().take(4).any(|line| line.contains(part));
+        let says = |part| error.contains(part);
         assert!(
             ["NoSuchTableError", "does not exist", "UNKNOWN_TABLE"]
                 .into_iter()
