@@ -48,7 +48,7 @@ pub enum Catalog {
     /// The control group; files go under the address.
     Cluster(String),
     /// A server.
-    Rest(rest::Settings),
+    Rest(Box<rest::Settings>),
 }
 
 impl Catalog {

@@ -1,7 +1,5 @@
 //! The cluster as its own catalog: fail-over, backups, and the ways to it from other catalogs.
 
-#![expect(clippy::print_stderr, reason = "a figure for the reader of the log")]
-
 use std::path::Path;
 use std::time::{Duration, Instant};
 

@@ -180,7 +180,7 @@ impl LakeConfig {
                 Some(warehouse) => Ok(Catalog::Cluster(warehouse)),
                 None => range("lake.warehouse", "is required with catalog = \"cluster\""),
             },
-            "rest" => Ok(Catalog::Rest(filled.rest()?)),
+            "rest" => Ok(Catalog::Rest(Box::new(filled.rest()?))),
             "none" => Ok(Catalog::None),
             _ => range(
                 "lake.catalog",

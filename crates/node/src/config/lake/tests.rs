@@ -10,7 +10,7 @@ fn parsed(text: &str) -> LakeConfig {
 
 fn rest(text: &str) -> rest::Settings {
     match parsed(text).catalog().unwrap() {
-        Catalog::Rest(settings) => settings,
+        Catalog::Rest(settings) => *settings,
         other => panic!("{other:?}"),
     }
 }
