@@ -41,7 +41,7 @@ impl Settings {
         Server::start_with(dir, &[], &variables)
     }
 
-    /// What the command printed, and whether it succeeded.
+    /// Returns the output of the command, and whether it succeeded.
     fn run(&self, arguments: &[&str], dir: &Path) -> (String, bool) {
         let output = std::process::Command::new(watershed_tests::target().join("debug/watershed"))
             .args(arguments)

@@ -4,7 +4,12 @@
 
 use std::collections::BTreeSet;
 
+use object_store::{Error, ObjectStoreExt as _};
+
+use crate::format::side_files::{INSIDE_DATA, OWNER_FILE, is_inside_data, path};
+use crate::storage::failed;
 use crate::table::own::table_name;
+use crate::table::watermark_of;
 use crate::{EventTable, Lake, LakeError};
 
 impl Lake {
@@ -51,5 +56,30 @@ impl Lake {
     async fn upgrade(&self, table: &EventTable) -> Result<(), LakeError> {
         table.add_missing(&crate::schema::fields()).await?;
         table.change_to(self.by).await
+    }
+}
+
+impl EventTable {
+    /// Chooses the locations for a table without rows, by asking its bucket for the owner file.
+    async fn place_side_files(&self) -> Result<(), LakeError> {
+        let table = self.load().await?;
+        if is_inside_data(table.metadata()) || !watermark_of(&table)?.is_empty() {
+            return Ok(());
+        }
+        let [beside, inside] = [false, true].map(|at| path(table.metadata(), OWNER_FILE, at));
+        let place = self.files.find(table.file_io(), &beside)?;
+        if place.bucket.is_none() {
+            return Ok(());
+        }
+        let denied = match place.store.get(&place.key).await {
+            Ok(_) | Err(Error::NotFound { .. }) => return Ok(()),
+            Err(denied @ Error::PermissionDenied { .. }) => denied,
+            Err(error) => return Err(failed(&beside, error).into()),
+        };
+        let place = self.files.find(table.file_io(), &inside)?;
+        match place.store.head(&place.key).await {
+            Ok(_) | Err(Error::NotFound { .. }) => self.set(table, &[(INSIDE_DATA, "true")]).await,
+            Err(_also_refused) => Err(failed(&beside, denied).into()),
+        }
     }
 }
