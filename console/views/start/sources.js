@@ -6,12 +6,8 @@ const shellQuote = (text) => `'${text.replaceAll("'", "'\\''")}'`;
 /** @param {{ http: string, grpc: string, tenant: string, needsKey: boolean }} server */
 export function sources({ http, grpc, tenant, needsKey }) {
   const headers =
-    (tenant && ` -H ${shellQuote(`x-scope-orgid: ${tenant}`)}`) +
-    (needsKey ? ' -H "x-api-key: $WATERSHED_KEY"' : "");
-  const otelHeaders = [
-    tenant && shellQuote(`x-scope-orgid=${tenant}`),
-    needsKey && "x-api-key=$WATERSHED_KEY",
-  ]
+    (tenant && ` -H ${shellQuote(`x-scope-orgid: ${tenant}`)}`) + (needsKey ? ' -H "x-api-key: $WATERSHED_KEY"' : "");
+  const otelHeaders = [tenant && shellQuote(`x-scope-orgid=${tenant}`), needsKey && "x-api-key=$WATERSHED_KEY"]
     .filter(Boolean)
     .join(",");
   /** @param {string} path @param {object} body */
