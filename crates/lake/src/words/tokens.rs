@@ -68,8 +68,14 @@ pub(super) fn of_row(text: &str, last: &str, found: &mut impl FnMut(u64)) {
 /// The `m` at the end of a colour code would hide the word that follows it.
 fn with_colour_codes(text: &str, last: &str, found: &mut impl FnMut(u64)) {
     in_both_cases(text, last, found);
-    for rest in text.split('\x1b').skip(1).filter_map(after_colour_code) {
-        in_both_cases(rest, "", found);
+    if !text.contains('\x1b') {
+        return;
+    }
+    // The lower case of `Σ` depends on the characters before it.
+    for text in [text, &text.to_lowercase()] {
+        for rest in text.split('\x1b').skip(1).filter_map(after_colour_code) {
+            in_both_cases(rest, "", found);
+        }
     }
 }
 
