@@ -28,6 +28,7 @@ async fn lake(world: &World) -> Lake {
     let files = Files::new(s3_at(world.s3.address));
     let catalog = Arc::new(RestCatalog::new(&settings, &files).expect("valid"));
     let lake = Lake::new(Arc::clone(&catalog) as _, Partitioning::Hour).with_updates(catalog);
+    let lake = lake.with_files(files);
     let lake = lake.listing([TenantId::new("acme").expect("valid")]);
     lake.prepare().await.expect("prepares");
     lake
