@@ -15,7 +15,7 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use object_store::{ObjectStore as _, ObjectStoreExt as _};
 use watershed_lake::Pinned;
 use watershed_lake::backup::CheckedFile;
-use watershed_lake::storage::{Files, ObjectLocation};
+use watershed_lake::storage::{BUCKET_SCHEMES, Files, ObjectLocation, is_in_bucket};
 use watershed_schema::proto::BackupResponse;
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
@@ -63,11 +63,9 @@ impl Repository {
         let root = match location.split_once("://") {
             None => folder(location),
             Some(("file", path)) if path.starts_with('/') => folder(path),
-            Some(("s3", rest)) if !rest.is_empty() && !rest.starts_with('/') => {
-                location.trim_end_matches('/').to_owned()
-            }
+            Some(_) if is_in_bucket(location) => location.trim_end_matches('/').to_owned(),
             Some(_) => anyhow::bail!(
-                "{location}: a backup location is a folder, file:///folder or s3://bucket/prefix"
+                "{location}: a backup location is a folder, file:///folder, or bucket/prefix after {BUCKET_SCHEMES}"
             ),
         };
         let mut repository = Self {

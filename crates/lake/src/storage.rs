@@ -1,4 +1,4 @@
-//! Iceberg's storage interface over `object_store`: local folders and S3 buckets.
+//! Iceberg's storage interface over `object_store`: local folders and buckets.
 //!
 //! A local file is durable once it is closed: it and its parent folders are fsynced, which
 //! `object_store` does not do. Files appear atomically, and the parts of a multipart upload have
@@ -10,6 +10,7 @@
 //! catalog reads, and only the commit loop retries commits.
 
 pub(crate) mod backoff;
+mod cloud;
 mod connector;
 mod credentials_file;
 mod multipart;
@@ -39,6 +40,7 @@ use object_store::{ObjectStore, ObjectStoreExt};
 use serde::{Deserialize, Serialize};
 
 pub use crate::cache::folder::DiskCache;
+pub use cloud::{BUCKET_SCHEMES, is_in_bucket};
 pub use places::{Guard, ObjectLocation};
 pub use s3::{Keys, S3};
 

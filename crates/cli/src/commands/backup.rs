@@ -26,7 +26,7 @@ For a cluster, restore one node; the others join it with empty data folders.";
 
 #[derive(Args)]
 pub(crate) struct BackupFlags {
-    /// A folder on this machine, or s3://bucket/prefix. Files of earlier backups there are reused.
+    /// A folder on this machine, or s3://bucket/prefix (also gs://, az://, abfss://). Files of earlier backups there are reused.
     #[arg(value_name = "DIR|URL")]
     destination: String,
     /// After a successful backup, delete all but the newest N backups of this cluster.

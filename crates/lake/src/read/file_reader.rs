@@ -56,7 +56,7 @@ impl Pinned {
     /// The number of requests that may be in flight; `None` for a table in a folder.
     #[must_use]
     pub fn requests_max(&self) -> Option<usize> {
-        let is_in_bucket = self.table.metadata().location().starts_with("s3");
+        let is_in_bucket = crate::storage::is_in_bucket(self.table.metadata().location());
         is_in_bucket.then_some(self.files.requests().max)
     }
 

@@ -5,7 +5,6 @@ use std::fmt;
 
 use async_trait::async_trait;
 use futures::stream::BoxStream;
-use object_store::aws::AmazonS3;
 use object_store::path::Path;
 use object_store::{
     CopyOptions, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta, ObjectStore,
@@ -14,11 +13,11 @@ use object_store::{
 
 /// A bucket whose unfinished uploads are aborted when they are dropped.
 #[derive(Debug)]
-pub(super) struct AbortOnDrop(pub(super) AmazonS3);
+pub(super) struct AbortOnDrop(pub(super) Box<dyn ObjectStore>);
 
 impl fmt::Display for AbortOnDrop {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
+        fmt::Display::fmt(&self.0, f)
     }
 }
 

@@ -13,6 +13,7 @@ use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use parking_lot::Mutex;
 
+use super::cloud::{BUCKET_SCHEMES, Cloud};
 use super::{S3, failed};
 
 /// Open stores, one per bucket and credentials. Vended credentials change about hourly.
@@ -54,7 +55,7 @@ pub(super) async fn check(guard: Option<Arc<dyn Guard>>) -> Result<()> {
         .map_err(|error| Error::new(ErrorKind::PreconditionFailed, error.to_string()))
 }
 
-type Open = VecDeque<((String, S3), Arc<dyn ObjectStore>)>;
+type Open = VecDeque<((Cloud, String, S3), Arc<dyn ObjectStore>)>;
 
 /// This machine's files and all buckets. Clones share what is open.
 #[derive(Clone, Debug)]
@@ -63,7 +64,7 @@ pub(super) struct Stores {
     s3: Option<S3>,
     local: Arc<dyn ObjectStore>,
     open: Arc<Mutex<Open>>,
-    /// Replaces the S3 client.
+    /// Replaces the clients of buckets.
     pub(super) buckets: Option<Arc<dyn ObjectStore>>,
     pub(super) guard: Option<Arc<dyn Guard>>,
 }
@@ -102,12 +103,12 @@ impl Stores {
         let Some((scheme, rest)) = location.split_once("://") else {
             return self.file(location, location.strip_prefix("file:").unwrap_or(location));
         };
-        match scheme {
-            "file" => self.file(location, rest),
-            "s3" | "s3a" | "s3n" => self.object(location, rest),
-            _ => Err(Error::new(
+        match Cloud::of(scheme) {
+            Some(cloud) => self.object(cloud, location, rest),
+            None if scheme == "file" => self.file(location, rest),
+            None => Err(Error::new(
                 ErrorKind::FeatureUnsupported,
-                format!("storage: {location}: only file:// and s3:// are known"),
+                format!("storage: {location}: must begin with file://, {BUCKET_SCHEMES}"),
             )),
         }
     }
@@ -122,12 +123,12 @@ impl Stores {
         })
     }
 
-    fn object(&self, location: &str, rest: &str) -> Result<ObjectLocation> {
+    fn object(&self, cloud: Cloud, location: &str, rest: &str) -> Result<ObjectLocation> {
         let (bucket, key) = rest.split_once('/').unwrap_or((rest, ""));
         let key =
             Path::parse(key.trim_start_matches('/')).map_err(|error| failed(location, error))?;
         let store = self
-            .bucket(bucket)
+            .bucket(cloud, bucket)
             .map_err(|error| failed(location, error))?;
         Ok(ObjectLocation {
             store,
@@ -136,7 +137,7 @@ impl Stores {
         })
     }
 
-    fn bucket(&self, bucket: &str) -> anyhow::Result<Arc<dyn ObjectStore>> {
+    fn bucket(&self, cloud: Cloud, bucket: &str) -> anyhow::Result<Arc<dyn ObjectStore>> {
         if let Some(store) = &self.buckets {
             return Ok(Arc::clone(store));
         }
@@ -144,13 +145,16 @@ impl Stores {
         let mut open = self.open.lock();
         if let Some((_, store)) = open
             .iter()
-            .find(|((name, s3), _)| name == bucket && s3 == settings)
+            .find(|((of, name, s3), _)| *of == cloud && name == bucket && s3 == settings)
         {
             return Ok(Arc::clone(store));
         }
-        let store = settings.open(bucket)?;
+        let store = cloud.open(bucket, settings)?;
         open.truncate(OPEN_STORES_MAX - 1);
-        open.push_front(((bucket.to_owned(), settings.clone()), Arc::clone(&store)));
+        open.push_front((
+            (cloud, bucket.to_owned(), settings.clone()),
+            Arc::clone(&store),
+        ));
         Ok(store)
     }
 }
@@ -184,10 +188,10 @@ mod tests {
             );
         }
         let other = places()
-            .find("gs://lake/a")
+            .find("hdfs://lake/a")
             .expect_err("unknown")
             .to_string();
-        assert!(other.contains("gs://lake/a"), "{other}");
+        assert!(other.contains("hdfs://lake/a"), "{other}");
     }
 
     #[test]

@@ -8,12 +8,10 @@ use std::time::Duration;
 use object_store::aws::{
     AmazonS3, AmazonS3Builder, AmazonS3ConfigKey as ConfigKey, AwsCredentialProvider,
 };
-use object_store::limit::LimitStore;
-use object_store::{BackoffConfig, ClientOptions, ObjectStore, Result, RetryConfig};
+use object_store::{BackoffConfig, ClientOptions, Result, RetryConfig};
 
 use super::connector::Connector;
 use super::credentials_file::CredentialsFile;
-use super::multipart::AbortOnDrop;
 use crate::Secret;
 
 /// The source of credentials. Configured ones take precedence over vended ones.
@@ -116,14 +114,6 @@ impl S3 {
         s3
     }
 
-    /// A bucket.
-    pub(super) fn open(&self, bucket: &str) -> Result<Arc<dyn ObjectStore>> {
-        Ok(Arc::new(LimitStore::new(
-            AbortOnDrop(self.build(bucket)?),
-            self.requests_max,
-        )))
-    }
-
     /// The region and the credentials, for signing requests to another service of AWS.
     pub(super) fn identity(&self) -> Result<(String, AwsCredentialProvider)> {
         let builder = self.builder("unused", AmazonS3Builder::from_env());
@@ -136,7 +126,7 @@ impl S3 {
         ))
     }
 
-    fn build(&self, bucket: &str) -> Result<AmazonS3> {
+    pub(super) fn build(&self, bucket: &str) -> Result<AmazonS3> {
         self.builder(bucket, AmazonS3Builder::from_env()).build()
     }
 
@@ -205,7 +195,7 @@ impl S3 {
         }
     }
 
-    fn retry(&self) -> RetryConfig {
+    pub(super) fn retry(&self) -> RetryConfig {
         let (first, longest) = (Duration::from_millis(100), Duration::from_secs(10));
         let backoff = BackoffConfig {
             init_backoff: first,

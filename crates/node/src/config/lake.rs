@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use watershed_lake::rest::{self, Login};
-use watershed_lake::storage::S3;
+use watershed_lake::storage::{BUCKET_SCHEMES, S3, is_in_bucket};
 use watershed_lake::{
     CACHE_BYTES_DEFAULT, DATA_CACHE_BYTES_DEFAULT, Encodings, FILTER_CACHE_BYTES_DEFAULT,
     Partitioning, Secret, UnknownPartitioning, table_name,
@@ -36,8 +36,9 @@ pub struct LakeConfig {
     pub account: String,
     /// R2: the bucket.
     pub bucket: String,
-    /// The location of the files: `s3://bucket/prefix` or `file:///folder`; empty means beside the
-    /// SQLite catalog. With `rest`, the catalog's name for the warehouse.
+    /// The location of the files: `s3://bucket/prefix` (or `gs://`, `az://`, `abfss://`) or
+    /// `file:///folder`; empty means beside the SQLite catalog.
+    /// With `rest`, the catalog's name for the warehouse.
     pub warehouse: String,
     /// REST: URL of the catalog, without `/v1`.
     pub uri: String,
@@ -287,11 +288,15 @@ impl LakeConfig {
                 return range(key, "is for catalog = \"rest\"");
             }
         }
-        let known = ["s3://", "file:///"]
-            .iter()
-            .any(|scheme| self.warehouse.starts_with(scheme));
+        let known = is_in_bucket(&self.warehouse) || self.warehouse.starts_with("file:///");
         if !self.warehouse.is_empty() && !known {
-            return range("lake.warehouse", "must begin with s3:// or file:///");
+            return range(
+                "lake.warehouse",
+                &format!(
+                    "{:?} must be file:///folder, or bucket/prefix after {BUCKET_SCHEMES}",
+                    self.warehouse
+                ),
+            );
         }
         Ok(set(&self.warehouse))
     }

@@ -142,7 +142,7 @@ impl Scan<'_> {
     fn store(&self, state: &dyn Session, path: &str) -> Result<ObjectStoreUrl, QueryError> {
         let place = self.pinned.place(path)?;
         let url = match place.bucket {
-            Some(bucket) => ObjectStoreUrl::parse(format!("s3://{bucket}"))
+            Some(bucket) => ObjectStoreUrl::parse(format!("s3://{}", bucket.replace('@', ".")))
                 .map_err(|error| QueryError::of(error, 0))?,
             None => ObjectStoreUrl::local_filesystem(),
         };

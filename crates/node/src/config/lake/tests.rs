@@ -83,7 +83,7 @@ fn what_does_not_go_together_is_refused_by_name() {
         ("catalog = \"rest\"", "lake.uri"),
         ("catalog = \"rest\"\nuri = \"x\"", "lake.uri"),
         ("uri = \"https://x\"", "lake.uri"),
-        ("warehouse = \"gs://x\"", "lake.warehouse"),
+        ("warehouse = \"hdfs://x\"", "lake.warehouse"),
         ("profile = \"minio\"", "lake.profile"),
         ("bucket = \"x\"", "lake.profile"),
         ("profile = \"r2\"", "lake.account"),
