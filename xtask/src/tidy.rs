@@ -33,6 +33,7 @@ const LAYERS: &[Layer] = &[
     layer("visitor", &[], &[]),
     layer("grouping", &[], &[]),
     layer("traces", &[], &[]),
+    layer("promql", &[], &["promql-parser"]),
     layer(
         "sources",
         &["schema", "sample", "visitor"],

@@ -1,0 +1,1 @@
+//! PromQL: an evaluator over sorted series.
