@@ -2,6 +2,7 @@
 //! the target folder; and programs of Debian: a browser, PostgreSQL with wal2json, MariaDB, Java.
 
 pub(crate) mod kubernetes;
+pub(crate) mod prometheus;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -18,7 +19,7 @@ pub(crate) fn prepare(root: &Path, all: bool) -> anyhow::Result<()> {
     if Path::new("/usr/bin/apt-get").exists()
         && output(Command::new("id").arg("-u"))? == "0\n"
         && let Err(error) = debian(all)
-            .and_then(|()| unpack(root, "prometheus", &promtool_path(root)))
+            .and_then(|()| prometheus::install(root))
             .and_then(|()| unpack(root, "nginx", &nginx_path(root)))
             .and_then(|()| kubernetes::install(root))
     {
@@ -102,10 +103,6 @@ fn unpack(root: &Path, package: &str, program: &Path) -> anyhow::Result<()> {
 
 pub(crate) fn nginx_path(root: &Path) -> PathBuf {
     target(root).join("foreign/nginx/usr/sbin/nginx")
-}
-
-pub(crate) fn promtool_path(root: &Path) -> PathBuf {
-    target(root).join("foreign/prometheus/usr/bin/promtool")
 }
 
 /// The REST catalog of the tests. Its build takes 13 minutes of one core.

@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::process::Command;
 
-use crate::prepare::{self, Program, kubernetes};
+use crate::prepare::{self, Program, kubernetes, prometheus};
 
 /// Tests that cannot run here.
 pub(super) struct Missing {
@@ -33,7 +33,7 @@ const NEED_POSTGRESQL: &str = "test(#channel_binding::*) | test(#databases::*) |
     | test(=tls::pump_follows_sslmode_and_sends_with_key_over_tls)";
 const NEED_JAVA: &str = "binary(ingest) & test(#debezium::*) | test(#debezium_mysql::*)
     | test(=databases::debezium_values_look_as_in_the_database)";
-const NEED_PROMTOOL: &str = "test(=alerts::promtool_passes_and_each_alert_has_a_test_and_a_page)";
+const NEED_PROMETHEUS: &str = "test(=alerts::promtool_passes_and_each_alert_has_a_test_and_a_page)";
 
 const PROGRAMS: &[(&Program, &str)] = &[
     (&prepare::IPROUTE, NEED_ROOT),
@@ -71,15 +71,15 @@ pub(super) fn missing(root: &Path, all: bool) -> Vec<Missing> {
             });
         }
     }
-    for (name, path, tests) in [
-        ("promtool", prepare::promtool_path(root), NEED_PROMTOOL),
+    for (name, is_installed, tests) in [
+        ("Prometheus", prometheus::is_installed(root), NEED_PROMETHEUS),
         (
             "nginx",
-            prepare::nginx_path(root),
+            prepare::nginx_path(root).exists(),
             "binary(console) & test(=proxy)",
         ),
     ] {
-        if !path.exists() {
+        if !is_installed {
             let reason =
                 format!("{name} is unpacked from Debian's package, which needs apt and root");
             missing.push(Missing { reason, tests });
