@@ -1,4 +1,4 @@
-//! Encodes one event as a protobuf `Event`, without building the 177-field message.
+//! Encodes one event as a protobuf `Event`, without building the whole message.
 
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,6 +1,6 @@
 //! The one registry of columns: protobuf numbers, Arrow and Iceberg types and documentation come from here.
 //!
-//! A test holds it against the unified schema. 165 event columns, 10 that storage computes, 2 of order.
+//! A test holds it against the unified schema. 165 event columns, 12 that storage computes, 2 of order.
 
 use std::collections::HashMap;
 use std::sync::LazyLock;
@@ -319,4 +319,6 @@ columns! {
     175 SchemaVersion "schema_version" Int optional PartitionInternal System "schema revision, 1";
     176 Shard "_shard" Int32 optional PartitionInternal System "shard that ordered the event";
     177 Sequence "_seq" Int optional PartitionInternal System "dense event number inside the shard";
+    178 MetricSeries "metric_series" Text optional OtelMetrics System "the point's series: metric name, a space, and a hash of resource, scope, kind and labels";
+    179 MetricFlags "metric_flags" Int optional OtelMetrics System "OTLP flags of the point, null for 0; bit 0 marks the end of a series";
 }

@@ -5,6 +5,9 @@
 //!   62 bits distinguish the events.
 //! * For a record without a key, `r`, the digest of its request in 32 hexadecimal digits, a dot and
 //!   its ordinal in six. The ids of a request differ in their last digits, and take almost no space.
+//! * For a metric point, `m`, the hash of its series in 32 digits, the nanoseconds within its second
+//!   in eight, and the seconds in ten. Most of that repeats in the next point of the series. A later
+//!   point of a request with the same series and time also has a dot and its count in six.
 //!
 //! An id of the second form has the identity and the shard of the UUID of the same digest and
 //! ordinal, so a retry is recognised whichever form each attempt got.
@@ -16,10 +19,15 @@ use crate::wire;
 const UUID_BYTES: usize = 36;
 const MARKER: u8 = b'r';
 const SEPARATOR: u8 = b'.';
-/// The marker and the digest.
-const REQUEST_BYTES: usize = 33;
+/// The marker, and the digest or the hash of the series.
+const PREFIX_BYTES: usize = 33;
 const ORDINAL_BYTES: usize = 3;
-const NUMBERED_BYTES: usize = REQUEST_BYTES + 1 + 2 * ORDINAL_BYTES;
+const NUMBERED_BYTES: usize = PREFIX_BYTES + 1 + 2 * ORDINAL_BYTES;
+const POINT_MARKER: u8 = b'm';
+const SECONDS_BYTES: usize = 5;
+const NANOS_END: usize = PREFIX_BYTES + 8;
+const POINT_BYTES: usize = NANOS_END + 2 * SECONDS_BYTES;
+const TWIN_BYTES: usize = POINT_BYTES + 1 + 2 * ORDINAL_BYTES;
 
 const DIGITS: &[u8; 16] = b"0123456789abcdef";
 const NO_DIGIT: u8 = 0xff;
@@ -36,8 +44,39 @@ const VALUES: [u8; 256] = {
 /// The text of a generated id.
 #[derive(Clone, Copy, Debug)]
 pub struct GeneratedId {
-    text: [u8; NUMBERED_BYTES],
+    text: [u8; TWIN_BYTES],
     length: usize,
+}
+
+/// The time of a metric point, as it was sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct PointTime {
+    /// Whole seconds since 1970. An id keeps 40 bits, enough for the years 1 to 9999.
+    pub seconds: i64,
+    /// Nanoseconds within the second.
+    pub nanos: u32,
+}
+
+impl PointTime {
+    /// The time in the id of a [point](GeneratedId::point); `None` for any other id.
+    #[must_use]
+    #[inline]
+    pub fn of_id(id: &str) -> Option<Self> {
+        let (id, twin) = id.as_bytes().split_at_checked(POINT_BYTES)?;
+        let (mut nanos, mut seconds) = ([0; 4], [0; 8]);
+        let is_point = id[0] == POINT_MARKER
+            && read_hex(&id[1..PREFIX_BYTES], &mut [0; 16])
+            && read_hex(&id[PREFIX_BYTES..NANOS_END], &mut nanos)
+            && read_hex(&id[NANOS_END..], &mut seconds)
+            && (twin.is_empty()
+                || twin.len() == TWIN_BYTES - POINT_BYTES
+                    && twin[0] == SEPARATOR
+                    && read_hex(&twin[1..], &mut [0; ORDINAL_BYTES]));
+        is_point.then(|| Self {
+            seconds: i64::from_be_bytes(seconds) >> (8 * (8 - SECONDS_BYTES)),
+            nanos: u32::from_be_bytes(nanos),
+        })
+    }
 }
 
 impl GeneratedId {
@@ -72,17 +111,32 @@ impl GeneratedId {
         if ordinal >> (8 * ORDINAL_BYTES) != 0 {
             return Self::hashed(digest, ordinal);
         }
-        let mut text = [SEPARATOR; NUMBERED_BYTES];
+        let mut text = [SEPARATOR; TWIN_BYTES];
         text[0] = MARKER;
-        write_hex(digest, &mut text[1..REQUEST_BYTES]);
+        write_hex(digest, &mut text[1..PREFIX_BYTES]);
         write_hex(
             &ordinal.to_be_bytes()[8 - ORDINAL_BYTES..],
-            &mut text[REQUEST_BYTES + 1..],
+            &mut text[PREFIX_BYTES + 1..],
         );
         Self {
             text,
             length: NUMBERED_BYTES,
         }
+    }
+
+    /// The id of a metric point. `twins` counts the earlier points of the request with this series and time.
+    #[must_use]
+    pub fn point(series: u128, time: PointTime, twins: u32) -> Self {
+        let mut text = [SEPARATOR; TWIN_BYTES];
+        text[0] = POINT_MARKER;
+        write_hex(&series.to_be_bytes(), &mut text[1..]);
+        write_hex(&time.nanos.to_be_bytes(), &mut text[PREFIX_BYTES..]);
+        let seconds = time.seconds.to_be_bytes();
+        write_hex(&seconds[8 - SECONDS_BYTES..], &mut text[NANOS_END..]);
+        let count = twins.to_be_bytes();
+        write_hex(&count[4 - ORDINAL_BYTES..], &mut text[POINT_BYTES + 1..]);
+        let length = if twins == 0 { POINT_BYTES } else { TWIN_BYTES };
+        Self { text, length }
     }
 
     /// The UUID that identifies and routes a [numbered](Self::numbered) id; `None` for any other id.
@@ -94,7 +148,7 @@ impl GeneratedId {
     fn uuid(hash: u128) -> Self {
         let versioned = hash & !(0xf << 76) | (8 << 76);
         let bytes = (versioned & !(0b11 << 62) | (0b10 << 62)).to_be_bytes();
-        let mut text = [b'-'; NUMBERED_BYTES];
+        let mut text = [b'-'; TWIN_BYTES];
         for (group, at) in [(0..4, 0), (4..6, 9), (6..8, 14), (8..10, 19), (10..16, 24)] {
             write_hex(&bytes[group], &mut text[at..]);
         }
@@ -111,11 +165,11 @@ impl GeneratedId {
     }
 }
 
-/// The part of a [numbered](GeneratedId::numbered) id that all records of its request share, which
-/// is a prefix of it; `None` for any other id.
+/// The prefix that a [numbered](GeneratedId::numbered) id shares with the rest of its request, or
+/// the id of a [point](GeneratedId::point) with the rest of its series; `None` for any other id.
 #[must_use]
-pub fn request_of_id(id: &str) -> Option<&str> {
-    parse(id).map(|_| &id[..REQUEST_BYTES])
+pub fn prefix_of_id(id: &str) -> Option<&str> {
+    (parse(id).is_some() || PointTime::of_id(id).is_some()).then(|| &id[..PREFIX_BYTES])
 }
 
 /// The digest and the ordinal of a numbered id.
@@ -124,9 +178,9 @@ fn parse(id: &str) -> Option<([u8; 16], u64)> {
     let id: &[u8; NUMBERED_BYTES] = id.as_bytes().try_into().ok()?;
     let (mut digest, mut ordinal) = ([0; 16], [0; 8]);
     let is_numbered = id[0] == MARKER
-        && id[REQUEST_BYTES] == SEPARATOR
-        && read_hex(&id[1..REQUEST_BYTES], &mut digest)
-        && read_hex(&id[REQUEST_BYTES + 1..], &mut ordinal[8 - ORDINAL_BYTES..]);
+        && id[PREFIX_BYTES] == SEPARATOR
+        && read_hex(&id[1..PREFIX_BYTES], &mut digest)
+        && read_hex(&id[PREFIX_BYTES + 1..], &mut ordinal[8 - ORDINAL_BYTES..]);
     is_numbered.then(|| (digest, u64::from_be_bytes(ordinal)))
 }
 
@@ -189,15 +243,37 @@ mod tests {
     }
 
     #[test]
+    fn id_of_a_point_has_its_series_and_time_and_never_changes() {
+        let at = |seconds, nanos| PointTime { seconds, nanos };
+        let id = |time, twins| GeneratedId::point(u128::from_be_bytes(DIGEST), time, twins);
+        let (first, twin) = (id(at(0x6000_0001, 255), 0), id(at(-1, 0), 2));
+        let prefix = "m0123456789abcdeffedcba9876543210";
+        assert_eq!(first.as_str(), format!("{prefix}000000ff0060000001"));
+        assert_eq!(twin.as_str(), format!("{prefix}00000000ffffffffff.000002"));
+        for time in [at(-62_135_596_800, 0), at(253_402_300_799, 999_999_999)] {
+            assert_eq!(PointTime::of_id(id(time, 0).as_str()), Some(time));
+        }
+        for id in [first.as_str(), twin.as_str()] {
+            assert_eq!(prefix_of_id(id), Some(prefix));
+            for at in 0..id.len() {
+                for wrong in ["A", "g", "", "00", "ä"] {
+                    let other = [&id[..at], wrong, &id[at + 1..]].concat();
+                    assert_eq!(prefix_of_id(&other), None, "{other}");
+                }
+            }
+        }
+    }
+
+    #[test]
     fn only_the_exact_form_has_a_request() {
         let id = "r0123456789abcdeffedcba9876543210.00000a";
-        assert_eq!(request_of_id(id), id.split('.').next());
+        assert_eq!(prefix_of_id(id), id.split('.').next());
         for at in 0..id.len() {
             for wrong in ["A", "g", "-", "", "00"] {
                 let other = [&id[..at], wrong, &id[at + 1..]].concat();
-                assert_eq!(request_of_id(&other), None, "{other}");
+                assert_eq!(prefix_of_id(&other), None, "{other}");
             }
         }
-        assert_eq!(request_of_id(&id.replace("0.", "ä")), None);
+        assert_eq!(prefix_of_id(&id.replace("0.", "ä")), None);
     }
 }

@@ -29,7 +29,7 @@ pub use columns::{Column, Kind, Origin, Spec};
 pub use computed::{COMPUTED, Computed};
 pub use event_type::{EVENT_TYPES, EventType};
 pub use filter::{KeyFilter, actor_hash, key_hash, name_hash};
-pub use generated_id::{GeneratedId, request_of_id, write_hex};
+pub use generated_id::{GeneratedId, PointTime, prefix_of_id, write_hex};
 pub use ids::{Epoch, GroupId, InvalidTenant, Lsn, NodeId, Seq, ShardId, TenantId, Term};
 pub use log::{EntryKind, LogRecord};
 pub use placeholders::Placeholders;

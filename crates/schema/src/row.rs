@@ -73,11 +73,16 @@ pub struct Projection {
     slots: [(u8, Kind); 192],
 }
 
+const _: () = assert!(
+    Column::ALL.len() < 192,
+    "projections and sets have a place for each column"
+);
+
 const ABSENT: u8 = u8::MAX;
 const CACHE_LINE: usize = 64;
 
 impl Projection {
-    /// Reads `columns`, in this order; at most 177, each once.
+    /// Reads `columns`, in this order, each once.
     #[must_use]
     pub fn new(columns: &[Column]) -> Self {
         let mut slots = [(ABSENT, Kind::Bytes); 192];

@@ -1,6 +1,6 @@
 //! The typed writer: one row straight into the batch's bytes, each byte touched once.
 
-use crate::identity::{self, Identity};
+use crate::identity::Identity;
 use crate::wire;
 use crate::{Column, Kind};
 
@@ -123,12 +123,10 @@ impl EventWriter<'_> {
     /// # Panics
     /// When the column has another kind.
     pub fn payload(&mut self, column: Column, payload: &[u8]) {
-        assert!(
-            column.kind() == Kind::Payload,
-            "invariant: {} is no payload column",
-            column.name()
-        );
-        wire::put_bytes(self.out, u32::from(column.id()), payload);
+        // Framed like the other payloads, so that the copy of a point keeps its identity.
+        let mark = self.begin_payload(column);
+        self.out.extend_from_slice(payload);
+        wire::end_nested(self.out, mark);
     }
 
     fn begin_payload(&mut self, column: Column) -> usize {
@@ -142,8 +140,6 @@ impl EventWriter<'_> {
 
     fn observe(&mut self, column: Column, value: &str) {
         match column {
-            Column::Id => self.facts.identity.id = Some(identity::of_id(value)),
-            Column::EventSource => self.facts.identity.source = Some(identity::of_source(value)),
             Column::TraceId => self.facts.trace = Some(crate::key_hash(value)),
             Column::EventName => self.facts.name = Some(crate::name_hash(value)),
             Column::SessionId => self.facts.session = Some(crate::key_hash(value)),
@@ -153,7 +149,7 @@ impl EventWriter<'_> {
                 self.facts.types =
                     crate::EventType::from_name(value).map_or(0, crate::EventType::mask);
             }
-            _ => {}
+            _ => self.facts.identity.note(column, value),
         }
     }
 }

@@ -66,14 +66,13 @@ fn every_csv_line_is_in_the_registry() {
 }
 
 #[test]
-fn two_columns_are_ours() {
+fn four_columns_are_ours() {
     let ours: Vec<_> = Column::ALL
         .iter()
         .skip(175)
         .map(|column| column.name())
         .collect();
-    assert_eq!(ours, ["_shard", "_seq"]);
-    assert_eq!(Column::ALL.len(), 177);
+    assert_eq!(ours, ["_shard", "_seq", "metric_series", "metric_flags"]);
 }
 
 #[test]
@@ -83,7 +82,7 @@ fn ids_names_and_places_agree() {
         assert_eq!(Column::from_name(column.name()), Some(*column));
     }
     assert_eq!(Column::from_id(0), None);
-    assert_eq!(Column::from_id(178), None);
+    assert_eq!(Column::from_id(180), None);
 }
 
 #[test]

@@ -3,7 +3,7 @@
 //! A row is indexed with the words of each text that a condition can derive from it: the text
 //! itself, its lower case, and the strings of a JSON document.
 
-use watershed_schema::request_of_id;
+use watershed_schema::prefix_of_id;
 
 const MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;
 /// The bit in which ASCII letters of different case differ, in each byte.
@@ -52,7 +52,7 @@ fn mix(value: u64) -> u64 {
 
 /// The one word of an id. The generated ids of a request share it.
 pub(super) fn of_id(id: &str) -> u64 {
-    let word = request_of_id(id).unwrap_or(id);
+    let word = prefix_of_id(id).unwrap_or(id);
     hash(word.as_bytes(), word.len())
 }
 

@@ -8,7 +8,7 @@ use watershed_schema::arrow::ColumnsBuilder;
 use watershed_schema::wire::Malformed;
 use watershed_schema::{
     Column, ColumnSet, EVENT_TYPES, EventBatch, Projection, Row, Seq, ShardId, TenantId, Value,
-    Walk, request_of_id,
+    Walk, prefix_of_id,
 };
 
 use super::spans;
@@ -181,7 +181,7 @@ impl Rows {
                 let group = groups.of((time, text(3).unwrap_or(""), text(0).unwrap_or("")));
                 group.columns.extend(walk.columns());
                 group.needs_id_filter =
-                    group.needs_id_filter || text(4).and_then(request_of_id).is_none();
+                    group.needs_id_filter || text(4).and_then(prefix_of_id).is_none();
                 group.keys.push((
                     text(1).map_or(0, beginning),
                     text(1),

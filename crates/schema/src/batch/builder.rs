@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use super::texts::Texts;
 use super::{BatchError, EventBatch, Index, RowPlace};
-use crate::identity::{Identity, of_id, of_source, of_tenant};
+use crate::identity::{Identity, of_tenant};
 use crate::row::Projection;
 use crate::writer::{EventWriter, Facts, SHARED_FIELD};
 use crate::{Column, EventType, KeyFilter, TenantId, Value, limits, proto, wire};
@@ -120,7 +120,8 @@ impl BatchBuilder {
             own: mark..self.body.len(),
             shared: shared.map(|Shared(index)| index),
         });
-        self.ids.push(facts.identity.hash(self.tenant_hash));
+        self.ids
+            .push(facts.identity.hash(self.tenant_hash, &self.body[mark..]));
         note(&mut self.header, &mut self.keys, &facts);
         Ok(())
     }
@@ -250,7 +251,7 @@ pub(super) fn header_of(
     for (number, place) in index.rows.iter().enumerate() {
         super::row_at(body, &index.shared, place).project(&everything, &mut values)?;
         let facts = facts_of(number, &values)?;
-        ids.push(facts.identity.hash(tenant));
+        ids.push(facts.identity.hash(tenant, &body[place.own.clone()]));
         note(&mut header, &mut keys, &facts);
     }
     close(&mut header, keys, index.rows.len(), body.len())?;
@@ -267,7 +268,13 @@ fn facts_of(row: usize, values: &[Option<Value<'_>>]) -> Result<Facts, BatchErro
                 column: column.name(),
             })
     };
-    let id = text(Column::Id)?;
+    text(Column::Id)?;
+    let mut identity = Identity::default();
+    for column in Identity::COLUMNS {
+        if let Ok(value) = text(column) {
+            identity.note(column, value);
+        }
+    }
     let event_type = EventType::from_name(text(Column::EventType)?).ok_or(BatchError::Lacks {
         row,
         column: "a known event_type",
@@ -286,10 +293,7 @@ fn facts_of(row: usize, values: &[Option<Value<'_>>]) -> Result<Facts, BatchErro
         actor: text(Column::ActorId).ok().map(crate::actor_hash),
         has_anonymous_id: text(Column::AnonymousId).is_ok(),
         name: Some(crate::name_hash(text(Column::EventName)?)),
-        identity: Identity {
-            id: Some(of_id(id)),
-            source: text(Column::EventSource).ok().map(of_source),
-        },
+        identity,
     })
 }
 

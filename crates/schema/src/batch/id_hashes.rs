@@ -1,8 +1,7 @@
 //! The identities of a batch's events, which deduplication compares.
 
 use super::EventBatch;
-use crate::Column;
-use crate::identity::{Identity, of_id, of_source, of_tenant};
+use crate::identity::{Identity, of_tenant};
 use crate::row::{Projection, Row};
 use crate::wire::Malformed;
 
@@ -16,43 +15,30 @@ impl EventBatch {
         if !self.ids.is_empty() {
             return Ok(self.ids.clone());
         }
-        let (keys, tenant) = (
-            Projection::new(&[Column::EventSource, Column::Id]),
-            of_tenant(&self.tenant),
-        );
-        let identity = |place: &std::ops::Range<usize>| identity(&keys, &self.body[place.clone()]);
-        let shared = self
-            .shared
-            .iter()
-            .map(identity)
+        let (keys, tenant) = (Projection::new(&Identity::COLUMNS), of_tenant(&self.tenant));
+        let noted = |mut identity: Identity, own: &[u8]| {
+            Row { shared: None, own }.visit(&keys, |slot, value| {
+                identity.note(Identity::COLUMNS[slot], value.as_str().unwrap_or_default());
+            })?;
+            Ok::<_, Malformed>(identity)
+        };
+        let shared = (self.shared.iter())
+            .map(|place| noted(Identity::default(), &self.body[place.clone()]))
             .collect::<Result<Vec<_>, _>>()?;
         let hash = |row: &super::RowPlace| {
             let common = row
                 .shared
                 .map_or_else(Identity::default, |part| shared[part]);
-            Ok(identity(&row.own)?.or(common).hash(tenant))
+            let own = &self.body[row.own.clone()];
+            Ok(noted(common, own)?.hash(tenant, own))
         };
         self.rows.iter().map(hash).collect()
     }
 }
 
-fn identity(keys: &Projection, part: &[u8]) -> Result<Identity, Malformed> {
-    let mut names = [None; 2];
-    Row {
-        shared: None,
-        own: part,
-    }
-    .visit(keys, |slot, value| names[slot] = value.as_str())?;
-    let [source, id] = names;
-    Ok(Identity {
-        id: id.map(of_id),
-        source: source.map(of_source),
-    })
-}
-
 #[cfg(test)]
 mod tests {
-    use crate::{BatchBuilder, EventWriter, TenantId};
+    use crate::{BatchBuilder, Column, EventWriter, GeneratedId, PointTime, TenantId};
 
     use super::*;
 
@@ -102,13 +88,46 @@ mod tests {
     }
 
     #[test]
+    fn point_is_identified_by_its_content_only_if_it_has_a_series() {
+        let time = PointTime {
+            seconds: 1,
+            nanos: 0,
+        };
+        let id = GeneratedId::point(7, time, 0);
+        let hashes = |has_series: bool| {
+            let mut batch = BatchBuilder::new(TenantId::default(), 0);
+            for (request, value) in [("a", 1.0), ("b", 1.0), ("c", 2.0)] {
+                let shared = batch.shared(|row| row.str(Column::BatchId, request));
+                batch.row(Some(shared), |row| {
+                    row.str(Column::Id, id.as_str());
+                    row.str(Column::EventType, "metric");
+                    row.str(Column::EventName, "up");
+                    row.int(Column::Timestamp, 1_000_000);
+                    row.float(Column::MetricValue, value);
+                    if has_series {
+                        row.str(Column::MetricSeries, "up 7");
+                    }
+                });
+            }
+            let batch = batch.finish().unwrap();
+            let opened = EventBatch::open(&batch.seal()).unwrap();
+            assert_eq!(opened.id_hashes(), batch.id_hashes());
+            let selected = batch.select(&[0, 1, 2]).unwrap();
+            assert_eq!(selected.id_hashes(), batch.id_hashes());
+            let hashes = batch.id_hashes().unwrap();
+            [hashes[0] == hashes[1], hashes[0] == hashes[2]]
+        };
+        assert_eq!(hashes(true), [true, false]);
+        assert_eq!(hashes(false), [true, true]);
+    }
+
+    #[test]
     fn an_id_that_reads_like_a_source_or_a_tenant_cancels_nothing_out() {
         let of = |tenant: &str, source: &str, id: &str| {
-            let identity = Identity {
-                id: Some(of_id(id)),
-                source: Some(of_source(source)),
-            };
-            identity.hash(of_tenant(&TenantId::new(tenant).unwrap()))
+            let mut identity = Identity::default();
+            identity.note(Column::Id, id);
+            identity.note(Column::EventSource, source);
+            identity.hash(of_tenant(&TenantId::new(tenant).unwrap()), b"")
         };
         let names = ["a", "b", "c"];
         let all: std::collections::BTreeSet<u128> = names

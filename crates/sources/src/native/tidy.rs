@@ -11,6 +11,7 @@ use crate::{Context, json, normalize, time_unit};
 /// Removes the columns that only storage sets, and normalises ids, time units and JSON escapes.
 pub(super) fn tidy(event: &mut proto::Event, context: &Context) {
     (event.ns, event.shard, event.seq) = (None, None, None);
+    (event.metric_series, event.metric_flags) = (None, None);
     identifiers(event);
     for us in [
         &mut event.timestamp,

@@ -62,7 +62,7 @@ fn numbered_ids_keep_the_identity_of_every_record() {
         let request = id
             .unwrap()
             .as_str()
-            .and_then(watershed_schema::request_of_id);
+            .and_then(watershed_schema::prefix_of_id);
         assert!(request.is_some(), "{path}");
     }
 }
