@@ -1,6 +1,15 @@
 //! Native histograms.
 
+mod arithmetic;
+mod buckets;
+mod estimate;
+mod total;
+
 use std::sync::Arc;
+
+pub(crate) use arithmetic::Fit;
+pub use buckets::Bucket;
+pub(crate) use total::Total;
 
 /// The schema of a histogram with explicit bounds.
 pub const CUSTOM_SCHEMA: i32 = -53;
@@ -40,4 +49,21 @@ pub struct Histogram {
     pub bounds: Arc<[f64]>,
     /// See [`ResetHint`].
     pub reset: ResetHint,
+}
+
+impl Histogram {
+    pub(crate) fn is_custom(&self) -> bool {
+        self.schema == CUSTOM_SCHEMA
+    }
+
+    /// A measure of the work that an operation on it takes.
+    pub(crate) fn cost(&self) -> usize {
+        16 + self.positive.len() + self.negative.len() + self.bounds.len()
+    }
+
+    /// The memory of its buckets and bounds.
+    pub(crate) fn bytes(&self) -> usize {
+        size_of::<(i32, f64)>() * (self.positive.capacity() + self.negative.capacity())
+            + size_of_val(&*self.bounds)
+    }
 }

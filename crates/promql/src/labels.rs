@@ -32,6 +32,22 @@ impl Labels {
         let added = (name.into(), value.into());
         self.iter().cloned().chain([added]).collect()
     }
+
+    /// The labels whose names pass a test.
+    pub(crate) fn only(&self, keeps: impl Fn(&str) -> bool) -> Self {
+        Self(
+            self.iter()
+                .filter(|(name, _)| keeps(name))
+                .cloned()
+                .collect(),
+        )
+    }
+
+    /// The memory that they take if nothing is shared.
+    pub(crate) fn bytes(&self) -> usize {
+        let bytes = |(name, value): &Label| size_of::<Label>() + name.len() + value.len();
+        self.iter().map(bytes).sum()
+    }
 }
 
 /// Of labels with the same name, the last one counts.

@@ -1,9 +1,25 @@
 //! PromQL: an evaluator over sorted series.
+//!
+//! [`Query::parse`] checks a text and makes a plan, [`Query::selectors`] names the samples that the
+//! plan needs, and [`Query::evaluate`] computes the answer from them. The crate does no I/O.
 
+mod error;
+mod eval;
 mod histogram;
 mod labels;
+mod number;
+mod plan;
+mod query;
 mod series;
+mod steps;
+mod syntax;
 
-pub use histogram::{CUSTOM_SCHEMA, Histogram, ResetHint};
+pub use error::Error;
+pub use eval::Watch;
+pub use histogram::{Bucket, CUSTOM_SCHEMA, Histogram, ResetHint};
 pub use labels::{Label, Labels, NAME};
+pub use number::format_float;
+pub use query::{Answer, Kind, Query, Selector, Value};
 pub use series::{STALE_BITS, Samples, Series};
+pub use steps::Steps;
+pub use syntax::{Matcher, parse_duration, parse_selector};

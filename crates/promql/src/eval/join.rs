@@ -1,0 +1,188 @@
+//! Operators between two vectors.
+
+use super::groups::{Distinct, Groups};
+use super::row::Row;
+use super::{Emit, Task};
+use crate::error::{Result, excerpt};
+use crate::plan::{Grouping, Join, Set};
+use crate::{Error, Labels, NAME};
+
+/// The series of the side with unique matches that share the values of the matching labels.
+struct Partners {
+    rows: Vec<Row>,
+    /// For each step, the row that has a value.
+    owners: Vec<Option<u32>>,
+    /// For each step, whether a series of the other side has matched.
+    is_taken: Vec<bool>,
+}
+
+/// The side with unique matches.
+struct Side<'a> {
+    task: Task<'a>,
+    join: &'a Join,
+    groups: Groups<'a, Partners>,
+    /// For each step, two series that match the same; empty if there are none. They are an error
+    /// only if the other side has a value at that step.
+    clashes: Vec<Option<[Labels; 2]>>,
+    results: Distinct<'a>,
+}
+
+pub(super) fn run(task: Task<'_>, join: &Join, emit: Emit<'_>) -> Result {
+    let mut side = Box::new(Side {
+        task,
+        join,
+        groups: Groups::new(task.context, &join.on),
+        clashes: Vec::new(),
+        results: Distinct::new(task.context),
+    });
+    task.each(usize::from(!join.is_group_right), &mut |row| side.add(row))?;
+    task.each(usize::from(join.is_group_right), &mut |row| {
+        side.combine(&row)
+    })?;
+    drop(side.groups);
+    side.results.emit(emit)
+}
+
+impl Side<'_> {
+    fn add(&mut self, mut row: Row) -> Result {
+        let (context, steps) = (self.task.context, self.task.grid.len);
+        let partners = self.groups.entry(&row.labels, || {
+            context.grow(&mut row.lease, steps * size_of::<(Option<u32>, bool)>())?;
+            Ok(Partners {
+                rows: Vec::new(),
+                owners: vec![None; steps],
+                is_taken: vec![false; steps],
+            })
+        })?;
+        let own = u32::try_from(partners.rows.len()).ok();
+        for step in 0..steps {
+            if row.has(step)
+                && let Some(other) = std::mem::replace(&mut partners.owners[step], own)
+            {
+                if self.clashes.is_empty() {
+                    context.grow(&mut row.lease, steps * size_of::<[Labels; 2]>())?;
+                    self.clashes.resize(steps, None);
+                }
+                let other = &partners.rows[other as usize];
+                self.clashes[step]
+                    .get_or_insert_with(|| [other.labels.clone(), row.labels.clone()]);
+            }
+        }
+        partners.rows.push(row);
+        Ok(())
+    }
+
+    /// Applies the operator to a series of the other side.
+    fn combine(&mut self, row: &Row) -> Result {
+        let (task, join) = (self.task, self.join);
+        let mut clashes = self.clashes.iter().enumerate();
+        if let Some(both) = clashes.find_map(|(step, both)| both.as_ref().filter(|_| row.has(step)))
+        {
+            let side = if join.is_group_right { "left" } else { "right" };
+            let [a, b] = both.each_ref().map(Labels::to_string);
+            return Err(Error::Execution(format!(
+                "many-to-many matching is not allowed: {} and {} on the {side} match the same series",
+                excerpt(&a),
+                excerpt(&b)
+            )));
+        }
+        let Some(partners) = self.groups.find(&row.labels) else {
+            return Ok(());
+        };
+        // One result for each partner, or for all if no labels are copied from them.
+        let is_copying = join.copied.as_ref().is_some_and(|names| !names.is_empty());
+        let mut results: Vec<(u32, Row)> = Vec::new();
+        for (step, owner) in partners.owners.iter().enumerate() {
+            let (Some(owner), Some(own)) = (*owner, row.get(step)) else {
+                continue;
+            };
+            let partner = &partners.rows[owner as usize];
+            let Some(other) = partner.get(step) else {
+                continue;
+            };
+            if join.copied.is_none() && std::mem::replace(&mut partners.is_taken[step], true) {
+                return Err(Error::Execution(format!(
+                    "several series on the left match {}; many-to-one matching needs group_left or group_right",
+                    excerpt(&partner.labels.to_string())
+                )));
+            }
+            let known = results
+                .iter()
+                .rposition(|(known, _)| !is_copying || *known == owner);
+            let at = known.unwrap_or(results.len());
+            if known.is_none() {
+                results.push((owner, result(task, join, row, partner)?));
+            }
+            let (left, right) = if join.is_group_right {
+                (other, own)
+            } else {
+                (own, other)
+            };
+            results[at].1.put(
+                task.context,
+                step,
+                join.operator.apply(task.context, left, right)?,
+            )?;
+        }
+        results
+            .into_iter()
+            .try_for_each(|(_, row)| self.results.add(row))
+    }
+}
+
+/// An empty row with the labels of a result.
+fn result(task: Task<'_>, join: &Join, row: &Row, partner: &Row) -> Result<Row> {
+    let is_matched = |name: &str| join.on.keeps(name) || (name == NAME && join.on.is_without);
+    let mut labels = row.labels.only(|name| {
+        (name != NAME || join.operator.keeps_name() || join.operator.is_bool)
+            && (join.copied.is_some() || is_matched(name))
+    });
+    let mut drops_name = row.drops_name;
+    if let Some(names) = join.copied.as_ref().filter(|names| !names.is_empty()) {
+        let copied = names
+            .iter()
+            .map(|name| (name.as_str().into(), partner.labels.get(name).into()));
+        labels = labels.iter().cloned().chain(copied).collect();
+        if names.iter().any(|name| name == NAME) {
+            drops_name = partner.drops_name;
+        }
+    }
+    let mut result = task.row(labels)?;
+    result.drops_name = (drops_name || join.operator.is_bool) && !result.name().is_empty();
+    Ok(result)
+}
+
+/// Evaluates `and`, `unless` or `or`.
+pub(super) fn set(task: Task<'_>, set: Set, on: &Grouping, emit: Emit<'_>) -> Result {
+    let (context, steps) = (task.context, task.grid.len);
+    let mut groups = Groups::new(context, on);
+    let mut united = Distinct::new(context);
+    let mut keep = |mut row: Row| {
+        if set != Set::Or {
+            return emit(row);
+        }
+        // Both sides may have the same series once their names are removed. A subquery must see
+        // that as one series.
+        if !context.reads_name {
+            row.settle_name();
+        }
+        united.try_add(row)?.map_or(Ok(()), &mut *emit)
+    };
+    task.each(usize::from(set != Set::Or), &mut |row| {
+        let create = || Ok((context.lease(steps)?, vec![false; steps]));
+        let (_, is_filled) = groups.entry(&row.labels, create)?;
+        row.steps().for_each(|step| is_filled[step] = true);
+        if set == Set::Or { keep(row) } else { Ok(()) }
+    })?;
+    task.each(usize::from(set == Set::Or), &mut |mut row| {
+        context.work(steps)?;
+        let is_filled = groups.find(&row.labels).map(|(_, is_filled)| &*is_filled);
+        for step in 0..steps {
+            if is_filled.is_some_and(|is_filled| is_filled[step]) != (set == Set::And) {
+                row.take(step);
+            }
+        }
+        if row.is_empty() { Ok(()) } else { keep(row) }
+    })?;
+    united.emit(emit)
+}
