@@ -1,7 +1,8 @@
 /** @file A heat map of durations over time, on a logarithmic axis, in which a region can be selected. */
 import { svg } from "../lib/dom.js";
 import { dateTime, duration, plural } from "../lib/format.js";
-import { brush, Chart, gridLine, MARGIN, scale, timeAxis, timeScale } from "./chart.js";
+import { gridLine, MARGIN, scale, timeAxis, timeScale } from "./axes.js";
+import { brush, Chart } from "./chart.js";
 
 /** @typedef {{ time: number, band: number, events: number }} Cell */
 /** @typedef {{ from: number, to: number, low: number, high: number }} Selection times and bands; `to` and `high` are exclusive */

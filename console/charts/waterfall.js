@@ -1,10 +1,11 @@
 /** @file The three pictures of a trace: the overview, the rows of the waterfall, and the lanes of the flame graph. */
 import { h } from "../lib/dom.js";
 import { colorOf, duration, plural, RED } from "../lib/format.js";
+import { statusBadge, typeBadge } from "../ui/badges.js";
 import { ROW_HEIGHT } from "../ui/list.js";
-import { statusBadge, typeBadge } from "../ui/parts.js";
 import { titleOf } from "../ui/title.js";
-import { brush, Chart, roundStep, scale } from "./chart.js";
+import { roundStep, scale } from "./axes.js";
+import { brush, Chart } from "./chart.js";
 
 /** @import { Range } from "../lib/time.js" */
 /** @import { Trace, TraceNode } from "../lib/trace.js" */

@@ -34,6 +34,20 @@ export const h = (tag, attributes = {}, ...children) => fill(document.createElem
 export const svg = (tag, attributes, ...children) =>
   fill(document.createElementNS("http://www.w3.org/2000/svg", tag), attributes, ...children);
 
+/** Replaces the children. Those that stay, in their order, keep their focus and hover. @param {Element} parent @param {Child[]} children */
+export function place(parent, children) {
+  const nodes = children.flatMap((child) =>
+    child instanceof Node ? child : child || child === 0 ? new Text(`${child}`) : [],
+  );
+  const kept = new Set(nodes);
+  for (const old of [...parent.childNodes]) if (!kept.has(old)) old.remove();
+  let next = parent.firstChild;
+  for (const node of nodes) {
+    if (node === next) next = next.nextSibling;
+    else parent.insertBefore(node, next);
+  }
+}
+
 /** @param {unknown} error */
 export const errorBox = (error) =>
   h("p", { class: "alert bad", role: "alert" }, error instanceof Error ? error.message : `${error}`);

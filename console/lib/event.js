@@ -9,12 +9,6 @@ export const SUMMARY_COLUMNS = [
   "error_type,error_message,http_method,http_path,http_status,page_title,vital_value,metric_value,metric_unit",
   "db_system,db_statement,db_operation,db_row_id,db_before,db_after",
 ].join();
-export const ERROR_SQL = "(outcome = 'error' OR log_level IN ('error', 'fatal'))";
-/** What went wrong for a visitor: errors, and requests of the page that the server refused. */
-export const FAILURE_SQL = `(${ERROR_SQL} OR event_type = 'snippet' AND http_status >= 400)`;
-/** Page views and tracked events: what the analytics API calls any event. */
-export const PRODUCT_SQL = "event_type IN ('track', 'page')";
-export const ACTIVITY_SQL = "event_type NOT IN ('metric', 'replay')";
 export const PAYLOADS = ["attributes", "properties", "labels", "context", "traits", "data"];
 
 /** @param {Row} event */

@@ -1,5 +1,7 @@
 /** @file Numbers, times and colours for display. */
-import { iso, zoneOffset } from "./time.js";
+import { iso, stepOf, zoneOffset } from "./time.js";
+
+/** @typedef {((value: number, digits?: number) => string) & { step?: (least: number) => number | undefined }} Format `step` is the next round distance, unless that is decimal */
 
 export const BLUE = "#5b9bf3";
 export const RED = "#ea5565";
@@ -14,7 +16,7 @@ export function colorOf(name) {
 }
 
 /** @param {number} value */
-const rounded = (value) => Number(value.toPrecision(3));
+const rounded = (value, digits = 3) => Number(value.toPrecision(digits));
 
 /** @param {number} value */
 export const count = (value) => `${Math.round(value)}`.replace(/\B(?=(\d{3})+$)/g, ",");
@@ -29,24 +31,28 @@ export const people = (value) => `${count(value)} ${value === 1 ? "person" : "pe
 export const points = (difference) => `${difference < 0 ? "−" : "+"}${Number(Math.abs(difference * 100).toFixed(1))}`;
 
 /** @param {number} value @param {number} base @param {string[]} units @returns {string} */
-const scaled = (value, base, [unit, ...larger]) =>
-  Math.abs(value) >= base && larger.length > 0 ? scaled(value / base, base, larger) : rounded(value) + unit;
+const scaled = (value, base, [unit, ...larger], digits = 3) =>
+  Math.abs(value) >= base && larger.length > 0
+    ? scaled(value / base, base, larger, digits)
+    : rounded(value, digits) + unit;
 
 /** @param {number} value */
-export const compact = (value) => scaled(value, 1000, ["", "k", "M", "B"]);
+export const compact = (value, digits = 3) => scaled(value, 1000, ["", "k", "M", "B"], digits);
 
 /** @param {number} value */
-export const bytes = (value) => scaled(value, 1024, [" B", " KiB", " MiB", " GiB", " TiB"]);
+export const bytes = (value, digits = 3) => scaled(value, 1024, [" B", " KiB", " MiB", " GiB", " TiB"], digits);
+bytes.step = (/** @type {number} */ least) => 2 ** Math.ceil(Math.log2(least));
 
 /** @param {number} share */
 export const percent = (share) => (share > 0 && share < 0.001 ? "<0.1%" : `${Number((share * 100 || 0).toFixed(1))}%`);
 
 /** @param {unknown} ms */
-export function duration(ms) {
+export function duration(ms, digits = 3) {
   if (typeof ms !== "number" || !Number.isFinite(ms)) return "";
-  if (ms >= 1000) return scaled(ms / 1000, 60, [" s", " min", " h"]);
-  return ms > 0 && ms < 1 ? `${Math.round(ms * 1000)} µs` : `${rounded(ms)} ms`;
+  if (Math.abs(ms) >= 1000) return scaled(ms / 1000, 60, [" s", " min", " h"], digits);
+  return ms > 0 && ms < 1 ? `${Math.round(ms * 1000)} µs` : `${rounded(ms, digits)} ms`;
 }
+duration.step = (/** @type {number} */ to) => (to > 10_000 ? stepOf({ from: 0, to }, 1) : undefined);
 
 /** `2026-03-01 14:05:09.250` in the chosen zone. @param {number} time */
 export const timestamp = (time) =>

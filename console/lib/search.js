@@ -1,5 +1,6 @@
 /** @file Edits the text of a search. The server decides what it means. */
 import { quote } from "./api.js";
+import { term } from "./conditions.js";
 
 /** @typedef {{ text: string, start: number, negated: boolean, field: string, operator: string, value: string, quoted: boolean }} Term */
 
@@ -26,10 +27,6 @@ const unquote = (text) =>
     ? text.replace(/\\(.)|"/gs, (_, char = "") => (char === "n" ? "\n" : char === "r" ? "\r" : char))
     : text;
 
-/** @param {string} text @param {RegExp} plain */
-const quoteUnless = (text, plain) =>
-  plain.test(text) ? text : `"${text.replace(/["\\]/g, "\\$&").replaceAll("\n", "\\n").replaceAll("\r", "\\r")}"`;
-
 /** @param {string} query @returns {Term[]} */
 export const parse = (query) =>
   [...query.matchAll(TERM)].map((match) => {
@@ -44,10 +41,6 @@ export const parse = (query) =>
       quoted: value[0] === '"',
     };
   });
-
-/** Returns the term that matches exactly this value. @param {string} field @param {string} value */
-export const term = (field, value, negated = false) =>
-  `${negated ? "-" : ""}${quoteUnless(field, /^[a-z_][\w.]*$/)}:${quoteUnless(value, /^[\w./-]+$/)}`;
 
 /** The terms outside brackets, or none if operators join them. @param {string} query */
 export function filters(query) {

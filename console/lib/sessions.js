@@ -1,6 +1,6 @@
 /** @file Summaries of sessions, for lists. */
 import { quote, sql } from "./api.js";
-import { FAILURE_SQL } from "./event.js";
+import { FAILURE_SQL } from "./conditions.js";
 
 /** Summarizes all events of the given sessions, newest session first. @param {string[]} ids @param {AbortSignal} signal */
 export async function summarizeSessions(ids, signal) {

@@ -1,5 +1,5 @@
 /** @file Time ranges. Times are milliseconds since the epoch; `last=15m` in a URL stays relative. */
-import { param } from "./url.js";
+import { param, setParams } from "./url.js";
 
 /** @typedef {{ from: number, to: number }} Range */
 
@@ -46,6 +46,9 @@ export const bounds = ({ from, to }) => ({ from: iso(from), to: iso(Math.ceil(to
 
 /** @param {Range} range */
 export const rangeParams = (range) => ({ ...bounds(range), last: "", live: "" });
+
+/** @param {Range} range */
+export const setRange = (range) => setParams(rangeParams(range));
 
 /** @param {Range} range */
 export const rangeSql = ({ from, to }) => `timestamp >= '${iso(from)}' AND timestamp <= '${iso(Math.ceil(to))}'`;

@@ -47,3 +47,16 @@ export function setParams(values, { replace = false } = {}) {
 
 /** Changes parameters, or reloads the data if they stay the same. @param {Params} values */
 export const submit = (values = {}) => navigate(linkWith(values));
+
+/** Calls `apply` now and whenever one of the parameters changes. @param {string[]} names @param {AbortSignal} signal @param {() => void} apply */
+export function watch(names, signal, apply) {
+  let applied = "";
+  const check = () => {
+    const values = JSON.stringify(names.map(params));
+    if (values === applied) return;
+    applied = values;
+    apply();
+  };
+  addEventListener("popstate", check, { signal });
+  check();
+}

@@ -2,8 +2,8 @@
 import { fields } from "../lib/api.js";
 import { h } from "../lib/dom.js";
 import { asText, flatten, parsePayload, SUMMARY_COLUMNS } from "../lib/event.js";
-import { param, setParams } from "../lib/url.js";
-import { toggleButton, watch } from "./controls.js";
+import { param, setParams, watch } from "../lib/url.js";
+import { toggleButton } from "./controls.js";
 import { swatch } from "./parts.js";
 import { titleOf } from "./title.js";
 

@@ -1,11 +1,8 @@
 /** @file Small elements without state. */
 import { h } from "../lib/dom.js";
-import { isError } from "../lib/event.js";
-import { colorOf, GREY, PALETTE } from "../lib/format.js";
+import { colorOf } from "../lib/format.js";
 
 /** @import { Attributes, Child } from "../lib/dom.js" */
-
-const COLORED_TYPES = ["trace", "track", "cdc", "page", "vital", "metric", "tail"];
 
 /** @param {Child | Child[]} label @param {(event: MouseEvent) => void} onclick @param {Attributes} attributes */
 export const button = (label, onclick, attributes = {}) =>
@@ -52,10 +49,6 @@ export const select = (labels, current, attributes) =>
     Object.entries(labels).map(([value, label]) => h("option", { value, selected: value === current }, label)),
   );
 
-/** @param {import("../lib/api.js").Row} event */
-export const statusBadge = ({ http_status }) =>
-  http_status > 0 && h("span", http_status >= 400 ? "badge bad" : "badge", http_status);
-
 /** @param {string | undefined} level */
 export const levelLabel = (level) => h("span", { class: "level", "data-level": level }, level);
 
@@ -74,12 +67,4 @@ export function copyButton(label, text, attributes = {}) {
   }
   const element = button(label, copy, { class: "small", ...attributes });
   return element;
-}
-
-/** @param {import("../lib/api.js").Row} event */
-export function typeBadge(event) {
-  const label = event.event_type === "trace" ? "span" : (event.log_level ?? event.event_type).slice(0, 7);
-  if (isError(event) || label === "warn") return h("span", isError(event) ? "badge bad" : "badge warn", label);
-  const color = PALETTE[COLORED_TYPES.indexOf(event.event_type)] ?? GREY;
-  return h("span", { class: "badge", style: { "--badge": color, "--tint": "22%" } }, label);
 }

@@ -1,5 +1,5 @@
 /** @file A part of a page that loads its content: shows progress and errors, and cancels outdated requests. */
-import { errorBox, fill } from "../lib/dom.js";
+import { errorBox, fill, place } from "../lib/dom.js";
 import { refreshes } from "../lib/url.js";
 
 /** @import { Child } from "../lib/dom.js" */
@@ -22,8 +22,8 @@ export class Region extends HTMLElement {
     this.ariaBusy = "true";
     const content = await render(signal).catch(errorBox);
     if (signal.aborted) return;
-    this.replaceChildren();
-    fill(this, { "aria-busy": false }, content);
+    place(this, [content].flat());
+    this.ariaBusy = "false";
   }
 
   disconnectedCallback() {

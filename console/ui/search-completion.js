@@ -1,8 +1,8 @@
 /** @file Completes a search: columns, attributes of stored events, and the frequent values of a field. */
 import { facets, json } from "../lib/api.js";
-import { PRODUCT_SQL } from "../lib/event.js";
+import { PRODUCT_SQL, term } from "../lib/conditions.js";
 import { count } from "../lib/format.js";
-import { computedFields, isComputed, parse, term } from "../lib/search.js";
+import { computedFields, isComputed, parse } from "../lib/search.js";
 import { bounds, currentRange, rangeKey } from "../lib/time.js";
 import { refreshes } from "../lib/url.js";
 import { complete, matching } from "./completion.js";

@@ -5,7 +5,8 @@ import { clock, count, dateTime, duration, PALETTE, plural } from "../lib/format
 import { deviceOf } from "../lib/sessions.js";
 import { parseTime } from "../lib/time.js";
 import { link } from "../lib/url.js";
-import { muted, typeBadge } from "./parts.js";
+import { typeBadge } from "./badges.js";
+import { muted } from "./parts.js";
 import { table } from "./table.js";
 import { titleOf } from "./title.js";
 

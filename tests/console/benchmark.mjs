@@ -84,6 +84,45 @@ async function trace() {
   return { spans: await listLength(page), ...times, scroll_frames_per_second: framesPerSecond };
 }
 
+/** 500 series of 500 noisy points, each time until the end of the next frame. @param {"lines" | "stacked"} kind */
+async function chart(kind) {
+  await visit(page, server, "sql");
+  const { draws, hovers } = await page.evaluate(
+    async ({ path, kind }) => {
+      /** @type {typeof import("../../console/charts/time/chart.js")} */
+      const { TimeChart } = await import(path);
+      const times = Array.from({ length: 500 }, (_, at) => at * 10_000);
+      const series = times.map((time, at) => ({ name: `${time}`, values: times.map(() => at / 100 + Math.random()) }));
+      const chart = new TimeChart({ height: 360 });
+      document.querySelector("main")?.replaceChildren(chart.element, chart.legend.element);
+      /** @param {number} runs @param {(run: number) => void} action */
+      async function measure(runs, action) {
+        const measured = [];
+        for (let run = 0; run < runs; run++) {
+          const start = performance.now();
+          action(run);
+          await new Promise((done) => requestAnimationFrame(() => setTimeout(done)));
+          measured.push(performance.now() - start);
+        }
+        return measured;
+      }
+      const data = { label: "Benchmark", times, series, kind, step: 10_000, range: { from: 0, to: 1 } };
+      const point = (/** @type {number} */ run) =>
+        new PointerEvent("pointermove", { clientX: 300 + 4 * run, clientY: 150 });
+      return {
+        draws: await measure(9, () => chart.setData(data)),
+        hovers: await measure(200, (run) => chart.element.dispatchEvent(point(run))),
+      };
+    },
+    { path: "/console/charts/time/chart.js", kind },
+  );
+  return {
+    draw_ms: percentile(draws, 0.5),
+    hover_p50_ms: percentile(hovers, 0.5),
+    hover_p95_ms: percentile(hovers, 0.95),
+  };
+}
+
 /** The whole Explore view: facets, histogram and the newest events. */
 async function search() {
   const stored = async () =>
@@ -107,6 +146,7 @@ const result = {
   first_page: await firstPage(),
   event_to_screen: await eventToScreen(),
   trace: await trace(),
+  chart: { lines: await chart("lines"), stacked: await chart("stacked") },
   search: await search(),
 };
 console.log(JSON.stringify(result, null, 2));

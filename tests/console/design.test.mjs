@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
 import { click, drag, idle, listLength, param, press, rows, startBrowser, visit } from "./support/browser.mjs";
+import { colorAt, hover, ticks, tooltip } from "./support/charts.mjs";
 import { logs } from "./support/data.mjs";
 import { eventually, startServer } from "./support/server.mjs";
 import { attributes, nanos, SERVER, span } from "./support/spans.mjs";
@@ -133,26 +134,29 @@ test("a chart finds its series, has gaps, covers the peak, and hides a series", 
   await chart(`SELECT to_timestamp(t) AS time, status, n FROM
     (VALUES (0, 200, 510), (5, 200, 20), (20, 200, 30), (25, 200, 9), (0, 500, 1), (5, 500, 3)) AS v(t, status, n)`);
   assert.deepEqual(await texts(".legend button"), ["200", "500"]);
-  assert.match(`${await page.locator("ws-chart path").first().getAttribute("d")}`, /^(M[^ML]+L[^ML]+){2}$/);
-  const ticks = async () => (await page.locator("ws-chart g text").allTextContents()).map(Number);
-  assert.equal((await ticks()).at(-1), 600);
+  const drawn = page.locator("ws-chart");
+  assert.deepEqual([await colorAt(drawn, 15 / 30, 25 / 600), await colorAt(drawn, 25 / 30, 20 / 600)].map(Boolean), [
+    false,
+    true,
+  ]);
+  assert.equal((await ticks(drawn)).at(-1), "600");
   const [card, picture] = await Promise.all([".result", "ws-chart"].map((name) => page.locator(name).boundingBox()));
   assert(card && picture && card.y + card.height - picture.y - picture.height < 10);
-  await page.locator("ws-chart").hover({ position: { x: 70, y: 100 } });
-  assert.match((await texts(".tooltip"))[0], /200 510\s+500 1$/);
-  assert.equal(await page.locator(".crosshair").getAttribute("hidden"), null);
+  await hover(drawn, 0, 0.5);
+  await eventually(async () => assert.deepEqual((await tooltip(drawn)).slice(1), ["200 510", "500 1"]));
   await press(page, "200");
-  assert.deepEqual(await ticks(), [0, 1, 2, 3]);
+  assert.deepEqual(await ticks(drawn), ["0", "1", "2", "3"]);
   await page.locator("[name=series]").selectOption("none");
   assert.match((await texts(".result .warn"))[0], /time of 2 rows/);
 });
 
 test("a chart adds small series up as bars, and draws every number of a result without times", async () => {
   await chart(
-    "SELECT to_timestamp(60 * (value % 2)) AS time, concat('s', value / 2) AS name, value FROM (SELECT unnest(range(22)) AS value)",
+    "SELECT to_timestamp(60 * (value % 2)) AS time, concat('s', value / 2) AS name, value FROM (SELECT unnest(range(1006)) AS value)",
   );
   await page.locator("[name=draw]").selectOption("bars");
-  assert.equal((await texts(".legend button")).at(-1), "3 other");
+  await press(page, "489 more");
+  assert.equal((await texts(".legend [aria-pressed]")).at(-1), "3 other");
   await chart("SELECT '/cart' AS page, 2500 AS lcp_ms, 180 AS inp_ms");
   assert.deepEqual(await texts(".ranking :is(th, td)"), ["page", "lcp_ms", "inp_ms", "/cart", "2.5 s", "180 ms"]);
 });

@@ -2,8 +2,9 @@
 import assert from "node:assert/strict";
 import { createServer } from "node:http";
 import { after, test } from "node:test";
-import { term } from "../../console/lib/search.js";
+import { term } from "../../console/lib/conditions.js";
 import { click, listLength, press, rows, startBrowser, visit } from "./support/browser.mjs";
+import { pickFirst } from "./support/charts.mjs";
 import { eventually, listen, startServer } from "./support/server.mjs";
 
 const server = await startServer();
@@ -52,10 +53,10 @@ test("hostile text in every field is shown as text, and filters and links still 
   for (const [tab, part] of [
     ["", ".reached"],
     ["cohorts", ".retention button"],
-    ["counts", "ws-chart a"],
+    ["counts", "ws-chart"],
   ]) {
     await visit(page, server, "analytics", { tab, by: "geo_city", step: TEXT, q: term("geo_city", TEXT) });
-    await click(page.locator(part));
+    await (tab === "counts" ? pickFirst(page.locator(part), TEXT) : click(page.locator(part)));
     assert.equal(await page.locator(".people td").first().textContent(), TEXT);
     await assertShownAsText();
   }

@@ -3,10 +3,13 @@ import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
+import { valueTicks } from "../../console/charts/axes.js";
+import { term } from "../../console/lib/conditions.js";
 import { bytes, colorOf, compact, count, duration } from "../../console/lib/format.js";
-import { parse, term, toggle } from "../../console/lib/search.js";
+import { parse, toggle } from "../../console/lib/search.js";
 import { parseTime } from "../../console/lib/time.js";
 import { lanesOf } from "../../console/lib/trace.js";
+import { unitFormat, unitOf } from "../../console/lib/units.js";
 import { readRecording } from "../../console/replay/recording.js";
 import { quantityOf } from "../../console/ui/table.js";
 import { rank } from "../../console/views/compare/rank.js";
@@ -114,4 +117,39 @@ test("modules have a header and at most 500 lines, and none parses HTML", () => 
       name,
     );
   }
+});
+
+test("the ticks of an axis enclose the values, are few, and have different labels", () => {
+  const random = seeded(7);
+  const formats = [compact, bytes, ...["s", "ms", "By/s", "ratio", ""].map(unitFormat)];
+  for (let round = 0; round < 5000; round++) {
+    const low = (random(2000) - 1000) * 10 ** (random(16) - 6);
+    const high = low + random(1000) * (Math.abs(low) || 1) * 10 ** (1 - random(9));
+    const ticks = valueTicks({ low, high, isWhole: false }, 6, formats[round % formats.length]);
+    const [bottom, top] = [ticks[0].value, ticks[ticks.length - 1].value];
+    const slack = (top - bottom) / 1e6;
+    const hint = JSON.stringify({ low, high, ticks });
+    assert(bottom <= low + slack && top >= high - slack && ticks.length <= 9, hint);
+    assert.equal(new Set(ticks.map(({ label }) => label)).size, ticks.length, hint);
+  }
+});
+
+test("a metric gets its unit from UCUM or from its name", () => {
+  for (const [name, sent, value, expected] of /** @type {const} */ ([
+    ["latency_seconds", "s", 0.0125, "12.5 ms"],
+    ["latency_milliseconds", "ms", 90_000, "1.5 min"],
+    ["latency_seconds", "", -2e-7, "-200 ns"],
+    ["latency", "seconds", 0, "0 s"],
+    ["sent_bytes_total", "", 1536, "1.5 KiB"],
+    ["io_bytes_per_second", "", 2 ** 21, "2 MiB/s"],
+    ["io", "MiBy/s", 2, "2 MiB/s"],
+    ["cpu", "s/s", 0.25, "25%"],
+    ["cpu_utilization_ratio", "1", 0.004, "0.4%"],
+    ["thread_count_ratio", "1", 12, "12"],
+    ["disk_percent", "", 50, "50%"],
+    ["requests", "{request}/s", 12_345, "12.3k/s"],
+    ["process_start_time_seconds", "", 1.8e9, "1.8G"],
+    ["distance", "furlong", 3, "3 furlong"],
+  ]))
+    assert.equal(unitFormat(unitOf(name, sent))(value), expected, name);
 });

@@ -25,6 +25,11 @@ fn api() {
 }
 
 #[test]
+fn chart() {
+    run("chart");
+}
+
+#[test]
 fn cluster() {
     run("cluster");
 }

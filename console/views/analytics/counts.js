@@ -2,7 +2,7 @@
 import { h } from "../../lib/dom.js";
 import { dateTime, formatOf, plural } from "../../lib/format.js";
 import { periodSql, rangeSql } from "../../lib/time.js";
-import { linkWith, param } from "../../lib/url.js";
+import { param, setParams } from "../../lib/url.js";
 import { card, stats } from "../../ui/parts.js";
 import { change, choice, eventField, everyChoice, fieldField, splitField } from "./form.js";
 import { unknownEvent } from "./hints.js";
@@ -54,7 +54,7 @@ export const counts = {
           label,
           isAdditive: ["count", "sum"].includes(measure()),
           format: needsField() ? formatOf([param("field")]) : undefined,
-          href: (time, group) => linkWith({ people: [`${time}`, group] }),
+          onPick: (time, group) => setParams({ people: [`${time}`, group] }),
         }),
       ),
     ];

@@ -1,6 +1,6 @@
 /** @file What all reports share: the events that they cover and who is counted, for the analytics API and for SQL. */
 import { json, quote } from "../../lib/api.js";
-import { PRODUCT_SQL } from "../../lib/event.js";
+import { PRODUCT_SQL } from "../../lib/conditions.js";
 import { count } from "../../lib/format.js";
 import { searchSql } from "../../lib/search.js";
 import { bounds, zoneName } from "../../lib/time.js";

@@ -1,12 +1,13 @@
 /** @file Analytics: a form and the chart of one report. Selecting a part of a chart lists the people behind it. */
 import { facets, json } from "../../lib/api.js";
+import { PRODUCT_SQL } from "../../lib/conditions.js";
 import { fill, h } from "../../lib/dom.js";
-import { PRODUCT_SQL } from "../../lib/event.js";
 import { computedFields } from "../../lib/search.js";
 import { bounds, currentRange, rangeKey } from "../../lib/time.js";
-import { param, params } from "../../lib/url.js";
-import { rangePicker, searchBox, tabs, watch } from "../../ui/controls.js";
+import { param, params, watch } from "../../lib/url.js";
+import { searchBox, tabs } from "../../ui/controls.js";
 import { toolbar } from "../../ui/parts.js";
+import { rangePicker } from "../../ui/range.js";
 import { region } from "../../ui/region.js";
 import { cohorts } from "./cohorts.js";
 import { counts } from "./counts.js";

@@ -1,7 +1,8 @@
 /** @file Ranks fields by how much their values differ between two samples of events. */
+
+import { term } from "../../lib/conditions.js";
 import { asText, flatten } from "../../lib/event.js";
 import { compact } from "../../lib/format.js";
-import { term } from "../../lib/search.js";
 
 /** @typedef {{ label: string, filter: string, inside: number, outside: number }} Share */
 

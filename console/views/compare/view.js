@@ -5,9 +5,10 @@ import { h } from "../../lib/dom.js";
 import { BLUE, count, PALETTE, percent, plural } from "../../lib/format.js";
 import { searchSql } from "../../lib/search.js";
 import { bucketSql, currentRange, iso, rangeKey, rangeParams, rangeSql, stepOf } from "../../lib/time.js";
-import { link, param, setParams } from "../../lib/url.js";
-import { rangePicker, searchBox, watch } from "../../ui/controls.js";
+import { link, param, setParams, watch } from "../../lib/url.js";
+import { searchBox } from "../../ui/controls.js";
 import { button, card, empty, heading, linkButton, muted, swatch, toolbar } from "../../ui/parts.js";
+import { rangePicker } from "../../ui/range.js";
 import { region } from "../../ui/region.js";
 import { rank } from "./rank.js";
 

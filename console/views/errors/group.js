@@ -1,13 +1,14 @@
 /** @file The page of an error group: its figures, a stack trace, and its newest occurrences. */
-import { bars } from "../../charts/series.js";
+import { TimeChart } from "../../charts/time/chart.js";
+import { columnsOf } from "../../charts/time/columns.js";
 import { json } from "../../lib/api.js";
 import { errorBox, h } from "../../lib/dom.js";
 import { count, dateTime, RED } from "../../lib/format.js";
 import { namePersons } from "../../lib/persons.js";
-import { parseTime, rangeKey, rangeParams } from "../../lib/time.js";
-import { link, linkWith, param, setParams, submit } from "../../lib/url.js";
-import { rangePicker } from "../../ui/controls.js";
+import { parseTime, rangeKey, setRange } from "../../lib/time.js";
+import { link, linkWith, param, submit } from "../../lib/url.js";
 import { button, card, heading, linkButton, muted, stats, swatch, toolbar } from "../../ui/parts.js";
+import { rangePicker } from "../../ui/range.js";
 import { region } from "../../ui/region.js";
 import { stackTrace } from "../../ui/stack.js";
 import { table } from "../../ui/table.js";
@@ -89,9 +90,9 @@ function actions(path, { status }) {
 function chart({ from, to, bucket_ms: step, trend }) {
   const range = { from: Date.parse(from), to: Date.parse(to) };
   const points = new Map([...trend.entries()].map(([at, count]) => [range.from + at * step, count]));
-  const series = [{ name: "Occurrences", color: RED, points }];
-  const label = "Occurrences over time; drag to zoom";
-  return bars({ label, series, range, step, height: 110, onZoom: (zoom) => setParams(rangeParams(zoom)) });
+  const columns = columnsOf([{ name: "Occurrences", color: RED, points }], step);
+  const chart = new TimeChart({ height: 110, onZoom: setRange });
+  return chart.setData({ ...columns, label: "Occurrences over time", kind: "stacked", range }).element;
 }
 
 /** @param {Row} event */

@@ -4,12 +4,12 @@ import { errorBox, h } from "../../lib/dom.js";
 import { exceptionOf, refOf } from "../../lib/event.js";
 import { duration, timestamp } from "../../lib/format.js";
 import { currentRange, parseTime, rangeSql } from "../../lib/time.js";
-import { link, linkWith, param, setParams } from "../../lib/url.js";
+import { link, linkWith, param, setParams, watch } from "../../lib/url.js";
 import { colored } from "../../ui/ansi.js";
+import { statusBadge, typeBadge } from "../../ui/badges.js";
 import { chosenFields, chosenValue, lineOf, selectList } from "../../ui/columns.js";
-import { watch } from "../../ui/controls.js";
 import { VirtualList } from "../../ui/list.js";
-import { empty, heading, linkButton, statusBadge, typeBadge } from "../../ui/parts.js";
+import { empty, heading, linkButton } from "../../ui/parts.js";
 import { conditionSql, currentKind, KINDS } from "./kinds.js";
 
 /** @import { Row } from "../../lib/api.js" */

@@ -1,5 +1,5 @@
 /** @file The tabs of Explore. A URL without `show` has all events. */
-import { ACTIVITY_SQL, PRODUCT_SQL } from "../../lib/event.js";
+import { ACTIVITY_SQL, PRODUCT_SQL } from "../../lib/conditions.js";
 import { searchSql } from "../../lib/search.js";
 import { param } from "../../lib/url.js";
 

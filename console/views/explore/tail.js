@@ -2,9 +2,8 @@
 import { errorBox, h } from "../../lib/dom.js";
 import { count, plural } from "../../lib/format.js";
 import { follow } from "../../lib/stream.js";
-import { param, setParams } from "../../lib/url.js";
+import { param, setParams, watch } from "../../lib/url.js";
 import { lineOf } from "../../ui/columns.js";
-import { watch } from "../../ui/controls.js";
 import { button, muted } from "../../ui/parts.js";
 
 /** @import { Row } from "../../lib/api.js" */

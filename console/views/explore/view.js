@@ -1,14 +1,16 @@
 /** @file Explore: a search with its facets, its histogram and its events. */
-import { bars, byOutcome, legend } from "../../charts/series.js";
+import { TimeChart } from "../../charts/time/chart.js";
+import { byOutcome } from "../../charts/time/columns.js";
 import { facets } from "../../lib/api.js";
 import { h } from "../../lib/dom.js";
 import { compact, plural } from "../../lib/format.js";
 import { filters, toggle } from "../../lib/search.js";
-import { bounds, currentRange, rangeKey, rangeParams, stepOf } from "../../lib/time.js";
+import { bounds, currentRange, rangeKey, setRange, stepOf } from "../../lib/time.js";
 import { param, params, setParams } from "../../lib/url.js";
 import { columnControls } from "../../ui/columns.js";
-import { detailsPanel, rangePicker, searchBox, tabs, toggleButton } from "../../ui/controls.js";
-import { button, heading, muted, toolbar } from "../../ui/parts.js";
+import { detailsPanel, searchBox, tabs, toggleButton } from "../../ui/controls.js";
+import { button, muted, toolbar } from "../../ui/parts.js";
+import { rangePicker } from "../../ui/range.js";
 import { region } from "../../ui/region.js";
 import { eventList } from "./events.js";
 import { conditionSql, currentKind, KINDS } from "./kinds.js";
@@ -20,6 +22,9 @@ const RECOUNT_MS_MIN = 5000;
 export default function explore(page, signal) {
   const facetList = h("div", "stack");
   const summary = region("card summary");
+  const chart = new TimeChart({ height: 120, onZoom: setRange });
+  const [total, note] = [h("h2"), muted()];
+  const header = h("header", "row", total, h("span", "grow"), note, chart.legend.element);
   const events = region("card grow events");
   const added = h("input", {
     "aria-label": "More facets",
@@ -61,18 +66,10 @@ export default function explore(page, signal) {
       const focused = document.activeElement?.getAttribute("title");
       facetList.replaceChildren(...found.facets.filter(({ total }) => total > 0).map(facet));
       [...facetList.querySelectorAll("button")].find(({ title }) => title === focused)?.focus({ preventScroll: true });
-      const series = byOutcome(found.histogram);
-      return [
-        heading(plural(found.total, "event"), muted(currentKind().note), legend(series)),
-        bars({
-          label: "Events over time; drag to zoom",
-          series,
-          range,
-          step,
-          height: 120,
-          onZoom: (zoom) => setParams(rangeParams(zoom)),
-        }),
-      ];
+      chart.setData({ ...byOutcome(found.histogram, step), range });
+      total.textContent = plural(found.total, "event");
+      note.textContent = currentKind().note ?? "";
+      return [header, chart.element];
     });
   const timer = setInterval(() => summary.ariaBusy === "false" && Date.now() > nextCountAt && count(), 1000);
   signal.addEventListener("abort", () => clearInterval(timer));

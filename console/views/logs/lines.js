@@ -4,9 +4,8 @@ import { errorBox } from "../../lib/dom.js";
 import { count } from "../../lib/format.js";
 import { searchSql } from "../../lib/search.js";
 import { currentRange, DAY, rangeSql } from "../../lib/time.js";
-import { linkWith, param } from "../../lib/url.js";
+import { linkWith, param, watch } from "../../lib/url.js";
 import { lineOf, selectList } from "../../ui/columns.js";
-import { watch } from "../../ui/controls.js";
 import { button, empty, heading, linkButton, muted } from "../../ui/parts.js";
 import { LINES_MAX, lineTable } from "./table.js";
 

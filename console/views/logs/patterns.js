@@ -1,14 +1,13 @@
 /** @file Log messages by template. */
 import { json } from "../../lib/api.js";
-import { h } from "../../lib/dom.js";
 import { BLUE, count, plural, RED } from "../../lib/format.js";
 import { bounds, currentRange } from "../../lib/time.js";
-import { link, param } from "../../lib/url.js";
-import { withoutColors } from "../../ui/ansi.js";
+import { param } from "../../lib/url.js";
 import { toggleButton } from "../../ui/controls.js";
 import { empty, heading, levelLabel, muted, swatch } from "../../ui/parts.js";
 import { table } from "../../ui/table.js";
 import { trend } from "../../ui/trend.js";
+import { template } from "./template.js";
 
 /** @import { Row } from "../../lib/api.js" */
 
@@ -35,21 +34,4 @@ export async function patterns(signal) {
       { title: "Services", cell: ({ services }) => services.map((/** @type {string} */ name) => swatch(name)) },
     ]),
   ];
-}
-
-/** @param {Row} pattern */
-export function template({ template, search, example, is_new }) {
-  const parts = `${template}`.split("<*>").flatMap((text, at) => [at > 0 && h("var", {}, "*"), text]);
-  const href = link("logs", {
-    columns: param("columns"),
-    wrap: param("wrap"),
-    q: param("q") ? `(${param("q")}) ${search}` : search,
-  });
-  const absent = "Absent in the preceding range of the same length";
-  return h(
-    "div",
-    "template",
-    is_new && h("span", { class: "badge warn", title: absent }, "New"),
-    h("a", { class: "mono", href, title: withoutColors(example) }, template ? parts : "(empty)"),
-  );
 }

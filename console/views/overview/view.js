@@ -1,18 +1,19 @@
 /** @file The start page: events, services, errors and log patterns of the time range, each leading to its view. */
-import { bars, byOutcome, legend } from "../../charts/series.js";
+import { TimeChart } from "../../charts/time/chart.js";
+import { byOutcome } from "../../charts/time/columns.js";
 import { facets, json, sql } from "../../lib/api.js";
+import { ACTIVITY_SQL } from "../../lib/conditions.js";
 import { h } from "../../lib/dom.js";
-import { ACTIVITY_SQL } from "../../lib/event.js";
 import { count, dateTime, RED } from "../../lib/format.js";
-import { bounds, currentRange, DAY, parseTime, rangeKey, rangeParams, stepOf } from "../../lib/time.js";
-import { link, navigate, setParams } from "../../lib/url.js";
-import { rangePicker } from "../../ui/controls.js";
+import { bounds, currentRange, DAY, parseTime, rangeKey, rangeParams, setRange, stepOf } from "../../lib/time.js";
+import { link, navigate } from "../../lib/url.js";
 import { empty, heading, levelLabel, stats, toolbar } from "../../ui/parts.js";
+import { rangePicker } from "../../ui/range.js";
 import { region } from "../../ui/region.js";
 import { table } from "../../ui/table.js";
 import { trend } from "../../ui/trend.js";
 import { title } from "../errors/parts.js";
-import { template } from "../logs/patterns.js";
+import { template } from "../logs/template.js";
 import { groupTable } from "../services/groups.js";
 
 /** @import { Row } from "../../lib/api.js" */
@@ -65,21 +66,14 @@ async function volume(signal) {
   if (found.total === 0) return nothing(signal);
   const counts = new Map(found.facets[0].values.map(({ value, count }) => [value, count]));
   const total = h("a", { href: link("explore", { show: found === activity ? "activity" : "" }) }, count(found.total));
-  const series = byOutcome(found.histogram);
+  const chart = new TimeChart({ height: 90, onZoom: setRange }).setData({ ...byOutcome(found.histogram, step), range });
   const figures = TYPES.filter(([type]) => counts.has(type)).map(([type, label, view, values]) => [
     label,
     h("a", { href: link(view, values) }, count(counts.get(type) ?? 0)),
   ]);
   return [
-    h("div", "row", stats({ Events: total, ...Object.fromEntries(figures) }), h("span", "grow"), legend(series)),
-    bars({
-      label: "Events over time; drag to zoom",
-      series,
-      range,
-      step,
-      height: 90,
-      onZoom: (zoom) => setParams(rangeParams(zoom)),
-    }),
+    h("div", "row", stats({ Events: total, ...Object.fromEntries(figures) }), h("span", "grow"), chart.legend.element),
+    chart.element,
   ];
 }
 

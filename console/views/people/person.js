@@ -1,13 +1,14 @@
 /** @file One person: traits, ids, sessions, and one timeline of what they did and what the backend did for them. */
 import { quote, sql } from "../../lib/api.js";
+import { ERROR_SQL, FAILURE_SQL, PRODUCT_SQL } from "../../lib/conditions.js";
 import { h } from "../../lib/dom.js";
-import { asText, ERROR_SQL, FAILURE_SQL, flatten, PRODUCT_SQL, refOf } from "../../lib/event.js";
+import { asText, flatten, refOf } from "../../lib/event.js";
 import { clock, count, dateTime, plural } from "../../lib/format.js";
 import { namePersons } from "../../lib/persons.js";
 import { deviceOf, summarizeSessions } from "../../lib/sessions.js";
 import { parseTime, rangeSql } from "../../lib/time.js";
-import { link, param, setParams } from "../../lib/url.js";
-import { detailsPanel, tabs, watch } from "../../ui/controls.js";
+import { link, param, setParams, watch } from "../../lib/url.js";
+import { detailsPanel, tabs } from "../../ui/controls.js";
 import { VirtualList } from "../../ui/list.js";
 import { card, empty, heading, linkButton, muted, stats } from "../../ui/parts.js";
 import { region } from "../../ui/region.js";

@@ -1,14 +1,14 @@
 /** @file People: a search by id, name or e-mail address; with an id, the page of one person. */
 import { quote, sql } from "../../lib/api.js";
+import { FAILURE_SQL, PRODUCT_SQL } from "../../lib/conditions.js";
 import { h } from "../../lib/dom.js";
-import { FAILURE_SQL, PRODUCT_SQL } from "../../lib/event.js";
 import { count, dateTime, people } from "../../lib/format.js";
 import { EMAIL_SQL, namePersons } from "../../lib/persons.js";
 import { containsSql } from "../../lib/search.js";
 import { currentRange, parseTime, rangeKey, rangeSql } from "../../lib/time.js";
-import { param, submit } from "../../lib/url.js";
-import { rangePicker, watch } from "../../ui/controls.js";
+import { param, submit, watch } from "../../lib/url.js";
 import { empty, heading, muted, toolbar } from "../../ui/parts.js";
+import { rangePicker } from "../../ui/range.js";
 import { region } from "../../ui/region.js";
 import { table } from "../../ui/table.js";
 import { personLink } from "../../ui/visits.js";

@@ -1,7 +1,8 @@
 /** @file The table of services, or of the operations of one. */
+
+import { term } from "../../lib/conditions.js";
 import { h, svg } from "../../lib/dom.js";
 import { BLUE, compact, duration, percent, RED } from "../../lib/format.js";
-import { term } from "../../lib/search.js";
 import { link, param } from "../../lib/url.js";
 import { swatch } from "../../ui/parts.js";
 import { table } from "../../ui/table.js";

@@ -1,8 +1,8 @@
 /** @file The service map. */
 import { flow } from "../../charts/flow.js";
 import { json } from "../../lib/api.js";
+import { term } from "../../lib/conditions.js";
 import { colorOf, duration, GREY, percent, plural } from "../../lib/format.js";
-import { term } from "../../lib/search.js";
 import { link, param } from "../../lib/url.js";
 import { heading, muted } from "../../ui/parts.js";
 

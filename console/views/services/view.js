@@ -1,12 +1,14 @@
 /** @file Services: rate, errors and latency of requests by service or by operation, next to the same period a week earlier. */
-import { legend, lines } from "../../charts/series.js";
+import { TimeChart } from "../../charts/time/chart.js";
+import { columnsOf } from "../../charts/time/columns.js";
 import { json } from "../../lib/api.js";
 import { h } from "../../lib/dom.js";
-import { BLUE, compact, duration, GREY, percent, RED } from "../../lib/format.js";
-import { bounds, currentRange, DAY, parseTime, rangeKey, rangeParams } from "../../lib/time.js";
+import { BLUE, compact, duration, GREY, RED } from "../../lib/format.js";
+import { bounds, currentRange, DAY, parseTime, rangeKey, setRange } from "../../lib/time.js";
+import { ratio } from "../../lib/units.js";
 import { link, param, setParams } from "../../lib/url.js";
-import { rangePicker } from "../../ui/controls.js";
 import { card, empty, heading, linkButton, muted, select, toolbar } from "../../ui/parts.js";
+import { rangePicker } from "../../ui/range.js";
 import { region } from "../../ui/region.js";
 import { groupTable, serviceSearch } from "./groups.js";
 import { serviceMap } from "./map.js";
@@ -31,6 +33,7 @@ export default function services(page, signal) {
   const service = param("id");
   const content = region("services");
   const links = h("span", "row");
+  const cursor = new Set();
   const picker = h("select", {
     "aria-label": "Environment",
     hidden: true,
@@ -61,7 +64,7 @@ export default function services(page, signal) {
         before.groups.length > 0 && "Changes compare with the same period last week",
       ];
       return [
-        h("div", "trends", trends(now, before, range)),
+        h("div", "trends", trends(now, before, range, cursor)),
         card(heading(title, muted(notes.filter(Boolean).join(" · "))), groupTable(now.groups, before.groups, service)),
         map,
       ];
@@ -89,12 +92,12 @@ function offerEnvironments(picker, groups) {
   picker.hidden = known.size === 0;
 }
 
-/** @param {Report} now @param {Report} before @param {Range} range */
-function trends(now, before, range) {
+/** @param {Report} now @param {Report} before @param {Range} range @param {Set<TimeChart>} cursor */
+function trends(now, before, range, cursor) {
   const step = now.step_ms;
   return [
     { label: "Requests per minute", key: "per_minute", color: BLUE, format: compact },
-    { label: "Error rate", key: "error_rate", color: RED, format: percent },
+    { label: "Error rate", key: "error_rate", color: RED, format: ratio },
     { label: "Latency, p95", key: "p95_ms", color: BLUE, format: duration },
   ].map(({ label, key, color, format }) => {
     /** @param {Report} report @param {number} shift */
@@ -114,9 +117,8 @@ function trends(now, before, range) {
         : []),
       { name: "now", color, points: points(now, 0) },
     ];
-    return card(
-      heading(label, series.length > 1 && legend(series)),
-      lines({ label, series, range, step, format, height: 115, onZoom: (zoom) => setParams(rangeParams(zoom)) }),
-    );
+    const chart = new TimeChart({ height: 115, cursor, onZoom: setRange });
+    chart.setData({ ...columnsOf(series, step), label, range, format });
+    return card(heading(label, series.length > 1 && chart.legend.element), chart.element);
   });
 }

@@ -6,8 +6,9 @@ import { searchSql } from "../../lib/search.js";
 import { summarizeSessions } from "../../lib/sessions.js";
 import { currentRange, rangeKey, rangeSql } from "../../lib/time.js";
 import { param } from "../../lib/url.js";
-import { rangePicker, searchBox } from "../../ui/controls.js";
+import { searchBox } from "../../ui/controls.js";
 import { empty, heading, toolbar } from "../../ui/parts.js";
+import { rangePicker } from "../../ui/range.js";
 import { region } from "../../ui/region.js";
 import { sessionTable } from "../../ui/visits.js";
 

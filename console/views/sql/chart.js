@@ -1,6 +1,7 @@
 /** @file A query result as a chart: over time if the x column has times, otherwise a bar for each number of each row. */
-import { bars, legend, lines } from "../../charts/series.js";
-import { h } from "../../lib/dom.js";
+import { TimeChart } from "../../charts/time/chart.js";
+import { columnsOf, SERIES_MAX } from "../../charts/time/columns.js";
+import { h, place } from "../../lib/dom.js";
 import { asText } from "../../lib/event.js";
 import { compact, count, formatOf, GREY, PALETTE, plural } from "../../lib/format.js";
 import { DAY } from "../../lib/time.js";
@@ -14,6 +15,8 @@ import { isNumeric } from "./result.js";
 export const CHART_PARAMS = ["x", "y", "series", "draw"];
 const PAGE_BARS = 50;
 const NONE = "-";
+/** @type {Record<string, "stacked" | "bars">} */
+const KINDS = { bars: "stacked", "side by side": "bars" };
 
 /** Times without a zone are UTC. @param {string} text */
 const timeOf = (text) => Date.parse(/T[\d:.]+$/.test(text) ? `${text}Z` : text);
@@ -24,8 +27,18 @@ const labelOf = (row, names) => names.map((name) => asText(row[name] ?? null)).j
 /** @param {Row[]} rows @param {string[]} names */
 const repeats = (rows, names) => rows.length - new Set(rows.map((row) => labelOf(row, names))).size;
 
-/** @param {Row[]} rows @param {string[]} names */
-export function resultChart(rows, names) {
+/** Returns a function that shows rows, always in the same element and chart. */
+export function resultChart() {
+  const picture = h("div", "stack grow picture");
+  const chart = new TimeChart({ height: 0 });
+  return (/** @type {Row[]} */ rows, /** @type {string[]} */ names) => {
+    place(picture, [content(chart, rows, names)].flat(2));
+    return picture;
+  };
+}
+
+/** @param {TimeChart} chart @param {Row[]} rows @param {string[]} names */
+function content(chart, rows, names) {
   const numbers = names.filter((name) => isNumeric(rows, name));
   if (numbers.length === 0) return empty("Nothing to chart", "A chart needs a numeric column.");
   const times = names.filter((name) =>
@@ -61,23 +74,21 @@ export function resultChart(rows, names) {
   const guess = (/** @type {string} */ key, /** @type {string[]} */ columns) =>
     param(key) ? "automatic" : `${columns.join(", ") || "none"} (automatic)`;
   const isOverTime = times.includes(x);
-  return h(
-    "div",
-    "stack grow picture",
+  return [
     h(
       "div",
       "row pad",
       choice("X", "x", guess("x", [x]), names),
       choice("Value", "y", guess("y", values), numbers),
       choice("Series", "series", guess("series", by), [NONE, ...names]),
-      isOverTime && choice("As", "draw", "lines", ["bars"]),
+      isOverTime && choice("As", "draw", "lines", Object.keys(KINDS)),
     ),
     values.length === 0
       ? empty("Nothing to chart", "Choose a value.")
       : isOverTime
-        ? overTime(rows, x, values, by)
+        ? overTime(chart, rows, x, values, by)
         : ranking(rows, [x, ...by].filter(Boolean), values),
-  );
+  ];
 }
 
 /** The width of the buckets that these times start, or 0 if they are single moments. @param {number[]} times */
@@ -94,8 +105,8 @@ function bucketOf(times) {
   return common % 1000 === 0 ? common : 0;
 }
 
-/** @param {Row[]} rows @param {string} x @param {string[]} values @param {string[]} by */
-function overTime(rows, x, values, by) {
+/** @param {TimeChart} chart @param {Row[]} rows @param {string} x @param {string[]} values @param {string[]} by */
+function overTime(chart, rows, x, values, by) {
   /** @param {[number, number][]} pairs */
   const added = (pairs) =>
     pairs.reduce((points, [time, value]) => points.set(time, (points.get(time) ?? 0) + value), new Map());
@@ -107,11 +118,12 @@ function overTime(rows, x, values, by) {
   );
   const size = (/** @type {(typeof all)[0]} */ { points }) => [...points.values()].reduce((a, b) => a + Math.abs(b), 0);
   if (all.length > PALETTE.length) all.sort((a, b) => size(b) - size(a));
-  const rest = all.splice(PALETTE.length);
-  const series = all.map((one, index) => ({ ...one, color: PALETTE[index] }));
-  const isNegative = rows.some((row) => values.some((name) => row[name] < 0));
-  const asBars = param("draw") === "bars" && !isNegative;
-  if (asBars && rest.length > 0)
+  const rest = all.splice(SERIES_MAX);
+  /** @type {import("../../charts/time/columns.js").Points[]} */
+  const series = all;
+  const kind = KINDS[param("draw")] ?? "lines";
+  const isStacked = kind === "stacked";
+  if (isStacked && rest.length > 0)
     series.push({
       name: `${count(rest.length)} other`,
       color: GREY,
@@ -119,6 +131,14 @@ function overTime(rows, x, values, by) {
     });
   const times = rows.map((row) => timeOf(row[x]));
   const from = Math.min(...times);
+  chart.setData({
+    ...columnsOf(series, bucketOf(times)),
+    label: "Result",
+    kind,
+    range: { from, to: from + 1000 },
+    fitsValues: true,
+    format: formatOf(values),
+  });
   const repeated = repeats(rows, [x, ...by]);
   return [
     repeated > 0 &&
@@ -127,21 +147,9 @@ function overTime(rows, x, values, by) {
         "alert warn",
         `The time of ${plural(repeated, "row")} occurs earlier in the same series, and their values are added. Choose a series, or group by the time.`,
       ),
-    h(
-      "div",
-      "row pad",
-      legend(series),
-      !asBars && rest.length > 0 && muted(`and ${count(rest.length)} smaller series that are not shown`),
-      param("draw") && isNegative && muted("Negative values are not stacked as bars"),
-    ),
-    (asBars ? bars : lines)({
-      label: "Result",
-      series,
-      range: { from, to: from + 1000 },
-      step: bucketOf(times),
-      height: 0,
-      format: formatOf(values),
-    }),
+    !isStacked && rest.length > 0 && h("p", "pad muted", `${count(rest.length)} smaller series are not shown.`),
+    chart.legend.element,
+    chart.element,
   ];
 }
 

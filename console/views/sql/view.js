@@ -1,11 +1,11 @@
 /** @file SQL: runs a statement once or as a live query, with a history and downloads. */
 import { incomplete, request, sql } from "../../lib/api.js";
-import { errorBox, h } from "../../lib/dom.js";
+import { errorBox, h, place } from "../../lib/dom.js";
 import { parseExact } from "../../lib/event.js";
 import { count, duration, plural } from "../../lib/format.js";
 import { follow, lines } from "../../lib/stream.js";
-import { link, param, setParams, submit } from "../../lib/url.js";
-import { tabs, toggleButton, watch } from "../../ui/controls.js";
+import { link, param, setParams, submit, watch } from "../../lib/url.js";
+import { tabs, toggleButton } from "../../ui/controls.js";
 import { button, empty, heading, muted, select, toolbar } from "../../ui/parts.js";
 import { region } from "../../ui/region.js";
 import { CHART_PARAMS, resultChart } from "./chart.js";
@@ -90,13 +90,14 @@ function remember(statement) {
 /** Shows rows in the form that the URL names. @param {Row[]} rows @param {string[]} described @param {AbortSignal} signal */
 function display(rows, described, signal) {
   const body = h("div", "stack grow");
+  const asChart = resultChart();
   const draw = (isUpdate = false) => {
     const names = described.length > 0 ? described : [...new Set(rows.flatMap(Object.keys))];
     const scrollTop = body.firstElementChild?.scrollTop ?? 0;
     // A live result must not close a menu that is open.
     if (isUpdate && body.querySelector("select:focus")) return;
     const focused = body.querySelector(":focus")?.getAttribute("name");
-    if (names.length > 0) body.replaceChildren((param("as") === "chart" ? resultChart : resultTable)(rows, names));
+    if (names.length > 0) place(body, [(param("as") === "chart" ? asChart : resultTable)(rows, names)]);
     body.firstElementChild?.scrollTo(0, scrollTop);
     if (focused) /** @type {HTMLElement?} */ (body.querySelector(`[name=${focused}]`))?.focus();
   };

@@ -4,8 +4,9 @@ import { h } from "../../lib/dom.js";
 import { count, duration, timestamp } from "../../lib/format.js";
 import { bounds, currentRange, parseTime, rangeKey } from "../../lib/time.js";
 import { link, navigate, param } from "../../lib/url.js";
-import { rangePicker, searchBox, tabs } from "../../ui/controls.js";
+import { searchBox, tabs } from "../../ui/controls.js";
 import { empty, heading, muted, swatch, toolbar } from "../../ui/parts.js";
+import { rangePicker } from "../../ui/range.js";
 import { region } from "../../ui/region.js";
 import { table } from "../../ui/table.js";
 

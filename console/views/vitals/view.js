@@ -1,12 +1,15 @@
 /** @file Web vitals: the 75th percentile of each metric in all, over time, by page and by device. */
-import { legend, lines } from "../../charts/series.js";
+import { TimeChart } from "../../charts/time/chart.js";
+import { columnsOf } from "../../charts/time/columns.js";
+import { term } from "../../lib/conditions.js";
 import { h } from "../../lib/dom.js";
 import { BLUE, count, percent, plural, RED } from "../../lib/format.js";
-import { term, toggle } from "../../lib/search.js";
-import { bucketSql, currentRange, rangeKey, rangeParams, stepOf } from "../../lib/time.js";
-import { link, linkWith, param, setParams } from "../../lib/url.js";
-import { rangePicker, searchBox, watch } from "../../ui/controls.js";
+import { toggle } from "../../lib/search.js";
+import { bucketSql, currentRange, rangeKey, setRange, stepOf } from "../../lib/time.js";
+import { link, linkWith, param, setParams, watch } from "../../lib/url.js";
+import { searchBox } from "../../ui/controls.js";
 import { button, card, empty, heading, linkButton, muted, toolbar } from "../../ui/parts.js";
+import { rangePicker } from "../../ui/range.js";
 import { region } from "../../ui/region.js";
 import { table } from "../../ui/table.js";
 import { format, METRICS, measure, RATINGS, rate } from "./measures.js";
@@ -97,18 +100,13 @@ function chart({ groups }, range, step) {
   // Far above the values, this line would flatten them.
   if (found.some(({ p75 }) => p75 > good))
     series.push({ name: `Poor above ${format(name, poor)}`, color: RED, dashed: true, points: level(poor) });
-  return [
-    heading(`${title}, 75th percentile`, legend(series)),
-    lines({
-      label: `${name} over time; drag to zoom`,
-      series,
-      range,
-      step,
-      height: 150,
-      format: (value) => format(name, value),
-      onZoom: (zoom) => setParams(rangeParams(zoom)),
-    }),
-  ];
+  const { legend, element } = new TimeChart({ height: 150, onZoom: setRange }).setData({
+    ...columnsOf(series, step),
+    label: `${name} over time`,
+    range,
+    format: (value) => format(name, value),
+  });
+  return [heading(`${title}, 75th percentile`, legend.element), element];
 }
 
 /** @param {string} title @param {string} field @param {Groups} found */
