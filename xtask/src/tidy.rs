@@ -34,6 +34,7 @@ const LAYERS: &[Layer] = &[
     layer("grouping", &[], &[]),
     layer("traces", &[], &[]),
     layer("promql", &[], &["promql-parser"]),
+    layer("series", &["promql"], &[]),
     layer(
         "sources",
         &["schema", "sample", "visitor"],
@@ -64,6 +65,7 @@ const LAYERS: &[Layer] = &[
         "query",
         &[
             "schema", "memory", "lake", "catalog", "visitor", "grouping", "sources", "traces",
+            "promql", "series",
         ],
         &["datafusion", "object_store", "parquet"],
     ),
@@ -106,7 +108,7 @@ const LAYERS: &[Layer] = &[
         "service",
         &[
             "schema", "memory", "sources", "cluster", "hot", "lake", "query", "actors", "streams",
-            "access", "backup", "grouping", "traces",
+            "access", "backup", "grouping", "traces", "promql", "series",
         ],
         &[],
     ),
@@ -114,7 +116,8 @@ const LAYERS: &[Layer] = &[
     layer(
         "protocols",
         &[
-            "schema", "memory", "sources", "streams", "client", "access", "service",
+            "schema", "memory", "sources", "streams", "client", "access", "service", "promql",
+            "series",
         ],
         &["tonic", "axum", "opentelemetry-proto"],
     ),

@@ -10,6 +10,7 @@ mod layers;
 mod limits;
 mod maintenance;
 mod persons;
+mod promql;
 mod retention;
 mod security;
 mod storage;
@@ -33,6 +34,7 @@ pub(crate) use http::HttpConfig;
 pub use lake::{LakeConfig, S3Config};
 pub(crate) use limits::LimitsConfig;
 pub(crate) use persons::PersonsConfig;
+pub(crate) use promql::PromqlConfig;
 pub(crate) use streams::StreamsConfig;
 pub(crate) use units::{DurationSetting, SizeSetting};
 pub(crate) use visitors::VisitorsConfig;
@@ -163,6 +165,8 @@ pub struct Config {
     pub streams: StreamsConfig,
     /// Persons: `[persons]`.
     pub persons: PersonsConfig,
+    /// PromQL: `[promql]`.
+    pub promql: PromqlConfig,
     /// The Iceberg lake: `[lake]`.
     pub lake: LakeConfig,
     #[serde(skip)]
@@ -225,6 +229,7 @@ impl Default for Config {
             visitors: VisitorsConfig::default(),
             streams: StreamsConfig::default(),
             persons: PersonsConfig::default(),
+            promql: PromqlConfig::default(),
             lake: LakeConfig::default(),
             is_shards_set: false,
         }

@@ -218,6 +218,7 @@ fn engine(config: &Config, node: &Node, lake: Option<&Lake>) -> anyhow::Result<E
                 config.persons.placeholders(),
                 config.persons.link_bytes(config.memory_budget_bytes()),
             )
+            .with_metrics(config.promql.settings())
             .without(&config.optimizations_off()?),
     )
 }

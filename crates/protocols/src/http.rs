@@ -7,6 +7,7 @@ mod console;
 mod health;
 pub(crate) mod iceberg;
 mod otlp;
+mod prometheus;
 mod sources;
 mod sql;
 mod stream;
@@ -53,6 +54,7 @@ pub(crate) fn routes() -> Router<Context> {
         .merge(api::routes())
         .merge(console::routes())
         .merge(iceberg::routes())
+        .merge(prometheus::routes())
         .merge(sql::routes())
         .merge(stream::routes())
         .merge(health::routes())

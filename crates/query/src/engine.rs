@@ -15,6 +15,7 @@ use crate::limits::allowance::Allowances;
 use crate::optimization::Switches;
 use crate::persons::LinkCache;
 use crate::runtime::cores;
+use crate::series_cache::{MetricSettings, SeriesCache};
 use crate::{HotTier, Optimization, Progress};
 
 /// The default number of queries that run at once, for each core.
@@ -40,6 +41,7 @@ pub struct Engine {
     pub(crate) memory: MemoryBudget,
     pub(crate) allowances: Allowances,
     pub(crate) link_cache: Arc<LinkCache>,
+    pub(crate) series_cache: Arc<SeriesCache>,
     /// Updated by analytics as they run.
     pub(crate) progress: Progress,
     pub(crate) concurrency: usize,
@@ -63,6 +65,7 @@ impl Engine {
             memory: MemoryBudget::unlimited(),
             allowances: Allowances::default(),
             link_cache: Arc::new(LinkCache::new(Placeholders::default(), usize::MAX)),
+            series_cache: Arc::new(SeriesCache::new(MetricSettings::default())),
             progress: Progress::default(),
             concurrency,
             slots: Arc::new(Semaphore::new(concurrency)),
@@ -83,6 +86,15 @@ impl Engine {
     pub fn with_persons(self, placeholders: Placeholders, link_bytes: usize) -> Self {
         Self {
             link_cache: Arc::new(LinkCache::new(placeholders, link_bytes)),
+            ..self
+        }
+    }
+
+    /// The same engine with other settings for PromQL.
+    #[must_use]
+    pub fn with_metrics(self, settings: MetricSettings) -> Self {
+        Self {
+            series_cache: Arc::new(SeriesCache::new(settings)),
             ..self
         }
     }

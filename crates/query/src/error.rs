@@ -58,6 +58,19 @@ pub enum QueryError {
         /// The part of the query that needed it.
         message: String,
     },
+    /// A PromQL query selects too much.
+    #[error(
+        "too many series: {what} has more than {limit}; add label filters, shorten the time range, or raise the setting promql.series_max"
+    )]
+    TooManySeries {
+        /// The selector.
+        what: String,
+        /// The limit.
+        limit: usize,
+    },
+    /// Valid PromQL that has no result for these series.
+    #[error("{0}")]
+    Evaluation(String),
     /// A live query's open windows hold too much.
     #[error(
         "the live query has more than {limit} {what} open: group by less, or use shorter or fewer windows"
@@ -126,10 +139,12 @@ impl QueryError {
     #[must_use]
     pub fn kind(&self) -> ErrorKind {
         match self {
-            Self::InvalidSql { .. } | Self::Refused { .. } | Self::InvalidSpec { .. } => {
-                ErrorKind::InvalidArgument
-            }
+            Self::InvalidSql { .. }
+            | Self::Refused { .. }
+            | Self::InvalidSpec { .. }
+            | Self::Evaluation(_) => ErrorKind::InvalidArgument,
             Self::TooManyRows { .. }
+            | Self::TooManySeries { .. }
             | Self::Memory { .. }
             | Self::LiveLimit { .. }
             | Self::Links { .. }

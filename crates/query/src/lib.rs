@@ -2,12 +2,13 @@
 //!
 //! Each module uses only those that are listed after it:
 //!
-//! * requests: `analytics`, `live`, `condition`, `history`, `lookup`, `sql`, `computed`, `persons`,
-//!   `search`, `engine`
+//! * requests: `analytics`, `live`, `condition`, `history`, `lookup`, `sql`, `metrics`, `computed`,
+//!   `persons`, `search`, `engine`
 //! * planning: `session`, `optimizer`, `scan`
 //! * changes to DataFusion: `limits`, `upstream` (its defects), `semantics` (our rules),
 //!   `search_text`, `messages`, `functions`
-//! * shared by all: `runtime`, `plans`, `encode`, `error`, `optimization`, `progress`, `hot`
+//! * shared by all: `runtime`, `plans`, `encode`, `error`, `optimization`, `progress`, `hot`,
+//!   `series_cache`
 //!
 //! Hot rows come through the [`HotTier`] trait; this crate does not know where they are stored.
 //!
@@ -28,6 +29,7 @@ mod limits;
 mod live;
 mod lookup;
 mod messages;
+mod metrics;
 mod optimization;
 mod optimizer;
 mod persons;
@@ -38,6 +40,7 @@ mod scan;
 mod search;
 mod search_text;
 mod semantics;
+mod series_cache;
 mod session;
 mod sql;
 mod upstream;
@@ -53,7 +56,9 @@ pub use history::{History, HistoryStep};
 pub use hot::{HotHead, HotPage, HotRange, HotRequest, HotTier, HotTierError, HotTimeBounds};
 pub use live::{LiveLimits, LiveQuery, Windows};
 pub use lookup::Lookup;
+pub use metrics::{Charged, Listing, PromQuery};
 pub use optimization::{Optimization, UnknownOptimization};
 pub use progress::Progress;
 pub use runtime::threads::set_query_niceness;
+pub use series_cache::MetricSettings;
 pub use sql::{Description, Encoder, Param, ParquetWriter, PlanBuilder, PlanQuery, Rows, SqlQuery};

@@ -12,6 +12,7 @@ pub(crate) mod threads;
 pub(crate) mod width;
 
 pub(crate) use scope::{
-    Attempts, BATCH_BYTES_MAX, BATCH_ROWS_MAX, Scope, applies, check_cancelled, is_on,
+    Attempts, BATCH_BYTES_MAX, BATCH_ROWS_MAX, Scope, TRIMMED_ATTEMPTS, applies, check_cancelled,
+    is_on,
 };
 pub(crate) use threads::cores;

@@ -19,6 +19,7 @@ mod hot_tier;
 mod intake;
 mod lake;
 mod log_patterns;
+mod metrics;
 mod objects;
 mod reader;
 mod sql;
@@ -51,8 +52,8 @@ pub use trend::Selection;
 pub use watershed_access::{Auth, Caller, Refusal};
 pub use watershed_actors::priority;
 pub use watershed_query::{
-    Description, Encoder, FacetsRequest, FacetsResponse, JsonPathsRequest, Lookup, Param,
-    ParquetWriter, PlanBuilder, function_names,
+    Description, Encoder, FacetsRequest, FacetsResponse, JsonPathsRequest, Listing, Lookup, Param,
+    ParquetWriter, PlanBuilder, PromQuery, function_names,
 };
 pub use watershed_traces::Scope as SpanScope;
 pub use watershed_traces::list::Sort as TraceSort;

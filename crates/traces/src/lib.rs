@@ -10,6 +10,7 @@ pub mod list;
 pub mod map;
 mod parents;
 mod scope;
+pub mod series;
 mod table;
 mod tallies;
 pub mod tree;

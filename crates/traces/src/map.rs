@@ -32,6 +32,17 @@ pub struct Calls {
     pub errors: f64,
 }
 
+/// One call. For a database, both spans are that of the client.
+pub(crate) struct Call<'a, 'e> {
+    pub(crate) from: &'a str,
+    pub(crate) to: &'a str,
+    pub(crate) via: Via,
+    /// The number of calls that it represents.
+    pub(crate) weight: f64,
+    pub(crate) caller: &'e Event<'e>,
+    pub(crate) callee: &'e Event<'e>,
+}
+
 /// The service map.
 #[derive(Debug, Serialize)]
 pub struct Map {
@@ -95,13 +106,16 @@ impl Sample {
         )
     }
 
-    /// Reads the result of [`Sample::sql`].
+    /// The share of the stored traces that is in the sample.
     #[must_use]
-    pub fn map(self, table: &Table) -> Map {
-        let share = self.endings as f64 / ID_ENDINGS as f64;
+    pub fn share(self) -> f64 {
+        self.endings as f64 / ID_ENDINGS as f64
+    }
+
+    /// Calls `take` with each call in the result of [`Sample::sql`].
+    pub(crate) fn each_call<'a>(self, table: &'a Table, mut take: impl FnMut(Call<'a, '_>)) {
         let events = Event::all(table);
         let spans = Spans::of(&events);
-        let mut counts = BTreeMap::<_, [f64; 2]>::new();
         for (span, row) in events.iter().zip(table.rows()) {
             let Some(service) = span.service else {
                 continue;
@@ -119,18 +133,40 @@ impl Sample {
             } else {
                 Via::Request
             };
-            let callers = callers.into_iter().filter_map(|at| events[at].service);
-            let calls = callers
-                .filter(|caller| *caller != service)
-                .map(|caller| (caller, service, via));
+            let callers = callers.into_iter().map(|at| &events[at]);
+            let calls = callers.filter_map(|caller| {
+                let from = caller.service.filter(|from| *from != service)?;
+                Some((caller, from, service, via))
+            });
             let database = row.text("db_system").filter(|_| is_sampled);
-            let weight = weight(row.text("trace_state")) / share;
-            for edge in calls.chain(database.map(|system| (service, system, Via::Database))) {
-                let [calls, errors] = counts.entry(edge).or_default();
-                *calls += weight;
-                *errors += if span.is_failed { weight } else { 0.0 };
+            let database = database.map(|system| (span, service, system, Via::Database));
+            let weight = weight(row.text("trace_state")) / self.share();
+            for (caller, from, to, via) in calls.chain(database) {
+                take(Call {
+                    from,
+                    to,
+                    via,
+                    weight,
+                    caller,
+                    callee: span,
+                });
             }
         }
+    }
+
+    /// Reads the result of [`Sample::sql`].
+    #[must_use]
+    pub fn map(self, table: &Table) -> Map {
+        let mut counts = BTreeMap::<_, [f64; 2]>::new();
+        self.each_call(table, |call| {
+            let [calls, errors] = counts.entry((call.from, call.to, call.via)).or_default();
+            *calls += call.weight;
+            *errors += if call.callee.is_failed {
+                call.weight
+            } else {
+                0.0
+            };
+        });
         let edges = counts
             .into_iter()
             .map(|((from, to, via), [calls, errors])| Calls {
@@ -147,7 +183,7 @@ impl Sample {
         Map {
             edges,
             edges_omitted,
-            share,
+            share: self.share(),
         }
     }
 }

@@ -41,11 +41,17 @@ impl Scope {
                 time(to_us)
             )));
         }
-        Ok(Self {
+        Ok(Self::of(from_us, to_us))
+    }
+
+    /// All spans that start between two times, both inclusive.
+    #[must_use]
+    pub fn of(from_us: i64, to_us: i64) -> Self {
+        Self {
             from_us,
             to_us,
             ..Self::default()
-        })
+        }
     }
 
     pub(crate) fn condition(&self) -> String {

@@ -72,7 +72,11 @@ pub(super) fn missing(root: &Path, all: bool) -> Vec<Missing> {
         }
     }
     for (name, is_installed, tests) in [
-        ("Prometheus", prometheus::is_installed(root), NEED_PROMETHEUS),
+        (
+            "Prometheus",
+            prometheus::is_installed(root),
+            NEED_PROMETHEUS,
+        ),
         (
             "nginx",
             prepare::nginx_path(root).exists(),

@@ -16,6 +16,11 @@ pub(crate) enum Fit {
 }
 
 impl Histogram {
+    /// Adds the other histogram. Returns false, and changes nothing, if only one has custom bounds.
+    pub fn try_add(&mut self, other: &Self) -> bool {
+        self.add(other, 1.0) != Fit::None
+    }
+
     /// Merges buckets until the schema is no finer than this one. Custom bounds stay as they are.
     pub fn reduce_to(&mut self, schema: i32) {
         if self.is_custom() || schema >= self.schema {

@@ -16,7 +16,7 @@ pub(super) fn routes() -> Router<Context> {
 }
 
 /// 200 if the node can serve requests. The lines after `ok` are conditions that need attention.
-async fn ready(State(context): State<Context>) -> (StatusCode, String) {
+pub(super) async fn ready(State(context): State<Context>) -> (StatusCode, String) {
     match context.service.readiness() {
         Ok(conditions) => (StatusCode::OK, format!("ok\n{conditions}")),
         Err(reasons) => (StatusCode::SERVICE_UNAVAILABLE, reasons),

@@ -20,7 +20,7 @@ pub(crate) const BATCH_BYTES_MAX: usize = 32 << 20;
 /// The total size of function results that become constants of a plan, which copies them often.
 const FOLDED_BYTES_MAX: usize = 4 << 20;
 /// The number of attempts of a query whose rows are trimmed from the hot tier while it runs.
-const TRIMMED_ATTEMPTS: usize = 3;
+pub(crate) const TRIMMED_ATTEMPTS: usize = 3;
 
 tokio::task_local! {
     static SCOPE: Arc<Scope>;

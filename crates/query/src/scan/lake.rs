@@ -11,6 +11,7 @@ pub(crate) mod pages;
 mod read_ahead;
 mod repeated;
 mod source;
+pub(crate) mod tenant_file;
 mod tenant_rows;
 mod tickets;
 mod used_values;

@@ -1,6 +1,6 @@
 //! `events_at('2026-01-01T00:00:00Z')` or `events_at(snapshot id)`: the lake as it was, without the hot tier.
 //!
-//! A table function because the generic dialect does not parse `FOR SYSTEM_TIME AS OF`. The guard lets no other one through.
+//! A table function because the generic dialect does not parse `FOR SYSTEM_TIME AS OF`.
 
 use std::sync::Arc;
 

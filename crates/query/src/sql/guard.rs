@@ -10,9 +10,10 @@ use datafusion::sql::sqlparser::ast::{
 
 use super::syntax;
 use crate::QueryError;
+use crate::metrics::function::PROMQL;
 use crate::scan::time_travel::EVENTS_AT;
 
-/// Checks that `sql` is exactly one statement that only reads and calls no table function but `events_at`.
+/// Checks that `sql` is exactly one statement that only reads and calls no table function but ours.
 ///
 /// # Errors
 /// [`QueryError::InvalidSql`] when it does not parse, [`QueryError::Refused`] for everything that is not a plain read.
@@ -120,12 +121,12 @@ impl Visitor for Parts {
     }
 }
 
-/// Whether this is `events_at`, which reads only the tenant's rows. DataFusion matches the name case-sensitively.
+/// Whether this is `events_at` or `promql`, which read only the tenant's rows. DataFusion matches the name case-sensitively.
 fn is_ours(name: &ObjectName) -> bool {
     let [ObjectNamePart::Identifier(name)] = name.0.as_slice() else {
         return false;
     };
-    name.quote_style.is_none() && name.value == EVENTS_AT
+    name.quote_style.is_none() && [EVENTS_AT, PROMQL].contains(&name.value.as_str())
 }
 
 fn check_body(body: &SetExpr) -> ControlFlow<&'static str> {

@@ -15,6 +15,7 @@ use watershed_schema::TenantId;
 use super::params::{self, Param};
 use super::{guard, syntax};
 use crate::computed::{self, Needs};
+use crate::metrics::function::{PROMQL, PromqlFunction};
 use crate::runtime::{cores, threads};
 use crate::scan::events::Events;
 use crate::scan::time_travel::{EVENTS_AT, EventsAt};
@@ -174,6 +175,10 @@ impl Request {
             pinned,
         };
         state.register_udtf(EVENTS_AT, Arc::new(past));
+        if reads(PROMQL) {
+            let (engine, tenant) = (self.engine.clone(), self.tenant.clone());
+            state.register_udtf(PROMQL, Arc::new(PromqlFunction { engine, tenant }));
+        }
         let plan = async |statement| {
             let planning = Box::pin(state.statement_to_plan(statement));
             let planned = threads::compute_async(is_long, planning).await;

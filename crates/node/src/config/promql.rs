@@ -1,0 +1,40 @@
+//! Settings of PromQL.
+
+use serde::{Deserialize, Serialize};
+use watershed_query::MetricSettings;
+
+use super::SizeSetting;
+
+/// Settings of PromQL; `WATERSHED_PROMQL_SERIES_MAX` is `series_max`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct PromqlConfig {
+    /// Resource attributes that become labels of every series, such as `k8s.pod.name`; `otel.scope.name` is the scope.
+    /// It applies to stored points too. Give all nodes the same list.
+    pub resource_labels: Vec<String>,
+    /// Series that one selector may select.
+    pub series_max: usize,
+    /// Memory for the labels of series and their places in files, besides `memory_budget`.
+    pub cache: SizeSetting,
+}
+
+impl Default for PromqlConfig {
+    fn default() -> Self {
+        let defaults = MetricSettings::default();
+        Self {
+            resource_labels: defaults.resource_labels,
+            series_max: defaults.series_max,
+            cache: SizeSetting(defaults.cache_bytes),
+        }
+    }
+}
+
+impl PromqlConfig {
+    pub(crate) fn settings(&self) -> MetricSettings {
+        MetricSettings {
+            resource_labels: self.resource_labels.clone(),
+            series_max: self.series_max,
+            cache_bytes: self.cache.0,
+        }
+    }
+}

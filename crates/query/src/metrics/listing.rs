@@ -1,0 +1,301 @@
+//! Series, labels, descriptions and cardinality, from the indexes. A series is listed if it has
+//! rows around the range, within the length of a run.
+
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::sync::Arc;
+
+use futures::{FutureExt as _, TryStreamExt as _};
+use parking_lot::Mutex;
+use watershed_promql::{Label, Labels, Matcher, NAME, Selector};
+use watershed_schema::Column;
+use watershed_series::{Cardinality, Census, Metadata, Metric, Stored, is_selected};
+
+use super::columns::Texts;
+use super::index::{Part, WIDE_BATCH_ROWS};
+use super::load::{may_select_target, name_in};
+use super::reader::Reader;
+use super::source::Source;
+use super::{Charged, Listing, spans};
+use crate::QueryError;
+
+/// The memory of an entry of a set, besides its text.
+const ENTRY_BYTES: usize = 64;
+
+/// The result of a listing, while it grows. Each method returns the memory that it has added.
+trait Tally: Send {
+    fn add_series(&mut self, labels: Labels) -> usize;
+
+    /// Adds the selected series of a stored one.
+    fn add_stored(&mut self, stored: &Stored, matchers: &[Matcher]) -> usize {
+        stored
+            .series(matchers)
+            .into_iter()
+            .map(|labels| self.add_series(labels))
+            .sum()
+    }
+
+    /// Adds a metric without its series, if that is enough.
+    fn add_name(&mut self, _name: &str) -> Option<usize> {
+        None
+    }
+
+    /// The number of series that the limit applies to.
+    fn series(&self) -> usize {
+        0
+    }
+}
+
+impl Listing {
+    fn range_ms(&self) -> (i64, i64) {
+        (self.from_ms, self.to_ms)
+    }
+
+    fn selectors(&self) -> Vec<&[Matcher]> {
+        match &self.selectors[..] {
+            [] => vec![&[]],
+            selectors => selectors.iter().map(Vec::as_slice).collect(),
+        }
+    }
+}
+
+async fn list<T: Tally>(
+    reader: &Arc<Reader>,
+    listing: &Listing,
+    tally: T,
+) -> Result<Charged<T>, QueryError> {
+    let (range_ms, memory) = (listing.range_ms(), reader.hold("the listed series"));
+    let tally = Mutex::new(tally);
+    for matchers in listing.selectors() {
+        let seen = Mutex::new((HashSet::new(), HashSet::new()));
+        let has_target = may_select_target(matchers);
+        let take = |part: &Part| {
+            let (mut tally, mut seen, mut bytes) = (tally.lock(), seen.lock(), memory.size());
+            let (series, targets) = &mut *seen;
+            for (key, stored) in part.within(range_ms) {
+                if !series.insert(key) {
+                    continue;
+                }
+                bytes += 2 * size_of_val(&key);
+                if stored.may_match(matchers) {
+                    bytes += tally.add_stored(stored, matchers);
+                }
+                if let Some(labels) = stored.target.as_ref().filter(|_| has_target)
+                    && targets.insert(stored.sender)
+                    && is_selected(labels, matchers)
+                {
+                    bytes += tally.add_series(labels.clone());
+                }
+            }
+            reader.allow_series(tally.series(), name_in(matchers))?;
+            reader.resize(&memory, bytes)
+        };
+        let (take, tally, memory, seen) = (&take, &tally, &memory, &seen);
+        let visit = |source: Source| {
+            async move {
+                // One series with a resource is enough for the name `target_info`.
+                let is_by_name =
+                    matchers.is_empty() && source.is_within(range_ms) && !seen.lock().1.is_empty();
+                let wants = |metric: &Metric| {
+                    let name = metric.only_name().filter(|_| is_by_name);
+                    let added = name.and_then(|name| tally.lock().add_name(name));
+                    added.map(|bytes| memory.grow(bytes)).is_none()
+                        && (has_target || metric.may_match(matchers))
+                };
+                reader.each_part(&source, &wants, take).await.map(drop)
+            }
+            .boxed()
+        };
+        reader.each_source(range_ms, &visit).await?;
+        let selector = Selector {
+            matchers: matchers.to_vec(),
+            from_ms: listing.from_ms,
+            to_ms: listing.to_ms,
+        };
+        for labels in spans::labels(reader, &selector).await? {
+            let bytes = tally.lock().add_series(labels);
+            reader.resize(memory, memory.size() + bytes)?;
+        }
+    }
+    Ok(Charged {
+        value: tally.into_inner(),
+        _memory: memory,
+    })
+}
+
+impl<T> Charged<T> {
+    fn map<U>(self, change: impl FnOnce(T) -> U) -> Charged<U> {
+        Charged {
+            value: change(self.value),
+            _memory: self._memory,
+        }
+    }
+}
+
+impl Tally for BTreeSet<Labels> {
+    fn add_series(&mut self, labels: Labels) -> usize {
+        let bytes = 2 * ENTRY_BYTES + 2 * labels.iter().len() * size_of::<Label>();
+        bytes * usize::from(self.insert(labels))
+    }
+
+    fn series(&self) -> usize {
+        self.len()
+    }
+}
+
+pub(super) async fn series(
+    reader: Arc<Reader>,
+    listing: Listing,
+) -> Result<Charged<BTreeSet<Labels>>, QueryError> {
+    list(&reader, &listing, BTreeSet::new()).await
+}
+
+/// The values of a label, or the names of labels.
+struct Words {
+    label: Option<String>,
+    found: BTreeSet<String>,
+}
+
+impl Words {
+    fn add(&mut self, name: &str, value: &str) -> usize {
+        let word = match &self.label {
+            Some(label) if label == name => value,
+            Some(_) => return 0,
+            None => name,
+        };
+        if self.found.contains(word) {
+            return 0;
+        }
+        self.found.insert(word.to_owned());
+        ENTRY_BYTES + word.len()
+    }
+}
+
+impl Tally for Words {
+    fn add_series(&mut self, labels: Labels) -> usize {
+        labels
+            .iter()
+            .map(|(name, value)| self.add(name, value))
+            .sum()
+    }
+
+    fn add_stored(&mut self, stored: &Stored, matchers: &[Matcher]) -> usize {
+        let (mut bytes, label) = (0, self.label.clone());
+        stored.each_label(matchers, label.as_deref(), |name, value| {
+            bytes += self.add(name, value)
+        });
+        bytes
+    }
+
+    fn add_name(&mut self, name: &str) -> Option<usize> {
+        (self.label.as_deref() == Some(NAME)).then(|| self.add(NAME, name))
+    }
+}
+
+pub(super) async fn labels(
+    reader: Arc<Reader>,
+    listing: Listing,
+    label: Option<String>,
+) -> Result<Charged<BTreeSet<String>>, QueryError> {
+    let is_name = label.as_deref() == Some(NAME);
+    let mut words = list(
+        &reader,
+        &listing,
+        Words {
+            label,
+            found: BTreeSet::new(),
+        },
+    )
+    .await?;
+    if is_name && spans::exist(&reader, listing.range_ms()).await? {
+        let selectors = listing.selectors();
+        let is_selected = |name: &String| {
+            let labels = Labels::from_iter([(NAME, name.as_str())]);
+            selectors
+                .iter()
+                .any(|matchers| is_selected(&labels, matchers))
+        };
+        words.value.found.extend(spans::names().filter(is_selected));
+    }
+    Ok(words.map(|words| words.found))
+}
+
+impl Tally for Census {
+    fn add_series(&mut self, labels: Labels) -> usize {
+        let before = self.bytes();
+        self.add(&labels);
+        self.bytes() - before
+    }
+}
+
+pub(super) async fn cardinality(
+    reader: Arc<Reader>,
+    listing: Listing,
+    limit: usize,
+) -> Result<Charged<Cardinality>, QueryError> {
+    Ok(list(&reader, &listing, Census::default())
+        .await?
+        .map(|census| census.finish(limit)))
+}
+
+type Descriptions = BTreeMap<String, BTreeSet<Metadata>>;
+
+/// Reads one row of each metric.
+pub(super) async fn metadata(
+    reader: Arc<Reader>,
+    listing: Listing,
+) -> Result<Charged<Descriptions>, QueryError> {
+    let (memory, selectors) = (reader.hold("the descriptions"), listing.selectors());
+    let (seen, found) = (Mutex::new(HashSet::new()), Mutex::new(Descriptions::new()));
+    let describe = async |source: Source| {
+        let groups = reader.groups(&source).await?;
+        let mut wanted = Vec::new();
+        for group in &groups.value {
+            let is_selected = selectors
+                .iter()
+                .any(|matchers| group.metric.may_match(matchers));
+            if is_selected && seen.lock().insert(Arc::clone(&group.metric)) {
+                wanted.extend(
+                    group
+                        .parts
+                        .first()
+                        .and_then(|rows| Some((rows.first()?.start, &group.metric))),
+                );
+            }
+        }
+        let rows = wanted.iter().map(|(row, _)| *row..row + 1).collect();
+        let columns = [Column::Data, Column::MetricBuckets];
+        let (mut batches, mut metrics) = (
+            source.read(rows, &columns, WIDE_BATCH_ROWS).await?,
+            wanted.iter(),
+        );
+        while let Some(batch) = batches.try_next().await? {
+            let [data, buckets] = Texts::all(&batch, columns)?;
+            for (row, (_, metric)) in (0..batch.num_rows()).zip(&mut metrics) {
+                let (family, metadata) = metric.metadata(data.text(row), buckets.text(row));
+                reader.resize(
+                    &memory,
+                    memory.size() + 4 * metric.bytes() + metadata.help.len(),
+                )?;
+                found.lock().entry(family).or_default().insert(metadata);
+            }
+        }
+        Ok(())
+    };
+    let describe = &describe;
+    reader
+        .each_source(listing.range_ms(), &|source| describe(source).boxed())
+        .await?;
+    let mut found = found.into_inner();
+    Metadata::tidy(&mut found);
+    if spans::exist(&reader, listing.range_ms()).await? {
+        for (family, metadata) in spans::metadata(&selectors) {
+            found
+                .entry(family)
+                .or_insert_with(|| BTreeSet::from([metadata]));
+        }
+    }
+    Ok(Charged {
+        value: found,
+        _memory: memory,
+    })
+}

@@ -1,0 +1,265 @@
+//! One attempt of a request: the tenant's events of one moment, and the walks over their indexes.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use arrow::array::RecordBatch;
+use datafusion::execution::memory_pool::{MemoryConsumer, MemoryPool, MemoryReservation};
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
+use futures::stream::{self, StreamExt as _, TryStreamExt as _};
+use watershed_promql::Selector;
+use watershed_schema::{Column, EventType, TenantId};
+use watershed_series::{Metric, Stored};
+
+use super::index::{Known, Part, Run};
+use super::source::{Batches, Source, add_rows};
+use crate::runtime::TRIMMED_ATTEMPTS;
+use crate::scan::events::Events;
+use crate::series_cache::{Cached, MetricSettings};
+use crate::{Engine, QueryError};
+
+/// The sources that are read at once, and the parts of each, so that their round trips overlap.
+const SOURCES_AT_ONCE: usize = 16;
+const PARTS_AT_ONCE: usize = 4;
+/// The memory of a row that has been fetched and not yet decoded.
+const FETCHED_ROW_BYTES: usize = 4;
+
+pub(super) struct Reader {
+    pub(super) engine: Engine,
+    pub(super) events: Arc<Events>,
+    pool: Arc<dyn MemoryPool>,
+}
+
+/// Rows of a series that a selector may need.
+pub(super) struct Wanted {
+    pub(super) series: Known,
+    pub(super) run: Run,
+}
+
+/// The rows of one source that are on their way.
+struct Fetched {
+    wanted: Vec<Wanted>,
+    batches: Batches,
+    _memory: MemoryReservation,
+}
+
+/// Chooses the columns that a scan reads of a source, and the rows of a batch.
+pub(super) type Columns = fn(&[Wanted], &Selector) -> (Vec<Column>, usize);
+
+impl Reader {
+    /// Calls `read`, and again if rows were trimmed from the hot tier meanwhile.
+    pub(super) async fn run<T>(
+        engine: Engine,
+        tenant: TenantId,
+        pool: Arc<dyn MemoryPool>,
+        read: impl Fn(Arc<Self>) -> BoxFuture<'static, Result<T, QueryError>>,
+    ) -> Result<T, QueryError> {
+        let mut attempts = 1;
+        loop {
+            let events = Events::pin(&tenant, None, &engine.hot, engine.lake.as_deref());
+            let events = Arc::new(Box::pin(events).await?);
+            let (engine, pool) = (engine.clone(), Arc::clone(&pool));
+            match read(Arc::new(Self {
+                engine,
+                events,
+                pool,
+            }))
+            .await
+            {
+                Err(error) if error.is_trimmed() && attempts < TRIMMED_ATTEMPTS => attempts += 1,
+                result => return result,
+            }
+        }
+    }
+
+    pub(super) fn settings(&self) -> &MetricSettings {
+        &self.engine.series_cache.settings
+    }
+
+    pub(super) fn cached<T: Send + Sync + 'static>(&self, key: u128) -> Option<Arc<Cached<T>>> {
+        self.engine.series_cache.get(&self.events.tenant, key)
+    }
+
+    pub(super) fn cache<T: Send + Sync + 'static>(
+        &self,
+        key: u128,
+        value: T,
+        bytes: usize,
+    ) -> Arc<Cached<T>> {
+        self.engine
+            .series_cache
+            .insert(&self.events.tenant, key, value, bytes)
+    }
+
+    /// An empty reservation. `what` names it in the error for too little memory.
+    pub(super) fn hold(&self, what: &str) -> MemoryReservation {
+        MemoryConsumer::new(what).register(&self.pool)
+    }
+
+    pub(super) fn resize(&self, held: &MemoryReservation, bytes: usize) -> Result<(), QueryError> {
+        held.try_resize(bytes)
+            .map_err(|_refused| self.out_of_memory(held))
+    }
+
+    pub(super) fn out_of_memory(&self, held: &MemoryReservation) -> QueryError {
+        QueryError::Memory {
+            limit: self.engine.limits.memory_bytes,
+            message: format!("{} do not fit", held.consumer().name()),
+        }
+    }
+
+    /// Fails if `count` series are too many for one selector.
+    pub(super) fn allow_series(&self, count: usize, what: &str) -> Result<(), QueryError> {
+        let limit = self.settings().series_max;
+        if count <= limit {
+            return Ok(());
+        }
+        let what = if what.is_empty() { "a selector" } else { what };
+        Err(QueryError::TooManySeries {
+            what: what.to_owned(),
+            limit,
+        })
+    }
+
+    /// Calls `visit` for each source with metrics in the range, several at once.
+    pub(super) async fn each_source<'a>(
+        &self,
+        range_ms: (i64, i64),
+        visit: &'a (dyn Fn(Source) -> BoxFuture<'a, Result<(), QueryError>> + Sync + 'a),
+    ) -> Result<(), QueryError> {
+        let sources = Source::all(&self.events, EventType::Metric, range_ms).await?;
+        sources
+            .try_for_each_concurrent(SOURCES_AT_ONCE, visit)
+            .await
+    }
+
+    /// Calls `take` with each part of the metrics that `wants` accepts.
+    pub(super) async fn each_part<T: Send>(
+        &self,
+        source: &Source,
+        wants: &(dyn Fn(&Metric) -> bool + Sync),
+        take: &(dyn Fn(&Part) -> Result<T, QueryError> + Sync),
+    ) -> Result<Vec<T>, QueryError> {
+        let groups = self.groups(source).await?;
+        let mut parts = Vec::new();
+        for group in groups.value.iter().filter(|group| wants(&group.metric)) {
+            parts.extend(group.parts.iter().map(|rows| (&group.metric, &rows[..])));
+        }
+        let read = |at: usize| {
+            let (metric, rows) = parts[at];
+            async move { take(&self.part(source, metric, rows).await?.value) }.boxed()
+        };
+        stream::iter(0..parts.len())
+            .map(read)
+            .buffer_unordered(PARTS_AT_ONCE)
+            .try_collect()
+            .await
+    }
+
+    /// Calls `take` with batches of the rows that a selector may need, and the series of these rows.
+    pub(super) async fn scan(
+        self: &Arc<Self>,
+        selector: &Selector,
+        columns: Columns,
+        take: &mut (
+                 dyn FnMut(&RecordBatch, &[(&Wanted, Range<usize>)]) -> Result<(), QueryError>
+                     + Send
+             ),
+    ) -> Result<(), QueryError> {
+        let sources = Source::all(
+            &self.events,
+            EventType::Metric,
+            (selector.from_ms, selector.to_ms),
+        )
+        .await?;
+        let fetch = |source| self.fetch(source, selector, columns).boxed();
+        let mut fetched = sources.map_ok(fetch).try_buffered(SOURCES_AT_ONCE).boxed();
+        while let Some(Fetched {
+            wanted,
+            mut batches,
+            _memory,
+        }) = fetched.try_next().await?
+        {
+            // The run that the next row belongs to, and the rows of it that have been taken.
+            let (mut next, mut taken) = (0, 0);
+            while let Some(batch) = batches.try_next().await? {
+                let (mut pieces, mut at) = (Vec::new(), 0);
+                while let Some(one) = wanted.get(next).filter(|_| at < batch.num_rows()) {
+                    let left = one.run.rows().len() - taken;
+                    let count = left.min(batch.num_rows() - at);
+                    pieces.push((one, at..at + count));
+                    at += count;
+                    (next, taken) = if count == left {
+                        (next + 1, 0)
+                    } else {
+                        (next, taken + count)
+                    };
+                }
+                take(&batch, &pieces)?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn fetch(
+        &self,
+        source: Source,
+        selector: &Selector,
+        columns: Columns,
+    ) -> Result<Fetched, QueryError> {
+        let (matchers, range_ms) = (&selector.matchers, (selector.from_ms, selector.to_ms));
+        let memory = self.hold("the rows of the selected series");
+        let select = |part: &Part| {
+            let is_wanted = Vec::from_iter(
+                part.series
+                    .iter()
+                    .map(|known| known.value.may_match(matchers)),
+            );
+            let runs = part
+                .runs
+                .iter()
+                .filter(|run| is_wanted[usize::from(run.series)] && run.overlaps(range_ms));
+            let wanted = Vec::from_iter(runs.map(|run| Wanted {
+                series: Arc::clone(&part.series[usize::from(run.series)]),
+                run: *run,
+            }));
+            let rows: usize = wanted.iter().map(|one| one.run.rows().len()).sum();
+            self.resize(
+                &memory,
+                memory.size() + 2 * size_of_val(&wanted[..]) + rows * FETCHED_ROW_BYTES,
+            )?;
+            Ok(wanted)
+        };
+        let parts = self
+            .each_part(&source, &|metric| metric.may_match(matchers), &select)
+            .await?;
+        let mut wanted = Vec::from_iter(parts.into_iter().flatten());
+        wanted.sort_by_key(|one| one.run.rows().start);
+        let mut rows = Vec::new();
+        wanted
+            .iter()
+            .for_each(|one| add_rows(&mut rows, one.run.rows()));
+        let (columns, batch_rows) = columns(&wanted, selector);
+        let mut rest = source.read(rows, &columns, batch_rows).await?;
+        let first = rest.try_next().await?;
+        let batches = stream::iter(first.map(Ok)).chain(rest).boxed();
+        Ok(Fetched {
+            wanted,
+            batches,
+            _memory: memory,
+        })
+    }
+}
+
+impl Part {
+    /// The series that may have rows in the range.
+    pub(super) fn within(&self, range_ms: (i64, i64)) -> impl Iterator<Item = (u128, &Stored)> {
+        let mut is_within = vec![false; self.series.len()];
+        for run in self.runs.iter().filter(|run| run.overlaps(range_ms)) {
+            is_within[usize::from(run.series)] = true;
+        }
+        let series = self.series.iter().zip(is_within);
+        series.filter_map(|(known, is_within)| is_within.then(|| (known.key, &*known.value)))
+    }
+}

@@ -1,0 +1,330 @@
+//! Runs the statements of the metrics that are computed from spans, and makes delta series of them.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use arrow::array::RecordBatch;
+use datafusion::execution::memory_pool::MemoryReservation;
+use futures::{StreamExt as _, TryStreamExt as _};
+use watershed_promql::{Labels, Matcher, Selector};
+use watershed_schema::{Column, EventType};
+use watershed_series::{Merger, Metadata, Metric, NameColumns, Points, Stored};
+use watershed_traces::map::Sample;
+use watershed_traces::series::{BOUNDS_S, FAMILIES, Family, Observed, Subject};
+use watershed_traces::{Scope, Table};
+
+use super::columns::Texts;
+use super::load::name_in;
+use super::reader::Reader;
+use super::source::{Source, TIME_MS_MAX};
+use crate::QueryError;
+use crate::runtime::{BATCH_ROWS_MAX, cores};
+use crate::scan::events::Events;
+use crate::session::{self, Executable};
+
+/// The shortest and the longest time between two samples.
+const STEP_MS_MIN: i64 = 1_000;
+const STEP_MS_MAX: i64 = 60_000;
+/// The time before a range in which the callers of its spans are looked for.
+const CALLER_US: i64 = 60_000_000;
+/// The memory for what is made of a span of the service map, and for a series.
+const ROW_BYTES: usize = 400;
+
+fn metric(family: &Family) -> Metric {
+    let kind = if family.is_histogram {
+        "histogram"
+    } else {
+        "counter"
+    };
+    Metric::new(NameColumns {
+        name: family.name,
+        kind,
+        ..NameColumns::default()
+    })
+}
+
+/// The family that the matchers name with `=`. Patterns would scan all spans by accident.
+fn family(matchers: &[Matcher]) -> Option<&'static Family> {
+    let name = name_in(matchers);
+    let is_named =
+        |family: &&Family| name.starts_with(family.name) && metric(family).may_match(matchers);
+    FAMILIES.iter().find(is_named)
+}
+
+/// The names of all computed series.
+pub(super) fn names() -> impl Iterator<Item = String> {
+    FAMILIES.iter().flat_map(|family| {
+        let suffixes: &[&str] = if family.is_histogram {
+            &["_bucket", "_count", "_sum"]
+        } else {
+            &[""]
+        };
+        suffixes
+            .iter()
+            .map(|suffix| format!("{}{suffix}", family.name))
+    })
+}
+
+pub(super) fn metadata(selectors: &[&[Matcher]]) -> Vec<(String, Metadata)> {
+    let describe = |family: &Family| {
+        let metric = metric(family);
+        let (name, mut metadata) = metric.metadata("", "");
+        family.help.clone_into(&mut metadata.help);
+        metadata.unit.extend(family.is_histogram.then_some('s'));
+        (selectors.iter().any(|matchers| metric.may_match(matchers))).then_some((name, metadata))
+    };
+    FAMILIES.iter().filter_map(describe).collect()
+}
+
+/// Whether the tenant has spans in the files and batches of a range.
+pub(super) async fn exist(reader: &Reader, range_ms: (i64, i64)) -> Result<bool, QueryError> {
+    let mut sources = Source::all(&reader.events, EventType::Trace, range_ms).await?;
+    while let Some(source) = sources.try_next().await? {
+        let rows = source.rows(&reader.events.tenant).await?;
+        let mut batches = source
+            .read(rows, &[Column::EventType], BATCH_ROWS_MAX)
+            .await?;
+        while let Some(batch) = batches.try_next().await? {
+            let types = Texts::of(&batch, Column::EventType)?;
+            if (0..batch.num_rows()).any(|row| types.text(row) == EventType::Trace.as_str()) {
+                return Ok(true);
+            }
+        }
+    }
+    Ok(false)
+}
+
+/// The labels of the computed series that a selector names.
+pub(super) async fn labels(
+    reader: &Reader,
+    selector: &Selector,
+) -> Result<Vec<Labels>, QueryError> {
+    let Some(family) = family(&selector.matchers) else {
+        return Ok(Vec::new());
+    };
+    let memory = reader.hold("the series of spans");
+    let counts = Counts::read(reader, family, selector, 2 * TIME_MS_MAX + 1, &memory).await?;
+    let series = Vec::from_iter(counts.series.into_values().flatten());
+    Ok(series
+        .iter()
+        .flat_map(|(stored, _)| stored.series(&selector.matchers))
+        .collect())
+}
+
+/// The points of the computed series that a selector names. `held` grows by their memory.
+///
+/// Their distance divides the query's step and the selector's range, so windows hold whole steps.
+pub(super) async fn points(
+    reader: &Reader,
+    selector: &Selector,
+    query_step_ms: i64,
+    held: &MemoryReservation,
+    merger: &mut Merger,
+) -> Result<Vec<Points>, QueryError> {
+    let Some(family) = family(&selector.matchers) else {
+        return Ok(Vec::new());
+    };
+    let length_ms = selector
+        .to_ms
+        .saturating_sub(selector.from_ms)
+        .saturating_add(1);
+    let divides = |step_ms: &i64| {
+        [STEP_MS_MAX, length_ms, query_step_ms]
+            .iter()
+            .all(|ms| ms % step_ms == 0)
+    };
+    let mut steps_ms = (1..=STEP_MS_MAX / STEP_MS_MIN)
+        .rev()
+        .map(|seconds| seconds * STEP_MS_MIN);
+    let step_ms = steps_ms.find(divides).unwrap_or(STEP_MS_MIN);
+    let counts = Counts::read(reader, family, selector, step_ms, held).await?;
+    if counts.share < 1.0 {
+        merger.warn("calls between services are estimated from a sample of the traces".to_owned());
+    }
+    let (bounds, mut all) = (counts.bounds(), Vec::new());
+    for (stored, cells) in Vec::from_iter(counts.series.into_values().flatten()) {
+        let mut points = Points::new(Arc::new(stored));
+        let steps = cells
+            .chunks_exact(bounds.len() + 2)
+            .zip(0..cells.len() as i64 / (bounds.len() as i64 + 2));
+        for (cell, back) in Vec::from_iter(steps).into_iter().rev() {
+            let (time_ms, mut count) = (selector.to_ms - back * step_ms, 0.0);
+            let totals = Vec::from_iter(cell[1..].iter().map(|more| {
+                count += more;
+                count
+            }));
+            match bounds {
+                [] => points.extend([time_ms].into_iter(), &[count]),
+                _ => points.push_row(time_ms, bounds, &totals, count, Some(cell[0])),
+            }
+        }
+        reader.resize(
+            held,
+            held.size() + points.bytes().saturating_sub(size_of_val(&cells[..])),
+        )?;
+        all.push(points);
+    }
+    Ok(all)
+}
+
+/// Spans by series, step and bucket.
+struct Counts<'a> {
+    family: &'static Family,
+    metric: Arc<Metric>,
+    matchers: &'a [Matcher],
+    steps: usize,
+    /// For each step from the last, the sum and then the buckets. `None` if it is not selected.
+    series: HashMap<Vec<u8>, Option<(Stored, Vec<f64>)>>,
+    selected: usize,
+    share: f64,
+}
+
+impl<'a> Counts<'a> {
+    fn bounds(&self) -> &'static [f64] {
+        if self.family.is_histogram {
+            &BOUNDS_S
+        } else {
+            &[]
+        }
+    }
+
+    async fn read(
+        reader: &Reader,
+        family: &'static Family,
+        selector: &'a Selector,
+        step_ms: i64,
+        held: &MemoryReservation,
+    ) -> Result<Self, QueryError> {
+        let [from_ms, to_ms] =
+            [selector.from_ms, selector.to_ms].map(|ms| ms.clamp(-TIME_MS_MAX, TIME_MS_MAX));
+        let (from_us, to_us, step_us) = (from_ms * 1000, to_ms * 1000 + 999, step_ms * 1000);
+        let mut counts = Self {
+            family,
+            metric: Arc::new(metric(family)),
+            matchers: &selector.matchers,
+            steps: usize::try_from((to_ms - from_ms) / step_ms + 1).unwrap_or_default(),
+            series: HashMap::new(),
+            selected: 0,
+            share: 1.0,
+        };
+        let mut result = Ok(());
+        if family.subject == Subject::Operations {
+            let mut scope = Scope::of(from_us, to_us);
+            let of_service = selector
+                .matchers
+                .iter()
+                .filter(|matcher| matcher.name() == "service");
+            scope.service = of_service.filter_map(Matcher::equals).take(1).collect();
+            let mut take = |batch| {
+                Family::operations(&table(vec![batch])?, |one| {
+                    counts.add(reader, held, &one, &mut result)
+                });
+                std::mem::replace(&mut result, Ok(()))
+            };
+            run(reader, &family.operations_sql(&scope, step_us), &mut take).await?;
+        } else {
+            let (scope, memory) = (
+                Scope::of(from_us - CALLER_US, to_us),
+                reader.hold("the spans of calls"),
+            );
+            let sample = Sample::of(&collect(reader, &Sample::count_sql(&scope), &memory).await?);
+            let spans = collect(reader, &sample.sql(&scope), &memory).await?;
+            family.calls((sample, &spans), &scope, step_us, |one| {
+                counts.add(reader, held, &one, &mut result)
+            });
+            counts.share = sample.share();
+        }
+        result.map(|()| counts)
+    }
+
+    /// Does nothing after a failure.
+    fn add(
+        &mut self,
+        reader: &Reader,
+        held: &MemoryReservation,
+        spans: &Observed<'_>,
+        result: &mut Result<(), QueryError>,
+    ) {
+        let (bounds, step) = (
+            self.bounds(),
+            usize::try_from(spans.steps_back).unwrap_or(usize::MAX),
+        );
+        if result.is_err() || step >= self.steps {
+            return;
+        }
+        let width = bounds.len() + 2;
+        let key = Vec::from_iter(
+            spans
+                .labels
+                .iter()
+                .flat_map(|(_, value)| value.bytes().chain([0xff])),
+        );
+        let bytes = ROW_BYTES + 2 * key.len();
+        let series = self.series.entry(key).or_insert_with(|| {
+            let stored = Stored::computed(
+                &self.metric,
+                spans.labels.iter().copied().collect(),
+                bounds.into(),
+            );
+            let is_selected = stored.may_match(self.matchers);
+            let cells = if is_selected {
+                self.steps.saturating_mul(width)
+            } else {
+                0
+            };
+            self.selected += usize::from(is_selected);
+            *result = reader
+                .allow_series(self.selected, self.family.name)
+                .and_then(|()| {
+                    reader.resize(
+                        held,
+                        (held.size() + bytes).saturating_add(cells.saturating_mul(8)),
+                    )
+                });
+            (is_selected && result.is_ok()).then(|| (stored, vec![0.0; cells]))
+        });
+        if let Some((_, cells)) = series {
+            cells[step * width] += spans.sum_s;
+            cells[step * width + 1 + spans.bucket.min(bounds.len())] += spans.count;
+        }
+    }
+}
+
+fn table(batches: Vec<RecordBatch>) -> Result<Table, QueryError> {
+    Table::new(batches).map_err(QueryError::internal)
+}
+
+async fn collect(
+    reader: &Reader,
+    sql: &str,
+    held: &MemoryReservation,
+) -> Result<Table, QueryError> {
+    let mut batches = Vec::new();
+    let mut take = |batch: RecordBatch| {
+        reader.resize(held, held.size() + batch.num_rows() * ROW_BYTES)?;
+        batches.push(batch);
+        Ok(())
+    };
+    run(reader, sql, &mut take).await?;
+    table(batches)
+}
+
+/// Runs a statement of ours over the reader's events.
+async fn run(
+    reader: &Reader,
+    sql: &str,
+    take: &mut (dyn FnMut(RecordBatch) -> Result<(), QueryError> + Send),
+) -> Result<(), QueryError> {
+    let memory_bytes = reader.engine.limits.memory_bytes;
+    let failed = |error| QueryError::of(error, memory_bytes);
+    let session = session::for_queries(memory_bytes, cores()).map_err(failed)?;
+    let events: Arc<Events> = Arc::clone(&reader.events);
+    session.register_table("events", events).map_err(failed)?;
+    let query = Box::pin(session.sql(sql)).await.map_err(failed)?;
+    let plan = Box::pin(Executable::of(query)).await.map_err(failed)?;
+    let mut batches = plan.execute().map_err(failed)?;
+    while let Some(batch) = batches.next().await {
+        take(batch.map_err(failed)?)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,201 @@
+//! What metrics there are: their descriptions, and the numbers of their series.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+
+use serde::{Deserialize, Serialize};
+use watershed_promql::{Labels, NAME};
+use xxhash_rust::xxh3::{Xxh3Default, xxh3_64};
+
+use crate::Metric;
+
+/// The memory of a hash in a set, and of a counted text besides its characters.
+const HASH_BYTES: usize = 20;
+const ENTRY_BYTES: usize = 96;
+/// A label's pairs are counted for this many of its values; one with more has few series for each.
+const PAIRS_MAX: usize = 1_000;
+
+/// The description of a metric.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub struct Metadata {
+    /// `counter`, `gauge`, `histogram`, `summary` or `unknown`.
+    #[serde(rename = "type")]
+    pub kind: String,
+    /// Its meaning.
+    pub help: String,
+    /// As it was sent.
+    pub unit: String,
+    /// As it was sent.
+    pub name: String,
+    /// Whether its samples are native histograms.
+    pub native: bool,
+}
+
+impl Metadata {
+    /// Remote write 1.0 sends descriptions apart from samples. Joins them, and removes what says nothing.
+    pub fn tidy(all: &mut BTreeMap<String, BTreeSet<Self>>) {
+        all.retain(|_, descriptions| {
+            let is_native = descriptions
+                .iter()
+                .any(|one| one.native && one.help.is_empty());
+            if descriptions.iter().any(|one| !one.help.is_empty()) {
+                let described = std::mem::take(descriptions)
+                    .into_iter()
+                    .filter(|one| !one.help.is_empty());
+                descriptions.extend(described.map(|one| Self {
+                    native: one.native || is_native,
+                    ..one
+                }));
+            }
+            descriptions.retain(|one| one.kind != "unknown" || !one.help.is_empty());
+            !descriptions.is_empty()
+        });
+    }
+}
+
+impl Metric {
+    /// The name of the family and its description, from `data` and `metric_buckets` of a row.
+    #[must_use]
+    pub fn metadata(&self, data: &str, buckets: &str) -> (String, Metadata) {
+        #[derive(Default, Deserialize)]
+        #[serde(default)]
+        struct Data {
+            kind: String,
+            #[serde(rename = "type")]
+            declared: String,
+            description: String,
+        }
+        let data: Data = serde_json::from_str(data).unwrap_or_default();
+        let native = buckets.contains("\"scale\"") || buckets.contains("\"schema\"");
+        let kinds = [
+            &*data.declared,
+            &self.kind,
+            if native { "histogram" } else { "" },
+        ];
+        let kind = kinds.into_iter().find(|kind| !kind.is_empty());
+        let family = self.ratio.as_ref().filter(|_| data.kind != "sum");
+        let metadata = Metadata {
+            kind: kind.unwrap_or("unknown").to_owned(),
+            help: data.description,
+            unit: self.unit.to_string(),
+            name: self.name.to_string(),
+            native,
+        };
+        (family.unwrap_or(&self.family).to_string(), metadata)
+    }
+}
+
+/// A name and a number.
+#[derive(Debug, PartialEq, Eq, Serialize)]
+pub struct Count {
+    /// A metric, a label, or `label=value`.
+    pub name: String,
+    /// The number.
+    pub value: usize,
+}
+
+/// The metrics and labels with the most series or values.
+#[derive(Debug)]
+pub struct Cardinality {
+    /// All series.
+    pub series: usize,
+    /// All distinct pairs of a label and a value.
+    pub pairs: usize,
+    /// Series by metric.
+    pub by_metric: Vec<Count>,
+    /// Distinct values by label.
+    pub by_label: Vec<Count>,
+    /// The total length of the distinct values, by label.
+    pub bytes_by_label: Vec<Count>,
+    /// Series by label and value.
+    pub by_pair: Vec<Count>,
+}
+
+#[derive(Debug, Default)]
+struct Values {
+    hashes: HashSet<u64>,
+    bytes: usize,
+    series: HashMap<Box<str>, usize>,
+}
+
+/// Counts series by their hashes, so that it takes far less memory than they do.
+#[derive(Debug, Default)]
+pub struct Census {
+    series: HashSet<u64>,
+    labels: HashMap<Box<str>, Values>,
+    bytes: usize,
+}
+
+impl Census {
+    /// Counts a series, unless it was counted before.
+    pub fn add(&mut self, labels: &Labels) {
+        let mut hash = Xxh3Default::new();
+        for text in labels.iter().flat_map(|(name, value)| [name, value]) {
+            hash.update(text.as_bytes());
+            hash.update(&[0xff]);
+        }
+        if !self.series.insert(hash.digest()) {
+            return;
+        }
+        self.bytes += HASH_BYTES;
+        for (name, value) in labels.iter() {
+            if !self.labels.contains_key(&**name) {
+                self.bytes += size_of::<Values>() + ENTRY_BYTES + name.len();
+                self.labels.insert((**name).into(), Values::default());
+            }
+            let Some(values) = self.labels.get_mut(&**name) else {
+                continue;
+            };
+            if let Some(series) = values.series.get_mut(&**value) {
+                *series += 1;
+            } else if values.hashes.insert(xxh3_64(value.as_bytes())) {
+                values.bytes += value.len();
+                self.bytes += HASH_BYTES;
+                if **name == *NAME || values.series.len() < PAIRS_MAX {
+                    self.bytes += ENTRY_BYTES + value.len();
+                    values.series.insert((**value).into(), 1);
+                }
+            }
+        }
+    }
+
+    /// The memory that it takes.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// The `limit` largest of each kind.
+    #[must_use]
+    pub fn finish(&self, limit: usize) -> Cardinality {
+        let top = |counts: &mut dyn Iterator<Item = (String, usize)>| {
+            let mut counts = Vec::from_iter(counts.map(|(name, value)| (Reverse(value), name)));
+            counts.sort_unstable();
+            let counts = counts.into_iter().take(limit);
+            counts
+                .map(|(Reverse(value), name)| Count { name, value })
+                .collect()
+        };
+        let labels = || self.labels.iter();
+        let metrics = self
+            .labels
+            .get(NAME)
+            .into_iter()
+            .flat_map(|names| &names.series);
+        let pairs = labels().flat_map(|(name, values)| {
+            (values.series.iter()).map(move |(value, series)| (format!("{name}={value}"), *series))
+        });
+        Cardinality {
+            series: self.series.len(),
+            pairs: labels().map(|(_, values)| values.hashes.len()).sum(),
+            by_metric: top(&mut metrics.map(|(name, series)| (name.to_string(), *series))),
+            by_label: top(
+                &mut labels().map(|(name, values)| (name.to_string(), values.hashes.len()))
+            ),
+            bytes_by_label: top(
+                &mut labels().map(|(name, values)| (name.to_string(), values.bytes))
+            ),
+            by_pair: top(&mut { pairs }),
+        }
+    }
+}

@@ -1,0 +1,22 @@
+//! Stored metric points as the series that Prometheus would make of them (`docs/metrics.md`).
+//!
+//! Rows keep the names that were sent. A [`Metric`] is what the rows of one name share, a [`Stored`]
+//! is one stored series with translated labels, and its [`Points`] become one series or, for a
+//! classic histogram or a summary, several. Nothing here reads storage.
+
+mod buckets;
+mod exemplars;
+mod inventory;
+pub mod json;
+mod merge;
+mod metric;
+mod names;
+mod points;
+mod stored;
+
+pub use exemplars::{Exemplar, Exemplars};
+pub use inventory::{Cardinality, Census, Count, Metadata};
+pub use merge::Merger;
+pub use metric::{Metric, NameColumns};
+pub use points::{Point, Points};
+pub use stored::{Describer, SeriesColumns, Stored, TARGET_INFO, is_selected, is_stale};
