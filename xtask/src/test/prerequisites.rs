@@ -1,7 +1,7 @@
 //! The things that some tests need and a machine may lack. Such a test fails if it is run without
 //! them, so `cargo xtask test` leaves it out and names it.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::prepare::{self, Program, kubernetes, prometheus};
@@ -60,6 +60,14 @@ pub(super) fn missing(root: &Path, all: bool) -> Vec<Missing> {
         missing.push(Missing {
             reason: format!("Kubernetes cannot run here: {lack}"),
             tests: "binary(kubernetes) - test(#manifests::*)",
+        });
+    }
+    let scripts = std::env::var_os("TEST_PROMQL")
+        .map_or_else(|| root.join("../shared/data/promqltest"), PathBuf::from);
+    if !scripts.exists() {
+        missing.push(Missing {
+            reason: format!("Prometheus's test scripts are not in {}", scripts.display()),
+            tests: "test(=conformance::scripts_of_prometheus_pass_except_as_listed)",
         });
     }
     for (program, tests) in PROGRAMS {

@@ -1,7 +1,7 @@
 //! Arithmetic and comparison of two values.
 
 use super::notes::Note;
-use super::row::{ABSENT, Point, Sample, is_present};
+use super::row::{ABSENT, Point, Row, Sample, is_present};
 use super::{Context, Emit, Task};
 use crate::error::Result;
 use crate::number::{greatest, least};
@@ -128,35 +128,51 @@ pub(super) fn with_scalar(
     is_scalar_left: bool,
     emit: Emit<'_>,
 ) -> Result {
-    let (context, scalars) = (task.context, task.scalars()?);
-    let scalars = &scalars.0[0].floats;
+    let scalars = task.scalars()?;
     task.each(0, &mut |mut row| {
-        context.work(scalars.len())?;
-        row.drops_name |= !operator.keeps_name();
-        for (value, &scalar) in row.floats.iter_mut().zip(scalars) {
-            if is_present(*value) {
-                let (left, right) = if is_scalar_left {
-                    (scalar, *value)
-                } else {
-                    (*value, scalar)
-                };
-                *value = operator.of_floats(context, left, right, *value);
-            }
-        }
-        for (slot, &scalar) in row.histograms.iter_mut().zip(scalars) {
-            let Some(histogram) = slot.take() else {
-                continue;
-            };
-            let (own, scalar) = (Sample::Histogram(&histogram), Sample::Float(scalar));
-            let (left, right) = if is_scalar_left {
-                (scalar, own)
-            } else {
-                (own, scalar)
-            };
-            if let Point::Histogram(result) = operator.apply(context, left, right)? {
-                *slot = Some(result);
-            }
-        }
+        apply_scalars(
+            task.context,
+            operator,
+            &mut row,
+            &scalars.0[0].floats,
+            is_scalar_left,
+        )?;
         emit(row)
     })
+}
+
+fn apply_scalars(
+    context: &Context<'_>,
+    operator: Operator,
+    row: &mut Row,
+    scalars: &[f64],
+    is_scalar_left: bool,
+) -> Result {
+    context.work(scalars.len())?;
+    row.drops_name |= !operator.keeps_name();
+    for (value, &scalar) in row.floats.iter_mut().zip(scalars) {
+        if is_present(*value) {
+            let (left, right) = if is_scalar_left {
+                (scalar, *value)
+            } else {
+                (*value, scalar)
+            };
+            *value = operator.of_floats(context, left, right, *value);
+        }
+    }
+    for (slot, &scalar) in row.histograms.iter_mut().zip(scalars) {
+        let Some(histogram) = slot.take() else {
+            continue;
+        };
+        let (own, scalar) = (Sample::Histogram(&histogram), Sample::Float(scalar));
+        let (left, right) = if is_scalar_left {
+            (scalar, own)
+        } else {
+            (own, scalar)
+        };
+        if let Point::Histogram(result) = operator.apply(context, left, right)? {
+            *slot = Some(result);
+        }
+    }
+    Ok(())
 }

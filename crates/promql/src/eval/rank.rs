@@ -43,7 +43,7 @@ fn check(task: Task<'_>, function: Rank, parameters: &[f64]) -> Result {
         match function {
             Rank::Quantile => task.context.check_quantile(value),
             Rank::Ratio if value.abs() > 1.0 => {
-                task.context.note(Note::Ratio, &format_float(value))
+                task.context.note(Note::Ratio, &format_float(value));
             }
             _ if value.is_nan() || value >= i64::MAX as f64 => {
                 return Err(Error::Execution(format!(

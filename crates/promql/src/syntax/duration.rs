@@ -41,8 +41,19 @@ pub(super) fn milliseconds(seconds: f64) -> Result<i64> {
     invalid(format!("a duration is {seconds} s; the limit is {limit} s"))
 }
 
+/// Reads a decimal, hexadecimal or octal number, or a duration as seconds.
+pub(super) fn number(token: &str) -> Result<f64> {
+    let text = token.replace('_', "").to_ascii_lowercase();
+    let integer = |prefix, radix| i64::from_str_radix(text.strip_prefix(prefix)?, radix).ok();
+    let integer = integer("0x", 16)
+        .or(integer("0", 8))
+        .map(|value| value as f64);
+    let value = integer.or(text.parse().ok()).or(with_units(token));
+    value.map_or_else(|| unexpected(token, "a number or a duration"), Ok)
+}
+
 /// The seconds of a duration whose units are in falling order.
-pub(super) fn with_units(text: &str) -> Option<f64> {
+fn with_units(text: &str) -> Option<f64> {
     let (mut rest, mut units, mut ms) = (text, UNITS.iter(), 0.0);
     loop {
         let (digits, after) = rest.split_at(rest.find(|c: char| !c.is_ascii_digit())?);
@@ -92,9 +103,7 @@ pub(super) fn sign(tokens: &mut Tokens<'_>) -> f64 {
 pub(super) fn operand(tokens: &mut Tokens<'_>, whole: Steps) -> Result<f64> {
     let token = tokens.take();
     if is_number(token) {
-        let plain = promql_parser::util::parse_str_radix(&token.replace('_', ""));
-        let value = with_units(token).or(plain.ok());
-        return value.map_or_else(|| unexpected(token, "a duration"), Ok);
+        return number(token);
     }
     let name = token.to_ascii_lowercase();
     let value = match name.as_str() {

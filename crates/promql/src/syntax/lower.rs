@@ -2,9 +2,10 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
+use promql_parser::parser::token::{T_GTR, T_LSS};
 use promql_parser::parser::value::ValueType;
 use promql_parser::parser::{
-    AggregateExpr, AtModifier, BinaryExpr, Call, Expr, LabelModifier, Offset,
+    AggregateExpr, AtModifier, BinaryExpr, Call, Expr, LabelModifier, Offset, SubqueryExpr,
     VectorMatchCardinality, VectorSelector,
 };
 
@@ -72,6 +73,15 @@ fn leaf(op: Op) -> Node {
     calls::node(op, Vec::new())
 }
 
+fn number(value: f64) -> Result<Node> {
+    Ok(leaf(Op::Number(value)))
+}
+
+fn negate(operand: Node) -> Result<Node> {
+    let args = vec![operand, number(-1.0)?];
+    Ok(calls::node(calls::arithmetic(Binary::Mul), args))
+}
+
 fn ms(duration: Duration) -> i64 {
     i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
 }
@@ -86,34 +96,38 @@ struct Lower {
 
 impl Lower {
     /// Visits operands and operators in the order of the text, as [`Prepared::trims`] needs.
+    /// It is part of every level of the recursion, so it has no variables of its own.
     fn node(&mut self, expr: &Expr) -> Result<Node> {
         match expr {
             Expr::Paren(inner) => self.node(&inner.expr),
-            Expr::NumberLiteral(number) => Ok(leaf(Op::Number(number.val))),
+            Expr::NumberLiteral(literal) => number(literal.val),
             Expr::VectorSelector(selector) => self.select(selector, self.lookback_ms),
             Expr::MatrixSelector(range) => self.select(&range.vs, ms(range.range)),
-            Expr::Subquery(inner) => {
-                let reach =
-                    self.reach(inner.at.as_ref(), inner.offset.as_ref(), ms(inner.range))?;
-                let step_ms = inner.step.map_or(SUBQUERY_STEP_MS, ms);
-                let args = vec![self.node(&inner.expr)?];
-                Ok(calls::node(Op::Subquery { reach, step_ms }, args))
-            }
-            Expr::Unary(inner) => {
-                let args = vec![self.node(&inner.expr)?, leaf(Op::Number(-1.0))];
-                Ok(calls::node(calls::arithmetic(Binary::Mul), args))
-            }
-            Expr::Binary(binary) => {
-                let left = self.node(&binary.lhs)?;
-                let is_trim = matches!(binary.op.to_string().as_str(), "<" | ">")
-                    && self.prepared.trims.pop_front() == Some(true);
-                let args = vec![left, self.node(&binary.rhs)?];
-                self.binary(binary, is_trim, args)
-            }
+            Expr::Subquery(subquery) => self.subquery(subquery),
+            Expr::Unary(inner) => self.node(&inner.expr).and_then(negate),
+            Expr::Binary(binary) => self.operands(binary),
             Expr::Aggregate(aggregate) => self.aggregate(aggregate),
             Expr::Call(call) => self.call(call),
             Expr::StringLiteral(_) | Expr::Extension(_) => unsupported("a string as an operand"),
         }
+    }
+
+    fn subquery(&mut self, expr: &SubqueryExpr) -> Result<Node> {
+        let reach = self.reach(expr.at.as_ref(), expr.offset.as_ref(), ms(expr.range))?;
+        let step_ms = expr.step.map_or(SUBQUERY_STEP_MS, ms);
+        let args = vec![self.node(&expr.expr)?];
+        Ok(calls::node(Op::Subquery { reach, step_ms }, args))
+    }
+
+    fn operands(&mut self, expr: &BinaryExpr) -> Result<Node> {
+        let (mut args, mut is_trim) = (Vec::new(), false);
+        for operand in [&expr.lhs, &expr.rhs] {
+            if !args.is_empty() && matches!(expr.op.id(), T_LSS | T_GTR) {
+                is_trim = self.prepared.trims.pop_front() == Some(true);
+            }
+            self.node(operand).map(|node| args.push(node))?;
+        }
+        self.binary(expr, is_trim, args)
     }
 
     fn select(&mut self, selector: &VectorSelector, range_ms: i64) -> Result<Node> {

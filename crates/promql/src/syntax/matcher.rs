@@ -2,11 +2,11 @@
 
 use std::fmt;
 
-use promql_parser::util::{escape_string, unquote_string};
+use promql_parser::util::escape_string;
 use regex::Regex;
 
 use super::pattern::Patterns;
-use super::tokens::{Tokens, is_string, is_word, unexpected};
+use super::tokens::{Tokens, is_string, is_word, unexpected, unquote};
 use crate::NAME;
 use crate::error::{Result, unsupported};
 
@@ -89,10 +89,6 @@ impl Matcher {
             is_negative: operator.starts_with('!'),
         })
     }
-}
-
-fn unquote(token: &str) -> Result<String> {
-    unquote_string(token).or_else(|_| unexpected(token, "a valid string"))
 }
 
 impl PartialEq for Matcher {

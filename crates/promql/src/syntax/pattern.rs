@@ -2,22 +2,28 @@
 
 use regex::{Regex, RegexBuilder};
 
-use crate::error::{Result, excerpt, invalid};
+use crate::error::{Result, at_most, excerpt, invalid};
 
 /// A compiled expression is charged the first of these sizes that it fits in.
 const SIZES_BYTES: [usize; 3] = [32 << 10, 512 << 10, 4 << 20];
 const TOTAL_BYTES_MAX: usize = 16 << 20;
+/// A class takes time and memory before the size of the expression is known.
+const CLASSES_MAX: usize = 256;
 
 /// Compiles the expressions of one query.
 #[derive(Default)]
 pub(super) struct Patterns {
     bytes: usize,
+    classes: usize,
 }
 
 impl Patterns {
     /// The expression must match a whole value, and `.` matches any character.
     pub(super) fn compile(&mut self, text: &str) -> Result<Regex> {
         let refuse = |why: &str| invalid(format!("regular expression {:?}: {why}", excerpt(text)));
+        let count = |start: &str| text.matches(start).count();
+        self.classes += count("[") + count("\\p") + count("\\P");
+        at_most(CLASSES_MAX, self.classes, "classes in regular expressions")?;
         let Some(translated) = translate(text) else {
             return refuse("a parenthesis, bracket or escape is incomplete");
         };

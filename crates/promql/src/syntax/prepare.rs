@@ -1,17 +1,19 @@
 //! Checks the size of a query, and rewrites it to a text that is safe to give to the parser.
 //!
 //! The parser recurses without a bound, compiles regular expressions without a common budget,
-//! panics on some durations and misreads others. So it gets each list of matchers as `{m="INDEX"}`
-//! and each duration computed. It does not know `</` and `>/`, and gets `<` and `>`.
+//! panics on some numbers and durations, and misreads others. So it gets each list of matchers as
+//! `{m="INDEX"}`, and each number, duration and string in a standard form.
+//! It does not know `</` and `>/`, and gets `<` and `>`.
 
 use std::collections::VecDeque;
 
 use promql_parser::parser::{Expr, VectorSelector};
+use promql_parser::util::escape_string;
 
 use super::Matcher;
-use super::duration::{expression, milliseconds, operand, sign, with_units};
+use super::duration::{expression, milliseconds, number, operand, sign};
 use super::pattern::Patterns;
-use super::tokens::{Tokens, is_number, is_string, is_word, unexpected};
+use super::tokens::{Tokens, is_number, is_string, is_word, unexpected, unquote};
 use crate::error::{Result, at_most, excerpt, invalid, unsupported};
 use crate::{NAME, Steps};
 
@@ -54,6 +56,12 @@ fn is_operator(token: &str) -> bool {
         .any(|known| known.eq_ignore_ascii_case(token))
 }
 
+/// Whether a token can follow the name of a metric and cannot start a duration.
+fn ends_name(token: &str) -> bool {
+    matches!(token, "" | ")" | "," | "{" | "[" | "@")
+        || (is_operator(token) && !matches!(token, "+" | "-"))
+}
+
 fn check_size(tokens: &Tokens<'_>) -> Result {
     at_most(TOKENS_MAX, tokens.rest().len(), "tokens")?;
     let (mut depth, mut deepest, mut operators, mut is_list) = (0_usize, 0, 0, false);
@@ -94,7 +102,7 @@ impl Prepared {
                     tokens.require("]")?;
                     out.push(']');
                 }
-                "offset" if follows_operand => {
+                "offset" if follows_operand && !ends_name(tokens.peek()) => {
                     out += &format!("offset {}", self.duration(tokens, whole, false)?);
                 }
                 name @ ("anchored" | "smoothed") if follows_operand => {
@@ -105,24 +113,13 @@ impl Prepared {
                     self.is_reworded |= token.len() == 2;
                     out += &token[..1];
                 }
-                _ if is_number(token) => match with_units(token) {
-                    Some(seconds) => {
-                        milliseconds(seconds)?;
-                        self.is_reworded = true;
-                        out += &seconds.to_string();
-                    }
-                    None => out += &token.replace('_', ""),
-                },
-                _ if is_string(token) || token.is_ascii() => out += token,
+                _ if is_number(token) => out += &number(token)?.to_string(),
+                _ if is_string(token) => out += &format!("\"{}\"", escape_string(&unquote(token)?)),
+                _ if token.is_ascii() => out += token,
                 _ => return unexpected(token, "ASCII outside strings"),
             }
             out.push(' ');
-            // `or` is an operator after an operand, and else an operand.
-            follows_operand = match token {
-                "(" | "," => false,
-                _ if is_operator(token) => !follows_operand && is_word(token),
-                _ => true,
-            };
+            follows_operand = is_word(token) || !(is_operator(token) || matches!(token, "(" | ","));
         }
     }
 

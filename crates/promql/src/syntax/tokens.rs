@@ -1,5 +1,7 @@
 //! Splits a query into words, numbers, strings and signs.
 
+use promql_parser::util::unquote_string;
+
 use crate::error::{Result, excerpt, invalid};
 
 /// The tokens that are still to be read. Each is a slice of the query.
@@ -56,6 +58,10 @@ pub(super) fn unexpected<T>(token: &str, expected: &str) -> Result<T> {
     }
     let token = excerpt(token);
     invalid(format!("parse error: expected {expected}, found {token:?}"))
+}
+
+pub(super) fn unquote(token: &str) -> Result<String> {
+    unquote_string(token).or_else(|_| unexpected(token, "a valid string"))
 }
 
 pub(super) fn is_string(token: &str) -> bool {
