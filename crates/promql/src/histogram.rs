@@ -14,7 +14,7 @@ pub(crate) use total::Total;
 /// The schema of a histogram with explicit bounds.
 pub const CUSTOM_SCHEMA: i32 = -53;
 
-/// What the sender knows about a reset before this sample.
+/// The sender's knowledge of a reset before this sample.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ResetHint {
     /// The counts must be compared.

@@ -5,6 +5,19 @@ use regex::Regex;
 use crate::steps::Reach;
 use crate::{Histogram, Labels, Matcher};
 
+/// The type of an expression.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    /// A number.
+    Scalar,
+    /// A sample of each series.
+    Vector,
+    /// A range of samples of each series.
+    Matrix,
+    /// A text.
+    String,
+}
+
 /// An operation and its operands. A scalar is one series without labels that has all steps.
 #[derive(Debug)]
 pub(crate) struct Node {

@@ -5,22 +5,9 @@ use crate::eval::{self, Context};
 use crate::plan::{Node, Op, Select};
 use crate::steps::Grid;
 use crate::syntax::{self, DURATION_MS_MAX, Parsed};
-use crate::{Error, Matcher, Series, Steps, Watch};
+use crate::{Error, Kind, Matcher, Series, Steps, Watch};
 
 const SUBQUERY_STEPS_MAX: usize = 1_000_000;
-
-/// The type of an expression.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
-    /// A number.
-    Scalar,
-    /// A sample of each series.
-    Vector,
-    /// A range of samples of each series.
-    Matrix,
-    /// A text.
-    String,
-}
 
 /// The samples that one selector of a query needs.
 #[derive(Clone, Debug, PartialEq)]

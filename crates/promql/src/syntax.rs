@@ -5,19 +5,18 @@
 mod calls;
 mod duration;
 mod lower;
-mod matcher;
+mod matchers;
 mod pattern;
 mod prepare;
 mod tokens;
 
 pub use duration::parse_duration;
-pub use matcher::Matcher;
 use promql_parser::parser::Expr;
 
 pub(crate) use self::duration::DURATION_MS_MAX;
 pub(crate) use self::lower::{Parsed, parse};
 use crate::error::{excerpt, invalid};
-use crate::{Error, Steps};
+use crate::{Error, Matcher, Steps};
 
 /// Reads a selector without a range or modifiers, such as `up{job="api"}`.
 ///

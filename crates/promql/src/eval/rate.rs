@@ -202,7 +202,7 @@ impl Rates {
             if is_counter && has_gauge && inside.iter().any(is_gauge) {
                 context.note(Note::NotCounter, name);
             }
-            // What the first sample counted is lost anyway if a reset follows it, so its layout
+            // The counts of the first sample are lost anyway if a reset follows it, so its layout
             // need not fit.
             let (subtracted, resets) = match resets_in(&mut ahead, span) {
                 [at, rest @ ..] if *at == span.start + 1 => (None, rest),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::{Histogram, ResetHint};
 
-/// How well the buckets of two histograms go together.
+/// The agreement between the buckets of two histograms.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Fit {
     Good,

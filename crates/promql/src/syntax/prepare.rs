@@ -10,12 +10,12 @@ use std::collections::VecDeque;
 use promql_parser::parser::{Expr, VectorSelector};
 use promql_parser::util::escape_string;
 
-use super::Matcher;
 use super::duration::{expression, milliseconds, number, operand, sign};
+use super::matchers;
 use super::pattern::Patterns;
 use super::tokens::{Tokens, is_number, is_string, is_word, unexpected, unquote};
 use crate::error::{Result, at_most, excerpt, invalid, unsupported};
-use crate::{NAME, Steps};
+use crate::{Matcher, NAME, Steps};
 
 const TEXT_BYTES_MAX: usize = 128 << 10;
 const TOKENS_MAX: usize = 4096;
@@ -89,7 +89,7 @@ impl Prepared {
                 "" => return Ok(out),
                 "{" => {
                     out += &format!("{{m=\"{}\"}}", self.lists.len());
-                    self.lists.push(Matcher::list(tokens, &mut self.patterns)?);
+                    self.lists.push(matchers::list(tokens, &mut self.patterns)?);
                 }
                 "[" => {
                     out += &format!("[{}", self.duration(tokens, whole, true)?);

@@ -5,18 +5,15 @@ use std::fmt;
 use promql_parser::util::escape_string;
 use regex::Regex;
 
-use super::pattern::Patterns;
-use super::tokens::{Tokens, is_string, is_word, unexpected, unquote};
 use crate::NAME;
-use crate::error::{Result, unsupported};
 
 /// A condition on one label. A missing label has the empty value.
 #[derive(Clone, Debug)]
 pub struct Matcher {
-    name: String,
-    value: String,
-    regex: Option<Regex>,
-    is_negative: bool,
+    pub(crate) name: String,
+    pub(crate) value: String,
+    pub(crate) regex: Option<Regex>,
+    pub(crate) is_negative: bool,
 }
 
 impl Matcher {
@@ -45,49 +42,13 @@ impl Matcher {
         self.is_negative
     }
 
-    pub(super) fn metric(name: String) -> Self {
+    pub(crate) fn metric(name: String) -> Self {
         Self {
             name: NAME.into(),
             value: name,
             regex: None,
             is_negative: false,
         }
-    }
-
-    /// Reads matchers up to and including the closing brace.
-    pub(super) fn list(tokens: &mut Tokens<'_>, patterns: &mut Patterns) -> Result<Vec<Self>> {
-        let mut matchers = Vec::new();
-        while !tokens.skip("}") {
-            matchers.push(Self::read(tokens, patterns)?);
-            if tokens.peek().eq_ignore_ascii_case("or") {
-                return unsupported("`or` between label matchers");
-            }
-            if tokens.peek() != "}" {
-                tokens.require(",")?;
-            }
-        }
-        Ok(matchers)
-    }
-
-    fn read(tokens: &mut Tokens<'_>, patterns: &mut Patterns) -> Result<Self> {
-        let name = match tokens.take() {
-            word if is_word(word) && !word.contains(':') => word.to_owned(),
-            text if !is_string(text) => return unexpected(text, "the name of a label"),
-            text if matches!(tokens.peek(), "," | "}") => return unquote(text).map(Self::metric),
-            text => unquote(text)?,
-        };
-        let operator = tokens.take();
-        if !matches!(operator, "=" | "!=" | "=~" | "!~") {
-            return unexpected(operator, "=, !=, =~ or !~");
-        }
-        let value = unquote(tokens.take())?;
-        let regex = operator.ends_with('~').then(|| patterns.compile(&value));
-        Ok(Self {
-            name,
-            value,
-            regex: regex.transpose()?,
-            is_negative: operator.starts_with('!'),
-        })
     }
 }
 
@@ -102,7 +63,7 @@ impl PartialEq for Matcher {
 impl fmt::Display for Matcher {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let is_plain = |c: char| c.is_ascii_alphanumeric() || c == '_';
-        if is_word(&self.name) && self.name.chars().all(is_plain) {
+        if self.name.starts_with(|c: char| !c.is_ascii_digit()) && self.name.chars().all(is_plain) {
             out.write_str(&self.name)?;
         } else {
             write!(out, "\"{}\"", escape_string(&self.name))?;
