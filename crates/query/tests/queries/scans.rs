@@ -6,6 +6,7 @@ mod constants;
 mod distinct;
 mod lookups;
 mod model;
+mod points;
 mod search;
 mod statistics;
 mod words;

@@ -13,8 +13,8 @@ use arrow::compute::{cast, concat, take};
 use arrow::datatypes::{DataType, FieldRef, Int32Type, Schema, SchemaRef};
 use datafusion::common::tree_node::{Transformed, TreeNode as _, TreeNodeRecursion};
 use datafusion::common::{Result, ScalarValue};
-use datafusion::logical_expr::ColumnarValue;
-use datafusion::physical_expr::expressions::{CastExpr, Column, lit};
+use datafusion::logical_expr::{ColumnarValue, Operator};
+use datafusion::physical_expr::expressions::{BinaryExpr, CastExpr, Column, Literal, lit};
 use datafusion::physical_expr::utils::collect_columns;
 use datafusion::physical_expr_adapter::{
     DefaultPhysicalExprAdapter, PhysicalExprAdapter, PhysicalExprAdapterFactory,
@@ -30,6 +30,11 @@ use crate::Optimization;
 use crate::runtime::{self, width};
 
 const RESULT_BYTES_MAX: usize = 256;
+/// Files of points are sorted by these, so the bounds of their pages exclude most values.
+const SORTED: [watershed_schema::Column; 2] = [
+    watershed_schema::Column::MetricName,
+    watershed_schema::Column::MetricSeries,
+];
 
 pub(super) type Expr = Arc<dyn PhysicalExpr>;
 
@@ -67,9 +72,15 @@ impl PhysicalExprAdapter for SharedAdapter {
             let stored = self.file.field(column.index()).data_type();
             matches!(stored, DataType::Dictionary(keys, _) if **keys == DataType::Int32)
         };
-        let expr = self.adapter.rewrite(expr)?.transform_up(|part| {
+        let expr = self.adapter.rewrite(expr)?.transform_down(|part| {
             Ok(match part.downcast_ref() {
-                Some(column) if is_dictionary(column) => Transformed::yes(UsedValues::of(part)),
+                Some(column) if is_dictionary(column) => {
+                    Transformed::new(UsedValues::of(part), true, TreeNodeRecursion::Jump)
+                }
+                // It cannot fail, and its result holds no value of the dictionary.
+                _ if prunable(&part, &self.file).is_some() => {
+                    Transformed::new(part, false, TreeNodeRecursion::Jump)
+                }
                 _ => Transformed::no(part),
             })
         });
@@ -127,6 +138,9 @@ impl Adapter {
         {
             return Ok(None);
         }
+        if let Some(comparison) = prunable(expr, &self.file) {
+            return Ok(Some(comparison));
+        }
         let column = Arc::new(column.clone());
         if let Some(cast) = expr.downcast_ref::<CastExpr>()
             && cast.cast_type() == stored
@@ -147,6 +161,26 @@ impl Adapter {
             last: Mutex::default(),
         })))
     }
+}
+
+/// Equalities of a sorted column and constants, in the form that DataFusion checks against bounds.
+fn prunable(expr: &Expr, file: &Schema) -> Option<Expr> {
+    let binary = expr.downcast_ref::<BinaryExpr>()?;
+    let (left, right) = (binary.left(), binary.right());
+    let (left, right): (Expr, Expr) = match binary.op() {
+        Operator::Or => (prunable(left, file)?, prunable(right, file)?),
+        Operator::Eq => {
+            let column = cast_column(left).or_else(|| left.downcast_ref())?;
+            SORTED
+                .iter()
+                .find(|sorted| sorted.name() == column.name())?;
+            let value = right.downcast_ref::<Literal>()?.value();
+            let value = value.cast_to(file.field(column.index()).data_type()).ok()?;
+            (Arc::new(column.clone()), lit(value))
+        }
+        _ => return None,
+    };
+    Some(Arc::new(BinaryExpr::new(left, *binary.op(), right)))
 }
 
 fn cast_column(expr: &Expr) -> Option<&Column> {
