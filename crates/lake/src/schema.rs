@@ -113,21 +113,30 @@ pub(crate) fn of_file(
     Ok((ids, Arc::new(arrow::datatypes::Schema::new(fields))))
 }
 
-/// ns, trace_id, timestamp.
+/// The sort keys of files. All ascend, with nulls first.
+pub(crate) const SORT_KEYS: [Column; 4] = [
+    Column::Ns,
+    Column::TraceId,
+    Column::MetricSeries,
+    Column::Timestamp,
+];
+
+/// The order that a table is created with, and that earlier releases write: the keys among the
+/// [`INITIAL_COLUMNS`]. Their files have no other key, so they are sorted by all keys too.
 #[must_use]
-pub fn sort_order() -> SortOrder {
+pub fn initial_sort_order() -> SortOrder {
     let field = |column: Column| SortField {
         source_id: id(column),
         transform: Transform::Identity,
         direction: SortDirection::Ascending,
         null_order: NullOrder::First,
     };
-    let fields = [Column::Ns, Column::TraceId, Column::Timestamp]
-        .map(field)
-        .to_vec();
+    let keys = SORT_KEYS
+        .into_iter()
+        .filter(|key| key.id() <= INITIAL_COLUMNS);
     SortOrder {
         order_id: 1,
-        fields,
+        fields: keys.map(field).collect(),
     }
 }
 

@@ -114,7 +114,7 @@ impl EventTable {
             .name(self.name().to_owned())
             .schema(schema::events()?)
             .partition_spec(by.spec()?)
-            .sort_order(schema::sort_order())
+            .sort_order(schema::initial_sort_order())
             .properties(properties.map(|(key, value)| (key.to_owned(), value.to_owned())))
             .build())
     }

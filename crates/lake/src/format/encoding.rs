@@ -107,6 +107,23 @@ const ENCODINGS: [(&[Column], Encoding, i32); 6] = [
     (&[Column::LogMessage], Encoding::PLAIN, LEVEL),
 ];
 
+/// The buckets and quantiles of points.
+const DISTRIBUTIONS: [Column; 2] = [Column::MetricBuckets, Column::MetricQuantiles];
+/// A query reads the pages that hold its series, so they are short.
+const DISTRIBUTION_PAGE_BYTES: usize = 256 << 10;
+/// Texts that are mostly the same for all points of a series, and get a dictionary.
+const REPEATED: [Column; 2] = [Column::Attributes, Column::Data];
+/// The encodings that replace those above in a file with series.
+const OF_SERIES: [(&[Column], Encoding, i32); 3] = [
+    (
+        &DISTRIBUTIONS,
+        Encoding::DELTA_LENGTH_BYTE_ARRAY,
+        LEVEL_OF_TEXT,
+    ),
+    (&[Column::MetricSum], Encoding::PLAIN, LEVEL),
+    (&[Column::MetricCount], Encoding::DELTA_BINARY_PACKED, LEVEL),
+];
+
 /// Columns that are looked up by value and have a bloom filter.
 pub(crate) const FILTERED: [Column; 4] = [
     Column::TraceId,
@@ -129,7 +146,7 @@ pub(crate) struct FileShape {
     pub(crate) grade: Grade,
     pub(crate) group_rows_max: usize,
     pub(crate) page_bytes: usize,
-    /// False if all ids are generated ones, which share a prefix with the rest of their request.
+    /// False if all ids are generated ones, which share a prefix with the rest of their request or series.
     pub(crate) has_id_filter: bool,
 }
 
@@ -141,7 +158,7 @@ impl FileShape {
         schema: &SchemaRef,
     ) -> Result<(SerializedFileWriter<W>, ArrowRowGroupWriterFactory), ParquetError> {
         let options = ArrowWriterOptions::new()
-            .with_properties(self.settings())
+            .with_properties(self.settings(schema.index_of(Column::MetricSeries.name()).is_ok()))
             .with_skip_arrow_metadata(true);
         ArrowWriter::try_new_with_options(out, Arc::clone(schema), options)?
             .into_serialized_writer()
@@ -149,7 +166,7 @@ impl FileShape {
 
     /// Bloom filters are sized for a distinct value in each row, folded to the actual number, and
     /// stored together before the footer.
-    fn settings(self) -> WriterProperties {
+    fn settings(self, has_series: bool) -> WriterProperties {
         let path = |column: Column| ColumnPath::from(column.name());
         let mut settings = WriterProperties::builder()
             .set_compression(zstd(LEVEL))
@@ -182,7 +199,8 @@ impl FileShape {
             Encoding::DELTA_BYTE_ARRAY
         };
         let id = (&[Column::Id, Column::Data][..], of_id, LEVEL_OF_TEXT);
-        for (columns, encoding, level) in ENCODINGS.into_iter().chain([id]) {
+        let of_series = OF_SERIES.into_iter().filter(|_| has_series);
+        for (columns, encoding, level) in ENCODINGS.into_iter().chain([id]).chain(of_series) {
             let encoding = match self.encodings {
                 Encodings::Compact => encoding,
                 Encodings::Compatible => Encoding::PLAIN,
@@ -192,6 +210,16 @@ impl FileShape {
                     .set_column_dictionary_enabled(path(*column), false)
                     .set_column_encoding(path(*column), encoding)
                     .set_column_compression(path(*column), zstd(level));
+            }
+        }
+        if has_series {
+            for column in REPEATED {
+                let is_shared = self.group_rows_max > TINY_ROWS_MAX;
+                settings = settings.set_column_dictionary_enabled(path(column), is_shared);
+            }
+            for column in DISTRIBUTIONS {
+                settings =
+                    settings.set_column_data_page_size_limit(path(column), DISTRIBUTION_PAGE_BYTES);
             }
         }
         if self.grade == Grade::Settled {

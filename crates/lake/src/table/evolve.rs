@@ -1,10 +1,10 @@
-//! Adds the columns and properties that a table lacks: those of a newer release, and columns that
+//! Adds the columns, properties and sort keys that a table lacks: those of a newer release, and columns that
 //! another engine dropped. A column keeps its field id, so the values in existing files return.
 
 use std::sync::Arc;
 
 use backon::Retryable;
-use iceberg::spec::{NestedField, NestedFieldRef, Schema, TableMetadata};
+use iceberg::spec::{NestedField, NestedFieldRef, NullOrder, Schema, TableMetadata};
 use iceberg::table::Table;
 use iceberg::transaction::{ApplyTransactionAction, Transaction};
 
@@ -42,6 +42,34 @@ impl EventTable {
     }
 
     pub(super) async fn add_missing(&self, fields: &[NestedFieldRef]) -> Result<(), LakeError> {
+        self.add_columns(fields).await?;
+        match Box::pin(self.extend_sort_order()).await {
+            // Only other engines read the declared order.
+            Err(error) if error.is_permanent() => {
+                tracing::warn!(table = self.name(), %error, "the catalog refuses the sort order");
+                Ok(())
+            }
+            result => result,
+        }
+    }
+
+    /// Declares all sort keys, unless another engine has set an order.
+    async fn extend_sort_order(&self) -> Result<(), LakeError> {
+        let table = self.load().await?;
+        let metadata = table.metadata();
+        if metadata.default_sort_order().fields != schema::initial_sort_order().fields {
+            return Ok(());
+        }
+        let transaction = Transaction::new(&table);
+        let names = (schema::SORT_KEYS.into_iter())
+            .filter_map(|key| metadata.current_schema().name_by_field_id(schema::id(key)));
+        let order = names.fold(transaction.replace_sort_order(), |order, name| {
+            order.asc(name, NullOrder::First)
+        });
+        self.commit_metadata(table, order.apply(transaction)?).await
+    }
+
+    async fn add_columns(&self, fields: &[NestedFieldRef]) -> Result<(), LakeError> {
         let mut table = self.load().await?;
         fit::check_identity(table.metadata())?;
         let missing = missing(table.metadata().current_schema(), fields);

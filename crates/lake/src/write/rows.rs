@@ -1,6 +1,6 @@
 //! Rows on their way into files: cut into partitions, each in the table's sort order, without moving a byte of them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -42,7 +42,7 @@ pub(crate) struct RowPosition {
 pub(crate) struct Part {
     /// Columns in which a row has anything.
     columns: ColumnSet,
-    /// Whether a row has an id that is not numbered.
+    /// Whether a row has an id that shares no prefix with its neighbours.
     pub(crate) needs_id_filter: bool,
     /// In the table's order.
     pub(crate) places: Vec<RowPosition>,
@@ -58,9 +58,9 @@ impl Part {
     }
 }
 
-/// The sort key within one `ns`: `trace_id` (nulls first), `timestamp`, arrival. A numeric prefix
-/// of the trace id comes first and decides most comparisons.
-type Key<'a> = (u128, Option<&'a str>, i64, RowPosition);
+/// The sort key within one `ns`: `trace_id`, the number of `metric_series`, `timestamp`, arrival.
+/// Nulls come first. A numeric prefix of the trace id decides most comparisons.
+type Key<'a> = (u128, Option<&'a str>, u32, i64, RowPosition);
 
 /// A string's prefix as a number that preserves order.
 fn beginning(text: &str) -> u128 {
@@ -157,6 +157,7 @@ impl Rows {
             Column::Timestamp,
             Column::EventType,
             Column::Id,
+            Column::MetricSeries,
         ]);
         let mut walk = Walk::default();
         for (block, (first, batch)) in self.blocks.iter().enumerate() {
@@ -165,7 +166,7 @@ impl Rows {
                 if inside.contains(&(row + 1)) {
                     batch.row(row + 1).touch();
                 }
-                let mut values = [None; 5];
+                let mut values = [None; 6];
                 batch
                     .row(row)
                     .visit_next(&projection, &mut walk, |slot, value| {
@@ -178,6 +179,7 @@ impl Rows {
                 let time = finest
                     .value(at)
                     .ok_or(Malformed("timestamp out of range"))?;
+                let series = text(5).map_or(0, |series| groups.number_of(series));
                 let group = groups.of((time, text(3).unwrap_or(""), text(0).unwrap_or("")));
                 group.columns.extend(walk.columns());
                 group.needs_id_filter =
@@ -185,6 +187,7 @@ impl Rows {
                 group.keys.push((
                     text(1).map_or(0, beginning),
                     text(1),
+                    series,
                     at,
                     RowPosition { block, row },
                 ));
@@ -248,9 +251,27 @@ struct Groups<'a> {
     numbers: BTreeMap<Group<'a>, usize>,
     last: Option<(Group<'a>, usize)>,
     rows: Vec<Members<'a>>,
+    /// Numbered from 1 as they appear.
+    series: HashMap<&'a str, u32>,
 }
 
 impl<'a> Groups<'a> {
+    fn number_of(&mut self, series: &'a str) -> u32 {
+        let next = u32::try_from(self.series.len() + 1).unwrap_or(u32::MAX);
+        *self.series.entry(series).or_insert(next)
+    }
+
+    /// For each number of a series, its place in the order of their texts.
+    fn ranks(&self) -> Vec<u32> {
+        let mut sorted = Vec::from_iter(&self.series);
+        sorted.sort_unstable();
+        let mut ranks = vec![0; sorted.len() + 1];
+        for ((_, number), rank) in sorted.into_iter().zip(1..) {
+            ranks[*number as usize] = rank;
+        }
+        ranks
+    }
+
     fn of(&mut self, group: Group<'a>) -> &mut Members<'a> {
         let number = match self.last {
             Some((last, number)) if last == group => number,
@@ -265,6 +286,7 @@ impl<'a> Groups<'a> {
 
     /// In the order of partitions, and of `ns` in each.
     fn parts(mut self, by: Partitioning, coarsest: Partitioning) -> BTreeMap<Partition, Part> {
+        let ranks = self.ranks();
         let mut counts = BTreeMap::<&str, BTreeMap<Period, usize>>::new();
         for (&(value, kind, _), number) in &self.numbers {
             let of_kind = counts.entry(kind).or_default();
@@ -293,9 +315,11 @@ impl<'a> Groups<'a> {
                     keys.extend(members.keys);
                 }
             }
+            keys.iter_mut()
+                .for_each(|key| key.2 = ranks[key.2 as usize]);
             keys.sort_unstable();
             part.places
-                .extend(keys.into_iter().map(|(_, _, _, place)| place));
+                .extend(keys.into_iter().map(|(.., place)| place));
         }
         parts
     }

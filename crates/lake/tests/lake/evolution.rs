@@ -41,7 +41,7 @@ async fn made(
                 .expect("a schema"),
         )
         .properties(HashMap::from([(CHANGED.to_owned(), "true".to_owned())]))
-        .sort_order(schema::sort_order());
+        .sort_order(schema::initial_sort_order());
     let creation = match partitions {
         Some(partitions) => creation.partition_spec(partitions).build(),
         None => creation.build(),
@@ -105,6 +105,17 @@ async fn an_older_table_gets_the_columns_it_lacks() {
         .load_table(&TableIdent::from_strs(["watershed", "events"]).expect("a name"))
         .await
         .expect("loads");
+    let keys = table.metadata().default_sort_order().fields.iter();
+    let sorted = [
+        Column::Ns,
+        Column::TraceId,
+        Column::MetricSeries,
+        Column::Timestamp,
+    ];
+    assert_eq!(
+        Vec::from_iter(keys.map(|key| key.source_id)),
+        sorted.map(|column| schema::field_id(column.id()))
+    );
     let property = |key: &str| table.metadata().properties().get(key).map(String::as_str);
     assert_eq!(
         (

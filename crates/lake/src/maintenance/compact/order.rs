@@ -3,11 +3,9 @@
 use std::collections::VecDeque;
 
 use arrow::buffer::BooleanBuffer;
-use arrow::compute::SortOptions;
 use arrow::datatypes::FieldRef;
 use arrow::error::ArrowError;
 use arrow::row::{Row, RowConverter, Rows, SortField};
-use iceberg::spec::{NullOrder, SortDirection};
 
 use super::reader::Reader;
 use super::source::{Batch, Chunks, Source};
@@ -31,7 +29,8 @@ pub(crate) struct Next {
 }
 
 impl Order {
-    /// Merges inputs, each of which is sorted; of equal rows, those of the first input first.
+    /// Merges inputs, each of which is sorted; of equal rows, those of the first input first. An input
+    /// in another order loses no row, and leaves the result partly unsorted.
     pub(crate) fn merged(
         sources: &[(&Source, &Chunks)],
         to: &Target,
@@ -148,19 +147,14 @@ struct Keys {
 impl Keys {
     fn of(to: &Target) -> Result<Self, LakeError> {
         let (mut fields, mut columns) = (Vec::new(), Vec::new());
-        for sort in schema::sort_order().fields {
-            let missing =
-                || ArrowError::SchemaError(format!("the table has no column {}", sort.source_id));
-            let field = to.field(sort.source_id).ok_or_else(missing)?;
-            let options = SortOptions {
-                descending: sort.direction == SortDirection::Descending,
-                nulls_first: sort.null_order == NullOrder::First,
-            };
-            fields.push(SortField::new_with_options(
-                field.data_type().clone(),
-                options,
-            ));
-            columns.push((sort.source_id, field));
+        for id in schema::SORT_KEYS.map(schema::id) {
+            let missing = || ArrowError::SchemaError(format!("the table has no column {id}"));
+            let field = to.field(id).ok_or_else(missing)?;
+            // A key that no input has decides nothing.
+            if to.fields().iter().any(|(other, _)| *other == id) {
+                fields.push(SortField::new(field.data_type().clone()));
+                columns.push((id, field));
+            }
         }
         Ok(Self {
             converter: RowConverter::new(fields)?,

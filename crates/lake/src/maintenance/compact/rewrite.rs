@@ -85,11 +85,7 @@ impl<'a> Rewrite<'a> {
 
     /// The common order of all rows.
     pub(crate) async fn merged(&self) -> Result<Order, LakeError> {
-        let keys: Vec<i32> = schema::sort_order()
-            .fields
-            .iter()
-            .map(|sort| sort.source_id)
-            .collect();
+        let keys = schema::SORT_KEYS.map(schema::id);
         let chunks = self.fetch(&keys).await?;
         let _turn = self.turn().await;
         Order::merged(&self.inputs(&chunks), &self.to, self.bytes_max)

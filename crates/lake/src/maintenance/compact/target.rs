@@ -28,9 +28,8 @@ impl Target {
         let decoded = |ids: Vec<i32>, schema: &SchemaRef| {
             Vec::from_iter(ids.into_iter().zip(as_views(schema).fields().to_vec()))
         };
-        let order = schema::sort_order().fields;
-        let (key_ids, keys) =
-            schema::of_file(table, |id| order.iter().any(|key| key.source_id == id))?;
+        let order = schema::SORT_KEYS.map(schema::id);
+        let (key_ids, keys) = schema::of_file(table, |id| order.contains(&id))?;
         let (ids, schema) =
             schema::of_file(table, |id| sources.iter().any(|source| source.holds(id)))?;
         Ok(Self {
