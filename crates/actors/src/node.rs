@@ -225,6 +225,12 @@ impl Node {
         self.all_have(watershed_cluster::NUMBERED_IDS_REVISION)
     }
 
+    /// Whether every node, now and later, archives `metric_series` and identifies points by their content.
+    #[must_use]
+    pub fn accepts_series(&self) -> bool {
+        self.all_have(watershed_cluster::SERIES_REVISION)
+    }
+
     /// Whether every node can delete a person or an import.
     #[must_use]
     pub fn deletes_selections(&self) -> bool {

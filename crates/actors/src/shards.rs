@@ -8,7 +8,9 @@ use futures::future::join_all;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use watershed_cluster::{ControlView, Ring};
-use watershed_schema::{Column, EventBatch, GeneratedId, GroupId, Row, ShardId, TenantId, Value};
+use watershed_schema::{
+    Column, EventBatch, GeneratedId, GroupId, PointTime, Row, ShardId, TenantId, Value,
+};
 
 use crate::Permit;
 use crate::control::ControlHandle;
@@ -115,7 +117,7 @@ fn combine(parts: Vec<Result<Appended, AppendError>>) -> Result<Vec<Appended>, A
     })
 }
 
-/// Routes an event by its trace, else session, else actor, else its id.
+/// Routes an event by its trace, else session, else actor, else its series, else its id.
 fn shard_of(ring: &Ring, tenant: &TenantId, row: &Row<'_>) -> ShardId {
     let text = |column| row.get(column).ok().flatten().and_then(Value::as_str);
     let groups = [
@@ -128,6 +130,9 @@ fn shard_of(ring: &Ring, tenant: &TenantId, row: &Row<'_>) -> ShardId {
         return ring.shard(tenant, key.as_bytes());
     }
     let id = text(Column::Id).unwrap_or("");
+    if let Some(series) = text(Column::MetricSeries).filter(|_| PointTime::of_id(id).is_some()) {
+        return ring.shard(tenant, series.as_bytes());
+    }
     let uuid = GeneratedId::equivalent(id);
     ring.shard(
         tenant,
@@ -183,6 +188,25 @@ mod tests {
         let numbered = shards(GeneratedId::numbered);
         assert_eq!(numbered, shards(GeneratedId::hashed));
         assert!(numbered.iter().any(|shard| *shard != numbered[0]));
+    }
+
+    #[test]
+    fn points_of_a_series_go_to_one_shard() {
+        let mut ring = Ring::new(16);
+        ring.graduate(TenantId::default());
+        let mut batch = BatchBuilder::new(TenantId::default(), 0);
+        for (series, seconds) in (0..8).flat_map(|series| (0..8).map(move |at| (series, at))) {
+            let id = GeneratedId::point(series, PointTime { seconds, nanos: 0 }, 0);
+            batch.row(None, |row| {
+                row.str(Column::Id, id.as_str());
+                row.str(Column::EventType, "metric");
+                row.str(Column::EventName, "up");
+                row.int(Column::Timestamp, seconds);
+                row.str(Column::MetricSeries, &format!("up {series}"));
+            });
+        }
+        let parts = split(&ring, batch.finish().unwrap());
+        assert!(parts.len() > 1 && parts.iter().all(|(_, part)| part.len() % 8 == 0));
     }
 
     #[test]

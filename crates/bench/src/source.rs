@@ -36,7 +36,7 @@ pub(super) struct Flags {
 const APART: usize = 100_000_000;
 
 pub(super) async fn run(subject: &Subject, flags: &Flags) -> anyhow::Result<Value> {
-    let source = registry::by_name(&flags.name).filter(|source| source.protocol != Protocol::Otlp);
+    let source = registry::by_name(&flags.name).filter(|source| source.protocol.is_json());
     let source = source.ok_or_else(|| {
         anyhow::anyhow!("a JSON source is wanted: `watershed sources` lists them")
     })?;

@@ -21,7 +21,8 @@ pub use outcome::{Accepted, Outcome, Refusal, decode_outcome};
 pub use plan::{Seen, Step, due_groups, next_step};
 pub use revision::{
     CONTROL_REVISION, EXPIRY_REVISION, NUMBERED_IDS_REVISION, OBJECTS_REVISION, RELEASE,
-    SELECTIONS_REVISION, TABLES_REVISION, check_minimum, own_minimum, release_name,
+    SELECTIONS_REVISION, SERIES_REVISION, TABLES_REVISION, check_minimum, own_minimum,
+    release_name,
 };
 pub use state::{ControlView, Node};
 pub use text::group_name;

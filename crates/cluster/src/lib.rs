@@ -13,8 +13,8 @@ mod transport;
 pub use control::{
     Accepted, CONTROL_REVISION, Control, ControlView, EXPIRY_REVISION, KEYS_MAX, Key, Keys,
     NUMBERED_IDS_REVISION, Node, OBJECTS_REVISION, Objects, Outcome, RELEASE, Refusal,
-    SELECTIONS_REVISION, Seen, Step, TABLES_REVISION, check_minimum, decode_outcome, due_groups,
-    group_name, next_step, own_minimum, release_name,
+    SELECTIONS_REVISION, SERIES_REVISION, Seen, Step, TABLES_REVISION, check_minimum,
+    decode_outcome, due_groups, group_name, next_step, own_minimum, release_name,
 };
 pub use group::offline;
 pub use group::{

@@ -8,6 +8,7 @@ mod health;
 pub(crate) mod iceberg;
 mod otlp;
 mod prometheus;
+mod remote_write;
 mod sources;
 mod sql;
 mod stream;

@@ -22,11 +22,20 @@ pub(crate) use receiver::Receiver;
 
 /// Reads and decompresses an HTTP body. Neither form may have more than `bytes_max` bytes.
 pub(crate) async fn plain(parts: &Parts, body: Body, bytes_max: usize) -> Result<Bytes, Refusal> {
-    let limits: &Arc<BodyLimits> = parts
-        .extensions
-        .get()
-        .expect("invariant: the listener adds the limits");
+    let limits = limits(parts);
     let compression = Compression::of("content-encoding", parts.headers.get(CONTENT_ENCODING))?;
     let body = Receiver::new(body).read_to_end(bytes_max, limits).await?;
     compression.decompress(body, bytes_max, limits).await
+}
+
+/// The same for a body that is one Snappy block.
+pub(crate) async fn snappy(parts: &Parts, body: Body, bytes_max: usize) -> Result<Bytes, Refusal> {
+    let limits = limits(parts);
+    let body = Receiver::new(body).read_to_end(bytes_max, limits).await?;
+    compression::snappy(&body, bytes_max, limits).await
+}
+
+fn limits(parts: &Parts) -> &Arc<BodyLimits> {
+    let limits = parts.extensions.get();
+    limits.expect("invariant: the listener adds the limits")
 }

@@ -11,19 +11,22 @@ use watershed_access::{Access, Caller, Rates, Refusal};
 use watershed_actors::priority::{ORDINARY_BYTES_MAX, PRIORITY};
 use watershed_actors::{Appended, Permit, now_us};
 use watershed_memory::{BRIEF_WAIT, Purpose};
+use watershed_schema::limits::BATCH_BYTES_MAX;
 use watershed_schema::{Placeholders, TenantId};
 use watershed_sources::otlp::{self, Signal};
 use watershed_sources::redact::Redactions;
-use watershed_sources::registry::{Endpoint, Source};
+use watershed_sources::registry::{Endpoint, Protocol, Source};
 use watershed_sources::{
     Context, Countries, InvalidRequest, Origin, RecordLimits, Rejects, Transformed, Warning,
-    Warnings, native,
+    Warnings, Written, native,
 };
 
 use crate::Service;
 
 /// Memory for the rows and the log entry of a request, as a multiple of its plain size.
 const DECODED_FACTOR: usize = 3;
+/// The same for remote write, where each sample repeats the labels of its series.
+const SAMPLES_FACTOR: usize = 16;
 
 /// The format of a request body.
 #[derive(Clone, Copy)]
@@ -47,6 +50,17 @@ impl Format {
     /// Counts a refused request in the metrics. The service counts those that it refuses itself.
     pub fn count_refusal(self, refusal: &Refusal) {
         metrics::counter!("watershed_requests_refused_total", "signal" => self.label(), "reason" => refusal.as_str()).increment(1);
+    }
+
+    /// The memory for the rows and the log entry of a request of this size.
+    fn decoded_bytes(self, bytes: usize) -> usize {
+        let usual = bytes * DECODED_FACTOR;
+        match self {
+            Self::Source(source, _) if source.protocol == Protocol::RemoteWrite => {
+                (bytes * SAMPLES_FACTOR).min(BATCH_BYTES_MAX).max(usual)
+            }
+            _ => usual,
+        }
     }
 
     fn decode(self, body: &[u8], context: &Context) -> Result<Transformed, InvalidRequest> {
@@ -88,6 +102,7 @@ pub struct Receipt {
     pub duplicates: u64,
     pub rejects: Rejects,
     pub warnings: Warnings,
+    pub written: Written,
 }
 
 impl Service {
@@ -164,7 +179,7 @@ impl Service {
     }
 
     /// Waits briefly for a place in the write queue and for the memory to decode a request.
-    async fn permit(&self, bytes: usize) -> Result<Permit, Refusal> {
+    async fn permit(&self, format: Format, bytes: usize) -> Result<Permit, Refusal> {
         let queue = self.parts.node.budget();
         // The largest requests neither need an empty queue nor lock small ones out.
         let permit = queue
@@ -172,7 +187,7 @@ impl Service {
             .await?;
         let memory = self
             .memory()
-            .reserve(Purpose::Ingest, bytes * DECODED_FACTOR)
+            .reserve(Purpose::Ingest, format.decoded_bytes(bytes))
             .await?;
         while hold_file().is_some_and(|file| Path::new(&file).exists()) {
             tokio::time::sleep(Duration::from_millis(10)).await;
@@ -190,11 +205,12 @@ impl Service {
     ) -> Result<Receipt, Refusal> {
         // Concurrent uploads have all passed the first check of the rates.
         let (owner, limits) = (self.writer(caller)?, &self.parts.intake);
-        let permit = self.permit(body.len()).await?;
+        let permit = self.permit(format, body.len()).await?;
         let (since, bytes) = (Instant::now(), body.len());
         let context = Context {
             idempotency_key,
             numbers_ids: self.parts.node.accepts_numbered_ids(),
+            has_series: self.parts.node.accepts_series(),
             limits: limits.records,
             origin,
             placeholders: limits.placeholders.clone(),
@@ -207,7 +223,10 @@ impl Service {
                     decoded = redaction.apply(decoded);
                 }
                 let batches = decoded.batch.into_iter().chain(decoded.overflow).collect();
-                (Ok((decoded.rejects, decoded.warnings)), batches)
+                (
+                    Ok((decoded.rejects, decoded.warnings, decoded.written)),
+                    batches,
+                )
             }
             Err(error) => (Err(error), Vec::new()),
         };
@@ -232,7 +251,7 @@ impl Service {
             .await
             .ok_or_else(stopping)?;
         let events = ingested.appended.events + ingested.appended.duplicates;
-        let (rejects, warnings) = ingested
+        let (rejects, warnings, written) = ingested
             .output
             .map_err(|error| Refusal::Invalid(error.to_string()))?;
         match ingested.error {
@@ -251,6 +270,7 @@ impl Service {
                     duplicates: ingested.appended.duplicates,
                     rejects,
                     warnings,
+                    written,
                 };
                 record_metrics(format.label(), ingested.appended, &receipt, since);
                 Ok(receipt)

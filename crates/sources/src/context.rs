@@ -24,6 +24,8 @@ pub struct Context {
     pub idempotency_key: Option<Vec<u8>>,
     /// Whether records without a key get [numbered](watershed_schema::GeneratedId::numbered) ids.
     pub numbers_ids: bool,
+    /// Whether metric points get `metric_series`, `metric_flags` and [ids of their own form](watershed_schema::GeneratedId::point).
+    pub has_series: bool,
     /// Limits on single records.
     pub limits: RecordLimits,
     /// The client of the request.
@@ -43,6 +45,7 @@ impl Context {
             batch_id,
             idempotency_key: None,
             numbers_ids: false,
+            has_series: true,
             limits: RecordLimits::default(),
             origin: Origin::default(),
             placeholders: PLACEHOLDERS.clone(),

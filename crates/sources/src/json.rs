@@ -124,6 +124,15 @@ fn skip_string(bytes: &mut impl Iterator<Item = u8>) {
     }
 }
 
+/// A double as JSON; what JSON lacks is text.
+pub(crate) fn double(number: f64) -> String {
+    if number.is_finite() {
+        format!("{number:?}")
+    } else {
+        format!("\"{number}\"")
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -9,6 +9,7 @@ mod names;
 mod otlp;
 mod rows;
 mod rules;
+mod series;
 mod suspicion;
 mod text;
 mod url;
@@ -17,6 +18,7 @@ mod words;
 use watershed_schema::{BatchError, EventBatch};
 
 use crate::Transformed;
+use crate::series::Points;
 use names::Names;
 pub use rules::{InvalidRules, Pattern, Redactions, Rules, Settings};
 use suspicion::Suspicion;
@@ -68,7 +70,8 @@ impl Redaction {
         })
     }
 
-    /// The events without what the rules take out. Ids stay, so that a retry is still recognised.
+    /// The events without what the rules take out. Ids stay, so that a retry is still recognised; those
+    /// of metric points follow their series.
     ///
     /// A batch that replacements make larger than a batch may be is refused: its events become rejects.
     #[must_use]
@@ -78,19 +81,24 @@ impl Redaction {
             overflow,
             mut rejects,
             warnings,
+            written,
         } = transformed;
+        let mut points = Points::default();
         let (mut redacted, mut first) = (Vec::new(), 0);
         for batch in batch.into_iter().chain(overflow) {
             let indexes = first..first + batch.len() as u64;
             first = indexes.end;
-            match self.apply_to(&batch) {
+            match self.redacted(&batch, &mut points) {
                 Ok(batch) => redacted.push(batch),
                 Err(error) => indexes.for_each(|index| {
                     rejects.add(index, ("record", format!("after redaction: {error}")));
                 }),
             }
         }
-        Transformed::new(redacted, rejects, warnings)
+        Transformed {
+            written,
+            ..Transformed::new(redacted, rejects, warnings)
+        }
     }
 
     /// Like [`Self::apply`], for a batch alone.
@@ -98,16 +106,20 @@ impl Redaction {
     /// # Errors
     /// [`BatchError`] when replacements make it larger than a batch may be.
     pub fn apply_to(&self, batch: &EventBatch) -> Result<EventBatch, BatchError> {
+        self.redacted(batch, &mut Points::default())
+    }
+
+    fn redacted(&self, batch: &EventBatch, points: &mut Points) -> Result<EventBatch, BatchError> {
         let pass = Pass::new(self);
         let suspects = rows::suspects(&pass, batch)?;
         if !suspects.contains(&true) {
             return Ok(batch.clone());
         }
         let redacted = rows::rebuilt(&pass, batch, &suspects)?;
-        Ok(if pass.has_changed() {
-            redacted
+        if pass.has_changed() {
+            series::renewed(redacted, points)
         } else {
-            batch.clone()
-        })
+            Ok(batch.clone())
+        }
     }
 }

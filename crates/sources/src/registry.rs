@@ -5,8 +5,8 @@
 
 use crate::otlp::Signal;
 use crate::{
-    Context, InvalidRequest, Transformed, cdc, do_action, do_event, native_json, otlp, replay,
-    segment, snippet, tail, web_vitals,
+    Context, InvalidRequest, Transformed, cdc, do_action, do_event, native_json, otlp, prometheus,
+    replay, segment, snippet, tail, web_vitals,
 };
 use watershed_schema::limits::MESSAGE_BYTES_MAX;
 
@@ -19,7 +19,7 @@ pub struct Source {
     pub about: &'static str,
     /// Where it is sent to.
     pub endpoints: &'static [Endpoint],
-    /// A payload to try with the first endpoint.
+    /// A payload to try with the first endpoint; for remote write, a sender's settings.
     pub example: &'static str,
     /// Its request and response conventions.
     pub protocol: Protocol,
@@ -49,9 +49,17 @@ pub enum Protocol {
     Json,
     /// The same, from browsers, too: any origin, `text/plain` of `sendBeacon`.
     Browser,
+    /// Prometheus remote write: protobuf in a Snappy block.
+    RemoteWrite,
 }
 
 impl Protocol {
+    /// Whether requests are JSON records, and the response counts them.
+    #[must_use]
+    pub fn is_json(self) -> bool {
+        !matches!(self, Self::Otlp | Self::RemoteWrite)
+    }
+
     /// Whether pages of any origin may send.
     #[must_use]
     pub fn is_open_to_browsers(self) -> bool {
@@ -125,6 +133,20 @@ pub const ALL: &[Source] = &[
         ],
         example: include_str!("../payloads/otel.json"),
         protocol: Protocol::Otlp,
+    },
+    Source {
+        name: prometheus::SOURCE,
+        about: "Prometheus remote write 1.0 and 2.0",
+        endpoints: &[
+            Endpoint::new("/api/v1/write", MESSAGE_BYTES_MAX, prometheus::transform),
+            Endpoint::new(
+                "/prometheus/api/v1/write",
+                MESSAGE_BYTES_MAX,
+                prometheus::transform,
+            ),
+        ],
+        example: include_str!("../payloads/prometheus.yml"),
+        protocol: Protocol::RemoteWrite,
     },
     Source {
         name: "segment",

@@ -192,6 +192,17 @@ impl Warnings {
     }
 }
 
+/// The valid parts of a remote write request, which its response counts.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Written {
+    /// Samples with a float value.
+    pub samples: u64,
+    /// Native histograms.
+    pub histograms: u64,
+    /// Exemplars.
+    pub exemplars: u64,
+}
+
 /// The events of a request.
 #[derive(Clone, Debug)]
 pub struct Transformed {
@@ -203,6 +214,8 @@ pub struct Transformed {
     pub rejects: Rejects,
     /// Input that was modified or is suspicious.
     pub warnings: Warnings,
+    /// Zero for other sources than remote write.
+    pub written: Written,
 }
 
 impl Transformed {
@@ -213,6 +226,7 @@ impl Transformed {
             overflow: batches.collect(),
             rejects,
             warnings,
+            written: Written::default(),
         }
     }
 }

@@ -5,4 +5,5 @@
 mod conventions;
 mod databases;
 mod libraries;
+mod prometheus;
 mod requests;

@@ -33,7 +33,8 @@ const NEED_POSTGRESQL: &str = "test(#channel_binding::*) | test(#databases::*) |
     | test(=tls::pump_follows_sslmode_and_sends_with_key_over_tls)";
 const NEED_JAVA: &str = "binary(ingest) & test(#debezium::*) | test(#debezium_mysql::*)
     | test(=databases::debezium_values_look_as_in_the_database)";
-const NEED_PROMETHEUS: &str = "test(=alerts::promtool_passes_and_each_alert_has_a_test_and_a_page)";
+const NEED_PROMETHEUS: &str = "test(=alerts::promtool_passes_and_each_alert_has_a_test_and_a_page)
+    | test(=prometheus::real_prometheus_writes_with_both_versions)";
 
 const PROGRAMS: &[(&Program, &str)] = &[
     (&prepare::IPROUTE, NEED_ROOT),

@@ -10,6 +10,7 @@
 //! | 1 | 0.1.2 | `AddKey::capacity` |
 //! | 2 | 0.1.2 | the minimum, snapshots, objects, numbered event ids, deletion of persons and imports |
 //! | 3 | 0.1.2 | the pointers of the lake's tables, retention without a lake |
+//! | 4 | 0.1.2 | the series and ids of metric points |
 
 use std::io;
 
@@ -18,7 +19,7 @@ use watershed_schema::proto::MinimumVersion;
 /// This release.
 pub const RELEASE: &str = env!("CARGO_PKG_VERSION");
 /// The revision of this release.
-pub const CONTROL_REVISION: u32 = 3;
+pub const CONTROL_REVISION: u32 = 4;
 /// The first release with [`CONTROL_REVISION`].
 const REVISION_RELEASE: &str = "0.1.2";
 /// The minimum that objects need.
@@ -31,6 +32,8 @@ pub const SELECTIONS_REVISION: u32 = 2;
 pub const TABLES_REVISION: u32 = 3;
 /// The minimum that retention without a lake needs: older nodes would look for the deleted events.
 pub const EXPIRY_REVISION: u32 = 3;
+/// The minimum that the series of points need: an older leader would take another value for a retry.
+pub const SERIES_REVISION: u32 = 4;
 
 /// The minimum of a cluster whose nodes all run this release.
 #[must_use]

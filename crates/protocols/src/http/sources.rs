@@ -15,7 +15,7 @@ use watershed_service::{Caller, Format, Receipt, Refusal, Service};
 use watershed_sources::registry::{self, Endpoint, Protocol, Source};
 use watershed_sources::snippet;
 
-use super::{Authenticated, Context, answer};
+use super::{Authenticated, Context, answer, remote_write};
 use crate::{headers, inbound};
 
 const PREFIX_BYTES_MAX: usize = 256;
@@ -27,8 +27,11 @@ pub(super) fn routes() -> Router<Context> {
     );
     registry::ALL
         .iter()
-        .filter(|source| source.protocol != Protocol::Otlp)
-        .map(routes_of)
+        .filter_map(|source| match source.protocol {
+            Protocol::Otlp => None,
+            Protocol::RemoteWrite => Some(remote_write::routes(source)),
+            _ => Some(routes_of(source)),
+        })
         .fold(script, Router::merge)
 }
 

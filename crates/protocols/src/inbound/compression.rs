@@ -13,6 +13,8 @@ use watershed_service::Refusal;
 
 const STEP_BYTES_MIN: usize = 4 << 10;
 const STEP_BYTES_MAX: usize = 512 << 10;
+/// Three bytes of Snappy copy at most 64.
+const SNAPPY_RATIO_MAX: usize = 22;
 
 /// A value of `content-encoding` or `grpc-encoding`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -98,4 +100,31 @@ impl Compression {
             }
         }
     }
+}
+
+/// Decompresses a Snappy block at once. Its declared length is checked before anything is reserved.
+pub(super) async fn snappy(
+    body: &[u8],
+    bytes_max: usize,
+    limits: &BodyLimits,
+) -> Result<Bytes, Refusal> {
+    let invalid = |reason: String| {
+        Refusal::Invalid(format!(
+            "body: {reason}; expected Snappy's block format, not its framed one"
+        ))
+    };
+    let bytes = snap::raw::decompress_len(body).map_err(|error| invalid(error.to_string()))?;
+    let size = || format!("{} bytes of snappy that declare {bytes}", body.len());
+    if bytes > bytes_max {
+        return Err(limits.too_large(&size(), bytes_max));
+    }
+    if bytes > body.len() * SNAPPY_RATIO_MAX {
+        return Err(invalid(size()));
+    }
+    let mut plain = Buffer::new(&limits.memory, bytes);
+    plain.reserve(bytes).await?;
+    plain.data.resize(bytes, 0);
+    let decoded = snap::raw::Decoder::new().decompress(body, &mut plain.data);
+    decoded.map_err(|error| invalid(error.to_string()))?;
+    Ok(plain.freeze())
 }

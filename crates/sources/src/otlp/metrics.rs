@@ -6,13 +6,15 @@ mod point;
 
 use std::borrow::Cow;
 
+use watershed_schema::Column;
 use watershed_schema::wire::{Fields, Malformed, Raw};
 
 use super::columns::Owner;
 use super::descriptor::{self, Descriptor};
-use super::resource::Scope;
+use super::resource::{SOURCE, Scope};
 use super::work::Work;
 use super::{truncate, walk};
+use crate::series::{Family, Series};
 use crate::{Fault, InvalidRequest};
 use point::Point;
 
@@ -82,6 +84,9 @@ pub(super) fn metric(
         Some("client") => Owner::Client,
         _ => Owner::Other,
     };
+    let hashes = (work.context.has_series && metric.points > 0).then(|| metric.hashes(scope));
+    // Rows are written while `work` is lent out.
+    let mut points = std::mem::take(&mut work.points);
     for message in metric.data.iter().flat_map(|data| walk::repeated(data, 1)) {
         let Some(index) = work.next_record() else {
             continue;
@@ -97,18 +102,49 @@ pub(super) fn metric(
             Ok(point) => {
                 work.dropped_attributes(point.all_dropped());
                 work.unknown_field("a data point", point.unknown);
-                let id = work.digest.id(index, point.time_ns != 0);
                 let time = work.time(index, point.time_ns);
+                let series = hashes.map(|(resource, family)| {
+                    Series::new(resource, point.hash_labels(family, &mut points.labels))
+                });
+                // A point that gets the time of its arrival is a retry only as part of its request.
+                let id = match series.zip(point.time()) {
+                    Some((series, sent)) if time.original_ns.is_none() => points.id(series, sent),
+                    _ => work.digest.id(index, point.time_ns != 0),
+                };
                 let columns = scope.columns(&point.attributes, owner);
-                scope.row(work, |row| point.write(&metric, &id, time, &columns, row))?;
+                scope.row(work, |row| {
+                    point.write(&metric, &id, time, &columns, row);
+                    if let Some(series) = series {
+                        points.write_series(metric.name, series, row);
+                        if point.flags != 0 {
+                            row.int(Column::MetricFlags, point.flags.cast_signed());
+                        }
+                    }
+                })?;
             }
             Err(fault) => work.rejects.add(index, fault.clone()),
         }
     }
+    work.points = points;
     Ok(())
 }
 
 impl<'a> Metric<'a> {
+    /// The hashes of the resource, and of all else that the metric's series share.
+    fn hashes(&self, scope: &Scope<'_>) -> (u64, u64) {
+        let (resource, scope) = scope.hashes();
+        let family = Family {
+            source: SOURCE,
+            scope,
+            name: self.name,
+            unit: self.unit,
+            metric_type: self.type_name(),
+            kind: self.kind_name().as_bytes(),
+            temporality: self.temporality,
+        };
+        (resource, family.hash())
+    }
+
     /// Returns the first fault, which rejects all points.
     fn parse(
         &mut self,

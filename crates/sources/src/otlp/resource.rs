@@ -1,5 +1,7 @@
 //! Resource and scope, which are written once per batch for all of their records.
 
+use std::cell::OnceCell;
+
 use watershed_schema::wire::{Fields, Raw};
 use watershed_schema::{Column, EventType, EventWriter, KeyValueWriter, Shared};
 
@@ -7,7 +9,9 @@ use super::attributes::{Attributes, copy, count};
 use super::columns::{Columns, Owner};
 use super::walk;
 use super::work::Work;
-use crate::{Context, Fault, InvalidRequest, system};
+use crate::{Context, Fault, InvalidRequest, series, system};
+
+pub(super) const SOURCE: &str = "otel";
 
 #[derive(Default)]
 pub(super) struct Resource<'a> {
@@ -17,6 +21,7 @@ pub(super) struct Resource<'a> {
     /// Encoded `EntityRef`s.
     entities: Vec<&'a [u8]>,
     schema_url: &'a str,
+    hash: OnceCell<u64>,
 }
 
 impl<'a> Resource<'a> {
@@ -60,6 +65,7 @@ pub(super) struct Scope<'a> {
     schema_url: &'a str,
     /// The shared part in the current batch.
     shared: Option<Shared>,
+    hash: OnceCell<u64>,
 }
 
 impl<'a> Scope<'a> {
@@ -80,6 +86,7 @@ impl<'a> Scope<'a> {
             dropped: 0,
             schema_url: text("schema_url", schema_url)?,
             shared: None,
+            hash: OnceCell::new(),
         };
         let mut fields = Fields::new(message);
         while let Some((field, raw)) = fields.next_field()? {
@@ -103,6 +110,19 @@ impl<'a> Scope<'a> {
         Columns::of(attributes, owner, &self.resource.columns)
     }
 
+    /// The hashes of the resource and of the scope, for the series of points.
+    pub(super) fn hashes(&self) -> (u64, u64) {
+        let hash = |list: &Attributes<'_>| series::of_attributes(list.iter().map(|one| one.raw));
+        let (name, version) = (self.name.as_bytes(), self.version.as_bytes());
+        let resource = self.resource;
+        (
+            *resource.hash.get_or_init(|| hash(&resource.attributes)),
+            *self
+                .hash
+                .get_or_init(|| series::of_scope(name, version, hash(&self.attributes))),
+        )
+    }
+
     /// Writes one event of this scope.
     #[inline]
     pub(super) fn row(
@@ -123,7 +143,7 @@ impl<'a> Scope<'a> {
 
     fn write_shared(&self, context: &Context, row: &mut EventWriter<'_>) {
         let resource = self.resource;
-        system::write_shared(row, context, self.event_type, "otel");
+        system::write_shared(row, context, self.event_type, SOURCE);
         resource.columns.write(row);
         if self.event_type == EventType::Log && !self.name.is_empty() {
             row.str(Column::LogLogger, self.name);

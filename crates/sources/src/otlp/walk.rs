@@ -4,6 +4,7 @@ use watershed_schema::limits::{NESTING_MAX, RECORD_ITEMS_MAX};
 use watershed_schema::wire::{self, Fields, Malformed, Raw};
 
 use crate::Fault;
+pub(super) use crate::series::fields as repeated;
 
 /// Bounds recursion over nested messages. A map in an attribute takes three per level.
 pub(super) const MESSAGE_DEPTH_MAX: usize = 4 * NESTING_MAX;
@@ -50,20 +51,6 @@ impl<'a> Group<'a> {
     pub(super) fn members(&self) -> impl Iterator<Item = &'a [u8]> + use<'a> {
         repeated(self.message, self.members_field)
     }
-}
-
-/// The values of a repeated field in a message that is known to be well-formed.
-pub(super) fn repeated(message: &[u8], number: u32) -> impl Iterator<Item = &[u8]> {
-    let mut fields = Fields::new(message);
-    std::iter::from_fn(move || {
-        loop {
-            if let (field, Raw::Bytes(value)) = fields.next_field().ok()??
-                && field == number
-            {
-                return Some(value);
-            }
-        }
-    })
 }
 
 /// Adds an item to a list of a record. An empty item has two bytes on the wire and far more in

@@ -6,6 +6,7 @@ use super::Signal;
 use super::json::InvalidRecords;
 use crate::batches::{Allowance, Batches};
 use crate::ids::RequestDigest;
+use crate::series::Points;
 use crate::system::EventTime;
 use crate::{Context, InvalidRequest, Rejects, Transformed, Warning, Warnings};
 
@@ -19,6 +20,7 @@ pub(super) struct Work<'c> {
     pub(super) invalid: VecDeque<InvalidRecords>,
     /// The number of records so far, valid or not.
     pub(super) records: u64,
+    pub(super) points: Points,
 }
 
 impl<'c> Work<'c> {
@@ -31,6 +33,7 @@ impl<'c> Work<'c> {
             warnings: Warnings::default(),
             invalid: VecDeque::new(),
             records: 0,
+            points: Points::default(),
         }
     }
 

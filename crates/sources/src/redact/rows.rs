@@ -88,7 +88,7 @@ pub(super) fn rebuilt(
     builder.finish()
 }
 
-fn columns<'a>(part: &'a [u8], all: &Projection) -> Result<Columns<'a>, Malformed> {
+pub(super) fn columns<'a>(part: &'a [u8], all: &Projection) -> Result<Columns<'a>, Malformed> {
     let mut columns = Vec::new();
     Row {
         shared: None,
@@ -100,13 +100,13 @@ fn columns<'a>(part: &'a [u8], all: &Projection) -> Result<Columns<'a>, Malforme
     Ok(columns)
 }
 
-fn copy(columns: &Columns<'_>, row: &mut EventWriter<'_>) {
+pub(super) fn copy(columns: &Columns<'_>, row: &mut EventWriter<'_>) {
     columns
         .iter()
         .for_each(|(column, value)| copy_column(*column, *value, row));
 }
 
-fn copy_column(column: Column, value: Value<'_>, row: &mut EventWriter<'_>) {
+pub(super) fn copy_column(column: Column, value: Value<'_>, row: &mut EventWriter<'_>) {
     match value {
         Value::Int(number) => row.int(column, number),
         Value::Float(number) => row.float(column, number),

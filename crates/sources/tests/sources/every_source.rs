@@ -11,7 +11,7 @@ use crate::support::rows as support;
 fn json_sources() -> impl Iterator<Item = &'static Source> {
     registry::ALL
         .iter()
-        .filter(|source| source.protocol != Protocol::Otlp)
+        .filter(|source| source.protocol.is_json())
 }
 
 fn path(source: &Source) -> &'static str {

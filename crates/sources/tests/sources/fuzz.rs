@@ -67,7 +67,7 @@ fn damaged_native_batches() {
         .collect();
     assert!(
         seeds.len() >= registry::ALL.len() - 1,
-        "only OTLP's example is for a reader alone"
+        "only the example of remote write is not a request"
     );
     println!(
         "{}",
@@ -119,6 +119,9 @@ fn seeds(source: &Source) -> Vec<Vec<u8>> {
         seeds.push(traces(&mut random, 8).encode_to_vec());
         seeds.push(logs(&mut random, 8).encode_to_vec());
         seeds.push(metrics(&mut random, 8).encode_to_vec());
+    }
+    if source.name == "prometheus" {
+        seeds = crate::support::remote_write::examples().to_vec();
     }
     if source.name == "cdc" {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/debezium");

@@ -219,7 +219,10 @@ fn is_redacted(source: &Source, request: &str) -> bool {
 
 #[test]
 fn secrets_are_taken_out_of_what_every_source_makes() {
-    for source in registry::ALL.iter().filter(|source| source.name != "otel") {
+    for source in registry::ALL
+        .iter()
+        .filter(|source| source.protocol.is_json())
+    {
         assert!(
             injected(source) > 0,
             "{}: nothing in the example takes free members",
@@ -232,7 +235,7 @@ fn secrets_are_taken_out_of_what_every_source_makes() {
 fn examples_without_secrets_are_left_alone() {
     for source in registry::ALL
         .iter()
-        .filter(|source| source.name != "otel" && !source.example.contains("cookie"))
+        .filter(|source| source.protocol.is_json() && !source.example.contains("cookie"))
     {
         let taken = source.endpoints[0]
             .transform(source.example.as_bytes(), &context())

@@ -1,4 +1,5 @@
 //! Helpers of these tests.
 
 pub(crate) mod otlp;
+pub(crate) mod remote_write;
 pub(crate) mod rows;

@@ -4,6 +4,8 @@ use std::fmt::Write as _;
 
 use watershed_schema::wire::{Fields, Malformed, Raw};
 
+use crate::json::double;
+
 /// The positive or negative buckets of an exponential histogram.
 #[derive(Default)]
 pub(super) struct Buckets {
@@ -100,13 +102,4 @@ pub(super) fn doubles(numbers: &[f64]) -> String {
         text.push_str(&double(*number));
     }
     text + "]"
-}
-
-/// A double as JSON; what JSON lacks is text.
-pub(super) fn double(number: f64) -> String {
-    if number.is_finite() {
-        format!("{number:?}")
-    } else {
-        format!("\"{number}\"")
-    }
 }

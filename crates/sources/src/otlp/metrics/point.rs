@@ -3,14 +3,16 @@
 use std::fmt::Write as _;
 
 use watershed_schema::wire::{Fields, Malformed, Raw};
-use watershed_schema::{Column, EventWriter, GeneratedId, KeyValueWriter};
+use watershed_schema::{Column, EventWriter, GeneratedId, KeyValueWriter, PointTime};
 
-use super::distribution::{Buckets, double, doubles, integers, push_fixed, quantile_of, zigzag};
+use super::distribution::{Buckets, doubles, integers, push_fixed, quantile_of, zigzag};
 use super::exemplar::{Exemplar, Number};
 use super::{Kind, Metric};
+use crate::json::double;
 use crate::otlp::attributes::{Attributes, as_text, count};
 use crate::otlp::columns::Columns;
 use crate::otlp::walk;
+use crate::series::Members;
 use crate::system::EventTime;
 use crate::{Fault, time_unit};
 
@@ -35,7 +37,7 @@ pub(super) struct Point<'a> {
     positive: Option<Buckets>,
     negative: Option<Buckets>,
     exemplars: Vec<Exemplar<'a>>,
-    flags: u64,
+    pub(super) flags: u64,
 }
 
 impl<'a> Point<'a> {
@@ -79,6 +81,26 @@ impl<'a> Point<'a> {
         if kind == Kind::Summary {
             self.sum.get_or_insert(0.0);
         }
+    }
+
+    /// Its time, if it has one.
+    pub(super) fn time(&self) -> Option<PointTime> {
+        const SECOND_NS: u64 = 1_000_000_000;
+        (self.time_ns != 0).then_some(PointTime {
+            seconds: (self.time_ns / SECOND_NS).cast_signed(),
+            nanos: (self.time_ns % SECOND_NS) as u32,
+        })
+    }
+
+    /// The hash of what `labels` holds.
+    pub(super) fn hash_labels(&self, seed: u64, members: &mut Members) -> u64 {
+        for attribute in self.attributes.iter() {
+            members.add(
+                attribute.key.as_bytes(),
+                as_text(attribute.value).as_bytes(),
+            );
+        }
+        members.finish(seed)
     }
 
     /// Attributes above the limit, of the point and of its exemplars.

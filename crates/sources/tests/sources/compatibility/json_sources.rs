@@ -288,7 +288,10 @@ fn escapes_are_stored_as_searchable_text() {
 
 #[test]
 fn byte_order_marks_are_read() {
-    for source in registry::ALL {
+    for source in registry::ALL
+        .iter()
+        .filter(|source| source.name != "prometheus")
+    {
         let read = |request: &[u8]| {
             let mut row = texts(
                 &source.endpoints[0]
