@@ -81,10 +81,11 @@ fn has(bytes: &[u8], text: &str) -> bool {
 
 /// Checks the invariants of a redacted batch.
 fn is_whole(before: &EventBatch, after: &EventBatch) {
+    let is_point = rows(before)[0].contains_key("metric_series");
     assert_eq!(
-        before.id_hashes().unwrap(),
-        after.id_hashes().unwrap(),
-        "ids stay, in order"
+        before.id_hashes().unwrap() == after.id_hashes().unwrap(),
+        !is_point,
+        "ids stay, in order, unless they hash what was removed"
     );
     let read = EventBatch::decode(after.tenant().clone(), after.body().clone()).unwrap();
     assert_eq!(
@@ -93,8 +94,8 @@ fn is_whole(before: &EventBatch, after: &EventBatch) {
         "header and filter are those of the rows"
     );
     for (row, old) in rows(after).iter().zip(rows(before)) {
+        assert_eq!(row["id"] == old["id"], !is_point);
         for column in [
-            "id",
             "event_type",
             "ns",
             "timestamp",

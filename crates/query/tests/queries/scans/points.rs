@@ -112,7 +112,8 @@ async fn name_series_and_id_of_a_point_skip_pages() {
             let (_, rest) = plan.split_once("pushdown_rows_pruned=").expect(&plan);
             let rejected = &rest[..rest.find([',', ']']).unwrap()];
             let thousands: f64 = rejected.strip_suffix(" K").unwrap_or("0").parse().unwrap();
-            assert!(thousands < 21.0, "{last_tenant}: {condition}: {plan}");
+            // Without pruning it is at least 40. The last page also has the other tenant's names.
+            assert!(thousands < 30.0, "{last_tenant}: {condition}: {plan}");
         }
     }
 }
