@@ -39,7 +39,7 @@ fn series(
     [(outer, outers), (inner, inners)]: [(&str, u32); 2],
     is_native: bool,
 ) -> Vec<Series> {
-    let mut all = Vec::new();
+    let mut all: Vec<Series> = Vec::new();
     for at in 0..instances * outers * inners {
         let (instance, position) = (at / inners / outers, at % inners);
         let is_top = inner == "le" && position + 1 == inners;
@@ -71,6 +71,10 @@ fn series(
             });
         } else {
             series.floats = samples(instance, |level| level * f64::from(position + 1));
+        }
+        // The series of a classic histogram share their times.
+        if let Some(before) = all.last().filter(|_| inner == "le" && position > 0) {
+            series.floats.times = Arc::clone(&before.floats.times);
         }
         all.push(series);
     }

@@ -31,7 +31,7 @@ pub(crate) fn greatest(a: f64, b: f64) -> f64 {
     if a > b || a.is_nan() { a } else { b }
 }
 
-/// A sum that keeps its rounding errors (Kahan and Neumaier).
+/// A sum that keeps its rounding errors (Kahan's summation, with Knuth's exact error).
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Sum {
     pub(crate) high: f64,
@@ -40,13 +40,10 @@ pub(crate) struct Sum {
 
 impl Sum {
     pub(crate) fn add(&mut self, value: f64) {
-        let (large, small) = if self.high.abs() >= value.abs() {
-            (self.high, value)
-        } else {
-            (value, self.high)
-        };
-        self.high += value;
-        self.low += (large - self.high) + small;
+        let total = self.high + value;
+        let taken = total - self.high;
+        self.low += (self.high - (total - taken)) + (value - taken);
+        self.high = total;
     }
 
     pub(crate) fn scale(&mut self, factor: f64) {
@@ -59,11 +56,9 @@ impl Sum {
     }
 
     pub(crate) fn over(self, divisor: f64) -> f64 {
-        if self.high.is_finite() {
-            self.high / divisor + self.low / divisor
-        } else {
-            self.high
-        }
+        // The error of a sum that is not finite is NaN.
+        let low = if self.low.is_finite() { self.low } else { 0.0 };
+        self.high / divisor + low / divisor
     }
 }
 

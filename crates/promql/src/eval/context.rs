@@ -65,11 +65,26 @@ impl<'a> Context<'a> {
 
     /// The series of a selector in the order of their labels, so that sums and ties do not depend
     /// on the order of the input.
-    pub(super) fn take(&self, selector: usize) -> Result<Vec<Series>> {
-        let mut series = self.input[selector].take();
-        self.work(series.len())?;
-        series.sort_unstable_by(|a, b| a.labels.cmp(&b.labels));
-        Ok(series)
+    pub(super) fn take(&self, selector: usize) -> Result<impl Iterator<Item = Series> + use<>> {
+        let series = self.input[selector].take();
+        // Comparing the labels as one run of bytes is several times faster.
+        let bytes: usize = series.iter().map(|series| series.labels.bytes()).sum();
+        let _keys = self.lease(bytes + series.len() * size_of::<[usize; 5]>())?;
+        let (mut keys, mut ends) = (Vec::with_capacity(bytes), vec![0]);
+        for series in &series {
+            self.work(series.labels.iter().len())?;
+            for text in series.labels.iter().flat_map(|(name, value)| [name, value]) {
+                keys.extend_from_slice(text.as_bytes());
+                keys.push(0);
+            }
+            ends.push(keys.len());
+        }
+        let keys = ends.windows(2).map(|ends| &keys[ends[0]..ends[1]]);
+        let mut order: Vec<_> = keys.zip(0_usize..).collect();
+        order.sort_unstable();
+        let order: Vec<_> = order.iter().map(|(_, at)| *at).collect();
+        let mut series: Vec<_> = series.into_iter().map(Some).collect();
+        Ok(order.into_iter().filter_map(move |at| series[at].take()))
     }
 
     /// Counts values that are processed, and stops a cancelled query.

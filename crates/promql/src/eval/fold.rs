@@ -14,8 +14,11 @@ use crate::{Histogram, Labels, NAME};
 
 /// The state of one group at all steps.
 struct Group {
-    /// Holds the extremes of `min` and `max`, and the squares of `stddev` and `stdvar`.
+    /// Holds the sums of `sum`, the extremes of `min` and `max`, and the squares of `stddev` and
+    /// `stdvar`.
     row: Row,
+    /// The rounding errors of `sum`.
+    errors: Vec<f64>,
     cells: Vec<Mean>,
     /// One for each step, or empty.
     totals: Vec<Option<Total>>,
@@ -24,7 +27,7 @@ struct Group {
 pub(super) fn run(task: Task<'_>, function: Fold, by: &Grouping, emit: Emit<'_>) -> Result {
     let mut groups = Groups::new(task.context, by);
     task.each(0, &mut |row| {
-        let create = || Group::new(task, row.labels.only(|name| by.keeps(name)));
+        let create = || Group::new(task, function, row.labels.only(|name| by.keeps(name)));
         groups
             .entry(&row.labels, create)?
             .add(task.context, function, &row)
@@ -36,13 +39,21 @@ pub(super) fn run(task: Task<'_>, function: Fold, by: &Grouping, emit: Emit<'_>)
 }
 
 impl Group {
-    fn new(task: Task<'_>, labels: Labels) -> Result<Self> {
+    fn new(task: Task<'_>, function: Fold, labels: Labels) -> Result<Self> {
         let mut row = task.row(labels)?;
-        task.context
-            .grow(&mut row.lease, task.grid.len * size_of::<Mean>())?;
+        let (errors, cells) = if function == Fold::Sum {
+            (task.grid.len, 0)
+        } else {
+            (0, task.grid.len)
+        };
+        task.context.grow(
+            &mut row.lease,
+            errors * size_of::<f64>() + cells * size_of::<Mean>(),
+        )?;
         Ok(Self {
             row,
-            cells: vec![Mean::default(); task.grid.len],
+            errors: vec![0.0; errors],
+            cells: vec![Mean::default(); cells],
             totals: Vec::new(),
         })
     }
@@ -56,10 +67,7 @@ impl Group {
             .zip(&row.floats);
         let floats = steps.filter(|(_, value)| is_present(**value));
         match function {
-            Fold::Sum => floats.for_each(|((cell, _), value)| {
-                cell.sum.add(*value);
-                cell.count += 1;
-            }),
+            Fold::Sum => add_all(&mut self.row.floats, &mut self.errors, &row.floats),
             Fold::Avg => floats.for_each(|((cell, _), value)| cell.add(*value)),
             Fold::Count | Fold::Group => row.steps().for_each(|step| self.cells[step].count += 1),
             Fold::Min | Fold::Max => floats.for_each(|((_, best), &value)| {
@@ -95,8 +103,11 @@ impl Group {
 
     fn add_histograms(&mut self, context: &Context<'_>, is_mean: bool, row: &Row) -> Result {
         if self.totals.is_empty() {
-            context.grow(&mut self.row.lease, self.cells.len() * size_of::<Total>())?;
-            self.totals.resize_with(self.cells.len(), || None);
+            context.grow(
+                &mut self.row.lease,
+                self.row.floats.len() * size_of::<Total>(),
+            )?;
+            self.totals.resize_with(self.row.floats.len(), || None);
         }
         for (total, term) in self.totals.iter_mut().zip(&row.histograms) {
             let Some(term) = term else { continue };
@@ -110,16 +121,20 @@ impl Group {
     }
 
     fn finish(mut self, context: &Context<'_>, function: Fold) -> Result<Row> {
-        context.work(self.cells.len())?;
+        context.work(self.row.floats.len())?;
+        for (high, &low) in self.row.floats.iter_mut().zip(&self.errors) {
+            if is_present(*high) {
+                *high = Sum { high: *high, low }.get();
+            }
+        }
         let steps = self.row.floats.iter_mut().zip(&self.cells);
         for (slot, cell) in steps.filter(|(_, cell)| cell.count > 0) {
             let count = f64::from(cell.count);
             *slot = match function {
-                Fold::Sum => cell.sum.get(),
                 Fold::Avg => cell.get(),
                 Fold::Count => count,
                 Fold::Group => 1.0,
-                Fold::Min | Fold::Max => *slot,
+                Fold::Sum | Fold::Min | Fold::Max => *slot,
                 Fold::Stdvar => *slot / count,
                 Fold::Stddev => (*slot / count).sqrt(),
             };
@@ -135,6 +150,20 @@ impl Group {
             }
         }
         Ok(self.row)
+    }
+}
+
+/// Has no branches, so that the compiler adds several steps at once.
+fn add_all(sums: &mut [f64], errors: &mut [f64], values: &[f64]) {
+    let or_zero = |value| if is_present(value) { value } else { 0.0 };
+    for ((high, low), &value) in sums.iter_mut().zip(errors).zip(values) {
+        let mut sum = Sum {
+            high: or_zero(*high),
+            low: *low,
+        };
+        sum.add(or_zero(value));
+        *high = if is_present(value) { sum.high } else { *high };
+        *low = sum.low;
     }
 }
 

@@ -50,11 +50,18 @@ impl Stretch {
     /// The factor for a counter, which is not extrapolated to below zero.
     #[inline]
     fn of_counter(&self, first: f64, change: f64) -> f64 {
-        if self.sampled * first < self.before * change && change > 0.0 && first >= 0.0 {
-            let before = self.sampled * (first / change);
-            return (self.sampled + before + self.after) / self.sampled / self.divisor;
+        if self.sampled * first < self.before * change {
+            return self.down_to_zero(first, change);
         }
         self.factor
+    }
+
+    #[cold]
+    fn down_to_zero(&self, first: f64, change: f64) -> f64 {
+        if change <= 0.0 || first < 0.0 {
+            return self.factor;
+        }
+        (self.sampled + self.sampled * (first / change) + self.after) / self.sampled / self.divisor
     }
 }
 
@@ -145,6 +152,10 @@ impl Rates {
                     .map(|(at, _)| at),
             );
         }
+        if is_counter && resets.is_empty() {
+            of_rising(values, &windows.spans, &self.stretches, &mut row.floats);
+            return Ok(());
+        }
         let mut ahead = resets.as_slice();
         let steps = row
             .floats
@@ -152,15 +163,10 @@ impl Rates {
             .zip(&windows.spans)
             .zip(&self.stretches);
         for ((slot, span), stretch) in steps.filter(|((_, span), _)| span.len() >= 2) {
-            let first = values[span.start];
-            let mut change = values[span.end - 1] - first;
-            if !ahead.is_empty() {
-                let inside = resets_in(&mut ahead, span);
-                context.work(inside.len())?;
-                change = inside
-                    .iter()
-                    .fold(change, |change, at| change + values[at - 1]);
-            }
+            let (first, inside) = (values[span.start], resets_in(&mut ahead, span));
+            context.work(inside.len())?;
+            let lost = inside.iter().map(|at| values[at - 1]);
+            let change = lost.fold(values[span.end - 1] - first, |change, lost| change + lost);
             *slot = change
                 * if is_counter {
                     stretch.of_counter(first, change)
@@ -240,6 +246,16 @@ impl Rates {
             )?;
         }
         Ok(())
+    }
+}
+
+/// The usual case, a counter without resets, in a loop of its own.
+#[inline(never)]
+fn of_rising(values: &[f64], spans: &[Range<usize>], stretches: &[Stretch], slots: &mut [f64]) {
+    for ((slot, span), stretch) in slots.iter_mut().zip(spans).zip(stretches) {
+        if let Some([first, .., last]) = values.get(span.clone()) {
+            *slot = (last - first) * stretch.of_counter(*first, last - first);
+        }
     }
 }
 

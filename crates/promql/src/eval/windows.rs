@@ -135,7 +135,7 @@ pub(super) fn select(task: Task<'_>, select: &Select, wants_times: bool, emit: E
 pub(super) fn samples(context: &Context<'_>, select: &Select, grid: Grid) -> Result<Vec<Series>> {
     let end = select.reach.ends(grid).start;
     let is_inside = |time| end - select.reach.range_ms < time && time <= end;
-    let mut all = context.take(select.index)?;
+    let mut all: Vec<_> = context.take(select.index)?.collect();
     let mut lease = context.empty_lease();
     for series in &mut all {
         let is_kept = |time, value: &f64| is_inside(time) && is_present(*value);

@@ -163,6 +163,12 @@ impl Histogram {
 
     fn has_less_than(&self, other: &Self) -> bool {
         let falls = |mut now: &[(i32, f64)], before: &[(i32, f64)]| {
+            let pairs = now.iter().zip(before);
+            let is_plain =
+                |all, (a, b): (&(i32, f64), &(i32, f64))| all & (a.0 == b.0) & (a.1 >= b.1);
+            if now.len() == before.len() && pairs.fold(true, is_plain) {
+                return false;
+            }
             before.iter().any(|&(index, count)| {
                 while let [(first, value), rest @ ..] = now
                     && *first <= index
