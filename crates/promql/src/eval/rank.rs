@@ -67,12 +67,14 @@ pub(super) fn by_value(a: f64, b: f64, is_descending: bool) -> Ordering {
     order.unwrap_or_else(|| a.is_nan().cmp(&b.is_nan()))
 }
 
-/// Leaves k values at each step. Of equal values, that of the earlier series stays.
+/// Leaves k values at each step. Of equal values, that with the first labels stays.
 fn choose(task: Task<'_>, function: Rank, rows: &mut Vec<Row>, ks: &[f64]) -> Result {
     let order = |a: f64, b: f64| match function {
         Rank::Limit => Ordering::Equal,
         _ => by_value(a, b, function == Rank::Top),
     };
+    // The order in which rows arrive depends on the steps that are evaluated together.
+    rows.sort_by(|a, b| a.labels.cmp(&b.labels));
     let mut values = Vec::new();
     for (step, k) in ks.iter().enumerate() {
         task.context.work(rows.len())?;

@@ -7,7 +7,7 @@ use watershed_promql::{
     CUSTOM_SCHEMA, Histogram, Labels, Query, ResetHint, STALE_BITS, Series, Steps,
 };
 
-use crate::common::{LOOKBACK_MS, Limits, are_equal, evaluate, range, run, series_of};
+use crate::common::{LOOKBACK_MS, Limits, are_equal, evaluate, minutely, range, run, series_of};
 use crate::notation::samples;
 
 const SEEDS: u64 = 600;
@@ -221,4 +221,17 @@ fn damaged_queries_and_odd_histograms_cause_no_panic() {
         answered += u64::from(outcome.expect(&text).is_ok());
     }
     assert!(answered > SEEDS / 2, "{answered}");
+}
+
+#[test]
+fn tie_does_not_depend_on_earlier_steps() {
+    let data = minutely(&[
+        "x{a=\"1\",b=\"2\"} 1 stale",
+        "x{a=\"2\",b=\"1\"} _ 1",
+        "x{a=\"3\",b=\"2\"} _ 1",
+    ]);
+    for steps in [range(0, 60_000, 60_000), Steps::instant(60_000)] {
+        let answer = run("topk(1, sum by (b) (x))", steps, &data).unwrap();
+        assert_eq!(series_of(answer.value, 0)[0].labels.get("b"), "1");
+    }
 }
