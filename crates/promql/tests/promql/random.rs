@@ -12,9 +12,9 @@ use crate::notation::samples;
 
 const SEEDS: u64 = 600;
 
-/// In a form, each capital letter stands for one of the forms that [`forms`] has for it.
-fn forms(letter: char) -> Option<&'static str> {
-    Some(match letter {
+/// In a form, each capital is replaced by one of the forms that [`forms`] has for it.
+fn forms(symbol: char) -> Option<&'static str> {
+    Some(match symbol {
         'V' => {
             "XM;XM;F(V);W(R);W(R);W(R);A G (V);A G (V);K G (S, V);(V O S);(S O V);(V O J V);(V O J V);\
                 (V L H V);-V;vector(S);histogram_quantile(S, V);histogram_fraction(S, S, V);clamp(V, S, S);\
@@ -46,14 +46,14 @@ fn forms(letter: char) -> Option<&'static str> {
 }
 
 fn expand(rng: &mut Rng, form: &str, depth: usize) -> String {
-    let parts = form.chars().map(|letter| match forms(letter) {
+    let parts = form.chars().map(|symbol| match forms(symbol) {
         Some(forms) => {
             let forms: Vec<_> = forms.split(';').collect();
-            let is_cut = depth > 3 && "VSR".contains(letter);
+            let is_cut = depth > 3 && "VSR".contains(symbol);
             let form = forms[if is_cut { 0 } else { rng.usize(..forms.len()) }];
             expand(rng, form, depth + 1)
         }
-        None => letter.to_string(),
+        None => symbol.to_string(),
     });
     parts.collect()
 }
