@@ -3,13 +3,14 @@
 //! Entries that come close together are one age: at full speed there are hundreds a second, and ten minutes of them are kept.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use watershed_schema::{Lsn, Seq};
 
 /// Entries that were applied within that time share an age ...
 const TOGETHER: Duration = Duration::from_millis(250);
-/// ... while they are not longer than that: one that is archived in part counts whole.
+/// ... while they are not longer than that: the size of a part of one is an estimate.
 const BYTES_MAX: u64 = 1 << 20;
 
 /// Entries of about one time.
@@ -20,6 +21,8 @@ pub(crate) struct Age {
     /// The last of them, and where its rows end.
     pub(crate) lsn: Lsn,
     pub(crate) tail: Seq,
+    /// Their first row.
+    first: Seq,
     /// Of their payloads.
     bytes: u64,
     /// Whether this is the entry of a deletion alone.
@@ -32,7 +35,8 @@ pub(crate) struct Ages(VecDeque<Age>);
 
 impl Ages {
     /// One more entry was applied now.
-    pub(crate) fn push(&mut self, lsn: Lsn, tail: Seq, bytes: u64) {
+    pub(crate) fn push(&mut self, lsn: Lsn, rows: Range<Seq>, bytes: u64) {
+        let (first, tail) = (rows.start, rows.end);
         let is_together = |age: &&mut Age| {
             !age.is_erasure && age.bytes + bytes <= BYTES_MAX && age.applied.elapsed() < TOGETHER
         };
@@ -49,6 +53,7 @@ impl Ages {
                 applied: Instant::now(),
                 lsn,
                 tail,
+                first,
                 bytes,
                 is_erasure: false,
             }),
@@ -61,6 +66,7 @@ impl Ages {
             applied: Instant::now(),
             lsn,
             tail,
+            first: tail,
             bytes: 0,
             is_erasure: true,
         });
@@ -81,13 +87,16 @@ impl Ages {
             .map(|age| age.applied)
     }
 
-    /// The bytes of the entries with rows at or after `seq`.
+    /// The bytes of the rows at or after `seq`. The rows of an age count as equal in size.
     pub(crate) fn bytes_behind(&self, seq: Seq) -> u64 {
         self.0
             .iter()
             .rev()
             .take_while(|age| age.tail > seq)
-            .map(|age| age.bytes)
+            .map(|age| {
+                let rows = age.tail.0 - age.first.0;
+                age.bytes * rows.min(age.tail.0 - seq.0) / rows.max(1)
+            })
             .sum()
     }
 
@@ -114,18 +123,18 @@ mod tests {
     fn three() -> Ages {
         let mut ages = Ages::default();
         for (entry, bytes) in [(1, 10), (2, 20), (3, BYTES_MAX)] {
-            ages.push(Lsn(entry), Seq(1 + 10 * entry), bytes);
+            ages.push(Lsn(entry), Seq(10 * entry - 9)..Seq(1 + 10 * entry), bytes);
         }
         ages
     }
 
     #[test]
-    fn an_age_counts_whole_until_the_last_of_its_rows_is_archived() {
+    fn an_age_counts_by_the_share_of_its_rows_that_wait() {
         let ages = three();
         let waits = |seq| ages.bytes_behind(Seq(seq));
         assert_eq!(
-            (waits(1), waits(20), waits(30), waits(31)),
-            (BYTES_MAX + 30, BYTES_MAX + 30, BYTES_MAX, 0)
+            (waits(1), waits(11), waits(26), waits(31)),
+            (BYTES_MAX + 30, BYTES_MAX + 15, BYTES_MAX / 2, 0)
         );
         assert_eq!(ages.since(Seq(31)), None);
         assert!(ages.since(Seq(1)) <= ages.since(Seq(21)));

@@ -294,6 +294,7 @@ impl ShardMachine {
                 if record.kind != EntryKind::Append || tail >= end {
                     continue;
                 }
+                let from = tail;
                 for (batch, ids) in open_all(&record.payload) {
                     if lacks_ids {
                         state.remember(tail, ids, Owner::of_events(&batch));
@@ -301,7 +302,7 @@ impl ShardMachine {
                     tail = tail.advanced_by(batch.header().rows);
                 }
                 let bytes = record.payload.len() as u64;
-                state.ages.push(record.lsn, tail, bytes);
+                state.ages.push(record.lsn, from..tail, bytes);
             }
         }
         Ok(())
@@ -317,6 +318,7 @@ impl ShardMachine {
             .map(|(batch, _)| Owner::of_events(batch))
             .collect();
         let mut state = self.committed.state();
+        let from = state.positions.tail();
         for ((batch, ids), owners) in batches.into_iter().zip(owners) {
             let first = state.positions.tail();
             state.remember(first, ids, owners);
@@ -327,7 +329,7 @@ impl ShardMachine {
         }
         let tail = state.positions.tail();
         let bytes = payload.len() as u64;
-        state.ages.push(lsn, tail, bytes);
+        state.ages.push(lsn, from..tail, bytes);
         state.backlog.add(bytes);
         true
     }
