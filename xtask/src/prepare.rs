@@ -35,6 +35,8 @@ pub(crate) fn prepare(root: &Path, all: bool) -> anyhow::Result<()> {
             &root.join("tests/foreign/requirements-clickhouse.txt"),
             &folder.join("clickhouse"),
         )?;
+        let azurite = root.join("tests/foreign/azurite/package.json");
+        node(&azurite, &folder.join("azurite"))?;
         let shop = root.join("examples/shop");
         environment(&shop.join("requirements.txt"), &folder.join("shop-python"))?;
         node(&shop.join("package.json"), &folder.join("shop"))?;

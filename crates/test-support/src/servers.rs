@@ -1,5 +1,6 @@
 //! Third-party servers, on free ports: an S3 server (moto), a REST catalog (rustberg), and PyIceberg.
 
+pub mod azurite;
 pub mod seaweed;
 
 use std::fs::File;

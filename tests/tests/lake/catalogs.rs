@@ -1,8 +1,9 @@
-//! Catalogs that want signed requests, or only Iceberg's own files in their buckets.
+//! Other stores than S3, and catalogs that want signed requests or only Iceberg's own files.
 
 use std::path::Path;
 
 use watershed_test_support::assert_contains;
+use watershed_test_support::servers::azurite::{ACCOUNT, Azurite};
 use watershed_test_support::servers::seaweed::{Seaweed, WRITER};
 use watershed_test_support::servers::{BUCKET, Moto, Rustberg, SignatureProxy};
 use watershed_tests::otlp::{Exporter, spans};
@@ -158,4 +159,72 @@ async fn table_bucket_of_seaweedfs_keeps_rows_its_owner_and_dead_letters() {
     let server = ordinary.start(&restored, "").expect("starts");
     cli(&server, &["lake", "dead-letters", "replay"]);
     archived(&server, 10).await;
+}
+
+/// Archives, compacts, restarts, deletes, and restores a backup from the same store.
+async fn store_keeps_the_lake_and_a_backup(bucket: &str, variables: Vec<(String, String)>) {
+    let dir = tempfile::tempdir().expect("a folder");
+    let [data, restored] = ["data", "restored"].map(|name| dir.path().join(name));
+    let with_lake = |prefix: &str| {
+        let (mut settings, warehouse) = (Settings(variables.clone()), format!("{bucket}/{prefix}"));
+        settings.set(&[("flush_interval", "1s"), ("lake_warehouse", &warehouse)]);
+        settings
+    };
+    let (settings, backup) = (with_lake("first"), format!("{bucket}/backups"));
+    let server = settings.start(&data, "").expect("starts");
+    for batch in 0..3 {
+        send(&server, batch * 10).await;
+        archived(&server, 10 + batch.cast_signed() * 10).await;
+    }
+    let maintained = cli(&server, &["lake", "maintain"]);
+    assert_contains(&maintained, "3 files removed\t1 added");
+    let files = cli(&server, &["lake", "files"]);
+    assert_contains(&files, &format!("{bucket}/first/"));
+    let (printed, is_saved) = settings.run(&["backup", &backup, "--endpoint", &server.grpc], &data);
+    assert!(is_saved, "{printed}");
+    server.kill();
+
+    let server = settings.start(&data, "").expect("starts");
+    let distinct = "SELECT count(DISTINCT span_id) FROM events WHERE _tier != 'hot'";
+    assert_eq!(number(&server.client().await, distinct).await, 30);
+    cli(&server, &["lake", "delete", "--tenant", "default"]);
+    archived(&server, 0).await;
+
+    let settings = with_lake("second");
+    let (printed, is_restored) = settings.run(&["restore", &backup], &restored);
+    assert!(is_restored, "{printed}");
+    archived(&settings.start(&restored, "").expect("starts"), 30).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn azure_keeps_the_lake_and_a_backup() {
+    let azurite = Azurite::start();
+    let container = format!("abfss://{BUCKET}@{ACCOUNT}.dfs.core.windows.net");
+    store_keeps_the_lake_and_a_backup(&container, azurite.variables()).await;
+}
+
+/// Google's client uses the XML API, which is that of S3 in all but authentication and conditions.
+#[tokio::test(flavor = "multi_thread")]
+async fn client_of_google_keeps_the_lake_and_a_backup() {
+    let moto = Moto::start();
+    let statement = serde_json::json!({
+        "Effect": "Allow", "Principal": "*", "Action": "s3:*", "Resource": format!("arn:aws:s3:::{BUCKET}/*"),
+    });
+    let client = reqwest::Client::builder().no_proxy().build().unwrap();
+    let policy = client.put(format!("http://{}/{BUCKET}?policy", moto.address));
+    let policy = policy.json(&serde_json::json!({ "Statement": [statement] }));
+    policy.send().await.unwrap().error_for_status().unwrap();
+    let account = serde_json::json!({
+        "gcs_base_url": format!("http://{}", moto.address),
+        "disable_oauth": true,
+        "client_email": "",
+        "private_key": "",
+        "private_key_id": "",
+    });
+    let variables = vec![
+        ("GOOGLE_SERVICE_ACCOUNT_KEY".to_owned(), account.to_string()),
+        ("GOOGLE_ALLOW_HTTP".to_owned(), "true".to_owned()),
+        ("GOOGLE_SKIP_SIGNATURE".to_owned(), "true".to_owned()),
+    ];
+    store_keeps_the_lake_and_a_backup(&format!("gs://{BUCKET}"), variables).await;
 }
