@@ -8,6 +8,7 @@ use watershed_promql::{Labels, NAME};
 use xxhash_rust::xxh3::{Xxh3Default, xxh3_64};
 
 use crate::Metric;
+use crate::metric::{BUCKET, COUNT, SUM};
 
 /// The memory of a hash in a set, and of a counted text besides its characters.
 const HASH_BYTES: usize = 20;
@@ -74,14 +75,22 @@ impl Metric {
         ];
         let kind = kinds.into_iter().find(|kind| !kind.is_empty());
         let family = self.ratio.as_ref().filter(|_| data.kind != "sum");
+        let family: &str = family.unwrap_or(&self.family);
+        // Remote write 2.0 describes each of the series.
+        let suffixes = [BUCKET, SUM, COUNT].into_iter().filter(|_| {
+            self.is_verbatim && !native && matches!(kind, Some("histogram" | "summary"))
+        });
+        let whole = suffixes
+            .filter_map(|suffix| family.strip_suffix(suffix))
+            .next();
         let metadata = Metadata {
             kind: kind.unwrap_or("unknown").to_owned(),
             help: data.description,
             unit: self.unit.to_string(),
-            name: self.name.to_string(),
+            name: whole.unwrap_or(&self.name).to_owned(),
             native,
         };
-        (family.unwrap_or(&self.family).to_string(), metadata)
+        (whole.unwrap_or(family).to_owned(), metadata)
     }
 }
 

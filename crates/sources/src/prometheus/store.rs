@@ -161,8 +161,9 @@ impl<'c> Store<'c> {
                     metadata,
                     ..TimeSeries::default()
                 };
-                let (hash, time) = (self.hash(&series), EventTime::received(self.context));
-                self.row(&series, hash, (&id, time), &Point::default(), &[])?;
+                // It is not a point, so it has no series.
+                let time = EventTime::received(self.context);
+                self.row(&series, None, (&id, time), &Point::default(), &[])?;
             }
             Err(fault) => self.rejects.add(self.records, fault),
         }
