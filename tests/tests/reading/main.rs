@@ -4,6 +4,7 @@ mod analytics;
 mod analytics_progress;
 mod live;
 mod live_resume;
+mod metrics;
 mod search;
 mod sql;
 mod stream;

@@ -39,7 +39,9 @@ pub(crate) fn own(stage: Stage) -> Value {
     let per_hour = OWN_EVENTS / HOURS;
     let event = |n: usize| {
         json!({
-            "id": format!("e{}-{n:03}", stage as u8), "event_type": "track", "event_name": NAMES[n % 3],
+            "id": format!("e{}-{n:03}", stage as u8), "event_name": NAMES[n % 3],
+            "event_type": if n % 10 == 4 { "metric" } else { "track" },
+            "metric_name": NAMES[n % 3], "metric_value": n, "labels": { "kind": NAMES[n % 2] },
             "timestamp": stage.time(n / per_hour, 600 + 20 * (n % per_hour)),
             "trace_id": trace_id(n % 20), "session_id": format!("s{}", n % 10),
             "actor_id": format!("u{}", n % 7), "actor_name": (n % 5).to_string(),
@@ -66,7 +68,8 @@ pub(crate) fn others(stage: Stage) -> Value {
         };
         json!({
             "id": format!("e{}-{:03}", stage as u8, 140 + n), "event_name": name,
-            "event_type": if n % 40 == 39 { "trace" } else { "track" },
+            "event_type": match n % 40 { 39 => "trace", 0..6 => "metric", _ => "track" },
+            "metric_name": name, "metric_value": 7000 + n, "labels": { "kind": name, SECRET: "1" },
             "timestamp": stage.time([0, 1, 2, 5, 12][n % 5], 3599 * n / 199),
             "trace_id": trace_id(n % 30), "session_id": format!("s{}", n % 15),
             "actor_id": format!("u{}", n % 14), "actor_name": format!("{SECRET}({n}"),

@@ -83,6 +83,7 @@ pub(crate) fn known() -> Vec<Request> {
         format!("SELECT count(*) FROM events WHERE {FAILS_ON_OWN} AND http_status >= 7070"),
         format!("SELECT count(*) FROM events WHERE {FAILS_ON_OWN} AND lower(http_path) = '/'"),
         "SELECT count(*) FROM events".to_owned(),
+        "SELECT * FROM promql('sum(count_over_time(View[3d]))', '2025-03-03')".to_owned(),
         "SELECT person_id, person FROM events WHERE actor_id IS NULL".to_owned(),
         "SELECT * FROM persons ORDER BY person_id".to_owned(),
         "SELECT count(*) FROM (SELECT id FROM events LIMIT 120)".to_owned(),
@@ -102,10 +103,25 @@ pub(crate) fn known() -> Vec<Request> {
         Request::Get("/v1/search/traces?from=2025-01-01&to=2025-12-31".to_owned()),
         Request::Get(format!("/v1/traces/{:032x}/tree", 1)),
     ];
+    let of_metrics = [
+        "query_range?step=600&query=%7B__name__=~%22.%2B%22%7D",
+        "query_range?step=600&query=sum(increase(traces_spanmetrics_calls_total[1h]))",
+        "query_exemplars?query=View",
+        "series?match[]=%7Bkind!=%22%22%7D",
+        "labels?",
+        "label/__name__/values?",
+        "label/kind/values?",
+        "metadata?",
+        "status/tsdb?",
+    ];
+    let range = "start=2025-03-01T00:00:00Z&end=2025-03-03T00:00:00Z";
+    let of_metrics =
+        of_metrics.map(|path| Request::Get(format!("/prometheus/api/v1/{path}&{range}")));
     statements
         .into_iter()
         .map(Request::Sql)
         .chain(others)
+        .chain(of_metrics)
         .collect()
 }
 
