@@ -155,7 +155,7 @@ fn metrics_page_is_current_and_complete() {
         })
         .collect();
     assert_current(
-        "docs/metrics.md",
+        "docs/node-metrics.md",
         &format!("\n| metric | type | labels | meaning |\n|---|---|---|---|\n{rows}"),
     );
 }
