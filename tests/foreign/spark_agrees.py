@@ -11,7 +11,7 @@ with Iceberg's jar lacks the copy of Jackson that the jar wants under a name of 
 
 Nothing here switches Iceberg's vectorised reader off: the table's property does (`read.parquet.vectorization.enabled`).
 Seen on 2026-11-27 with Spark 3.5.9:
-* 1 500 odd events agree in all 177 columns; with the property taken out of a copy of the metadata, Spark stops at
+* 1 500 odd events agree in all columns; with the property taken out of a copy of the metadata, Spark stops at
   BYTE_STREAM_SPLIT of duration_ms.
 * A table that PyIceberg had made with the last four columns left out and no property, with 700 rows, agrees after a node
   has opened it and archived 800 more. Rows of files without `_shard` and `_seq` have no place to be compared by: they are

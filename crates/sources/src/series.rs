@@ -93,7 +93,7 @@ impl Family<'_> {
 }
 
 /// The hash of a series.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy)]
 pub(crate) struct Series(u128);
 
 impl Series {
@@ -106,14 +106,16 @@ impl Series {
 #[derive(Default)]
 pub(crate) struct Points {
     pub(crate) labels: Members,
-    seen: HashMap<(Series, PointTime), u32>,
+    /// By series and time, mixed: a collision only gives an id a suffix that it does not need.
+    seen: HashMap<u128, u32>,
     text: String,
 }
 
 impl Points {
     /// A point that repeats the series and time of an earlier one gets another id, so both are stored.
     pub(crate) fn id(&mut self, series: Series, time: PointTime) -> GeneratedId {
-        let twins = self.seen.entry((series, time)).or_default();
+        let at = u128::from(time.seconds.cast_unsigned()) << 32 | u128::from(time.nanos);
+        let twins = self.seen.entry(series.0 ^ at).or_default();
         *twins += 1;
         GeneratedId::point(series.0, time, *twins - 1)
     }

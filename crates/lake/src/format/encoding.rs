@@ -111,10 +111,10 @@ const ENCODINGS: [(&[Column], Encoding, i32); 6] = [
 const DISTRIBUTIONS: [Column; 2] = [Column::MetricBuckets, Column::MetricQuantiles];
 /// A query reads the pages that hold its series, so they are short.
 const DISTRIBUTION_PAGE_BYTES: usize = 256 << 10;
-/// Texts that are mostly the same for all points of a series, and get a dictionary.
-const REPEATED: [Column; 2] = [Column::Attributes, Column::Data];
-/// The encodings that replace those above in a file with series.
-const OF_SERIES: [(&[Column], Encoding, i32); 3] = [
+/// Values that the points of a series or of a collection share. They get a dictionary.
+const REPEATED: [Column; 3] = [Column::Attributes, Column::Data, Column::TimestampNs];
+/// The encodings that replace those above in a file of metric points.
+const OF_POINTS: [(&[Column], Encoding, i32); 3] = [
     (
         &DISTRIBUTIONS,
         Encoding::DELTA_LENGTH_BYTE_ARRAY,
@@ -158,7 +158,7 @@ impl FileShape {
         schema: &SchemaRef,
     ) -> Result<(SerializedFileWriter<W>, ArrowRowGroupWriterFactory), ParquetError> {
         let options = ArrowWriterOptions::new()
-            .with_properties(self.settings(schema.index_of(Column::MetricSeries.name()).is_ok()))
+            .with_properties(self.settings(schema.index_of(Column::MetricName.name()).is_ok()))
             .with_skip_arrow_metadata(true);
         ArrowWriter::try_new_with_options(out, Arc::clone(schema), options)?
             .into_serialized_writer()
@@ -166,7 +166,7 @@ impl FileShape {
 
     /// Bloom filters are sized for a distinct value in each row, folded to the actual number, and
     /// stored together before the footer.
-    fn settings(self, has_series: bool) -> WriterProperties {
+    fn settings(self, has_points: bool) -> WriterProperties {
         let path = |column: Column| ColumnPath::from(column.name());
         let mut settings = WriterProperties::builder()
             .set_compression(zstd(LEVEL))
@@ -199,8 +199,8 @@ impl FileShape {
             Encoding::DELTA_BYTE_ARRAY
         };
         let id = (&[Column::Id, Column::Data][..], of_id, LEVEL_OF_TEXT);
-        let of_series = OF_SERIES.into_iter().filter(|_| has_series);
-        for (columns, encoding, level) in ENCODINGS.into_iter().chain([id]).chain(of_series) {
+        let of_points = OF_POINTS.into_iter().filter(|_| has_points);
+        for (columns, encoding, level) in ENCODINGS.into_iter().chain([id]).chain(of_points) {
             let encoding = match self.encodings {
                 Encodings::Compact => encoding,
                 Encodings::Compatible => Encoding::PLAIN,
@@ -212,7 +212,7 @@ impl FileShape {
                     .set_column_compression(path(*column), zstd(level));
             }
         }
-        if has_series {
+        if has_points {
             for column in REPEATED {
                 let is_shared = self.group_rows_max > TINY_ROWS_MAX;
                 settings = settings.set_column_dictionary_enabled(path(column), is_shared);
