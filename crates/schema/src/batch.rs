@@ -19,8 +19,7 @@ pub use sealed::OpenError;
 pub use texts::FILTERED;
 
 use crate::row::Row;
-use crate::wire::{Fields, Malformed, Raw};
-use crate::writer::SHARED_FIELD;
+use crate::wire::{Fields, Malformed, Raw, SHARED_FIELD};
 use crate::{TenantId, limits, proto};
 
 /// Encoded events with what can be known without reading them.

@@ -8,8 +8,7 @@
 
 use xxhash_rust::xxh3::xxh3_128_with_seed;
 
-use crate::wire::Fields;
-use crate::writer::SHARED_FIELD;
+use crate::wire::{Fields, SHARED_FIELD};
 use crate::{Column, GeneratedId, PointTime, TenantId};
 
 /// The hashes of an event's id and source, if the part has them.

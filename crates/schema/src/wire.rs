@@ -12,6 +12,9 @@ pub const FIXED64: u32 = 1;
 /// Four-byte wire type.
 pub const FIXED32: u32 = 5;
 
+/// Field of [`crate::proto::Event`] that names the shared part.
+pub(crate) const SHARED_FIELD: u32 = 1000;
+
 /// Bytes of a length that is filled in later: a varint padded to four bytes, so lengths stay below 2^28.
 pub(crate) const PADDED: usize = 4;
 

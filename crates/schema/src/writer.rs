@@ -4,9 +4,6 @@ use crate::identity::Identity;
 use crate::wire;
 use crate::{Column, Kind};
 
-/// Field of [`crate::proto::Event`] that names the shared part.
-pub(crate) const SHARED_FIELD: u32 = 1000;
-
 /// The values of a row that the header and the filters need, collected while it is written.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Facts {

@@ -45,7 +45,12 @@ fn expect_whole(seen: &Value) {
     );
     let fields: Value = Column::ALL
         .iter()
-        .map(|column| (column.name().to_owned(), json!(column.id())))
+        .map(|column| {
+            (
+                column.name().to_owned(),
+                json!(watershed_lake::schema::field_id(column.id())),
+            )
+        })
         .collect::<serde_json::Map<_, _>>()
         .into();
     assert_eq!(seen["fields"], fields);
@@ -53,7 +58,10 @@ fn expect_whole(seen: &Value) {
         seen["partitions"],
         json!(["hour(timestamp)", "identity(event_type)"])
     );
-    assert_eq!(seen["sorted"], json!(["ns", "trace_id", "timestamp"]));
+    assert_eq!(
+        seen["sorted"],
+        json!(["ns", "trace_id", "metric_series", "timestamp"])
+    );
     assert_eq!(seen["properties"].get("commit.retry.num-retries"), None);
     assert_eq!(seen["properties"]["watershed.watermark"], r#"{"3":8}"#);
 }

@@ -9,7 +9,7 @@ use super::texts::Texts;
 use super::{BatchError, EventBatch, Index, RowPlace};
 use crate::identity::{Identity, of_tenant};
 use crate::row::Projection;
-use crate::writer::{EventWriter, Facts, SHARED_FIELD};
+use crate::writer::{EventWriter, Facts};
 use crate::{Column, EventType, KeyFilter, TenantId, Value, limits, proto, wire};
 
 /// Names a shared part of the batch under construction.
@@ -105,7 +105,7 @@ impl BatchBuilder {
         let mark = wire::begin_nested(&mut self.body, 2);
         // In front, so that a reader that opens the batch need not walk the whole row to find it.
         if let Some(Shared(index)) = shared {
-            wire::put_tag(&mut self.body, SHARED_FIELD, wire::VARINT);
+            wire::put_tag(&mut self.body, wire::SHARED_FIELD, wire::VARINT);
             wire::put_varint(&mut self.body, index as u64 + 1);
         }
         fill(&mut EventWriter {

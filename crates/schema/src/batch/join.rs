@@ -4,7 +4,6 @@ use bytes::Bytes;
 
 use super::EventBatch;
 use crate::wire::{self, Fields};
-use crate::writer::SHARED_FIELD;
 
 /// Some rows of a batch.
 pub(super) type Part<'a> = (&'a EventBatch, &'a [usize]);
@@ -60,7 +59,7 @@ fn row(own: &[u8], shared: Option<usize>, body: &mut Vec<u8>) {
     };
     let (front, behind) = around_shared(own);
     let mark = wire::begin_nested(body, 2);
-    wire::put_tag(body, SHARED_FIELD, wire::VARINT);
+    wire::put_tag(body, wire::SHARED_FIELD, wire::VARINT);
     wire::put_varint(body, shared as u64 + 1);
     body.extend_from_slice(front);
     body.extend_from_slice(behind);
@@ -75,7 +74,7 @@ fn around_shared(own: &[u8]) -> (&[u8], &[u8]) {
         .expect("invariant: the rows of a batch are whole")
     {
         let end = own.len() - fields.remaining();
-        if field == SHARED_FIELD {
+        if field == wire::SHARED_FIELD {
             return (&own[..begin], &own[end..]);
         }
         begin = end;
