@@ -4,17 +4,19 @@
 //! different. Bloom filters take 1.2 to 2.4 bytes per row for `id`, and 1.8 to 3.7 per distinct
 //! trace, session or actor. Bounds prune little for such random ids.
 
-use std::io::Write;
+use std::io::{Write, sink};
 use std::sync::Arc;
 
 use arrow::datatypes::SchemaRef;
 use parquet::arrow::ArrowWriter;
-use parquet::arrow::arrow_writer::{ArrowRowGroupWriterFactory, ArrowWriterOptions};
+use parquet::arrow::arrow_writer::{
+    ArrowColumnWriter, ArrowRowGroupWriterFactory, ArrowWriterOptions,
+};
 use parquet::basic::{Compression, Encoding, ZstdLevel};
 use parquet::errors::ParquetError;
 use parquet::file::properties::{BloomFilterPosition, EnabledStatistics, WriterProperties};
 use parquet::file::writer::SerializedFileWriter;
-use parquet::schema::types::ColumnPath;
+use parquet::schema::types::{ColumnPath, SchemaDescriptor};
 use serde::{Deserialize, Serialize};
 use watershed_schema::Column;
 
@@ -113,6 +115,14 @@ const DISTRIBUTIONS: [Column; 2] = [Column::MetricBuckets, Column::MetricQuantil
 const DISTRIBUTION_PAGE_BYTES: usize = 256 << 10;
 /// Values that the points of a series or of a collection share. They get a dictionary.
 const REPEATED: [Column; 3] = [Column::Attributes, Column::Data, Column::TimestampNs];
+/// Each series of a sender has the same run of these values, which a page stores once. In merged
+/// files, only bytes limit their pages.
+const OF_REQUESTS: [Column; 4] = [
+    Column::Id,
+    Column::TimestampNs,
+    Column::IngestedAt,
+    Column::BatchId,
+];
 /// The encodings that replace those above in a file of metric points.
 const OF_POINTS: [(&[Column], Encoding, i32); 3] = [
     (
@@ -162,6 +172,32 @@ impl FileShape {
             .with_skip_arrow_metadata(true);
         ArrowWriter::try_new_with_options(out, Arc::clone(schema), options)?
             .into_serialized_writer()
+    }
+
+    /// The writers of the leaves of a row group. Parquet limits the rows of a page for all columns
+    /// alike, so those with longer pages come from settings of their own.
+    pub(crate) fn column_writers(
+        self,
+        schema: &SchemaRef,
+        file: &SchemaDescriptor,
+        groups: &ArrowRowGroupWriterFactory,
+        group: usize,
+    ) -> Result<Vec<ArrowColumnWriter>, ParquetError> {
+        let mut writers = groups.create_column_writers(group)?;
+        if schema.index_of(Column::MetricSeries.name()).is_err() {
+            return Ok(writers);
+        }
+        let settings = self.settings(true).into_builder();
+        let settings = settings.set_data_page_row_count_limit(self.group_rows_max);
+        let (_, long) = ArrowWriter::try_new(sink(), Arc::clone(schema), Some(settings.build()))?
+            .into_serialized_writer()?;
+        for (leaf, writer) in long.create_column_writers(group)?.into_iter().enumerate() {
+            let column = Column::from_name(&file.column(leaf).path().string());
+            if column.is_some_and(|column| OF_REQUESTS.contains(&column)) {
+                writers[leaf] = writer;
+            }
+        }
+        Ok(writers)
     }
 
     /// Bloom filters are sized for a distinct value in each row, folded to the actual number, and

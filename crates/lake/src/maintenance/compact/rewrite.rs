@@ -18,7 +18,7 @@ use iceberg::writer::file_writer::location_generator::{
     FileNameGenerator as _, LocationGenerator as _,
 };
 use parking_lot::Mutex;
-use parquet::arrow::arrow_writer::ArrowRowGroupWriterFactory;
+use parquet::arrow::arrow_writer::ArrowColumnWriter;
 use parquet::file::properties::DEFAULT_PAGE_SIZE;
 use parquet::file::writer::SerializedFileWriter;
 
@@ -125,8 +125,11 @@ impl<'a> Rewrite<'a> {
         });
         let mut directory = Directory::new(block_rows);
         for part in order.cut(self.sources.len(), layout.group_rows_max) {
+            let group = file.flushed_row_groups().len();
+            let leaves =
+                shape.column_writers(&self.to.schema, file.schema_descr(), &groups, group)?;
             let segments = self
-                .write_group(&part, indexing, &mut file, &groups, &mut out)
+                .write_group(&part, indexing, &mut file, leaves, &mut out)
                 .await?;
             directory.write_group(&mut file, part.rows, segments)?;
             out.send().await?;
@@ -183,15 +186,11 @@ impl<'a> Rewrite<'a> {
         part: &Part<'_>,
         indexing: Option<Indexing>,
         file: &mut SerializedFileWriter<Buffer>,
-        groups: &ArrowRowGroupWriterFactory,
+        leaves: Vec<ArrowColumnWriter>,
         out: &mut Out,
     ) -> Result<Vec<(i32, Segment)>, LakeError> {
         let mut writers = Vec::from_iter(self.to.fields().iter().map(|_| Vec::new()));
-        for (leaf, writer) in groups
-            .create_column_writers(file.flushed_row_groups().len())?
-            .into_iter()
-            .enumerate()
-        {
+        for (leaf, writer) in leaves.into_iter().enumerate() {
             writers[file.schema_descr().get_column_root_idx(leaf)].push(writer);
         }
         let mut writers = writers.into_iter();
