@@ -79,8 +79,8 @@ export function unitOf(name, sent = "") {
   if (/(timestamp|(start|boot|last_gc|node)_time)_seconds$/.test(stem)) return "";
   const unit = sent.replace(/\{[^}]*\}/g, "");
   if (unit && unit !== "1") return UNITS.find(([, word]) => word === unit)?.[0] ?? unit;
-  if (/(utilization|usage)_ratio$/.test(stem)) return "ratio";
-  if (unit && /(count|total|limit|size|threads|fds)_ratio$/.test(stem)) return "";
+  // The suffix of such a gauge comes from its unit, not from its author.
+  if (unit && stem.endsWith("_ratio") && !/(utilization|usage|fraction|share|hit)_ratio$/.test(stem)) return "";
   return (UNITS.find(([, word]) => stem.endsWith(`_${word}`))?.[0] ?? "") + (rate ? "/s" : "");
 }
 

@@ -82,6 +82,7 @@ function links(event, ref) {
     (event.event_type === "log" || event.log_message) && linkButton("Lines around", link("logs", { around: ref })),
     event.db_table &&
       open("Row history", "rows", { id: event.db_row_id, table: event.db_table, schema: event.db_name }),
+    event.metric_name && linkButton("Find metric", link("metrics", { q: event.metric_name, ...range })),
     open("Open trace", "trace", { id: event.trace_id, event: ref }),
     open("Watch in session", "session", { id: event.session_id, at: Math.ceil(time) }),
     open("Open person", "people", { id: event.person_id }),

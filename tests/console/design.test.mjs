@@ -54,7 +54,7 @@ test("explore: rows say what happened, and only a link without a tab has metrics
     "orders.UPDATE #5 · b",
   ];
   assert.deepEqual((await texts("ws-list .text")).sort(), activity);
-  await press(page, "Metrics");
+  await click(page.getByRole("button", { name: "Metrics" }));
   assert.deepEqual(await texts("ws-list .text"), ["queue = 7"]);
   await visit(page, server, "explore", { show: "activity", q: "mutation" });
   await press(page, "Search all kinds of events");

@@ -5,6 +5,7 @@ import { after, test } from "node:test";
 import { term } from "../../console/lib/conditions.js";
 import { click, listLength, press, rows, startBrowser, visit } from "./support/browser.mjs";
 import { pickFirst } from "./support/charts.mjs";
+import { points, resource } from "./support/metrics.mjs";
 import { eventually, listen, startServer } from "./support/server.mjs";
 
 const server = await startServer();
@@ -61,12 +62,23 @@ test("hostile text in every field is shown as text, and filters and links still 
     await assertShownAsText();
   }
   await server.send([{ ...everyField, id: "vital", event_type: "vital", vital_name: "LCP", vital_value: 1 }]);
+  const gauge = { dataPoints: points({ [TEXT]: TEXT }, () => ({ asDouble: 1 })) };
+  await server.json("/v1/metrics", {
+    resourceMetrics: [resource(TEXT, TEXT, [{ name: "plain", description: TEXT, gauge }])],
+  });
   await click(page.locator(".people .person"));
   await assertShownAsText();
   await press(page, "People");
   await assertShownAsText();
   for (const [view, params] of /** @type {[string, Record<string, string | string[]>][]} */ ([
     ["vitals", { q: term("http_path", TEXT) }],
+    ["metrics", {}],
+    ["metrics", { id: "plain", where: `${JSON.stringify(TEXT)}=${JSON.stringify(TEXT)}`, by: TEXT }],
+    ["metrics", { tab: "series" }],
+    [
+      "metrics",
+      { tab: "query", query: `label_replace(vector(1), "a", ${JSON.stringify(TEXT.replace("$", "$$$$"))}, "", "")` },
+    ],
     ["rows", {}],
     ["rows", { table: TEXT }],
     ["rows", { table: TEXT, schema: TEXT, id: TEXT }],

@@ -13,6 +13,8 @@ import { unitFormat, unitOf } from "../../console/lib/units.js";
 import { readRecording } from "../../console/replay/recording.js";
 import { quantityOf } from "../../console/ui/table.js";
 import { rank } from "../../console/views/compare/rank.js";
+import { metricsOf } from "../../console/views/metrics/catalog.js";
+import { filterText, parseFilter, queriesOf, stepFor } from "../../console/views/metrics/promql.js";
 import { seeded } from "./support/data.mjs";
 import { ROOT } from "./support/server.mjs";
 
@@ -152,4 +154,31 @@ test("a metric gets its unit from UCUM or from its name", () => {
     ["distance", "furlong", 3, "3 furlong"],
   ]))
     assert.equal(unitFormat(unitOf(name, sent))(value), expected, name);
+});
+
+test("any label and value survive as a filter, and other text is refused", () => {
+  const random = seeded(8);
+  const alphabet = [..."a_1.=!~\"'\\ {},\n\0😀"];
+  const text = () => Array.from({ length: random(8) }, () => alphabet[random(alphabet.length)]).join("");
+  for (let round = 0; round < 5000; round++) {
+    const filter = { label: text(), operator: ["=", "!=", "=~", "!~"][random(4)], value: text() };
+    assert.deepEqual(parseFilter(filterText(filter)), filter);
+    assert.throws(() => parseFilter(`${filterText(filter)}} or ${text()}`), /is not a filter/);
+  }
+});
+
+test("names without metadata are grouped by their suffixes, and long steps widen the window", () => {
+  const names = "a a_count a_sum b_bucket b_count b_sum c_total d_count e_count e_sum".split(" ");
+  const metrics = metricsOf(names, {});
+  const step = stepFor({ from: 0, to: 7 * 86_400_000 });
+  assert.deepEqual(
+    metrics.map((metric) => queriesOf(metric, { filters: [], by: [] }, step).queries[0]),
+    [
+      "avg_over_time(a[30m])",
+      "histogram_quantile(0.5, sum by (le) (rate(b_bucket[31m])))",
+      "sum(rate(c_total[31m]))",
+      "avg_over_time(d_count[30m])",
+      "sum(rate(e_sum[31m])) / sum(rate(e_count[31m]))",
+    ],
+  );
 });

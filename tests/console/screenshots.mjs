@@ -42,6 +42,8 @@ async function save(name) {
 const end = { from: new Date(Date.parse(range.to) - 120_000).toISOString() };
 await open("services");
 await save("services");
+await open("metrics", { id: "http_server_duration_milliseconds" });
+await save("metrics");
 await open("vitals", await rangeOf("vital"));
 await save("vitals");
 for (const view of ["overview", "errors"]) await open(view, end).then(() => save(view));

@@ -65,6 +65,11 @@ fn logic() {
 }
 
 #[test]
+fn metrics() {
+    run("metrics");
+}
+
+#[test]
 fn page() {
     run("page");
 }

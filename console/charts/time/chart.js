@@ -34,7 +34,7 @@ export class TimeChart {
     (name) => this.#inspect((inspector) => inspector.emphasize(name)),
   );
   /** @type {Data | undefined} */
-  #data;
+  data;
   #axes = svg("svg", { "aria-hidden": true });
   #markers = h("div");
   /** Loaded on first use. @type {Promise<import("./inspector.js").Inspector> | undefined} */
@@ -59,7 +59,7 @@ export class TimeChart {
       forward(event);
     };
     const pointer = { onpointermove: forward, onpointerleave: forward, onblur: forward, onkeydown };
-    const table = h("button", { type: "button", class: "small" }, "Table");
+    const table = h("button", { type: "button" }, "Table");
     table.onclick = async () => this.frame && (await import("./table.js")).showTable(this.frame);
     const role = { role: "application", "aria-roledescription": "chart", tabindex: 0 };
     fill(this.element, { ...role, ...pointer }, this.#axes, this.canvas, this.#markers, table);
@@ -72,7 +72,7 @@ export class TimeChart {
 
   /** Keeps the cursor, the colours and what is hidden. @param {Data} data */
   setData(data) {
-    this.#data = data;
+    this.data = data;
     this.element.ariaLabel = data.label;
     this.legend.set(data.series);
     this.element.redraw();
@@ -87,10 +87,10 @@ export class TimeChart {
 
   /** @param {number} width @param {number} height @returns {undefined} */
   #draw(width, height) {
-    if (!this.#data) return;
+    if (!this.data) return;
     for (const other of this.cursor) if (!other.element.isConnected) this.cursor.delete(other);
     this.cursor.add(this);
-    this.frame = layOut(this.#data, this.legend, width, height);
+    this.frame = layOut(this.data, this.legend, width, height);
     const { shown, range, ticks, left, x, y, data } = this.frame;
     const grid = ticks.map(({ value, label }) => gridLine(label, y.at(value), width, left));
     place(this.#axes, [...grid, ...timeAxis(range, width, height, left)]);
@@ -99,7 +99,10 @@ export class TimeChart {
       const top = Math.max(MARGIN.top, Math.min(y.at(value), height - MARGIN.bottom));
       const style = { left: `${x.at(time)}px`, top: `${top}px` };
       const isInside = time >= range.from && time <= range.to;
-      return isInside && h("a", { class: "marker", href, title: label, tabindex: -1, style });
+      return (
+        isInside &&
+        h("a", { class: y.at(value) < top ? "marker above" : "marker", href, title: label, tabindex: -1, style })
+      );
     });
     place(this.#markers, markers);
     this.element.ariaDescription = `${shown.length} series from ${dateTime(range.from)} to ${dateTime(range.to)}. Arrow keys read the values.`;

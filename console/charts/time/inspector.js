@@ -41,8 +41,10 @@ export class Inspector {
   constructor(chart) {
     this.#chart = chart;
     chart.canvas.after(this.#overlay, this.#crosshair, this.#tooltip, this.#speech);
-    chart.element.addEventListener("drawn", () => (this.#pointer ? this.#point(this.#pointer) : this.#draw()));
+    chart.element.addEventListener("drawn", this.#refresh);
   }
+
+  #refresh = () => (this.#pointer ? this.#point(this.#pointer) : this.#draw());
 
   /** @param {Event} event */
   handle(event) {
@@ -69,7 +71,9 @@ export class Inspector {
     if (!frame || frame.centres.length === 0) return this.#move();
     const box = element.getBoundingClientRect();
     const [x, y] = [pointer.x - box.x, pointer.y - box.y];
-    if (y > frame.height - MARGIN.bottom && x < frame.left) return this.#move();
+    const isOnButton = y > frame.height - MARGIN.bottom && x < frame.left;
+    if (isOnButton || y < 0 || y > frame.height) return this.#move();
+    addEventListener("scroll", this.#refresh, { capture: true, once: true });
     const index = nearest(frame.centres, x);
     this.#move(centreOf(frame, index), seriesAt(frame, index, x, y), { x: pointer.x, y: pointer.y });
   }

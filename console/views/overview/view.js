@@ -19,7 +19,7 @@ import { groupTable } from "../services/groups.js";
 /** @import { Row } from "../../lib/api.js" */
 
 const ROWS_MAX = 5;
-/** By event type: its name, and the view that shows it. @type {[string, string, string, Record<string, string>?][]} */
+/** By event type: its name, and the view that shows it. @type {[string, string, string][]} */
 const TYPES = [
   ["trace", "Spans", "trace"],
   ["log", "Log lines", "logs"],
@@ -27,7 +27,7 @@ const TYPES = [
   ["track", "Product events", "analytics"],
   ["vital", "Vitals", "vitals"],
   ["cdc", "Row changes", "rows"],
-  ["metric", "Metric points", "explore", { show: "metrics" }],
+  ["metric", "Metric points", "metrics"],
 ];
 
 /** @type {import("../../main.js").View} */
@@ -67,9 +67,9 @@ async function volume(signal) {
   const counts = new Map(found.facets[0].values.map(({ value, count }) => [value, count]));
   const total = h("a", { href: link("explore", { show: found === activity ? "activity" : "" }) }, count(found.total));
   const chart = new TimeChart({ height: 90, onZoom: setRange }).setData({ ...byOutcome(found.histogram, step), range });
-  const figures = TYPES.filter(([type]) => counts.has(type)).map(([type, label, view, values]) => [
+  const figures = TYPES.filter(([type]) => counts.has(type)).map(([type, label, view]) => [
     label,
-    h("a", { href: link(view, values) }, count(counts.get(type) ?? 0)),
+    h("a", { href: link(view) }, count(counts.get(type) ?? 0)),
   ]);
   return [
     h("div", "row", stats({ Events: total, ...Object.fromEntries(figures) }), h("span", "grow"), chart.legend.element),

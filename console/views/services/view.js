@@ -49,13 +49,11 @@ export default function services(page, signal) {
         [0, WEEK].map((shift) => json(`services?${queryOf(range, shift)}`, { signal: loading })),
       );
       offerEnvironments(picker, now.groups);
-      if (now.groups.length === 0)
-        return card(
-          empty(
-            "No requests in this time range",
-            "A request is a server span, a consumer span or the root of a trace.",
-          ),
-        );
+      const processes = region("runtime");
+      const scope = { service, namespace: param("namespace"), environment: param("environment"), range, cursor };
+      processes.load([], async (signal) => service && (await import("./runtime.js")).runtime(scope, signal));
+      const hint = "A request is a server span, a consumer span or the root of a trace.";
+      if (now.groups.length === 0) return [card(empty("No requests in this time range", hint)), processes];
       const map = region("card");
       map.load([], async (mapping) => !service && serviceMap(now.groups, queryOf(range), mapping));
       const title = `${now.groups_omitted > 0 ? `The busiest ${now.groups.length}` : "Requests"} by ${service ? "operation" : "service"}`;
@@ -67,6 +65,7 @@ export default function services(page, signal) {
         h("div", "trends", trends(now, before, range, cursor)),
         card(heading(title, muted(notes.filter(Boolean).join(" · "))), groupTable(now.groups, before.groups, service)),
         map,
+        processes,
       ];
     });
 }

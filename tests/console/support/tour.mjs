@@ -1,5 +1,6 @@
 /** @file A walk through every view over the data of `watershed demo --shop`. */
 import { click, drag, press, rows, visit } from "./browser.mjs";
+import { CUMULATIVE, points, resource } from "./metrics.mjs";
 
 export const DEMO_STEPS = ["Product Viewed", "Product Added", "Checkout Started", "Order Completed"];
 
@@ -47,6 +48,22 @@ export async function tour(page, server, stop) {
   await stop("compare");
   await press(page, "Services");
   await stop("services");
+  const dataPoints = ["a", "b"].flatMap((type) => points({ type }, (minute) => ({ asDouble: minute })));
+  const cpu = { name: "process.cpu.time", unit: "s", description: "CPU time", sum: { ...CUMULATIVE, dataPoints } };
+  await server.json("/v1/metrics", { resourceMetrics: [resource("checkout", "1", [cpu])] });
+  await press(page, "checkout");
+  await stop("service");
+  await press(page, "CPU, share of one core");
+  await page.getByLabel("Add a filter").selectOption("type");
+  await stop("metric");
+  await press(page, "Table");
+  await page.getByRole("dialog").waitFor();
+  await stop("values");
+  await press(page, "Close");
+  await press(page, "Its series");
+  await stop("series");
+  await press(page, "Find");
+  await stop("metrics");
   await visit(page, server, "analytics", { tab: "cohorts" });
   await stop("cohorts");
   await visit(page, server, "analytics", { tab: "counts", by: "properties.plan" });
