@@ -32,7 +32,7 @@ export const points = (difference) => `${difference < 0 ? "−" : "+"}${Number(M
 
 /** @param {number} value @param {number} base @param {string[]} units @returns {string} */
 const scaled = (value, base, [unit, ...larger], digits = 3) =>
-  Math.abs(value) >= base && larger.length > 0
+  Math.abs(rounded(value, 12)) >= base && larger.length > 0
     ? scaled(value / base, base, larger, digits)
     : rounded(value, digits) + unit;
 

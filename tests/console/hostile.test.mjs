@@ -4,7 +4,7 @@ import { createServer } from "node:http";
 import { after, test } from "node:test";
 import { term } from "../../console/lib/conditions.js";
 import { click, listLength, press, rows, startBrowser, visit } from "./support/browser.mjs";
-import { pickFirst } from "./support/charts.mjs";
+import { pick } from "./support/charts.mjs";
 import { points, resource } from "./support/metrics.mjs";
 import { eventually, listen, startServer } from "./support/server.mjs";
 
@@ -57,7 +57,7 @@ test("hostile text in every field is shown as text, and filters and links still 
     ["counts", "ws-chart"],
   ]) {
     await visit(page, server, "analytics", { tab, by: "geo_city", step: TEXT, q: term("geo_city", TEXT) });
-    await (tab === "counts" ? pickFirst(page.locator(part), TEXT) : click(page.locator(part)));
+    await (tab === "counts" ? pick(page.locator(part), TEXT) : click(page.locator(part)));
     assert.equal(await page.locator(".people td").first().textContent(), TEXT);
     await assertShownAsText();
   }

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
 import { click, param, press, rows, settled, startBrowser, visit } from "./support/browser.mjs";
+import { pick, values } from "./support/charts.mjs";
 import { startServer } from "./support/server.mjs";
 
 const server = await startServer();
@@ -144,9 +145,12 @@ test("counts: days are the viewer's, people are unique, and skipped values are r
   await visit(page, server, "analytics", { ...RANGE, tab: "counts", name: "page_view", measure: "unique" });
   assert.deepEqual(await texts(".stats dd"), ["5"]);
   assert.match(await page.locator("footer").innerText(), /Per day in Europe\/Berlin/);
-  await click(page.getByRole("link", { name: "2026-03-29 00:00:00: 4" }));
+  const chart = page.locator("ws-chart");
+  const days = (await values(chart)).filter(([, people]) => Number(people) > 0).map((row) => row.join(": "));
+  assert.deepEqual(days.slice(-2), ["2026-03-29 00:00:00: 4", "2026-03-30 00:00:00: 1"]);
+  await pick(chart, "Unique people", "2026-03-29");
   assert.deepEqual(await listed(), ["Visitor a-bot", "Visitor a-dan", "bob", "cat"]);
-  await click(page.getByRole("link", { name: "2026-03-30 00:00:00: 1" }));
+  await pick(chart, "Unique people", "2026-03-30");
   assert.deepEqual(await listed(), ["bob"]);
   await visit(page, server, "analytics", { ...RANGE, tab: "counts", measure: "sum", field: "properties.total" });
   assert.deepEqual(await texts(".stats dd, .hint"), ["Skipped 1 event whose properties.total is not a number.", "10"]);

@@ -5,7 +5,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { click, drag, idle, listLength, param, press, rows, settled, startBrowser, visit } from "./support/browser.mjs";
-import { pickFirst } from "./support/charts.mjs";
+import { pick } from "./support/charts.mjs";
 import { logs } from "./support/data.mjs";
 import { eventually, startServer, TARGET } from "./support/server.mjs";
 import { CLIENT, CONSUMER, nanos, SERVER, span, spanId, traceId } from "./support/spans.mjs";
@@ -252,7 +252,7 @@ test("cohorts and counts list the people behind a cell and a bar", async () => {
   await page.getByLabel("Split by").fill("properties.plan");
   await page.keyboard.press("Enter");
   await page.locator(".legend").getByText("guest").waitFor();
-  await pickFirst(page.locator("ws-chart"), "guest");
+  await pick(page.locator("ws-chart"), "guest");
   const [{ n }] =
     await server.sql(`SELECT date_trunc('day', timestamp AT TIME ZONE 'Europe/Berlin') AS start, count(DISTINCT actor_id) AS n FROM events
     WHERE event_name = 'Product Viewed' AND json_get(properties, 'plan') = 'guest' GROUP BY 1 ORDER BY 1`);

@@ -60,10 +60,10 @@ export async function colorAt(chart, x, y) {
     );
 }
 
-/** Picks the first bar of a series with the keyboard, in a chart without gaps. @param {Locator} chart @param {string} name */
-export async function pickFirst(chart, name) {
+/** Picks the first bar of a series with the keyboard, in a chart without gaps. @param {Locator} chart @param {string} name @param {string} time the start of its text */
+export async function pick(chart, name, time = "") {
   const [header, ...rows] = await values(chart);
-  const index = rows.findIndex((row) => Number(row[header.indexOf(name)]) > 0);
+  const index = rows.findIndex((row) => row[0].startsWith(time) && Number(row[header.indexOf(name)]) > 0);
   assert(index >= 0, `${name} has no bar`);
   for (const key of ["Home", ...Array(index).fill("ArrowRight")]) await chart.press(key);
   await eventually(async () => {
