@@ -5,7 +5,7 @@
 /** Lines of one device pixel are many times faster to paint than wider ones. */
 const WIDE_POINTS_MAX = 10_000;
 
-/** NaN stands for no value. @param {Series} series @param {number} index */
+/** NaN means no value. @param {Series} series @param {number} index */
 export const valueAt = ({ values }, index) => values[index] ?? Number.NaN;
 
 /**
