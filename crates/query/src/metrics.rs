@@ -1,12 +1,13 @@
 //! PromQL over both tiers (`docs/metrics.md`). Rows are read directly, without a plan.
 //!
-//! A [`source`] is a file or a hot batch. Its [`index`] has the rows of each metric and of each
-//! series, and is cached. [`reader`] finds the rows that a selector needs, [`load`] makes series of
+//! A [`source`] is a file or a hot batch. Its cached index has the rows of each metric ([`groups`])
+//! and of each series ([`index`]). [`reader`] finds the rows that a selector needs, [`load`] makes series of
 //! them, and [`listing`] answers from the indexes. [`spans`] has the series that are computed.
 
 mod columns;
 mod evaluate;
 pub(crate) mod function;
+mod groups;
 mod index;
 mod listing;
 mod load;

@@ -24,13 +24,13 @@ pub struct NameColumns<'a> {
 }
 
 /// A stored name, unit and type.
-#[derive(Debug, PartialEq, Eq, Hash)]
+#[derive(Debug)]
 pub struct Metric {
     pub(crate) name: Box<str>,
     pub(crate) unit: Box<str>,
     pub(crate) kind: Box<str>,
     /// Whether it came by remote write, so that its names are final.
-    pub(crate) is_verbatim: bool,
+    pub is_verbatim: bool,
     pub(crate) family: Arc<str>,
     /// The name of its series that are gauges and not sums, if that is another.
     pub(crate) ratio: Option<Arc<str>>,

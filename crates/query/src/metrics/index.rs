@@ -1,5 +1,4 @@
-//! The index of a source, built when a query first needs it: the rows of each metric, and for a
-//! part of these the rows of each series. It assumes no order; sorted rows only make it small.
+//! The second level of a source's index: the series in a part of its rows, and the rows of each.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -8,32 +7,24 @@ use std::sync::Arc;
 use arrow::datatypes::{Float64Type, Int64Type};
 use datafusion::execution::memory_pool::MemoryReservation;
 use futures::TryStreamExt as _;
-use watershed_schema::{Column, EventType};
-use watershed_series::{Describer, Metric, NameColumns, SeriesColumns, Stored, is_stale};
+use watershed_schema::Column;
+use watershed_series::{Describer, SeriesColumns, Stored, is_stale};
 use xxhash_rust::xxh3::{xxh3_128, xxh3_128_with_seed};
 
 use super::columns::{Texts, numbers, times, value};
+use super::groups::{NAME_COLUMNS, metric_end};
 use super::reader::Reader;
 use super::source::{Source, add_rows};
 use crate::QueryError;
 use crate::runtime::BATCH_ROWS_MAX;
 use crate::series_cache::Cached;
 
-/// The rows of a part. It limits the memory for a metric with any number of series.
-const PART_ROWS: usize = 1 << 15;
 /// The rows of a run. A query reads whole runs.
 const RUN_ROWS: u16 = 256;
 /// The rows of a batch of labels and resources.
 pub(super) const WIDE_BATCH_ROWS: usize = 256;
 /// OTLP's flag for a point without a value.
 const NO_RECORDED_VALUE: i64 = 1;
-const NAME_COLUMNS: [Column; 5] = [
-    Column::EventType,
-    Column::EventSource,
-    Column::MetricName,
-    Column::MetricUnit,
-    Column::MetricType,
-];
 const SERIES_COLUMNS: [Column; 7] = [
     Column::MetricSeries,
     Column::Labels,
@@ -44,12 +35,13 @@ const SERIES_COLUMNS: [Column; 7] = [
     Column::MetricQuantiles,
 ];
 
-/// The rows of a metric in a source.
-pub(super) struct Group {
-    pub(super) metric: Arc<Metric>,
-    /// At most [`PART_ROWS`] each.
-    pub(super) parts: Vec<Vec<Range<usize>>>,
-    rows: usize,
+/// The use of a part.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Detail {
+    /// Its runs are consecutive rows, to be read.
+    Rows,
+    /// Its runs tell only the times of a series, so that it stays small when rows are not sorted.
+    Times,
 }
 
 pub(super) type Known = Arc<Cached<Arc<Stored>>>;
@@ -89,21 +81,6 @@ impl Run {
     }
 }
 
-impl Group {
-    fn add(&mut self, mut rows: Range<usize>) {
-        while !rows.is_empty() {
-            let count = rows.len().min(PART_ROWS - self.rows % PART_ROWS);
-            self.parts.resize_with(self.rows / PART_ROWS + 1, Vec::new);
-            add_rows(
-                &mut self.parts[self.rows / PART_ROWS],
-                rows.start..rows.start + count,
-            );
-            self.rows += count;
-            rows.start += count;
-        }
-    }
-}
-
 /// A row of a part that is being indexed.
 #[derive(Clone, Copy)]
 struct Entry {
@@ -134,91 +111,54 @@ impl Found {
         });
         (*position, is_new)
     }
+
+    /// Leaves out the series that could not be described: those of a metric without a name.
+    fn finish(self, entries: &mut [Entry]) -> Vec<Known> {
+        let mut positions = 0..=u16::MAX;
+        let moved = self
+            .series
+            .iter()
+            .map(|known| known.as_ref().and_then(|_| positions.next()));
+        let moved = Vec::from_iter(moved);
+        for entry in entries {
+            entry.series = entry.series.and_then(|series| moved[usize::from(series)]);
+        }
+        self.series.into_iter().flatten().collect()
+    }
 }
 
 impl Reader {
-    /// The metrics of a source.
-    pub(super) async fn groups(
+    /// The part that begins with these rows, if it is in the cache.
+    pub(super) fn cached_part(
         &self,
-        source: &Source,
-    ) -> Result<Arc<Cached<Vec<Group>>>, QueryError> {
-        if let Some(groups) = self.cached(source.key()) {
-            return Ok(groups);
-        }
-        let (held, mut bytes) = (self.hold("the names of metrics"), 0);
-        let (mut groups, mut positions) = (Vec::<Group>::new(), HashMap::new());
-        let own = source.rows(&self.events.tenant).await?;
-        let mut rows = own.clone().into_iter();
-        let mut batches = source.read(own, &NAME_COLUMNS, BATCH_ROWS_MAX).await?;
-        let mut next = 0..0;
-        while let Some(batch) = batches.try_next().await? {
-            let (columns, mut at) = (Texts::all(&batch, NAME_COLUMNS)?, 0);
-            while at < batch.num_rows() {
-                if next.is_empty() {
-                    next = rows
-                        .next()
-                        .ok_or_else(|| QueryError::internal("too many rows were read"))?;
-                }
-                // The name changes most often, so it limits the search in the other columns.
-                let end = columns[2].run_end(at, batch.num_rows().min(at + next.len()));
-                let end = [0, 1, 3, 4]
-                    .into_iter()
-                    .fold(end, |end, other| columns[other].run_end(at, end));
-                let texts = columns.each_ref().map(|texts| texts.text(at));
-                let [event_type, source, name, unit, kind] = texts;
-                if event_type == EventType::Metric.as_str() && !name.is_empty() {
-                    let key = texts.iter().fold(0_u128, |key, text| {
-                        key.rotate_left(7) ^ xxh3_128(text.as_bytes())
-                    });
-                    let position = *positions.entry(key).or_insert_with(|| {
-                        let metric = Arc::new(Metric::new(NameColumns {
-                            source,
-                            name,
-                            unit,
-                            kind,
-                        }));
-                        bytes += metric.bytes() + 3 * size_of::<Group>();
-                        groups.push(Group {
-                            metric,
-                            parts: Vec::new(),
-                            rows: 0,
-                        });
-                        groups.len() - 1
-                    });
-                    groups[position].add(next.start..next.start + end - at);
-                    bytes += 2 * size_of::<Range<usize>>();
-                }
-                next.start += end - at;
-                at = end;
-            }
-            self.resize(&held, bytes)?;
-        }
-        Ok(self.cache(source.key(), groups, bytes))
+        source: u128,
+        rows: &[Range<usize>],
+        detail: Detail,
+    ) -> Option<Arc<Cached<Part>>> {
+        self.cached(part_key(source, rows, detail))
     }
 
-    /// The series in one part of a group's rows.
+    /// Reads the series in a part of a source's rows.
     pub(super) async fn part(
         &self,
         source: &Source,
-        metric: &Arc<Metric>,
         rows: &[Range<usize>],
+        detail: Detail,
     ) -> Result<Arc<Cached<Part>>, QueryError> {
-        let first = rows.first().map_or(0, |rows| rows.start as u64);
-        let key = xxh3_128_with_seed(&source.key().to_le_bytes(), first);
-        if let Some(part) = self.cached(key) {
-            return Ok(part);
-        }
         let (held, mut found) = (self.hold("the series of a metric"), Found::default());
         let count: usize = rows.iter().map(Range::len).sum();
         self.resize(&held, 2 * count * size_of::<Entry>())?;
         let (mut entries, unknown) = self.entries(source, rows, &mut found).await?;
-        self.describe(source, metric, (&mut entries, &unknown), &mut found, &held)
+        self.describe(source, (&mut entries, &unknown), &mut found, &held)
             .await?;
-        let series: Option<Vec<Known>> = found.series.into_iter().collect();
-        let series = series.ok_or_else(|| QueryError::internal("too few rows were read"))?;
-        let runs = runs(&entries)?;
+        let series = found.finish(&mut entries);
+        let runs = runs(&entries, series.len(), detail)?;
         let bytes = size_of_val(&series[..]) + size_of_val(&runs[..]);
-        Ok(self.cache(key, Part { series, runs }, bytes))
+        Ok(self.cache(
+            part_key(source.key(), rows, detail),
+            Part { series, runs },
+            bytes,
+        ))
     }
 
     /// Reads the times and `metric_series`. Also returns the entries whose labels must be read.
@@ -269,7 +209,6 @@ impl Reader {
     async fn describe(
         &self,
         source: &Source,
-        metric: &Arc<Metric>,
         (entries, unknown): (&mut [Entry], &[usize]),
         found: &mut Found,
         held: &MemoryReservation,
@@ -278,7 +217,7 @@ impl Reader {
         for row in unknown.iter().map(|at| entries[*at].row) {
             add_rows(&mut rows, row..row + 1);
         }
-        let columns = [&SERIES_COLUMNS[..], &[Column::MetricValue]].concat();
+        let columns = [&SERIES_COLUMNS[..], &NAME_COLUMNS, &[Column::MetricValue]].concat();
         let mut batches = source.read(rows, &columns, WIDE_BATCH_ROWS).await?;
         let mut describer = Describer::new(&self.settings().resource_labels);
         let (mut unknown, mut identity, mut bytes) = (unknown.iter(), Vec::new(), held.size());
@@ -286,7 +225,17 @@ impl Reader {
             let [keys, labels, context, data, service, buckets, quantiles] =
                 Texts::all(&batch, SERIES_COLUMNS)?;
             let values = numbers::<Float64Type>(&batch, Column::MetricValue)?;
+            let (names, mut known, mut end) = (Texts::all(&batch, NAME_COLUMNS)?, None, 0);
             for (at, position) in (0..batch.num_rows()).zip(&mut unknown) {
+                if at == end {
+                    (known, end) = (
+                        self.metric(&names, at),
+                        metric_end(&names, at, batch.num_rows()),
+                    );
+                }
+                let Some(metric) = known.as_ref().map(|known| &known.value) else {
+                    continue;
+                };
                 let row = SeriesColumns {
                     labels: labels.text(at),
                     context: context.text(at),
@@ -325,28 +274,37 @@ impl Reader {
     }
 }
 
-fn runs(entries: &[Entry]) -> Result<Vec<Run>, QueryError> {
-    let mut runs = Vec::<Run>::new();
+fn part_key(source: u128, rows: &[Range<usize>], detail: Detail) -> u128 {
+    let first = rows.first().map_or(0, |rows| rows.start as u64);
+    xxh3_128_with_seed(&source.to_le_bytes(), 2 * first + detail as u64)
+}
+
+fn runs(entries: &[Entry], series: usize, detail: Detail) -> Result<Vec<Run>, QueryError> {
+    let (mut runs, mut latest) = (Vec::<Run>::new(), vec![usize::MAX; series]);
     for entry in entries {
         let Some((series, second)) = entry.series.zip(entry.second) else {
             continue;
         };
-        match runs.last_mut() {
+        let latest = &mut latest[usize::from(series)];
+        match runs.get_mut(*latest) {
             Some(run)
-                if (run.series, run.is_stale, run.rows().end)
-                    == (series, entry.is_stale, entry.row)
-                    && run.count < RUN_ROWS =>
+                if run.is_stale == entry.is_stale
+                    && run.count < RUN_ROWS
+                    && (detail == Detail::Times || run.rows().end == entry.row) =>
             {
                 run.count += 1;
                 run.seconds = (run.seconds.0.min(second), run.seconds.1.max(second));
             }
-            _ => runs.push(Run {
-                start: u32::try_from(entry.row).map_err(QueryError::internal)?,
-                count: 1,
-                series,
-                is_stale: entry.is_stale,
-                seconds: (second, second),
-            }),
+            _ => {
+                *latest = runs.len();
+                runs.push(Run {
+                    start: u32::try_from(entry.row).map_err(QueryError::internal)?,
+                    count: 1,
+                    series,
+                    is_stale: entry.is_stale,
+                    seconds: (second, second),
+                });
+            }
         }
     }
     runs.shrink_to_fit();

@@ -8,7 +8,7 @@ use futures::{FutureExt as _, TryStreamExt as _};
 use parking_lot::Mutex;
 use watershed_promql::{Label, Labels, Matcher, NAME, Selector};
 use watershed_schema::Column;
-use watershed_series::{Cardinality, Census, Metadata, Metric, Stored, is_selected};
+use watershed_series::{Cardinality, Census, Metadata, Metric, Stored, TARGET_INFO, is_selected};
 
 use super::columns::Texts;
 use super::index::{Part, WIDE_BATCH_ROWS};
@@ -34,9 +34,9 @@ trait Tally: Send {
             .sum()
     }
 
-    /// Adds a metric without its series, if that is enough.
-    fn add_name(&mut self, _name: &str) -> Option<usize> {
-        None
+    /// Whether it needs only the names of metrics.
+    fn is_of_names(&self) -> bool {
+        false
     }
 
     /// The number of series that the limit applies to.
@@ -90,16 +90,37 @@ async fn list<T: Tally>(
             reader.resize(&memory, bytes)
         };
         let (take, tally, memory, seen) = (&take, &tally, &memory, &seen);
+        let is_named = !matches!(name_in(matchers), "" | TARGET_INFO);
+        let is_of_names = matchers.is_empty() && tally.lock().is_of_names();
         let visit = |source: Source| {
             async move {
-                // One series with a resource is enough for the name `target_info`.
-                let is_by_name =
-                    matchers.is_empty() && source.is_within(range_ms) && !seen.lock().1.is_empty();
+                if is_named {
+                    let wants = |metric: &Metric| metric.may_match(matchers);
+                    return reader.each_part(&source, &wants, take).await.map(drop);
+                }
+                // Most names need no series. One resource is enough for the name `target_info`.
+                let has_resource = !seen.lock().1.is_empty();
+                let is_verbatim = async || {
+                    let groups = reader.groups(&source).await?;
+                    Ok::<_, QueryError>(
+                        groups
+                            .value
+                            .iter()
+                            .all(|group| group.metric.value.is_verbatim),
+                    )
+                };
+                if !(is_of_names
+                    && source.is_within(range_ms)
+                    && (has_resource || is_verbatim().await?))
+                {
+                    return reader.each_summary(&source, take).await;
+                }
                 let wants = |metric: &Metric| {
-                    let name = metric.only_name().filter(|_| is_by_name);
-                    let added = name.and_then(|name| tally.lock().add_name(name));
-                    added.map(|bytes| memory.grow(bytes)).is_none()
-                        && (has_target || metric.may_match(matchers))
+                    let name = metric
+                        .only_name()
+                        .map(|name| Labels::from_iter([(NAME, name)]));
+                    name.map(|name| memory.grow(tally.lock().add_series(name)))
+                        .is_none()
                 };
                 reader.each_part(&source, &wants, take).await.map(drop)
             }
@@ -186,8 +207,8 @@ impl Tally for Words {
         bytes
     }
 
-    fn add_name(&mut self, name: &str) -> Option<usize> {
-        (self.label.as_deref() == Some(NAME)).then(|| self.add(NAME, name))
+    fn is_of_names(&self) -> bool {
+        self.label.as_deref() == Some(NAME)
     }
 }
 
@@ -252,13 +273,13 @@ pub(super) async fn metadata(
         for group in &groups.value {
             let is_selected = selectors
                 .iter()
-                .any(|matchers| group.metric.may_match(matchers));
-            if is_selected && seen.lock().insert(Arc::clone(&group.metric)) {
+                .any(|matchers| group.metric.value.may_match(matchers));
+            if is_selected && seen.lock().insert(group.metric.key) {
                 wanted.extend(
                     group
                         .parts
                         .first()
-                        .and_then(|rows| Some((rows.first()?.start, &group.metric))),
+                        .and_then(|rows| Some((rows.first()?.start, &group.metric.value))),
                 );
             }
         }

@@ -197,8 +197,7 @@ async fn targets(
         reader.resize(held, bytes)
     };
     let take = &take;
-    let visit =
-        |source| async move { reader.each_part(&source, &|_| true, take).await.map(drop) }.boxed();
+    let visit = |source| async move { reader.each_summary(&source, take).await }.boxed();
     reader.each_source(range_ms, &visit).await?;
     let step_ms = i64::from(TARGET_STEP_S) * 1000;
     for (labels, spans) in Vec::from_iter(found.into_inner()) {

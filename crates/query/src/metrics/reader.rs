@@ -12,7 +12,8 @@ use watershed_promql::Selector;
 use watershed_schema::{Column, EventType, TenantId};
 use watershed_series::{Metric, Stored};
 
-use super::index::{Known, Part, Run};
+use super::groups;
+use super::index::{Detail, Known, Part, Run};
 use super::source::{Batches, Source, add_rows};
 use crate::runtime::TRIMMED_ATTEMPTS;
 use crate::scan::events::Events;
@@ -20,7 +21,7 @@ use crate::series_cache::{Cached, MetricSettings};
 use crate::{Engine, QueryError};
 
 /// The sources that are read at once, and the parts of each, so that their round trips overlap.
-const SOURCES_AT_ONCE: usize = 16;
+const SOURCES_AT_ONCE: usize = 32;
 const PARTS_AT_ONCE: usize = 4;
 /// The memory of a row that has been fetched and not yet decoded.
 const FETCHED_ROW_BYTES: usize = 4;
@@ -142,19 +143,51 @@ impl Reader {
         take: &(dyn Fn(&Part) -> Result<T, QueryError> + Sync),
     ) -> Result<Vec<T>, QueryError> {
         let groups = self.groups(source).await?;
-        let mut parts = Vec::new();
-        for group in groups.value.iter().filter(|group| wants(&group.metric)) {
-            parts.extend(group.parts.iter().map(|rows| (&group.metric, &rows[..])));
+        let wanted = groups
+            .value
+            .iter()
+            .filter(|group| wants(&group.metric.value));
+        let parts = Vec::from_iter(wanted.flat_map(|group| &group.parts));
+        self.take_parts(source, parts, Detail::Rows, take).await
+    }
+
+    /// Calls `take` with parts that have the times of all series of a source. Each row is read once.
+    pub(super) async fn each_summary(
+        &self,
+        source: &Source,
+        take: &(dyn Fn(&Part) -> Result<(), QueryError> + Sync),
+    ) -> Result<(), QueryError> {
+        let parts = groups::parts(source.rows(&self.events.tenant).await?);
+        let taken = self.take_parts(source, parts.iter().collect(), Detail::Times, take);
+        taken.await.map(drop)
+    }
+
+    async fn take_parts<T: Send>(
+        &self,
+        source: &Source,
+        parts: Vec<&Vec<Range<usize>>>,
+        detail: Detail,
+        take: &(dyn Fn(&Part) -> Result<T, QueryError> + Sync),
+    ) -> Result<Vec<T>, QueryError> {
+        let (key, mut taken, mut missing) = (source.key(), Vec::new(), Vec::new());
+        for rows in parts {
+            match self.cached_part(key, rows, detail) {
+                Some(part) => taken.push(take(&part.value)?),
+                None => missing.push(rows),
+            }
         }
         let read = |at: usize| {
-            let (metric, rows) = parts[at];
-            async move { take(&self.part(source, metric, rows).await?.value) }.boxed()
+            let rows = missing[at];
+            async move { take(&self.part(source, rows, detail).await?.value) }.boxed()
         };
-        stream::iter(0..parts.len())
+        let mut read = stream::iter(0..missing.len())
             .map(read)
-            .buffer_unordered(PARTS_AT_ONCE)
-            .try_collect()
-            .await
+            .buffer_unordered(PARTS_AT_ONCE);
+        while let Some(one) = read.try_next().await? {
+            taken.push(one);
+        }
+        tokio::task::consume_budget().await;
+        Ok(taken)
     }
 
     /// Calls `take` with batches of the rows that a selector may need, and the series of these rows.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use arrow::array::RecordBatch;
 use datafusion::execution::memory_pool::MemoryReservation;
 use futures::{StreamExt as _, TryStreamExt as _};
-use watershed_promql::{Labels, Matcher, Selector};
+use watershed_promql::{Labels, Matcher, NAME, Selector};
 use watershed_schema::{Column, EventType};
 use watershed_series::{Merger, Metadata, Metric, NameColumns, Points, Stored};
 use watershed_traces::map::Sample;
@@ -14,7 +14,6 @@ use watershed_traces::series::{BOUNDS_S, FAMILIES, Family, Observed, Subject};
 use watershed_traces::{Scope, Table};
 
 use super::columns::Texts;
-use super::load::name_in;
 use super::reader::Reader;
 use super::source::{Source, TIME_MS_MAX};
 use crate::QueryError;
@@ -43,26 +42,36 @@ fn metric(family: &Family) -> Metric {
     })
 }
 
-/// The family that the matchers name with `=`. Patterns would scan all spans by accident.
-fn family(matchers: &[Matcher]) -> Option<&'static Family> {
-    let name = name_in(matchers);
-    let is_named =
-        |family: &&Family| name.starts_with(family.name) && metric(family).may_match(matchers);
-    FAMILIES.iter().find(is_named)
+/// The families that the matchers select by a name that has their prefix. A pattern such as `.+`
+/// would scan all spans by accident.
+fn families(matchers: &[Matcher]) -> Vec<&'static Family> {
+    let is_by_prefix = |name: &str| {
+        let other = name.replacen("traces", "others", 1);
+        let mut of_name = matchers
+            .iter()
+            .filter(|matcher| matcher.name() == NAME && !matcher.is_negative());
+        of_name.any(|matcher| matcher.matches(name) && !matcher.matches(&other))
+    };
+    let is_selected = |family: &&Family| {
+        names_of(family).any(|name| is_by_prefix(&name)) && metric(family).may_match(matchers)
+    };
+    FAMILIES.iter().filter(is_selected).collect()
+}
+
+fn names_of(family: &Family) -> impl Iterator<Item = String> {
+    let suffixes: &[&str] = if family.is_histogram {
+        &["_bucket", "_count", "_sum"]
+    } else {
+        &[""]
+    };
+    suffixes
+        .iter()
+        .map(|suffix| format!("{}{suffix}", family.name))
 }
 
 /// The names of all computed series.
 pub(super) fn names() -> impl Iterator<Item = String> {
-    FAMILIES.iter().flat_map(|family| {
-        let suffixes: &[&str] = if family.is_histogram {
-            &["_bucket", "_count", "_sum"]
-        } else {
-            &[""]
-        };
-        suffixes
-            .iter()
-            .map(|suffix| format!("{}{suffix}", family.name))
-    })
+    FAMILIES.iter().flat_map(names_of)
 }
 
 pub(super) fn metadata(selectors: &[&[Matcher]]) -> Vec<(String, Metadata)> {
@@ -99,16 +108,13 @@ pub(super) async fn labels(
     reader: &Reader,
     selector: &Selector,
 ) -> Result<Vec<Labels>, QueryError> {
-    let Some(family) = family(&selector.matchers) else {
-        return Ok(Vec::new());
-    };
-    let memory = reader.hold("the series of spans");
-    let counts = Counts::read(reader, family, selector, 2 * TIME_MS_MAX + 1, &memory).await?;
-    let series = Vec::from_iter(counts.series.into_values().flatten());
-    Ok(series
-        .iter()
-        .flat_map(|(stored, _)| stored.series(&selector.matchers))
-        .collect())
+    let (memory, mut labels) = (reader.hold("the series of spans"), Vec::new());
+    for family in families(&selector.matchers) {
+        let counts = Counts::read(reader, family, selector, 2 * TIME_MS_MAX + 1, &memory).await?;
+        let series = counts.series.into_values().flatten();
+        labels.extend(series.flat_map(|(stored, _)| stored.series(&selector.matchers)));
+    }
+    Ok(labels)
 }
 
 /// The points of the computed series that a selector names. `held` grows by their memory.
@@ -121,9 +127,6 @@ pub(super) async fn points(
     held: &MemoryReservation,
     merger: &mut Merger,
 ) -> Result<Vec<Points>, QueryError> {
-    let Some(family) = family(&selector.matchers) else {
-        return Ok(Vec::new());
-    };
     let length_ms = selector
         .to_ms
         .saturating_sub(selector.from_ms)
@@ -137,34 +140,47 @@ pub(super) async fn points(
         .rev()
         .map(|seconds| seconds * STEP_MS_MIN);
     let step_ms = steps_ms.find(divides).unwrap_or(STEP_MS_MIN);
-    let counts = Counts::read(reader, family, selector, step_ms, held).await?;
-    if counts.share < 1.0 {
-        merger.warn("calls between services are estimated from a sample of the traces".to_owned());
-    }
-    let (bounds, mut all) = (counts.bounds(), Vec::new());
-    for (stored, cells) in Vec::from_iter(counts.series.into_values().flatten()) {
-        let mut points = Points::new(Arc::new(stored));
-        let steps = cells
-            .chunks_exact(bounds.len() + 2)
-            .zip(0..cells.len() as i64 / (bounds.len() as i64 + 2));
-        for (cell, back) in Vec::from_iter(steps).into_iter().rev() {
-            let (time_ms, mut count) = (selector.to_ms - back * step_ms, 0.0);
-            let totals = Vec::from_iter(cell[1..].iter().map(|more| {
-                count += more;
-                count
-            }));
-            match bounds {
-                [] => points.extend([time_ms].into_iter(), &[count]),
-                _ => points.push_row(time_ms, bounds, &totals, count, Some(cell[0])),
-            }
+    let mut all = Vec::new();
+    for family in families(&selector.matchers) {
+        let counts = Counts::read(reader, family, selector, step_ms, held).await?;
+        if counts.share < 1.0 {
+            merger.warn(
+                "calls between services are estimated from a sample of the traces".to_owned(),
+            );
         }
-        reader.resize(
-            held,
-            held.size() + points.bytes().saturating_sub(size_of_val(&cells[..])),
-        )?;
-        all.push(points);
+        let bounds = counts.bounds();
+        for (stored, cells) in Vec::from_iter(counts.series.into_values().flatten()) {
+            let points = points_of(stored, bounds, &cells, (selector.to_ms, step_ms));
+            reader.resize(
+                held,
+                held.size() + points.bytes().saturating_sub(size_of_val(&cells[..])),
+            )?;
+            all.push(points);
+        }
     }
     Ok(all)
+}
+
+fn points_of(
+    stored: Stored,
+    bounds: &[f64],
+    cells: &[f64],
+    (last_ms, step_ms): (i64, i64),
+) -> Points {
+    let (mut points, mut totals) = (Points::new(Arc::new(stored)), Vec::new());
+    for (back, cell) in cells.chunks_exact(bounds.len() + 2).enumerate().rev() {
+        let (time_ms, mut count) = (last_ms - back as i64 * step_ms, 0.0);
+        totals.clear();
+        totals.extend(cell[1..].iter().map(|more| {
+            count += more;
+            count
+        }));
+        match bounds {
+            [] => points.extend([time_ms].into_iter(), &[count]),
+            _ => points.push_row(time_ms, bounds, &totals, count, Some(cell[0])),
+        }
+    }
+    points
 }
 
 /// Spans by series, step and bucket.

@@ -103,6 +103,7 @@ async fn mistakes_and_limits_are_named() {
     )])
     .await;
     let twins = "level{tank!='c'} + on () level{tank!='c'}";
+    let endless = "quantile_over_time(0.5, vector(time())[10d:1s])";
     let too_many = "too many series: level has more than 2";
     for (path, parameters, status, expected) in [
         ("query", &[][..], 400, "query: this parameter is required"),
@@ -130,6 +131,12 @@ async fn mistakes_and_limits_are_named() {
             &[("query", "1"), ("step", "1"), ("end", "0")],
             400,
             "end: \"0\" is not at or after start",
+        ),
+        (
+            "query_range",
+            &[("query", endless), ("step", "1"), ("timeout", "0.2")],
+            503,
+            "took longer than 200 ms",
         ),
         ("series", &[], 400, "match[]: at least one"),
         ("labels", &[("match[]", "a + b")], 400, "match[]: "),

@@ -78,6 +78,15 @@ async fn spans_give_rates_errors_durations_and_the_calls_between_services() {
         node.data("label/service/values", &selector).await,
         json!(["cart", "web"])
     );
+    let of_graph = [(
+        "match[]",
+        "{__name__=~'traces_service_graph_request_(failed_)?total'}",
+    )];
+    assert_eq!(
+        node.data("labels", &of_graph).await,
+        json!(["__name__", "client", "server"])
+    );
+    assert_eq!(node.at("{__name__=~'.+_total'}", 300).await, "");
     let names = node.data("label/__name__/values", &[]).await;
     assert_eq!(names.as_array().unwrap().len(), 12, "{names}");
 

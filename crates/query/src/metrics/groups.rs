@@ -1,0 +1,130 @@
+//! The first level of a source's index: the rows of each metric. It is built when a query first
+//! needs it. It assumes no order; sorted rows only make it small.
+
+use std::collections::HashMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+use futures::TryStreamExt as _;
+use watershed_schema::{Column, EventType};
+use watershed_series::{Metric, NameColumns};
+use xxhash_rust::xxh3::xxh3_128;
+
+use super::columns::Texts;
+use super::reader::Reader;
+use super::source::{Source, add_rows};
+use crate::QueryError;
+use crate::runtime::BATCH_ROWS_MAX;
+use crate::series_cache::Cached;
+
+/// The rows of a part. It limits the memory for a metric with any number of series.
+const PART_ROWS: usize = 1 << 15;
+/// The name changes most often, so it comes first and limits the search in the other columns.
+pub(super) const NAME_COLUMNS: [Column; 5] = [
+    Column::MetricName,
+    Column::EventType,
+    Column::EventSource,
+    Column::MetricUnit,
+    Column::MetricType,
+];
+
+pub(super) type KnownMetric = Arc<Cached<Arc<Metric>>>;
+
+/// The rows of a metric in a source.
+pub(super) struct Group {
+    pub(super) metric: KnownMetric,
+    pub(super) parts: Vec<Vec<Range<usize>>>,
+}
+
+/// Divides rows into parts of at most [`PART_ROWS`].
+pub(super) fn parts(ranges: Vec<Range<usize>>) -> Vec<Vec<Range<usize>>> {
+    let (mut parts, mut before) = (Vec::<Vec<_>>::new(), 0);
+    for mut rows in ranges {
+        while !rows.is_empty() {
+            let count = rows.len().min(PART_ROWS - before % PART_ROWS);
+            parts.resize_with(before / PART_ROWS + 1, Vec::new);
+            parts[before / PART_ROWS].push(rows.start..rows.start + count);
+            before += count;
+            rows.start += count;
+        }
+    }
+    parts.iter_mut().for_each(Vec::shrink_to_fit);
+    parts.shrink_to_fit();
+    parts
+}
+
+/// The end of the rows that have the [`NAME_COLUMNS`] of `row`, at most `end`.
+pub(super) fn metric_end(names: &[Texts; 5], row: usize, end: usize) -> usize {
+    names.iter().fold(end, |end, texts| texts.run_end(row, end))
+}
+
+impl Reader {
+    /// The metric of a row, from its [`NAME_COLUMNS`]; `None` for another kind of event.
+    pub(super) fn metric(&self, names: &[Texts; 5], row: usize) -> Option<KnownMetric> {
+        let texts = names.each_ref().map(|texts| texts.text(row));
+        let [name, event_type, source, unit, kind] = texts;
+        if event_type != EventType::Metric.as_str() || name.is_empty() {
+            return None;
+        }
+        let key = texts.iter().fold(0_u128, |key, text| {
+            key.rotate_left(7) ^ xxh3_128(text.as_bytes())
+        });
+        Some(self.cached(key).unwrap_or_else(|| {
+            let metric = Metric::new(NameColumns {
+                source,
+                name,
+                unit,
+                kind,
+            });
+            let bytes = metric.bytes();
+            self.cache(key, Arc::new(metric), bytes)
+        }))
+    }
+
+    /// The metrics of a source.
+    pub(super) async fn groups(
+        &self,
+        source: &Source,
+    ) -> Result<Arc<Cached<Vec<Group>>>, QueryError> {
+        if let Some(groups) = self.cached(source.key()) {
+            return Ok(groups);
+        }
+        let (held, mut bytes) = (self.hold("the names of metrics"), 0);
+        let (mut found, mut positions) = (Vec::new(), HashMap::new());
+        let own = source.rows(&self.events.tenant).await?;
+        let (mut ranges, mut next) = (own.clone().into_iter(), 0..0);
+        let mut batches = source.read(own, &NAME_COLUMNS, BATCH_ROWS_MAX).await?;
+        while let Some(batch) = batches.try_next().await? {
+            let (names, mut at) = (Texts::all(&batch, NAME_COLUMNS)?, 0);
+            while at < batch.num_rows() {
+                if next.is_empty() {
+                    next = ranges
+                        .next()
+                        .ok_or_else(|| QueryError::internal("too many rows were read"))?;
+                }
+                let count = metric_end(&names, at, batch.num_rows().min(at + next.len())) - at;
+                if let Some(metric) = self.metric(&names, at) {
+                    let position = *positions.entry(metric.key).or_insert_with(|| {
+                        bytes += 2 * metric.value.bytes();
+                        found.push((metric, Vec::new()));
+                        found.len() - 1
+                    });
+                    add_rows(&mut found[position].1, next.start..next.start + count);
+                    bytes += 2 * size_of::<Range<usize>>();
+                }
+                next.start += count;
+                at += count;
+            }
+            self.resize(&held, bytes)?;
+        }
+        let groups = found.into_iter().map(|(metric, rows)| Group {
+            metric,
+            parts: parts(rows),
+        });
+        let groups = Vec::from_iter(groups);
+        let parts = groups.iter().flat_map(|group| &group.parts);
+        let bytes = parts.map(|rows| 2 * size_of_val(rows) + size_of_val(&rows[..]));
+        let bytes = size_of_val(&groups[..]) + bytes.sum::<usize>();
+        Ok(self.cache(source.key(), groups, bytes))
+    }
+}
