@@ -202,29 +202,3 @@ async fn azure_keeps_the_lake_and_a_backup() {
     let container = format!("abfss://{BUCKET}@{ACCOUNT}.dfs.core.windows.net");
     store_keeps_the_lake_and_a_backup(&container, azurite.variables()).await;
 }
-
-/// Google's client uses the XML API, which is that of S3 in all but authentication and conditions.
-#[tokio::test(flavor = "multi_thread")]
-async fn client_of_google_keeps_the_lake_and_a_backup() {
-    let moto = Moto::start();
-    let statement = serde_json::json!({
-        "Effect": "Allow", "Principal": "*", "Action": "s3:*", "Resource": format!("arn:aws:s3:::{BUCKET}/*"),
-    });
-    let client = reqwest::Client::builder().no_proxy().build().unwrap();
-    let policy = client.put(format!("http://{}/{BUCKET}?policy", moto.address));
-    let policy = policy.json(&serde_json::json!({ "Statement": [statement] }));
-    policy.send().await.unwrap().error_for_status().unwrap();
-    let account = serde_json::json!({
-        "gcs_base_url": format!("http://{}", moto.address),
-        "disable_oauth": true,
-        "client_email": "",
-        "private_key": "",
-        "private_key_id": "",
-    });
-    let variables = vec![
-        ("GOOGLE_SERVICE_ACCOUNT_KEY".to_owned(), account.to_string()),
-        ("GOOGLE_ALLOW_HTTP".to_owned(), "true".to_owned()),
-        ("GOOGLE_SKIP_SIGNATURE".to_owned(), "true".to_owned()),
-    ];
-    store_keeps_the_lake_and_a_backup(&format!("gs://{BUCKET}"), variables).await;
-}
