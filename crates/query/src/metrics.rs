@@ -71,7 +71,6 @@ impl<T> Charged<T> {
 
 type Pending<T> = BoxFuture<'static, Result<Charged<T>, QueryError>>;
 
-#[expect(clippy::missing_errors_doc, reason = "all fail as queries do")]
 impl Engine {
     /// Evaluates PromQL.
     pub fn promql(&self, tenant: &TenantId, query: PromQuery) -> Pending<Answer> {

@@ -5,13 +5,22 @@ use serde_json::Value;
 use serde_json::value::RawValue;
 use watershed_promql::{CUSTOM_SCHEMA, Histogram, ResetHint};
 
-use crate::stored::Shape;
-
 const SCHEMAS: std::ops::RangeInclusive<i32> = -4..=8;
 /// The width of the zero bucket that Prometheus gives to an exponential histogram.
 const ZERO_THRESHOLD: f64 = 1e-128;
 /// Integers with up to this many digits are exact as doubles.
 const EXACT_DIGITS: usize = 15;
+
+/// The series that a point belongs to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Shape {
+    /// One, of floats or native histograms.
+    Single,
+    /// `_bucket` for each bound, `_sum` and `_count`.
+    Classic,
+    /// One for each quantile, `_sum` and `_count`.
+    Summary,
+}
 
 /// A number; those that JSON lacks are texts.
 #[derive(Clone, Copy, Default, Deserialize)]

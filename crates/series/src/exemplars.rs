@@ -7,8 +7,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value};
 use watershed_promql::{Labels, Matcher};
 
-use crate::buckets::Number;
-use crate::stored::Shape;
+use crate::buckets::{Number, Shape};
 use crate::{Stored, names};
 
 /// A measurement that leads to a trace.

@@ -1,4 +1,4 @@
-//! What metrics there are: their descriptions, and the numbers of their series.
+//! The descriptions of metrics, and the numbers of their series.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};

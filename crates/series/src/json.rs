@@ -85,14 +85,14 @@ impl Serialize for Entry<'_> {
         map.serialize_entry("metric", &Prom(labels))?;
         match floats.times.first().zip(floats.values.first()) {
             Some((time, value)) if self.is_instant => {
-                map.serialize_entry("value", &(Time(*time), Prom(value)))?
+                map.serialize_entry("value", &(Time(*time), Prom(value)))?;
             }
             Some(_) => map.serialize_entry("values", &Prom(floats))?,
             None => {}
         }
         match histograms.times.first().zip(histograms.values.first()) {
             Some((time, value)) if self.is_instant => {
-                map.serialize_entry("histogram", &(Time(*time), Prom(value)))?
+                map.serialize_entry("histogram", &(Time(*time), Prom(value)))?;
             }
             Some(_) => map.serialize_entry("histograms", &Prom(histograms))?,
             None => {}

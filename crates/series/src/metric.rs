@@ -1,4 +1,4 @@
-//! What the series of one stored name share, and the names that they may have in PromQL.
+//! A stored metric, and the names that its series may have in PromQL.
 
 use std::sync::Arc;
 

@@ -4,8 +4,7 @@ use std::sync::Arc;
 
 use watershed_promql::{Histogram, Matcher, ResetHint, STALE_BITS, Samples, Series};
 
-use crate::buckets::{self, Parts};
-use crate::stored::Shape;
+use crate::buckets::{self, Parts, Shape};
 use crate::{Merger, Stored};
 
 /// The memory of a series besides its samples.

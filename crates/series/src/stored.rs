@@ -9,6 +9,7 @@ use serde_json::Value;
 use watershed_promql::{Label, Labels, Matcher, NAME};
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::buckets::Shape;
 use crate::metric::{BUCKET, COUNT, SUM};
 use crate::{Metric, buckets, names};
 
@@ -33,17 +34,6 @@ pub struct SeriesColumns<'a> {
     pub service: &'a str,
     /// `metric_buckets`, or else `metric_quantiles`.
     pub distribution: &'a str,
-}
-
-/// The series that a point belongs to.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Shape {
-    /// One, of floats or native histograms.
-    Single,
-    /// `_bucket` for each bound, `_sum` and `_count`.
-    Classic,
-    /// One for each quantile, `_sum` and `_count`.
-    Summary,
 }
 
 /// The fields of `data` that concern series. Other sources than OTLP can store anything there.

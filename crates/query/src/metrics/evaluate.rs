@@ -67,7 +67,7 @@ pub(super) async fn run(
         .await
         {
             Err(QueryError::Memory { .. }) if length > 0 && !Scope::current().is_ending() => {
-                length /= 2
+                length /= 2;
             }
             Err(error) => return Err(error),
             Ok(answer) => {

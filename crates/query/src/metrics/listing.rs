@@ -202,7 +202,7 @@ impl Tally for Words {
     fn add_stored(&mut self, stored: &Stored, matchers: &[Matcher]) -> usize {
         let (mut bytes, label) = (0, self.label.clone());
         stored.each_label(matchers, label.as_deref(), |name, value| {
-            bytes += self.add(name, value)
+            bytes += self.add(name, value);
         });
         bytes
     }

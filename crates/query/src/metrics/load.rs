@@ -145,7 +145,7 @@ impl Collected {
                     points.push(&Point {
                         time_ms,
                         ..Point::default()
-                    })
+                    });
                 }),
                 Some((counts, sums, [buckets, quantiles])) => {
                     in_range.for_each(|(row, time_ms)| {
@@ -156,7 +156,7 @@ impl Collected {
                             sum: value(sums, row),
                             distribution: buckets.get(row).or_else(|| quantiles.get(row)),
                         });
-                    })
+                    });
                 }
             }
             self.bytes += points.bytes() - before;

@@ -48,6 +48,10 @@ struct Fetched {
 /// Chooses the columns that a scan reads of a source, and the rows of a batch.
 pub(super) type Columns = fn(&[Wanted], &Selector) -> (Vec<Column>, usize);
 
+/// Gets a batch, and the series that its ranges of rows belong to.
+type Take<'a> =
+    dyn FnMut(&RecordBatch, &[(&Wanted, Range<usize>)]) -> Result<(), QueryError> + Send + 'a;
+
 impl Reader {
     /// Calls `read`, and again if rows were trimmed from the hot tier meanwhile.
     pub(super) async fn run<T>(
@@ -195,10 +199,7 @@ impl Reader {
         self: &Arc<Self>,
         selector: &Selector,
         columns: Columns,
-        take: &mut (
-                 dyn FnMut(&RecordBatch, &[(&Wanted, Range<usize>)]) -> Result<(), QueryError>
-                     + Send
-             ),
+        take: &mut Take<'_>,
     ) -> Result<(), QueryError> {
         let sources = Source::all(
             &self.events,
@@ -293,6 +294,8 @@ impl Part {
             is_within[usize::from(run.series)] = true;
         }
         let series = self.series.iter().zip(is_within);
-        series.filter_map(|(known, is_within)| is_within.then(|| (known.key, &*known.value)))
+        series
+            .filter(|(_, is_within)| *is_within)
+            .map(|(known, _)| (known.key, &*known.value))
     }
 }

@@ -233,7 +233,7 @@ impl<'a> Counts<'a> {
             scope.service = of_service.filter_map(Matcher::equals).take(1).collect();
             let mut take = |batch| {
                 Family::operations(&table(vec![batch])?, |one| {
-                    counts.add(reader, held, &one, &mut result)
+                    counts.add(reader, held, &one, &mut result);
                 });
                 std::mem::replace(&mut result, Ok(()))
             };
@@ -246,7 +246,7 @@ impl<'a> Counts<'a> {
             let sample = Sample::of(&collect(reader, &Sample::count_sql(&scope), &memory).await?);
             let spans = collect(reader, &sample.sql(&scope), &memory).await?;
             family.calls((sample, &spans), &scope, step_us, |one| {
-                counts.add(reader, held, &one, &mut result)
+                counts.add(reader, held, &one, &mut result);
             });
             counts.share = sample.share();
         }

@@ -108,7 +108,7 @@ impl<'a> TimeSeries<'a> {
                     });
                 }
                 (3 | 4, Raw::Bytes(exemplar), _) => {
-                    series.exemplars.push(texts.exemplar(exemplar)?)
+                    series.exemplars.push(texts.exemplar(exemplar)?);
                 }
                 (2..=4, ..) => return Err(WRONG_TYPE),
                 (5, Raw::Bytes(metadata), Version::Second(_)) => {

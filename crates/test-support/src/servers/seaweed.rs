@@ -25,7 +25,7 @@ const PORTS: [&str; 9] = [
     "filer.port.grpc",
 ];
 
-/// A server with the table bucket [`BUCKET`], the ordinary bucket `plain`, and `open`, which needs no key.
+/// A server with the table bucket [`BUCKET`] and the ordinary bucket `plain`.
 pub struct Seaweed {
     addresses: [SocketAddr; PORTS.len()],
     _process: Process,
@@ -39,13 +39,7 @@ impl Seaweed {
             let credentials = [json!({ "accessKey": id, "secretKey": secret })];
             json!({ "name": id, "credentials": credentials, "actions": actions })
         };
-        let anonymous =
-            json!({ "name": "anonymous", "actions": ["Read:open", "List:open", "Write:open"] });
-        let users = [
-            user(WRITER, &["Admin"]),
-            user(READER, &["Read", "List"]),
-            anonymous,
-        ];
+        let users = [user(WRITER, &["Admin"]), user(READER, &["Read", "List"])];
         let config = json!({ "identities": users }).to_string();
         std::fs::write(dir.path().join("s3.json"), config).expect("a file");
         let addresses = PORTS
@@ -78,7 +72,6 @@ impl Seaweed {
             &json!({ "name": BUCKET }).to_string(),
         );
         server.put("s3", "plain", "");
-        server.put("s3", "open", "");
         server
     }
 

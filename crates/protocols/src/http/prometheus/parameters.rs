@@ -137,7 +137,7 @@ impl Parameters {
         Ok(self.count("limit")?.unwrap_or(usize::MAX))
     }
 
-    /// `start` and `end`. The default is the day before `end` or now.
+    /// `start` and `end`. The default is 24 hours up to `end` or now.
     pub(super) fn range(&self) -> Result<(i64, i64), Refusal> {
         let (start, end) = (self.time("start")?, self.time("end")?);
         let start_ms = start.unwrap_or_else(|| end.unwrap_or_else(now_ms) - RANGE_MS_DEFAULT);
