@@ -10,6 +10,7 @@ pub(crate) mod import;
 pub(crate) mod keys;
 pub(crate) mod lake;
 pub(crate) mod manual;
+pub(crate) mod promql;
 pub(crate) mod query;
 pub(crate) mod search;
 pub(crate) mod send;

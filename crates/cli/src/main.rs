@@ -24,7 +24,7 @@ use commands::{
     cdc, cluster, demo, doctor, keys, lake, query, search, send, serve, services, settings,
     sources, status, tail, trace,
 };
-use commands::{import, manual, sql};
+use commands::{import, manual, promql, sql};
 use out::Failure;
 use target::Target;
 
@@ -62,6 +62,9 @@ enum Command {
     /// Open an interactive SQL prompt.
     #[command(after_help = sql::EXAMPLES)]
     Sql(query::Flags),
+    /// Run a PromQL query.
+    #[command(after_help = promql::EXAMPLES)]
+    Promql(promql::Flags),
     /// Print the newest events that match a search.
     #[command(after_help = search::EXAMPLES)]
     Search(search::Flags),
@@ -166,6 +169,7 @@ fn run(command: Command) -> Result<(), Failure> {
         Command::Demo(flags) => block_on(demo::run(flags)),
         Command::Sources(flags) => sources::run(&flags),
         Command::Query(flags) => block_on(query::run(flags)),
+        Command::Promql(flags) => block_on(promql::run(flags)),
         Command::Search(flags) => block_on(search::run(flags)),
         Command::Track(flags) => block_on(track::run(flags)),
         Command::Funnel(flags) => block_on(funnel::run(flags)),

@@ -25,6 +25,7 @@ mod live;
 mod objects;
 mod params;
 mod position;
+pub mod promql;
 mod publish;
 mod query;
 mod refused;
