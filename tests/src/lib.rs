@@ -12,6 +12,7 @@ pub mod mariadb;
 pub mod otlp;
 pub mod ports;
 pub mod postgres;
+pub mod protobuf;
 pub mod pump;
 pub mod pyiceberg;
 pub mod released;

@@ -43,8 +43,24 @@ impl Server {
     /// When there is no binary.
     #[must_use]
     pub fn start_with(dir: &Path, flags: &[&str], environment: &[(&str, &str)]) -> Option<Self> {
-        show_panics_first();
         let binary = crate::target().join("debug/watershed");
+        // With their low default priority, queries would starve beside other tests.
+        let environment = [&[("WATERSHED_QUERY_NICE", "0")], environment].concat();
+        Self::start_binary(&binary, dir, flags, &environment)
+    }
+
+    /// Like [`Self::start_with`], with another binary, such as a released one.
+    ///
+    /// # Panics
+    /// When there is no binary.
+    #[must_use]
+    pub fn start_binary(
+        binary: &Path,
+        dir: &Path,
+        flags: &[&str],
+        environment: &[(&str, &str)],
+    ) -> Option<Self> {
+        show_panics_first();
         assert!(
             binary.exists(),
             "no binary at {}: run `cargo xtask test`",
@@ -58,9 +74,8 @@ impl Server {
         {
             command.args([*address, "127.0.0.1:0"]);
         }
-        // With their low default priority, queries would starve beside other tests.
-        command.args(flags).env("WATERSHED_QUERY_NICE", "0");
         command
+            .args(flags)
             .envs(environment.iter().copied())
             .stderr(Stdio::piped())
             .stdout(Stdio::null());

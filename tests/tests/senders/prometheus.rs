@@ -5,38 +5,9 @@ use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
 use std::process::{Child, Command};
 
-use watershed_schema::wire::{self, Raw};
+use watershed_tests::protobuf::{double, message, pair, snappy, uint, with_length};
 use watershed_tests::server::Server;
 use watershed_tests::{curl, number, target, texts, until};
-
-fn field(number: u32, raw: Raw<'_>) -> Vec<u8> {
-    let mut out = Vec::new();
-    wire::put_raw(&mut out, number, raw);
-    out
-}
-
-fn message(number: u32, parts: &[Vec<u8>]) -> Vec<u8> {
-    field(number, Raw::Bytes(&parts.concat()))
-}
-
-fn uint(number: u32, value: u64) -> Vec<u8> {
-    field(number, Raw::Varint(value))
-}
-
-fn double(number: u32, value: f64) -> Vec<u8> {
-    field(number, Raw::Fixed64(value.to_bits()))
-}
-
-/// Fields 1 and 2: a label, or a family's name and help.
-fn pair(name: &str, value: &str) -> Vec<u8> {
-    [message(1, &[name.into()]), message(2, &[value.into()])].concat()
-}
-
-fn with_length(length: usize, bytes: &[u8]) -> Vec<u8> {
-    let mut out = Vec::new();
-    wire::put_varint(&mut out, length as u64);
-    [&out, bytes].concat()
-}
 
 /// A scrape in Prometheus's protobuf format. Only every other one has the gauge.
 fn exposition(scrape: u32) -> Vec<u8> {
@@ -170,16 +141,11 @@ async fn real_prometheus_writes_with_both_versions() {
     );
 }
 
-/// A Snappy block of one literal, with a series of version 1.0 for each name.
+/// A request with a series of version 1.0 for each name.
 fn request(names: &[&str], value: f64) -> Vec<u8> {
     let sample = message(2, &[double(1, value), uint(2, 1_700_000_000_000)]);
     let series = |name: &&str| message(1, &[message(1, &[pair("__name__", name)]), sample.clone()]);
-    let plain = Vec::from_iter(names.iter().flat_map(series));
-    let last = u16::try_from(plain.len() - 1).unwrap().to_le_bytes();
-    with_length(
-        plain.len(),
-        &[&[61 << 2, last[0], last[1]], &plain[..]].concat(),
-    )
+    snappy(&Vec::from_iter(names.iter().flat_map(series)))
 }
 
 const PROTOBUF: &str = "content-type: application/x-protobuf";
