@@ -2,6 +2,7 @@
 
 mod browser;
 mod errors;
+mod metrics;
 mod rows;
 mod services;
 
@@ -130,5 +131,7 @@ async fn funnel_crosses_the_sign_in_and_the_failed_payment_explains_the_loss() {
     browser::vitals_belong_to_their_pages(&client).await;
     browser::sessions_have_their_errors(&client).await;
     browser::secrets_are_stored_nowhere(&server, &client).await;
+    metrics::service_graph_has_the_calls(&server).await;
+    metrics::rates_are_those_of_the_requests(&server, &shop_url).await;
     errors::each_exception_counts_once(&server, &shop_url).await;
 }
