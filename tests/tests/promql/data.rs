@@ -169,6 +169,8 @@ impl Reading {
             }
             Kind::Level => self.value = f64::from(random.i32(-6..12)) / 4.0,
             Kind::Ratio => self.value = random.f64(),
+            // Prometheus has no lower scale.
+            Kind::Exponential if is_rare && self.scale == -4 => {}
             Kind::Exponential if is_rare => {
                 self.scale -= 1;
                 self.positive.halve();

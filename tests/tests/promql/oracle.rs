@@ -29,9 +29,14 @@ fn http() -> reqwest::Client {
 
 /// The result with its series in a fixed order, or the kind of the error.
 async fn result(http: &reqwest::Client, url: &str, request: &Request) -> Value {
-    let get = http.get(format!("{url}/api/v1/{}", request.path));
-    let response = get.query(&request.parameters).send().await.unwrap();
-    let mut body: Value = response.json().await.unwrap();
+    let mut body = Value::Null;
+    until("the shards have leaders", async || {
+        let get = http.get(format!("{url}/api/v1/{}", request.path));
+        let response = get.query(&request.parameters).send().await.unwrap();
+        body = response.json().await.unwrap();
+        body["errorType"] != "unavailable"
+    })
+    .await;
     if body["status"] != "success" {
         assert_eq!(body["errorType"], "execution", "{request:?}: {body}");
         return json!({ "error": "execution" });
