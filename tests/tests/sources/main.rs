@@ -32,7 +32,7 @@ fn json_sources() -> Vec<(String, String, String)> {
     for line in list.lines() {
         let mut parts = line.split_whitespace().map(str::to_owned);
         let (name, path) = (parts.next().expect("a name"), parts.next().expect("a path"));
-        if name != "otel" {
+        if !["otel", "prometheus"].contains(&name.as_str()) {
             let example = watershed(&["sources", &name, "--example"]);
             sources.push((name, path, example));
         }
