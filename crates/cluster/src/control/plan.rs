@@ -126,6 +126,10 @@ pub fn due_groups(
     unreachable: &BTreeSet<NodeId>,
     control: &BTreeSet<NodeId>,
 ) -> BTreeMap<GroupId, bool> {
+    // A view from before the node's own join cannot tell what is due.
+    if !view.nodes.contains_key(&me) {
+        return BTreeMap::from([(GroupId::CONTROL, true)]);
+    }
     let is_replaced = |node: &NodeId| {
         let is_gone =
             unreachable.contains(node) || !view.current_nodes().any(|(id, _)| id == *node);

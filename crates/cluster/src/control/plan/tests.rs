@@ -290,6 +290,7 @@ fn new_node_at_a_silent_address_takes_over_and_is_ready_only_then() {
     for nodes in 3..=7 {
         let (mut model, new) = (Model::of(nodes), nodes + 1);
         model.fall_silent(2);
+        assert!(!model.is_ready(new), "before it has read its own join");
         model.join(new);
         model.node(new).address = "host-2".to_owned();
         while let Some(step) = next_step(&model.view, &model.alive, &model.silent, &model.seen) {
