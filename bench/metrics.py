@@ -164,7 +164,8 @@ def timed(server: Server, path: str, rounds: int) -> tuple[Report, Any]:
 
 
 def fill_watershed(binary: str, load: Load, folder: Path) -> Report:
-    with serve(binary, folder, []) as node:
+    # Otherwise a round in the background may count as ingest.
+    with serve(binary, folder, ["lake.compaction=false", "flush_interval=20s"]) as node:
         points, before_ms = send(node, "/v1/metrics", load, "otlp")
         node.wait_until_archived()
         archived_ms = node.cpu_ms()

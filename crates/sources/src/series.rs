@@ -5,6 +5,7 @@
 
 use std::collections::HashMap;
 
+use foldhash::fast::RandomState;
 use watershed_schema::wire::{self, Fields, Raw};
 use watershed_schema::{Column, EventWriter, GeneratedId, PointTime, payload, write_hex};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
@@ -107,7 +108,7 @@ impl Series {
 pub(crate) struct Points {
     pub(crate) labels: Members,
     /// By series and time, mixed: a collision only gives an id a suffix that it does not need.
-    seen: HashMap<u128, u32>,
+    seen: HashMap<u128, u32, RandomState>,
     text: String,
 }
 

@@ -115,6 +115,13 @@ const DISTRIBUTIONS: [Column; 2] = [Column::MetricBuckets, Column::MetricQuantil
 const DISTRIBUTION_PAGE_BYTES: usize = 256 << 10;
 /// Values that the points of a series or of a collection share. They get a dictionary.
 const REPEATED: [Column; 3] = [Column::Attributes, Column::Data, Column::TimestampNs];
+/// JSON that the points of a series repeat. Its bounds prune nothing, and cost two comparisons a row.
+const UNBOUNDED: [Column; 4] = [
+    Column::Attributes,
+    Column::Context,
+    Column::Data,
+    Column::Labels,
+];
 /// Each series of a sender has the same run of these values, which a page stores once. In merged
 /// files, only bytes limit their pages.
 const OF_REQUESTS: [Column; 4] = [
@@ -252,6 +259,10 @@ impl FileShape {
             for column in REPEATED {
                 let is_shared = self.group_rows_max > TINY_ROWS_MAX;
                 settings = settings.set_column_dictionary_enabled(path(column), is_shared);
+            }
+            for column in UNBOUNDED {
+                settings =
+                    settings.set_column_statistics_enabled(path(column), EnabledStatistics::None);
             }
             for column in DISTRIBUTIONS {
                 settings =

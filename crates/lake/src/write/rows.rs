@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Range;
 use std::sync::Arc;
 
+use foldhash::fast::RandomState;
 use watershed_schema::arrow::ColumnsBuilder;
 use watershed_schema::wire::Malformed;
 use watershed_schema::{
@@ -252,7 +253,7 @@ struct Groups<'a> {
     last: Option<(Group<'a>, usize)>,
     rows: Vec<Members<'a>>,
     /// Numbered from 1 as they appear.
-    series: HashMap<&'a str, u32>,
+    series: HashMap<&'a str, u32, RandomState>,
 }
 
 impl<'a> Groups<'a> {
