@@ -15,6 +15,7 @@ import json
 import math
 import os
 import runpy
+import shutil
 import statistics
 import struct
 import sys
@@ -26,6 +27,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from bucket import serve_bucket
 from node import WAIT_MAX_S, Server, print_report, serve, serve_other, wait_until
 
 INTERVAL_S, WINDOW_S = 15, 300
@@ -163,9 +165,9 @@ def timed(server: Server, path: str, rounds: int) -> tuple[Report, Any]:
     return {name: round(value, 2) for name, value in figures.items()} | {"results": len(result)}, result
 
 
-def fill_watershed(binary: str, load: Load, folder: Path) -> Report:
+def fill_watershed(binary: str, load: Load, folder: Path, settings: list[str]) -> Report:
     # Otherwise a round in the background may count as ingest.
-    with serve(binary, folder, ["lake.compaction=false", "flush_interval=20s"]) as node:
+    with serve(binary, folder, ["lake.compaction=false", "flush_interval=20s", *settings]) as node:
         points, before_ms = send(node, "/v1/metrics", load, "otlp")
         node.wait_until_archived()
         archived_ms = node.cpu_ms()
@@ -176,7 +178,7 @@ def fill_watershed(binary: str, load: Load, folder: Path) -> Report:
 
 
 def run_watershed(load: Load, folder: Path, results: Report) -> Report:
-    report = fill_watershed(load.options.binary, load, folder)
+    report = fill_watershed(load.options.binary, load, folder, [])
     for name, path in load.paths("watershed").items():
         # After a restart the first query is cold, and the peak of memory is that of this query.
         with serve(load.options.binary, folder, []) as node:
@@ -185,6 +187,21 @@ def run_watershed(load: Load, folder: Path, results: Report) -> Report:
             report[name], results[name] = timed(node, path, load.options.rounds)
             report[name]["peak_growth_mib"] = node.peak_mib() - before_mib
     return report
+
+
+def run_in_bucket(load: Load, folder: Path) -> Report:
+    """The first query after a restart without caches, and the second."""
+    binary, data = load.options.binary, folder / "data"
+    with serve_bucket(folder / "s3") as bucket:
+        report = fill_watershed(binary, load, data, bucket.settings)
+        for name, path in load.paths("watershed").items():
+            shutil.rmtree(data / "lake-cache", ignore_errors=True)
+            with serve(binary, data, bucket.settings) as node:
+                for run in ("first", "repeated"):
+                    bucket.wait_until_quiet()
+                    with bucket.measure(node) as report[f"{name}_{run}"]:
+                        node.call(path)
+        return report
 
 
 def run_prometheus(load: Load, folder: Path, results: Report) -> Report:
@@ -252,8 +269,10 @@ def measure(load: Load) -> Report:
     for server in load.options.servers:
         report[server] = runs[server](load, folder / server, results[server])
         print(folder / server, json.dumps(report[server]), file=sys.stderr)
+    if load.options.bucket:
+        report["bucket"] = run_in_bucket(load, folder / "bucket")
     if load.options.baseline:
-        report["baseline"] = fill_watershed(load.options.baseline, load, folder / "baseline")
+        report["baseline"] = fill_watershed(load.options.baseline, load, folder / "baseline", [])
     for name in results["watershed"].keys() & results["prometheus"].keys():
         difference = largest_difference(name, results["watershed"][name], results["prometheus"][name])
         report["watershed"][name]["difference_from_prometheus"] = difference
@@ -287,6 +306,7 @@ if __name__ == "__main__":
     parser.add_argument("--servers", nargs="+", choices=SERVERS, default=SERVERS)
     parser.add_argument("--loads", nargs="+", choices=list(QUERIES), default=list(QUERIES))
     parser.add_argument("--baseline", help="another binary of Watershed, which only stores the loads")
+    parser.add_argument("--bucket", action="store_true", help="also queries a delayed bucket; needs minio")
     parser.add_argument("--keep", type=Path, metavar="FOLDER", help="keeps the requests and the servers' data here")
     parser.add_argument("--programs", type=Path, default=TARGET / "foreign/prometheus/usr/bin")
     main(parser.parse_args())

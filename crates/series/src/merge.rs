@@ -6,6 +6,7 @@
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
+use foldhash::fast::RandomState;
 use watershed_promql::{Histogram, Labels, NAME, STALE_BITS, Samples, Series};
 
 /// The most warnings that are kept.
@@ -14,7 +15,7 @@ const WARNINGS_MAX: usize = 10;
 /// Series in the making.
 #[derive(Debug, Default)]
 pub struct Merger {
-    positions: HashMap<Labels, usize>,
+    positions: HashMap<Labels, usize, RandomState>,
     /// The pieces of each series, with their senders.
     series: Vec<Vec<(Series, u64)>>,
     warnings: BTreeSet<String>,

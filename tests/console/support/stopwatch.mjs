@@ -18,7 +18,12 @@ function whenRendered() {
       .reduce((sum, entry) => sum + entry.toJSON().transferSize, 0);
   return new Promise((done) => {
     const report = () =>
-      done({ ms: performance.now(), bytes: bytes(), error: text("[role=alert]"), row: text("ws-list [role=option]") });
+      done({
+        ms: performance.now(),
+        bytes: bytes(),
+        error: text("[role=alert]"),
+        row: text("ws-list [role=option], td"),
+      });
     const observer = new MutationObserver(() => {
       if (!document.querySelector("main") || document.querySelector('[aria-busy="true"]')) return;
       observer.disconnect();
@@ -72,7 +77,7 @@ export async function startStopwatch() {
   await command("Page.enable");
   await command("Page.addScriptToEvaluateOnNewDocument", { source: `window.rendered = (${whenRendered})()` });
   return {
-    /** With an empty cache; fails unless a list is shown. @param {string} url @returns {Promise<{ ms: number, bytes: number }>} */
+    /** With an empty cache; fails unless a list or a table is shown. @param {string} url @returns {Promise<{ ms: number, bytes: number }>} */
     async load(url) {
       await command("Network.clearBrowserCache");
       await Promise.all([once(messages, "Page.loadEventFired"), command("Page.navigate", { url })]);

@@ -2,6 +2,8 @@
 
 use std::collections::HashMap;
 
+use foldhash::fast::RandomState;
+
 use super::Emit;
 use super::context::{Context, Lease};
 use super::row::Row;
@@ -16,7 +18,7 @@ pub(super) const ENTRY_BYTES: usize = 96;
 pub(super) struct Groups<'a, T> {
     context: &'a Context<'a>,
     by: &'a Grouping,
-    positions: HashMap<Box<[u8]>, usize>,
+    positions: HashMap<Box<[u8]>, usize, RandomState>,
     key: Vec<u8>,
     pub(super) values: Vec<T>,
     pub(super) lease: Lease,
@@ -27,7 +29,7 @@ impl<'a, T> Groups<'a, T> {
         Self {
             context,
             by,
-            positions: HashMap::new(),
+            positions: HashMap::default(),
             key: Vec::new(),
             values: Vec::new(),
             lease: context.empty_lease(),
@@ -69,7 +71,7 @@ impl<'a, T> Groups<'a, T> {
 /// Collects rows, and unites those with the same labels.
 pub(super) struct Distinct<'a> {
     context: &'a Context<'a>,
-    positions: HashMap<(Labels, bool), usize>,
+    positions: HashMap<(Labels, bool), usize, RandomState>,
     pub(super) rows: Vec<Row>,
 }
 
@@ -77,7 +79,7 @@ impl<'a> Distinct<'a> {
     pub(super) fn new(context: &'a Context<'a>) -> Self {
         Self {
             context,
-            positions: HashMap::new(),
+            positions: HashMap::default(),
             rows: Vec::new(),
         }
     }

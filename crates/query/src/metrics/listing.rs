@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 
+use foldhash::fast::RandomState;
 use futures::{FutureExt as _, TryStreamExt as _};
 use parking_lot::Mutex;
 use watershed_promql::{Label, Labels, Matcher, NAME, Selector};
@@ -66,7 +67,7 @@ async fn list<T: Tally>(
     let (range_ms, memory) = (listing.range_ms(), reader.hold("the listed series"));
     let tally = Mutex::new(tally);
     for matchers in listing.selectors() {
-        let seen = Mutex::new((HashSet::new(), HashSet::new()));
+        let seen = Mutex::new((HashSet::with_hasher(RandomState::default()), HashSet::new()));
         let has_target = may_select_target(matchers);
         let take = |part: &Part| {
             let (mut tally, mut seen, mut bytes) = (tally.lock(), seen.lock(), memory.size());

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use arrow::array::{Array as _, RecordBatch};
 use arrow::datatypes::Float64Type;
 use datafusion::execution::memory_pool::MemoryReservation;
+use foldhash::fast::RandomState;
 use futures::FutureExt as _;
 use parking_lot::Mutex;
 use watershed_promql::{Labels, Matcher, NAME, Samples, Selector, Series};
@@ -86,7 +87,7 @@ fn columns(wanted: &[Wanted], selector: &Selector) -> (Vec<Column>, usize) {
 /// The points of stored series.
 #[derive(Default)]
 struct Collected {
-    positions: HashMap<u128, usize>,
+    positions: HashMap<u128, usize, RandomState>,
     points: Vec<Points>,
     bytes: usize,
 }
