@@ -29,6 +29,8 @@ pub enum Fault {
     Held(Arc<Semaphore>),
     /// It never reaches the server; the response is 429 with a `Retry-After` of this many seconds.
     Throttled(u64),
+    /// It reaches the server without its `Authorization` header.
+    Anonymous,
     /// It goes to another path, and a JSON response is edited: the dialect of another catalog.
     Edited {
         path: String,
@@ -45,6 +47,7 @@ impl Fault {
             Self::CutBefore => "cut before".to_owned(),
             Self::CutAfter => "cut after".to_owned(),
             Self::Throttled(_) => "throttled".to_owned(),
+            Self::Anonymous => "anonymous".to_owned(),
             Self::Edited { .. } => "edited".to_owned(),
             Self::Held(_) => "held".to_owned(),
         }
@@ -137,7 +140,7 @@ async fn accept(listener: TcpListener, state: Arc<State>) {
 }
 
 async fn serve(mut client: TcpStream, state: &State) -> io::Result<()> {
-    let Some((request, requested)) = read_request(&mut client).await? else {
+    let Some((mut request, requested)) = read_request(&mut client).await? else {
         return Ok(());
     };
     let fault = (state.plan.lock())(&requested);
@@ -158,6 +161,13 @@ async fn serve(mut client: TcpStream, state: &State) -> io::Result<()> {
             return client
                 .write_all(&edited(&response, edit).unwrap_or(response))
                 .await;
+        }
+        Some(Fault::Anonymous) => {
+            let head = String::from_utf8_lossy(&request[..request.len() - requested.body.len()]);
+            let lines = head.split_inclusive('\n');
+            let kept =
+                lines.filter(|line| !line.to_ascii_lowercase().starts_with("authorization:"));
+            request = [String::from_iter(kept).as_bytes(), &requested.body].concat();
         }
         Some(Fault::CutBefore) => return Ok(()),
         Some(Fault::Held(ref gate)) => gate.acquire().await.expect("stays open").forget(),

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use watershed_test_support::assert_contains;
+use watershed_test_support::proxy::{Fault, Proxy};
 use watershed_test_support::servers::azurite::{ACCOUNT, Azurite};
 use watershed_test_support::servers::seaweed::{Seaweed, WRITER};
 use watershed_test_support::servers::{BUCKET, Moto, Rustberg, SignatureProxy};
@@ -201,4 +202,23 @@ async fn azure_keeps_the_lake_and_a_backup() {
     let azurite = Azurite::start();
     let container = format!("abfss://{BUCKET}@{ACCOUNT}.dfs.core.windows.net");
     store_keeps_the_lake_and_a_backup(&container, azurite.variables()).await;
+}
+
+/// Google's client uses the XML API, which is that of S3 in all but authentication and conditions.
+#[tokio::test(flavor = "multi_thread")]
+async fn client_of_google_keeps_the_lake_and_a_backup() {
+    let seaweed = Seaweed::start();
+    let proxy = Proxy::start(seaweed.s3_address(), |_| Some(Fault::Anonymous)).await;
+    let account = serde_json::json!({
+        "gcs_base_url": format!("http://{}", proxy.address),
+        "disable_oauth": true,
+        "client_email": "",
+        "private_key": "",
+        "private_key_id": "",
+    });
+    let variables = vec![
+        ("GOOGLE_SERVICE_ACCOUNT_KEY".to_owned(), account.to_string()),
+        ("GOOGLE_ALLOW_HTTP".to_owned(), "true".to_owned()),
+    ];
+    store_keeps_the_lake_and_a_backup("gs://open", variables).await;
 }

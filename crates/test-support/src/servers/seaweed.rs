@@ -25,7 +25,7 @@ const PORTS: [&str; 9] = [
     "filer.port.grpc",
 ];
 
-/// A server with the table bucket [`BUCKET`] and the ordinary bucket `plain`.
+/// A server with the table bucket [`BUCKET`], the ordinary bucket `plain`, and `open`, which needs no key.
 pub struct Seaweed {
     addresses: [SocketAddr; PORTS.len()],
     _process: Process,
@@ -39,7 +39,13 @@ impl Seaweed {
             let credentials = [json!({ "accessKey": id, "secretKey": secret })];
             json!({ "name": id, "credentials": credentials, "actions": actions })
         };
-        let users = [user(WRITER, &["Admin"]), user(READER, &["Read", "List"])];
+        let anonymous =
+            json!({ "name": "anonymous", "actions": ["Read:open", "List:open", "Write:open"] });
+        let users = [
+            user(WRITER, &["Admin"]),
+            user(READER, &["Read", "List"]),
+            anonymous,
+        ];
         let config = json!({ "identities": users }).to_string();
         std::fs::write(dir.path().join("s3.json"), config).expect("a file");
         let addresses = PORTS
@@ -72,7 +78,12 @@ impl Seaweed {
             &json!({ "name": BUCKET }).to_string(),
         );
         server.put("s3", "plain", "");
+        server.put("s3", "open", "");
         server
+    }
+
+    pub fn s3_address(&self) -> SocketAddr {
+        self.addresses[0]
     }
 
     pub fn s3_url(&self) -> String {
