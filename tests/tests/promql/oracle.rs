@@ -13,7 +13,7 @@ use crate::queries::{self, Request};
 use crate::remote_write;
 
 const TOLERANCE: f64 = 1e-9;
-/// What is left of a difference of equal numbers.
+/// The remainder of a difference of equal numbers.
 const NOISE: f64 = 1e-12;
 
 pub(crate) struct Oracle {

@@ -5,7 +5,7 @@ use watershed_tests::protobuf::{double, message, pair, sint, snappy, uint};
 use crate::data::{BOUNDS, Buckets, Kind, Point, QUANTILES};
 
 const STALE: f64 = f64::from_bits(0x7ff0_0000_0000_0002);
-/// What Prometheus gives to a histogram of OTLP.
+/// The threshold that Prometheus gives to a histogram of OTLP.
 const ZERO_THRESHOLD: f64 = 1e-128;
 
 fn series(point: &Point, suffix: &str, label: (&str, String), sample: Vec<u8>) -> Vec<u8> {

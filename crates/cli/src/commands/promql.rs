@@ -50,7 +50,8 @@ impl Flags {
         let to = self.to.unwrap_or(Time::Ago(Duration::ZERO)).as_end();
         let (start, end) = (resolve(since)?, resolve(to.map_err(Failure::Usage)?)?);
         let length = end.duration_since(start);
-        let length = length.map_err(|_| Failure::usage("--since is after the end of the range"))?;
+        let length =
+            length.map_err(|_negative| Failure::usage("--since is after the end of the range"))?;
         let step = Duration::from_secs(length.as_secs().div_ceil(STEPS).max(1));
         Ok((start, end, self.step.unwrap_or(step)))
     }

@@ -6,7 +6,7 @@ use watershed_client::Client;
 use watershed_tests::server::Server;
 use watershed_tests::{curl, number};
 
-/// What Flask's instrumentation counts.
+/// The requests that Flask's instrumentation counts.
 const REQUESTS: &str = "http_server_duration_milliseconds_count";
 /// The shop exports its metrics every 30 s.
 const EXPORT_WAIT_MAX: Duration = Duration::from_secs(120);
