@@ -21,6 +21,11 @@ fn buckets(number: u32, buckets: &Buckets) -> Vec<u8> {
     message(number, &[sint(1, buckets.offset), message(2, &counts)])
 }
 
+#[expect(
+    clippy::cast_possible_truncation,
+    clippy::cast_sign_loss,
+    reason = "counts are whole and not negative"
+)]
 fn values(kind: Kind, reading: &Reading) -> Vec<u8> {
     let totals = [fixed(4, reading.count()), double(5, reading.value)].concat();
     match kind {
