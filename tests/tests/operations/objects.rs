@@ -246,7 +246,9 @@ async fn objects_and_keys_survive_a_trimmed_log() {
     check(lagging, "a lagging node").await;
     lagging.kill();
     lagging.set("data_dir", &empty);
-    start(lagging).await;
+    lagging.start();
+    // Until it has taken over, groups have four voters, of which it is needed for a quorum.
+    lagging.probed().await;
     check(lagging, "a new node").await;
     lagging.kill();
     first.kill();
