@@ -11,6 +11,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "objects",
         "lake",
         "analytics",
+        "alerts",
     ]
     .map(|name| format!("watershed/v1/{name}.proto"));
     let descriptors = protox::compile(files, ["proto"])?;

@@ -1,7 +1,7 @@
 //! Messages from `proto/`, without protoc.
 
 /// Messages that are read from JSON.
-const REQUESTS: [&str; 8] = [
+const REQUESTS: [&str; 10] = [
     "TrackRequest",
     "EventStep",
     "FunnelRequest",
@@ -10,9 +10,11 @@ const REQUESTS: [&str; 8] = [
     "SessionsRequest",
     "PathsRequest",
     "DropoffRequest",
+    "ApplyRulesRequest",
+    "TestRulesRequest",
 ];
 /// Messages that are written as JSON.
-const ANSWERS: [&str; 19] = [
+const ANSWERS: [&str; 26] = [
     "Progress",
     "TrackResponse",
     "TrackPoint",
@@ -32,6 +34,13 @@ const ANSWERS: [&str; 19] = [
     "DropoffFeature",
     "Coverage",
     "ShardCoverage",
+    "ApplyRulesResponse",
+    "ListRulesResponse",
+    "RuleGroup",
+    "RuleStatus",
+    "Alert",
+    "TestRulesResponse",
+    "RuleTest",
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -49,6 +58,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "query",
         "lake",
         "analytics",
+        "alerts",
     ]
     .map(|name| format!("watershed/v1/{name}.proto"));
     let descriptors = protox::compile(files, ["proto"])?;
@@ -59,7 +69,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     )?;
     let mut config = prost_build::Config::new();
     config.bytes(["."]).include_file("protos.rs");
-    // Analytics messages have the same form in gRPC and in JSON.
+    config.btree_map([".watershed.v1.RuleStatus", ".watershed.v1.Alert"]);
+    // These messages have the same form in gRPC and in JSON.
     for message in REQUESTS {
         config.type_attribute(
             format!(".watershed.v1.{message}"),

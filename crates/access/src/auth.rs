@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use tokio_util::task::AbortOnDropHandle;
 use watershed_actors::Node;
 use watershed_cluster::Key;
+use watershed_schema::TenantId;
 
 use crate::audit::Audit;
 use crate::caller::Caller;
@@ -69,19 +70,34 @@ impl Auth {
         auth
     }
 
-    /// Identifies the client of a request or a connection. Its operations check its rights.
-    pub async fn authenticate(&self, credential: Credential<'_>) -> Result<Caller, Refusal> {
-        let mut caller = Caller {
+    fn caller(&self, endpoint: &'static str, client: Option<IpAddr>) -> Caller {
+        Caller {
             keyring: Arc::clone(&self.keyring),
             audit: Arc::clone(&self.audit),
             key: None,
-            client: credential.client,
-            endpoint: credential.endpoint,
+            is_internal: false,
+            client,
+            endpoint,
             wrong_origin: None,
             tenant: None,
             usage: OnceLock::new(),
             event: Mutex::default(),
-        };
+        }
+    }
+
+    /// The node itself, with the rights to query and to write the events of one tenant.
+    #[must_use]
+    pub fn internal(&self, tenant: TenantId) -> Caller {
+        Caller {
+            is_internal: true,
+            tenant: Some(Ok(tenant)),
+            ..self.caller("internal", None)
+        }
+    }
+
+    /// Identifies the client of a request or a connection. Its operations check its rights.
+    pub async fn authenticate(&self, credential: Credential<'_>) -> Result<Caller, Refusal> {
+        let mut caller = self.caller(credential.endpoint, credential.client);
         caller.key = match self.identify(credential.key).await {
             Err(Refusal::Denied(denial)) => return Err(caller.deny(denial)),
             identified => identified?,

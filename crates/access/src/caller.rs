@@ -24,6 +24,8 @@ pub struct Caller {
     pub(crate) audit: Arc<Audit>,
     /// `None` on an open node.
     pub(crate) key: Option<Arc<Key>>,
+    /// The node itself, which acts for a tenant without a key.
+    pub(crate) is_internal: bool,
     pub(crate) client: Option<IpAddr>,
     pub(crate) endpoint: &'static str,
     /// The reason why a public key is not valid for this request.
@@ -49,6 +51,10 @@ impl Caller {
     }
 
     fn check(&self, access: Access, now_ms: i64) -> Result<(), Denial> {
+        if self.is_internal {
+            let is_allowed = matches!(access, Access::Query | Access::Ingest);
+            return is_allowed.then_some(()).ok_or(Denial::MissingKey);
+        }
         self.keyring.expiry(self.key.as_deref(), now_ms)?;
         if let Some(key) = &self.key {
             rights::check_access(&key.record, access)?;
@@ -112,7 +118,7 @@ impl Caller {
     /// Whether the caller was let in only because the cluster has no key yet.
     #[must_use]
     pub fn is_before_first_key(&self) -> bool {
-        !self.has_key() && !self.keyring.settings.is_off()
+        !self.has_key() && !self.is_internal && !self.keyring.settings.is_off()
     }
 
     /// Whether the caller may see the server's storage: an admin of all tenants, or any client of an open node.
@@ -120,7 +126,7 @@ impl Caller {
     pub fn is_operator(&self) -> bool {
         let is_admin =
             |key: &Arc<Key>| rights::check_access(&key.record, Access::ClusterAdmin).is_ok();
-        self.key.as_ref().is_none_or(is_admin)
+        !self.is_internal && self.key.as_ref().is_none_or(is_admin)
     }
 
     /// Whether the caller may query a tenant, or all of them for `None`.

@@ -18,12 +18,6 @@ use watershed_schema::proto::{Object, ObjectChange};
 use crate::control::ControlHandle;
 use crate::now_us;
 
-/// The kinds of objects, one per line.
-const KINDS: &[&str] = &[
-    "dashboard",    // of the console
-    "alert_rule",   // a query and its condition
-    "error_status", // named by a fingerprint
-];
 /// Long enough for an election.
 const CHANGE_DEADLINE: Duration = Duration::from_secs(10);
 /// The wait for the leader to raise the minimum version when no node holds that up.
@@ -74,12 +68,11 @@ pub struct ObjectKey<'a> {
 }
 
 impl<'a> ObjectKey<'a> {
-    /// Checks the kind and the name.
+    /// Checks the name.
     ///
     /// # Errors
     /// [`ObjectError::Invalid`].
     pub fn new(tenant: &'a TenantId, kind: &'a str, name: &'a str) -> Result<Self, ObjectError> {
-        check_kind(kind)?;
         check_bytes("name", name.len(), OBJECT_NAME_BYTES_MAX)?;
         if name.is_empty() || name.contains(char::is_control) {
             return Err(ObjectError::Invalid(format!(
@@ -95,17 +88,6 @@ impl<'a> ObjectKey<'a> {
             name: self.name.to_owned(),
         }
     }
-}
-
-fn check_kind(kind: &str) -> Result<(), ObjectError> {
-    check_bytes("kind", kind.len(), OBJECT_NAME_BYTES_MAX)?;
-    if KINDS.contains(&kind) {
-        return Ok(());
-    }
-    Err(ObjectError::Invalid(format!(
-        "kind: {kind:?} is not one of {}",
-        KINDS.join(", ")
-    )))
 }
 
 fn check_bytes(field: &str, bytes: usize, limit: usize) -> Result<(), ObjectError> {
@@ -145,7 +127,6 @@ impl ObjectLog {
     /// # Errors
     /// [`ObjectError`].
     pub async fn list(&self, tenant: &TenantId, kind: &str) -> Result<Vec<Object>, ObjectError> {
-        check_kind(kind)?;
         let view = self.view().await?;
         Ok(view.objects.list(tenant, kind).cloned().collect())
     }

@@ -1,9 +1,11 @@
 //! One file for each command.
 
+pub(crate) mod alerts;
 pub(crate) mod analytics;
 pub(crate) mod backup;
 pub(crate) mod cdc;
 pub(crate) mod cluster;
+pub(crate) mod dashboards;
 pub(crate) mod demo;
 pub(crate) mod doctor;
 pub(crate) mod import;

@@ -20,11 +20,11 @@ use tokio::signal::unix::{SignalKind, signal};
 use watershed_bench as bench;
 
 use commands::analytics::{cohort, funnel, paths, ratio, sessions, track};
+use commands::{alerts, dashboards, import, manual, promql, sql};
 use commands::{
     cdc, cluster, demo, doctor, keys, lake, query, search, send, serve, services, settings,
     sources, status, tail, trace,
 };
-use commands::{import, manual, promql, sql};
 use out::Failure;
 use target::Target;
 
@@ -65,6 +65,12 @@ enum Command {
     /// Run a PromQL query.
     #[command(after_help = promql::EXAMPLES)]
     Promql(promql::Flags),
+    /// List, print, store and delete dashboards.
+    #[command(after_help = dashboards::EXAMPLES)]
+    Dashboards(dashboards::Flags),
+    /// List, store, delete and test alert rules.
+    #[command(after_help = alerts::EXAMPLES)]
+    Alerts(alerts::Flags),
     /// Print the newest events that match a search.
     #[command(after_help = search::EXAMPLES)]
     Search(search::Flags),
@@ -170,6 +176,8 @@ fn run(command: Command) -> Result<(), Failure> {
         Command::Sources(flags) => sources::run(&flags),
         Command::Query(flags) => block_on(query::run(flags)),
         Command::Promql(flags) => block_on(promql::run(flags)),
+        Command::Dashboards(flags) => block_on(dashboards::run(flags)),
+        Command::Alerts(flags) => block_on(alerts::run(flags)),
         Command::Search(flags) => block_on(search::run(flags)),
         Command::Track(flags) => block_on(track::run(flags)),
         Command::Funnel(flags) => block_on(funnel::run(flags)),

@@ -170,3 +170,18 @@ fn json_lines(batch: &RecordBatch) -> anyhow::Result<String> {
     writer.finish()?;
     Ok(text::plain_lines(&String::from_utf8(writer.into_inner())?))
 }
+
+/// Prints rows of texts.
+pub(crate) fn print_texts<const N: usize>(
+    layout: Layout,
+    names: [&str; N],
+    rows: &[[String; N]],
+) -> Result<(), crate::out::Failure> {
+    let columns = names.into_iter().enumerate().map(|(at, name)| {
+        let texts = arrow::array::StringArray::from_iter_values(rows.iter().map(|row| &row[at]));
+        (name, std::sync::Arc::new(texts) as arrow::array::ArrayRef)
+    });
+    let mut printer = Printer::new(layout);
+    printer.batch(&RecordBatch::try_from_iter(columns).map_err(anyhow::Error::from)?)?;
+    Ok(printer.end()?)
+}

@@ -1,6 +1,7 @@
 //! The Rust client of Watershed.
 #![doc = include_str!("../README.md")]
 
+mod alerts;
 pub mod analytics;
 mod backoff;
 pub mod blocking;
@@ -12,6 +13,7 @@ mod context;
 mod continuity;
 mod credentials;
 mod cursor;
+mod dashboards;
 mod dead_letters;
 mod decode;
 mod deletion;
@@ -37,12 +39,14 @@ mod subscription;
 mod subscriptions;
 mod telemetry;
 
+pub use alerts::Alerts;
 pub use builder::ClientBuilder;
 pub use client::{Client, Published};
 pub use cluster::ClusterAdmin;
 pub use context::traceparent;
 pub use credentials::{Credentials, Service};
 pub use cursor::Cursor;
+pub use dashboards::Dashboards;
 pub use deletion::Deletion;
 pub use error::Error;
 pub use event::EventBuilder;

@@ -1,4 +1,4 @@
-//! A tenant's stored objects, such as dashboards. Every call needs the `admin` scope.
+//! A tenant's stored objects, such as dashboards. Reading needs the scope `query`, and a change `edit`.
 
 use bytes::Bytes;
 use watershed_schema::proto::{

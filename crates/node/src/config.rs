@@ -1,6 +1,7 @@
 //! The settings: defaults, then a TOML file, then `WATERSHED_*`, then flags. The one place that reads the environment.
 
 mod access;
+mod alerts;
 mod connections;
 mod explain;
 mod file;
@@ -29,6 +30,7 @@ use watershed_query::{Optimization, UnknownOptimization};
 use watershed_schema::TenantId;
 use watershed_sources::redact;
 
+pub(crate) use alerts::AlertsConfig;
 pub(crate) use connections::ConnectionsConfig;
 pub(crate) use http::HttpConfig;
 pub use lake::{LakeConfig, S3Config};
@@ -167,6 +169,8 @@ pub struct Config {
     pub persons: PersonsConfig,
     /// PromQL: `[promql]`.
     pub promql: PromqlConfig,
+    /// Notifications of alerts: `[alerts]`.
+    pub alerts: AlertsConfig,
     /// The Iceberg lake: `[lake]`.
     pub lake: LakeConfig,
     #[serde(skip)]
@@ -230,6 +234,7 @@ impl Default for Config {
             streams: StreamsConfig::default(),
             persons: PersonsConfig::default(),
             promql: PromqlConfig::default(),
+            alerts: AlertsConfig::default(),
             lake: LakeConfig::default(),
             is_shards_set: false,
         }
@@ -351,6 +356,9 @@ impl Config {
         }
         if let Err(error) = redact::Redactions::new(&self.redaction) {
             return range("redaction", &error.to_string());
+        }
+        if let Err(error) = self.alerts.notifier("") {
+            return range("alerts", &format!("{error:#}"));
         }
         self.lake.maintenance()?;
         Ok(self)

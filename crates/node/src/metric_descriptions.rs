@@ -123,6 +123,8 @@ describe! {
     watershed_memory_budget_bytes: gauge;
     /// Memory that is reserved in the budget. `purpose`: ingest, connections, queries, streams.
     watershed_memory_used_bytes: gauge by purpose;
+    /// Attempts to send a notification of alerts; `result` is `sent` or `failed`.
+    watershed_notifications_total: counter by result;
     /// Deleted orphan files.
     watershed_orphans_deleted_total: counter;
     /// Partial aggregates computed for other nodes.
@@ -138,6 +140,10 @@ describe! {
     watershed_ready: gauge;
     /// Ingest requests that were refused.
     watershed_requests_refused_total: counter by signal, reason;
+    /// Duration of the queries of alert rules.
+    watershed_rule_evaluation_seconds: histogram;
+    /// Attempts to evaluate an alert rule; `result` is `ok` or `failed`.
+    watershed_rule_evaluations_total: counter by result;
     /// 1 if the local replica is in contact with a leader (without a local replica: if there is a
     /// quorum).
     watershed_shard_has_leader: gauge by shard;

@@ -105,6 +105,7 @@ async fn run(
     node.aggregate_with(Arc::new(Slices::new(engine.clone())));
     let (auth, drain) = (Auth::start(access, &node), CancellationToken::new());
     let streams = streams(&config, &node, &engine, drain.child_token())?;
+    let scheme = if config.has_tls() { "https" } else { "http" };
     let service = Service::new(Parts {
         auth: auth.clone(),
         node: node.clone(),
@@ -113,6 +114,9 @@ async fn run(
         engine: engine.clone(),
         streams: streams.clone(),
         intake,
+        notifier: config
+            .alerts
+            .notifier(&format!("{scheme}://{}", server.address(Port::Http)))?,
         drain: drain.clone(),
     });
     let http = HttpSettings {
@@ -131,7 +135,7 @@ async fn run(
     started(&Started {
         grpc_addr: server.address(Port::Grpc),
         http_addr: server.address(Port::Http),
-        scheme: if config.has_tls() { "https" } else { "http" },
+        scheme,
         data_dir: config.data_dir.clone(),
     });
     let ended = tokio::select! {
@@ -139,6 +143,7 @@ async fn run(
         removed = lifecycle::removed(&node, &presence, &config.data_dir) => removed,
         never = lifecycle::watch(&node, &health) => match never {},
         never = lifecycle::watch_contact(&node, &streams) => match never {},
+        never = service.run_rules() => match never {},
         gone = folder.watch(&node, lake.as_deref()) => Err(gone),
         reason = node.failed() => Err(anyhow::anyhow!("an actor failed: {reason}")),
     };

@@ -20,7 +20,9 @@ const SECONDS: [f64; 12] = [
 /// When the filter in `log` cannot be read.
 pub fn init(config: &Config) -> anyhow::Result<()> {
     let filter = EnvFilter::try_new(crate::cluster::monitor::log_filter(&config.log))
-        .map_err(|error| anyhow::anyhow!("log: {error}"))?;
+        .map_err(|error| anyhow::anyhow!("log: {error}"))?
+        // It logs the commands that it sends, including the password.
+        .add_directive("async_smtp=off".parse()?);
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(|| Redacting(std::io::stderr()));

@@ -1,5 +1,6 @@
 //! Conditions on labels.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use promql_parser::util::escape_string;
@@ -40,6 +41,22 @@ impl Matcher {
     #[must_use]
     pub fn is_negative(&self) -> bool {
         self.is_negative
+    }
+
+    /// Binds a value of the form `$name`, which then compares for equality. `None` if the variable is
+    /// empty, so that every series matches.
+    #[must_use]
+    pub fn bound(self, variables: &BTreeMap<String, String>) -> Option<Self> {
+        let name = self.value.strip_prefix('$');
+        match name.and_then(|name| variables.get(name)) {
+            None => Some(self),
+            Some(value) if value.is_empty() => None,
+            Some(value) => Some(Self {
+                value: value.clone(),
+                regex: None,
+                ..self
+            }),
+        }
     }
 
     pub(crate) fn metric(name: String) -> Self {

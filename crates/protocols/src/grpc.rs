@@ -1,5 +1,6 @@
 //! The gRPC API: OTLP, `watershed.v1`, health, reflection.
 
+mod alerts;
 mod analytics;
 mod call;
 mod cluster;
@@ -17,6 +18,7 @@ pub mod raw;
 mod subscribe;
 
 use tonic::service::Routes;
+use watershed_client::services::alert_service_server::AlertServiceServer;
 use watershed_client::services::analytics_service_server::AnalyticsServiceServer;
 use watershed_client::services::backup_service_server::BackupServiceServer;
 use watershed_client::services::cluster_service_server::ClusterServiceServer;
@@ -39,6 +41,7 @@ pub(crate) fn routes(service: &Service) -> anyhow::Result<Routes> {
         .merge(lookup::routes(service));
     let api = || Api(service.clone());
     Ok(discovery::with_reflection(Routes::from(raw))?
+        .add_service(AlertServiceServer::new(api()))
         .add_service(AnalyticsServiceServer::new(api()))
         .add_service(BackupServiceServer::new(api()).max_decoding_message_size(MESSAGE_BYTES_MAX))
         .add_service(ClusterServiceServer::new(api()))

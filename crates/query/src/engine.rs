@@ -16,7 +16,7 @@ use crate::optimization::Switches;
 use crate::persons::LinkCache;
 use crate::runtime::cores;
 use crate::series_cache::{MetricSettings, SeriesCache};
-use crate::{HotTier, Optimization, Progress};
+use crate::{Frame, HotTier, Optimization, Progress};
 
 /// The default number of queries that run at once, for each core.
 const QUERIES_PER_CORE: usize = 4;
@@ -50,6 +50,7 @@ pub struct Engine {
     pub(crate) shutdown: CancellationToken,
     /// Whether `EXPLAIN` may show files and metrics, which describe the rows of all tenants.
     pub(crate) shows_storage: bool,
+    pub(crate) frame: Option<Arc<Frame>>,
     switches: Switches,
 }
 
@@ -71,6 +72,7 @@ impl Engine {
             slots: Arc::new(Semaphore::new(concurrency)),
             shutdown: CancellationToken::new(),
             shows_storage: false,
+            frame: None,
             switches: Switches::default(),
         }
     }
@@ -159,6 +161,15 @@ impl Engine {
     pub fn watched(&self, progress: Progress) -> Self {
         Self {
             progress,
+            ..self.clone()
+        }
+    }
+
+    /// The same engine, for the statements and the PromQL of a panel or a rule.
+    #[must_use]
+    pub fn framed(&self, frame: Frame) -> Self {
+        Self {
+            frame: Some(Arc::new(frame)),
             ..self.clone()
         }
     }

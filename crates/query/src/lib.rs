@@ -8,7 +8,7 @@
 //! * changes to DataFusion: `limits`, `upstream` (its defects), `semantics` (our rules),
 //!   `search_text`, `messages`, `functions`
 //! * shared by all: `runtime`, `plans`, `encode`, `error`, `optimization`, `progress`, `hot`,
-//!   `series_cache`
+//!   `series_cache`, `frame`
 //!
 //! Hot rows come through the [`HotTier`] trait; this crate does not know where they are stored.
 //!
@@ -22,6 +22,7 @@ mod condition;
 mod encode;
 mod engine;
 mod error;
+mod frame;
 mod functions;
 mod history;
 mod hot;
@@ -51,6 +52,7 @@ pub use analytics::range::time_bounds;
 pub use condition::Condition;
 pub use engine::{Engine, Limits};
 pub use error::{ErrorKind, QueryError, SearchIncomplete};
+pub use frame::Frame;
 pub use functions::function_names;
 pub use history::{History, HistoryStep};
 pub use hot::{HotHead, HotPage, HotRange, HotRequest, HotTier, HotTierError, HotTimeBounds};
@@ -60,5 +62,6 @@ pub use metrics::{Charged, Listing, PromQuery};
 pub use optimization::{Optimization, UnknownOptimization};
 pub use progress::Progress;
 pub use runtime::threads::set_query_niceness;
+pub use search_text::{search_condition, search_field};
 pub use series_cache::MetricSettings;
 pub use sql::{Description, Encoder, Param, ParquetWriter, PlanBuilder, PlanQuery, Rows, SqlQuery};

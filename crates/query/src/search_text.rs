@@ -7,10 +7,15 @@ mod condition;
 mod field;
 mod parse;
 
+use std::collections::BTreeMap;
+
 use datafusion::sql::sqlparser::dialect::GenericDialect;
 use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan, Tokenizer};
+use watershed_schema::Kind;
 
 use crate::QueryError;
+use field::Field;
+use parse::{Node, Text};
 
 /// The name of the SQL function.
 pub(crate) const FUNCTION: &str = "search";
@@ -29,12 +34,76 @@ impl Mistake {
     }
 }
 
-/// The SQL condition of a search.
-fn to_sql(text: &str) -> Result<String, QueryError> {
-    let sql = parse::parse(text).and_then(|node| condition::of(&node));
+/// The SQL condition of a search. A value of the form `$name` is the variable of this name, which is
+/// compared as a whole; if that is empty, its term is left out.
+///
+/// # Errors
+/// When the search is not valid.
+pub fn search_condition(
+    text: &str,
+    variables: &BTreeMap<String, String>,
+) -> Result<String, QueryError> {
+    let quoted = variables.iter().map(|(name, value)| {
+        (
+            name.as_str(),
+            value.replace('\\', r"\\").replace('"', "\\\""),
+        )
+    });
+    let quoted = BTreeMap::from_iter(quoted);
+    let bound = parse::parse(text).map(|node| bind(node, &quoted));
+    let sql = bound.and_then(|node| condition::of(&node.unwrap_or(Node::All(Vec::new()))));
     sql.map_err(|Mistake { at, message }| {
         let position = text[..at].chars().count() + 1;
         QueryError::invalid(FUNCTION, format!("{message} (at character {position})"))
+    })
+}
+
+/// `None` for a part that has only empty variables.
+fn bind<'a>(node: Node<'a>, quoted: &'a BTreeMap<&str, String>) -> Option<Node<'a>> {
+    let each = |nodes: Vec<Node<'a>>| {
+        let bound = Vec::from_iter(nodes.into_iter().filter_map(|node| bind(node, quoted)));
+        (!bound.is_empty()).then_some(bound)
+    };
+    match node {
+        Node::Any(nodes) => each(nodes).map(Node::Any),
+        Node::All(nodes) => each(nodes).map(Node::All),
+        Node::Not(node) => bind(*node, quoted).map(|node| Node::Not(Box::new(node))),
+        Node::Term(mut term) => {
+            let name = term.value.raw.strip_prefix('$');
+            match name.and_then(|name| quoted.get(name)) {
+                Some(_) if term.value.is_quoted => {}
+                Some(value) if value.is_empty() => return None,
+                Some(value) => (term.value.raw, term.value.is_quoted) = (value, true),
+                None => {}
+            }
+            Some(Node::Term(term))
+        }
+    }
+}
+
+/// SQL for the value of a search's field, as text.
+///
+/// # Errors
+/// When there is no such field.
+pub fn search_field(name: &str) -> Result<String, QueryError> {
+    let name = Text {
+        at: 0,
+        raw: name,
+        is_quoted: false,
+    };
+    let field = Field::of(name).map_err(|mistake| QueryError::invalid("by", mistake.message))?;
+    let read = |field: &Field| match (&field.path, field.kind) {
+        (Some(path), _) => format!(
+            "json_get(\"{}\", {})",
+            field.column,
+            condition::literal(path)
+        ),
+        (None, Kind::Text) => format!("\"{}\"", field.column),
+        (None, _) => format!("CAST(\"{}\" AS TEXT)", field.column),
+    };
+    Ok(match field.of_resource() {
+        Some(other) => format!("coalesce({}, {})", read(&field), read(&other)),
+        None => read(&field),
     })
 }
 
@@ -46,7 +115,7 @@ pub(crate) fn expand(tokens: &mut Vec<TokenWithSpan>) -> Result<(), QueryError> 
     let is_call = matches!(&name.token, Token::Word(word) if word.value.eq_ignore_ascii_case(FUNCTION))
         && (&open.token, &close.token) == (&Token::LParen, &Token::RParen);
     let sql = match &argument.token {
-        Token::SingleQuotedString(text) if is_call => to_sql(text)?,
+        Token::SingleQuotedString(text) if is_call => search_condition(text, &BTreeMap::new())?,
         Token::Placeholder(_) if is_call => {
             return Err(QueryError::invalid(
                 FUNCTION,

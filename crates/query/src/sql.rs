@@ -5,6 +5,7 @@
 
 mod describe;
 mod explain;
+mod framing;
 pub(crate) mod guard;
 mod opaque;
 mod params;

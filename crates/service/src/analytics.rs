@@ -23,7 +23,7 @@ impl Service {
     /// Runs an analytics request. The reply is of the same kind.
     pub async fn analyze(&self, caller: &Caller, request: &Question) -> Result<Reply, Refusal> {
         let tenant = self.reader(caller).await?;
-        let reply = run(&self.parts.engine, &tenant, request).await;
+        let reply = run(&self.engine, &tenant, request).await;
         reply.map_err(|error| Failures::of(caller).query(&error))
     }
 
@@ -35,7 +35,7 @@ impl Service {
     ) -> Result<BoxStream<'static, Result<Reply, Refusal>>, Refusal> {
         let (tenant, failures) = (self.reader(caller).await?, Failures::of(caller));
         let (progress, began) = (Progress::default(), Instant::now());
-        let engine = self.parts.engine.watched(progress.clone());
+        let engine = self.engine.watched(progress.clone());
         let result = Box::pin(async move { run(&engine, &tenant, &request).await });
         let mut ticks = interval_at(began + PROGRESS_INTERVAL, PROGRESS_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -62,7 +62,7 @@ impl Service {
         request: &FacetsRequest,
     ) -> Result<FacetsResponse, Refusal> {
         let tenant = self.reader(caller).await?;
-        let facets = self.parts.engine.facets(&tenant, request).await;
+        let facets = self.engine.facets(&tenant, request).await;
         facets.map_err(|error| Failures::of(caller).query(&error))
     }
 
@@ -73,14 +73,14 @@ impl Service {
         range: JsonPathsRequest,
     ) -> Result<impl serde::Serialize + use<>, Refusal> {
         let tenant = self.reader(caller).await?;
-        let paths = self.parts.engine.json_paths(tenant, range).await;
+        let paths = self.engine.json_paths(tenant, range).await;
         paths.map_err(|error| Failures::of(caller).query(&error))
     }
 
     /// All events of a trace or a session, as an encoded `GetTraceResponse`.
     pub async fn lookup(&self, caller: &Caller, kind: Lookup, id: &str) -> Result<Bytes, Refusal> {
         let tenant = self.reader(caller).await?;
-        let events = self.parts.engine.lookup(&tenant, kind, id).await;
+        let events = self.engine.lookup(&tenant, kind, id).await;
         events.map_err(|error| Failures::of(caller).query(&error))
     }
 }

@@ -118,7 +118,7 @@ impl Service {
 
     /// The anonymous ids that were ever linked to a person, and their sessions.
     async fn person(&self, caller: &Caller, id: &str) -> Result<PeerPerson, Refusal> {
-        let placeholders = self.parts.engine.placeholders();
+        let placeholders = self.engine.placeholders();
         if placeholders.contains(id) {
             return Err(Refusal::Invalid(format!(
                 "person: {id:?} is a placeholder and names no person; its rows can be deleted as an actor's"

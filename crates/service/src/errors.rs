@@ -1,5 +1,6 @@
 //! Exceptions, grouped by their fingerprints (`docs/errors.md`).
 
+mod changes;
 mod sql;
 mod status;
 
@@ -10,6 +11,7 @@ use serde_json::Value;
 use watershed_access::{Access, Caller, Refusal};
 use watershed_grouping::short_type;
 
+pub(crate) use changes::KnownErrors;
 pub use status::ErrorStatus;
 
 use crate::Service;

@@ -9,8 +9,10 @@
 )]
 
 mod aggregates;
+mod alerts;
 mod analytics;
 mod cluster;
+mod dashboards;
 mod dead_letters;
 mod deletion;
 mod errors;
@@ -21,7 +23,9 @@ mod lake;
 mod log_patterns;
 mod metrics;
 mod objects;
+mod panels;
 mod reader;
+mod ruler;
 mod sql;
 mod status;
 mod subscriptions;
@@ -45,12 +49,14 @@ pub use errors::{ErrorDetails, ErrorGroups, ErrorStatus};
 pub use hot_tier::ClusterShards;
 pub use intake::{Format, IntakeLimits, Receipt, Visitors};
 pub use log_patterns::LogPatterns;
+pub use panels::PanelsRequest;
 pub use sql::{Pieces, Prepared, Rows, Statement};
 pub use subscriptions::{LiveQuery, Subscriptions};
 pub use time_range::TimeRange;
 pub use trend::Selection;
 pub use watershed_access::{Auth, Caller, Refusal};
 pub use watershed_actors::priority;
+pub use watershed_notify::Notifier;
 pub use watershed_query::{
     Description, Encoder, FacetsRequest, FacetsResponse, JsonPathsRequest, Listing, Lookup, Param,
     ParquetWriter, PlanBuilder, PromQuery, function_names,
@@ -69,6 +75,7 @@ pub struct Parts {
     pub engine: Engine,
     pub streams: Streams,
     pub intake: IntakeLimits,
+    pub notifier: Notifier,
     /// Cancelled when the node starts to shut down.
     pub drain: CancellationToken,
 }
@@ -77,6 +84,8 @@ pub struct Parts {
 #[derive(Clone)]
 pub struct Service {
     parts: Arc<Parts>,
+    /// That of the parts, or a variant of it for panels and rules.
+    engine: Arc<Engine>,
     backups: Arc<Exporter>,
 }
 
@@ -86,8 +95,16 @@ impl Service {
     pub fn new(parts: Parts) -> Self {
         let backups = Exporter::new(parts.node.clone(), parts.lake.clone(), parts.drain.clone());
         Self {
+            engine: Arc::new(parts.engine.clone()),
             parts: Arc::new(parts),
             backups: Arc::new(backups),
+        }
+    }
+
+    fn with_engine(&self, engine: Engine) -> Self {
+        Self {
+            engine: Arc::new(engine),
+            ..self.clone()
         }
     }
 
@@ -100,7 +117,7 @@ impl Service {
     /// The budget that unsent responses must be charged to.
     #[must_use]
     pub fn memory(&self) -> &MemoryBudget {
-        self.parts.engine.memory()
+        self.engine.memory()
     }
 }
 

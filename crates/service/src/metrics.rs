@@ -25,22 +25,19 @@ fn refusal(caller: &Caller, error: &QueryError) -> Refusal {
 impl Service {
     /// Evaluates PromQL.
     pub async fn promql(&self, caller: &Caller, query: PromQuery) -> Outcome<Answer> {
-        let answer = self.parts.engine.promql(&self.reader(caller).await?, query);
+        let answer = self.engine.promql(&self.reader(caller).await?, query);
         answer.await.map_err(|error| refusal(caller, &error))
     }
 
     /// The exemplars of the series that a query selects.
     pub async fn exemplars(&self, caller: &Caller, query: PromQuery) -> Outcome<Exemplars> {
-        let found = self
-            .parts
-            .engine
-            .exemplars(&self.reader(caller).await?, query);
+        let found = self.engine.exemplars(&self.reader(caller).await?, query);
         found.await.map_err(|error| refusal(caller, &error))
     }
 
     /// The labels of series.
     pub async fn series(&self, caller: &Caller, of: Listing) -> Outcome<BTreeSet<Labels>> {
-        let found = self.parts.engine.series(&self.reader(caller).await?, of);
+        let found = self.engine.series(&self.reader(caller).await?, of);
         found.await.map_err(|error| refusal(caller, &error))
     }
 
@@ -51,10 +48,7 @@ impl Service {
         of: Listing,
         label: Option<String>,
     ) -> Outcome<BTreeSet<String>> {
-        let found = self
-            .parts
-            .engine
-            .labels(&self.reader(caller).await?, of, label);
+        let found = self.engine.labels(&self.reader(caller).await?, of, label);
         found.await.map_err(|error| refusal(caller, &error))
     }
 
@@ -64,7 +58,7 @@ impl Service {
         caller: &Caller,
         of: Listing,
     ) -> Outcome<BTreeMap<String, BTreeSet<Metadata>>> {
-        let found = self.parts.engine.metadata(&self.reader(caller).await?, of);
+        let found = self.engine.metadata(&self.reader(caller).await?, of);
         found.await.map_err(|error| refusal(caller, &error))
     }
 
@@ -76,7 +70,6 @@ impl Service {
         limit: usize,
     ) -> Outcome<Cardinality> {
         let found = self
-            .parts
             .engine
             .cardinality(&self.reader(caller).await?, of, limit);
         found.await.map_err(|error| refusal(caller, &error))

@@ -1,7 +1,10 @@
 //! The stored objects of the caller's tenant.
 
+use bytes::Bytes;
 use watershed_access::{Access, Caller, Refusal};
 use watershed_actors::{ObjectError, ObjectKey};
+use watershed_alerts::{Group, Silence};
+use watershed_panels::{Dashboard, Invalid, SavedSearch, invalid, read};
 use watershed_schema::TenantId;
 use watershed_schema::proto::{
     DeleteObjectRequest, GetObjectRequest, ListObjectsRequest, ListObjectsResponse, Object,
@@ -9,6 +12,69 @@ use watershed_schema::proto::{
 };
 
 use crate::Service;
+
+pub(crate) const DASHBOARD: &str = "dashboard";
+pub(crate) const RULES: &str = "alert_rule";
+pub(crate) const SILENCE: &str = "silence";
+/// The state of a group of rules, which only nodes read and write.
+pub(crate) const RULE_STATE: &str = "alert_state";
+const SEARCH: &str = "search";
+/// The kinds that clients may use.
+const KINDS: [&str; 5] = [DASHBOARD, SEARCH, RULES, SILENCE, "error_status"];
+
+fn check_kind(kind: &str) -> Result<(), Refusal> {
+    if KINDS.contains(&kind) {
+        return Ok(());
+    }
+    Err(Refusal::Invalid(format!(
+        "kind: \"{kind:.200}\" is not one of {}",
+        KINDS.join(", ")
+    )))
+}
+
+pub(crate) fn mistake(Invalid(message): Invalid) -> Refusal {
+    Refusal::Invalid(message)
+}
+
+pub(crate) fn to_json(value: &impl serde::Serialize) -> Bytes {
+    serde_json::to_vec(value)
+        .expect("invariant: all keys are texts")
+        .into()
+}
+
+/// Checks a document in YAML or JSON, and returns the JSON that is stored.
+fn checked(kind: &str, name: &str, value: Bytes) -> Result<Bytes, Invalid> {
+    Ok(match kind {
+        DASHBOARD => {
+            let dashboard = Dashboard {
+                name: String::new(),
+                version: None,
+                ..read(&value)?
+            };
+            dashboard.check().map(|()| to_json(&dashboard))?
+        }
+        SEARCH => to_json(&read::<SavedSearch>(&value)?),
+        SILENCE => {
+            let silence: Silence = read(&value)?;
+            silence.compile().map(|_| to_json(&silence))?
+        }
+        RULES => match read::<Group>(&value)? {
+            group if group.name == name => group.compile().map(|_| to_json(&group))?,
+            _ => return invalid("name: differs from that of the group"),
+        },
+        _ => value,
+    })
+}
+
+/// Parses a client's document outside the threads that serve requests.
+pub(crate) async fn parse<T: Send + 'static>(
+    read: impl FnOnce() -> Result<T, Invalid> + Send + 'static,
+) -> Result<T, Refusal> {
+    let parsed = tokio::task::spawn_blocking(read).await;
+    parsed
+        .map_err(|error| Refusal::Internal(error.to_string()))?
+        .map_err(mistake)
+}
 
 impl Service {
     /// Creates an object, or replaces the expected version.
@@ -19,22 +85,34 @@ impl Service {
     ) -> Result<PutObjectResponse, Refusal> {
         let tenant = caller.tenant_for(Access::Edit)?;
         let key = audited_key(caller, &tenant, &request.kind, &request.name)?;
+        let (kind, name) = (request.kind.clone(), request.name.clone());
+        let value = parse(move || checked(&kind, &name, request.value)).await?;
         let objects = self.parts.node.objects();
-        let put = objects.put(key, request.expected_version, request.value);
+        if request.kind == RULES {
+            self.reserve_state(&tenant, &request.name).await?;
+        } else if request.kind == SILENCE {
+            self.drop_old_silences(&tenant).await?;
+        }
+        let put = objects.put(key, request.expected_version, value);
         let version = put.await.map_err(refusal)?;
         caller.audit_detail("version", version);
         Ok(PutObjectResponse { version })
     }
 
-    /// Returns an object.
+    /// Returns an object. A ready-made dashboard has the version 0.
     pub async fn get_object(
         &self,
         caller: &Caller,
         request: GetObjectRequest,
     ) -> Result<Object, Refusal> {
-        let tenant = caller.tenant_for(Access::Edit)?;
+        let tenant = caller.tenant_for(Access::Query)?;
+        check_kind(&request.kind)?;
         let key = ObjectKey::new(&tenant, &request.kind, &request.name).map_err(refusal)?;
-        self.parts.node.objects().get(key).await.map_err(refusal)
+        let ready_made = || crate::dashboards::ready_made(&request.kind, &request.name);
+        match self.parts.node.objects().get(key).await {
+            Err(error @ ObjectError::NotFound { .. }) => ready_made().ok_or_else(|| refusal(error)),
+            found => found.map_err(refusal),
+        }
     }
 
     /// Returns all objects of a kind, ordered by name.
@@ -43,7 +121,8 @@ impl Service {
         caller: &Caller,
         request: ListObjectsRequest,
     ) -> Result<ListObjectsResponse, Refusal> {
-        let tenant = caller.tenant_for(Access::Edit)?;
+        let tenant = caller.tenant_for(Access::Query)?;
+        check_kind(&request.kind)?;
         let listed = self.parts.node.objects().list(&tenant, &request.kind);
         let objects = listed.await.map_err(refusal)?;
         Ok(ListObjectsResponse { objects })
@@ -74,6 +153,7 @@ pub(crate) fn audited_key<'a>(
     kind: &'a str,
     name: &'a str,
 ) -> Result<ObjectKey<'a>, Refusal> {
+    check_kind(kind)?;
     let key = ObjectKey::new(tenant, kind, name).map_err(refusal)?;
     caller.audit_detail("kind", kind);
     caller.audit_detail("name", name);

@@ -82,7 +82,7 @@ impl Service {
     /// Checks and plans a statement without running it.
     pub async fn prepare(&self, caller: &Caller, sql: String) -> Result<Prepared, Refusal> {
         let tenant = self.reader(caller).await?;
-        let described = self.parts.engine.describe(&tenant, &sql).await;
+        let described = self.engine.describe(&tenant, &sql).await;
         let description = described.map_err(|error| Failures::of(caller).query(&error))?;
         Ok(Prepared { sql, description })
     }
@@ -105,7 +105,7 @@ impl Service {
             deadline,
             build,
         };
-        Rows::of(self.parts.engine.plan_rows(query).await, caller)
+        Rows::of(self.engine.plan_rows(query).await, caller)
     }
 
     /// Runs a statement, and encodes its result on the query threads.
@@ -133,7 +133,7 @@ impl Service {
             params: statement.params,
             deadline: statement.deadline,
         };
-        let engine = stale::engine(&self.parts.engine, &self.parts.node, statement.allow_stale);
+        let engine = stale::engine(&self.engine, &self.parts.node, statement.allow_stale);
         Ok((engine.showing_storage(caller.is_operator()), query))
     }
 }

@@ -53,6 +53,15 @@ impl Selection {
         })
     }
 
+    /// The events of a search after one microsecond and up to another.
+    pub(crate) fn within(search: &str, after_us: i64, to_us: i64) -> Self {
+        Self {
+            search: search.to_owned(),
+            from_us: after_us + 1,
+            to_us,
+        }
+    }
+
     pub(crate) fn has_search(&self) -> bool {
         !self.search.trim().is_empty()
     }

@@ -62,6 +62,12 @@ impl Objects {
         all.filter(move |object| object.kind == kind)
     }
 
+    /// Returns the objects of all tenants, each with its tenant.
+    pub fn all(&self) -> impl Iterator<Item = (&str, &Object)> {
+        let tenants = self.tenants.iter();
+        tenants.flat_map(|(name, tenant)| tenant.objects.iter().map(|one| (&**name, &**one)))
+    }
+
     /// The value for [`ObjectChange::after_changes`].
     #[must_use]
     pub fn changes(&self) -> u64 {

@@ -1,9 +1,11 @@
 //! JSON endpoints for traces, sessions, fields, facets and the state of the cluster (`docs/http-api.md`).
 
+mod alerts;
 mod events;
 mod fields;
 mod groups;
 mod keys;
+mod objects;
 mod search;
 mod status;
 mod traces;
@@ -22,6 +24,8 @@ const BODY_BYTES_MAX: usize = 1 << 20;
 
 pub(super) fn routes() -> Router<Context> {
     Router::new()
+        .merge(alerts::routes())
+        .merge(objects::routes())
         .route("/v1/traces/{id}", get(events::trace))
         .route("/v1/traces/{id}/tree", get(traces::tree))
         .route("/v1/search/traces", get(traces::list))
@@ -59,8 +63,17 @@ impl IntoResponse for ApiError {
     }
 }
 
-async fn json_body<T: DeserializeOwned>(request: Request) -> Result<T, Refusal> {
+async fn body(request: Request) -> Result<bytes::Bytes, Refusal> {
     let (parts, content) = request.into_parts();
-    let content = inbound::plain(&parts, content, BODY_BYTES_MAX).await?;
+    inbound::plain(&parts, content, BODY_BYTES_MAX).await
+}
+
+fn parameters<T: DeserializeOwned>(uri: &http::Uri) -> Result<T, Refusal> {
+    let parsed = axum::extract::Query::try_from_uri(uri).map(|query| query.0);
+    parsed.map_err(|error| Refusal::Invalid(error.body_text()))
+}
+
+async fn json_body<T: DeserializeOwned>(request: Request) -> Result<T, Refusal> {
+    let content = body(request).await?;
     serde_json::from_slice(&content).map_err(|error| Refusal::Invalid(format!("body: {error}")))
 }

@@ -1,6 +1,7 @@
 //! Prometheus's HTTP API under `/prometheus` (`docs/metrics.md`). Remote write is a source.
 
 mod parameters;
+mod rules;
 
 use std::io;
 
@@ -47,14 +48,8 @@ pub(super) fn routes() -> Router<Context> {
             "/prometheus/api/v1/status/buildinfo",
             get(async || plain(&build())),
         )
-        .route(
-            "/prometheus/api/v1/rules",
-            get(async || plain(&json!({ "groups": [] }))),
-        )
-        .route(
-            "/prometheus/api/v1/alerts",
-            get(async || plain(&json!({ "alerts": [] }))),
-        )
+        .route("/prometheus/api/v1/rules", get(rules))
+        .route("/prometheus/api/v1/alerts", get(alerts))
         .route("/prometheus/-/healthy", get(async || "ok\n"))
         .route("/prometheus/-/ready", get(health::ready))
 }
@@ -186,6 +181,29 @@ fn plain(data: &serde_json::Value) -> Response {
 /// With `features`, Grafana would take the server for Mimir.
 fn build() -> serde_json::Value {
     json!({ "version": VERSION, "revision": concat!("watershed-", env!("CARGO_PKG_VERSION")), "branch": "", "buildUser": "", "buildDate": "", "goVersion": "" })
+}
+
+async fn rules(
+    State(context): State<Context>,
+    caller: Authenticated,
+    parameters: Parameters,
+) -> Outcome {
+    let (listed, kind) = (
+        context.service.rules(&caller).await?,
+        parameters.get("type").map(str::to_owned),
+    );
+    respond(&context, move |output| {
+        output.success(rules::groups(&listed, kind.as_deref()), &[], &[])
+    })
+    .await
+}
+
+async fn alerts(State(context): State<Context>, caller: Authenticated) -> Outcome {
+    let listed = context.service.rules(&caller).await?;
+    respond(&context, move |output| {
+        output.success(rules::alerts(&listed), &[], &[])
+    })
+    .await
 }
 
 async fn instant(

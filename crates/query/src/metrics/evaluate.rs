@@ -86,7 +86,12 @@ pub(super) async fn run(
 async fn piece(reader: &Arc<Reader>, query: &Query, steps: Steps) -> Result<Answer, QueryError> {
     let input_memory = reader.hold("the samples of the selected series");
     let (mut input, mut warnings) = (Vec::new(), BTreeSet::new());
-    for selector in query.selectors(steps) {
+    for mut selector in query.selectors(steps) {
+        if let Some(frame) = &reader.engine.frame {
+            let matchers = selector.matchers.into_iter();
+            selector.matchers =
+                Vec::from_iter(matchers.filter_map(|one| one.bound(&frame.variables)));
+        }
         let (series, of_selector) =
             load::series(reader, &selector, steps.step_ms, &input_memory).await?;
         input.push(series);

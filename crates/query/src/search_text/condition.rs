@@ -106,7 +106,7 @@ fn check_foreign_syntax(term: &Term<'_>) -> Result<(), Mistake> {
     )
 }
 
-fn literal(text: &str) -> String {
+pub(super) fn literal(text: &str) -> String {
     format!("'{}'", text.replace('\'', "''"))
 }
 

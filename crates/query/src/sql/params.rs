@@ -82,7 +82,8 @@ pub(super) fn bind(planned: DataFrame, params: &[Param]) -> Result<DataFrame, Qu
         if let Some(number) = given(&place.id) {
             bound_bytes += bytes(&params[number - 1..number]);
         }
-    })?;
+    })
+    .map_err(of)?;
     syntax::within(
         bound_bytes,
         BOUND_BYTES_MAX,
@@ -103,7 +104,8 @@ pub(super) fn types(plan: &LogicalPlan) -> Result<Vec<Option<DataType>>, QueryEr
         if known.is_none() {
             *known = place.field.as_ref().map(|field| field.data_type().clone());
         }
-    })?;
+    })
+    .map_err(|error| QueryError::of(error, 0))?;
     let numbers = 1..=types.len();
     let in_order = numbers.map(|number| {
         types.remove(&format!("${number}")).ok_or_else(|| {
@@ -125,7 +127,10 @@ pub(super) fn null_for(wanted: &DataType) -> ScalarValue {
     }
 }
 
-fn for_each_use(plan: &LogicalPlan, mut visit: impl FnMut(&Placeholder)) -> Result<(), QueryError> {
+pub(super) fn for_each_use(
+    plan: &LogicalPlan,
+    mut visit: impl FnMut(&Placeholder),
+) -> datafusion::error::Result<()> {
     let mut visit = |expr: &Expr| {
         if let Expr::Placeholder(place) = expr {
             visit(place);
@@ -134,5 +139,4 @@ fn for_each_use(plan: &LogicalPlan, mut visit: impl FnMut(&Placeholder)) -> Resu
     };
     plan.apply_with_subqueries(|node| node.apply_expressions(|expr| expr.apply(&mut visit)))
         .map(drop)
-        .map_err(|error| QueryError::of(error, 0))
 }

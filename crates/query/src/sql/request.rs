@@ -22,7 +22,7 @@ use crate::scan::time_travel::{EVENTS_AT, EventsAt};
 use crate::{Engine, QueryError, session};
 
 const EVENTS: &str = "events";
-const PERSONS: &str = "persons";
+pub(super) const PERSONS: &str = "persons";
 /// The memory of a session and an ordinary plan.
 const SESSION_BYTES: usize = 1 << 20;
 /// Longer statements may keep a thread busy for a noticeable time before they run.

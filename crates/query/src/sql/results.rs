@@ -17,7 +17,7 @@ use tokio::time::Instant;
 use watershed_memory::{Purpose, Reservation};
 
 use super::request::Request;
-use super::{explain, params};
+use super::{explain, framing, params};
 use crate::runtime::{Attempts, Scope, width};
 use crate::semantics::time_units;
 use crate::{Engine, QueryError};
@@ -74,7 +74,11 @@ async fn first_rows(
     end: Instant,
 ) -> Result<(Option<RecordBatch>, SendableRecordBatchStream), QueryError> {
     let failed = |error| request.failure(error);
-    let bound = params::bind(Box::pin(request.plan()).await?, &request.params)?;
+    let planned = Box::pin(request.plan()).await?;
+    let bound = match &request.engine.frame {
+        Some(frame) => framing::apply(planned, frame).map_err(failed)?,
+        None => params::bind(planned, &request.params)?,
+    };
     let declared = Arc::clone(bound.schema().inner());
     let rows = Box::pin(explain::execute(bound, end, request.engine.shows_storage)).await;
     let mut rows = rows.map_err(failed)?;

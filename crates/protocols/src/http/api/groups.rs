@@ -1,14 +1,14 @@
 //! `/v1/errors` and `/v1/logs/patterns`: exceptions and log messages in groups.
 
 use axum::Json;
-use axum::extract::{Path, Query, Request, State};
+use axum::extract::{Path, Request, State};
 use http::Uri;
 use serde::{Deserialize, Serialize};
 use watershed_service::{
     ErrorDetails, ErrorGroups, ErrorStatus, LogPatterns, Refusal, Selection, TimeRange,
 };
 
-use super::{ApiError, json_body};
+use super::{ApiError, json_body, parameters};
 use crate::http::{Authenticated, Context};
 
 #[derive(Default, Deserialize)]
@@ -24,11 +24,6 @@ struct Options {
 }
 
 impl Options {
-    fn of(uri: &Uri) -> Result<Self, Refusal> {
-        let options = Query::try_from_uri(uri).map(|Query(options)| options);
-        options.map_err(|error| Refusal::Invalid(error.body_text()))
-    }
-
     /// Refuses the options that were not taken out before.
     fn selection(self) -> Result<Selection, Refusal> {
         if self.status.is_some() || self.persons.is_some() {
@@ -51,7 +46,7 @@ pub(super) async fn errors(
     uri: Uri,
     caller: Authenticated,
 ) -> Result<Json<ErrorGroups>, ApiError> {
-    let mut options = Options::of(&uri)?;
+    let mut options = parameters::<Options>(&uri)?;
     let (status, persons) = (options.status.take(), options.persons.take() == Some(true));
     let selection = options.selection()?;
     Ok(Json(
@@ -65,7 +60,7 @@ pub(super) async fn error(
     uri: Uri,
     caller: Authenticated,
 ) -> Result<Json<ErrorDetails>, ApiError> {
-    let selection = Options::of(&uri)?.selection()?;
+    let selection = parameters::<Options>(&uri)?.selection()?;
     Ok(Json(
         service.error(&caller, &selection, &fingerprint).await?,
     ))
@@ -89,6 +84,6 @@ pub(super) async fn log_patterns(
     uri: Uri,
     caller: Authenticated,
 ) -> Result<Json<LogPatterns>, ApiError> {
-    let selection = Options::of(&uri)?.selection()?;
+    let selection = parameters::<Options>(&uri)?.selection()?;
     Ok(Json(service.log_patterns(&caller, &selection).await?))
 }

@@ -1,0 +1,157 @@
+//! The notifications that are due, and the silences that hold them back.
+
+use serde::{Deserialize, Serialize};
+use watershed_panels::{Invalid, Labels, at_most, invalid};
+use watershed_promql::Matcher;
+
+use crate::state::{Alert, Phase, RuleState};
+
+/// A destination, as far as the timing of notifications is concerned.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Route {
+    pub name: String,
+    /// Firing alerts are sent again after this time.
+    pub repeat_ms: i64,
+}
+
+/// Holds back the notifications of some alerts for a time.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Silence {
+    /// A selector of PromQL, such as `{alertname="Slow", service=~"cart|web"}`.
+    pub matchers: String,
+    #[serde(default)]
+    pub starts_at_ms: i64,
+    pub ends_at_ms: i64,
+    #[serde(default)]
+    pub comment: String,
+}
+
+impl Silence {
+    /// Checks the silence, and returns its matchers.
+    ///
+    /// # Errors
+    /// With the first mistake.
+    pub fn compile(&self) -> Result<Vec<Matcher>, Invalid> {
+        at_most("matchers", self.matchers.len(), "bytes", 8 << 10)?;
+        at_most("comment", self.comment.len(), "bytes", 1 << 10)?;
+        if self.ends_at_ms <= self.starts_at_ms {
+            return invalid("ends_at_ms: must be after starts_at_ms");
+        }
+        let matchers = watershed_promql::parse_selector(&self.matchers);
+        let matchers = matchers.map_err(|error| Invalid(format!("matchers: {error}")))?;
+        if matchers
+            .iter()
+            .any(|one| one.name() == watershed_promql::NAME)
+        {
+            return invalid("matchers: name the rule as {alertname=\"NAME\"}");
+        }
+        Ok(matchers)
+    }
+}
+
+/// The silences of a tenant.
+#[derive(Clone, Debug, Default)]
+pub struct Silences(Vec<(Silence, Vec<Matcher>)>);
+
+/// Reads stored values, which were checked when they were stored.
+impl<'a> FromIterator<&'a [u8]> for Silences {
+    fn from_iter<I: IntoIterator<Item = &'a [u8]>>(values: I) -> Self {
+        let read = |value| {
+            let silence: Silence = serde_json::from_slice(value).ok()?;
+            let matchers = silence.compile().ok()?;
+            Some((silence, matchers))
+        };
+        Self(values.into_iter().filter_map(read).collect())
+    }
+}
+
+impl Silences {
+    /// Whether an alert with these labels is silenced.
+    #[must_use]
+    pub fn cover(&self, labels: &Labels, now_ms: i64) -> bool {
+        let matches =
+            |one: &Matcher| one.matches(labels.get(one.name()).map_or("", String::as_str));
+        self.0.iter().any(|(silence, matchers)| {
+            (silence.starts_at_ms..silence.ends_at_ms).contains(&now_ms)
+                && matchers.iter().all(matches)
+        })
+    }
+}
+
+/// The alerts of one rule for one route: first the resolved ones, then all that fire.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Notification {
+    pub rule: String,
+    pub window_ms: i64,
+    pub alerts: Vec<Alert>,
+    /// The same for each attempt, also on another node.
+    pub key: u64,
+}
+
+impl Alert {
+    /// A route that knows that an alert fires always learns of its end.
+    fn concerns(&self, route: &Route, silences: &Silences, now_ms: i64) -> bool {
+        match (self.phase(), self.announced.get(&route.name)) {
+            (Phase::Pending, _) | (_, Some(Phase::Resolved)) => false,
+            (Phase::Resolved, Some(_)) => true,
+            _ => !silences.cover(&self.labels, now_ms),
+        }
+    }
+}
+
+impl RuleState {
+    /// The notification that is due: for a change, or to repeat firing alerts.
+    #[must_use]
+    pub fn due(&self, route: &Route, silences: &Silences, now_ms: i64) -> Option<Notification> {
+        let all = self.resolved.iter().chain(&self.alerts);
+        let alerts = Vec::from_iter(all.filter(|alert| alert.concerns(route, silences, now_ms)));
+        let sent_ms = self.sent_ms.get(&route.name).copied().unwrap_or_default();
+        let is_news = |alert: &&Alert| alert.announced.get(&route.name) != Some(&alert.phase());
+        if alerts.is_empty() || !alerts.iter().any(is_news) && now_ms - sent_ms < route.repeat_ms {
+            return None;
+        }
+        let content = Vec::from_iter(
+            alerts
+                .iter()
+                .map(|one| (&one.labels, one.active_ms, one.phase())),
+        );
+        let identity = serde_json::json!([route.name, sent_ms, content]).to_string();
+        Some(Notification {
+            rule: self.name.clone(),
+            window_ms: self.window_ms,
+            alerts: alerts.into_iter().cloned().collect(),
+            key: xxhash_rust::xxh3::xxh3_64(identity.as_bytes()),
+        })
+    }
+
+    /// Records that a route has taken a notification. Alerts may have changed since it was made.
+    pub fn delivered(&mut self, route: &str, sent: &Notification, now_ms: i64) {
+        let phases = sent
+            .alerts
+            .iter()
+            .map(|one| ((&one.labels, one.active_ms), one.phase()));
+        let phases = std::collections::BTreeMap::from_iter(phases);
+        for alert in self.resolved.iter_mut().chain(&mut self.alerts) {
+            if let Some(phase) = phases.get(&(&alert.labels, alert.active_ms)).copied() {
+                alert.announced.insert(route.to_owned(), phase);
+            }
+        }
+        self.sent_ms.insert(route.to_owned(), now_ms);
+        self.undelivered.remove(route);
+    }
+
+    /// Forgets the resolved alerts that no route needs any more, and the routes that are gone.
+    pub fn forget(&mut self, routes: &[Route], silences: &Silences, now_ms: i64) {
+        self.resolved.retain(|alert| {
+            routes
+                .iter()
+                .any(|route| alert.concerns(route, silences, now_ms))
+        });
+        let has_alerts = !(self.resolved.is_empty() && self.alerts.is_empty());
+        let is_needed =
+            |name: &String| has_alerts && routes.iter().any(|route| route.name == *name);
+        self.sent_ms.retain(|name, _| is_needed(name));
+        self.undelivered.retain(|name, _| is_needed(name));
+    }
+}

@@ -1,0 +1,270 @@
+//! The state machine of a rule, which follows Prometheus, and the stored form of a group's state.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use watershed_panels::{Labels, is_default};
+
+use crate::rule::{ALERTS_MAX, Rule, Sample};
+
+/// The `event_name` of transitions. Rules do not see these events.
+pub const EVENT_NAME: &str = "watershed.alert";
+/// The limit for unpacking a state.
+const STATE_BYTES_MAX: usize = 32 << 20;
+
+/// The state that an alert or a rule enters.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Phase {
+    /// A pending alert ended.
+    Inactive,
+    Pending,
+    Firing,
+    /// A firing alert ended.
+    Resolved,
+    /// The rule could not be evaluated.
+    Failed,
+    /// It could be again.
+    Recovered,
+    /// Evaluations or notifications were given up.
+    Skipped,
+}
+
+impl Phase {
+    /// Its name in events and responses.
+    #[must_use]
+    pub fn as_str(self) -> &'static str {
+        [
+            "inactive",
+            "pending",
+            "firing",
+            "resolved",
+            "failed",
+            "recovered",
+            "skipped",
+        ][self as usize]
+    }
+}
+
+/// One set of labels for which the condition held without interruption.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Alert {
+    pub labels: Labels,
+    pub annotations: Labels,
+    /// The bits of the value, because JSON has no NaN.
+    value: u64,
+    /// The search for its events.
+    pub events: String,
+    pub active_ms: i64,
+    pub fired_ms: Option<i64>,
+    /// Since when the condition has not held, while `keep_firing_for` lasts.
+    missing_ms: Option<i64>,
+    pub resolved_ms: Option<i64>,
+    /// The last phase that each route has been sent.
+    pub(crate) announced: BTreeMap<String, Phase>,
+}
+
+impl Alert {
+    /// The newest value for which the condition held.
+    #[must_use]
+    pub fn value(&self) -> f64 {
+        f64::from_bits(self.value)
+    }
+
+    /// Pending, firing or resolved.
+    #[must_use]
+    pub fn phase(&self) -> Phase {
+        match (self.fired_ms, self.resolved_ms) {
+            (None, _) => Phase::Pending,
+            (_, None) => Phase::Firing,
+            _ => Phase::Resolved,
+        }
+    }
+}
+
+/// A change of an alert or of a rule.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Transition {
+    pub rule_key: String,
+    pub rule: String,
+    pub phase: Phase,
+    pub at_ms: i64,
+    pub alert: Option<Alert>,
+    pub reason: String,
+}
+
+/// The state of a rule. It has all that is needed to resolve its alerts after the rule is deleted.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RuleState {
+    pub key: String,
+    pub name: String,
+    pub notify: Vec<String>,
+    pub window_ms: i64,
+    /// The next evaluation is the first after this time.
+    pub done_ms: i64,
+    /// The duration of the last evaluation; `None` before the first.
+    pub took_ms: Option<i64>,
+    /// The reason why the last evaluation failed.
+    #[serde(skip_serializing_if = "is_default")]
+    pub error: String,
+    /// The reason why the next one is being repeated.
+    #[serde(skip_serializing_if = "is_default")]
+    pub waiting: String,
+    /// Pending and firing.
+    pub alerts: Vec<Alert>,
+    /// Not yet announced to all routes.
+    pub resolved: Vec<Alert>,
+    /// The time of the last notification of each route.
+    pub sent_ms: BTreeMap<String, i64>,
+    /// The failure of the last attempt of each route.
+    pub undelivered: BTreeMap<String, String>,
+}
+
+impl RuleState {
+    /// The state of a rule that exists since this time.
+    #[must_use]
+    pub fn new(rule: &Rule, since_ms: i64) -> Self {
+        Self {
+            key: rule.key.clone(),
+            name: rule.name.clone(),
+            done_ms: since_ms,
+            ..Self::default()
+        }
+    }
+
+    /// A transition of the rule itself.
+    #[must_use]
+    pub fn note(&self, phase: Phase, at_ms: i64, reason: String) -> Transition {
+        Transition {
+            rule_key: self.key.clone(),
+            rule: self.name.clone(),
+            phase,
+            at_ms,
+            alert: None,
+            reason,
+        }
+    }
+
+    fn change(&self, phase: Phase, at_ms: i64, alert: &Alert) -> Transition {
+        Transition {
+            alert: Some(alert.clone()),
+            ..self.note(phase, at_ms, String::new())
+        }
+    }
+
+    /// Takes the result of the evaluation at `at_ms`. After a failure, the alerts stay as they are.
+    pub fn step(
+        &mut self,
+        rule: &Rule,
+        at_ms: i64,
+        result: Result<Vec<Sample>, String>,
+    ) -> Vec<Transition> {
+        let (mut changes, had_failed) = (Vec::new(), !std::mem::take(&mut self.error).is_empty());
+        (self.done_ms, self.waiting) = (at_ms, String::new());
+        let mut found = match result.and_then(|samples| rule.matches(samples)) {
+            Ok(found) => found,
+            Err(error) => {
+                changes
+                    .extend((!had_failed).then(|| self.note(Phase::Failed, at_ms, error.clone())));
+                self.error = error;
+                return changes;
+            }
+        };
+        changes.extend(had_failed.then(|| self.note(Phase::Recovered, at_ms, String::new())));
+        let known = std::mem::take(&mut self.alerts).into_iter();
+        let mut all = Vec::from_iter(known.map(|alert| (found.remove(&alert.labels), alert)));
+        for (labels, sample) in found {
+            let alert = Alert {
+                labels,
+                active_ms: at_ms,
+                ..Alert::default()
+            };
+            all.push((Some(sample), alert));
+        }
+        for (sample, mut alert) in all {
+            let Some(sample) = sample else {
+                let since_ms = *alert.missing_ms.get_or_insert(at_ms);
+                if alert.fired_ms.is_some() && at_ms - since_ms < rule.text.keep_firing_for.0 {
+                    self.alerts.push(alert);
+                } else {
+                    changes.push(self.end(alert, at_ms));
+                }
+                continue;
+            };
+            (alert.value, alert.missing_ms) = (sample.value.to_bits(), None);
+            (alert.annotations, alert.events) = (sample.notes, sample.events);
+            if alert.fired_ms.is_none() && at_ms - alert.active_ms >= rule.text.hold.0 {
+                alert.fired_ms = Some(at_ms);
+                changes.push(self.change(Phase::Firing, at_ms, &alert));
+            } else if alert.active_ms == at_ms {
+                changes.push(self.change(Phase::Pending, at_ms, &alert));
+            }
+            self.alerts.push(alert);
+        }
+        changes
+    }
+
+    fn end(&mut self, mut alert: Alert, at_ms: i64) -> Transition {
+        if alert.fired_ms.is_none() {
+            return self.change(Phase::Inactive, at_ms, &alert);
+        }
+        alert.resolved_ms = Some(at_ms);
+        let change = self.change(Phase::Resolved, at_ms, &alert);
+        self.resolved.push(alert);
+        change
+    }
+
+    /// Ends the alerts of a rule that was deleted.
+    pub fn retire(&mut self, at_ms: i64) -> Vec<Transition> {
+        let alerts = std::mem::take(&mut self.alerts).into_iter();
+        let end = |alert| Transition {
+            reason: "the rule was deleted, or its labels were changed".to_owned(),
+            ..self.end(alert, at_ms)
+        };
+        alerts.map(end).collect()
+    }
+
+    /// Gives up the resolved alerts that are too many, or have waited too long for a destination.
+    pub fn give_up(&mut self, now_ms: i64, age_ms_max: i64) -> Option<Transition> {
+        let is_old = |alert: &&Alert| alert.resolved_ms.is_some_and(|ms| now_ms - ms > age_ms_max);
+        let count = (self.resolved.iter().take_while(is_old).count())
+            .max(self.resolved.len().saturating_sub(ALERTS_MAX));
+        self.resolved.drain(..count);
+        let reason = || format!("{count} resolved alerts could not be sent to all destinations");
+        (count > 0).then(|| self.note(Phase::Skipped, now_ms, reason()))
+    }
+}
+
+/// The states of a group's rules. It is stored as one object.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct GroupState {
+    /// By key.
+    pub rules: BTreeMap<String, RuleState>,
+    /// Transitions that may not have been stored as events yet.
+    pub outbox: Vec<Transition>,
+}
+
+impl GroupState {
+    /// JSON, compressed with zstd; `None` if it is larger than `bytes_max`.
+    #[must_use]
+    pub fn encode(&self, bytes_max: usize) -> Option<Vec<u8>> {
+        let json = serde_json::to_vec(self)
+            .ok()
+            .filter(|json| json.len() <= STATE_BYTES_MAX)?;
+        (zstd::bulk::compress(&json, 1).ok()).filter(|bytes| bytes.len() <= bytes_max)
+    }
+
+    /// Reads the result of [`Self::encode`]. No bytes are an empty state.
+    ///
+    /// # Errors
+    /// When it is damaged.
+    pub fn decode(bytes: &[u8]) -> std::io::Result<Self> {
+        if bytes.is_empty() {
+            return Ok(Self::default());
+        }
+        Ok(serde_json::from_slice(&zstd::decode_all(bytes)?)?)
+    }
+}

@@ -1,0 +1,181 @@
+//! `watershed alerts`: rule files, and the states of their rules.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+use watershed_panels::rfc3339;
+use watershed_schema::proto::{TestRulesRequest, TestRulesResponse};
+
+use super::dashboards::read_document;
+use crate::Target;
+use crate::out::{self, Failure};
+use crate::render::{self, Layout};
+
+pub(crate) const EXAMPLES: &str = "Examples:
+  echo 'groups: [{name: shop, rules: [{alert: Errors, search: \"level:error\", above: 10}]}]' > rules.yml
+  watershed alerts test rules.yml --since 1d
+  watershed alerts apply rules.yml
+  watershed alerts list
+  watershed alerts delete shop";
+
+#[derive(Args)]
+pub(crate) struct Flags {
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Subcommand)]
+enum Action {
+    /// List the rules with their states and problems.
+    List {
+        #[command(flatten)]
+        layout: Layout,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Create or replace the groups of rule files. Other groups stay.
+    Apply {
+        /// Files in the format of Prometheus, or - for standard input.
+        #[arg(required = true)]
+        files: Vec<PathBuf>,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Delete a group of rules, and resolve its alerts.
+    Delete {
+        /// Its name.
+        group: String,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Show when the rules of a file would have fired. Nothing is stored or sent.
+    Test {
+        /// A file in the format of Prometheus, or - for standard input.
+        file: PathBuf,
+        /// The length of the range, which ends now. The default is 7d.
+        #[arg(long, value_name = "DURATION", conflicts_with_all = ["from", "to"])]
+        since: Option<String>,
+        /// The start of the range, in RFC 3339.
+        #[arg(long, value_name = "TIME")]
+        from: Option<String>,
+        /// Its end. The default is now.
+        #[arg(long, value_name = "TIME", requires = "from")]
+        to: Option<String>,
+        #[command(flatten)]
+        layout: Layout,
+        #[command(flatten)]
+        target: Target,
+    },
+}
+
+fn labels(labels: &BTreeMap<String, String>) -> String {
+    let own = labels.iter().filter(|(name, _)| *name != "alertname");
+    Vec::from_iter(own.map(|(name, value)| format!("{name}={value}"))).join(", ")
+}
+
+pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
+    match flags.action {
+        Action::List { layout, target } => {
+            let mut rows = Vec::new();
+            for group in target.connect().await?.alerts().list().await?.groups {
+                rows.extend(group.rules.into_iter().map(|mut rule| {
+                    rule.warnings
+                        .extend(Some(rule.error).filter(|error| !error.is_empty()));
+                    [
+                        group.name.clone(),
+                        rule.name,
+                        rule.kind,
+                        rule.state,
+                        rule.alerts.len().to_string(),
+                        rule.health,
+                        rule.warnings.join("; "),
+                    ]
+                }));
+            }
+            render::print_texts(
+                layout,
+                [
+                    "group", "rule", "kind", "state", "alerts", "health", "problems",
+                ],
+                &rows,
+            )
+        }
+        Action::Apply { files, target } => {
+            let texts = files
+                .iter()
+                .map(|path| read_document(path))
+                .collect::<Result<Vec<_>, _>>()?;
+            let alerts = target.connect().await?.alerts();
+            for text in texts {
+                let response = alerts.apply(&text).await?;
+                response
+                    .warnings
+                    .iter()
+                    .for_each(|warning| out::print_note(&format!("warning: {warning}")));
+                out::print_note(&format!("stored the groups {}", response.groups.join(", ")));
+            }
+            Ok(())
+        }
+        Action::Delete { group, target } => {
+            target.connect().await?.alerts().delete(&group).await?;
+            out::print_note(&format!("deleted the group {group}"));
+            Ok(())
+        }
+        Action::Test {
+            file,
+            since,
+            from,
+            to,
+            layout,
+            target,
+        } => {
+            let [since, from, to] = [since, from, to].map(Option::unwrap_or_default);
+            let request = TestRulesRequest {
+                file: read_document(&file)?,
+                since,
+                from,
+                to,
+            };
+            print_test(
+                &target.connect().await?.alerts().test(request).await?,
+                layout,
+            )
+        }
+    }
+}
+
+fn print_test(response: &TestRulesResponse, layout: Layout) -> Result<(), Failure> {
+    let mut rows = Vec::new();
+    for rule in &response.rules {
+        rule.warnings
+            .iter()
+            .for_each(|warning| out::print_note(&format!("warning: {}: {warning}", rule.name)));
+        for alert in &rule.alerts {
+            let ended = alert.ended_at_ms.map(rfc3339).unwrap_or_default();
+            rows.extend(alert.fired_at_ms.map(|fired| {
+                [
+                    rule.name.clone(),
+                    rfc3339(fired),
+                    ended,
+                    alert.value.to_string(),
+                    labels(&alert.labels),
+                ]
+            }));
+        }
+    }
+    if rows.is_empty() {
+        out::print_note("no rule would have fired");
+    } else {
+        render::print_texts(
+            layout,
+            ["rule", "fired", "resolved", "value", "labels"],
+            &rows,
+        )?;
+    }
+    let failed = response.rules.iter().filter(|rule| !rule.error.is_empty());
+    match Vec::from_iter(failed.map(|rule| format!("{}: {}", rule.name, rule.error))) {
+        errors if errors.is_empty() => Ok(()),
+        errors => Err(anyhow::anyhow!(errors.join("; ")).into()),
+    }
+}

@@ -1,0 +1,187 @@
+//! A notification in the format of each kind of destination. Labels and annotations may have the
+//! text of events, so each format keeps them from being read as markup, mentions or headers.
+
+use serde_json::{Value, json};
+use watershed_alerts::{Alert, Notification, Phase};
+use watershed_panels::{Labels, events_link, rfc3339};
+use xxhash_rust::xxh3::xxh3_64;
+
+/// A rule cannot set this label, so routes in Alertmanager can rely on it.
+const TENANT_LABEL: &str = "watershed_tenant";
+const SLACK_ALERTS_MAX: usize = 10;
+const SLACK_TEXT_BYTES_MAX: usize = 600;
+const MAIL_ALERTS_MAX: usize = 100;
+
+pub(crate) struct Message<'a> {
+    pub(crate) notification: &'a Notification,
+    pub(crate) route: &'a str,
+    pub(crate) tenant: &'a str,
+    pub(crate) external_url: &'a str,
+    pub(crate) now_ms: i64,
+}
+
+fn one_line(text: &str) -> String {
+    text.replace(
+        |char: char| {
+            char.is_control() || matches!(char, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+        },
+        " ",
+    )
+}
+
+/// Within backticks, Slack and its imitations read no markup but angle brackets.
+fn code(text: &str) -> String {
+    let text = one_line(&text[..text.floor_char_boundary(SLACK_TEXT_BYTES_MAX)]).replace('`', "'");
+    format!(
+        "`{}`",
+        text.replace('&', "&amp;")
+            .replace('<', "&lt;")
+            .replace('>', "&gt;")
+    )
+}
+
+fn pairs(labels: &Labels) -> impl Iterator<Item = String> {
+    let own = labels.iter().filter(|(name, _)| *name != "alertname");
+    own.map(|(name, value)| format!("{name}: {value}"))
+}
+
+impl Message<'_> {
+    /// The same for each attempt.
+    pub(crate) fn id(&self) -> String {
+        format!(
+            "{:016x}{:016x}",
+            xxh3_64(self.tenant.as_bytes()),
+            self.notification.key
+        )
+    }
+
+    fn firing(&self) -> usize {
+        let alerts = self.notification.alerts.iter();
+        alerts
+            .filter(|alert| alert.phase() == Phase::Firing)
+            .count()
+    }
+
+    fn link(&self, alert: &Alert) -> String {
+        let from_ms = alert.active_ms - self.notification.window_ms;
+        let page = events_link(
+            self.tenant,
+            &alert.events,
+            from_ms,
+            alert.resolved_ms.unwrap_or(self.now_ms),
+        );
+        format!("{}/console/{page}", self.external_url)
+    }
+
+    fn labels(&self, alert: &Alert) -> Labels {
+        let mut labels = alert.labels.clone();
+        labels.insert(TENANT_LABEL.to_owned(), self.tenant.to_owned());
+        labels
+    }
+
+    fn alert(&self, alert: &Alert, end_of_firing: &str) -> Value {
+        json!({
+            "labels": self.labels(alert),
+            "annotations": alert.annotations,
+            "startsAt": alert.fired_ms.map(rfc3339),
+            "endsAt": alert.resolved_ms.map_or_else(|| end_of_firing.to_owned(), rfc3339),
+            "generatorURL": self.link(alert),
+        })
+    }
+
+    pub(crate) fn for_alertmanager(&self, valid_ms: i64) -> Value {
+        let end = rfc3339(self.now_ms + valid_ms);
+        (self.notification.alerts.iter())
+            .map(|alert| self.alert(alert, &end))
+            .collect()
+    }
+
+    /// Version 4 of the payload that Alertmanager sends to webhooks.
+    pub(crate) fn for_webhook(&self) -> Value {
+        let alerts = &self.notification.alerts;
+        let common = |of: &dyn Fn(&Alert) -> Labels| {
+            alerts.iter().map(of).reduce(|mut shared, other| {
+                shared.retain(|name, value| other.get(name) == Some(value));
+                shared
+            })
+        };
+        let each = alerts.iter().map(|alert| {
+            let mut json = self.alert(alert, "0001-01-01T00:00:00Z");
+            json["status"] = alert.phase().as_str().into();
+            json["fingerprint"] =
+                format!("{:016x}", xxh3_64(json["labels"].to_string().as_bytes())).into();
+            json
+        });
+        let group = json!({ "alertname": self.notification.rule, TENANT_LABEL: self.tenant });
+        json!({
+            "version": "4",
+            "groupKey": group.to_string(),
+            "truncatedAlerts": 0,
+            "status": if self.firing() > 0 { "firing" } else { "resolved" },
+            "receiver": self.route,
+            "groupLabels": group,
+            "commonLabels": common(&|alert| self.labels(alert)),
+            "commonAnnotations": common(&|alert| alert.annotations.clone()),
+            "externalURL": self.external_url,
+            "alerts": Value::from_iter(each),
+        })
+    }
+
+    pub(crate) fn subject(&self) -> String {
+        let state = match self.firing() {
+            0 => "RESOLVED".to_owned(),
+            count => format!("FIRING:{count}"),
+        };
+        one_line(&format!(
+            "[{state}] {} ({})",
+            self.notification.rule, self.tenant
+        ))
+    }
+
+    /// A paragraph for each of the newest alerts, and the number of the others.
+    fn paragraphs(&self, count_max: usize, write: impl Fn(&Alert) -> String) -> Vec<String> {
+        let mut alerts = Vec::from_iter(&self.notification.alerts);
+        alerts.sort_by_key(|alert| std::cmp::Reverse(alert.resolved_ms.or(alert.fired_ms)));
+        let more = alerts.len().checked_sub(count_max).filter(|more| *more > 0);
+        let shown = alerts.into_iter().take(count_max).map(write);
+        shown
+            .chain(more.map(|more| format!("and {more} more")))
+            .collect()
+    }
+
+    pub(crate) fn for_slack(&self) -> Value {
+        let paragraphs = self.paragraphs(SLACK_ALERTS_MAX, |alert| {
+            let labels = Vec::from_iter(pairs(&alert.labels)).join(", ");
+            let texts = [labels]
+                .into_iter()
+                .chain(pairs(&alert.annotations).take(3));
+            let texts = Vec::from_iter(
+                texts
+                    .filter(|text| !text.is_empty())
+                    .map(|text| code(&text)),
+            );
+            let link = self.link(alert).replace('&', "&amp;");
+            format!(
+                "*{}* <{link}|Events>\n{}",
+                alert.phase().as_str(),
+                texts.join("\n")
+            )
+        });
+        json!({ "text": format!("{}\n{}", code(&self.subject()), paragraphs.join("\n")), "unfurl_links": false })
+    }
+
+    pub(crate) fn plain_text(&self) -> String {
+        let paragraphs = self.paragraphs(MAIL_ALERTS_MAX, |alert| {
+            let since = rfc3339(alert.resolved_ms.or(alert.fired_ms).unwrap_or_default());
+            let lines = pairs(&alert.annotations).chain(pairs(&alert.labels));
+            let lines = String::from_iter(lines.map(|line| format!("  {}\r\n", one_line(&line))));
+            format!(
+                "{} since {since}, value {}\r\n{lines}Events: {}\r\n",
+                alert.phase().as_str(),
+                alert.value(),
+                self.link(alert)
+            )
+        });
+        paragraphs.join("\r\n")
+    }
+}

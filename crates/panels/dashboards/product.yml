@@ -1,0 +1,33 @@
+title: Product
+description: People, page views and tracked events.
+range: 14d
+panels:
+  - title: People
+    query: {search: "event_type:track event_type:page", count: {aggregate: unique}}
+    display: number
+    width: 4
+    height: 1
+  - title: Page views
+    query: {search: "event_type:page"}
+    display: number
+    width: 4
+    height: 1
+  - title: Tracked events
+    query: {search: "event_type:track"}
+    display: number
+    width: 4
+    height: 1
+  - title: Active people by day
+    query: {search: "event_type:track event_type:page", count: {aggregate: unique, every: day}}
+    display: bars
+  - title: Tracked events by name
+    query: {search: "event_type:track", by: event_name}
+    display: bars
+  - title: Pages
+    query: {search: "event_type:page", by: http_path}
+    display: table
+  - title: Retention by day
+    query:
+      cohort: {anchor: {event: "*"}, activity: {event: "*"}, granularity: day, periods: 8, first: in_range}
+    display: heatmap
+    unit: ratio

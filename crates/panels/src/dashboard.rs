@@ -1,0 +1,121 @@
+//! Dashboards and saved searches.
+
+use serde::{Deserialize, Serialize};
+
+use crate::Panel;
+use crate::document::{Invalid, Span, at_most, invalid, is_default};
+
+const PANELS_MAX: usize = 100;
+const VARIABLES_MAX: usize = 16;
+const VALUE_BYTES_MAX: usize = 1_024;
+const REFRESH_MIN: Span = Span(5_000);
+/// The parameters that every panel has.
+const RESERVED: [&str; 4] = ["from", "to", "step", "window"];
+
+/// Panels in a grid, in reading order.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct Dashboard {
+    /// In a file, the name under which it is stored.
+    #[serde(skip_serializing_if = "is_default")]
+    pub name: String,
+    /// In a file, the stored version that it is based on.
+    #[serde(skip_serializing_if = "is_default")]
+    pub version: Option<u64>,
+    pub title: String,
+    #[serde(skip_serializing_if = "is_default")]
+    pub description: String,
+    #[serde(skip_serializing_if = "is_default")]
+    pub range: Option<Span>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub refresh: Option<Span>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub variables: Vec<Variable>,
+    pub panels: Vec<Panel>,
+}
+
+/// A value that the viewer chooses.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct Variable {
+    pub name: String,
+    /// The frequent values of this field are offered.
+    #[serde(skip_serializing_if = "is_default")]
+    pub field: String,
+    /// The values of this PromQL label are offered.
+    #[serde(skip_serializing_if = "is_default")]
+    pub label: String,
+    #[serde(skip_serializing_if = "is_default")]
+    pub values: Vec<String>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub default: String,
+}
+
+/// Checks the name and the value of one of `count` variables.
+///
+/// # Errors
+/// With the first mistake.
+pub fn check_variable(name: &str, value: &str, count: usize) -> Result<(), Invalid> {
+    at_most("variables", count, "entries", VARIABLES_MAX)?;
+    let is_word = name.starts_with(|first: char| first.is_ascii_alphabetic())
+        && name
+            .chars()
+            .all(|char| char.is_ascii_alphanumeric() || char == '_');
+    if !is_word || name.len() > 64 || RESERVED.contains(&name) {
+        return invalid(format!(
+            "variables: \"{name:.64}\" must be a word of up to 64 ASCII characters, other than {}",
+            RESERVED.join(", ")
+        ));
+    }
+    at_most(name, value.len(), "bytes", VALUE_BYTES_MAX)
+}
+
+impl Dashboard {
+    /// Checks the form of the dashboard and of its panels.
+    ///
+    /// # Errors
+    /// With the first mistake.
+    pub fn check(&self) -> Result<(), Invalid> {
+        if self.title.trim().is_empty() {
+            return invalid("title: is missing");
+        }
+        at_most("title", self.title.len(), "bytes", 200)?;
+        at_most(
+            "description",
+            self.description.len(),
+            "bytes",
+            VALUE_BYTES_MAX,
+        )?;
+        at_most("panels", self.panels.len(), "entries", PANELS_MAX)?;
+        if let Some(refresh) = self.refresh.filter(|refresh| *refresh < REFRESH_MIN) {
+            return invalid(format!("refresh: {refresh} is less than {REFRESH_MIN}"));
+        }
+        if self.range == Some(Span(0)) {
+            return invalid("range: must be longer than 0s");
+        }
+        for (at, Variable { name, default, .. }) in self.variables.iter().enumerate() {
+            check_variable(name, default, self.variables.len())?;
+            if self.variables[..at].iter().any(|other| other.name == *name) {
+                return invalid(format!("variables: {name} is there twice"));
+            }
+        }
+        let mut panels = self.panels.iter().zip(1..);
+        panels.try_for_each(|(panel, number)| {
+            panel
+                .check()
+                .map_err(|mistake| mistake.within(format!("panel {number}")))
+        })
+    }
+}
+
+/// A search with the settings of its view.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct SavedSearch {
+    pub search: String,
+    /// The kind of events.
+    #[serde(skip_serializing_if = "is_default")]
+    pub show: String,
+    #[serde(skip_serializing_if = "is_default")]
+    pub columns: Vec<String>,
+}

@@ -1,0 +1,154 @@
+//! Reads documents in YAML or JSON, and the values that all of them share.
+
+use std::fmt;
+
+use chrono::{DateTime, SecondsFormat};
+use serde::de::{DeserializeOwned, Error as _, SeqAccess, Visitor};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+const BYTES_MAX: usize = 1 << 20;
+/// Ten years.
+const SPAN_MS_MAX: i64 = 3_660 * 86_400_000;
+
+/// A mistake in a document. The message starts with its place.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct Invalid(pub String);
+
+impl Invalid {
+    /// The same mistake, in a part of a larger document.
+    #[must_use]
+    pub fn within(self, place: impl fmt::Display) -> Self {
+        Self(format!("{place}: {self}"))
+    }
+}
+
+/// Fails with a message.
+///
+/// # Errors
+/// Always.
+pub fn invalid<T>(message: impl Into<String>) -> Result<T, Invalid> {
+    Err(Invalid(message.into()))
+}
+
+/// Checks a count against its limit.
+///
+/// # Errors
+/// When it is above.
+pub fn at_most(field: &str, count: usize, unit: &str, limit: usize) -> Result<(), Invalid> {
+    if count > limit {
+        return invalid(format!("{field}: has {count} {unit}, limit {limit}"));
+    }
+    Ok(())
+}
+
+/// Reads YAML or JSON in UTF-8, or in UTF-16 with a byte order mark.
+///
+/// # Errors
+/// With the line and column of the first mistake.
+pub fn read<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Invalid> {
+    let text = text_of(bytes)?;
+    // YAML forbids some tabs and escapes of JSON.
+    if text.trim_start().starts_with('{')
+        && serde_json::from_str::<serde::de::IgnoredAny>(&text).is_ok()
+    {
+        return serde_json::from_str(&text).map_err(|error| Invalid(error.to_string()));
+    }
+    serde_saphyr::from_str(&text).map_err(|error| Invalid(error.without_snippet().to_string()))
+}
+
+/// The text of a file, without its byte order mark.
+///
+/// # Errors
+/// When it is too long or has another encoding.
+pub fn text_of(bytes: &[u8]) -> Result<String, Invalid> {
+    at_most("file", bytes.len(), "bytes", BYTES_MAX)?;
+    let wide = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
+        let (pairs, odd) = rest.as_chunks();
+        let units = Vec::from_iter(pairs.iter().copied().map(unit));
+        String::from_utf16(&units).ok().filter(|_| odd.is_empty())
+    };
+    let text = match bytes {
+        [0xff, 0xfe, rest @ ..] => wide(rest, u16::from_le_bytes),
+        [0xfe, 0xff, rest @ ..] => wide(rest, u16::from_be_bytes),
+        [0xef, 0xbb, 0xbf, rest @ ..] | rest => String::from_utf8(rest.to_vec()).ok(),
+    };
+    text.map_or_else(|| invalid("file: is not text in UTF-8 or UTF-16"), Ok)
+}
+
+/// For `skip_serializing_if`.
+pub fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
+/// Reads a list of texts, or one text.
+///
+/// # Errors
+/// For any other value.
+pub fn one_or_many<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<String>, D::Error> {
+    struct Texts;
+
+    impl<'de> Visitor<'de> for Texts {
+        type Value = Vec<String>;
+
+        fn expecting(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+            out.write_str("a text or a list of texts")
+        }
+
+        fn visit_str<E>(self, text: &str) -> Result<Self::Value, E> {
+            Ok(vec![text.to_owned()])
+        }
+
+        fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Self::Value, A::Error> {
+            std::iter::from_fn(|| list.next_element().transpose()).collect()
+        }
+    }
+    from.deserialize_any(Texts)
+}
+
+/// RFC 3339 in UTC.
+#[must_use]
+pub fn rfc3339(ms: i64) -> String {
+    let time = DateTime::from_timestamp_millis(ms).unwrap_or_default();
+    time.to_rfc3339_opts(SecondsFormat::AutoSi, true)
+}
+
+/// A duration in milliseconds, written as in Prometheus: `1h30m`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Span(pub i64);
+
+impl fmt::Display for Span {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let units = [
+            ("d", 86_400_000),
+            ("h", 3_600_000),
+            ("m", 60_000),
+            ("s", 1_000),
+        ];
+        let unit = units.into_iter().find(|(_, ms)| self.0 % ms == 0);
+        let (name, ms) = unit.unwrap_or(("ms", 1));
+        write!(out, "{}{name}", self.0 / ms)
+    }
+}
+
+impl Serialize for Span {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        to.collect_str(self)
+    }
+}
+
+impl<'de> Deserialize<'de> for Span {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        let text = String::deserialize(from)?;
+        if ["0", "0ms", "0s", "0m", "0h", "0d", "0w"].contains(&text.as_str()) {
+            return Ok(Self(0));
+        }
+        let ms = watershed_promql::parse_duration(&text).ok();
+        let ms = ms.filter(|ms| (0..=SPAN_MS_MAX).contains(ms));
+        ms.map(Self).ok_or_else(|| {
+            D::Error::custom(format!(
+                "\"{text:.40}\" is not a duration such as 5m, of at most ten years"
+            ))
+        })
+    }
+}

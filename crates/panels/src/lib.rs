@@ -1,0 +1,15 @@
+//! Panels and dashboards as documents (`docs/dashboards.md`). The crate runs no query and does no I/O.
+
+mod dashboard;
+mod document;
+mod links;
+mod panel;
+mod ready_made;
+
+pub use dashboard::{Dashboard, SavedSearch, Variable, check_variable};
+pub use document::{
+    Invalid, Span, at_most, invalid, is_default, one_or_many, read, rfc3339, text_of,
+};
+pub use links::{events_link, term};
+pub use panel::{Display, Labels, Panel, Query, QueryKind};
+pub use ready_made::{READY_MADE, ReadyMade};

@@ -1,0 +1,185 @@
+//! A panel: a query, its time range and its display. Links, dashboards and alert rules share it.
+
+use std::collections::BTreeMap;
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+use watershed_schema::proto::{CohortRequest, FunnelRequest, TrackRequest};
+
+use crate::document::{Invalid, Span, at_most, invalid, is_default, one_or_many};
+
+const TEXT_BYTES_MAX: usize = 32 << 10;
+const TITLE_BYTES_MAX: usize = 200;
+const FIELDS_MAX: usize = 8;
+const COLUMNS: u8 = 12;
+const ROWS_MAX: u8 = 12;
+
+/// Names and values.
+pub type Labels = BTreeMap<String, String>;
+
+/// A chart, a number or a table.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Panel {
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub title: String,
+    pub query: Query,
+    /// Replaces the range of its dashboard.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub range: Option<Span>,
+    #[serde(default)]
+    pub display: Display,
+    /// UCUM, such as `ms` or `By/s`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub unit: String,
+    /// Columns of the grid.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub width: Option<u8>,
+    /// Rows of the grid.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub height: Option<u8>,
+}
+
+/// The form in which a result is shown.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Display {
+    #[default]
+    Lines,
+    Bars,
+    Number,
+    Table,
+    Heatmap,
+    Events,
+}
+
+/// At most one of `sql`, `promql`, `count`, `funnel` and `cohort`. With none, the search is counted.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct Query {
+    /// Filters the events. Beside `sql` and `promql`, it only names the events that a point leads to.
+    #[serde(skip_serializing_if = "is_default")]
+    pub search: Option<String>,
+    /// The fields by which a search is split.
+    #[serde(skip_serializing_if = "is_default", deserialize_with = "one_or_many")]
+    pub by: Vec<String>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub sql: Option<String>,
+    #[serde(skip_serializing_if = "is_default", deserialize_with = "one_or_many")]
+    pub promql: Vec<String>,
+    /// This and the next two are requests of the analytics API, without their times.
+    #[serde(skip_serializing_if = "is_default")]
+    pub count: Option<Map<String, Value>>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub funnel: Option<Map<String, Value>>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub cohort: Option<Map<String, Value>>,
+}
+
+/// The part of a query that is run.
+#[derive(Clone, Debug, PartialEq)]
+pub enum QueryKind<'a> {
+    Search,
+    Sql(&'a str),
+    Promql(&'a [String]),
+    Count(Box<TrackRequest>),
+    Funnel(Box<FunnelRequest>),
+    Cohort(Box<CohortRequest>),
+}
+
+impl QueryKind<'_> {
+    /// Its name in a query.
+    #[must_use]
+    pub fn as_str(&self) -> &'static str {
+        match self {
+            Self::Search => "search",
+            Self::Sql(_) => "sql",
+            Self::Promql(_) => "promql",
+            Self::Count(_) => "count",
+            Self::Funnel(_) => "funnel",
+            Self::Cohort(_) => "cohort",
+        }
+    }
+}
+
+fn request<T: DeserializeOwned>(name: &str, fields: &Map<String, Value>) -> Result<T, Invalid> {
+    if let Some(time) = ["since", "from", "to"]
+        .iter()
+        .find(|key| fields.contains_key(**key))
+    {
+        return invalid(format!("{name}.{time}: the times come from the range"));
+    }
+    T::deserialize(fields).map_err(|error| Invalid(format!("{name}: {error}")))
+}
+
+impl Query {
+    /// The search, or an empty one.
+    #[must_use]
+    pub fn search(&self) -> &str {
+        self.search.as_deref().unwrap_or_default()
+    }
+
+    /// Checks the form of the query. The texts are checked when it runs.
+    ///
+    /// # Errors
+    /// When it has no kind or several, or exceeds a limit.
+    pub fn kind(&self) -> Result<QueryKind<'_>, Invalid> {
+        at_most("by", self.by.len(), "fields", FIELDS_MAX)?;
+        at_most("promql", self.promql.len(), "queries", FIELDS_MAX)?;
+        let texts = (self.search.iter().chain(&self.sql)).chain(self.promql.iter().chain(&self.by));
+        at_most(
+            "query",
+            texts.map(String::len).sum(),
+            "bytes",
+            TEXT_BYTES_MAX,
+        )?;
+        let mut kinds = Vec::from_iter(self.sql.as_deref().map(QueryKind::Sql));
+        kinds.extend((!self.promql.is_empty()).then_some(QueryKind::Promql(&self.promql)));
+        if let Some(fields) = &self.count {
+            kinds.push(QueryKind::Count(request("count", fields)?));
+        }
+        if let Some(fields) = &self.funnel {
+            kinds.push(QueryKind::Funnel(request("funnel", fields)?));
+        }
+        if let Some(fields) = &self.cohort {
+            kinds.push(QueryKind::Cohort(request("cohort", fields)?));
+        }
+        match (kinds.pop(), kinds.pop()) {
+            (Some(one), Some(other)) => invalid(format!(
+                "query: has both {} and {}",
+                other.as_str(),
+                one.as_str()
+            )),
+            (Some(one), None) if !self.by.is_empty() => {
+                invalid(format!("by: splits a search, not {}", one.as_str()))
+            }
+            (Some(one), None) => Ok(one),
+            (None, _) if self.search.is_some() => Ok(QueryKind::Search),
+            (None, _) => invalid("query: needs search, sql, promql, count, funnel or cohort"),
+        }
+    }
+}
+
+impl Panel {
+    /// Checks the form of the panel.
+    ///
+    /// # Errors
+    /// With the first mistake.
+    pub fn check(&self) -> Result<(), Invalid> {
+        at_most("title", self.title.len(), "bytes", TITLE_BYTES_MAX)?;
+        at_most("unit", self.unit.len(), "bytes", TITLE_BYTES_MAX)?;
+        for (field, size, limit) in [
+            ("width", self.width, COLUMNS),
+            ("height", self.height, ROWS_MAX),
+        ] {
+            if let Some(size) = size.filter(|size| !(1..=limit).contains(size)) {
+                return invalid(format!("{field}: {size} is not from 1 to {limit}"));
+            }
+        }
+        if self.range == Some(Span(0)) {
+            return invalid("range: must be longer than 0s");
+        }
+        self.query.kind().map(drop)
+    }
+}

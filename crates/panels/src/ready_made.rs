@@ -1,0 +1,58 @@
+//! The dashboards that come with the program. A stored one of the same name replaces them.
+
+use crate::Dashboard;
+
+/// A dashboard, and the data that it needs.
+#[derive(Clone, Copy, Debug)]
+pub struct ReadyMade {
+    pub name: &'static str,
+    /// It is listed when there are recent events of one of these types,
+    pub event_types: &'static [&'static str],
+    /// or a metric whose name starts with one of these.
+    pub metrics: &'static [&'static str],
+    file: &'static str,
+}
+
+/// All of them, in the order in which they are listed.
+pub const READY_MADE: [ReadyMade; 5] = [
+    ReadyMade {
+        name: "services",
+        event_types: &["trace"],
+        metrics: &[],
+        file: include_str!("../dashboards/services.yml"),
+    },
+    ReadyMade {
+        name: "runtime",
+        event_types: &[],
+        metrics: &[
+            "process_", "system_", "node_", "nodejs_", "v8js_", "jvm_", "go_",
+        ],
+        file: include_str!("../dashboards/runtime.yml"),
+    },
+    ReadyMade {
+        name: "web-vitals",
+        event_types: &["vital"],
+        metrics: &[],
+        file: include_str!("../dashboards/web-vitals.yml"),
+    },
+    ReadyMade {
+        name: "product",
+        event_types: &["track", "page"],
+        metrics: &[],
+        file: include_str!("../dashboards/product.yml"),
+    },
+    ReadyMade {
+        name: "watershed",
+        event_types: &[],
+        metrics: &["watershed_"],
+        file: include_str!("../dashboards/watershed.yml"),
+    },
+];
+
+impl ReadyMade {
+    /// The dashboard, without a name.
+    #[must_use]
+    pub fn dashboard(&self) -> Dashboard {
+        crate::read(self.file.as_bytes()).expect("invariant: tests read each of these files")
+    }
+}

@@ -1,0 +1,227 @@
+//! Runs rules over the past, with the state machine that runs them live.
+
+use watershed_access::{Access, Caller, Refusal};
+use watershed_alerts::{Group, Phase, Rule, RuleFile, RuleState, Sample};
+use watershed_panels::{QueryKind, Span, at_most};
+use watershed_promql::Steps;
+use watershed_query::Frame;
+use watershed_schema::TenantId;
+use watershed_schema::proto::{RuleTest, TestRulesRequest, TestRulesResponse};
+
+use super::evaluate::{frame, sample, too_many};
+use super::{Evaluator, to_proto};
+use crate::objects::{mistake, parse};
+use crate::panels::series::{Found, condition, grouping, split};
+use crate::{Selection, Service, TimeRange};
+
+const RULES_MAX: usize = 200;
+const ALERTS_MAX: usize = 1_000;
+/// The evaluations of a rule whose past is one query, and of one that needs a query for each.
+const STEPS_MAX: i64 = 11_000;
+const QUERIES_MAX: i64 = 336;
+const BUCKETS_MAX: usize = 500_000;
+
+fn gcd(a: i64, b: i64) -> i64 {
+    if b == 0 { a } else { gcd(b, a % b) }
+}
+
+impl Service {
+    /// The alerts that the rules of a file would have had.
+    pub async fn test_rules(
+        &self,
+        caller: &Caller,
+        request: TestRulesRequest,
+    ) -> Result<TestRulesResponse, Refusal> {
+        let tenant = self.reader(caller).await?;
+        let since = if request.since.is_empty() && request.from.is_empty() {
+            "7d"
+        } else {
+            &request.since
+        };
+        let range = Selection::new(
+            String::new(),
+            &TimeRange::of(since, &request.from, &request.to, "")?,
+        )?;
+        let mut response = TestRulesResponse {
+            from_ms: range.from_us / 1_000_000 * 1000,
+            to_ms: range.to_us / 1000,
+            rules: Vec::new(),
+        };
+        let groups = parse(move || RuleFile::read(request.file.as_bytes()))
+            .await?
+            .groups;
+        at_most(
+            "file",
+            groups.iter().map(|group| group.rules.len()).sum(),
+            "rules",
+            RULES_MAX,
+        )
+        .map_err(mistake)?;
+        for group in &groups {
+            for rule in group
+                .compile()
+                .map_err(mistake)?
+                .iter()
+                .filter(|rule| !rule.is_recording())
+            {
+                caller.require(Access::Query)?;
+                let mut test = RuleTest {
+                    group: group.name.clone(),
+                    name: rule.name.clone(),
+                    warnings: rule.warnings.clone(),
+                    ..RuleTest::default()
+                };
+                let replay = Replay {
+                    evaluator: Evaluator::new(self, tenant.clone()),
+                    tenant: &tenant,
+                    group,
+                    rule,
+                };
+                if let Err(refusal) =
+                    Box::pin(replay.run(response.from_ms, response.to_ms, &mut test)).await
+                {
+                    test.error = refusal.to_string();
+                }
+                response.rules.push(test);
+            }
+        }
+        Ok(response)
+    }
+}
+
+struct Replay<'a> {
+    evaluator: Evaluator,
+    tenant: &'a TenantId,
+    group: &'a Group,
+    rule: &'a Rule,
+}
+
+impl Replay<'_> {
+    async fn run(&self, from_ms: i64, to_ms: i64, test: &mut RuleTest) -> Result<(), Refusal> {
+        let (rule, interval_ms, offset_ms) = (
+            self.rule,
+            self.group.interval_ms(),
+            self.group.query_offset.0,
+        );
+        let kind = rule.query.kind().map_err(mistake)?;
+        let is_one_query = Evaluator::counts(rule) || matches!(kind, QueryKind::Promql(_));
+        let step_ms = interval_ms
+            * ((to_ms - from_ms)
+                / interval_ms
+                / if is_one_query { STEPS_MAX } else { QUERIES_MAX }
+                + 1);
+        test.step_ms = step_ms;
+        if step_ms > interval_ms {
+            test.warnings.push(format!("it was evaluated every {} instead of every {}; test a shorter range to find all alerts", Span(step_ms), Span(interval_ms)));
+        }
+        let steps = Steps {
+            start_ms: from_ms - offset_ms,
+            end_ms: to_ms - offset_ms,
+            step_ms,
+        };
+        let past = if is_one_query {
+            Some(self.past(&kind, steps).await?)
+        } else {
+            None
+        };
+        let mut state = RuleState::new(rule, from_ms);
+        for at_ms in (0..=(to_ms - from_ms) / step_ms).map(|step| from_ms + step * step_ms) {
+            let samples = match &past {
+                Some(past) => self.samples_in(past, &kind, at_ms - offset_ms),
+                None => self.evaluator.samples(rule, at_ms - offset_ms).await?,
+            };
+            for change in state.step(rule, at_ms, Ok(samples)) {
+                let Some(alert) = &change.alert else {
+                    return Err(Refusal::Invalid(change.reason));
+                };
+                let known = test.alerts.iter().rposition(|one| {
+                    (one.active_at_ms, &one.labels) == (alert.active_ms, &alert.labels)
+                });
+                let mut entry = to_proto(alert, self.tenant, rule.window_ms, at_ms);
+                entry.ended_at_ms =
+                    matches!(change.phase, Phase::Inactive | Phase::Resolved).then_some(at_ms);
+                match known {
+                    Some(known) => test.alerts[known] = entry,
+                    None if test.alerts.len() < ALERTS_MAX => test.alerts.push(entry),
+                    None => {
+                        return Err(Refusal::Invalid(format!(
+                            "it has more than {ALERTS_MAX} alerts"
+                        )));
+                    }
+                }
+            }
+            state.resolved.clear();
+            tokio::task::consume_budget().await;
+        }
+        Ok(())
+    }
+
+    /// The values of PromQL at each step. For a search, the running count at the end of each bucket.
+    async fn past(&self, kind: &QueryKind<'_>, steps: Steps) -> Result<Found, Refusal> {
+        let (
+            Evaluator {
+                service, caller, ..
+            },
+            rule,
+        ) = (&self.evaluator, self.rule);
+        if let QueryKind::Promql(texts) = kind {
+            return service
+                .series_of_promql(caller, texts, &frame(steps.end_ms, rule.window_ms), steps)
+                .await;
+        }
+        let (from_ms, width_ms) = (
+            steps.start_ms - rule.window_ms,
+            gcd(steps.step_ms, rule.window_ms),
+        );
+        let whole: Frame = frame(steps.end_ms, steps.end_ms - from_ms);
+        let end = format!(
+            "to_timestamp_millis({from_ms} + ((CAST(timestamp AS BIGINT) - 1 - ({})) / {} + 1) * {width_ms})",
+            whole.from_us,
+            width_ms * 1000
+        );
+        let (columns, search) = (
+            split(caller, &rule.query.by)?,
+            condition(caller, rule.query.search(), &whole.variables)?,
+        );
+        let sql = format!(
+            "SELECT {end} AS time, {columns}count(*) AS value FROM events WHERE {search}{}",
+            grouping(1 + rule.query.by.len())
+        );
+        let table = service
+            .framed_table(caller, &sql, whole, BUCKETS_MAX)
+            .await?;
+        if table.is_cut {
+            return Err(too_many());
+        }
+        let mut all = table.series()?;
+        if rule.query.by.is_empty() {
+            all.entry(watershed_panels::Labels::new()).or_default();
+        }
+        for points in all.values_mut() {
+            (1..points.len()).for_each(|at| points[at].1 += points[at - 1].1);
+        }
+        Ok(Found::of(all, width_ms))
+    }
+
+    fn samples_in(&self, past: &Found, kind: &QueryKind<'_>, at_ms: i64) -> Vec<Sample> {
+        let rule = self.rule;
+        let samples = past.series.iter().filter_map(|series| {
+            let last = |ms: i64| {
+                series.points[..series.points.partition_point(|point| point.0 <= ms)]
+                    .last()
+                    .copied()
+            };
+            let value = if *kind == QueryKind::Search {
+                let total = |ms| last(ms).map_or(0.0, |point| point.1);
+                let count = total(at_ms) - total(at_ms - rule.window_ms);
+                (count > 0.0 || rule.query.by.is_empty() && !rule.text.absent).then_some(count)
+            } else {
+                last(at_ms)
+                    .filter(|point| point.0 == at_ms)
+                    .map(|point| point.1)
+            };
+            value.map(|value| sample(rule, kind, series.labels.clone(), value))
+        });
+        samples.collect()
+    }
+}

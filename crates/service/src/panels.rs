@@ -1,0 +1,234 @@
+//! Runs the panels of a dashboard, a few at a time, and sends each result as it is ready.
+
+pub(crate) mod series;
+pub(crate) mod table;
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::stream::{self, BoxStream, StreamExt as _};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use watershed_access::{Access, Caller, Refusal};
+use watershed_memory::Purpose;
+use watershed_panels::{Display, Labels, Panel, QueryKind, at_most, check_variable};
+use watershed_query::Frame;
+
+use crate::objects::mistake;
+use crate::{Selection, Service, TimeRange};
+use series::{Series, Shape};
+
+const PANELS_MAX: usize = 100;
+/// Half of the queries that the smallest node runs at once.
+const PANELS_AT_ONCE: usize = 4;
+const SERIES_MAX: usize = 200;
+const TABLE_ROWS_MAX: usize = 500;
+const BUCKETS_MAX: i64 = 150;
+const STEPS_S: [i64; 15] = [
+    1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 1_800, 3_600, 10_800, 21_600, 43_200,
+];
+const DAY_S: i64 = 86_400;
+/// The columns of a list of events.
+const EVENT_COLUMNS: &str = "timestamp, _shard, _seq, event_type, service_name, \
+    left(coalesce(log_message, error_message, event_name), 300) AS text, duration_ms, outcome, log_level";
+
+/// Panels, and what they share.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct PanelsRequest {
+    panels: Vec<Panel>,
+    since: String,
+    from: String,
+    to: String,
+    timezone: String,
+    variables: Labels,
+    /// The client has the points before this time, so a chart may leave them out.
+    known_until_ms: Option<i64>,
+}
+
+/// The result of a panel: series, or the rows of a table.
+#[derive(Debug, Default, Serialize)]
+struct Data {
+    from_ms: i64,
+    to_ms: i64,
+    /// 0 if each series has one value for the whole range.
+    step_ms: i64,
+    /// The series have only the points from this time on.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    partial_from_ms: Option<i64>,
+    series: Vec<Series>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    rows: Option<Vec<Value>>,
+    columns: Vec<String>,
+    /// The search for all events behind the panel.
+    events: String,
+    warnings: Vec<String>,
+}
+
+/// A round width that divides a range into few enough buckets.
+fn step_ms(length_ms: i64) -> i64 {
+    let least_s = (length_ms / BUCKETS_MAX + 999) / 1000;
+    let round = STEPS_S.into_iter().find(|step| *step >= least_s);
+    1000 * round.unwrap_or((least_s + DAY_S - 1) / DAY_S * DAY_S)
+}
+
+impl Service {
+    /// A line of JSON for each panel, with its `index`, and its `data` or its `error`.
+    pub fn panels(
+        &self,
+        caller: Arc<Caller>,
+        mut request: PanelsRequest,
+    ) -> Result<BoxStream<'static, Bytes>, Refusal> {
+        caller.tenant_for(Access::Query)?;
+        at_most("panels", request.panels.len(), "entries", PANELS_MAX).map_err(mistake)?;
+        for (name, value) in &request.variables {
+            check_variable(name, value, request.variables.len()).map_err(mistake)?;
+        }
+        let range = TimeRange::of(
+            &request.since,
+            &request.from,
+            &request.to,
+            &request.timezone,
+        )?;
+        let Selection { from_us, to_us, .. } = Selection::new(String::new(), &range)?;
+        let panels = std::mem::take(&mut request.panels);
+        let shared = Arc::new((self.clone(), caller, request));
+        let run = move |(index, panel): (usize, Panel)| {
+            let shared = Arc::clone(&shared);
+            async move {
+                let (service, caller, request) = &*shared;
+                let from_us = panel.range.map_or(from_us, |range| to_us - range.0 * 1000);
+                let line = match Box::pin(service.panel(caller, &panel, request, (from_us, to_us)))
+                    .await
+                {
+                    Ok(data) => json!({ "index": index, "data": data }),
+                    Err(refusal) => json!({ "index": index, "error": refusal.to_string() }),
+                };
+                service
+                    .memory()
+                    .charge(Purpose::Query, Bytes::from(format!("{line}\n")))
+            }
+        };
+        Ok(stream::iter(panels.into_iter().enumerate())
+            .map(run)
+            .buffer_unordered(PANELS_AT_ONCE)
+            .boxed())
+    }
+
+    async fn panel(
+        &self,
+        caller: &Caller,
+        panel: &Panel,
+        request: &PanelsRequest,
+        (from_us, to_us): (i64, i64),
+    ) -> Result<Data, Refusal> {
+        let kind = panel
+            .check()
+            .and_then(|()| panel.query.kind())
+            .map_err(mistake)?;
+        let length_ms = ((to_us - from_us) / 1000).max(1);
+        let mut frame = Frame {
+            from_us,
+            to_us,
+            step_ms: step_ms(length_ms),
+            variables: request.variables.clone(),
+            hidden_name: None,
+        };
+        let mut data = Data {
+            from_ms: from_us / 1000,
+            to_ms: to_us / 1000,
+            events: panel.query.events(&kind, None, &frame.variables),
+            ..Data::default()
+        };
+        let shape = match (panel.display, &kind) {
+            (Display::Table | Display::Events, QueryKind::Sql(sql)) => {
+                return self.listed(caller, sql, frame, data).await;
+            }
+            (Display::Events, _) => {
+                let condition = series::condition(caller, &data.events, &Labels::new())?;
+                let own = series::condition(caller, panel.query.search(), &frame.variables)?;
+                let condition = if kind == QueryKind::Search {
+                    own
+                } else {
+                    condition
+                };
+                let sql = format!(
+                    "SELECT {EVENT_COLUMNS} FROM events WHERE {condition} ORDER BY timestamp DESC LIMIT 50"
+                );
+                return self.listed(caller, &sql, frame, data).await;
+            }
+            (Display::Number, _) => Shape::Single,
+            (Display::Table, _) => Shape::Totals,
+            (Display::Heatmap, QueryKind::Search) if panel.query.by.is_empty() => Shape::Durations,
+            _ => Shape::OverTime,
+        };
+        if matches!(shape, Shape::Single | Shape::Totals) {
+            frame.step_ms = length_ms;
+        } else if matches!(
+            kind,
+            QueryKind::Search | QueryKind::Count(_) | QueryKind::Promql(_)
+        ) {
+            // The bucket that has this time is read again. Days and months differ in length.
+            let width_ms = series::width_ms(&kind, &frame);
+            let cut_ms = request
+                .known_until_ms
+                .map(|ms| ms.min(data.to_ms).saturating_sub(width_ms + width_ms / 10));
+            data.partial_from_ms = cut_ms.filter(|ms| *ms > data.from_ms);
+            frame.from_us = data.partial_from_ms.map_or(from_us, |ms| ms * 1000 - 1);
+        }
+        let found = self
+            .series_of(caller, &panel.query, &frame, shape, &request.timezone)
+            .await?;
+        (data.series, data.step_ms, data.warnings) = (found.series, found.step_ms, found.warnings);
+        if data.series.len() > SERIES_MAX {
+            let size = |series: &Series| {
+                series
+                    .points
+                    .iter()
+                    .map(|(_, value)| value.abs().max(0.0))
+                    .sum::<f64>()
+            };
+            data.warnings.push(format!(
+                "only the largest {SERIES_MAX} of {} series are shown",
+                data.series.len()
+            ));
+            data.series
+                .sort_by_cached_key(|series| std::cmp::Reverse(size(series).to_bits()));
+            data.series.truncate(SERIES_MAX);
+        }
+        for series in &mut data.series {
+            series
+                .points
+                .retain(|(ms, _)| data.partial_from_ms.is_none_or(|cut| *ms >= cut));
+            series.events = panel
+                .query
+                .events(&kind, Some(&series.labels), &frame.variables);
+        }
+        Ok(data)
+    }
+
+    async fn listed(
+        &self,
+        caller: &Caller,
+        sql: &str,
+        frame: Frame,
+        mut data: Data,
+    ) -> Result<Data, Refusal> {
+        let table = self
+            .framed_table(caller, sql, frame, TABLE_ROWS_MAX)
+            .await?;
+        data.warnings.extend(
+            table
+                .is_cut
+                .then(|| format!("only the first {} rows are shown", table.len())),
+        );
+        data.columns = table
+            .schema
+            .fields()
+            .iter()
+            .map(|field| field.name().clone())
+            .collect();
+        data.rows = Some(table.to_json()?);
+        Ok(data)
+    }
+}

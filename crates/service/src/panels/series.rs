@@ -1,0 +1,407 @@
+//! Runs each kind of query, and returns its result as series. Panels and alert rules share this.
+
+use chrono::DateTime;
+use serde::Serialize;
+use watershed_access::{Caller, Refusal};
+use watershed_panels::{Labels, Query, QueryKind};
+use watershed_promql::{Steps, Value};
+use watershed_query::{Frame, PromQuery, search_condition, search_field};
+use watershed_schema::proto::{CohortResponse, FunnelResponse, TrackResponse};
+
+use super::table::Points;
+use crate::failure::Failures;
+use crate::objects::mistake;
+use crate::trend::time;
+use crate::{Question, Reply, Service};
+
+pub(crate) const ROWS_MAX: usize = 50_000;
+/// OpenTelemetry's default. A rate needs two points, also when some are late or lost.
+const EXPORT_INTERVAL_MS: i64 = 60_000;
+const DAY_MS: i64 = 86_400_000;
+const UNITS: [(&str, i64); 5] = [
+    ("minute", 60_000),
+    ("hour", 3_600_000),
+    ("day", DAY_MS),
+    ("week", 7 * DAY_MS),
+    ("month", 30 * DAY_MS),
+];
+
+/// The form in which a result is wanted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Shape {
+    OverTime,
+    /// Over time, with a series for each band of `duration_ms`.
+    Durations,
+    /// One value for each series.
+    Totals,
+    /// Like totals, but a funnel has only its conversion, and cohorts their newest return rate.
+    Single,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct Series {
+    pub(crate) labels: Labels,
+    pub(crate) points: Vec<(i64, f64)>,
+    /// The search for its events.
+    pub(crate) events: String,
+}
+
+#[derive(Default)]
+pub(crate) struct Found {
+    pub(crate) series: Vec<Series>,
+    /// 0 without times.
+    pub(crate) step_ms: i64,
+    pub(crate) warnings: Vec<String>,
+    pub(crate) is_cut: bool,
+}
+
+impl Found {
+    pub(crate) fn of(points: Points, step_ms: i64) -> Self {
+        let series = points.into_iter().map(|(labels, points)| Series {
+            labels,
+            points,
+            events: String::new(),
+        });
+        Self {
+            series: series.collect(),
+            step_ms,
+            ..Self::default()
+        }
+    }
+}
+
+pub(crate) fn condition(
+    caller: &Caller,
+    search: &str,
+    variables: &Labels,
+) -> Result<String, Refusal> {
+    search_condition(search, variables).map_err(|error| Failures::of(caller).query(&error))
+}
+
+/// SQL for the fields of a split, each named as it was written and followed by a comma.
+pub(crate) fn split(caller: &Caller, by: &[String]) -> Result<String, Refusal> {
+    let column = |name: &String| {
+        Ok(format!(
+            "{} AS \"{}\", ",
+            search_field(name)?,
+            name.replace('"', "\"\"")
+        ))
+    };
+    let columns: Result<String, _> = by.iter().map(column).collect();
+    columns.map_err(|error| Failures::of(caller).query(&error))
+}
+
+/// `GROUP BY` for the first columns.
+pub(crate) fn grouping(count: usize) -> String {
+    let numbers = Vec::from_iter((1..=count).map(|number| number.to_string()));
+    if count == 0 {
+        String::new()
+    } else {
+        format!(" GROUP BY {}", numbers.join(", "))
+    }
+}
+
+/// The calendar unit of a count's buckets: its own, or the longest that is not far above the step.
+fn unit(every: &str, step_ms: i64) -> (&'static str, i64) {
+    let fitting = UNITS.into_iter().rfind(|(_, ms)| *ms <= 10 * step_ms);
+    (UNITS
+        .into_iter()
+        .find(|(name, _)| *name == every)
+        .or(fitting))
+    .unwrap_or(UNITS[0])
+}
+
+pub(super) fn width_ms(kind: &QueryKind<'_>, frame: &Frame) -> i64 {
+    match kind {
+        QueryKind::Count(count) => unit(&count.every, frame.step_ms).1,
+        _ => frame.step_ms,
+    }
+}
+
+fn ms_of(text: &str) -> i64 {
+    DateTime::parse_from_rfc3339(text).map_or(0, |time| time.timestamp_millis())
+}
+
+fn labels_of(by: &str, group: Option<&String>, more: Option<(&str, String)>) -> Labels {
+    let pairs = group
+        .map(|group| (by, group.clone()))
+        .into_iter()
+        .chain(more);
+    pairs
+        .map(|(name, value)| (name.to_owned(), value))
+        .collect()
+}
+
+impl Service {
+    pub(crate) async fn series_of(
+        &self,
+        caller: &Caller,
+        query: &Query,
+        frame: &Frame,
+        shape: Shape,
+        timezone: &str,
+    ) -> Result<Found, Refusal> {
+        let is_over_time = matches!(shape, Shape::OverTime | Shape::Durations);
+        let mut filters = Vec::from_iter(
+            frame
+                .hidden_name
+                .map(|name| format!("event_name <> '{name}'")),
+        );
+        let kind = query.kind().map_err(mistake)?;
+        if !matches!(kind, QueryKind::Sql(_) | QueryKind::Promql(_)) {
+            filters.push(condition(caller, query.search(), &frame.variables)?);
+        }
+        let range = (time(frame.from_us + 1), time(frame.to_us));
+        let mut complete =
+            |own: (&mut String, &mut String), zone: &mut String, conditions: &mut Vec<String>| {
+                (*own.0, *own.1) = range.clone();
+                conditions.append(&mut filters);
+                zone.extend(zone.is_empty().then_some(timezone));
+            };
+        let (by, mut step_ms, question) = match kind {
+            QueryKind::Sql(sql) => return self.series_of_sql(caller, sql, frame).await,
+            QueryKind::Promql(texts) => {
+                let (step_ms, to_ms) = (frame.step_ms, frame.to_us / 1000);
+                let start_ms = ((frame.from_us / 1000).div_euclid(step_ms) + 1) * step_ms;
+                let range = Steps {
+                    start_ms: start_ms.min(to_ms),
+                    end_ms: to_ms,
+                    step_ms,
+                };
+                let steps = if is_over_time {
+                    range
+                } else {
+                    Steps::instant(to_ms)
+                };
+                return self.series_of_promql(caller, texts, frame, steps).await;
+            }
+            QueryKind::Search => {
+                let (mut columns, mut count) = (split(caller, &query.by)?, query.by.len());
+                if shape == Shape::Durations {
+                    filters.push("duration_ms > 0".to_owned());
+                    (columns, count) =
+                        ("power(2.0, ceil(log2(duration_ms))) AS le, ".to_owned(), 1);
+                }
+                let bucket = format!(
+                    "date_bin(INTERVAL '{} seconds', timestamp) AS time, ",
+                    frame.step_ms / 1000
+                );
+                let (bucket, count) = if is_over_time {
+                    (&*bucket, count + 1)
+                } else {
+                    ("", count)
+                };
+                let sql = format!(
+                    "SELECT {bucket}{columns}count(*) AS value FROM events WHERE ({}){}",
+                    filters.join(") AND ("),
+                    grouping(count)
+                );
+                let found = self.series_of_sql(caller, &sql, frame).await?;
+                return Ok(Found {
+                    step_ms: if is_over_time { frame.step_ms } else { 0 },
+                    ..found
+                });
+            }
+            QueryKind::Count(mut count) => {
+                complete(
+                    (&mut count.from, &mut count.to),
+                    &mut count.timezone,
+                    &mut count.filters,
+                );
+                let (every, ms) = if is_over_time {
+                    unit(&count.every, frame.step_ms)
+                } else {
+                    ("", 0)
+                };
+                every.clone_into(&mut count.every);
+                (count.by.clone(), ms, Question::Track(*count))
+            }
+            QueryKind::Funnel(mut funnel) => {
+                complete(
+                    (&mut funnel.from, &mut funnel.to),
+                    &mut funnel.timezone,
+                    &mut funnel.filters,
+                );
+                (funnel.by.clone(), 0, Question::Funnel(*funnel))
+            }
+            QueryKind::Cohort(mut cohort) => {
+                complete(
+                    (&mut cohort.from, &mut cohort.to),
+                    &mut cohort.timezone,
+                    &mut cohort.filters,
+                );
+                (
+                    cohort.by.clone(),
+                    unit(&cohort.granularity, DAY_MS).1,
+                    Question::Cohort(*cohort),
+                )
+            }
+        };
+        let points = match self.analyze(caller, &question).await? {
+            Reply::Track(response) => of_count(&by, &response),
+            Reply::Funnel(response) => of_funnel(&by, &response, shape),
+            Reply::Cohort(response) => {
+                step_ms *= i64::from(shape != Shape::Single);
+                of_cohorts(&by, &response, shape)
+            }
+            _ => Points::new(),
+        };
+        Ok(Found::of(points, step_ms))
+    }
+
+    async fn series_of_sql(
+        &self,
+        caller: &Caller,
+        sql: &str,
+        frame: &Frame,
+    ) -> Result<Found, Refusal> {
+        let table = self
+            .framed_table(caller, sql, frame.clone(), ROWS_MAX)
+            .await?;
+        let points = table.series()?;
+        let gaps = points
+            .values()
+            .flat_map(|points| points.windows(2).map(|pair| pair[1].0 - pair[0].0));
+        let step_ms = gaps
+            .filter(|gap| *gap > 0 && !sql.contains("$step"))
+            .min()
+            .unwrap_or(frame.step_ms);
+        Ok(Found {
+            warnings: Vec::from_iter(table.is_cut.then(|| {
+                format!(
+                    "the result is incomplete: only its first {} rows were read",
+                    table.len()
+                )
+            })),
+            is_cut: table.is_cut,
+            ..Found::of(points, table.time().map_or(0, |_| step_ms))
+        })
+    }
+
+    /// `$step` and `$window` in brackets become durations. Variables are bound by the engine.
+    pub(crate) async fn series_of_promql(
+        &self,
+        caller: &Caller,
+        texts: &[String],
+        frame: &Frame,
+        steps: Steps,
+    ) -> Result<Found, Refusal> {
+        let (service, mut found) = (
+            self.with_engine(self.engine.framed(frame.clone())),
+            Found::default(),
+        );
+        let window_ms = (4 * EXPORT_INTERVAL_MS).max(frame.step_ms + EXPORT_INTERVAL_MS);
+        for (text, number) in texts.iter().zip(1..) {
+            let text = text
+                .replace("[$step", &format!("[{}ms", frame.step_ms))
+                .replace("[$window", &format!("[{window_ms}ms"));
+            let quantile = text
+                .strip_prefix("histogram_quantile(")
+                .and_then(|rest| rest.split_once(','));
+            let name = quantile.map_or_else(
+                || format!("{number}"),
+                |(share, _)| format!("{number}: quantile {share:.8}"),
+            );
+            let query = PromQuery {
+                text,
+                steps,
+                lookback_ms: None,
+                deadline: None,
+            };
+            let answer = service.promql(caller, query).await?;
+            found.warnings.extend(answer.get().warnings.iter().cloned());
+            let mut add = |mut labels: Labels, points| {
+                labels.extend((texts.len() > 1).then(|| ("query".to_owned(), name.clone())));
+                found.series.push(Series {
+                    labels,
+                    points,
+                    events: String::new(),
+                });
+            };
+            match &answer.get().value {
+                Value::Scalar(value) => add(Labels::new(), vec![(steps.end_ms, *value)]),
+                Value::String(_) => {
+                    return Err(Refusal::Invalid(
+                        "promql: a text cannot be shown".to_owned(),
+                    ));
+                }
+                Value::Vector(all) | Value::Matrix(all) => {
+                    for series in all {
+                        let labels = series
+                            .labels
+                            .iter()
+                            .map(|(name, value)| (name.to_string(), value.to_string()));
+                        let floats = series
+                            .floats
+                            .times
+                            .iter()
+                            .copied()
+                            .zip(series.floats.values.iter().copied());
+                        add(labels.collect(), floats.collect());
+                    }
+                    if all.iter().any(|series| !series.histograms.times.is_empty()) {
+                        return Err(Refusal::Invalid("promql: the result has native histograms; apply histogram_quantile, histogram_avg or histogram_count".to_owned()));
+                    }
+                }
+            }
+        }
+        Ok(Found {
+            step_ms: steps.step_ms,
+            ..found
+        })
+    }
+}
+
+fn of_count(by: &str, response: &TrackResponse) -> Points {
+    let mut all = Points::new();
+    for point in &response.points {
+        let ms = point.bucket.as_deref().map_or(0, ms_of);
+        let points = all
+            .entry(labels_of(by, point.group.as_ref(), None))
+            .or_default();
+        points.extend(point.value.map(|value| (ms, value)));
+    }
+    all
+}
+
+fn of_funnel(by: &str, response: &FunnelResponse, shape: Shape) -> Points {
+    let mut all = Points::new();
+    for group in &response.groups {
+        let labels = |step| labels_of(by, group.group.as_ref(), step);
+        if shape == Shape::Single {
+            let conversion = group.steps.last().filter(|_| group.steps[0].actors > 0);
+            all.extend(conversion.map(|last| (labels(None), vec![(0, last.from_first)])));
+            continue;
+        }
+        for (step, number) in group.steps.iter().zip(1..) {
+            all.insert(
+                labels(Some(("step", format!("{number}. {}", step.event)))),
+                vec![(0, step.actors as f64)],
+            );
+        }
+    }
+    all
+}
+
+fn of_cohorts(by: &str, response: &CohortResponse, shape: Shape) -> Points {
+    let mut all = Points::new();
+    for cohort in &response.cohorts {
+        let labels = |period| labels_of(by, cohort.group.as_ref(), period);
+        for (period, entry) in cohort
+            .entries
+            .iter()
+            .enumerate()
+            .filter(|(_, entry)| !entry.incomplete)
+        {
+            let point = (ms_of(&cohort.start), entry.share);
+            if shape != Shape::Single {
+                all.entry(labels(Some(("period", period.to_string()))))
+                    .or_default()
+                    .push(point);
+            } else if period == 1 {
+                all.insert(labels(None), vec![point]);
+            }
+        }
+    }
+    all
+}
