@@ -37,7 +37,7 @@ export default function overview(page, signal) {
     render,
   }));
   page.append(
-    toolbar("Overview", h("span", "grow"), rangePicker(signal)),
+    toolbar("Overview", more("All dashboards", link("dashboards")), h("span", "grow"), rangePicker(signal)),
     h(
       "div",
       "overview",
