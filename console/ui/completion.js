@@ -70,6 +70,8 @@ export function complete(field, suggest) {
     } else if ((length > 0 && event.key === "Tab" && !event.shiftKey) || (chosen >= 0 && event.key === "Enter")) {
       accept(event, Math.max(chosen, 0));
     } else if (["Escape", "Enter", "ArrowLeft", "ArrowRight", "Home", "End"].includes(event.key)) {
+      // A dialog around the field stays open.
+      if (length > 0 && event.key === "Escape") event.preventDefault();
       show(none);
     }
   }

@@ -15,7 +15,7 @@ import { blank, eachMark, paint } from "./paint.js";
  * @property {number[]} times ascending
  * @property {Series[]} series
  * @property {Range} range is extended to the times
- * @property {"lines" | "bars" | "stacked"} [kind]
+ * @property {"lines" | "bars" | "stacked" | "cells"} [kind]
  * @property {number} [step] width of the buckets that the times start
  * @property {boolean} [bridgesGaps]
  * @property {boolean} [fitsValues] lets the axis of lines start above zero
@@ -35,6 +35,8 @@ export class TimeChart {
   );
   /** @type {Data | undefined} */
   data;
+  layOut = layOut;
+  paint = paint;
   #axes = svg("svg", { "aria-hidden": true });
   #markers = h("div");
   /** Loaded on first use. @type {Promise<import("./inspector.js").Inspector> | undefined} */
@@ -90,11 +92,11 @@ export class TimeChart {
     if (!this.data) return;
     for (const other of this.cursor) if (!other.element.isConnected) this.cursor.delete(other);
     this.cursor.add(this);
-    this.frame = layOut(this.data, this.legend, width, height);
+    this.frame = this.layOut(this.data, this.legend, width, height);
     const { shown, range, ticks, left, x, y, data } = this.frame;
     const grid = ticks.map(({ value, label }) => gridLine(label, y.at(value), width, left));
     place(this.#axes, [...grid, ...timeAxis(range, width, height, left)]);
-    paint(blank(this.canvas, this.frame), this.frame);
+    this.paint(blank(this.canvas, this.frame), this.frame);
     const markers = (data.markers ?? []).map(({ time, value = -Infinity, label, href }) => {
       const top = Math.max(MARGIN.top, Math.min(y.at(value), height - MARGIN.bottom));
       const style = { left: `${x.at(time)}px`, top: `${top}px` };

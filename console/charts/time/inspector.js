@@ -149,7 +149,7 @@ export class Inspector {
     canvas.style.opacity = dims ? (index < 0 ? "0.2" : "0.45") : "";
     if (chosen >= 0 && isLines) paintLine(context, frame, chosen, shown.length > 1 ? 2.5 : 1.75);
     for (const column of index >= 0 ? [index] : chosen >= 0 && !isLines ? centres.keys() : []) {
-      eachMark(data, shown, column, (at, base, end) => {
+      eachShape(data, shown, column, (at, base, end) => {
         if (at !== chosen && (!isLines || shown.length > ROWS_MAX)) return;
         context.fillStyle = index >= 0 && !isLines ? "#0003" : colors[at];
         context.beginPath();
@@ -175,6 +175,10 @@ export class Inspector {
   }
 }
 
+/** In a heat map, each series has a row. @type {typeof eachMark} */
+const eachShape = (data, shown, index, visit) =>
+  eachMark(data, shown, index, data.kind === "cells" ? (at) => visit(at, at, at + 1) : visit);
+
 /** @param {Frame} frame @param {number} index */
 const centreOf = ({ data }, index) => data.times[index] + (data.step ?? 0) / 2;
 
@@ -189,13 +193,15 @@ function nearest(numbers, target) {
 function seriesAt(frame, index, x, y) {
   const { data, shown } = frame;
   let best = { at: -1, distance: Infinity };
-  eachMark(data, shown, index, (at, base, end) => {
+  eachShape(data, shown, index, (at, base, end) => {
     const [from, to] = [frame.y.at(base), frame.y.at(end)];
     const [left, width] = barOf(frame, index, at);
+    const outside = Math.abs((from + to) / 2 - y) - Math.abs(to - from) / 2;
     const distance = {
       lines: Math.abs(to - y),
       bars: Math.abs(left + width / 2 - x),
-      stacked: Math.abs((from + to) / 2 - y) - Math.abs(to - from) / 2,
+      stacked: outside,
+      cells: outside,
     }[data.kind ?? "lines"];
     const isVisible = (data.kind ?? "lines") === "lines" || base !== end;
     if (isVisible && distance < best.distance) best = { at, distance };

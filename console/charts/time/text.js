@@ -6,7 +6,7 @@ import { dateTime, timestamp } from "../../lib/format.js";
 /** @param {Data} data @param {number} index */
 export const timeText = ({ times }, index) => (times[index] % 1000 === 0 ? dateTime : timestamp)(times[index]);
 
-/** @param {Data} data @param {number} value */
+/** @param {Pick<Data, "format">} data @param {number} value */
 export function valueText({ format }, value) {
   if (Number.isNaN(value)) return "";
   if (format && Number.isFinite(value)) return format(value, 4);

@@ -17,7 +17,7 @@ function queryName(query, index) {
 }
 
 /** Names series by the labels in which they differ. @param {Labels[]} all */
-function namesOf(all) {
+export function namesOf(all) {
   const keys = [...new Set(all.flatMap(Object.keys))];
   const differing = keys.filter((key) => all.some((labels) => labels[key] !== all[0][key]));
   const shown = differing.length === 0 && keys.length === 1 ? keys : differing;

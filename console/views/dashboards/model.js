@@ -1,0 +1,96 @@
+/** @file The JSON of panels, dashboards and their results, and what follows from it. */
+import { DAY } from "../../lib/time.js";
+
+/** @import { Row } from "../../lib/api.js" */
+/** @typedef {{ search?: string, by?: string | string[], sql?: string, promql?: string | string[], count?: Row, funnel?: Row, cohort?: Row }} Query */
+/** @typedef {{ query: Query, title?: string, range?: string, display?: string, unit?: string, width?: number, height?: number }} Panel */
+/** @typedef {{ name: string, field?: string, label?: string, values?: string[], default?: string }} Variable */
+/** @typedef {{ title: string, description?: string, range?: string, refresh?: string, variables?: Variable[], panels: Panel[] }} Dashboard */
+/** @typedef {{ labels: Record<string, string>, points: [number, number | null][], events: string }} Series */
+/**
+ * @typedef {object} Data
+ * @property {number} from_ms
+ * @property {number} to_ms
+ * @property {number} step_ms 0 if each series has one value
+ * @property {number} [partial_from_ms] earlier points are left out
+ * @property {Series[]} series
+ * @property {Row[]} [rows]
+ * @property {string[]} columns
+ * @property {string} events the search for the events behind the panel
+ * @property {string[]} warnings
+ */
+
+/** The limits of a panel's size, in cells of the grid. */
+export const SIZE_MAX = { width: 12, height: 12 };
+/** @type {Record<string, number>} */
+const UNITS_MS = { y: 365 * DAY, w: 7 * DAY, d: DAY, h: 3_600_000, m: 60_000, s: 1000, ms: 1 };
+
+/** @param {Panel} panel */
+export const sizeOf = ({ width = 6, height = 2 }) => ({ width, height });
+
+/** @param {string | string[] | undefined} texts */
+export const listOf = (texts) => [texts ?? []].flat();
+
+/** @param {Query} query */
+export const kindOf = (query) =>
+  /** @type {const} */ (["sql", "promql", "count", "funnel", "cohort"]).find((kind) =>
+    kind === "promql" ? listOf(query.promql).length > 0 : query[kind] !== undefined,
+  ) ?? "search";
+
+/** The title, or else the query. @param {Panel} panel */
+export function titleOf({ title, query }) {
+  const kind = kindOf(query);
+  const own = {
+    search: query.search || "All events",
+    sql: query.sql,
+    promql: listOf(query.promql)[0],
+    count: query.count?.event || "Count",
+    funnel: "Funnel",
+    cohort: "Retention",
+  };
+  return `${title || own[kind] || kind}`.slice(0, 200);
+}
+
+/** Reads a duration as the server does, such as `1h30m`. @param {string} text */
+export function spanMs(text) {
+  const parts = /^(\d+(ms|[ywdhms]))+$/.test(text) ? [...text.matchAll(/(\d+)(ms|\D)/g)] : [];
+  const ms = parts.reduce((sum, [, number, unit]) => sum + Number(number) * UNITS_MS[unit], 0);
+  if (ms > 0 && ms <= 3660 * DAY) return ms;
+  throw new Error(`"${text}" is not a duration such as 15m, 4h or 7d, of at most ten years.`);
+}
+
+/** The same duration as the parameter `last` takes it: up to four digits and one unit. */
+export function lastOf(text = "1h") {
+  const ms = spanMs(text);
+  const fitting = ["d", "h", "m", "s", "ms"].filter((unit) => ms / UNITS_MS[unit] <= 9999);
+  const unit = fitting.find((one) => ms % UNITS_MS[one] === 0) ?? fitting[fitting.length - 1];
+  return Math.ceil(ms / UNITS_MS[unit]) + unit;
+}
+
+/** Leaves out the members that are empty. @template {object} T @param {T} members @returns {T} */
+export const withoutEmpty = (members) =>
+  /** @type {T} */ (
+    Object.fromEntries(Object.entries(members).filter(([, value]) => value !== undefined && value.length !== 0))
+  );
+
+/**
+ * Completes a partial result with the earlier points that are still in its range. Returns nothing if they are not known.
+ * @param {Data | undefined} known @param {Data} fresh @returns {Data | undefined}
+ */
+export function merge(known, fresh) {
+  const cut = fresh.partial_from_ms;
+  if (cut === undefined) return fresh;
+  if (!known || known.step_ms !== fresh.step_ms || known.to_ms < cut) return undefined;
+  /** @type {Map<string, Series>} */
+  const all = new Map();
+  for (const series of known.series) {
+    const points = series.points.filter(([time]) => time < cut && time + fresh.step_ms > fresh.from_ms);
+    all.set(JSON.stringify(series.labels), { ...series, points });
+  }
+  for (const series of fresh.series) {
+    const key = JSON.stringify(series.labels);
+    all.set(key, { ...series, points: [...(all.get(key)?.points ?? []), ...series.points] });
+  }
+  const series = [...all.values()].filter(({ points }) => points.length > 0);
+  return { ...fresh, series, warnings: [...new Set([...known.warnings, ...fresh.warnings])] };
+}

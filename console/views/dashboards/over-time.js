@@ -1,0 +1,86 @@
+/** @file Turns the series of a panel into the data of a time chart: lines, bars or a heat map. */
+import { columnsOf } from "../../charts/time/columns.js";
+import { BLUE, duration, RED } from "../../lib/format.js";
+import { unitFormat } from "../../lib/units.js";
+import { kindOf, listOf, titleOf } from "./model.js";
+import { formatFor, pointLink } from "./series.js";
+
+/** @import { Data, Panel } from "./model.js" */
+/** @import { Named } from "./series.js" */
+
+const FAILURES = ["error", "fatal", "poor", "STATUS_CODE_ERROR"];
+
+/** @param {Panel} panel @param {Data} data @param {Named[]} found @param {(href: string) => void} open @returns {import("../../charts/time/chart.js").Data} */
+export function overTime(panel, data, found, open) {
+  const { display = "lines", query } = panel;
+  const [source, step] = [kindOf(query), data.step_ms];
+  const isBanded = display === "heatmap" && found.every(({ labels }) => Object.keys(labels).join() === "le");
+  const all = !isBanded
+    ? found
+    : source === "search" && !listOf(query.by)[0]
+      ? durations(found)
+      : buckets(panel, found);
+  const isAdditive = !query.cohort && ["count", "sum"].includes(query.count?.aggregate || "count");
+  const kind = display === "lines" ? "lines" : display === "heatmap" ? "cells" : isAdditive ? "stacked" : "bars";
+  // A value of PromQL belongs to a moment, and its bar to the step before that.
+  const shift = source === "promql" && kind !== "lines" ? step : 0;
+  const zeros = source === "search" && kind === "lines" ? zerosOf(data) : [];
+  const columns = columnsOf(
+    all.map(({ name, points }) => ({
+      name,
+      color: kind === "cells" ? BLUE : FAILURES.includes(name) ? RED : undefined,
+      points: new Map([
+        ...zeros,
+        ...points.map(([time, value]) => /** @type {const} */ ([time - shift, value ?? Number.NaN])),
+      ]),
+    })),
+    step,
+  );
+  return {
+    ...columns,
+    step: source === "promql" ? shift : step,
+    kind,
+    label: titleOf(panel),
+    range: { from: data.from_ms, to: data.to_ms },
+    format: isBanded ? undefined : formatFor(panel),
+    fitsValues: source === "promql",
+    onPick: (time, at) => open(pointLink(panel, data, all[at], time + shift)),
+  };
+}
+
+/** A bucket without events has the count 0. @param {Data} data */
+function zerosOf({ from_ms, to_ms, step_ms }) {
+  const first = Math.floor(from_ms / step_ms);
+  const length = Math.ceil(to_ms / step_ms) - first;
+  return Array.from({ length }, (_, at) => /** @type {const} */ ([(first + at) * step_ms, 0]));
+}
+
+/** A row for each power of two, also without events. @param {Named[]} found @returns {Named[]} */
+function durations(found) {
+  const bands = new Map(found.map((series) => [Math.round(Math.log2(Number(series.labels.le))), series]));
+  const powers = [...bands.keys()].filter(Number.isFinite);
+  const least = Math.min(...powers);
+  const search = found[0].events.trim();
+  return Array.from({ length: Math.max(...powers) - least + 1 }, (_, at) => {
+    const high = 2 ** (least + at);
+    const terms = [search && `(${search})`, `duration_ms:>${high / 2}`, `duration_ms:<=${high}`];
+    const points = bands.get(least + at)?.points ?? [];
+    return { name: `≤ ${duration(high) || high}`, labels: {}, points, events: terms.filter(Boolean).join(" AND ") };
+  });
+}
+
+/** The buckets of a histogram, by their bounds. Those of PromQL include the lower ones. @param {Panel} panel @param {Named[]} found @returns {Named[]} */
+function buckets({ query, unit = "" }, found) {
+  const boundOf = (/** @type {Named} */ { labels }) => Number(labels.le.replace("Inf", "Infinity"));
+  return found
+    .toSorted((a, b) => boundOf(a) - boundOf(b))
+    .map((series, at, sorted) => {
+      const lower = new Map(kindOf(query) === "promql" ? sorted[at - 1]?.points : []);
+      const bound = boundOf(series);
+      return {
+        ...series,
+        name: `≤ ${Number.isFinite(bound) ? unitFormat(unit)(bound, 4) : series.labels.le}`,
+        points: series.points.map(([time, value]) => [time, value && Math.max(0, value - (lower.get(time) ?? 0))]),
+      };
+    });
+}

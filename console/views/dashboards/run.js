@@ -1,0 +1,31 @@
+/** @file Runs panels. One request has all of them, and the server queues them. */
+import { incomplete, request } from "../../lib/api.js";
+import { lines } from "../../lib/stream.js";
+import { bounds, zoneName } from "../../lib/time.js";
+
+/** @import { Data, Panel } from "./model.js" */
+/** @typedef {{ range: import("../../lib/time.js").Range, variables?: Record<string, string>, knownUntil?: number }} Inputs */
+
+/**
+ * Yields each result as it arrives.
+ * @param {Panel[]} panels @param {Inputs} inputs @param {AbortSignal} signal
+ * @returns {AsyncGenerator<{ index: number, data?: Data, error?: string }>}
+ */
+export async function* runPanels(panels, { range, variables, knownUntil }, signal) {
+  const body = { panels, ...bounds(range), timezone: zoneName(), variables, known_until_ms: knownUntil };
+  let left = panels.length;
+  for await (const chunk of lines(await request("panels", { body, signal }))) {
+    for (const line of chunk) {
+      signal.throwIfAborted();
+      left--;
+      yield JSON.parse(line);
+    }
+  }
+  if (left > 0) incomplete();
+}
+
+/** Fails if the server cannot read the panels or the variables. @param {unknown[]} panels @param {Record<string, string>} [variables] */
+export async function checkForm(panels, variables) {
+  const response = await request("panels", { body: { panels, variables, since: "1s" } });
+  await response.body?.cancel();
+}
