@@ -8,9 +8,10 @@
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
-use std::sync::{Once, mpsc};
+use std::sync::{Arc, Once, mpsc};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use watershed_client::Client;
 
 use crate::curl;
@@ -21,6 +22,7 @@ const START_DEADLINE: Duration = Duration::from_secs(60);
 #[derive(Debug)]
 pub struct Server {
     child: Child,
+    log: Arc<Mutex<Vec<String>>>,
     /// `http://…` of gRPC.
     pub grpc: String,
     /// `http://…` of HTTP.
@@ -82,16 +84,20 @@ impl Server {
         let mut child = command.spawn().expect("the binary runs");
         let lines = BufReader::new(child.stderr.take().expect("piped"));
         let (sender, reported) = mpsc::channel();
+        let log = Arc::new(Mutex::new(Vec::new()));
+        let written = Arc::clone(&log);
         std::thread::spawn(move || {
             for line in lines.lines().map_while(Result::ok) {
                 if let Some(address) = line.split("OTEL_EXPORTER_OTLP_ENDPOINT=").nth(1) {
                     drop(sender.send(address.split(' ').next().unwrap_or_default().to_owned()));
                 }
                 eprintln!("server: {line}");
+                written.lock().push(line);
             }
         });
         let mut server = Self {
             child,
+            log,
             grpc: String::new(),
             http: String::new(),
         };
@@ -134,6 +140,12 @@ impl Server {
             .lines()
             .find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
         value.map_or(0.0, |value| value.parse().expect("a number"))
+    }
+
+    /// Its log so far.
+    #[must_use]
+    pub fn log(&self) -> String {
+        self.log.lock().join("\n")
     }
 
     /// The process id.

@@ -1,6 +1,7 @@
 //! Installs the programs that tests need: pinned Python environments, an Iceberg REST catalog, Kubernetes and node modules, in
 //! the target folder; and programs of Debian: a browser, PostgreSQL with wal2json, MariaDB, Java.
 
+pub(crate) mod alertmanager;
 pub(crate) mod kubernetes;
 pub(crate) mod prometheus;
 
@@ -21,7 +22,7 @@ pub(crate) fn prepare(root: &Path, all: bool) -> anyhow::Result<()> {
         && let Err(error) = debian(all)
             .and_then(|()| prometheus::install(root))
             .and_then(|()| unpack(root, "nginx", &nginx_path(root)))
-            .and_then(|()| unpack(root, "prometheus-alertmanager", &alertmanager_path(root)))
+            .and_then(|()| alertmanager::install(root))
             .and_then(|()| kubernetes::install(root))
     {
         crate::report(&format!("{error:#}"));
@@ -106,10 +107,6 @@ fn unpack(root: &Path, package: &str, program: &Path) -> anyhow::Result<()> {
 
 pub(crate) fn nginx_path(root: &Path) -> PathBuf {
     target(root).join("foreign/nginx/usr/sbin/nginx")
-}
-
-pub(crate) fn alertmanager_path(root: &Path) -> PathBuf {
-    target(root).join("foreign/prometheus-alertmanager/usr/bin/prometheus-alertmanager")
 }
 
 /// The REST catalog of the tests. Its build takes 13 minutes of one core.
