@@ -40,13 +40,13 @@ export async function request(path, options = {}) {
   const { body, signal } = options;
   const key = apiKey();
   const headers = new Headers(options.headers);
-  const isForm = body instanceof URLSearchParams;
-  if (body && !isForm) headers.set("content-type", "application/json");
+  const isRaw = body instanceof URLSearchParams || body instanceof Blob;
+  if (body && !isRaw) headers.set("content-type", "application/json");
   // `Authorization` may carry the password of a proxy, which the browser would forget after a 401.
   if (key) headers.set("x-api-key", key);
   headers.set("x-no-challenge", "1");
   if (param("tenant")) headers.set("x-scope-orgid", param("tenant"));
-  const init = { method: body ? "POST" : "GET", body: isForm ? body : JSON.stringify(body), headers, signal };
+  const init = { method: body ? "POST" : "GET", body: isRaw ? body : JSON.stringify(body), headers, signal };
   const response = await fetch(`../v1/${path}`, init).catch(() => {
     throw new ApiError("The server cannot be reached.", 0);
   });

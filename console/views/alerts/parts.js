@@ -1,0 +1,40 @@
+/** @file What the pages of alerts share. */
+import { h } from "../../lib/dom.js";
+import { asText } from "../../lib/event.js";
+import { DAY } from "../../lib/time.js";
+
+/** @type {Map<string, string>} */
+const TONES = new Map(
+  Object.entries({
+    firing: "bad",
+    failed: "bad",
+    pending: "warn",
+    skipped: "warn",
+    resolved: "good",
+    recovered: "good",
+  }),
+);
+/** @type {[string, number][]} */
+const UNITS = Object.entries({ d: DAY, h: 3_600_000, m: 60_000, s: 1000 });
+
+/** @param {string} state */
+export const stateBadge = (state) => h("span", `badge ${TONES.get(state) ?? "muted"}`, state);
+
+/** All labels but the name of the rule. @param {Record<string, unknown>} labels */
+export const labelBadges = (labels) =>
+  Object.entries(labels).flatMap(([name, value]) =>
+    name === "alertname" ? [] : h("span", "badge mono alert-label", `${name}=${asText(value)}`),
+  );
+
+/** JSON has null for NaN and the infinities. @param {unknown} value */
+export const valueText = (value) => (typeof value === "number" ? `${Number(value.toPrecision(6))}` : "–");
+
+/** As in a rule file. @param {number} ms */
+export function spanText(ms) {
+  const [unit, size] = UNITS.find(([, size]) => ms % size === 0) ?? ["ms", 1];
+  return ms / size + unit;
+}
+
+/** Any sender can store an event that looks like a transition, so only links to Explore count. @param {unknown} href */
+export const eventsLink = (href) =>
+  typeof href === "string" && href.startsWith("explore?") && h("a", { class: "button small", href }, "Events");
