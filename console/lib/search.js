@@ -67,6 +67,12 @@ export function toggle(query, field, value, negated = false) {
     .join(" ");
 }
 
+/** The search for events that match all of these. @param {...(string | undefined)} searches */
+export function allOf(...searches) {
+  const given = searches.flatMap((search) => search?.trim() || []);
+  return given.map((search) => (given.length > 1 && /\s/.test(search) ? `(${search})` : search)).join(" AND ");
+}
+
 /** Returns the SQL condition of a search. @param {string} query */
 export const searchSql = (query) => (query.trim() ? `search(${quote(query)})` : "true");
 

@@ -1,7 +1,7 @@
 /** @file The dialog that adds a panel to a dashboard. */
 import { ApiError, json } from "../lib/api.js";
 import { h } from "../lib/dom.js";
-import { link, navigate } from "../lib/url.js";
+import { link, navigate, param } from "../lib/url.js";
 import { askUntilDone } from "./ask.js";
 
 /** @import { Row } from "../lib/api.js" */
@@ -10,8 +10,8 @@ const CONFLICT = 409;
 const ATTEMPTS_MAX = 3;
 const TITLE_CHARS_MAX = 64;
 
-/** @param {import("./keep.js").Panel} panel */
-export async function addPanel(panel) {
+/** @param {import("./keep.js").Panel} panel @param {string} last the range of a new dashboard, unless the URL has one */
+export async function addPanel(panel, last) {
   const title = h("input", { value: [...(panel.title ?? "")].slice(0, TITLE_CHARS_MAX).join(""), required: true });
   const target = h("select", { onchange: () => show() }, h("option", { value: "" }, "A new dashboard"));
   const newTitle = h("input", { required: true });
@@ -29,7 +29,9 @@ export async function addPanel(panel) {
   const fields = [h("label", {}, "Title of the panel", title), h("label", {}, "Dashboard", target), naming];
   await askUntilDone("Add to dashboard", "Add", fields, async () => {
     const added = { ...panel, title: title.value.trim() };
-    const name = await (target.value ? append(target.value, added) : create(newTitle.value.trim(), added));
+    const name = await (target.value
+      ? append(target.value, added)
+      : create(newTitle.value.trim(), added, param("last", last)));
     navigate(link("dashboards", { name }));
   });
 }
@@ -49,13 +51,13 @@ async function append(name, panel, attempt = 1) {
   }
 }
 
-/** The name comes from the title, and replaces no other dashboard, stored or ready-made. @param {string} title @param {object} panel */
-async function create(title, panel) {
+/** The name comes from the title, and replaces no other dashboard, stored or ready-made. @param {string} title @param {object} panel @param {string} range */
+async function create(title, panel, range) {
   const words = title.toLowerCase().match(/[\p{L}\p{N}]+/gu) ?? ["dashboard"];
   const stem = [...words.join("-")].slice(0, 40).join("");
   const exists = (/** @type {string} */ name) => json(pathOf(name)).then(Boolean, () => false);
   let name = stem;
   for (let number = 2; await exists(name); number++) name = `${stem}-${number}`;
-  await json(pathOf(name), { body: { title, panels: [panel] } });
+  await json(pathOf(name), { body: { title, range: range || undefined, panels: [panel] } });
   return name;
 }

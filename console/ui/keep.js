@@ -2,10 +2,10 @@
 import { h, svg } from "../lib/dom.js";
 import { link } from "../lib/url.js";
 
-/** @typedef {{ title?: string, query: Record<string, any>, display?: string, unit?: string }} Panel */
+/** @typedef {{ title?: string, query: Record<string, any>, display?: string, unit?: string, range?: string }} Panel */
 
-/** @param {() => Panel} panel read at each use */
-export function keepActions(panel, { asIcons = false } = {}) {
+/** @param {() => Panel} panel read at each use; `last` is the default range of its view */
+export function keepActions(panel, { asIcons = false, last = "" } = {}) {
   /** @param {"a" | "button"} tag @param {string} title @param {string} d */
   const action = (tag, title, d) =>
     h(
@@ -18,7 +18,7 @@ export function keepActions(panel, { asIcons = false } = {}) {
     "Add to dashboard",
     "M2 2h7v7H2zm9 0h7v7h-7zm-9 9h7v7H2zm11.5 0h2v2.5H18v2h-2.5V18h-2v-2.5H11v-2h2.5z",
   );
-  add.onclick = async () => (await import("./add-panel.js")).addPanel(panel());
+  add.onclick = async () => (await import("./add-panel.js")).addPanel(panel(), last);
   const alert = action("a", "Alert on this", "M2 15l2.5-3V7a5.5 5.5 0 0 1 11 0v5l2.5 3zm5.5 1h5a2.5 2.5 0 0 1-5 0");
   const aim = () => alert.setAttribute("href", link("alerts", { panel: JSON.stringify(panel()) }));
   alert.onfocus = alert.onpointerenter = alert.onclick = aim;

@@ -1,13 +1,25 @@
 /** @file Cohorts: a heat map of the share of people who return in each later period. */
+
 import { h } from "../../lib/dom.js";
 import { count, dateTime, percent } from "../../lib/format.js";
 import { addPeriods, iso, periodSql, rangeSql } from "../../lib/time.js";
 import { param, setParams } from "../../lib/url.js";
+import { keepActions } from "../../ui/keep.js";
 import { button, card, empty, heading, muted } from "../../ui/parts.js";
 import { table } from "../../ui/table.js";
 import { change, choice, eventField, splitField } from "./form.js";
 import { unknownEvent } from "./hints.js";
-import { ANY, analyse, eventSql, eventStep, fieldSql, groupParam, isGroupSql, NOT_SET } from "./scope.js";
+import {
+  ANY,
+  analyse,
+  DEFAULT_RANGE,
+  eventSql,
+  eventStep,
+  fieldSql,
+  groupParam,
+  isGroupSql,
+  NOT_SET,
+} from "./scope.js";
 
 /** @import { Row } from "../../lib/api.js" */
 
@@ -30,7 +42,7 @@ export const cohorts = {
   ],
 
   async chart(scope, signal) {
-    const request = scope.request({
+    const fields = {
       anchor: eventStep(param("anchor", ANY)),
       activity: eventStep(param("activity", ANY)),
       first: param("first"),
@@ -38,9 +50,9 @@ export const cohorts = {
       periods: PERIODS,
       actor: scope.actor.id,
       by: param("by"),
-    });
+    };
     const [response, ...hints] = await Promise.all([
-      analyse("cohort", request, signal),
+      analyse("cohort", scope.request(fields), signal),
       ...["anchor", "activity"].map((key) =>
         unknownEvent(param(key, ANY), scope, (name) => change({ [key]: name }), signal),
       ),
@@ -53,11 +65,21 @@ export const cohorts = {
       .flatMap((row) => row.entries.slice(1))
       .reduce((most, { share }) => Math.max(most, share), 0.01);
     const groups = [...Map.groupBy(rows, ({ group }) => group)].sort(([, a], [, b]) => size(b) - size(a));
-    const cards = groups.slice(0, GROUPS_MAX).map(([group, cohorts]) =>
+    // The range of most dashboards is too short for a cohort to return.
+    const range = param("last", DEFAULT_RANGE);
+    const panel = () => ({
+      title: "Retention",
+      query: scope.query("cohort", fields),
+      range,
+      display: "heatmap",
+      unit: "ratio",
+    });
+    const cards = groups.slice(0, GROUPS_MAX).map(([group, cohorts], at) =>
       card(
         heading(
           `${param("by") ? (group ?? NOT_SET) : "Retention"}: ${scope.counted(size(cohorts))}`,
           muted(`Periods begin at midnight in ${scope.timezone}; dashed ones are not over`),
+          at === 0 && keepActions(panel),
         ),
         h(
           "div",

@@ -1,15 +1,17 @@
 /** @file The funnel: conversion and time from step to step, and how groups differ. */
+
 import { quote } from "../../lib/api.js";
 import { h } from "../../lib/dom.js";
 import { count, duration, percent, points } from "../../lib/format.js";
 import { rangeSql } from "../../lib/time.js";
 import { param, setParams } from "../../lib/url.js";
+import { keepActions } from "../../ui/keep.js";
 import { button, card, empty, heading, muted, stats } from "../../ui/parts.js";
 import { table } from "../../ui/table.js";
 import { choice, splitField } from "./form.js";
 import { unknownEvent } from "./hints.js";
-import { ANY, analyse, eventLabel, eventSql, NOT_SET } from "./scope.js";
-import { editStep, filterSql, funnelRequest, readSteps, stepFields, WITHIN } from "./steps.js";
+import { ANY, analyse, DEFAULT_RANGE, eventLabel, eventSql, NOT_SET } from "./scope.js";
+import { editStep, filterSql, funnelFields, funnelRequest, readSteps, stepFields, WITHIN } from "./steps.js";
 
 /** @import { Row } from "../../lib/api.js" */
 /** @import { Scope } from "./scope.js" */
@@ -39,14 +41,24 @@ export const funnel = {
     /** @type {Row[]} */
     const steps = whole.groups[0].steps;
     const last = steps[steps.length - 1];
+    const panel = () => ({
+      title: given.map(({ name }) => eventLabel(name)).join(" → "),
+      query: scope.query("funnel", { ...funnelFields(scope), by: param("by") }),
+      display: "bars",
+    });
     return [
       ...hints,
       card(
-        stats({
-          Conversion: percent(last.from_first),
-          Entered: scope.counted(steps[0].actors),
-          Completed: count(last.actors),
-        }),
+        h(
+          "div",
+          "row figures",
+          stats({
+            Conversion: percent(last.from_first),
+            Entered: scope.counted(steps[0].actors),
+            Completed: count(last.actors),
+          }),
+          keepActions(panel, { last: DEFAULT_RANGE }),
+        ),
         h("div", { class: "funnel scroll", tabindex: 0 }, steps.map(column)),
         offers(scope, given.length),
       ),

@@ -10,6 +10,7 @@ import { param } from "../../lib/url.js";
 
 /** Means any event where a name is expected. */
 export const ANY = "*";
+export const DEFAULT_RANGE = "14d";
 export const NOT_SET = "(not set)";
 
 /** By their names in the API. @type {Record<string, { label: string, one: string, many: string, sql: string }>} */
@@ -36,6 +37,11 @@ export async function readScope(range, names) {
     timezone,
     /** Returns a request for these events. @param {{ filters?: string[] } & Record<string, unknown>} fields */
     request: (fields) => ({ ...bounds(range), timezone, ...fields, filters: [filter, ...(fields.filters ?? [])] }),
+    /** Returns the query of a panel for these events. @param {string} kind @param {{ filters?: string[] } & Record<string, unknown>} fields */
+    query: (kind, { filters = [], ...fields }) => ({
+      search: param("q") || undefined,
+      [kind]: { ...fields, filters: param("humans") ? ["NOT is_crawler", ...filters] : filters },
+    }),
     /** `12 people` @param {number} value */
     counted: (value) => `${count(value)} ${value === 1 ? actor.one : actor.many}`,
   };

@@ -30,14 +30,17 @@ export function editStep(index, values) {
 /** @param {Step} step */
 export const filterSql = ({ where }) => searchSql(where);
 
-/** The request for the funnel, without a split. @param {import("./scope.js").Scope} scope */
-export async function funnelRequest(scope) {
+/** The funnel, without a split. @param {import("./scope.js").Scope} scope */
+export function funnelFields(scope) {
   const steps = readSteps().map((step) => ({
     ...eventStep(step.name),
     filters: step.where ? [filterSql(step)] : [],
   }));
-  return scope.request({ steps, within: param("within", WITHIN), actor: scope.actor.id });
+  return { steps, within: param("within", WITHIN), actor: scope.actor.id };
 }
+
+/** @param {import("./scope.js").Scope} scope */
+export const funnelRequest = async (scope) => scope.request(funnelFields(scope));
 
 export const stepFields = () =>
   [...readSteps(), { name: "", where: "" }].map(({ name, where }, index) =>

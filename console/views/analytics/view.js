@@ -16,7 +16,7 @@ import { sharedFields } from "./form.js";
 import { funnel } from "./funnel.js";
 import { paths } from "./paths.js";
 import { people } from "./people.js";
-import { ANY, readScope } from "./scope.js";
+import { ANY, DEFAULT_RANGE, readScope } from "./scope.js";
 import { sessions } from "./sessions.js";
 
 /** @import { Child } from "../../lib/dom.js" */
@@ -29,7 +29,6 @@ import { sessions } from "./sessions.js";
  * @property {(pick: string[], scope: Scope) => Promise<import("./people.js").Group>} [group] the people that the parameter `people` selects
  */
 
-const DEFAULT_RANGE = "14d";
 const REPORTS = new Map(Object.entries({ counts, cohorts, sessions, paths }));
 const TABS = { "": "Funnel", counts: "Counts", cohorts: "Cohorts", sessions: "Sessions", paths: "Paths" };
 const SPLITS = "device_type os_name geo_country campaign_source campaign_medium campaign_name http_path".split(" ");

@@ -1,4 +1,5 @@
 /** @file Outliers: finds what sets the events in a region of the latency heat map apart from the others. */
+
 import { BANDS_PER_DECADE, bandStart, heatmap } from "../../charts/heatmap.js";
 import { sql } from "../../lib/api.js";
 import { h } from "../../lib/dom.js";
@@ -7,6 +8,7 @@ import { searchSql } from "../../lib/search.js";
 import { bucketSql, currentRange, iso, rangeKey, rangeParams, rangeSql, stepOf } from "../../lib/time.js";
 import { link, param, setParams, watch } from "../../lib/url.js";
 import { searchBox } from "../../ui/controls.js";
+import { keepActions } from "../../ui/keep.js";
 import { button, card, empty, heading, linkButton, muted, swatch, toolbar } from "../../ui/parts.js";
 import { rangePicker } from "../../ui/range.js";
 import { region } from "../../ui/region.js";
@@ -41,7 +43,12 @@ export default function compare(page, signal) {
       const slowest = button("Select the slowest 5%", () => select({ ...range, ...slowestBands(cells) }), {
         class: "small",
       });
-      return [card(heading("Duration", slowest), chart), result];
+      const panel = () => ({
+        title: `Duration ${param("q")}`.trim(),
+        query: { search: param("q") },
+        display: "heatmap",
+      });
+      return [card(heading("Duration", slowest, keepActions(panel)), chart), result];
     });
 }
 

@@ -1,12 +1,15 @@
 /** @file The page of an error group: its figures, a stack trace, and its newest occurrences. */
+
 import { TimeChart } from "../../charts/time/chart.js";
 import { columnsOf } from "../../charts/time/columns.js";
-import { json } from "../../lib/api.js";
+import { json, quote } from "../../lib/api.js";
 import { errorBox, h } from "../../lib/dom.js";
 import { count, dateTime, RED } from "../../lib/format.js";
 import { namePersons } from "../../lib/persons.js";
+import { allOf, searchSql } from "../../lib/search.js";
 import { parseTime, rangeKey, setRange } from "../../lib/time.js";
 import { link, linkWith, param, submit } from "../../lib/url.js";
+import { keepActions } from "../../ui/keep.js";
 import { button, card, heading, linkButton, muted, stats, swatch, toolbar } from "../../ui/parts.js";
 import { rangePicker } from "../../ui/range.js";
 import { region } from "../../ui/region.js";
@@ -51,13 +54,18 @@ async function render(signal) {
         services.map((name) => swatch(name)),
         h("span", "mono clip", group.culprit),
       ),
-      stats({
-        Occurrences: count(group.count),
-        People: count(group.persons),
-        "First seen": ago(group.first_seen),
-        "Last seen": ago(group.last_seen),
-        Releases: group.releases.join(", ") || "–",
-      }),
+      h(
+        "div",
+        "row figures",
+        stats({
+          Occurrences: count(group.count),
+          People: count(group.persons),
+          "First seen": ago(group.first_seen),
+          "Last seen": ago(group.last_seen),
+          Releases: group.releases.join(", ") || "–",
+        }),
+        keepActions(() => panelOf(group)),
+      ),
       chart(group),
     ),
     card(
@@ -93,6 +101,18 @@ function chart({ from, to, bucket_ms: step, trend }) {
   const columns = columnsOf([{ name: "Occurrences", color: RED, points }], step);
   const chart = new TimeChart({ height: 110, onZoom: setRange });
   return chart.setData({ ...columns, label: "Occurrences over time", kind: "stacked", range }).element;
+}
+
+/** In one trace and service, spans count once, and only if no other event reports the exception. @param {Row} group */
+function panelOf({ type, fingerprint }) {
+  const sql = `SELECT date_bin($step, first) AS time, sum(n) AS occurrences
+FROM (SELECT min(timestamp) AS first, greatest(1, count(*) FILTER (WHERE event_type <> 'trace')) AS n
+  FROM events WHERE (error_stack IS NOT NULL OR error_type IS NOT NULL)
+    AND error_fingerprint = ${quote(fingerprint)} AND ${searchSql(param("q"))}
+  GROUP BY service_name, coalesce(trace_id, id))
+GROUP BY 1`;
+  const search = allOf(`error_fingerprint:${fingerprint}`, param("q"));
+  return { title: type ?? "Error", query: { sql, search }, display: "bars" };
 }
 
 /** @param {Row} event */

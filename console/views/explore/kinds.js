@@ -1,21 +1,22 @@
 /** @file The tabs of Explore. A URL without `show` has all events. */
 import { ACTIVITY_SQL, PRODUCT_SQL } from "../../lib/conditions.js";
-import { searchSql } from "../../lib/search.js";
+import { allOf, searchSql } from "../../lib/search.js";
 import { param } from "../../lib/url.js";
 
-/** @type {Record<string, { label: string, where?: string, note?: string }>} */
+/** @type {Record<string, { label: string, where?: string, search?: string, note?: string }>} */
 export const KINDS = {
   activity: {
     label: "Activity",
     where: ACTIVITY_SQL,
+    search: "-event_type:metric -event_type:replay",
     note: "Without metric points and replay fragments",
   },
-  logs: { label: "Logs", where: "event_type = 'log'" },
-  spans: { label: "Spans", where: "event_type = 'trace'" },
-  product: { label: "Product", where: PRODUCT_SQL },
-  browser: { label: "Browser", where: "event_type IN ('snippet', 'vital')" },
-  database: { label: "Database", where: "event_type = 'cdc'" },
-  metrics: { label: "Metrics", where: "event_type = 'metric'" },
+  logs: { label: "Logs", where: "event_type = 'log'", search: "event_type:log" },
+  spans: { label: "Spans", where: "event_type = 'trace'", search: "event_type:trace" },
+  product: { label: "Product", where: PRODUCT_SQL, search: "event_type:(track OR page)" },
+  browser: { label: "Browser", where: "event_type IN ('snippet', 'vital')", search: "event_type:(snippet OR vital)" },
+  database: { label: "Database", where: "event_type = 'cdc'", search: "event_type:cdc" },
+  metrics: { label: "Metrics", where: "event_type = 'metric'", search: "event_type:metric" },
   "": { label: "All" },
 };
 
@@ -26,3 +27,13 @@ export function currentKind() {
 
 /** The condition of the tab and the search. */
 export const conditionSql = () => [currentKind().where, searchSql(param("q"))].filter(Boolean).join(" AND ");
+
+/** The histogram of the tab and the search. */
+export function histogramPanel() {
+  const { label, search } = KINDS[param("show")] ?? {};
+  return {
+    title: param("q") || (search ? label : "Events"),
+    query: { search: allOf(search, param("q")), by: ["outcome"] },
+    display: "bars",
+  };
+}

@@ -1,4 +1,5 @@
 /** @file Explore: a search with its facets, its histogram and its events. */
+
 import { TimeChart } from "../../charts/time/chart.js";
 import { byOutcome } from "../../charts/time/columns.js";
 import { facets } from "../../lib/api.js";
@@ -9,11 +10,13 @@ import { bounds, currentRange, rangeKey, setRange, stepOf } from "../../lib/time
 import { param, params, setParams } from "../../lib/url.js";
 import { columnControls } from "../../ui/columns.js";
 import { detailsPanel, searchBox, tabs, toggleButton } from "../../ui/controls.js";
+import { keepActions } from "../../ui/keep.js";
 import { button, muted, toolbar } from "../../ui/parts.js";
 import { rangePicker } from "../../ui/range.js";
 import { region } from "../../ui/region.js";
 import { eventList } from "./events.js";
-import { conditionSql, currentKind, KINDS } from "./kinds.js";
+import { conditionSql, currentKind, histogramPanel, KINDS } from "./kinds.js";
+import { savedSearches } from "./saved.js";
 
 const FACETS = ["event_type", "service_name", "outcome", "log_level", "event_name"];
 const RECOUNT_MS_MIN = 5000;
@@ -24,7 +27,7 @@ export default function explore(page, signal) {
   const summary = region("card summary");
   const chart = new TimeChart({ height: 120, onZoom: setRange });
   const [total, note] = [h("h2"), muted()];
-  const header = h("header", "row", total, h("span", "grow"), note, chart.legend.element);
+  const header = h("header", "row", total, h("span", "grow"), note, chart.legend.element, keepActions(histogramPanel));
   const events = region("card grow events");
   const added = h("input", {
     "aria-label": "More facets",
@@ -48,7 +51,14 @@ export default function explore(page, signal) {
       rangePicker(signal),
       toggleButton("live", "Live", signal, () => ({ from: "", to: "" })),
     ),
-    h("div", "row", tabs("show", labels, signal, { event: "" }), showFacets, columnControls(events, signal)),
+    h(
+      "div",
+      "row",
+      tabs("show", labels, signal, { event: "" }),
+      showFacets,
+      columnControls(events, signal),
+      savedSearches(),
+    ),
     h("div", "split explore", aside, h("div", "stack grow", summary, events), detailsPanel(signal)),
   );
 

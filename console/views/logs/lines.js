@@ -2,7 +2,7 @@
 import { quote, sql } from "../../lib/api.js";
 import { errorBox } from "../../lib/dom.js";
 import { count } from "../../lib/format.js";
-import { searchSql } from "../../lib/search.js";
+import { allOf, searchSql } from "../../lib/search.js";
 import { currentRange, DAY, rangeSql } from "../../lib/time.js";
 import { linkWith, param, watch } from "../../lib/url.js";
 import { lineOf, selectList } from "../../ui/columns.js";
@@ -37,6 +37,12 @@ function fill(list, lines, signal) {
   });
   return list;
 }
+
+export const linesPanel = () => ({
+  title: param("q") || "Logs",
+  query: { search: allOf("event_type:log OR log_message:*", param("q")) },
+  display: "events",
+});
 
 /** @param {AbortSignal} signal */
 export async function newest(signal) {

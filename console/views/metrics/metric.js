@@ -1,10 +1,12 @@
 /** @file The page of one metric, or of free queries: controls, the chart, the PromQL and exemplars. */
+
 import { TimeChart } from "../../charts/time/chart.js";
 import { errorBox, h } from "../../lib/dom.js";
 import { count } from "../../lib/format.js";
 import { currentRange, rangeKey, setRange } from "../../lib/time.js";
 import { unitFormat } from "../../lib/units.js";
 import { link, param, params, watch } from "../../lib/url.js";
+import { keepActions } from "../../ui/keep.js";
 import { card, empty, linkButton, muted } from "../../ui/parts.js";
 import { region } from "../../ui/region.js";
 import { builder, CHOICE_PARAMS, currentChoice } from "./builder.js";
@@ -76,14 +78,17 @@ function panelOf(metric, range) {
     const [queries, unit] = [params("query"), param("unit")];
     const sharesAxis = /^histogram_(quantile|avg)\b/.test(queries[0]);
     const exemplars = { query: queries[0], unit: sharesAxis ? unit : (metric?.unit ?? ""), sharesAxis };
-    return { label: "Result", queries, unit, range, fitsValues: true, exemplars };
+    const kept = { title: queries[0], query: { promql: queries } };
+    return { label: "Result", queries, kept, unit, range, fitsValues: true, exemplars };
   }
   const choice = currentChoice();
   const measure = measureOf(metric, choice);
   const hasExemplars = metric.kind === "histogram" || metric.kind === "counter";
   const sharesAxis = metric.kind === "histogram" && measure !== "rate";
+  const label = metric.kind === "gauge" && measure === "each" ? "Level" : measuresOf(metric)[measure];
   return {
-    label: metric.kind === "gauge" && measure === "each" ? "Level" : measuresOf(metric)[measure],
+    label,
+    kept: { title: `${metric.name}: ${label}`, query: { promql: queriesOf(metric, choice).queries } },
     ...queriesOf(metric, choice, stepFor(range)),
     range,
     fitsValues: metric.kind === "gauge" || measure === "total",
@@ -108,7 +113,13 @@ async function draw(chart, panel, signal) {
   }
   chart.setData({ ...data, fitsValues: panel.fitsValues });
   const size = muted(`${count(data.series.length)} series, every ${durationText(stepFor(panel.range))}`);
-  return [h("header", "row", h("h2", "grow", panel.label), size), ...notes, chart.element, chart.legend.element];
+  const actions = keepActions(() => ({ ...panel.kept, display: "lines", unit: panel.unit }));
+  return [
+    h("header", "row", h("h2", "grow", panel.label), size, actions),
+    ...notes,
+    chart.element,
+    chart.legend.element,
+  ];
 }
 
 /** @param {unknown} error */

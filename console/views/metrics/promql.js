@@ -95,12 +95,15 @@ export function measureOf(metric, { measure = "", by }) {
   return { counter: "rate", gauge, histogram: "p95", summary: "avg" }[metric.kind];
 }
 
-/** @param {Metric} metric @param {Choice} choice @param {number} step @returns {{ queries: string[], unit: string }} */
+/**
+ * @param {Metric} metric @param {Choice} choice @param {number} [step] without one, the queries are those of a panel
+ * @returns {{ queries: string[], unit: string }}
+ */
 export function queriesOf(metric, choice, step) {
   const { name, kind, unit, isNative } = metric;
   const measure = measureOf(metric, choice);
   // Consecutive windows overlap by an interval, so that no increase falls between two steps.
-  const window = durationText(Math.max(4 * EXPORT_INTERVAL_MS, step + EXPORT_INTERVAL_MS));
+  const window = step ? durationText(Math.max(4 * EXPORT_INTERVAL_MS, step + EXPORT_INTERVAL_MS)) : "$window";
   const series = (suffix = "") => selector(name + suffix, choice.filters);
   const rate = (suffix = "") => `rate(${series(suffix)}[${window}])`;
   /** @param {string} inner */
@@ -114,7 +117,7 @@ export function queriesOf(metric, choice, step) {
       : only(measure === "each" ? rate() : combine(rate()), `${unit}/s`);
   if (kind === "gauge" || measure === "each") {
     const overTime = measure === "max" || measure === "min" ? measure : "avg";
-    const level = step > LOOKBACK_MS ? `${overTime}_over_time(${series()}[${durationText(step)}])` : series();
+    const level = step && step > LOOKBACK_MS ? `${overTime}_over_time(${series()}[${durationText(step)}])` : series();
     return only(measure === "each" ? level : combine(level, measure));
   }
   if (measure === "rate") return only(isNative ? `histogram_count(${combine(rate())})` : combine(rate("_count")), "/s");

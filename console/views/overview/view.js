@@ -1,4 +1,5 @@
 /** @file The start page: events, services, errors and log patterns of the time range, each leading to its view. */
+
 import { TimeChart } from "../../charts/time/chart.js";
 import { byOutcome } from "../../charts/time/columns.js";
 import { facets, json, sql } from "../../lib/api.js";
@@ -7,6 +8,7 @@ import { h } from "../../lib/dom.js";
 import { count, dateTime, RED } from "../../lib/format.js";
 import { bounds, currentRange, DAY, parseTime, rangeKey, rangeParams, setRange, stepOf } from "../../lib/time.js";
 import { link, navigate } from "../../lib/url.js";
+import { keepActions } from "../../ui/keep.js";
 import { empty, heading, levelLabel, stats, toolbar } from "../../ui/parts.js";
 import { rangePicker } from "../../ui/range.js";
 import { region } from "../../ui/region.js";
@@ -71,8 +73,17 @@ async function volume(signal) {
     label,
     h("a", { href: link(view) }, count(counts.get(type) ?? 0)),
   ]);
+  const query = { search: found === activity ? "-event_type:metric -event_type:replay" : "", by: ["outcome"] };
+  const actions = keepActions(() => ({ title: "Events", query, display: "bars" }));
   return [
-    h("div", "row", stats({ Events: total, ...Object.fromEntries(figures) }), h("span", "grow"), chart.legend.element),
+    h(
+      "div",
+      "row",
+      stats({ Events: total, ...Object.fromEntries(figures) }),
+      h("span", "grow"),
+      chart.legend.element,
+      actions,
+    ),
     chart.element,
   ];
 }

@@ -1,8 +1,10 @@
 /** @file The metrics that the processes of a service report about themselves. */
+
 import { TimeChart } from "../../charts/time/chart.js";
 import { h } from "../../lib/dom.js";
 import { setRange } from "../../lib/time.js";
 import { link } from "../../lib/url.js";
+import { keepActions } from "../../ui/keep.js";
 import { empty, heading, muted } from "../../ui/parts.js";
 import { region } from "../../ui/region.js";
 import { loadMetrics } from "../metrics/catalog.js";
@@ -95,7 +97,10 @@ export async function runtime({ service, namespace, environment, range, cursor }
   const cards = panels.map(({ title, measure, metric }) => {
     const choice = { measure, filters: [job], by: ["instance"] };
     const href = link("metrics", { id: metric.name, show: measure, where, by: choice.by });
-    const header = h("header", "row", h("h2", "clip", h("a", { href, title: metric.original }, title)));
+    const { queries: promql, unit } = queriesOf(metric, choice);
+    const panel = () => ({ title: `${service}: ${title}`, query: { promql }, display: "lines", unit });
+    const name = h("h2", "clip grow", h("a", { href, title: metric.original }, title));
+    const header = h("header", "row", name, keepActions(panel, { asIcons: true }));
     const body = region();
     body.load([], (loading) => picture({ title, metric, choice, range, cursor }, loading));
     return h("section", "card", header, body);

@@ -7,11 +7,13 @@ import { BLUE, compact, duration, GREY, RED } from "../../lib/format.js";
 import { bounds, currentRange, DAY, parseTime, rangeKey, setRange } from "../../lib/time.js";
 import { ratio } from "../../lib/units.js";
 import { link, param, setParams } from "../../lib/url.js";
+import { keepActions } from "../../ui/keep.js";
 import { card, empty, heading, linkButton, muted, select, toolbar } from "../../ui/parts.js";
 import { rangePicker } from "../../ui/range.js";
 import { region } from "../../ui/region.js";
 import { groupTable, serviceSearch } from "./groups.js";
 import { serviceMap } from "./map.js";
+import { requestPanel } from "./panels.js";
 
 /** @import { Row } from "../../lib/api.js" */
 /** @import { Range } from "../../lib/time.js" */
@@ -118,6 +120,7 @@ function trends(now, before, range, cursor) {
     ];
     const chart = new TimeChart({ height: 115, cursor, onZoom: setRange });
     chart.setData({ ...columnsOf(series, step), label, range, format });
-    return card(heading(label, series.length > 1 && chart.legend.element), chart.element);
+    const actions = keepActions(() => requestPanel(label, key), { asIcons: true });
+    return card(heading(label, series.length > 1 && chart.legend.element, actions), chart.element);
   });
 }

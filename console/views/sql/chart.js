@@ -3,7 +3,7 @@ import { TimeChart } from "../../charts/time/chart.js";
 import { columnsOf, SERIES_MAX } from "../../charts/time/columns.js";
 import { h, place } from "../../lib/dom.js";
 import { asText } from "../../lib/event.js";
-import { compact, count, formatOf, GREY, PALETTE, plural } from "../../lib/format.js";
+import { compact, count, duration, formatOf, GREY, PALETTE, plural } from "../../lib/format.js";
 import { DAY } from "../../lib/time.js";
 import { param, setParams } from "../../lib/url.js";
 import { empty, muted } from "../../ui/parts.js";
@@ -11,6 +11,7 @@ import { table } from "../../ui/table.js";
 import { isNumeric } from "./result.js";
 
 /** @import { Row } from "../../lib/api.js" */
+/** @typedef {ReturnType<typeof rolesOf>} Roles */
 
 export const CHART_PARAMS = ["x", "y", "series", "draw"];
 const PAGE_BARS = 50;
@@ -27,20 +28,50 @@ const labelOf = (row, names) => names.map((name) => asText(row[name] ?? null)).j
 /** @param {Row[]} rows @param {string[]} names */
 const repeats = (rows, names) => rows.length - new Set(rows.map((row) => labelOf(row, names))).size;
 
-/** Returns a function that shows rows, always in the same element and chart. */
+/** Shows rows, always in the same element and chart. */
 export function resultChart() {
   const picture = h("div", "stack grow picture");
   const chart = new TimeChart({ height: 0 });
-  return (/** @type {Row[]} */ rows, /** @type {string[]} */ names) => {
-    place(picture, [content(chart, rows, names)].flat(2));
-    return picture;
+  /** @type {Roles | undefined} */
+  let roles;
+  return {
+    /** @param {Row[]} rows @param {string[]} names */
+    show(rows, names) {
+      roles = rolesOf(rows, names);
+      place(picture, [content(chart, rows, names, roles)].flat(2));
+      return picture;
+    },
+    /** The chart that is shown, if any. @param {string} statement */
+    panelOf: (statement) => roles && roles.values.length > 0 && chartPanel(statement, roles),
   };
 }
 
-/** @param {TimeChart} chart @param {Row[]} rows @param {string[]} names */
-function content(chart, rows, names) {
+/** A panel finds the roles of columns by their types. Other roles need an outer query. @param {string} statement @param {Roles} roles */
+function chartPanel(statement, { x, by, values, isOverTime, isPlain }) {
+  const column = (/** @type {string} */ name) => `"${name.replaceAll('"', '""')}"`;
+  const keys = [...new Set([x, ...by])]
+    .filter((name) => name && !values.includes(name))
+    .map(
+      (name) =>
+        `CAST(${column(name)} AS ${isOverTime && name === x ? "TIMESTAMP" : "TEXT"}) AS ${column(name === "value" ? "label" : name)}`,
+    );
+  const sums = values.map(
+    (name) => `sum(${column(name)}) AS ${column(name === "value" && values.length > 1 ? "Value" : name)}`,
+  );
+  const groups = keys.length > 0 ? ` GROUP BY ${keys.map((_, at) => at + 1).join(", ")}` : "";
+  const outer = `SELECT ${[...keys, ...sums].join(", ")} FROM (\n${statement.replace(/[\s;]+$/, "")}\n)${groups}`;
+  const format = formatOf(values);
+  return {
+    title: values.join(", "),
+    query: { sql: isPlain ? statement : outer },
+    display: isOverTime && !KINDS[param("draw")] ? "lines" : "bars",
+    unit: format && (format === duration ? "ms" : "By"),
+  };
+}
+
+/** The columns of the axes and the series, from the URL or guessed. @param {Row[]} rows @param {string[]} names */
+function rolesOf(rows, names) {
   const numbers = names.filter((name) => isNumeric(rows, name));
-  if (numbers.length === 0) return empty("Nothing to chart", "A chart needs a numeric column.");
   const times = names.filter((name) =>
     rows.every((row) => /^\d{4}-\d\d-\d\d/.test(asText(row[name])) && Number.isFinite(timeOf(row[name]))),
   );
@@ -55,7 +86,19 @@ function content(chart, rows, names) {
   if (param("series") === NONE) by = [];
   else if (chosen("series", names)) by = [param("series")];
   const values = chosen("y", numbers) ? [param("y")] : others.filter((name) => !by.includes(name));
+  const isOverTime = times.includes(x);
+  const labels = [x, ...by].filter(Boolean);
+  const isPlain =
+    labels.length + values.length === names.length &&
+    labels.every((name) => texts.includes(name) || (name === x && isOverTime)) &&
+    (values.length === 1 || !values.includes("value")) &&
+    repeats(rows, labels) === 0;
+  return { numbers, x, by, values, isOverTime, isPlain };
+}
 
+/** @param {TimeChart} chart @param {Row[]} rows @param {string[]} names @param {Roles} roles */
+function content(chart, rows, names, { numbers, x, by, values, isOverTime }) {
+  if (numbers.length === 0) return empty("Nothing to chart", "A chart needs a numeric column.");
   /** @param {string} label @param {string} name @param {string} fallback @param {string[]} options */
   const choice = (label, name, fallback, options) =>
     h(
@@ -73,7 +116,6 @@ function content(chart, rows, names) {
     );
   const guess = (/** @type {string} */ key, /** @type {string[]} */ columns) =>
     param(key) ? "automatic" : `${columns.join(", ") || "none"} (automatic)`;
-  const isOverTime = times.includes(x);
   return [
     h(
       "div",

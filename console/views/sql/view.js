@@ -1,4 +1,5 @@
 /** @file SQL: runs a statement once or as a live query, with a history and downloads. */
+
 import { incomplete, request, sql } from "../../lib/api.js";
 import { errorBox, h, place } from "../../lib/dom.js";
 import { parseExact } from "../../lib/event.js";
@@ -6,6 +7,7 @@ import { count, duration, plural } from "../../lib/format.js";
 import { follow, lines } from "../../lib/stream.js";
 import { link, param, setParams, submit, watch } from "../../lib/url.js";
 import { tabs, toggleButton } from "../../ui/controls.js";
+import { keepActions } from "../../ui/keep.js";
 import { button, empty, heading, muted, select, toolbar } from "../../ui/parts.js";
 import { region } from "../../ui/region.js";
 import { CHART_PARAMS, resultChart } from "./chart.js";
@@ -90,19 +92,24 @@ function remember(statement) {
 /** Shows rows in the form that the URL names. @param {Row[]} rows @param {string[]} described @param {AbortSignal} signal */
 function display(rows, described, signal) {
   const body = h("div", "stack grow");
-  const asChart = resultChart();
+  const chart = resultChart();
   const draw = (isUpdate = false) => {
     const names = described.length > 0 ? described : [...new Set(rows.flatMap(Object.keys))];
     const scrollTop = body.firstElementChild?.scrollTop ?? 0;
     // A live result must not close a menu that is open.
     if (isUpdate && body.querySelector("select:focus")) return;
     const focused = body.querySelector(":focus")?.getAttribute("name");
-    if (names.length > 0) place(body, [(param("as") === "chart" ? asChart : resultTable)(rows, names)]);
+    if (names.length > 0) place(body, [(param("as") === "chart" ? chart.show : resultTable)(rows, names)]);
     body.firstElementChild?.scrollTo(0, scrollTop);
     if (focused) /** @type {HTMLElement?} */ (body.querySelector(`[name=${focused}]`))?.focus();
   };
   watch(["as", ...CHART_PARAMS], signal, draw);
-  return { body, draw, switcher: tabs("as", { "": "Table", chart: "Chart" }, signal) };
+  /** @param {string} statement */
+  const panelOf = (statement) => ({
+    title: "Result",
+    ...((param("as") === "chart" && chart.panelOf(statement)) || { query: { sql: statement }, display: "table" }),
+  });
+  return { body, draw, panelOf, switcher: tabs("as", { "": "Table", chart: "Chart" }, signal) };
 }
 
 /** @param {string} statement @param {AbortSignal} signal */
@@ -125,7 +132,7 @@ async function runOnce(statement, signal) {
   // Rows omit null columns. Statements that cannot be described, such as EXPLAIN, use the names in their rows.
   const columns = await sql(`DESCRIBE ${statement}`, signal).catch(() => []);
   const shown = rows.slice(0, ROWS_MAX);
-  const { body, switcher } = display(
+  const { body, panelOf, switcher } = display(
     shown,
     columns.map((column) => column.column_name),
     signal,
@@ -144,6 +151,7 @@ async function runOnce(statement, signal) {
         : `${plural(rows.length, "row")} in ${took}`,
       switcher,
       downloads,
+      keepActions(() => panelOf(statement)),
     ),
     failure,
     body,

@@ -1,7 +1,7 @@
 /** @file The five web vitals: their thresholds, and the 75th percentile of their final values. */
 import { quote, sql } from "../../lib/api.js";
 import { duration } from "../../lib/format.js";
-import { searchSql } from "../../lib/search.js";
+import { allOf, searchSql } from "../../lib/search.js";
 import { rangeSql } from "../../lib/time.js";
 
 /** @typedef {{ key?: any, name: string, p75: number, samples: number, good: number, poor: number }} Measure */
@@ -53,4 +53,19 @@ export async function measure(key, { range, query, limit }, signal) {
   );
   const groups = [...Map.groupBy(/** @type {Measure[]} */ (rows), (row) => row.key)];
   return { groups: groups.slice(0, limit), isCut: groups.length > limit };
+}
+
+/** The same percentile over time, for one metric. @param {string} name @param {string} query */
+export function panelOf(name, query) {
+  const sql = `SELECT date_bin($step, timestamp) AS time, percentile_cont(vital_value, 0.75) AS p75
+FROM (SELECT timestamp, vital_value, ${searchSql(query)} AS is_match,
+    row_number() OVER (PARTITION BY coalesce(span_id, id) ORDER BY timestamp DESC, vital_value DESC) AS age
+  FROM events WHERE event_type = 'vital' AND vital_name = ${quote(name)} AND vital_value IS NOT NULL)
+WHERE age = 1 AND is_match GROUP BY 1`;
+  return {
+    title: `${METRICS[name].title}, p75`,
+    query: { sql, search: allOf(`vital_name:${name}`, query) },
+    display: "lines",
+    unit: name === "CLS" ? "" : "ms",
+  };
 }

@@ -1,4 +1,5 @@
 /** @file Web vitals: the 75th percentile of each metric in all, over time, by page and by device. */
+
 import { TimeChart } from "../../charts/time/chart.js";
 import { columnsOf } from "../../charts/time/columns.js";
 import { term } from "../../lib/conditions.js";
@@ -8,11 +9,12 @@ import { toggle } from "../../lib/search.js";
 import { bucketSql, currentRange, rangeKey, setRange, stepOf } from "../../lib/time.js";
 import { link, linkWith, param, setParams, watch } from "../../lib/url.js";
 import { searchBox } from "../../ui/controls.js";
+import { keepActions } from "../../ui/keep.js";
 import { button, card, empty, heading, linkButton, muted, toolbar } from "../../ui/parts.js";
 import { rangePicker } from "../../ui/range.js";
 import { region } from "../../ui/region.js";
 import { table } from "../../ui/table.js";
-import { format, METRICS, measure, RATINGS, rate } from "./measures.js";
+import { format, METRICS, measure, panelOf, RATINGS, rate } from "./measures.js";
 
 /** @import { Measure } from "./measures.js" */
 /** @typedef {Awaited<ReturnType<typeof measure>>} Groups */
@@ -106,7 +108,14 @@ function chart({ groups }, range, step) {
     range,
     format: (value) => format(name, value),
   });
-  return [heading(`${title}, 75th percentile`, legend.element), element];
+  return [
+    heading(
+      `${title}, 75th percentile`,
+      legend.element,
+      keepActions(() => panelOf(name, param("q"))),
+    ),
+    element,
+  ];
 }
 
 /** @param {string} title @param {string} field @param {Groups} found */
