@@ -1,5 +1,6 @@
 /** @file The dialog that adds a panel to a dashboard. */
 import { ApiError, json } from "../lib/api.js";
+import { createDashboard, pathOf } from "../lib/dashboards.js";
 import { h } from "../lib/dom.js";
 import { link, navigate, param } from "../lib/url.js";
 import { askUntilDone } from "./ask.js";
@@ -36,9 +37,6 @@ export async function addPanel(panel, last) {
   });
 }
 
-/** @param {string} name */
-const pathOf = (name) => `dashboards/${encodeURIComponent(name)}`;
-
 /** Keeps what others change meanwhile. @param {string} name @param {object} panel @returns {Promise<string>} */
 async function append(name, panel, attempt = 1) {
   const stored = await json(pathOf(name));
@@ -49,15 +47,4 @@ async function append(name, panel, attempt = 1) {
     if (!(error instanceof ApiError && error.status === CONFLICT && attempt < ATTEMPTS_MAX)) throw error;
     return append(name, panel, attempt + 1);
   }
-}
-
-/** The name comes from the title, and replaces no other dashboard, stored or ready-made. @param {string} title @param {object} panel @param {string} range */
-async function create(title, panel, range) {
-  const words = title.toLowerCase().match(/[\p{L}\p{N}]+/gu) ?? ["dashboard"];
-  const stem = [...words.join("-")].slice(0, 40).join("");
-  const exists = (/** @type {string} */ name) => json(pathOf(name)).then(Boolean, () => false);
-  let name = stem;
-  for (let number = 2; await exists(name); number++) name = `${stem}-${number}`;
-  await json(pathOf(name), { body: { title, range: range || undefined, panels: [panel] } });
-  return name;
 }
