@@ -1,14 +1,12 @@
 /** @file The dialog that adds a panel to a dashboard. */
-import { ApiError, json } from "../lib/api.js";
-import { createDashboard, pathOf } from "../lib/dashboards.js";
+import { json } from "../lib/api.js";
+import { appendPanel, createDashboard } from "../lib/dashboards.js";
 import { h } from "../lib/dom.js";
 import { link, navigate, param } from "../lib/url.js";
 import { askUntilDone } from "./ask.js";
 
 /** @import { Row } from "../lib/api.js" */
 
-const CONFLICT = 409;
-const ATTEMPTS_MAX = 3;
 const TITLE_CHARS_MAX = 64;
 
 /** @param {import("./keep.js").Panel} panel @param {string} last the range of a new dashboard, unless the URL has one */
@@ -30,21 +28,8 @@ export async function addPanel(panel, last) {
   const fields = [h("label", {}, "Title of the panel", title), h("label", {}, "Dashboard", target), naming];
   await askUntilDone("Add to dashboard", "Add", fields, async () => {
     const added = { ...panel, title: title.value.trim() };
-    const name = await (target.value
-      ? append(target.value, added)
-      : create(newTitle.value.trim(), added, param("last", last)));
+    const created = { title: newTitle.value.trim(), range: param("last", last) || undefined, panels: [added] };
+    const name = await (target.value ? appendPanel(target.value, added) : createDashboard(created));
     navigate(link("dashboards", { name }));
   });
-}
-
-/** Keeps what others change meanwhile. @param {string} name @param {object} panel @returns {Promise<string>} */
-async function append(name, panel, attempt = 1) {
-  const stored = await json(pathOf(name));
-  try {
-    await json(`${pathOf(name)}?version=${stored.version}`, { body: { ...stored, panels: [...stored.panels, panel] } });
-    return name;
-  } catch (error) {
-    if (!(error instanceof ApiError && error.status === CONFLICT && attempt < ATTEMPTS_MAX)) throw error;
-    return append(name, panel, attempt + 1);
-  }
 }

@@ -1,4 +1,5 @@
 /** @file The page of a dashboard. Changes take effect at once, and are stored by "Save". */
+import { draftOf, keepDraft } from "../../lib/dashboards.js";
 import { errorBox, h, place } from "../../lib/dom.js";
 import { currentRange } from "../../lib/time.js";
 import { link, param } from "../../lib/url.js";
@@ -8,7 +9,7 @@ import { makeArrangeable } from "./arrange.js";
 import { Board } from "./board.js";
 import { Controls } from "./controls.js";
 import { lastOf } from "./model.js";
-import { askToCopy, draftOf, find, isConflict, keepDraft, write } from "./store.js";
+import { askToCopy, find, isConflict, write } from "./store.js";
 import { currentValues, valueParams, withConstants } from "./variables.js";
 
 /** @import { Dashboard, Panel } from "./model.js" */
@@ -153,7 +154,7 @@ export async function dashboardPage(page, signal) {
       h("a", { class: "button", href }, "Open alone"),
       button("Edit", () => edit(tile)),
       button("Duplicate", () => setPanels(dashboard.panels.toSpliced(at + 1, 0, { ...panel }))),
-      keepActions(() => withConstants(panel, values())),
+      keepActions(() => withConstants(panel, values()), { last: dashboard.range }),
       button("Remove", remove),
     ];
   }

@@ -1,11 +1,12 @@
 /** @file The list of dashboards. The stored ones come first, because finding the ready-made ones takes queries. */
 import { json } from "../../lib/api.js";
+import { draftOf } from "../../lib/dashboards.js";
 import { errorBox, h } from "../../lib/dom.js";
 import { dateTime, plural } from "../../lib/format.js";
 import { link, submit } from "../../lib/url.js";
 import { button, empty, heading, muted, toolbar } from "../../ui/parts.js";
 import { region } from "../../ui/region.js";
-import { askToCopy, askToCreate, askToDelete, draftOf, read } from "./store.js";
+import { askToCopy, askToCreate, askToDelete, read } from "./store.js";
 
 /** @typedef {{ name: string, title: string, description: string, panels: number, version: number, updated_at_ms: number }} Entry */
 

@@ -1,8 +1,8 @@
-/** @file Reads and changes stored dashboards. Unsaved changes stay in the tab until they are saved or discarded. */
+/** @file Reads and changes stored dashboards. */
 import { ApiError, json } from "../../lib/api.js";
-import { createDashboard, pathOf } from "../../lib/dashboards.js";
+import { createDashboard, keepDraft, pathOf } from "../../lib/dashboards.js";
 import { h } from "../../lib/dom.js";
-import { link, navigate, param } from "../../lib/url.js";
+import { link, navigate } from "../../lib/url.js";
 import { askUntilDone } from "../../ui/ask.js";
 
 /** @import { Dashboard } from "./model.js" */
@@ -59,13 +59,3 @@ export const askToDelete = ({ name, title, version }) =>
     });
     keepDraft(name, undefined);
   });
-
-/** @param {string} name */
-const draftKey = (name) => `dashboard ${JSON.stringify([location.pathname, param("tenant"), name])}`;
-
-/** @param {string} name @returns {Stored | undefined} */
-export const draftOf = (name) => JSON.parse(sessionStorage.getItem(draftKey(name)) ?? "null") ?? undefined;
-
-/** @param {string} name @param {Stored | undefined} draft */
-export const keepDraft = (name, draft) =>
-  draft ? sessionStorage.setItem(draftKey(name), JSON.stringify(draft)) : sessionStorage.removeItem(draftKey(name));

@@ -1,4 +1,5 @@
 /** @file Dashboards: their list, one of them (`name`), or a single panel (`panel`). */
+import { appended } from "../../lib/dashboards.js";
 import { errorBox } from "../../lib/dom.js";
 import { param } from "../../lib/url.js";
 import { region } from "../../ui/region.js";
@@ -22,7 +23,7 @@ export default function dashboards(page, signal) {
   }
 
   return async () => {
-    const key = JSON.stringify([param("name"), param("panel")]);
+    const key = JSON.stringify([param("name"), param("panel"), appended]);
     if (key !== shown.key) {
       shown.lifetime.abort();
       shown = { key, lifetime: new AbortController(), update() {} };
