@@ -13,7 +13,7 @@ tests:
           - exp_labels: { job: watershed, severity: warning }
             exp_annotations:
               summary: Prometheus cannot scrape a node
-              runbook: docs/alerts/WatershedNodeDown.md
+              runbook: docs/monitoring/WatershedNodeDown.md
   - interval: 1m
     input_series:
       - { series: 'watershed_ready{job="watershed"}', values: 1+0x20 0+0x20 }
@@ -25,7 +25,7 @@ tests:
           - exp_labels: { job: watershed, severity: warning }
             exp_annotations:
               summary: A node is not ready
-              runbook: docs/alerts/WatershedNodeNotReady.md
+              runbook: docs/monitoring/WatershedNodeNotReady.md
   - interval: 1m
     input_series:
       - { series: 'watershed_shard_has_quorum{shard="0",job="watershed"}', values: 1+0x20 0+0x20 }
@@ -39,7 +39,7 @@ tests:
           - exp_labels: { job: watershed, severity: critical }
             exp_annotations:
               summary: A node cannot reach a majority of the replicas
-              runbook: docs/alerts/WatershedQuorumLost.md
+              runbook: docs/monitoring/WatershedQuorumLost.md
   - interval: 1m
     input_series:
       - { series: 'watershed_shard_has_leader{job="watershed"}', values: 1+0x20 0+0x20 }
@@ -52,7 +52,7 @@ tests:
           - exp_labels: { job: watershed, severity: critical }
             exp_annotations:
               summary: A shard has a quorum but no leader
-              runbook: docs/alerts/WatershedShardWithoutLeader.md
+              runbook: docs/monitoring/WatershedShardWithoutLeader.md
   - interval: 1m
     input_series:
       - { series: 'watershed_control_leader{job="watershed"}', values: 2+0x20 0+0x20 }
@@ -65,7 +65,7 @@ tests:
           - exp_labels: { job: watershed, severity: critical }
             exp_annotations:
               summary: The control group has no leader
-              runbook: docs/alerts/WatershedNoControlLeader.md
+              runbook: docs/monitoring/WatershedNoControlLeader.md
   - interval: 1m
     input_series:
       - { series: 'watershed_cluster_nodes_unreachable{job="watershed"}', values: 0+0x20 1+0x20 }
@@ -77,7 +77,7 @@ tests:
           - exp_labels: { job: watershed, severity: warning }
             exp_annotations:
               summary: A member of the cluster is unreachable
-              runbook: docs/alerts/WatershedNodeUnreachable.md
+              runbook: docs/monitoring/WatershedNodeUnreachable.md
   - interval: 1m
     input_series:
       - { series: 'watershed_shard_replicas_missing{shard="0",job="watershed"}', values: 0+0x20 1+0x20 }
@@ -89,7 +89,7 @@ tests:
           - exp_labels: { job: watershed, severity: warning }
             exp_annotations:
               summary: Shards have fewer than three replicas
-              runbook: docs/alerts/WatershedReplicasMissing.md
+              runbook: docs/monitoring/WatershedReplicasMissing.md
   - interval: 1m
     input_series:
       - { series: 'watershed_shard_replica_lag_entries{job="watershed"}', values: 3+0x20 5000+0x20 }
@@ -101,7 +101,7 @@ tests:
           - exp_labels: { job: watershed, severity: warning }
             exp_annotations:
               summary: A replica is far behind its leader
-              runbook: docs/alerts/WatershedReplicaLagging.md
+              runbook: docs/monitoring/WatershedReplicaLagging.md
   - interval: 1m
     input_series:
       - { series: 'watershed_disk_free_bytes{job="watershed"}', values: 50+0x20 10+0x20 }
@@ -114,7 +114,7 @@ tests:
           - exp_labels: { job: watershed, severity: warning }
             exp_annotations:
               summary: Less than 15 % of a data disk is free
-              runbook: docs/alerts/WatershedDiskLow.md
+              runbook: docs/monitoring/WatershedDiskLow.md
   - interval: 1m
     input_series:
       - { series: 'watershed_disk_full{shard="0",job="watershed"}', values: 0+0x20 0+0x20 }
@@ -127,7 +127,7 @@ tests:
           - exp_labels: { job: watershed, severity: critical }
             exp_annotations:
               summary: A data disk is full or hangs
-              runbook: docs/alerts/WatershedDiskUnwritable.md
+              runbook: docs/monitoring/WatershedDiskUnwritable.md
   - interval: 1m
     input_series:
       - { series: 'watershed_certificate_expiry_timestamp_seconds{job="watershed"}', values: 9000000+0x20 600000+0x20 }
@@ -139,7 +139,7 @@ tests:
           - exp_labels: { job: watershed, severity: warning }
             exp_annotations:
               summary: A certificate expires within 14 days
-              runbook: docs/alerts/WatershedCertificateExpiring.md
+              runbook: docs/monitoring/WatershedCertificateExpiring.md
   - interval: 1m
     input_series:
       - { series: 'watershed_archive_failing_seconds{job="watershed"}', values: 0+0x20 400+0x20 }
@@ -151,7 +151,7 @@ tests:
           - exp_labels: { job: watershed, severity: warning }
             exp_annotations:
               summary: Archiving has been failing for five minutes
-              runbook: docs/alerts/WatershedArchivingFails.md
+              runbook: docs/monitoring/WatershedArchivingFails.md
   - interval: 1m
     input_series:
       - { series: 'watershed_archive_backlog_bytes{job="watershed"}', values: 10+0x20 90+0x20 }
@@ -164,7 +164,7 @@ tests:
           - exp_labels: { job: watershed, severity: critical }
             exp_annotations:
               summary: The archive backlog is above 80 % of its limit
-              runbook: docs/alerts/WatershedArchiveBacklogHigh.md
+              runbook: docs/monitoring/WatershedArchiveBacklogHigh.md
   - interval: 1m
     input_series:
       - { series: 'watershed_dead_letters{job="watershed"}', values: 0+0x20 1+0x20 }
@@ -176,7 +176,7 @@ tests:
           - exp_labels: { job: watershed, severity: warning }
             exp_annotations:
               summary: The lake has rejected events
-              runbook: docs/alerts/WatershedDeadLetters.md
+              runbook: docs/monitoring/WatershedDeadLetters.md
   - interval: 1m
     input_series:
       - { series: 'watershed_requests_refused_total{reason="unavailable",job="watershed"}', values: 0+0x20 0+60x20 }
@@ -188,7 +188,7 @@ tests:
           - exp_labels: { job: watershed, severity: warning, reason: unavailable }
             exp_annotations:
               summary: A node keeps refusing writes
-              runbook: docs/alerts/WatershedWritesRefused.md
+              runbook: docs/monitoring/WatershedWritesRefused.md
   - interval: 1m
     input_series:
       - { series: 'watershed_queries_failed_total{reason="internal",job="watershed"}', values: 0+0x20 0+60x20 }
@@ -200,4 +200,4 @@ tests:
           - exp_labels: { job: watershed, severity: warning, reason: internal }
             exp_annotations:
               summary: Queries keep failing
-              runbook: docs/alerts/WatershedQueriesFailing.md
+              runbook: docs/monitoring/WatershedQueriesFailing.md

@@ -79,6 +79,10 @@ impl<'a> ObjectKey<'a> {
                 "name: {name:?} is empty or has a control character"
             )));
         }
+        // Browsers remove them from a path.
+        if matches!(name, "." | "..") {
+            return Err(ObjectError::Invalid(format!("name: must not be {name:?}")));
+        }
         Ok(Self { tenant, kind, name })
     }
 

@@ -4,7 +4,7 @@ mod convert;
 mod pager;
 mod table;
 
-use arrow::array::RecordBatch;
+use arrow::array::{ArrayRef, RecordBatch, StringArray};
 use clap::{Args, ValueEnum};
 use watershed_protocols::Csv;
 
@@ -176,10 +176,10 @@ pub(crate) fn print_texts<const N: usize>(
     layout: Layout,
     names: [&str; N],
     rows: &[[String; N]],
-) -> Result<(), crate::out::Failure> {
+) -> Result<(), Failure> {
     let columns = names.into_iter().enumerate().map(|(at, name)| {
-        let texts = arrow::array::StringArray::from_iter_values(rows.iter().map(|row| &row[at]));
-        (name, std::sync::Arc::new(texts) as arrow::array::ArrayRef)
+        let texts = StringArray::from_iter_values(rows.iter().map(|row| &row[at]));
+        (name, std::sync::Arc::new(texts) as ArrayRef)
     });
     let mut printer = Printer::new(layout);
     printer.batch(&RecordBatch::try_from_iter(columns).map_err(anyhow::Error::from)?)?;

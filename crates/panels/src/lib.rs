@@ -5,6 +5,8 @@ mod document;
 mod links;
 mod panel;
 mod ready_made;
+#[cfg(test)]
+mod tests;
 
 pub use dashboard::{Dashboard, SavedSearch, Variable, check_variable};
 pub use document::{

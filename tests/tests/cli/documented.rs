@@ -12,6 +12,7 @@ const PROGRAMS: &[&str] = &[
     "watershed ",
     "curl ",
     "echo ",
+    "cat > ",
     "printf ",
     "export ",
     "(umask ",

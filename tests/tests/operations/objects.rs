@@ -9,7 +9,7 @@ use watershed_tests::{answered, texts, until};
 
 use crate::fleet::{Fleet, Node, assert_contains};
 
-const KIND: &str = "dashboard";
+const KIND: &str = "error_status";
 const ADMIN: &str = "the-admin-key-of-a-test";
 const VALUE_BYTES_MAX: usize = 256 << 10;
 

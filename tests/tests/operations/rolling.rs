@@ -97,7 +97,7 @@ async fn upgrade_with_keys_enables_objects_after_the_last_node() {
 
     restart(&mut fleet, 0, &mut batches, upgrade).await;
     let objects = fleet.nodes[0].client().await.objects();
-    let put = async || objects.put("dashboard", "sales", 0, "{}").await;
+    let put = async || objects.put("dashboard", "sales", 0, "title: Sales").await;
     let waiting = "until all nodes run release 0.1.2";
     assert_refused(put().await, Code::Unavailable, waiting);
     assert_refused(

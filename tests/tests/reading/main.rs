@@ -2,6 +2,7 @@
 
 mod analytics;
 mod analytics_progress;
+mod dashboards;
 mod live;
 mod live_resume;
 mod metrics;

@@ -103,6 +103,31 @@ pub(crate) fn known() -> Vec<Request> {
         Request::Get("/v1/search/traces?from=2025-01-01&to=2025-12-31".to_owned()),
         Request::Get(format!("/v1/traces/{:032x}/tree", 1)),
     ];
+    let of_panels = [
+        ("lines", json!({ "search": "", "by": "service_version" })),
+        ("number", json!({ "search": "http_status:>15" })),
+        ("events", json!({ "search": "http_path:* OR actor_id:u3" })),
+        ("table", json!({ "sql": statements[0] })),
+        ("bars", json!({ "sql": statements[4] })),
+        ("bars", json!({ "count": { "by": "event_name" } })),
+        ("lines", json!({ "promql": "count_over_time(View[1h])" })),
+    ];
+    let of_panels = of_panels.map(|(display, query)| {
+        let panels = [json!({ "display": display, "query": query })];
+        Request::Post(
+            "/v1/panels",
+            json!({ "panels": panels, "from": "2025-03-01", "to": "2025-03-04" }),
+        )
+    });
+    let rules = json!([
+        { "alert": "A", "search": "", "by": "service_version", "window": "6h" },
+        { "alert": "B", "sql": "SELECT max(actor_id) AS last FROM events", "window": "1d" },
+        { "alert": "C", "expr": "count_over_time(View[6h])" },
+    ]);
+    let of_rules = Request::Post(
+        "/v1/rules/test?from=2025-03-01&to=2025-03-02",
+        json!({ "groups": [{ "name": "g", "interval": "12h", "rules": rules }] }),
+    );
     let of_metrics = [
         "query_range?step=600&query=%7B__name__=~%22.%2B%22%7D",
         "query_range?step=600&query=sum(increase(traces_spanmetrics_calls_total[1h]))",
@@ -122,6 +147,8 @@ pub(crate) fn known() -> Vec<Request> {
         .map(Request::Sql)
         .chain(others)
         .chain(of_metrics)
+        .chain(of_panels)
+        .chain([of_rules])
         .collect()
 }
 

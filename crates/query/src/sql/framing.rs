@@ -4,9 +4,10 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use chrono::DateTime;
-use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNode as _, TreeNodeRecursion};
 use datafusion::common::{Result, ScalarValue, plan_err};
-use datafusion::logical_expr::{Filter, LogicalPlan};
+use datafusion::logical_expr::expr_rewriter::NamePreserver;
+use datafusion::logical_expr::{Expr, Filter, LogicalPlan};
 use datafusion::prelude::{DataFrame, col, lit};
 use watershed_schema::Column;
 use watershed_schema::arrow::UTC;
@@ -58,5 +59,33 @@ pub(super) fn apply(planned: DataFrame, frame: &Frame) -> Result<DataFrame> {
         };
         Ok(Transformed::new(node, true, TreeNodeRecursion::Jump))
     })?;
-    DataFrame::new(state, limited.data).with_param_values(values)
+    let mut plan = limited.data;
+    if frame.step_ms >= (frame.to_us - frame.from_us) / 1000 {
+        plan = with_origin(plan, &lit(time(frame.from_us + 1)))?;
+    }
+    DataFrame::new(state, plan).with_param_values(values)
+}
+
+/// Lets the buckets of `date_bin($step, …)` begin here, so that a range of one step is one bucket.
+fn with_origin(plan: LogicalPlan, origin: &Expr) -> Result<LogicalPlan> {
+    let add = |expr| match expr {
+        Expr::ScalarFunction(mut call)
+            if call.name() == "date_bin"
+                && matches!(&call.args[..], [Expr::Placeholder(step), _] if step.id == "$step") =>
+        {
+            call.args.push(origin.clone());
+            Ok(Transformed::yes(Expr::ScalarFunction(call)))
+        }
+        other => Ok(Transformed::no(other)),
+    };
+    let changed = plan.transform_up_with_subqueries(|node| {
+        let names = NamePreserver::new(&node);
+        node.map_expressions(|expr| {
+            let name = names.save(&expr);
+            Ok(expr
+                .transform_up(add)?
+                .update_data(|expr| name.restore(expr)))
+        })
+    })?;
+    Ok(changed.data)
 }

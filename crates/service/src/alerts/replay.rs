@@ -1,7 +1,8 @@
 //! Runs rules over the past, with the state machine that runs them live.
 
+use futures::stream::{self, StreamExt as _};
 use watershed_access::{Access, Caller, Refusal};
-use watershed_alerts::{Group, Phase, Rule, RuleFile, RuleState, Sample};
+use watershed_alerts::{Group, Phase, Rule, RuleFile, RuleState, Sample, Source};
 use watershed_panels::{QueryKind, Span, at_most};
 use watershed_promql::Steps;
 use watershed_query::Frame;
@@ -19,6 +20,7 @@ const ALERTS_MAX: usize = 1_000;
 /// The evaluations of a rule whose past is one query, and of one that needs a query for each.
 const STEPS_MAX: i64 = 11_000;
 const QUERIES_MAX: i64 = 336;
+const QUERIES_AT_ONCE: usize = 4;
 const BUCKETS_MAX: usize = 500_000;
 
 fn gcd(a: i64, b: i64) -> i64 {
@@ -124,12 +126,26 @@ impl Replay<'_> {
         } else {
             None
         };
-        let mut state = RuleState::new(rule, from_ms);
-        for at_ms in (0..=(to_ms - from_ms) / step_ms).map(|step| from_ms + step * step_ms) {
-            let samples = match &past {
-                Some(past) => self.samples_in(past, &kind, at_ms - offset_ms),
-                None => self.evaluator.samples(rule, at_ms - offset_ms).await?,
+        let (mut wide, mut at_once) = (rule.clone(), QUERIES_AT_ONCE);
+        // No group is missed between two steps, and each step learns from those before it.
+        if matches!(rule.source, Source::Errors(_)) {
+            (wide.window_ms, at_once) = (rule.window_ms.max(step_ms), 1);
+        }
+        let (rule, past, kind) = (&wide, &past, &kind);
+        let evaluate = |step: i64| async move {
+            let at_ms = from_ms + step * step_ms;
+            let samples = match past {
+                Some(past) => Ok(self.samples_in(past, kind, at_ms - offset_ms)),
+                None => self.evaluator.samples(rule, at_ms - offset_ms).await,
             };
+            (at_ms, samples)
+        };
+        let mut results = stream::iter(0..=(to_ms - from_ms) / step_ms)
+            .map(evaluate)
+            .buffered(at_once);
+        let mut state = RuleState::new(rule, from_ms);
+        while let Some((at_ms, samples)) = results.next().await {
+            let samples = samples?;
             for change in state.step(rule, at_ms, Ok(samples)) {
                 let Some(alert) = &change.alert else {
                     return Err(Refusal::Invalid(change.reason));

@@ -1,0 +1,95 @@
+"""Times a dashboard of 20 panels over one hour of spans, logs and exceptions in a delayed bucket.
+
+    python bench/dashboards.py target/release/watershed FOLDER [--events 10000000] [--each]
+
+The events are those of debugging.py, and stay in FOLDER for the next run. `first` has empty
+caches. A refresh moves the range by 30 s, and asks as the console does. Prints JSON. Needs `minio`.
+"""
+
+import argparse
+import json
+import shutil
+import sys
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any
+
+from bucket import Bucket, serve_bucket
+from debugging import fill
+from node import Node, print_report, serve
+
+SERVER = 'span_kind="SPAN_KIND_SERVER"'
+SPANS, LOGS = "event_type:trace", "event_type:log"
+# The console asks again for this much of what it has, because events may be late.
+MARGIN_MS = 60_000
+QUERIES: dict[str, tuple[str, dict[str, Any]]] = {
+    "spans": ("number", {"search": SPANS}),
+    "failed spans": ("number", {"search": f"{SPANS} outcome:error"}),
+    "error logs": ("number", {"search": f"{LOGS} level:>=error"}),
+    "slow spans": ("number", {"search": "duration_ms:>500"}),
+    "events by type": ("bars", {"search": "", "by": "event_type"}),
+    "spans by service": ("lines", {"search": SPANS, "by": "service_name"}),
+    "failures by service": ("lines", {"search": "outcome:error", "by": "service_name"}),
+    "logs by level": ("bars", {"search": LOGS, "by": "log_level"}),
+    "responses by status": ("bars", {"search": "http_status:*", "by": "http_status"}),
+    "operations of a service": ("lines", {"search": f"{SPANS} service_name:service3", "by": "event_name"}),
+    "cache misses": ("lines", {"search": f"{LOGS} cache miss"}),
+    "durations": ("heatmap", {"search": SPANS}),
+    "failures by operation": ("table", {"search": "outcome:error", "by": ["service_name", "event_name"]}),
+    "events by version": ("table", {"search": "", "by": "service_version"}),
+    "newest errors": ("events", {"search": "outcome:error"}),
+    "requests": ("lines", {"promql": f"sum by (service) (rate(traces_spanmetrics_calls_total{{{SERVER}}}[$step]))"}),
+    "p95": (
+        "lines",
+        {"promql": f"histogram_quantile(0.95, sum by (le) (rate(traces_spanmetrics_latency_bucket{{{SERVER}}}[$step])))"},
+    ),
+    "mean duration": ("lines", {"sql": "SELECT date_bin($step, timestamp), avg(duration_ms) FROM events GROUP BY 1"}),
+    "share of errors": (
+        "lines",
+        {"sql": "SELECT date_bin($step, timestamp), avg(CAST(http_status >= 500 AS INT)) FROM events GROUP BY 1"},
+    ),
+    "queries": ("lines", {"count": {"event": "SELECT"}}),
+}
+PANELS = [{"title": title, "display": display, "query": query} for title, (display, query) in QUERIES.items()]
+
+
+def measure(node: Node, bucket: Bucket, panels: list[dict[str, Any]], end_s: int, known_s: int = 0) -> dict[str, Any]:
+    bounds = [datetime.fromtimestamp(s, UTC).strftime("%Y-%m-%dT%H:%M:%SZ") for s in (end_s - 3600, end_s)]
+    request = {"panels": panels, "from": bounds[0], "to": bounds[1]}
+    bucket.wait_until_quiet()
+    with bucket.measure(node) as result:
+        lines = node.call("/v1/panels", request | ({"known_until_ms": known_s * 1000 - MARGIN_MS} if known_s else {}))
+    for line in map(json.loads, lines.splitlines()):
+        if "error" in line or not (line["data"]["series"] or line["data"].get("rows")):
+            sys.exit(f"{panels[line['index']]['title']}: {line}")
+    return result
+
+
+def main(binary: str, folder: Path, events: int, each: bool) -> None:
+    data, filled = folder / "data", folder / "filled.json"
+    with serve_bucket(folder / "s3") as bucket:
+        if not filled.exists():
+            with serve(binary, data, [*bucket.settings, "flush_interval=5s"]) as node:
+                fill(node, events)
+                [stored] = node.sql("SELECT count(*) AS events, CAST(max(timestamp) AS BIGINT) / 1000000 AS s FROM events")
+                filled.write_text(json.dumps(stored | node.lake_size(stored["events"])))
+        report = json.loads(filled.read_text())
+        end_s = report.pop("s") - 90
+        shutil.rmtree(data / "lake-cache", ignore_errors=True)
+        with serve(binary, data, bucket.settings) as node:
+            report["first"] = measure(node, bucket, PANELS, end_s)
+            report["again"] = measure(node, bucket, PANELS, end_s)
+            report["refreshes"] = [measure(node, bucket, PANELS, end_s + s + 30, end_s + s) for s in (0, 30, 60)]
+            for panel in PANELS if each else []:
+                runs = [measure(node, bucket, [panel], end_s + 30, known_s) for known_s in (0, end_s)]
+                report[panel["title"]] = f"{runs[0]['cpu_ms']} ms of CPU, {runs[1]['cpu_ms']} ms for a refresh"
+            print_report(report | {"peak_mib": node.peak_mib()})
+
+
+if __name__ == "__main__":
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("binary")
+    parser.add_argument("folder", type=Path)
+    parser.add_argument("--events", type=int, default=10_000_000)
+    parser.add_argument("--each", action="store_true", help="also time each panel alone")
+    main(**vars(parser.parse_args()))
