@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::prepare::{self, Program, kubernetes, prometheus};
+use crate::prepare::{self, Program, alertmanager, kubernetes, prometheus};
 
 /// Tests that cannot run here.
 pub(super) struct Missing {
@@ -15,6 +15,7 @@ pub(super) struct Missing {
 
 /// Tests that create namespaces or mount file systems.
 const NEED_ROOT: &str = "binary(smoke) | test(#documented::*) | test(#packages::*)
+    | binary(alerts) & test(#faults::*)
     | test(=disk::node_killed_on_a_full_disk_starts_and_frees_space)
     | test(=disk::retry_is_recognised_after_early_trimming_and_a_restart)
     | test(=disk::write_that_waits_for_space_has_an_unknown_outcome)
@@ -34,6 +35,9 @@ const NEED_POSTGRESQL: &str = "test(#channel_binding::*) | test(#databases::*) |
 const NEED_JAVA: &str = "binary(ingest) & test(#debezium::*) | test(#debezium_mysql::*)
     | test(=databases::debezium_values_look_as_in_the_database)";
 const NEED_PROMETHEUS: &str = "test(=alerts::promtool_passes_and_each_alert_has_a_test_and_a_page)
+    | test(=promtool::live_rules_agree) | test(=promtool::random_rules_over_the_past_agree)
+    | test(=promtool::templates_agree)
+    | test(=management::api_of_prometheus_has_the_responses_of_prometheus)
     | test(=prometheus::real_prometheus_writes_with_both_versions)";
 
 const PROGRAMS: &[(&Program, &str)] = &[
@@ -85,6 +89,11 @@ pub(super) fn missing(root: &Path, all: bool) -> Vec<Missing> {
             "Prometheus",
             prometheus::is_installed(root),
             NEED_PROMETHEUS,
+        ),
+        (
+            "Alertmanager",
+            alertmanager::is_installed(root),
+            "test(=formats::alertmanagers_get_alerts_and_webhooks_get_their_format)",
         ),
         (
             "nginx",

@@ -1,0 +1,13 @@
+//! Alert rules and their notifications, against Prometheus, Alertmanager and a mail server.
+
+#![allow(clippy::unwrap_used, reason = "tests")]
+
+mod destinations;
+mod evaluation;
+mod faults;
+mod formats;
+mod kinds;
+mod management;
+mod node;
+mod programs;
+mod promtool;
