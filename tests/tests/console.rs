@@ -35,6 +35,16 @@ fn cluster() {
 }
 
 #[test]
+fn dashboards() {
+    run("dashboards");
+}
+
+#[test]
+fn dashboards_editing() {
+    run("dashboards-editing");
+}
+
+#[test]
 fn design() {
     run("design");
 }

@@ -41,7 +41,7 @@ export class Board {
   /** @param {AbortSignal} signal @param {(tile: Tile) => import("../../lib/dom.js").Child[]} actions @param {(tile: Tile) => void} [onCreate] */
   constructor(signal, actions, onCreate) {
     this.#signal = signal;
-    const options = { cursor: new Set(), onZoom: setRange };
+    const options = { cursor: new Set(), colors: new Map(), onZoom: setRange };
     this.create = (/** @type {Panel} */ panel) => {
       const tile = new Tile(panel, options, actions);
       onCreate?.(tile);
@@ -75,7 +75,7 @@ export class Board {
     if (source.key !== this.#source?.key) [this.#inputs, this.#completeAt] = [undefined, Date.now()];
     this.#source = source;
     const outdated = this.tiles.filter((tile) => tile.key !== this.#keyOf(tile));
-    for (const { element } of outdated) element.ariaBusy = "true";
+    for (const tile of this.tiles) tile.element.ariaBusy = `${outdated.includes(tile)}`;
     if (outdated.length > 0) this.#load(outdated);
   }
 

@@ -8,6 +8,7 @@ import { withoutColors } from "../../ui/ansi.js";
 import { muted, swatch } from "../../ui/parts.js";
 import { table } from "../../ui/table.js";
 import { resultTable } from "../sql/result.js";
+import { listOf } from "./model.js";
 import { eventsLink, formatFor, pointLink } from "./series.js";
 
 /** @import { Row } from "../../lib/api.js" */
@@ -68,7 +69,7 @@ export function ranking(panel, data, found) {
 
 /** @type {Display} */
 export function totalsTable(panel, data, found) {
-  const names = [...new Set(found.flatMap(({ labels }) => Object.keys(labels)))];
+  const names = [...new Set([...listOf(panel.query.by), ...found.flatMap(({ labels }) => Object.keys(labels))])];
   return table(totals(panel, data, found), [
     ...names.map((title) => ({
       title,

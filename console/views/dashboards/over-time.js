@@ -1,6 +1,6 @@
 /** @file Turns the series of a panel into the data of a time chart: lines, bars or a heat map. */
 import { columnsOf } from "../../charts/time/columns.js";
-import { BLUE, duration, RED } from "../../lib/format.js";
+import { BLUE, colorOf, duration, PALETTE, RED } from "../../lib/format.js";
 import { unitFormat } from "../../lib/units.js";
 import { kindOf, listOf, titleOf } from "./model.js";
 import { formatFor, pointLink } from "./series.js";
@@ -8,10 +8,11 @@ import { formatFor, pointLink } from "./series.js";
 /** @import { Data, Panel } from "./model.js" */
 /** @import { Named } from "./series.js" */
 
+const COLORS_MAX = 5000;
 const FAILURES = ["error", "fatal", "poor", "STATUS_CODE_ERROR"];
 
-/** @param {Panel} panel @param {Data} data @param {Named[]} found @param {(href: string) => void} open @returns {import("../../charts/time/chart.js").Data} */
-export function overTime(panel, data, found, open) {
+/** @param {Panel} panel @param {Data} data @param {Named[]} found @param {{ open: (href: string) => void, colors: Map<string, string> }} options @returns {import("../../charts/time/chart.js").Data} */
+export function overTime(panel, data, found, { open, colors }) {
   const { display = "lines", query } = panel;
   const [source, step] = [kindOf(query), data.step_ms];
   const isBanded = display === "heatmap" && found.every(({ labels }) => Object.keys(labels).join() === "le");
@@ -25,10 +26,11 @@ export function overTime(panel, data, found, open) {
   // A value of PromQL belongs to a moment, and its bar to the step before that.
   const shift = source === "promql" && kind !== "lines" ? step : 0;
   const zeros = source === "search" && kind === "lines" ? zerosOf(data) : [];
+  const palette = kind === "cells" ? all.map(() => BLUE) : colorsOf(all, colors);
   const columns = columnsOf(
-    all.map(({ name, points }) => ({
+    all.map(({ name, points }, at) => ({
       name,
-      color: kind === "cells" ? BLUE : FAILURES.includes(name) ? RED : undefined,
+      color: palette[at],
       points: new Map([
         ...zeros,
         ...points.map(([time, value]) => /** @type {const} */ ([time - shift, value ?? Number.NaN])),
@@ -46,6 +48,17 @@ export function overTime(panel, data, found, open) {
     fitsValues: source === "promql",
     onPick: (time, at) => open(pointLink(panel, data, all[at], time + shift)),
   };
+}
+
+/** A name has the colour that it has in other panels, unless that is taken here. @param {Named[]} all @param {Map<string, string>} known */
+function colorsOf(all, known) {
+  const wanted = all.map(({ name }) => (FAILURES.includes(name) ? RED : known.get(name)));
+  const free = PALETTE.filter((color) => !wanted.includes(color));
+  return all.map(({ name }, at) => {
+    const color = (wanted.indexOf(wanted[at]) === at && wanted[at]) || (free.shift() ?? colorOf(name));
+    if (!known.has(name) && known.size < COLORS_MAX) known.set(name, color);
+    return color;
+  });
 }
 
 /** A bucket without events has the count 0. @param {Data} data */

@@ -8,7 +8,7 @@ import { overTime } from "./over-time.js";
 import { named } from "./series.js";
 
 /** @import { Data, Panel } from "./model.js" */
-/** @typedef {{ cursor?: Set<TimeChart>, onZoom?: (range: import("../../lib/time.js").Range) => void, open?: (href: string) => void }} Options `open` follows the link of a point */
+/** @typedef {{ cursor?: Set<TimeChart>, colors?: Map<string, string>, onZoom?: (range: import("../../lib/time.js").Range) => void, open?: (href: string) => void }} Options panels share `cursor` and `colors`; `open` follows the link of a point */
 
 await loadStyle("views/dashboards/panel.css");
 
@@ -24,7 +24,7 @@ export class PanelView {
 
   /** @param {Options} options */
   constructor(options = {}) {
-    this.#options = options;
+    this.#options = { colors: new Map(), open: navigate, ...options };
     this.element.addEventListener("click", (click) => {
       const anchor = /** @type {Element} */ (click.target).closest("a");
       if (!anchor || !options.open) return;
@@ -54,7 +54,7 @@ export class PanelView {
     chart.element.style.flex = "1 1 0";
     const hasLegend = !isHeat && found.some(({ labels }) => Object.keys(labels).length > 0);
     place(this.element, [chart.element, hasLegend && chart.legend.element, this.#warnings]);
-    chart.setData(overTime(panel, data, found, this.#options.open ?? navigate));
+    chart.setData(overTime(panel, data, found, this.#options));
   }
 
   /** @param {unknown} error */

@@ -53,7 +53,9 @@ function sql(query) {
   // The dialog handles Ctrl+Enter for all fields.
   const text = editor(() => {});
   text.write(query.sql ?? SQL);
-  const hint = muted("events has only the time range. $from, $to and $step are its ends and the width of a bucket.");
+  const hint = muted(
+    "The table events is limited to the time range, from $from to $to. $step is the width of a bucket.",
+  );
   return { fields: [text.element, hint], read: () => ({ sql: text.read() }) };
 }
 
