@@ -1,9 +1,10 @@
 /** @file Viewing dashboards: the displays, their links, the shared range, variables and refreshes. */
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { createServer } from "node:http";
 import { after, test } from "node:test";
 import { click, drag, idle, listLength, param, press, settled, startBrowser } from "./support/browser.mjs";
-import { hover, lastValues, pick, tooltip, values } from "./support/charts.mjs";
+import { hover, lastValues, pick, pointOf, tooltip, values } from "./support/charts.mjs";
 import { ago, choose, EVENTS, LOGS, panelRequests, show, tile } from "./support/dashboards.mjs";
 import { logs } from "./support/data.mjs";
 import { remoteWrite } from "./support/metrics.mjs";
@@ -53,7 +54,7 @@ test("each display shows its values, and a click leads to the events behind one"
     ["2"],
   ]);
   for (const [open, length] of /** @type {[() => Promise<void>, number][]} */ ([
-    [() => pick(chart("bars"), "pay"), 2],
+    [async () => page.mouse.click(...(await pointOf(chart("bars"), 40 / 60, 0.2))), 2],
     [() => pick(chart("heat"), "≤ 128 ms"), 3],
     [() => click(tile(page, "table").getByRole("link", { name: "3" })), 3],
     [() => click(tile(page, "funnel").getByText("2. Buy")), 1],
@@ -68,7 +69,7 @@ test("each display shows its values, and a click leads to the events behind one"
 });
 
 test("thirty panels share one request and are drawn as they arrive, each with its error or warning", async () => {
-  const release = Promise.withResolvers();
+  const release = new EventTarget();
   // Passes on all but the last line of the panels.
   const proxy = createServer(async (request, response) => {
     const body = Buffer.concat(await request.toArray()).toString();
@@ -77,7 +78,7 @@ test("thirty panels share one request and are drawn as they arrive, each with it
     const cut = request.url === "/v1/panels" ? text.lastIndexOf("\n", text.length - 2) + 1 : 0;
     response.writeHead(answer.status, { "content-type": answer.headers.get("content-type") ?? "" });
     response.write(text.slice(0, cut));
-    if (cut > 0) await release.promise;
+    if (cut > 0) await once(release, "go");
     response.end(text.slice(cut));
   });
   const panels = [
@@ -89,7 +90,7 @@ test("thirty panels share one request and are drawn as they arrive, each with it
   requests.length = 0;
   await page.goto(`http://${await listen(proxy)}/console/dashboards?name=thirty`);
   await eventually(async () => assert.equal(await page.locator(".board-tile[aria-busy=false]").count(), 29));
-  release.resolve(undefined);
+  release.dispatchEvent(new Event("go"));
   await idle(page);
   assert.deepEqual(await page.locator(".panel-numbers").allTextContents(), Object.keys(Array(28).fill(0)));
   assert.match(await tile(page, "broken").getByRole("alert").innerText(), /nope/);
@@ -197,7 +198,7 @@ test("a refresh merges the newest points and keeps focus and order; late events 
   await page.route("**/v1/panels", (route) => route.abort());
   await page.clock.fastForward("02:01");
   assert.match(await page.getByRole("alert").innerText(), /cannot be reached.*older results/);
-  assert.deepEqual(await links("table"), ["3", "42"]);
+  assert.deepEqual(await links("table"), ["3", "32"]);
   await page.unrouteAll();
   await page.clock.fastForward("02:01");
   await page.getByRole("alert").waitFor({ state: "detached" });

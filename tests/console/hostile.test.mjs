@@ -96,6 +96,46 @@ test("hostile text in every field is shown as text, and filters and links still 
   await assertShownAsText();
 });
 
+test("hostile text in a dashboard, its variables and its results is shown as text", async () => {
+  const headers = { "x-scope-orgid": "boards" };
+  const event = { event_type: "track", event_name: TEXT, service_name: TEXT, actor_id: TEXT, geo_city: TEXT };
+  await server.json(
+    "/v1/native",
+    [event, { event_type: "track", event_name: "a", service_name: "__proto__" }],
+    headers,
+  );
+  const query = { search: "service_name:$v", by: "geo_city" };
+  const panels = [
+    ...["lines", "bars", "number", "table", "heatmap", "events"].map((display) => ({ query, display })),
+    { query: { funnel: { steps: [{ event: TEXT }], within: "1h", by: "geo_city" } }, display: "bars" },
+    { query: { sql: "SELECT $v AS value" }, display: "table" },
+  ].map((panel) => ({ ...panel, title: TEXT }));
+  const name = TEXT.replace("\n", "");
+  const variables = [{ name: "v", field: "service_name", default: TEXT }];
+  const dashboard = { title: TEXT, description: TEXT, variables, panels };
+  await server.json(`/v1/dashboards/${encodeURIComponent(name)}`, dashboard, headers);
+  await visit(page, server, "dashboards", { tenant: "boards" });
+  await assertShownAsText();
+  await click(page.locator("li a", { hasText: "injected" }));
+  await assertShownAsText();
+  const bodies = await page.locator(".panel-body").allTextContents();
+  // The axis of the heat map has only the start of a name.
+  assert.deepEqual(
+    bodies.filter((body) => !body.includes(TEXT)),
+    [bodies[4]],
+  );
+  await click(page.locator(".panel-numbers a"));
+  assert.equal(await listLength(page), 1);
+  await page.goBack();
+  await page.getByLabel("v", { exact: true }).selectOption("__proto__");
+  await page.locator(".panel-numbers", { hasText: /^1$/ }).waitFor();
+  await visit(page, server, "dashboards", { tenant: "boards", panel: JSON.stringify(panels[7]), "var-v": TEXT });
+  await assertShownAsText();
+  const href = await page.getByRole("link", { name: "Alert on this" }).getAttribute("href");
+  const copy = JSON.parse(new URL(href ?? "", page.url()).searchParams.get("panel") ?? "");
+  assert.deepEqual(await server.sql(copy.query.sql), [{ value: TEXT }]);
+});
+
 test("a recording runs no script, and contacts its site only when the viewer allows it", async () => {
   const requested = new Set();
   let connections = 0;
