@@ -62,23 +62,10 @@ export function stepOf({ from, to }, count) {
 /** SQL for the start of an event's bucket. @param {number} step */
 export const bucketSql = (step, shift = 0) => `(CAST(timestamp AS BIGINT) / 1000 + ${shift}) / ${step} * ${step}`;
 
-const showsUtc = () => localStorage.getItem("zone") === "utc";
+export const showsUtc = () => localStorage.getItem("zone") === "utc";
 
 /** Offset from UTC of the zone that times are shown in. @param {number} time */
 export const zoneOffset = (time) => (showsUtc() ? 0 : -60_000 * new Date(time).getTimezoneOffset());
 
 /** The IANA name of that zone. */
 export const zoneName = () => (showsUtc() ? "UTC" : Intl.DateTimeFormat().resolvedOptions().timeZone);
-
-/** The start of a later period, by the calendar of that zone. @param {number} start @param {string} unit minute, hour, day, week or month @param {number} periods */
-export function addPeriods(start, unit, periods) {
-  if (unit === "minute" || unit === "hour") return start + periods * UNITS[unit[0]];
-  const wall = new Date(start + zoneOffset(start));
-  const [months, days] = unit === "month" ? [periods, 0] : [0, unit === "week" ? 7 * periods : periods];
-  const date = /** @type {const} */ ([wall.getUTCFullYear(), wall.getUTCMonth() + months, wall.getUTCDate() + days]);
-  return showsUtc() ? Date.UTC(...date) : new Date(...date).getTime();
-}
-
-/** @param {number} start @param {string} unit */
-export const periodSql = (start, unit) =>
-  `timestamp >= '${iso(start)}' AND timestamp < '${iso(addPeriods(start, unit, 1))}'`;

@@ -7,7 +7,8 @@ import { parseTime } from "../lib/time.js";
 import { currentView, link, navigate, param, setParams } from "../lib/url.js";
 import { withoutColors } from "./ansi.js";
 import { chooseFields, chosenFields } from "./columns.js";
-import { button, copyButton, linkButton, muted } from "./parts.js";
+import { copyButton } from "./copy.js";
+import { button, linkButton, muted } from "./parts.js";
 
 /** @import { Row } from "../lib/api.js" */
 

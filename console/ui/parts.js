@@ -51,20 +51,3 @@ export const select = (labels, current, attributes) =>
 
 /** @param {string | undefined} level */
 export const levelLabel = (level) => h("span", { class: "level", "data-level": level }, level);
-
-/** @param {string} label @param {() => string} text @param {Attributes} attributes */
-export function copyButton(label, text, attributes = {}) {
-  // The clipboard API does not exist on plain HTTP.
-  function copy() {
-    const oncopy = (/** @type {ClipboardEvent} */ event) => {
-      event.clipboardData?.setData("text/plain", text());
-      event.preventDefault();
-    };
-    addEventListener("copy", oncopy);
-    element.textContent = document.execCommand("copy") ? "Copied" : "Not copied";
-    removeEventListener("copy", oncopy);
-    setTimeout(() => element.replaceChildren(label), 1500);
-  }
-  const element = button(label, copy, { class: "small", ...attributes });
-  return element;
-}

@@ -40,7 +40,7 @@ test("each display shows its values, and a click leads to the events behind one"
       { title: "heat", query: { search: "event_type:log" }, display: "heatmap" },
       { title: "number", query: { promql: "sum(queue)" }, display: "number", unit: "ms" },
       { title: "table", query: LOGS, display: "table" },
-      { title: "events", query: { search: "service_name:pay" }, display: "events" },
+      { title: "events", query: { search: "event_type:log service_name:pay" }, display: "events" },
       { title: "funnel", query: { funnel }, display: "bars" },
       { title: "buckets", query: { promql: "sum by (le) (wait_bucket)" }, display: "heatmap", unit: "s" },
       { title: "own range", query: { search: "event_type:log" }, display: "number", range: "25m" },
@@ -53,8 +53,13 @@ test("each display shows its values, and a click leads to the events behind one"
     ["1. View2100%", "2. Buy150%"],
     ["2"],
   ]);
+  async function clickPay() {
+    await chart("bars").scrollIntoViewIfNeeded();
+    const x = (Date.parse(ago(20)) - Date.parse(requests.at(-1)?.from)) / 3_600_000;
+    await page.mouse.click(...(await pointOf(chart("bars"), x, 0.2)));
+  }
   for (const [open, length] of /** @type {[() => Promise<void>, number][]} */ ([
-    [async () => page.mouse.click(...(await pointOf(chart("bars"), 40 / 60, 0.2))), 2],
+    [clickPay, 2],
     [() => pick(chart("heat"), "≤ 128 ms"), 3],
     [() => click(tile(page, "table").getByRole("link", { name: "3" })), 3],
     [() => click(tile(page, "funnel").getByText("2. Buy")), 1],
@@ -73,7 +78,7 @@ test("thirty panels share one request and are drawn as they arrive, each with it
   // Passes on all but the last line of the panels.
   const proxy = createServer(async (request, response) => {
     const body = Buffer.concat(await request.toArray()).toString();
-    const answer = await server.request(request.url ?? "", body && JSON.parse(body));
+    const answer = await server.request(request.url ?? "", body ? JSON.parse(body) : undefined);
     const text = await answer.text();
     const cut = request.url === "/v1/panels" ? text.lastIndexOf("\n", text.length - 2) + 1 : 0;
     response.writeHead(answer.status, { "content-type": answer.headers.get("content-type") ?? "" });

@@ -2,7 +2,8 @@
 
 import { h } from "../../lib/dom.js";
 import { count, dateTime, percent } from "../../lib/format.js";
-import { addPeriods, iso, periodSql, rangeSql } from "../../lib/time.js";
+import { addPeriods, periodSql } from "../../lib/periods.js";
+import { iso, rangeSql } from "../../lib/time.js";
 import { param, setParams } from "../../lib/url.js";
 import { keepActions } from "../../ui/keep.js";
 import { button, card, empty, heading, muted } from "../../ui/parts.js";

@@ -2,7 +2,8 @@
 
 import { h } from "../../lib/dom.js";
 import { dateTime, duration, formatOf, plural } from "../../lib/format.js";
-import { periodSql, rangeSql } from "../../lib/time.js";
+import { periodSql } from "../../lib/periods.js";
+import { rangeSql } from "../../lib/time.js";
 import { param, setParams } from "../../lib/url.js";
 import { keepActions } from "../../ui/keep.js";
 import { card, stats } from "../../ui/parts.js";

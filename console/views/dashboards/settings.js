@@ -1,6 +1,7 @@
 /** @file The dialogs for a dashboard as a whole: its settings with the variables, and its JSON. */
 import { h } from "../../lib/dom.js";
-import { button, copyButton, muted, select } from "../../ui/parts.js";
+import { copyButton } from "../../ui/copy.js";
+import { button, muted, select } from "../../ui/parts.js";
 import { askFor, durationOf, input, itemsOf, labelled, textArea } from "./form.js";
 import { spanMs, withoutEmpty } from "./model.js";
 import { checkForm } from "./run.js";

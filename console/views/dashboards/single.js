@@ -46,7 +46,7 @@ export function singlePage(page, signal) {
       controls.variables,
       h("span", "grow"),
       button("Edit", edit, { class: "small" }),
-      keepActions(() => withConstants(panel, values())),
+      keepActions(() => withConstants(shown, values()), { last: range }),
     ),
     board.failure,
     board.element,

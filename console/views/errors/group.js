@@ -15,7 +15,8 @@ import { rangePicker } from "../../ui/range.js";
 import { region } from "../../ui/region.js";
 import { stackTrace } from "../../ui/stack.js";
 import { table } from "../../ui/table.js";
-import { ago, badge, load } from "./parts.js";
+import { ago, load } from "./parts.js";
+import { badge } from "./title.js";
 
 /** @import { Row } from "../../lib/api.js" */
 

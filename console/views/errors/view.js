@@ -10,7 +10,8 @@ import { region } from "../../ui/region.js";
 import { table } from "../../ui/table.js";
 import { trend } from "../../ui/trend.js";
 import { groupPage } from "./group.js";
-import { ago, load, title } from "./parts.js";
+import { ago, load } from "./parts.js";
+import { title } from "./title.js";
 
 /** @import { Row } from "../../lib/api.js" */
 

@@ -14,7 +14,7 @@ import { rangePicker } from "../../ui/range.js";
 import { region } from "../../ui/region.js";
 import { table } from "../../ui/table.js";
 import { trend } from "../../ui/trend.js";
-import { title } from "../errors/parts.js";
+import { title } from "../errors/title.js";
 import { template } from "../logs/template.js";
 import { groupTable } from "../services/groups.js";
 
