@@ -11,7 +11,7 @@ export function keepActions(panel, { asIcons = false, last = "" } = {}) {
     h(
       tag,
       { class: "button small", title: asIcons && title, "aria-label": title },
-      asIcons ? svg("svg", { viewBox: "0 0 20 20", width: 14 }, svg("path", { d, fill: "currentColor" })) : title,
+      asIcons ? svg("svg", { viewBox: "0 0 20 20", width: 14 }, svg("path", { d, fill: "var(--muted)" })) : title,
     );
   const add = action(
     "button",

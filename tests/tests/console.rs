@@ -20,6 +20,11 @@ fn accessibility() {
 }
 
 #[test]
+fn alerts() {
+    run("alerts");
+}
+
+#[test]
 fn api() {
     run("api");
 }
@@ -62,6 +67,11 @@ fn hostile() {
 #[test]
 fn jobs() {
     run("jobs");
+}
+
+#[test]
+fn keep() {
+    run("keep");
 }
 
 #[test]
@@ -112,6 +122,11 @@ fn scale() {
 #[test]
 fn services() {
     run("services");
+}
+
+#[test]
+fn shop() {
+    run("shop");
 }
 
 #[test]

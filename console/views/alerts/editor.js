@@ -1,13 +1,13 @@
 /** @file The page of a new or an existing rule: its form, its values, and when it would have fired. */
 import { errorBox, h, place } from "../../lib/dom.js";
-import { link, navigate, param, submit } from "../../lib/url.js";
+import { link, navigate, param, submit, watch } from "../../lib/url.js";
 import { askUntilDone } from "../../ui/ask.js";
 import { button, toolbar } from "../../ui/parts.js";
 import { region } from "../../ui/region.js";
 import { span, text } from "./fields.js";
 import { ruleForm, ruleOfPanel } from "./form.js";
 import { Conflict, changeRule, definitionOf, loadGroups } from "./groups.js";
-import { pastWeek, valuesCard } from "./past.js";
+import { periodTabs, testRules, valuesCard } from "./past.js";
 
 /** @import { Row } from "../../lib/api.js" */
 
@@ -34,7 +34,7 @@ export async function editorPage(signal) {
   const groupName = () => group.read() ?? DEFAULT_GROUP;
   /** @type {string | undefined} */
   let shownInterval = home.interval;
-  group.element.addEventListener("change", () => {
+  group.element.addEventListener("input", () => {
     const input = /** @type {HTMLInputElement} */ (interval.element.querySelector("input"));
     if (interval.read() === shownInterval) input.value = stored(groupName()).interval ?? "";
     shownInterval = stored(groupName()).interval;
@@ -57,10 +57,10 @@ export async function editorPage(signal) {
         [search, by, expr, panel, errors, isComplete],
         async (loading) => isComplete && valuesCard(rule, loading),
       );
-      past.load([tested, isComplete], async (loading) => {
+      past.load([tested, isComplete, param("since")], async (loading) => {
         if (lacksThreshold(rule))
           return h("p", "alert muted", "Give a threshold to see when the rule would have fired.");
-        return isComplete && pastWeek({ groups: [{ ...tested, name: "test", notify: [] }] }, loading);
+        return isComplete && testRules({ groups: [{ ...tested, name: "test", notify: [] }] }, loading);
       });
     } catch (error) {
       past.load([`${error}`], () => Promise.reject(error));
@@ -103,9 +103,16 @@ export async function editorPage(signal) {
       { id: "rule-groups" },
       groups.map(({ name }) => h("option", { value: name })),
     ),
-    failure,
-    h("div", "row", saveButton, cancel, h("span", "grow"), before && button("Delete rule", remove, { class: "bad" })),
+    h(
+      "footer",
+      "stack",
+      failure,
+      h("div", "row", saveButton, cancel, h("span", "grow"), before && button("Delete rule", remove, { class: "bad" })),
+    ),
   );
-  preview();
-  return [toolbar(before ? "Edit rule" : "New rule"), h("div", "rule-editor", form, h("div", "stack", past, values))];
+  watch(["since"], signal, preview);
+  return [
+    toolbar(before ? "Edit rule" : "New rule", h("span", "grow"), periodTabs(signal)),
+    h("div", "rule-editor", form, h("div", "stack", past, values)),
+  ];
 }

@@ -6,7 +6,7 @@ import { link } from "../../lib/url.js";
 import { button, toolbar } from "../../ui/parts.js";
 import { region } from "../../ui/region.js";
 import { code } from "./fields.js";
-import { pastWeek } from "./past.js";
+import { periodTabs, testRules } from "./past.js";
 
 const EXAMPLE = `groups:
   - name: shop
@@ -15,14 +15,15 @@ const EXAMPLE = `groups:
         search: level:>=error
         above: 10`;
 
-export function filePage() {
+/** @param {AbortSignal} signal */
+export function filePage(signal) {
   const hint = "YAML or JSON, in the format of Prometheus. Each group replaces the stored one of the same name.";
   const field = code("Rule file", "", hint, { required: true, placeholder: EXAMPLE });
   const result = region("card past");
   let runs = 0;
   /** @param {(file: Blob, signal: AbortSignal) => Promise<Node | Node[]>} use */
   const run = (use) =>
-    form.reportValidity() && result.load([runs++], (signal) => use(new Blob([field.read()]), signal));
+    form.reportValidity() && result.load([runs++], (loading) => use(new Blob([field.read()]), loading));
   const form = h(
     "form",
     "card rule-form rule-file",
@@ -31,11 +32,11 @@ export function filePage() {
       "div",
       "row",
       button("Apply", () => run(apply), { class: "primary" }),
-      button("Test on the past week", () => run(pastWeek)),
+      button("Test", () => run(testRules)),
       h("a", { class: "button", href: link("alerts") }, "Cancel"),
     ),
   );
-  return [toolbar("Rule file"), h("div", "rule-editor", form, result)];
+  return [toolbar("Rule file", h("span", "grow"), periodTabs(signal)), h("div", "rule-editor", form, result)];
 }
 
 /** @param {Blob} body */

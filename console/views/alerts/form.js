@@ -37,7 +37,7 @@ const KINDS = {
   },
   panel: {
     title: "Panel",
-    hint: "The value of each series over the window is compared with the thresholds.",
+    hint: "The value of each series over the window is compared with the thresholds. That of a funnel or a cohort is a share from 0 to 1.",
     members: `panel above below window absent ${ALERT}`,
   },
   record: {

@@ -1,9 +1,11 @@
-/** @file What a rule would have done in the past week, and the values that its query had. */
+/** @file What a rule would have done in the past, and the values that its query had. */
 import { TimeChart } from "../../charts/time/chart.js";
 import { json } from "../../lib/api.js";
 import { h } from "../../lib/dom.js";
 import { count, dateTime, duration, plural, RED } from "../../lib/format.js";
-import { DAY } from "../../lib/time.js";
+import { DAY, stepOf } from "../../lib/time.js";
+import { param } from "../../lib/url.js";
+import { tabs } from "../../ui/controls.js";
 import { heading, muted } from "../../ui/parts.js";
 import { table } from "../../ui/table.js";
 import { PanelView } from "../dashboards/panel.js";
@@ -15,19 +17,24 @@ import { eventsLink, labelBadges, valueText } from "./parts.js";
 /** @import { Alert } from "./groups.js" */
 /** @typedef {{ name: string, alerts: Alert[], warnings: string[], error: string }} Test */
 
-const HOUR = 3_600_000;
+/** @type {Record<string, string>} */
+const PERIODS = { "7d": "week", "1d": "day", "1h": "hour" };
 const PAGE_ROWS = 10;
 
+/** A shorter period is evaluated more often. @param {AbortSignal} signal */
+export const periodTabs = (signal) => [muted("Test on the past"), tabs("since", PERIODS, signal, {}, "7d")];
+
 /** @param {object} file @param {AbortSignal} signal */
-export async function pastWeek(file, signal) {
+export async function testRules(file, signal) {
+  const since = Object.keys(PERIODS).find((one) => one === param("since")) ?? "7d";
   /** @type {{ from_ms: number, to_ms: number, rules: Test[] }} */
-  const { from_ms: from, to_ms: to, rules } = await json("rules/test", { body: file, signal });
+  const { from_ms: from, to_ms: to, rules } = await json(`rules/test?since=${since}`, { body: file, signal });
   if (rules.length === 0) return h("p", "alert muted", "The file has no alert rules.");
-  return rules.map((rule) => outcome(rule, { from, to }));
+  return rules.map((rule) => outcome(rule, { from, to }, PERIODS[since]));
 }
 
-/** @param {Test} test @param {Range} range */
-function outcome({ name, alerts, warnings, error }, range) {
+/** @param {Test} test @param {Range} range @param {string} period */
+function outcome({ name, alerts, warnings, error }, range, period) {
   const fired = alerts
     .flatMap((alert) =>
       alert.fired_at_ms ? { ...alert, from: alert.fired_at_ms, to: alert.ended_at_ms ?? range.to } : [],
@@ -38,7 +45,7 @@ function outcome({ name, alerts, warnings, error }, range) {
     "section",
     "alert-table",
     heading(
-      error ? `${name} could not be tested to the end` : `${name} ${verdict} in the past week`,
+      error ? `${name} could not be tested to the end` : `${name} ${verdict} in the past ${period}`,
       alerts.length > fired.length && muted(`${count(alerts.length - fired.length)} only pending`),
     ),
     error && h("p", "alert bad", error),
@@ -66,18 +73,21 @@ function outcome({ name, alerts, warnings, error }, range) {
 
 /** @param {Range[]} fired @param {Range} range */
 function timeline(fired, range) {
-  const first = Math.floor(range.from / HOUR) * HOUR;
-  const times = Array.from({ length: Math.ceil((range.to - first) / HOUR) }, (_, at) => first + at * HOUR);
-  const values = times.map((time) => fired.filter(({ from, to }) => from < time + HOUR && to >= time).length);
+  const step = stepOf(range, 200);
+  const first = Math.floor(range.from / step) * step;
+  const times = Array.from({ length: Math.ceil((range.to - first) / step) }, (_, at) => first + at * step);
+  const values = times.map((time) => fired.filter(({ from, to }) => from < time + step && to >= time).length);
   const series = [{ name: "Firing", color: RED, values }];
-  const label = "Alerts that fired in each hour";
-  return new TimeChart({ height: 90 }).setData({ label, times, series, range, step: HOUR, kind: "stacked" }).element;
+  const label = "Alerts that would have fired";
+  return new TimeChart({ height: 90 }).setData({ label, times, series, range, step, kind: "stacked" }).element;
 }
 
 /** Helps to choose a threshold. Rows of SQL and error groups have no chart. @param {Row} rule @param {AbortSignal} signal */
 export async function valuesCard({ search, by, expr, sql, errors, panel: own }, signal) {
   if (sql || errors) return false;
-  const panel = own ?? (expr ? { query: { promql: expr } } : { query: { search, by }, display: "bars" });
+  const plain = expr ? { query: { promql: expr } } : { query: { search, by }, display: "bars" };
+  // Thresholds have no unit.
+  const panel = own ? { ...own, unit: "" } : plain;
   const view = new PanelView();
   const range = { from: Date.now() - DAY, to: Date.now() };
   for await (const { data, error } of runPanels([panel], { range }, signal)) {

@@ -13,6 +13,7 @@ import { addSilence } from "./silences.js";
 /** @import { Alert, Group, Status } from "./groups.js" */
 
 const REFRESH_MS = 3000;
+const REFRESH_MS_MAX = 60_000;
 const PAGE = { alerts: 50, rules: 200 };
 
 /** @param {string} label @param {() => unknown} onclick */
@@ -95,8 +96,8 @@ export async function rulesPage(signal) {
     if (signal.aborted) return;
     const startedAt = Date.now();
     if (!document.hidden) await refresh();
-    // Many rules keep the server and the page busy for at most a tenth of the time.
-    setTimeout(follow, Math.max(REFRESH_MS, 10 * (Date.now() - startedAt)));
+    // Many rules keep the server and the page busy for about a tenth of the time.
+    setTimeout(follow, Math.max(REFRESH_MS, Math.min(REFRESH_MS_MAX, 10 * (Date.now() - startedAt))));
   }
   watch(["q"], signal, draw);
   setTimeout(follow, REFRESH_MS);
@@ -178,7 +179,7 @@ function ruleRow({ group, rule, text, nth }) {
       "div",
       "about",
       h("div", "row", h("h3", {}, rule.name), labelBadges(rule.labels), h("span", "condition", conditionOf(text))),
-      h("p", { class: "mono clip", title: rule.query }, muted(`${rule.kind} `), query),
+      query && h("p", { class: "mono clip", title: rule.query }, muted(`${rule.kind} `), query),
       h("p", "muted", health),
       rule.error && h("p", "alert bad", rule.error),
       rule.warnings.map((warning) => h("p", "alert warn", warning)),

@@ -26,7 +26,7 @@ export function addSilence(labels) {
   const filters = Object.entries(labels).map(([label, value]) => filterText({ label, operator: "=", value }));
   const matchers = h(
     "textarea",
-    { class: "mono alert-text", required: true, spellcheck: "false" },
+    { class: "mono alert-text", "aria-label": "Labels", required: true, spellcheck: "false" },
     `{${filters.join(", ")}}`,
   );
   const length = select(LENGTHS, "2h", {});

@@ -19,7 +19,7 @@ export default function alerts(page, signal) {
   const content = page.appendChild(region("stack alerts"));
   return () =>
     content.load(["panel", "rule", "nth"].map(params), async (loading) => {
-      if (tab === "file") return (await import("./file.js")).filePage();
+      if (tab === "file") return (await import("./file.js")).filePage(loading);
       if (tab === "new" || param("panel") || param("id")) return (await import("./editor.js")).editorPage(loading);
       const actions = [
         h("a", { class: "button", href: link("alerts", { tab: "file" }) }, "Paste a rule file"),

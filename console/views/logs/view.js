@@ -26,7 +26,9 @@ export default function logs(page, signal) {
   if (param("tab") === "patterns") return () => content.load([param("q"), param("new"), rangeKey()], patterns);
 
   bar.append(toggleButton("live", "Live", signal, () => ({ from: "", to: "", around: "" })));
-  bar.after(h("div", "row", columnControls(content, signal), savedSearches("logs"), keepActions(linesPanel)));
+  bar.after(
+    h("div", "row", columnControls(content, signal), savedSearches("logs"), keepActions(linesPanel, { asIcons: true })),
+  );
   bar.querySelector("form")?.addEventListener("submit", () => setParams({ around: "" }, { replace: true }));
   return () => {
     content.load([["q", "live", "columns", "around"].map(params), rangeKey()], param("around") ? around : newest);

@@ -74,7 +74,7 @@ async function volume(signal) {
     h("a", { href: link(view) }, count(counts.get(type) ?? 0)),
   ]);
   const query = { search: found === activity ? "-event_type:metric -event_type:replay" : "", by: ["outcome"] };
-  const actions = keepActions(() => ({ title: "Events", query, display: "bars" }));
+  const actions = keepActions(() => ({ title: "Events", query, display: "bars" }), { asIcons: true });
   return [
     h(
       "div",

@@ -121,6 +121,6 @@ function trends(now, before, range, cursor) {
     const chart = new TimeChart({ height: 115, cursor, onZoom: setRange });
     chart.setData({ ...columnsOf(series, step), label, range, format });
     const actions = keepActions(() => requestPanel(label, key), { asIcons: true });
-    return card(heading(label, series.length > 1 && chart.legend.element, actions), chart.element);
+    return card(heading(label, actions), chart.element, series.length > 1 && h("div", "pad", chart.legend.element));
   });
 }

@@ -54,7 +54,9 @@ export async function startServer(settings = {}, env = {}) {
     ...(process.env.CONSOLE_DIR && { console_dir: process.env.CONSOLE_DIR }),
     ...settings,
   };
-  const flags = Object.entries(all).flatMap(([key, value]) => ["--set", `${key}=${value}`]);
+  const flags = Object.entries(all).flatMap(([key, value]) =>
+    key === "config" ? ["--config", `${value}`] : ["--set", `${key}=${value}`],
+  );
   const child = spawn(BINARY, ["serve", ...flags], { env, stdio: ["ignore", "ignore", "pipe"] });
   children.push(child);
   const exited = once(child, "exit");

@@ -98,6 +98,25 @@ export async function tour(page, server, stop) {
   await stop("rows");
   await click(page.locator("td a"));
   await stop("row");
+  const rules = [
+    { alert: "Busy", search: "", by: "event_type", window: "1h", annotations: { summary: "{{ $value }} events" } },
+    { alert: "Broken", sql: "SELECT CAST(service_name AS INT) AS value FROM events", window: "1h" },
+  ];
+  await server.json("/v1/rules", { groups: [{ name: "tour", interval: "5s", rules }] });
+  await press(page, "Alerts");
+  await page.getByText("1 rule cannot be evaluated").waitFor();
+  await page.getByRole("button", { name: "Silence", exact: true }).first().waitFor();
+  await stop("alerts");
+  await press(page, "Silence");
+  await stop("silence");
+  await click(page.getByRole("dialog").getByRole("button", { name: "Silence" }));
+  await press(page, "Silences");
+  await stop("silences");
+  await press(page, "History");
+  await stop("transitions");
+  await press(page, "Rules");
+  await press(page, "Edit");
+  await stop("rule");
   await press(page, "Keys");
   await press(page, "Create key");
   await stop("keys");

@@ -31,6 +31,7 @@ const NEED_CHROMIUM: &str = "(binary(console) - test(=api) - test(=logic))
     | test(=stream::a_browser_that_loses_the_network_comes_back_and_misses_nothing)";
 const NEED_POSTGRESQL: &str = "test(#channel_binding::*) | test(#databases::*) | test(#shop::*)
     | binary(ingest) & (test(#debezium::*) | test(#postgres::*) | test(#pump::*))
+    | binary(console) & test(=shop)
     | test(=tls::pump_follows_sslmode_and_sends_with_key_over_tls)";
 const NEED_JAVA: &str = "binary(ingest) & test(#debezium::*) | test(#debezium_mysql::*)
     | test(=databases::debezium_values_look_as_in_the_database)";
@@ -93,7 +94,8 @@ pub(super) fn missing(root: &Path, all: bool) -> Vec<Missing> {
         (
             "Alertmanager",
             alertmanager::is_installed(root),
-            "test(=formats::alertmanagers_get_alerts_and_webhooks_get_their_format)",
+            "test(=formats::alertmanagers_get_alerts_and_webhooks_get_their_format)
+            | binary(console) & test(=shop)",
         ),
         (
             "nginx",

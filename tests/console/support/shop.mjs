@@ -1,0 +1,57 @@
+/** @file Runs a copy of `examples/shop` as its README says, with the packages that `cargo xtask prepare` installed. */
+import { execFile } from "node:child_process";
+import { once } from "node:events";
+import { chownSync, cpSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
+import { createServer } from "node:net";
+import { tmpdir } from "node:os";
+import { basename, join } from "node:path";
+import { promisify } from "node:util";
+import { start } from "./programs.mjs";
+import { listen, ROOT, TARGET, temporaryFolder } from "./server.mjs";
+
+const POSTGRESQL = "/usr/lib/postgresql/15/bin";
+const run = promisify(execFile);
+
+async function startDatabase() {
+  const cwd = mkdtempSync(join(tmpdir(), "watershed-postgres-"));
+  process.on("exit", () => rmSync(cwd, { recursive: true, force: true, maxRetries: 5 }));
+  // PostgreSQL refuses to run as root.
+  const user = process.getuid?.() === 0 ? ["postgres"] : [];
+  const [uid, gid] = await Promise.all(
+    ["-u", "-g"].map(async (flag) => Number((await run("id", [flag, ...user])).stdout)),
+  );
+  chownSync(cwd, uid, gid);
+  const options = { cwd, uid, gid };
+  await run(
+    join(POSTGRESQL, "initdb"),
+    "-D data -U postgres -A trust -E UTF8 --locale=C --no-sync".split(" "),
+    options,
+  );
+  const reservation = createServer();
+  const [host, port] = (await listen(reservation)).split(":");
+  await once(reservation.close(), "close");
+  const words = ["-D", "data", "-F", "-h", host, "-p", port, "-k", ""];
+  const { stop } = await start(join(POSTGRESQL, "postgres"), words, /ready to accept connections/, options);
+  return { url: `postgresql://postgres@${host}:${port}/postgres`, stop: () => stop("SIGQUIT") };
+}
+
+/** @param {{ http: string }} server */
+export async function startShop(server) {
+  const database = await startDatabase();
+  const cwd = temporaryFolder();
+  const filter = (/** @type {string} */ path) => !["node_modules", "venv"].includes(basename(path));
+  cpSync(join(ROOT, "examples/shop"), cwd, { recursive: true, filter });
+  symlinkSync(join(TARGET, "foreign/shop/node_modules"), join(cwd, "node_modules"));
+  const PATH = `${join(TARGET, "foreign/shop-python/bin")}:${process.env.PATH}`;
+  const env = { PATH, TELEMETRY_URL: server.http, DATABASE_URL: database.url };
+  await run(join(POSTGRESQL, "psql"), ["--no-psqlrc", "-v", "ON_ERROR_STOP=1", "-f", "schema.sql", database.url], {
+    cwd,
+  });
+  const services = await start("bash", ["run.sh"], /^SHOP_URL=(.+)/, { cwd, env });
+  return {
+    /** @param {...string} words of `drive.mjs` */
+    drive: (...words) =>
+      run(process.execPath, ["drive.mjs", ...words], { cwd, env: { ...env, SHOP_URL: services.match[1] } }),
+    stop: () => services.stop().then(database.stop),
+  };
+}
