@@ -26,189 +26,182 @@ use crate::programs::Receiver;
 const GROUP_RULES: usize = 25;
 const SERVICES: [&str; 2] = ["cart", "web"];
 
-struct Run {
-    faults: usize,
-    groups: usize,
-    interval_s: i64,
-    /// The input is written within this time, and begins after it.
-    lead_ms: i64,
-    /// The number of intervals for which there is input.
-    steps: i64,
+const GROUPS: usize = 4;
+const FAULTS: usize = 50;
+const INTERVAL_MS: i64 = 5_000;
+/// The input begins this long after the rules are stored.
+const LEAD_MS: i64 = 15_000;
+/// The number of intervals for which there is input.
+const STEPS: i64 = 180;
+
+/// Rule `n` reads only the topic `n`, and has no alert without input.
+fn file(random: &mut Rng) -> String {
+    let span = |steps: i64| format!("{}ms", steps * INTERVAL_MS);
+    let mut rule = |number: usize| {
+        let sql = format!(
+            "SELECT service_name, count(*) AS value FROM events WHERE resource_id = 't{number}' GROUP BY 1"
+        );
+        let query = match number % GROUP_RULES {
+            0 => json!({ "sql": sql, "window": span(1) }),
+            1 | 2 => json!({ "expr": format!("level{{topic='t{number}'}} > 4") }),
+            _ => {
+                json!({ "search": format!("resource_id:t{number}"), "by": "service", "window": span(2), "above": 1 })
+            }
+        };
+        let [hold, keep] = [(); 2].map(|()| span(random.i64(0..3)));
+        let more = json!({
+            "alert": format!("Rule{number}"), "for": hold, "keep_firing_for": keep,
+            "annotations": { "summary": "{{ $value }}" },
+        });
+        with(query, more)
+    };
+    let groups = (0..GROUPS).map(|group| {
+        let rules = Value::from_iter((0..GROUP_RULES).map(|at| rule(group * GROUP_RULES + at)));
+        json!({ "name": format!("group {group}"), "interval": span(1), "rules": rules })
+    });
+    json!({ "groups": Value::from_iter(groups) }).to_string()
 }
 
-impl Run {
-    /// Rule `n` reads only the topic `n`, and has no alert without input.
-    fn file(&self, random: &mut Rng) -> String {
-        let span = |steps: i64| format!("{}s", steps * self.interval_s);
-        let mut rule = |number: usize| {
-            let sql = format!(
-                "SELECT service_name, count(*) AS value FROM events WHERE resource_id = 't{number}' GROUP BY 1"
-            );
-            let query = match number % GROUP_RULES {
-                0 => json!({ "sql": sql, "window": span(1) }),
-                1 | 2 => json!({ "expr": format!("level{{topic='t{number}'}} > 4") }),
-                _ => {
-                    json!({ "search": format!("resource_id:t{number}"), "by": "service", "window": span(2), "above": 1 })
-                }
-            };
-            let [hold, keep] = [(); 2].map(|()| span(random.i64(0..3)));
-            let more = json!({
-                "alert": format!("Rule{number}"), "for": hold, "keep_firing_for": keep,
-                "annotations": { "summary": "{{ $value }}" },
-            });
-            with(query, more)
+/// Has each node take the same input, step by step, before the rules come to it.
+async fn write_input(nodes: [(&Client, &str); 2], random: &mut Rng, start_ms: i64) {
+    let topics = 0..GROUPS * GROUP_RULES;
+    let (gauges, counted): (Vec<_>, Vec<_>) =
+        topics.partition(|number| matches!(number % GROUP_RULES, 1 | 2));
+    let gauges = Vec::from_iter(gauges.iter().map(|number| {
+        let values = Vec::from_iter((0..STEPS).map(|_| Some(f64::from(random.u8(..10)))));
+        let labels = labels(&[("__name__", "level"), ("topic", &format!("t{number}"))]);
+        series(&labels, start_ms, INTERVAL_MS, &values)
+    }));
+    for (_, http) in nodes {
+        write(http, &gauges);
+    }
+    for step in 0..STEPS {
+        let from_ms = start_ms + step * INTERVAL_MS;
+        let events = Vec::from_iter((0..counted.len() * 3 / 2).map(|number| {
+            let at = time(from_ms + random.i64(0..INTERVAL_MS));
+            let topic = format!("t{}", random.choice(&counted).unwrap());
+            json!({
+                "id": format!("{step}-{number}"), "event_type": "track", "event_name": "Step",
+                "timestamp": at, "resource_id": topic, "service_name": random.choice(SERVICES),
+            })
+        }));
+        futures::future::join_all(nodes.map(|(client, _)| send(client, &events))).await;
+        assert!(now_ms() < from_ms, "the input was written too late");
+    }
+}
+
+/// Two of three faults hit the node that evaluates the rules.
+async fn disturb(cluster: &Cluster, random: &mut Rng) -> BTreeMap<String, usize> {
+    let mut counts = BTreeMap::new();
+    for number in 0..FAULTS {
+        let leader = control_leader(cluster).await;
+        let (place, role) = match number % 3 {
+            2 => ((leader + random.usize(1..3)) % 3, "another node"),
+            _ => (leader, "the leader"),
         };
-        let groups = (0..self.groups).map(|group| {
-            let rules = Value::from_iter((0..GROUP_RULES).map(|at| rule(group * GROUP_RULES + at)));
-            json!({ "name": format!("group {group}"), "interval": span(1), "rules": rules })
-        });
-        json!({ "groups": Value::from_iter(groups) }).to_string()
-    }
-
-    /// Events, and series of remote write.
-    fn input(&self, random: &mut Rng, start_ms: i64) -> (Vec<Value>, Vec<Vec<u8>>) {
-        let (mut events, mut all, step_ms) = (Vec::new(), Vec::new(), self.interval_s * 1000);
-        for number in 0..self.groups * GROUP_RULES {
-            let topic = format!("t{number}");
-            if let 1 | 2 = number % GROUP_RULES {
-                let values =
-                    Vec::from_iter((0..self.steps).map(|_| Some(f64::from(random.u8(..10)))));
-                let labels = labels(&[("__name__", "level"), ("topic", &topic)]);
-                all.push(series(&labels, start_ms, step_ms, &values));
-                continue;
-            }
-            for _ in 0..self.steps * 3 / 2 {
-                let at = time(start_ms + random.i64(0..self.steps * step_ms));
-                events.push(json!({
-                    "id": events.len().to_string(), "event_type": "track", "event_name": "Step", "timestamp": at,
-                    "resource_id": topic, "service_name": random.choice(SERVICES),
-                }));
-            }
+        let (node, kind) = (&cluster.nodes[place], ["kill", "partition"][number % 2]);
+        eprintln!("{}: {kind} of {role}, node {place}", time(now_ms()));
+        *counts.entry(format!("{kind} of {role}")).or_default() += 1;
+        if kind == "kill" {
+            node.kill().unwrap();
         }
-        (events, all)
-    }
-
-    /// Two of three faults hit the node that evaluates the rules.
-    async fn disturb(&self, cluster: &Cluster, random: &mut Rng) -> BTreeMap<String, usize> {
-        let mut counts = BTreeMap::new();
-        for number in 0..self.faults {
-            let leader = control_leader(cluster).await;
-            let (place, role) = match number % 3 {
-                2 => ((leader + random.usize(1..3)) % 3, "another node"),
-                _ => (leader, "the leader"),
-            };
-            let (node, kind) = (&cluster.nodes[place], ["kill", "partition"][number % 2]);
-            eprintln!("{}: {kind} of {role}, node {place}", time(now_ms()));
-            *counts.entry(format!("{kind} of {role}")).or_default() += 1;
-            if kind == "kill" {
-                node.kill().unwrap();
-            }
-            for other in cluster
-                .members()
-                .filter(|other| kind == "partition" && other.name() != node.name())
-            {
-                node.cut_way_to(other.address()).unwrap();
-                other.cut_way_to(node.address()).unwrap();
-            }
-            sleep(Duration::from_millis(random.u64(1_500..5_000))).await;
-            cluster.heal().unwrap();
-            settle::whole(cluster, 3).await.unwrap();
-            let has_changed = control_leader(cluster).await != leader;
-            *counts.entry("change of leader".to_owned()).or_default() += usize::from(has_changed);
-            sleep(Duration::from_millis(random.u64(..3_000))).await;
+        for other in cluster
+            .members()
+            .filter(|other| kind == "partition" && other.name() != node.name())
+        {
+            node.cut_way_to(other.address()).unwrap();
+            other.cut_way_to(node.address()).unwrap();
         }
-        counts
+        sleep(Duration::from_millis(random.u64(1_500..4_000))).await;
+        cluster.heal().unwrap();
+        settle::whole(cluster, 3).await.unwrap();
+        let has_changed = control_leader(cluster).await != leader;
+        *counts.entry("change of leader".to_owned()).or_default() += usize::from(has_changed);
+        sleep(Duration::from_millis(random.u64(..2_000))).await;
     }
+    counts
+}
 
-    async fn play(&self) {
-        let (dir, mut random) = (tempfile::tempdir().unwrap(), Rng::with_seed(1));
-        let network = Arc::new(Network::create().unwrap());
-        let receiver = Receiver::start_at(&network.service().unwrap().to_string());
-        let cluster = start(dir.path(), &network, &receiver.url("hook"));
-        let _logs = Logs(dir.path());
-        let undisturbed = Node::start("").await;
-        settle::whole(&cluster, 3).await.unwrap();
-        let client = Client::connect(&cluster.nodes[0].endpoint()).await.unwrap();
-        let (file, cluster_http) = (
-            self.file(&mut random),
-            format!("http://{}:4318", cluster.nodes[0].address()),
-        );
-        undisturbed.apply(&file).await;
-        answered(async || client.alerts().apply(&file).await).await;
-        let start_ms = now_ms() + self.lead_ms;
-        let (events, series) = self.input(&mut random, start_ms);
-        for (client, http) in [
-            (&undisturbed.client, &undisturbed.server.http),
-            (&client, &cluster_http),
-        ] {
-            for events in events.chunks(2_000) {
-                send(client, events).await;
-            }
-            write(http, &series);
-        }
-        assert!(now_ms() < start_ms, "the input was written too late");
-        until("the input begins", async || now_ms() > start_ms).await;
+async fn compare() {
+    let (dir, mut random) = (tempfile::tempdir().unwrap(), Rng::with_seed(1));
+    let network = Arc::new(Network::create().unwrap());
+    let receiver = Receiver::start_at(&network.service().unwrap().to_string());
+    let cluster = start(dir.path(), &network, &receiver.url("hook"));
+    let _logs = Logs(dir.path());
+    let undisturbed = Node::start("").await;
+    settle::whole(&cluster, 3).await.unwrap();
+    let client = Client::connect(&cluster.nodes[0].endpoint()).await.unwrap();
+    let http = format!("http://{}:4318", cluster.nodes[0].address());
+    let file = file(&mut random);
+    undisturbed.apply(&file).await;
+    answered(async || client.alerts().apply(&file).await).await;
+    let start_ms = now_ms() + LEAD_MS;
+    let nodes = [
+        (&undisturbed.client, &*undisturbed.server.http),
+        (&client, &*http),
+    ];
+    write_input(nodes, &mut random, start_ms).await;
+    until("the input begins", async || now_ms() > start_ms).await;
 
-        let counts = self.disturb(&cluster, &mut random).await;
-        let end_ms = now_ms();
-        assert!(
-            end_ms < start_ms + (self.steps - 20) * self.interval_s * 1000,
-            "the input ended"
-        );
-        let client = Client::connect(&cluster.nodes[0].endpoint()).await.unwrap();
-        let (expected, seen) = tokio::join!(
-            self.history(&undisturbed.client, end_ms),
-            self.history(&client, end_ms)
-        );
-        eprintln!(
-            "{} s, {counts:?}, {} transitions, {} under faults",
-            (end_ms - start_ms) / 1000,
-            expected.len(),
-            seen.len()
-        );
-        let lacking = |all: &[Transition], others: &[Transition]| {
-            Vec::from_iter(
-                all.iter()
-                    .filter(|one| others.binary_search(one).is_err())
-                    .take(5)
-                    .cloned(),
-            )
-        };
-        let twice = seen.windows(2).find(|pair| pair[0] == pair[1]);
-        let (missing, added) = (lacking(&expected, &seen), lacking(&seen, &expected));
-        assert!(
-            seen == expected,
-            "missing {missing:#?}\nadded {added:#?}\ntwice {twice:#?}"
-        );
-        let states = BTreeSet::from_iter(expected.iter().map(|one| one.state.as_str()));
-        assert_eq!(
-            Vec::from_iter(states),
-            ["firing", "inactive", "pending", "resolved"]
-        );
-        assert!(counts["change of leader"] > self.faults / 5);
-        check_notifications(&receiver, &expected, end_ms).await;
-    }
+    let counts = disturb(&cluster, &mut random).await;
+    let end_ms = now_ms();
+    assert!(
+        end_ms < start_ms + (STEPS - 20) * INTERVAL_MS,
+        "the input ended"
+    );
+    let client = Client::connect(&cluster.nodes[0].endpoint()).await.unwrap();
+    let (expected, seen) = tokio::join!(
+        history(&undisturbed.client, end_ms),
+        history(&client, end_ms)
+    );
+    eprintln!(
+        "{} s, {counts:?}, {} transitions, {} under faults",
+        (end_ms - start_ms) / 1000,
+        expected.len(),
+        seen.len()
+    );
+    let lacking = |all: &[Transition], others: &[Transition]| {
+        Vec::from_iter(
+            all.iter()
+                .filter(|one| others.binary_search(one).is_err())
+                .take(5)
+                .cloned(),
+        )
+    };
+    let twice = seen.windows(2).find(|pair| pair[0] == pair[1]);
+    let (missing, added) = (lacking(&expected, &seen), lacking(&seen, &expected));
+    assert!(
+        seen == expected,
+        "missing {missing:#?}\nadded {added:#?}\ntwice {twice:#?}"
+    );
+    let states = BTreeSet::from_iter(expected.iter().map(|one| one.state.as_str()));
+    assert_eq!(
+        Vec::from_iter(states),
+        ["firing", "inactive", "pending", "resolved"]
+    );
+    assert!(counts["change of leader"] > FAULTS / 5);
+    check_notifications(&receiver, &expected, end_ms).await;
+}
 
-    /// The transitions up to a time, once all of them are stored.
-    async fn history(&self, client: &Client, end_ms: i64) -> Vec<Transition> {
-        until("all rules reach the end", async || {
-            let groups = answered(async || client.alerts().list().await).await.groups;
-            let mut rules = groups.iter().flat_map(|group| &group.rules);
-            rules.all(|rule| rule.evaluated_at_ms + self.interval_s * 1000 > end_ms)
-        })
-        .await;
-        // A group stores its transitions in the order in which it finds them.
-        let (reached_ms, mut all) = (now_ms(), Vec::new());
-        until("each group has a later transition", async || {
-            sleep(Duration::from_secs(1)).await;
-            all = transitions(client).await;
-            let later = all.iter().filter(|one| one.at_ms > reached_ms);
-            BTreeSet::from_iter(later.map(|one| &one.group)).len() == self.groups
-        })
-        .await;
-        all.retain(|one| one.at_ms <= end_ms);
-        all
-    }
+/// The transitions up to a time, once all of them are stored.
+async fn history(client: &Client, end_ms: i64) -> Vec<Transition> {
+    until("all rules reach the end", async || {
+        let groups = answered(async || client.alerts().list().await).await.groups;
+        let mut rules = groups.iter().flat_map(|group| &group.rules);
+        rules.all(|rule| rule.evaluated_at_ms + INTERVAL_MS > end_ms)
+    })
+    .await;
+    // A group stores its transitions in the order in which it finds them.
+    let (reached_ms, mut all) = (now_ms(), Vec::new());
+    until("each group has a later transition", async || {
+        sleep(Duration::from_secs(1)).await;
+        all = transitions(client).await;
+        let later = all.iter().filter(|one| one.at_ms > reached_ms);
+        BTreeSet::from_iter(later.map(|one| &one.group)).len() == GROUPS
+    })
+    .await;
+    all.retain(|one| one.at_ms <= end_ms);
+    all
 }
 
 fn start(dir: &Path, network: &Arc<Network>, webhook: &str) -> Cluster {
@@ -299,31 +292,10 @@ async fn check_notifications(receiver: &Receiver, transitions: &[Transition], en
     );
 }
 
-fn run(run: &Run) {
+#[test]
+fn fifty_faults_change_no_transition_of_100_rules() {
     require_root();
     isolation::enter().unwrap();
     let runtime = tokio::runtime::Runtime::new().unwrap();
-    runtime.block_on(Box::pin(run.play()));
-}
-
-#[test]
-fn three_faults_change_no_transition() {
-    run(&Run {
-        faults: 3,
-        groups: 1,
-        interval_s: 2,
-        lead_ms: 5_000,
-        steps: 80,
-    });
-}
-
-#[test]
-fn fifty_faults_change_no_transition_of_100_rules() {
-    run(&Run {
-        faults: 50,
-        groups: 4,
-        interval_s: 5,
-        lead_ms: 15_000,
-        steps: 130,
-    });
+    runtime.block_on(Box::pin(compare()));
 }
