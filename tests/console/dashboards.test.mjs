@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer } from "node:http";
 import { after, test } from "node:test";
+import { merge } from "../../console/views/dashboards/model.js";
 import { click, drag, idle, listLength, param, press, settled, startBrowser } from "./support/browser.mjs";
 import { hover, lastValues, pick, pointOf, tooltip, values } from "./support/charts.mjs";
 import { ago, choose, EVENTS, LOGS, panelRequests, show, tile } from "./support/dashboards.mjs";
@@ -173,6 +174,26 @@ test("a link with a malformed panel, or to no dashboard, says so", async () => {
     await page.goto(`${server.http}/console/dashboards?${query}`);
     assert.match(await page.getByRole("alert").innerText(), message);
   }
+});
+
+test("a partial result replaces the newest points, drops the oldest, and needs the ones between", () => {
+  /** @param {number} from_ms @param {Record<string, number[]>} times @param {number} value */
+  const data = (from_ms, times, value) => ({
+    ...{ from_ms, to_ms: from_ms + 40, step_ms: 10, columns: [], events: "", warnings: [] },
+    series: Object.entries(times).map(([name, all]) => ({
+      labels: { name },
+      events: "",
+      points: all.map((time) => /** @type {[number, number]} */ ([time, value])),
+    })),
+  });
+  const known = data(0, { stays: [0, 10, 20, 30], old: [0], gone: [30] }, 1);
+  const fresh = { ...data(15, { stays: [30, 40], added: [50] }, 2), partial_from_ms: 25 };
+  assert.deepEqual(
+    merge(known, fresh)?.series.map(({ labels, points }) => `${labels.name} ${points.join(" ")}`),
+    ["stays 10,1 20,1 30,2 40,2", "added 50,2"],
+  );
+  for (const other of [undefined, { ...known, step_ms: 5 }, { ...known, to_ms: 20 }])
+    assert.equal(merge(other, fresh), undefined);
 });
 
 test("a refresh merges the newest points and keeps focus and order; late events come with a complete one", async () => {
