@@ -335,7 +335,7 @@ test("settings and a custom range: the theme and the time zone apply", async () 
   await press(page, "Settings");
   await page.getByLabel("Theme").selectOption("dark");
   await page.getByLabel("Time zone").selectOption("utc");
-  await page.getByText("Save").click();
+  await page.getByText("Save", { exact: true }).click();
   await rows(page).getByText("01-15 12:00:00.000").waitFor();
   assert.equal(await page.evaluate(() => getComputedStyle(document.body).colorScheme), "dark");
 });

@@ -103,7 +103,8 @@ function variableFields(variable, onRemove) {
 
 /** The text is that of `watershed dashboards get`. @param {Dashboard} dashboard @param {AbortSignal} signal @param {{ name: string, version: number }} identity */
 export function editJson(dashboard, signal, identity) {
-  const text = textArea(JSON.stringify({ ...identity, ...dashboard }, null, 2));
+  const { title, panels, ...others } = dashboard;
+  const text = textArea(JSON.stringify({ ...identity, title, ...others, panels }, null, 2));
   function download() {
     const href = URL.createObjectURL(new Blob([text.value, "\n"], { type: "application/json" }));
     h("a", { href, download: `${identity.name}.json` }).click();
