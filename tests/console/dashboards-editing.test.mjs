@@ -37,7 +37,7 @@ test("the editor previews each kind of query, and the saved dashboard has them",
   for (const [kind, display, fields, expected] of /** @type {[string, string, object, RegExp][]} */ ([
     ["search", "lines", { Search: "event_type:log", "Split by": "service_name" }, /cartpay$/],
     ["sql", "table", { "SQL statement": "SELECT 6 * 7 AS answer" }, /^answer42$/],
-    ["promql", "number", { "Query 1": "sum(go_goroutines)" }, /^7$/],
+    ["promql", "number", { "Query 1": "sum(last_over_time(go_goroutines[30m]))" }, /^7$/],
     ["count", "events", { Event: "Buy" }, /^[-\d :]+Buy$/],
     ["funnel", "bars", { "Steps, one event per line": "View\nBuy" }, /2\. Buy150%$/],
     ["cohort", "heatmap", { "First event": "Nothing" }, /^No data$/],

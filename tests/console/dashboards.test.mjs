@@ -39,7 +39,7 @@ test("each display shows its values, and a click leads to the events behind one"
     panels: [
       { title: "bars", query: LOGS, display: "bars" },
       { title: "heat", query: { search: "event_type:log" }, display: "heatmap" },
-      { title: "number", query: { promql: "sum(queue)" }, display: "number", unit: "ms" },
+      { title: "number", query: { promql: "sum(last_over_time(queue[30m]))" }, display: "number", unit: "ms" },
       { title: "table", query: LOGS, display: "table" },
       { title: "events", query: { search: "event_type:log service_name:pay" }, display: "events" },
       { title: "funnel", query: { funnel }, display: "bars" },
@@ -56,7 +56,7 @@ test("each display shows its values, and a click leads to the events behind one"
   ]);
   async function clickPay() {
     await chart("bars").scrollIntoViewIfNeeded();
-    const x = (Date.parse(ago(20)) - Date.parse(requests.at(-1)?.from)) / 3_600_000;
+    const x = (Date.parse(ago(5)) - Date.parse(requests.at(-1)?.from)) / 3_600_000;
     await page.mouse.click(...(await pointOf(chart("bars"), x, 0.2)));
   }
   for (const [open, length] of /** @type {[() => Promise<void>, number][]} */ ([
@@ -115,23 +115,23 @@ test("charts share the cursor and the zoom, and Back restores the range", async 
     { title: "a", query: LOGS },
     { title: "b", query: LOGS, display: "heatmap" },
   ];
-  await show(page, server, "zoom", { range: "40m", panels });
+  await show(page, server, "zoom", { range: "50m", panels });
   await hover(chart("a"), 0.5, 0.5);
   await chart("b").locator(".crosshair").waitFor();
   assert.deepEqual([(await tooltip(chart("a"))).length, await tooltip(chart("b"))], [3, []]);
-  await drag(chart("a"), [0.45, 0.5], [0.8, 0.5]);
+  await drag(chart("a"), [0.45, 0.5], [0.99, 0.5]);
   assert.deepEqual([await sums("a"), await sums("b")], [{ pay: 2 }, { pay: 2 }]);
   await page.goBack();
   await settled(page);
   assert.deepEqual(await sums("b"), { cart: 3, pay: 2 });
-  assert.equal(await page.getByLabel("Time range").inputValue(), "40m");
+  assert.equal(await page.getByLabel("Time range").inputValue(), "50m");
 });
 
 test("variables are in the URL and are sent beside the queries; a panel takes them along", async () => {
   const panels = [
     { search: "event_type:log service_name:$service" },
     { sql: "SELECT count(*) FROM events WHERE event_type = 'log' AND ($service IS NULL OR service_name = $service)" },
-    { promql: ['sum(queue{job="$service"})'] },
+    { promql: ['sum(last_over_time(queue{job="$service"}[30m]))'] },
   ].map((query) => ({ title: Object.keys(query)[0], query, display: "number" }));
   const variables = [
     { name: "service", field: "service_name", default: "cart" },
@@ -202,7 +202,7 @@ test("a refresh merges the newest points and keeps focus and order; late events 
     { title: "chart", query: LOGS, display: "bars" },
     { title: "table", query: LOGS, display: "table" },
   ];
-  await show(page, server, "refresh", { refresh: "2m", panels });
+  await show(page, server, "refresh", { range: "2h", refresh: "2m", panels });
   await click(tile(page, "table").getByRole("button", { name: "service_name" }));
   await tile(page, "table").getByRole("link", { name: "2" }).focus();
   const canvas = await chart("chart").locator("canvas").first().elementHandle();

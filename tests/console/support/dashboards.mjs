@@ -11,8 +11,8 @@ const MINUTE = Math.floor(Date.now() / 60_000) * 60_000;
 export const ago = (minutes) => new Date(MINUTE - minutes * 60_000 + 1000).toISOString();
 
 export const EVENTS = [
-  ...logs("cart", 3, { service_name: "cart", timestamp: ago(30), duration_ms: 100 }),
-  ...logs("pay", 2, { service_name: "pay", timestamp: ago(20), duration_ms: 3 }),
+  ...logs("cart", 3, { service_name: "cart", timestamp: ago(35), duration_ms: 100 }),
+  ...logs("pay", 2, { service_name: "pay", timestamp: ago(5), duration_ms: 3 }),
   ...["ann View", "ann Buy", "bob View"].map((text, at) => {
     const [actor_id, event_name] = text.split(" ");
     return { event_type: "track", event_name, actor_id, timestamp: ago(10 - at) };
