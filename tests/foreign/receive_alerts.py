@@ -5,6 +5,7 @@ Arguments: the address to listen on, and a folder with cert.pem and key.pem.
 
 import asyncio
 import collections
+import contextlib
 import email
 import email.policy
 import http.server
@@ -40,7 +41,9 @@ class Webhook(http.server.BaseHTTPRequestHandler):
         self.send_header("location", "/elsewhere")
         self.end_headers()
         # Some servers repeat the request, with its secrets, in an error.
-        self.wfile.write(f"{self.path} {self.headers}".encode())
+        if status != 200:
+            with contextlib.suppress(ConnectionError):
+                self.wfile.write(f"{self.path} {self.headers}".encode())
 
     def log_message(self, *_):
         pass

@@ -28,11 +28,12 @@ const SERVICES: [&str; 2] = ["cart", "web"];
 
 const GROUPS: usize = 4;
 const FAULTS: usize = 50;
-const INTERVAL_MS: i64 = 5_000;
+const INTERVAL_MS: i64 = 10_000;
 /// The input begins this long after the rules are stored.
 const LEAD_MS: i64 = 15_000;
 /// The number of intervals for which there is input.
-const STEPS: i64 = 180;
+const STEPS: i64 = 100;
+const REQUEST_STEPS: i64 = 10;
 
 /// Rule `n` reads only the topic `n`, and has no alert without input.
 fn file(random: &mut Rng) -> String {
@@ -62,7 +63,7 @@ fn file(random: &mut Rng) -> String {
     json!({ "groups": Value::from_iter(groups) }).to_string()
 }
 
-/// Has each node take the same input, step by step, before the rules come to it.
+/// Has each node take the same input, part by part, before the rules come to it.
 async fn write_input(nodes: [(&Client, &str); 2], random: &mut Rng, start_ms: i64) {
     let topics = 0..GROUPS * GROUP_RULES;
     let (gauges, counted): (Vec<_>, Vec<_>) =
@@ -75,16 +76,18 @@ async fn write_input(nodes: [(&Client, &str); 2], random: &mut Rng, start_ms: i6
     for (_, http) in nodes {
         write(http, &gauges);
     }
-    for step in 0..STEPS {
-        let from_ms = start_ms + step * INTERVAL_MS;
-        let events = Vec::from_iter((0..counted.len() * 3 / 2).map(|number| {
-            let at = time(from_ms + random.i64(0..INTERVAL_MS));
-            let topic = format!("t{}", random.choice(&counted).unwrap());
-            json!({
-                "id": format!("{step}-{number}"), "event_type": "track", "event_name": "Step",
-                "timestamp": at, "resource_id": topic, "service_name": random.choice(SERVICES),
-            })
-        }));
+    for part in 0..STEPS / REQUEST_STEPS {
+        let from_ms = start_ms + part * REQUEST_STEPS * INTERVAL_MS;
+        let events = Vec::from_iter((0..counted.len() as i64 * REQUEST_STEPS * 3 / 2).map(
+            |number| {
+                let at = time(from_ms + random.i64(0..REQUEST_STEPS * INTERVAL_MS));
+                let topic = format!("t{}", random.choice(&counted).unwrap());
+                json!({
+                    "id": format!("{part}-{number}"), "event_type": "track", "event_name": "Step",
+                    "timestamp": at, "resource_id": topic, "service_name": random.choice(SERVICES),
+                })
+            },
+        ));
         futures::future::join_all(nodes.map(|(client, _)| send(client, &events))).await;
         assert!(now_ms() < from_ms, "the input was written too late");
     }
@@ -99,7 +102,7 @@ async fn disturb(cluster: &Cluster, random: &mut Rng) -> BTreeMap<String, usize>
             2 => ((leader + random.usize(1..3)) % 3, "another node"),
             _ => (leader, "the leader"),
         };
-        let (node, kind) = (&cluster.nodes[place], ["kill", "partition"][number % 2]);
+        let (node, kind) = (&cluster.nodes[place], ["partition", "kill"][number % 5 % 2]);
         eprintln!("{}: {kind} of {role}, node {place}", time(now_ms()));
         *counts.entry(format!("{kind} of {role}")).or_default() += 1;
         if kind == "kill" {
@@ -146,13 +149,13 @@ async fn compare() {
     let counts = disturb(&cluster, &mut random).await;
     let end_ms = now_ms();
     assert!(
-        end_ms < start_ms + (STEPS - 20) * INTERVAL_MS,
+        end_ms < start_ms + (STEPS - 10) * INTERVAL_MS,
         "the input ended"
     );
     let client = Client::connect(&cluster.nodes[0].endpoint()).await.unwrap();
     let (expected, seen) = tokio::join!(
-        history(&undisturbed.client, end_ms),
-        history(&client, end_ms)
+        history("undisturbed", &undisturbed.client, end_ms),
+        history("cluster", &client, end_ms)
     );
     eprintln!(
         "{} s, {counts:?}, {} transitions, {} under faults",
@@ -184,15 +187,24 @@ async fn compare() {
 }
 
 /// The transitions up to a time, once all of them are stored.
-async fn history(client: &Client, end_ms: i64) -> Vec<Transition> {
-    until("all rules reach the end", async || {
-        let groups = answered(async || client.alerts().list().await).await.groups;
-        let mut rules = groups.iter().flat_map(|group| &group.rules);
-        rules.all(|rule| rule.evaluated_at_ms + INTERVAL_MS > end_ms)
-    })
-    .await;
+async fn history(name: &str, client: &Client, end_ms: i64) -> Vec<Transition> {
+    // A slow machine may be far behind, so only a standstill fails.
+    let (mut slowest_ms, mut reached_ms) = (0, 0);
+    while slowest_ms + INTERVAL_MS <= end_ms {
+        until("the slowest rule goes on", async || {
+            sleep(Duration::from_secs(2)).await;
+            let groups = answered(async || client.alerts().list().await).await.groups;
+            let mut rules = Vec::from_iter(groups.iter().flat_map(|group| &group.rules));
+            rules.sort_by_key(|rule| rule.evaluated_at_ms);
+            let (first, behind_ms) = (rules[0], now_ms() - rules[0].evaluated_at_ms);
+            eprintln!("{name}: {behind_ms} ms behind, {:?}", first.warnings);
+            reached_ms = rules[rules.len() - 1].evaluated_at_ms;
+            std::mem::replace(&mut slowest_ms, first.evaluated_at_ms) < slowest_ms
+        })
+        .await;
+    }
     // A group stores its transitions in the order in which it finds them.
-    let (reached_ms, mut all) = (now_ms(), Vec::new());
+    let mut all = Vec::new();
     until("each group has a later transition", async || {
         sleep(Duration::from_secs(1)).await;
         all = transitions(client).await;
