@@ -6,6 +6,7 @@ import { idle, press, settled, startBrowser, visit } from "./support/browser.mjs
 import { logs } from "./support/data.mjs";
 import { settingsFile } from "./support/receivers.mjs";
 import { eventually, listen, startServer } from "./support/server.mjs";
+import { SERVER, span } from "./support/spans.mjs";
 
 /** @import { Row } from "../../console/lib/api.js" */
 
@@ -180,6 +181,16 @@ test("a rule of a chart needs a threshold, and a mistake keeps what was typed", 
   await page.goto(`${server.http}/console/alerts?panel=null`);
   await idle(page);
   assert.match(await page.getByRole("alert").innerText(), /^A panel is JSON/);
+});
+
+test("the rule of a chart of requests has one value for its whole window", async () => {
+  const resourceSpans = [1, 2, 3].map((trace) => span(trace, "web", "1", SERVER, 100_000 * trace, 100_000 * trace + 5));
+  await server.json("/v1/traces", { resourceSpans });
+  await visit(page, server, "services", { id: "web" });
+  await press(page, "Alert on this");
+  await fill({ Group: "requests", "Interval of the group": "1s", Window: "1h", Above: "0.04" });
+  await save();
+  assert.match(await row("active", "web: Requests per minute").innerText(), /Value 0.05,/);
 });
 
 test("an edit keeps a concurrent change of another rule, refuses one of its own, and deletes", async () => {
