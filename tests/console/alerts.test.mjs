@@ -178,6 +178,9 @@ test("a rule of a chart needs a threshold, and a mistake keeps what was typed", 
     .getByText(/rule 2 \(Load\): expr: /)
     .waitFor();
   assert.equal(await field("Name").inputValue(), "Load");
+  await visit(page, server, "sql", { sql: "SELECT id FROM events LIMIT 0" });
+  await press(page, "Alert on this");
+  assert.equal(await field("Statement").inputValue(), "SELECT id FROM events LIMIT 0");
   await page.goto(`${server.http}/console/alerts?panel=null`);
   await idle(page);
   assert.match(await page.getByRole("alert").innerText(), /^A panel is JSON/);

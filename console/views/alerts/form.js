@@ -54,7 +54,7 @@ function ruleKind(rule) {
   return ["sql", "panel", "errors"].find((name) => rule[name] !== undefined) ?? (rule.absent ? "missing" : "search");
 }
 
-/** Searches and single expressions become plain rules. @param {string} json @returns {Row} */
+/** Searches, tables of SQL and single expressions become plain rules. @param {string} json @returns {Row} */
 export function ruleOfPanel(json) {
   const { width, height, ...panel } = readPanel(json);
   const { query } = panel;
@@ -63,6 +63,7 @@ export function ruleOfPanel(json) {
   // Stacked bars add up to one count.
   if (kindOf(query) === "search")
     return { alert, search: query.search, by: panel.display === "bars" ? [] : listOf(query.by) };
+  if (query.sql && panel.display === "table") return { alert, sql: query.sql, search: query.search };
   if (!expr || others.length > 0) return { alert, panel };
   return { alert, expr: expr.replace(/\[\$(window|step)/g, "[5m"), search: query.search };
 }
@@ -80,7 +81,10 @@ function readPanel(json) {
 function fieldsOf(rule, destinations, inherited) {
   const search = code("Search", rule.search, "", { placeholder: "service_name:cart level:>=error" });
   const by = text("Split by", rule.by?.join(", "), "An alert for each value", { placeholder: "service_name" });
-  const panel = code("Panel as JSON", rule.panel && JSON.stringify(rule.panel, null, 1), "", { required: true });
+  const panel = code("Panel as JSON", rule.panel && JSON.stringify(rule.panel, null, 1), "", {
+    required: true,
+    class: "mono alert-text short",
+  });
   const fallback = inherited.length > 0 ? `those of the group (${inherited.join(", ")})` : "the default ones";
   return {
     search: { ...search, read: () => search.read() ?? "" },
