@@ -3,25 +3,29 @@
     python bench/dashboards.py target/release/watershed FOLDER [--events 10000000] [--each]
 
 The events are those of debugging.py, and stay in FOLDER for the next run. `first` has empty
-caches. A refresh moves the range by 30 s, and asks as the console does. Prints JSON. Needs `minio`.
+caches. Before each refresh, 30 s of further events are sent. Prints JSON. Needs `minio`.
 """
 
 import argparse
 import json
 import shutil
 import sys
+import tempfile
 from datetime import UTC, datetime
+from itertools import islice
 from pathlib import Path
 from typing import Any
 
 from bucket import Bucket, serve_bucket
-from debugging import fill
+from debugging import fill, requests
 from node import Node, print_report, serve
+from otlp import SETTINGS, send
 
 SERVER = 'span_kind="SPAN_KIND_SERVER"'
 SPANS, LOGS = "event_type:trace", "event_type:log"
 # The console asks again for this much of what it has, because events may be late.
-MARGIN_MS = 60_000
+MARGIN_MS = 120_000
+REFRESHES, REFRESH_S = 10, 30
 QUERIES: dict[str, tuple[str, dict[str, Any]]] = {
     "spans": ("number", {"search": SPANS}),
     "failed spans": ("number", {"search": f"{SPANS} outcome:error"}),
@@ -65,23 +69,36 @@ def measure(node: Node, bucket: Bucket, panels: list[dict[str, Any]], end_s: int
     return result
 
 
+def refreshes(node: Node, bucket: Bucket, events: int, end_s: int) -> list[dict[str, Any]]:
+    """The last three, which no longer read the files of the first hour for their charts."""
+    count = events // 5_000
+    signals = {name: requests(name, count, end_s * 10**9) for name in ("traces", "logs")}
+    found = []
+    for known_s in range(end_s, end_s + REFRESHES * REFRESH_S, REFRESH_S):
+        for name, bodies in signals.items():
+            send(node, f"/v1/{name}", islice(bodies, count * REFRESH_S // 3600 + 1))
+        found.append(measure(node, bucket, PANELS, known_s + REFRESH_S, known_s))
+    return found[-3:]
+
+
 def main(binary: str, folder: Path, events: int, each: bool) -> None:
-    data, filled = folder / "data", folder / "filled.json"
-    with serve_bucket(folder / "s3") as bucket:
-        if not filled.exists():
-            with serve(binary, data, [*bucket.settings, "flush_interval=5s"]) as node:
-                fill(node, events)
-                [stored] = node.sql("SELECT count(*) AS events, CAST(max(timestamp) AS BIGINT) / 1000000 AS s FROM events")
-                filled.write_text(json.dumps(stored | node.lake_size(stored["events"])))
-        report = json.loads(filled.read_text())
-        end_s = report.pop("s") - 90
-        shutil.rmtree(data / "lake-cache", ignore_errors=True)
-        with serve(binary, data, bucket.settings) as node:
+    filled = folder / "filled.json"
+    if not filled.exists():
+        with serve_bucket(folder / "s3") as bucket, serve(binary, folder / "data", [*bucket.settings, *SETTINGS]) as node:
+            fill(node, events)
+            [stored] = node.sql("SELECT count(*) AS events, CAST(max(timestamp) AS BIGINT) / 1000000 AS s FROM events")
+            filled.write_text(json.dumps(stored | node.lake_size(stored["events"])))
+    report = json.loads(filled.read_text())
+    end_s = report.pop("s")
+    with tempfile.TemporaryDirectory() as copy:
+        shutil.copytree(folder, copy, ignore=shutil.ignore_patterns("lake-cache"), dirs_exist_ok=True)
+        with serve_bucket(Path(copy, "s3")) as bucket, serve(binary, Path(copy, "data"), bucket.settings) as node:
             report["first"] = measure(node, bucket, PANELS, end_s)
             report["again"] = measure(node, bucket, PANELS, end_s)
-            report["refreshes"] = [measure(node, bucket, PANELS, end_s + s + 30, end_s + s) for s in (0, 30, 60)]
+            report["refreshes"] = refreshes(node, bucket, report["events"], end_s)
+            end_s += REFRESHES * REFRESH_S
             for panel in PANELS if each else []:
-                runs = [measure(node, bucket, [panel], end_s + 30, known_s) for known_s in (0, end_s)]
+                runs = [measure(node, bucket, [panel], end_s, known_s) for known_s in (0, end_s - REFRESH_S)]
                 report[panel["title"]] = f"{runs[0]['cpu_ms']} ms of CPU, {runs[1]['cpu_ms']} ms for a refresh"
             print_report(report | {"peak_mib": node.peak_mib()})
 

@@ -34,7 +34,12 @@ pub struct Group {
     pub labels: Labels,
     #[serde(skip_serializing_if = "is_default", deserialize_with = "one_or_many")]
     pub notify: Vec<String>,
+    #[serde(deserialize_with = "empty_if_null")]
     pub rules: Vec<RuleText>,
+}
+
+fn empty_if_null<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Vec<RuleText>, D::Error> {
+    Option::deserialize(from).map(Option::unwrap_or_default)
 }
 
 /// A rule as it is written.

@@ -83,7 +83,6 @@ impl Silences {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Notification {
     pub rule: String,
-    pub window_ms: i64,
     pub alerts: Vec<Alert>,
     /// The same for each attempt, also on another node.
     pub key: u64,
@@ -119,7 +118,6 @@ impl RuleState {
         let identity = serde_json::json!([route.name, sent_ms, content]).to_string();
         Some(Notification {
             rule: self.name.clone(),
-            window_ms: self.window_ms,
             alerts: alerts.into_iter().cloned().collect(),
             key: xxhash_rust::xxh3::xxh3_64(identity.as_bytes()),
         })

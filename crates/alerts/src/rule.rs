@@ -50,6 +50,7 @@ pub struct Rule {
     pub query: Query,
     pub source: Source,
     pub window_ms: i64,
+    pub(crate) offset_ms: i64,
     pub notify: Vec<String>,
     /// Parts of the rule that have no effect.
     pub warnings: Vec<String>,
@@ -195,6 +196,7 @@ impl Rule {
             },
             above: text.above.or(needs_bound.then_some(0.0)),
             window_ms: window.0,
+            offset_ms: group.query_offset.0,
             text: text.clone(),
             name,
             query,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use watershed_panels::{Labels, is_default};
+use watershed_panels::{Labels, events_link, is_default};
 
 use crate::rule::{ALERTS_MAX, Rule, Sample};
 
@@ -56,6 +56,9 @@ pub struct Alert {
     value: u64,
     /// The search for its events.
     pub events: String,
+    /// The start of its first window, and the group's `query_offset`.
+    pub events_from_ms: i64,
+    pub offset_ms: i64,
     pub active_ms: i64,
     pub fired_ms: Option<i64>,
     /// Since when the condition has not held, while `keep_firing_for` lasts.
@@ -70,6 +73,17 @@ impl Alert {
     #[must_use]
     pub fn value(&self) -> f64 {
         f64::from_bits(self.value)
+    }
+
+    /// The console's page for the events that it has seen up to this time.
+    #[must_use]
+    pub fn link(&self, tenant: &str, at_ms: i64) -> String {
+        events_link(
+            tenant,
+            &self.events,
+            self.events_from_ms,
+            at_ms - self.offset_ms,
+        )
     }
 
     /// Pending, firing or resolved.
@@ -101,7 +115,6 @@ pub struct RuleState {
     pub key: String,
     pub name: String,
     pub notify: Vec<String>,
-    pub window_ms: i64,
     /// The next evaluation is the first after this time.
     pub done_ms: i64,
     /// The duration of the last evaluation; `None` before the first.
@@ -179,6 +192,8 @@ impl RuleState {
             let alert = Alert {
                 labels,
                 active_ms: at_ms,
+                events_from_ms: at_ms - rule.offset_ms - rule.window_ms,
+                offset_ms: rule.offset_ms,
                 ..Alert::default()
             };
             all.push((Some(sample), alert));

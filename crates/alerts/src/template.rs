@@ -42,6 +42,8 @@ enum Value {
 struct Parser<'a> {
     rest: &'a str,
     depth: usize,
+    /// The value of `.` within `with`.
+    dot: Option<Expr>,
 }
 
 impl Template {
@@ -54,6 +56,7 @@ impl Template {
         match (Parser {
             rest: text,
             depth: 0,
+            dot: None,
         })
         .nodes()?
         {
@@ -124,7 +127,7 @@ impl<'a> Parser<'a> {
             self.rest = trimmed.unwrap_or(rest);
             match self.word() {
                 word @ ("else" | "end") if self.take(word) => return Ok((nodes, word)),
-                "if" => nodes.push(self.nested(Self::branches)?),
+                "if" | "with" => nodes.push(self.nested(Self::branches)?),
                 _ => {
                     nodes.push(Node::Print(self.pipeline()?));
                     self.close()?;
@@ -136,10 +139,15 @@ impl<'a> Parser<'a> {
     }
 
     fn branches(&mut self) -> Result<Node, String> {
-        self.take("if");
-        let condition = self.pipeline()?;
+        let is_with = !self.take("if") && self.take("with");
+        let (condition, outer) = (self.pipeline()?, self.dot.clone());
+        if is_with {
+            let is_plain = matches!(condition, Expr::Label(_) | Expr::Value);
+            self.dot = is_plain.then(|| condition.clone());
+        }
         self.close()?;
         let (then, mut word) = self.nodes()?;
+        self.dot = outer;
         let mut other = Vec::new();
         if word == "else" && self.word() == "if" {
             return Ok(Node::If(
@@ -232,6 +240,10 @@ impl<'a> Parser<'a> {
             .strip_prefix("$labels.")
             .or(word.strip_prefix(".Labels."));
         match (word, label, word.parse()) {
+            (".", ..) => self
+                .dot
+                .clone()
+                .ok_or_else(|| "a . needs a with of a label".to_owned()),
             ("$value" | ".Value", ..) => Ok(Expr::Value),
             ("$labels" | ".Labels", ..) => Ok(Expr::Labels),
             (_, Some(label), _) => Ok(Expr::Label(label.to_owned())),

@@ -132,6 +132,18 @@ fn damaged_files_and_templates_cause_no_panic() {
 }
 
 #[test]
+fn with_names_a_label_and_skips_an_empty_one() {
+    let text =
+        "a {{- with $labels.b }} on {{ . }}{{ end }}{{ with $labels.c }} in {{ . }}{{ end }}";
+    let labels = Labels::from([("b".to_owned(), "x".to_owned())]);
+    assert_eq!(
+        Template::parse(text).unwrap().render(&labels, 1.0),
+        "a on x"
+    );
+    assert!(Template::parse("{{ . }}").is_err());
+}
+
+#[test]
 fn label_is_never_read_as_a_template_and_unknown_syntax_is_reported() {
     let labels = Labels::from([("a".to_owned(), "{{ $value }}".to_owned())]);
     assert_eq!(

@@ -3,7 +3,7 @@
 
 use serde_json::{Value, json};
 use watershed_alerts::{Alert, Notification, Phase};
-use watershed_panels::{Labels, events_link, rfc3339};
+use watershed_panels::{Labels, rfc3339};
 use xxhash_rust::xxh3::xxh3_64;
 
 /// A rule cannot set this label, so routes in Alertmanager can rely on it.
@@ -63,13 +63,7 @@ impl Message<'_> {
     }
 
     fn link(&self, alert: &Alert) -> String {
-        let from_ms = alert.active_ms - self.notification.window_ms;
-        let page = events_link(
-            self.tenant,
-            &alert.events,
-            from_ms,
-            alert.resolved_ms.unwrap_or(self.now_ms),
-        );
+        let page = alert.link(self.tenant, alert.resolved_ms.unwrap_or(self.now_ms));
         format!("{}/console/{page}", self.external_url)
     }
 

@@ -52,7 +52,7 @@ pub use analytics::range::time_bounds;
 pub use condition::Condition;
 pub use engine::{Engine, Limits};
 pub use error::{ErrorKind, QueryError, SearchIncomplete};
-pub use frame::Frame;
+pub use frame::{Frame, is_by_bucket};
 pub use functions::function_names;
 pub use history::{History, HistoryStep};
 pub use hot::{HotHead, HotPage, HotRange, HotRequest, HotTier, HotTierError, HotTimeBounds};

@@ -81,7 +81,7 @@ fn bind<'a>(node: Node<'a>, quoted: &'a BTreeMap<&str, String>) -> Option<Node<'
     }
 }
 
-/// SQL for the value of a search's field, as text.
+/// SQL for the value of a search's field, as text or as an integer.
 ///
 /// # Errors
 /// When there is no such field.
@@ -98,7 +98,7 @@ pub fn search_field(name: &str) -> Result<String, QueryError> {
             field.column,
             condition::literal(path)
         ),
-        (None, Kind::Text) => format!("\"{}\"", field.column),
+        (None, Kind::Text | Kind::Int | Kind::Int32) => format!("\"{}\"", field.column),
         (None, _) => format!("CAST(\"{}\" AS TEXT)", field.column),
     };
     Ok(match field.of_resource() {

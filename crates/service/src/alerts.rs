@@ -9,7 +9,7 @@ use watershed_actors::{ObjectError, ObjectKey, now_us};
 use watershed_alerts::{
     Alert, Group, GroupState, Phase, Rule, RuleFile, RuleState, Silence, Silences, Source,
 };
-use watershed_panels::{Span, events_link};
+use watershed_panels::Span;
 use watershed_schema::TenantId;
 use watershed_schema::proto::{
     self, ApplyRulesRequest, ApplyRulesResponse, ListRulesResponse, Object,
@@ -31,19 +31,14 @@ pub(crate) fn now_ms() -> i64 {
     now_us() / 1000
 }
 
-fn to_proto(alert: &Alert, tenant: &TenantId, window_ms: i64, end_ms: i64) -> proto::Alert {
+fn to_proto(alert: &Alert, tenant: &TenantId, end_ms: i64) -> proto::Alert {
     proto::Alert {
         labels: alert.labels.clone(),
         annotations: alert.annotations.clone(),
         value: alert.value(),
         active_at_ms: alert.active_ms,
         fired_at_ms: alert.fired_ms,
-        link: events_link(
-            tenant.as_str(),
-            &alert.events,
-            alert.active_ms - window_ms,
-            end_ms,
-        ),
+        link: alert.link(tenant.as_str(), end_ms),
         ..proto::Alert::default()
     }
 }
@@ -183,6 +178,7 @@ impl Service {
                     name: object.name.clone(),
                     version: object.version,
                     interval_ms: group.interval_ms(),
+                    limit: group.limit as u64,
                     definition: String::from_utf8_lossy(&object.value).into_owned(),
                     rules: rules.collect(),
                 })
@@ -257,12 +253,17 @@ fn status(tenant: &TenantId, rule: &Rule, state: &RuleState, group: &Group) -> p
         evaluation_ms: state.took_ms.unwrap_or_default(),
         for_ms: rule.text.hold.0,
         keep_firing_for_ms: rule.text.keep_firing_for.0,
-        labels: rule.text.labels.clone(),
+        labels: group
+            .labels
+            .clone()
+            .into_iter()
+            .chain(rule.text.labels.clone())
+            .collect(),
         annotations: rule.text.annotations.clone(),
         alerts: state
             .alerts
             .iter()
-            .map(|alert| to_proto(alert, tenant, rule.window_ms, now_ms()))
+            .map(|alert| to_proto(alert, tenant, now_ms()))
             .collect(),
     }
 }

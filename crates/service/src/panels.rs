@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use watershed_access::{Access, Caller, Refusal};
 use watershed_memory::Purpose;
 use watershed_panels::{Display, Labels, Panel, QueryKind, at_most, check_variable};
-use watershed_query::Frame;
+use watershed_query::{Frame, is_by_bucket};
 
 use crate::objects::mistake;
 use crate::{Selection, Service, TimeRange};
@@ -162,12 +162,14 @@ impl Service {
             (Display::Heatmap, QueryKind::Search) if panel.query.by.is_empty() => Shape::Durations,
             _ => Shape::OverTime,
         };
+        let is_divisible = match kind {
+            QueryKind::Sql(sql) => is_by_bucket(sql),
+            QueryKind::Funnel(_) | QueryKind::Cohort(_) => false,
+            _ => true,
+        };
         if matches!(shape, Shape::Single | Shape::Totals) {
             frame.step_ms = length_ms;
-        } else if matches!(
-            kind,
-            QueryKind::Search | QueryKind::Count(_) | QueryKind::Promql(_)
-        ) {
+        } else if is_divisible {
             // The bucket that has this time is read again. Days and months differ in length.
             let width_ms = series::width_ms(&kind, &frame);
             let cut_ms = request

@@ -1,6 +1,8 @@
 //! The spans that a request covers, and the SQL that the definitions share.
 
 use chrono::{DateTime, SecondsFormat};
+use serde::Deserialize;
+use serde_json::Value;
 
 use crate::Error;
 
@@ -107,4 +109,30 @@ pub(crate) fn weight(trace_state: Option<&str>) -> f64 {
             Some(all as f64 / (all - u64::from_str_radix(digits, 16).ok()?) as f64)
         });
     weight.unwrap_or(1.0)
+}
+
+/// The kind and the weight in a span's `data`, if that kind is wanted. An unknown kind is 0.
+pub(crate) fn kind_and_weight(data: &str, is_wanted: impl Fn(u8) -> bool) -> Option<(u8, f64)> {
+    #[derive(Default, Deserialize)]
+    #[serde(default)]
+    struct Data {
+        kind: Value,
+        trace_state: Value,
+    }
+    // OTLP ingest writes the kind first, and mostly little else.
+    if let Some([digit @ b'0'..=b'5', b',' | b'}', rest @ ..]) =
+        data.as_bytes().strip_prefix(br#"{"kind":"#)
+    {
+        let kind = Some(digit - b'0').filter(|kind| is_wanted(*kind))?;
+        if rest.is_empty() || !data.contains("th:") {
+            return Some((kind, 1.0));
+        }
+    }
+    let data: Data = serde_json::from_str(data).unwrap_or_default();
+    let kind = (data.kind.as_u64()).or_else(|| data.kind.as_str()?.parse().ok());
+    let kind = kind
+        .and_then(|kind| u8::try_from(kind).ok())
+        .filter(|kind| *kind <= 5)
+        .unwrap_or(0);
+    is_wanted(kind).then(|| (kind, weight(data.trace_state.as_str())))
 }

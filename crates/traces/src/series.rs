@@ -1,13 +1,27 @@
 //! Metrics that are computed from spans, under the names that Grafana's service graph reads.
 
+use arrow::array::{Array as _, AsArray as _};
+use arrow::datatypes::{Float64Type, Int64Type};
+
 use crate::map::{Sample, Via};
-use crate::scope::{FAILED, weight};
+use crate::scope::{FAILED, kind_and_weight};
+use crate::tallies::text;
 use crate::{Scope, Table};
 
 /// The upper bounds of the histograms, in seconds.
 pub const BOUNDS_S: [f64; 14] = [
     0.002, 0.004, 0.008, 0.016, 0.032, 0.064, 0.128, 0.256, 0.512, 1.024, 2.048, 4.096, 8.192,
     16.384,
+];
+
+/// The values of `span_kind`, by the number of the kind.
+pub const KINDS: [&str; 6] = [
+    "SPAN_KIND_UNSPECIFIED",
+    "SPAN_KIND_INTERNAL",
+    "SPAN_KIND_SERVER",
+    "SPAN_KIND_CLIENT",
+    "SPAN_KIND_PRODUCER",
+    "SPAN_KIND_CONSUMER",
 ];
 
 /// The spans that a metric counts.
@@ -71,71 +85,73 @@ pub struct Observed<'a> {
 }
 
 impl Family {
-    /// The statement for [`Family::operations`].
+    /// The statement for [`Family::operations`]. Grouping in SQL would take three times as long.
     #[must_use]
-    pub fn operations_sql(&self, scope: &Scope, step_us: i64) -> String {
-        let bounds = BOUNDS_S
-            .iter()
-            .enumerate()
-            .rev()
-            .filter(|_| self.is_histogram);
-        let buckets = bounds.fold(String::new(), |cases, (bucket, bound)| {
-            let bound_ms = (bound * 1000.0).round();
-            format!("WHEN duration_ms <= {bound_ms} THEN {bucket} {cases}")
-        });
-        let bucket = match buckets.as_str() {
-            "" => "CAST(0 AS BIGINT)".to_owned(),
-            _ => format!(
-                "CASE {buckets} WHEN duration_ms IS NULL THEN 0 ELSE {} END",
-                BOUNDS_S.len()
-            ),
+    pub fn operations_sql(&self, scope: &Scope) -> String {
+        let duration = if self.is_histogram {
+            "duration_ms"
+        } else {
+            "CAST(0 AS DOUBLE)"
         };
         format!(
-            "SELECT service_name, event_name, json_get(data, 'kind') AS kind, \
-             CASE WHEN {FAILED} THEN 2 WHEN status_code = 1 THEN 1 ELSE 0 END AS status, \
-             CASE WHEN data LIKE '%th:%' THEN regexp_match(json_get(data, 'trace_state'), '(?:^|, *)ot=(?:[^,]*;)?(th:[0-9a-f]*)')[1] END AS threshold, \
-             ({} - CAST(timestamp AS BIGINT)) / {step_us} AS steps_back, {bucket} AS bucket, \
-             count(*) AS spans, sum(duration_ms) AS sum_ms \
-             FROM events WHERE {} GROUP BY service_name, event_name, kind, status, threshold, steps_back, bucket",
-            scope.to_us,
+            "SELECT service_name, event_name, data, {FAILED} AS is_failed, status_code, \
+             CAST(timestamp AS BIGINT) AS start_us, {duration} AS ms FROM events WHERE {}",
             scope.condition()
         )
     }
 
-    /// Reads a part of the result of [`Family::operations_sql`].
-    pub fn operations(table: &Table, mut take: impl FnMut(Observed<'_>)) {
-        for row in table.rows() {
-            let kind = match row.text("kind") {
-                Some("1") => "SPAN_KIND_INTERNAL",
-                Some("2") => "SPAN_KIND_SERVER",
-                Some("3") => "SPAN_KIND_CLIENT",
-                Some("4") => "SPAN_KIND_PRODUCER",
-                Some("5") => "SPAN_KIND_CONSUMER",
-                _ => "SPAN_KIND_UNSPECIFIED",
-            };
-            let status = match row.int("status") {
-                Some(2) => "STATUS_CODE_ERROR",
-                Some(1) => "STATUS_CODE_OK",
-                _ => "STATUS_CODE_UNSET",
-            };
-            let state = row
-                .text("threshold")
-                .map(|threshold| format!("ot={threshold}"));
-            let (weight, int) = (weight(state.as_deref()), |name| {
-                row.int(name).unwrap_or_default()
-            });
-            take(Observed {
-                labels: &[
-                    ("service", row.text("service_name").unwrap_or_default()),
-                    ("span_name", row.text("event_name").unwrap_or_default()),
-                    ("span_kind", kind),
-                    ("status_code", status),
-                ],
-                steps_back: int("steps_back"),
-                bucket: usize::try_from(int("bucket")).unwrap_or_default(),
-                count: weight * int("spans") as f64,
-                sum_s: weight * row.float("sum_ms").unwrap_or_default() / 1000.0,
-            });
+    /// Reads a part of the result of [`Family::operations_sql`], for the wanted ones of [`KINDS`].
+    pub fn operations(
+        (table, kinds): (&Table, [bool; KINDS.len()]),
+        scope: &Scope,
+        step_us: i64,
+        mut take: impl FnMut(Observed<'_>),
+    ) {
+        let bounds_ms = BOUNDS_S.map(|bound| (bound * 1000.0).round());
+        for batch in table.batches() {
+            let [services, names, data] = [0, 1, 2].map(|at| batch.column(at).as_string());
+            let [codes, starts] = [4, 5].map(|at| batch.column(at).as_primitive::<Int64Type>());
+            let (failures, durations) = (
+                batch.column(3).as_boolean(),
+                batch.column(6).as_primitive::<Float64Type>(),
+            );
+            for row in 0..batch.num_rows() {
+                let found = kind_and_weight(text(data, row).unwrap_or("{}"), |kind| {
+                    kinds[usize::from(kind)]
+                });
+                let Some((kind, weight)) = found else {
+                    continue;
+                };
+                let status = match (
+                    failures.value(row),
+                    codes.is_valid(row) && codes.value(row) == 1,
+                ) {
+                    (true, _) => "STATUS_CODE_ERROR",
+                    (_, true) => "STATUS_CODE_OK",
+                    _ => "STATUS_CODE_UNSET",
+                };
+                let ms = if durations.is_valid(row) {
+                    durations.value(row)
+                } else {
+                    0.0
+                };
+                take(Observed {
+                    labels: &[
+                        ("service", text(services, row).unwrap_or_default()),
+                        ("span_name", text(names, row).unwrap_or_default()),
+                        ("span_kind", KINDS[usize::from(kind)]),
+                        ("status_code", status),
+                    ],
+                    steps_back: (scope.to_us - starts.value(row)) / step_us,
+                    bucket: bounds_ms.iter().filter(|bound| **bound < ms).count(),
+                    count: weight,
+                    sum_s: if ms.is_finite() {
+                        weight * ms / 1000.0
+                    } else {
+                        0.0
+                    },
+                });
+            }
         }
     }
 

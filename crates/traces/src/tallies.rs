@@ -6,9 +6,8 @@ use std::collections::HashMap;
 
 use arrow::array::{Array as _, BooleanArray, Float64Array, Int64Array, StringArray};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
-use crate::scope::weight;
+use crate::scope::kind_and_weight;
 
 /// Durations in one bin differ by at most 2%.
 const BINS_PER_E: f64 = 51.0;
@@ -118,30 +117,13 @@ impl Tally {
     }
 }
 
-fn text(texts: &StringArray, row: usize) -> Option<&str> {
+pub(crate) fn text(texts: &StringArray, row: usize) -> Option<&str> {
     texts.is_valid(row).then(|| texts.value(row))
 }
 
 /// The weight of a span if it is a request: a server span, a consumer span, or one without a parent.
 fn request_weight(data: &str, is_root: bool) -> Option<f64> {
-    #[derive(Default, Deserialize)]
-    #[serde(default)]
-    struct Data {
-        kind: Value,
-        trace_state: Value,
-    }
-    // OTLP ingest writes the kind first, and mostly little else.
-    if let Some([kind, b',' | b'}', rest @ ..]) = data.as_bytes().strip_prefix(br#"{"kind":"#) {
-        if !is_root && !matches!(kind, b'2' | b'5') {
-            return None;
-        }
-        if rest.is_empty() || !data.contains("th:") {
-            return Some(1.0);
-        }
-    }
-    let data: Data = serde_json::from_str(data).unwrap_or_default();
-    let is_entry = (data.kind.as_u64()).or_else(|| data.kind.as_str()?.parse().ok());
-    (is_root || matches!(is_entry, Some(2 | 5))).then(|| weight(data.trace_state.as_str()))
+    kind_and_weight(data, |kind| is_root || matches!(kind, 2 | 5)).map(|(_, weight)| weight)
 }
 
 impl Tallies {

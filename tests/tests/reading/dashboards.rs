@@ -176,6 +176,7 @@ fn a_refresh_has_the_same_points_from_its_cut_on() {
         json!({ "search": "" }),
         json!({ "count": {} }),
         json!({ "promql": "time()" }),
+        json!({ "sql": "SELECT date_bin($step, timestamp), avg(duration_ms) FROM events GROUP BY 1" }),
     ] {
         let whole = panel(&server, "lines", query.clone(), json!({}));
         let part = panel(
@@ -248,13 +249,14 @@ fn ready_made_dashboards_appear_with_their_data_and_all_their_panels_run() {
             .success()
     );
     assert_eq!(names(), json!(["services", "web-vitals", "product"]));
-    let gauge = |name| json!({ "event_type": "metric", "event_name": name, "metric_name": name, "metric_value": 1 });
+    let earlier = (chrono::Utc::now() - chrono::TimeDelta::minutes(1)).to_rfc3339();
+    let gauge = |name| json!({ "event_type": "metric", "event_name": name, "metric_name": name, "metric_value": 1, "timestamp": earlier });
     post(
         &server,
         "/v1/native",
         &json!([gauge("go_goroutines"), gauge("watershed_disk_free_bytes")]),
     );
-    let (all, own) = (names(), curl::get(&format!("{}/metrics", server.http)).body);
+    let all = names();
     assert_eq!(all.as_array().unwrap().len(), 5, "{all}");
     for name in all.as_array().unwrap().iter().filter_map(Value::as_str) {
         let dashboard = get(&server, &format!("/v1/dashboards/{name}"));
@@ -272,7 +274,15 @@ fn ready_made_dashboards_appear_with_their_data_and_all_their_panels_run() {
             "{name}"
         );
     }
-    assert!(own.contains("watershed_disk_free_bytes"));
+    let own = get(&server, "/v1/dashboards/watershed").to_string();
+    let words = own.split(|char: char| !char.is_alphanumeric() && char != '_');
+    for metric in words.filter(|word| word.starts_with("watershed_")) {
+        let described = include_str!("../../../docs/node-metrics.md");
+        assert!(
+            described.contains(metric.trim_end_matches("_bucket")),
+            "{metric}"
+        );
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

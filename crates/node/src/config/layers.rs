@@ -24,6 +24,14 @@ pub(super) fn lay(under: &mut Table, over: Table) {
 /// Sets one value. `lake_s3_region` is `region` of `[lake.s3]`, as there is a table `lake` with a table `s3`.
 pub(super) fn set(settings: &mut Table, key: String, text: &str) {
     let key = canonical(key);
+    let of_destination = key.strip_prefix("alerts_destinations_");
+    if let Some((name, member)) = of_destination.and_then(|rest| rest.rsplit_once('_')) {
+        let example = toml::toml! { email = [] tenants = [] default = false };
+        let within = |value, name: &str| Value::Table(Table::from_iter([(name.to_owned(), value)]));
+        let path = [member, name, "destinations"].into_iter();
+        let alerts = path.fold(typed(example.get(member), text), within);
+        return lay(settings, Table::from_iter([("alerts".to_owned(), alerts)]));
+    }
     let table = settings.iter().find_map(|(name, value)| {
         Some((
             name,

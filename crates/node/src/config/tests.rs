@@ -147,3 +147,15 @@ fn variables_of_kubernetes_and_of_the_client_are_not_settings() {
         [None, None]
     );
 }
+
+#[test]
+fn destinations_of_alerts_may_come_from_the_environment() {
+    let settings = [
+        ("alerts_destinations_on_call_webhook", "http://127.0.0.1/"),
+        ("alerts_destinations_on_call_tenants", "a, b"),
+        ("alerts_destinations_on_call_default", "true"),
+    ];
+    let notifier = with(&settings, &[]).unwrap().alerts.notifier("").unwrap();
+    assert_eq!(notifier.routes("b", &[])[0].name, "on_call");
+    assert_eq!(notifier.routes("default", &[]), []);
+}

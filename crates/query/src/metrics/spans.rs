@@ -5,12 +5,13 @@ use std::sync::Arc;
 
 use arrow::array::RecordBatch;
 use datafusion::execution::memory_pool::MemoryReservation;
+use foldhash::fast::RandomState;
 use futures::{StreamExt as _, TryStreamExt as _};
 use watershed_promql::{Labels, Matcher, NAME, Selector};
 use watershed_schema::{Column, EventType};
 use watershed_series::{Merger, Metadata, Metric, NameColumns, Points, Stored};
 use watershed_traces::map::Sample;
-use watershed_traces::series::{BOUNDS_S, FAMILIES, Family, Observed, Subject};
+use watershed_traces::series::{BOUNDS_S, FAMILIES, Family, KINDS, Observed, Subject};
 use watershed_traces::{Scope, Table};
 
 use super::columns::Texts;
@@ -190,7 +191,8 @@ struct Counts<'a> {
     matchers: &'a [Matcher],
     steps: usize,
     /// For each step from the last, the sum and then the buckets. `None` if it is not selected.
-    series: HashMap<Vec<u8>, Option<(Stored, Vec<f64>)>>,
+    series: HashMap<Vec<u8>, Option<(Stored, Vec<f64>)>, RandomState>,
+    key: Vec<u8>,
     selected: usize,
     share: f64,
 }
@@ -219,7 +221,8 @@ impl<'a> Counts<'a> {
             metric: Arc::new(metric(family)),
             matchers: &selector.matchers,
             steps: usize::try_from((to_ms - from_ms) / step_ms + 1).unwrap_or_default(),
-            series: HashMap::new(),
+            series: HashMap::default(),
+            key: Vec::new(),
             selected: 0,
             share: 1.0,
         };
@@ -231,13 +234,18 @@ impl<'a> Counts<'a> {
                 .iter()
                 .filter(|matcher| matcher.name() == "service");
             scope.service = of_service.filter_map(Matcher::equals).take(1).collect();
+            let of_kind = selector
+                .matchers
+                .iter()
+                .filter(|one| one.name() == "span_kind");
+            let kinds = KINDS.map(|kind| of_kind.clone().all(|one| one.matches(kind)));
             let mut take = |batch| {
-                Family::operations(&table(vec![batch])?, |one| {
+                Family::operations((&table(vec![batch])?, kinds), &scope, step_us, |one| {
                     counts.add(reader, held, &one, &mut result);
                 });
                 std::mem::replace(&mut result, Ok(()))
             };
-            run(reader, &family.operations_sql(&scope, step_us), &mut take).await?;
+            run(reader, &family.operations_sql(&scope), &mut take).await?;
         } else {
             let (scope, memory) = (
                 Scope::of(from_us - CALLER_US, to_us),
@@ -269,14 +277,22 @@ impl<'a> Counts<'a> {
             return;
         }
         let width = bounds.len() + 2;
-        let key = Vec::from_iter(
-            spans
-                .labels
-                .iter()
-                .flat_map(|(_, value)| value.bytes().chain([0xff])),
-        );
-        let bytes = ROW_BYTES + 2 * key.len();
-        let series = self.series.entry(key).or_insert_with(|| {
+        let count = |series: &mut Option<(Stored, Vec<f64>)>| {
+            if let Some((_, cells)) = series {
+                cells[step * width] += spans.sum_s;
+                cells[step * width + 1 + spans.bucket.min(bounds.len())] += spans.count;
+            }
+        };
+        self.key.clear();
+        for (_, value) in spans.labels {
+            self.key.extend_from_slice(value.as_bytes());
+            self.key.push(0xff);
+        }
+        if let Some(series) = self.series.get_mut(&self.key) {
+            return count(series);
+        }
+        let bytes = ROW_BYTES + 2 * self.key.len();
+        let series = self.series.entry(self.key.clone()).or_insert_with(|| {
             let stored = Stored::computed(
                 &self.metric,
                 spans.labels.iter().copied().collect(),
@@ -299,10 +315,7 @@ impl<'a> Counts<'a> {
                 });
             (is_selected && result.is_ok()).then(|| (stored, vec![0.0; cells]))
         });
-        if let Some((_, cells)) = series {
-            cells[step * width] += spans.sum_s;
-            cells[step * width + 1 + spans.bucket.min(bounds.len())] += spans.count;
-        }
+        count(series);
     }
 }
 

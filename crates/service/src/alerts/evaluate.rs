@@ -128,7 +128,7 @@ impl Evaluator {
             return Err(too_many());
         }
         let mut all = vec![Vec::new(); rules.len()];
-        for (mut labels, points) in table.series()? {
+        for (mut labels, points) in table.last_values(rules.len())? {
             let at = labels
                 .remove("column")
                 .and_then(|at| at.parse().ok())

@@ -153,7 +153,7 @@ impl Replay<'_> {
                 let known = test.alerts.iter().rposition(|one| {
                     (one.active_at_ms, &one.labels) == (alert.active_ms, &alert.labels)
                 });
-                let mut entry = to_proto(alert, self.tenant, rule.window_ms, at_ms);
+                let mut entry = to_proto(alert, self.tenant, at_ms);
                 entry.ended_at_ms =
                     matches!(change.phase, Phase::Inactive | Phase::Resolved).then_some(at_ms);
                 match known {

@@ -179,8 +179,7 @@ impl Service {
                 let (mut columns, mut count) = (split(caller, &query.by)?, query.by.len());
                 if shape == Shape::Durations {
                     filters.push("duration_ms > 0".to_owned());
-                    (columns, count) =
-                        ("power(2.0, ceil(log2(duration_ms))) AS le, ".to_owned(), 1);
+                    (columns, count) = ("ceil(log2(duration_ms)) AS le, ".to_owned(), 1);
                 }
                 let bucket = format!(
                     "date_bin(INTERVAL '{} seconds', timestamp) AS time, ",
@@ -196,6 +195,12 @@ impl Service {
                     filters.join(") AND ("),
                     grouping(count)
                 );
+                let sql = match shape {
+                    Shape::Durations => {
+                        format!("SELECT time, power(2.0, le) AS le, value FROM ({sql})")
+                    }
+                    _ => sql,
+                };
                 let found = self.series_of_sql(caller, &sql, frame).await?;
                 return Ok(Found {
                     step_ms: if is_over_time { frame.step_ms } else { 0 },

@@ -118,6 +118,13 @@ impl Table {
         self.points(None, &values).map_err(unreadable)
     }
 
+    /// The last `count` columns are values. If there are several, the label `column` has their names.
+    pub(crate) fn last_values(&self, count: usize) -> Result<Points, Refusal> {
+        let end = self.schema.fields().len();
+        self.points(None, &Vec::from_iter(end - count..end))
+            .map_err(unreadable)
+    }
+
     fn points(&self, time: Option<usize>, values: &[usize]) -> Result<Points, ArrowError> {
         let (mut all, options) = (Points::new(), FormatOptions::default());
         let name = |at: usize| self.schema.field(at).name().clone();

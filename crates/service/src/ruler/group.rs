@@ -205,7 +205,7 @@ impl Runner {
                 .rules
                 .entry(rule.key.clone())
                 .or_insert_with(|| RuleState::new(rule, since_ms));
-            (state.notify, state.window_ms) = (rule.notify.clone(), rule.window_ms);
+            state.notify.clone_from(&rule.notify);
         }
         for state in self
             .state
@@ -370,14 +370,13 @@ impl Runner {
         if self.state.outbox.is_empty() || !self.is_free(&Job::Store, now) {
             return;
         }
-        let events = Vec::from_iter(self.state.outbox.iter().take(OUTBOX_BATCH).map(|change| {
-            let window_ms = self
-                .state
-                .rules
-                .get(&change.rule_key)
-                .map_or(0, |state| state.window_ms);
-            jobs::event(self.tenant.as_str(), &self.name, change, window_ms)
-        }));
+        let events = Vec::from_iter(
+            self.state
+                .outbox
+                .iter()
+                .take(OUTBOX_BATCH)
+                .map(|change| jobs::event(self.tenant.as_str(), &self.name, change)),
+        );
         let (count, evaluator) = (events.len(), Arc::clone(&self.evaluator));
         let body = serde_json::Value::from(events).to_string().into_bytes();
         self.running.insert(Job::Store);

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, timeout};
 use watershed_access::Refusal;
 use watershed_alerts::{EVENT_NAME, Rule, Sample, Transition};
-use watershed_panels::{events_link, rfc3339};
+use watershed_panels::rfc3339;
 
 use super::Lanes;
 use crate::alerts::{Evaluator, SLOW_MS};
@@ -74,7 +74,7 @@ async fn results(
 }
 
 /// A transition as a native event. Its id makes a repetition harmless.
-pub(super) fn event(tenant: &str, group: &str, change: &Transition, window_ms: i64) -> Value {
+pub(super) fn event(tenant: &str, group: &str, change: &Transition) -> Value {
     let (state, labels) = (
         change.phase.as_str(),
         change.alert.as_ref().map(|alert| &alert.labels),
@@ -94,12 +94,7 @@ pub(super) fn event(tenant: &str, group: &str, change: &Transition, window_ms: i
         event["attributes"]["reason"] = change.reason.clone().into();
     }
     if let Some(alert) = &change.alert {
-        let link = events_link(
-            tenant,
-            &alert.events,
-            alert.active_ms - window_ms,
-            change.at_ms,
-        );
+        let link = alert.link(tenant, change.at_ms);
         event["labels"] = json!(alert.labels);
         event["data"] =
             json!({ "value": alert.value(), "annotations": alert.annotations, "link": link });

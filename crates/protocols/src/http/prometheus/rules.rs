@@ -33,10 +33,12 @@ fn rule(rule: &RuleStatus) -> Value {
         "query": rule.query,
         "labels": rule.labels,
         "health": rule.health,
-        "lastError": rule.error,
         "evaluationTime": seconds(rule.evaluation_ms),
         "lastEvaluation": evaluated(rule.evaluated_at_ms),
     });
+    if !rule.error.is_empty() {
+        json["lastError"] = rule.error.clone().into();
+    }
     if rule.kind != "record" {
         json["type"] = "alerting".into();
         json["state"] = rule.state.clone().into();
@@ -58,7 +60,7 @@ pub(super) fn groups(listed: &ListRulesResponse, kind: Option<&str>) -> Value {
             "name": group.name,
             "file": "watershed",
             "interval": seconds(group.interval_ms),
-            "limit": 0,
+            "limit": group.limit,
             "evaluationTime": seconds(group.rules.iter().map(|rule| rule.evaluation_ms).sum()),
             "lastEvaluation": evaluated(group.rules.iter().map(|rule| rule.evaluated_at_ms).max().unwrap_or(0)),
             "rules": Value::from_iter(group.rules.iter().filter(is_wanted).map(rule)),
