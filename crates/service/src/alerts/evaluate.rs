@@ -105,12 +105,8 @@ impl Evaluator {
             split(caller, &first.query.by)?,
             Vec::from_iter(counts).join(", "),
         );
-        // Without a split, a filter would only evaluate each condition twice.
-        let any = if first.query.by.is_empty() {
-            "true".to_owned()
-        } else {
-            conditions.join(") OR (")
-        };
+        // The scan tests each value of a dictionary once, and leaves few rows for the counts.
+        let any = conditions.join(") OR (");
         let sql = format!(
             "SELECT {columns}{counts} FROM events WHERE ({any}){}",
             grouping(first.query.by.len())
