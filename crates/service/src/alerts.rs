@@ -170,7 +170,7 @@ impl Service {
                         unknown.map(|name| format!("the destination {name} does not exist")),
                     );
                     status.alerts.iter_mut().for_each(|alert| {
-                        alert.is_silenced = silences.cover(&alert.labels, now_ms())
+                        alert.is_silenced = silences.cover(&alert.labels, now_ms());
                     });
                     status
                 });

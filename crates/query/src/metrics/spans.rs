@@ -184,14 +184,16 @@ fn points_of(
     points
 }
 
+/// For each step from the last, the sum and then the buckets. `None` if the series is not selected.
+type Cells = Option<(Stored, Vec<f64>)>;
+
 /// Spans by series, step and bucket.
 struct Counts<'a> {
     family: &'static Family,
     metric: Arc<Metric>,
     matchers: &'a [Matcher],
     steps: usize,
-    /// For each step from the last, the sum and then the buckets. `None` if it is not selected.
-    series: HashMap<Vec<u8>, Option<(Stored, Vec<f64>)>, RandomState>,
+    series: HashMap<Vec<u8>, Cells, RandomState>,
     key: Vec<u8>,
     selected: usize,
     share: f64,
@@ -277,7 +279,7 @@ impl<'a> Counts<'a> {
             return;
         }
         let width = bounds.len() + 2;
-        let count = |series: &mut Option<(Stored, Vec<f64>)>| {
+        let count = |series: &mut Cells| {
             if let Some((_, cells)) = series {
                 cells[step * width] += spans.sum_s;
                 cells[step * width + 1 + spans.bucket.min(bounds.len())] += spans.count;

@@ -101,6 +101,38 @@ pub(crate) fn grouping(count: usize) -> String {
     }
 }
 
+/// The statement that counts the events of a search.
+fn counting(
+    caller: &Caller,
+    by: &[String],
+    filters: &[String],
+    shape: Shape,
+    step_ms: i64,
+) -> Result<String, Refusal> {
+    let (columns, events) = (
+        split(caller, by)?,
+        format!("events WHERE ({})", filters.join(") AND (")),
+    );
+    let time = format!(
+        "date_bin(INTERVAL '{} seconds', timestamp) AS time",
+        step_ms / 1000
+    );
+    Ok(match shape {
+        Shape::Durations => format!(
+            "SELECT time, power(2.0, band) AS le, value FROM (SELECT {time}, ceil(log2(duration_ms)) AS band, \
+             count(*) AS value FROM {events} AND duration_ms > 0 GROUP BY 1, 2)"
+        ),
+        Shape::OverTime => format!(
+            "SELECT {time}, {columns}count(*) AS value FROM {events}{}",
+            grouping(by.len() + 1)
+        ),
+        _ => format!(
+            "SELECT {columns}count(*) AS value FROM {events}{}",
+            grouping(by.len())
+        ),
+    })
+}
+
 /// The calendar unit of a count's buckets: its own, or the longest that is not far above the step.
 fn unit(every: &str, step_ms: i64) -> (&'static str, i64) {
     let fitting = UNITS.into_iter().rfind(|(_, ms)| *ms <= 10 * step_ms);
@@ -176,36 +208,10 @@ impl Service {
                 return self.series_of_promql(caller, texts, frame, steps).await;
             }
             QueryKind::Search => {
-                let (mut columns, mut count) = (split(caller, &query.by)?, query.by.len());
-                if shape == Shape::Durations {
-                    filters.push("duration_ms > 0".to_owned());
-                    (columns, count) = ("ceil(log2(duration_ms)) AS le, ".to_owned(), 1);
-                }
-                let bucket = format!(
-                    "date_bin(INTERVAL '{} seconds', timestamp) AS time, ",
-                    frame.step_ms / 1000
-                );
-                let (bucket, count) = if is_over_time {
-                    (&*bucket, count + 1)
-                } else {
-                    ("", count)
-                };
-                let sql = format!(
-                    "SELECT {bucket}{columns}count(*) AS value FROM events WHERE ({}){}",
-                    filters.join(") AND ("),
-                    grouping(count)
-                );
-                let sql = match shape {
-                    Shape::Durations => {
-                        format!("SELECT time, power(2.0, le) AS le, value FROM ({sql})")
-                    }
-                    _ => sql,
-                };
+                let sql = counting(caller, &query.by, &filters, shape, frame.step_ms)?;
                 let found = self.series_of_sql(caller, &sql, frame).await?;
-                return Ok(Found {
-                    step_ms: if is_over_time { frame.step_ms } else { 0 },
-                    ..found
-                });
+                let step_ms = if is_over_time { frame.step_ms } else { 0 };
+                return Ok(Found { step_ms, ..found });
             }
             QueryKind::Count(mut count) => {
                 complete(
