@@ -183,5 +183,5 @@ pub(crate) fn print_texts<const N: usize>(
     });
     let mut printer = Printer::new(layout);
     printer.batch(&RecordBatch::try_from_iter(columns).map_err(anyhow::Error::from)?)?;
-    Ok(printer.end()?)
+    printer.end()
 }

@@ -71,7 +71,7 @@ async fn start(dir: &std::path::Path) -> Service {
             visitors: Default::default(),
             placeholders: Default::default(),
         },
-        notifier: crate::Notifier::new(BTreeMap::new(), None, ""),
+        notifier: Notifier::new(BTreeMap::new(), None, ""),
         lake: None,
         is_lake_new: false,
         node,

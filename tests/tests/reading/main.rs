@@ -3,6 +3,7 @@
 mod analytics;
 mod analytics_progress;
 mod dashboards;
+mod dashboards_access;
 mod live;
 mod live_resume;
 mod metrics;

@@ -6,11 +6,19 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tokio::time::{Instant, timeout};
 use watershed_access::Refusal;
-use watershed_alerts::{EVENT_NAME, Rule, Sample, Transition};
+use watershed_alerts::{EVENT_NAME, Phase, Rule, Sample, Transition};
 use watershed_panels::rfc3339;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
 use super::Lanes;
 use crate::alerts::{Evaluator, SLOW_MS};
+
+/// Labels that name a person, and the columns by which a deletion finds their transitions.
+const PERSON_LABELS: [(&str, &str); 3] = [
+    ("person_id", "actor_id"),
+    ("actor_id", "actor_id"),
+    ("anonymous_id", "anonymous_id"),
+];
 
 /// The result of one rule, and the milliseconds that its query took.
 pub(super) type Evaluated = (Arc<Rule>, Result<Vec<Sample>, Refusal>, i64);
@@ -81,7 +89,7 @@ pub(super) fn event(tenant: &str, group: &str, change: &Transition) -> Value {
     );
     let identity = json!([group, change.rule_key, state, change.at_ms, labels]).to_string();
     let mut event = json!({
-        "id": format!("{:032x}", xxhash_rust::xxh3::xxh3_128(identity.as_bytes())),
+        "id": format!("{:032x}", xxh3_128(identity.as_bytes())),
         "event_type": "log",
         "event_name": EVENT_NAME,
         "timestamp": rfc3339(change.at_ms),
@@ -93,21 +101,23 @@ pub(super) fn event(tenant: &str, group: &str, change: &Transition) -> Value {
     if !change.reason.is_empty() {
         event["attributes"]["reason"] = change.reason.clone().into();
     }
-    if let Some(alert) = &change.alert {
-        let link = alert.link(tenant, change.at_ms);
-        event["labels"] = json!(alert.labels);
-        event["data"] =
-            json!({ "value": alert.value(), "annotations": alert.annotations, "link": link });
-        // Deleting a person then deletes these events too.
-        for (label, column) in [
-            ("person_id", "actor_id"),
-            ("actor_id", "actor_id"),
-            ("anonymous_id", "anonymous_id"),
-        ] {
-            if let Some(id) = alert.labels.get(label) {
-                event[column] = id.clone().into();
-            }
-        }
+    let Some(alert) = &change.alert else {
+        return event;
+    };
+    let identity = json!([group, change.rule_key, alert.active_ms, alert.labels]).to_string();
+    event["attributes"]["alert"] = format!("{:016x}", xxh3_64(identity.as_bytes())).into();
+    let ids = PERSON_LABELS.map(|(label, column)| Some((column, alert.labels.get(label)?)));
+    // The deletion of a person ends their alerts, and the end must not store the person again.
+    if ids.iter().any(Option::is_some) && matches!(change.phase, Phase::Inactive | Phase::Resolved)
+    {
+        return event;
+    }
+    let link = alert.link(tenant, change.at_ms);
+    event["labels"] = json!(alert.labels);
+    event["data"] =
+        json!({ "value": alert.value(), "annotations": alert.annotations, "link": link });
+    for (column, id) in ids.into_iter().flatten() {
+        event[column] = id.clone().into();
     }
     event
 }
