@@ -1,14 +1,9 @@
 //! Rule files: the format of Prometheus, with further kinds of queries.
 
 use serde::{Deserialize, Serialize};
-use watershed_panels::{Invalid, Labels, Panel, Span, at_most, invalid, is_default, one_or_many};
+use watershed_panels::{Labels, Panel, Span, is_default, one_or_many};
 
-use crate::Rule;
-
-const GROUPS_MAX: usize = 400;
-const RULES_MAX: usize = 200;
 const INTERVAL_DEFAULT: Span = Span(60_000);
-const INTERVAL_MIN: Span = Span(1_000);
 
 /// A file.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -93,27 +88,6 @@ pub enum ErrorChange {
     NewOrReturned,
 }
 
-impl RuleFile {
-    /// Reads a file, and checks its groups.
-    ///
-    /// # Errors
-    /// With the first mistake, its group and its rule.
-    pub fn read(bytes: &[u8]) -> Result<Self, Invalid> {
-        let file: Self = watershed_panels::read(bytes)?;
-        at_most("groups", file.groups.len(), "entries", GROUPS_MAX)?;
-        for (at, group) in file.groups.iter().enumerate() {
-            if file.groups[..at]
-                .iter()
-                .any(|other| other.name == group.name)
-            {
-                return invalid(format!("group {:.200?}: is there twice", group.name));
-            }
-            group.compile()?;
-        }
-        Ok(file)
-    }
-}
-
 impl Group {
     /// The time between evaluations.
     #[must_use]
@@ -132,31 +106,5 @@ impl Group {
         let hash = xxhash_rust::xxh3::xxh3_64(self.name.as_bytes()) >> 1;
         let phase = hash.cast_signed() % interval / 1_000 * 1_000;
         ((after_ms - phase).div_euclid(interval) + 1) * interval + phase
-    }
-
-    /// Checks the rules, and prepares them for evaluation.
-    ///
-    /// # Errors
-    /// With the first mistake, its group and its rule.
-    pub fn compile(&self) -> Result<Vec<Rule>, Invalid> {
-        let rules = || {
-            if self.name.is_empty() || self.name.contains(char::is_control) {
-                return invalid("name: is empty or has a control character");
-            }
-            at_most("name", self.name.len(), "bytes", 200)?;
-            at_most("rules", self.rules.len(), "entries", RULES_MAX)?;
-            if self.interval_ms() < INTERVAL_MIN.0 {
-                return invalid(format!(
-                    "interval: {} is less than {INTERVAL_MIN}",
-                    self.interval
-                ));
-            }
-            let rule = |(at, text): (usize, &RuleText)| {
-                let place = || format!("rule {} ({:.100}{:.100})", at + 1, text.alert, text.record);
-                Rule::new(self, at).map_err(|mistake| mistake.within(place()))
-            };
-            self.rules.iter().enumerate().map(rule).collect()
-        };
-        rules().map_err(|mistake| mistake.within(format!("group \"{:.200}\"", self.name)))
     }
 }

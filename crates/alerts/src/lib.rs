@@ -3,6 +3,7 @@
 //! The crate has no clock and does no I/O. The same results at the same times give the same
 //! transitions, so another node can continue from any stored state.
 
+mod compile;
 mod file;
 mod format;
 mod notification;

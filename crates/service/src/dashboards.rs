@@ -8,7 +8,7 @@ use watershed_query::Listing;
 use watershed_schema::proto::{ListObjectsRequest, Object};
 
 use crate::Service;
-use crate::objects::{DASHBOARD, to_json};
+use crate::objects::{DASHBOARD, ready_made};
 
 /// The time in which a ready-made dashboard needs events, and metrics.
 const EVENTS_DAYS: i64 = 7;
@@ -28,18 +28,6 @@ struct Entry {
 #[derive(Deserialize)]
 struct Present {
     event_type: String,
-}
-
-pub(crate) fn ready_made(kind: &str, name: &str) -> Option<Object> {
-    let found = READY_MADE
-        .iter()
-        .find(|one| kind == DASHBOARD && one.name == name)?;
-    Some(Object {
-        kind: kind.to_owned(),
-        name: name.to_owned(),
-        value: to_json(&found.dashboard()),
-        ..Object::default()
-    })
 }
 
 impl Service {

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use watershed_access::{Access, Caller, Refusal};
 use watershed_actors::{ObjectError, ObjectKey};
 use watershed_alerts::{Group, Silence};
-use watershed_panels::{Dashboard, Invalid, SavedSearch, invalid, read};
+use watershed_panels::{Dashboard, Invalid, READY_MADE, SavedSearch, invalid, read};
 use watershed_schema::TenantId;
 use watershed_schema::proto::{
     DeleteObjectRequest, GetObjectRequest, ListObjectsRequest, ListObjectsResponse, Object,
@@ -40,6 +40,18 @@ pub(crate) fn to_json(value: &impl serde::Serialize) -> Bytes {
     serde_json::to_vec(value)
         .expect("invariant: all keys are texts")
         .into()
+}
+
+pub(crate) fn ready_made(kind: &str, name: &str) -> Option<Object> {
+    let found = READY_MADE
+        .iter()
+        .find(|one| kind == DASHBOARD && one.name == name)?;
+    Some(Object {
+        kind: kind.to_owned(),
+        name: name.to_owned(),
+        value: to_json(&found.dashboard()),
+        ..Object::default()
+    })
 }
 
 /// Checks a document in YAML or JSON, and returns the JSON that is stored.
@@ -108,9 +120,11 @@ impl Service {
         let tenant = caller.tenant_for(Access::Query)?;
         check_kind(&request.kind)?;
         let key = ObjectKey::new(&tenant, &request.kind, &request.name).map_err(refusal)?;
-        let ready_made = || crate::dashboards::ready_made(&request.kind, &request.name);
+
         match self.parts.node.objects().get(key).await {
-            Err(error @ ObjectError::NotFound { .. }) => ready_made().ok_or_else(|| refusal(error)),
+            Err(error @ ObjectError::NotFound { .. }) => {
+                ready_made(&request.kind, &request.name).ok_or_else(|| refusal(error))
+            }
             found => found.map_err(refusal),
         }
     }
