@@ -5,7 +5,6 @@
 #![expect(clippy::print_stderr, reason = "the counts of a run")]
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -217,18 +216,10 @@ async fn history(name: &str, client: &Client, end_ms: i64) -> Vec<Transition> {
 }
 
 fn start(dir: &Path, network: &Arc<Network>, webhook: &str) -> Cluster {
-    // Destinations need a file, and the cluster passes only variables.
-    let (file, server) = (dir.join("settings.toml"), dir.join("watershed"));
-    let text = format!("alerts.destinations.hook = {{ webhook = '{webhook}', default = true }}");
-    std::fs::write(&file, text).unwrap();
-    let binary = target().join("debug/watershed");
-    let script = format!("#!/bin/sh\nexec {binary:?} \"$@\" --config {file:?}");
-    std::fs::write(&server, script).unwrap();
-    std::fs::set_permissions(&server, std::fs::Permissions::from_mode(0o700)).unwrap();
     let settings = Settings {
         nodes: 3,
         spares: 0,
-        server,
+        server: target().join("debug/watershed"),
         shards: 2,
         flush_interval: Duration::from_secs(20),
         high_volume: vec!["default".to_owned()],
@@ -237,6 +228,8 @@ fn start(dir: &Path, network: &Arc<Network>, webhook: &str) -> Cluster {
         run: "alerts".to_owned(),
     };
     let variables = [
+        ("ALERTS_DESTINATIONS_HOOK_WEBHOOK", webhook.to_owned()),
+        ("ALERTS_DESTINATIONS_HOOK_DEFAULT", "true".to_owned()),
         ("LAKE_WAREHOUSE", format!("file://{}/lake", dir.display())),
         ("QUERY_NICE", "0".to_owned()),
     ];

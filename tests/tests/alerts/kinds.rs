@@ -126,6 +126,7 @@ async fn each_kind_fires_and_resolves() {
         cycle.len() >= EXPECTED.lines().count()
     })
     .await;
+    node.client.alerts().delete("kinds").await.unwrap();
     let lines = Vec::from_iter(cycle.iter().map(|change| line(change, cycle_ms)));
     assert_eq!(lines, Vec::from_iter(EXPECTED.lines()));
 

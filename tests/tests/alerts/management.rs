@@ -124,6 +124,8 @@ async fn mistakes_are_named_and_store_no_group() {
         assert_contains(body["message"].as_str().unwrap(), error);
     }
     assert_eq!(parsed(&node.get("/v1/rules"))["groups"], json!([]));
+    let empty = parsed(&node.post("/v1/rules", &format!("{good}- name: empty\n  rules:\n")));
+    assert_eq!(empty["groups"], json!(["good", "empty"]));
 }
 
 #[tokio::test(flavor = "multi_thread")]

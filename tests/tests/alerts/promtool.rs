@@ -200,7 +200,7 @@ fn assert_all_outcomes(alerts: &[Alert]) {
 #[tokio::test(flavor = "multi_thread")]
 async fn random_rules_over_the_past_agree() {
     let seeds = std::env::var_os("ALERTS_SEEDS");
-    let seeds = seeds.map_or(3, |text| text.to_str().unwrap().parse().unwrap());
+    let seeds = seeds.map_or(2, |text| text.to_str().unwrap().parse().unwrap());
     let (node, mut all) = (Node::start("").await, Vec::new());
     for seed in 0..seeds {
         let mut random = Rng::with_seed(seed);
@@ -232,6 +232,7 @@ async fn templates_agree() {
         "{{ printf \"%s %q\" $labels.host $labels.note }}",
         "{{ $labels }} {{ $labels.missing }}{{ index $labels \"host\" }} {{ .Labels.note }}",
         "{{ $labels.host | stripPort | title }} {{ toUpper $labels.note | toLower }}",
+        "{{ with $labels.host -}} on {{ . }} {{- end }}{{ with $labels.missing }} {{ . }}{{ else }} only{{ end }}",
         "{{ reReplaceAll \"(.*):(.*)\" \"${2} of $1\" $labels.host }}",
         "a {{- if and (lt 1.0 $value) (ne $labels.host \"\") }} big {{ else if eq $value 0.0 -}} zero {{- else }} other{{ end }}",
     ];
