@@ -2,7 +2,7 @@
 
     python bench/dashboards.py target/release/watershed FOLDER [--events 10000000] [--each]
 
-The events are those of debugging.py, and stay in FOLDER for the next run. `first` has empty
+The events are those of debugging.py, and stay in FOLDER; the next run continues them. `first` has empty
 caches. Before each refresh, 30 s of further events are sent. Prints JSON. Needs `minio`.
 """
 
@@ -10,7 +10,6 @@ import argparse
 import json
 import shutil
 import sys
-import tempfile
 from datetime import UTC, datetime
 from itertools import islice
 from pathlib import Path
@@ -90,17 +89,17 @@ def main(binary: str, folder: Path, events: int, each: bool) -> None:
             filled.write_text(json.dumps(stored | node.lake_size(stored["events"])))
     report = json.loads(filled.read_text())
     end_s = report.pop("s")
-    with tempfile.TemporaryDirectory() as copy:
-        shutil.copytree(folder, copy, ignore=shutil.ignore_patterns("lake-cache"), dirs_exist_ok=True)
-        with serve_bucket(Path(copy, "s3")) as bucket, serve(binary, Path(copy, "data"), bucket.settings) as node:
-            report["first"] = measure(node, bucket, PANELS, end_s)
-            report["again"] = measure(node, bucket, PANELS, end_s)
-            report["refreshes"] = refreshes(node, bucket, report["events"], end_s)
-            end_s += REFRESHES * REFRESH_S
-            for panel in PANELS if each else []:
-                runs = [measure(node, bucket, [panel], end_s, known_s) for known_s in (0, end_s - REFRESH_S)]
-                report[panel["title"]] = f"{runs[0]['cpu_ms']} ms of CPU, {runs[1]['cpu_ms']} ms for a refresh"
-            print_report(report | {"peak_mib": node.peak_mib()})
+    filled.write_text(json.dumps(report | {"s": end_s + REFRESHES * REFRESH_S}))
+    shutil.rmtree(folder / "data/lake-cache", ignore_errors=True)
+    with serve_bucket(folder / "s3") as bucket, serve(binary, folder / "data", bucket.settings) as node:
+        report["first"] = measure(node, bucket, PANELS, end_s)
+        report["again"] = measure(node, bucket, PANELS, end_s)
+        report["refreshes"] = refreshes(node, bucket, report["events"], end_s)
+        end_s += REFRESHES * REFRESH_S
+        for panel in PANELS if each else []:
+            runs = [measure(node, bucket, [panel], end_s, known_s) for known_s in (0, end_s - REFRESH_S)]
+            report[panel["title"]] = f"{runs[0]['cpu_ms']} ms of CPU, {runs[1]['cpu_ms']} ms for a refresh"
+        print_report(report | {"peak_mib": node.peak_mib()})
 
 
 if __name__ == "__main__":

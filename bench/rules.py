@@ -115,7 +115,7 @@ def delays(node: Node) -> list[float]:
     for number in range(8):
         time.sleep(number % 4 / 2)
         began = time.time()
-        node.store([{"event_type": "domain", "event_name": "marker", "actor_id": f"a{number}"}])
+        node.store([{"event_type": "track", "event_name": "marker", "actor_id": f"a{number}"}])
         found.append(round(arrivals.get(timeout=INTERVAL_S) - began, 2))
     return found
 
