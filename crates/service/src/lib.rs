@@ -53,6 +53,7 @@ pub use panels::PanelsRequest;
 pub use sql::{Pieces, Prepared, Rows, Statement};
 pub use subscriptions::{LiveQuery, Subscriptions};
 pub use time_range::TimeRange;
+pub use traces::spans;
 pub use trend::Selection;
 pub use watershed_access::{Auth, Caller, Refusal};
 pub use watershed_actors::priority;

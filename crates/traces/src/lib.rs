@@ -3,6 +3,7 @@
 //! **Invariant:** nothing here runs a query. Each definition is a SQL statement and a function of
 //! its result, so the server and the command line give the same answers.
 
+mod criteria;
 mod error;
 mod event;
 pub mod figures;
@@ -11,10 +12,12 @@ pub mod map;
 mod parents;
 mod scope;
 pub mod series;
+pub mod span;
 mod table;
 mod tallies;
 pub mod tree;
 
+pub use criteria::Criteria;
 pub use error::Error;
 pub use event::{Event, Kind};
 pub use scope::Scope;

@@ -8,10 +8,12 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::scope::{FAILED, HOUR_US, literal, spans_between, time};
+use crate::span::{Detail, Span};
 use crate::tree::Tree;
 use crate::{Error, Event, Scope, Table};
 
-const LIMIT_MAX: u32 = 1000;
+/// The most traces of a list.
+pub const LIMIT_MAX: u32 = 1000;
 /// The slowest traces are those of this many longest spans.
 const LONGEST_SPANS: u32 = 10_000;
 /// The most spans that are read to correct clock skew.
@@ -95,6 +97,13 @@ impl Listing {
         let spans = spans_between(self.scope.from_us - HOUR_US, self.scope.to_us + HOUR_US);
         (!ids.is_empty())
             .then(|| format!("events WHERE {spans} AND trace_id IN ({})", ids.join(", ")))
+    }
+
+    /// The statement for all spans of the picked traces, unless there is none.
+    #[must_use]
+    pub fn spans_sql(&self, picked: &Table, detail: Detail) -> Option<String> {
+        let spans = self.spans_of(picked.rows().filter_map(|row| row.text("trace_id")))?;
+        Some(format!("SELECT {} FROM {spans}", Span::columns(detail)))
     }
 
     /// The statement for [`Listing::traces`], unless no trace was picked.

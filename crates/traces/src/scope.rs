@@ -20,6 +20,8 @@ pub struct Scope {
     pub service: String,
     pub namespace: String,
     pub environment: String,
+    /// Further conditions, in SQL.
+    pub(crate) conditions: Vec<String>,
     pub(crate) from_us: i64,
     pub(crate) to_us: i64,
 }
@@ -70,6 +72,7 @@ impl Scope {
         if !self.search.is_empty() {
             conditions.push(format!("search({})", literal(&self.search)));
         }
+        conditions.extend(self.conditions.iter().cloned());
         conditions.join(" AND ")
     }
 }

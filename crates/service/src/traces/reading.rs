@@ -1,0 +1,83 @@
+//! Runs the statements of `watershed_traces` within the memory budget.
+
+use arrow::array::RecordBatch;
+use bytes::Bytes;
+use futures::TryStreamExt as _;
+use watershed_access::{Caller, Refusal};
+use watershed_memory::{Purpose, Reservation};
+use watershed_traces::{Error, Table};
+
+use crate::{Service, Statement};
+
+/// The memory for what is made of a row, besides copies of its values.
+const ROW_BYTES: usize = 400;
+
+pub(super) fn refusal(error: Error) -> Refusal {
+    match error {
+        Error::Invalid(reason) => Refusal::Invalid(reason),
+        Error::Result(_) => Refusal::Internal(error.to_string()),
+    }
+}
+
+/// The statements of one request, and the memory for their results.
+pub(super) struct Reading<'a> {
+    service: &'a Service,
+    caller: &'a Caller,
+    pub(super) memory: Reservation,
+}
+
+impl<'a> Reading<'a> {
+    pub(super) fn new(service: &'a Service, caller: &'a Caller) -> Self {
+        let memory = service.memory().empty(Purpose::Query);
+        Self {
+            service,
+            caller,
+            memory,
+        }
+    }
+
+    pub(super) async fn table(&mut self, sql: Option<String>) -> Result<Table, Refusal> {
+        let Some(sql) = sql else {
+            return Ok(Table::default());
+        };
+        let statement = Statement {
+            sql,
+            ..Statement::default()
+        };
+        let mut rows = Box::pin(self.service.execute(self.caller, statement)).await?;
+        let mut batches = Vec::new();
+        while let Some(batch) = rows.batches.try_next().await? {
+            self.memory.grow(bytes_for(&batch)).await?;
+            batches.push(batch);
+        }
+        Table::new(batches).map_err(refusal)
+    }
+
+    /// Computes the response outside the threads that serve requests.
+    pub(super) async fn respond(
+        self,
+        compute: impl FnOnce() -> Result<Vec<u8>, Refusal> + Send + 'static,
+    ) -> Result<Bytes, Refusal> {
+        respond(self.memory, compute).await
+    }
+}
+
+/// Computes a response outside the threads that serve requests. It takes over the reservation.
+pub(super) async fn respond(
+    mut memory: Reservation,
+    compute: impl FnOnce() -> Result<Vec<u8>, Refusal> + Send + 'static,
+) -> Result<Bytes, Refusal> {
+    let response = tokio::task::spawn_blocking(move || {
+        let json = compute()?;
+        memory.try_resize(json.len())?;
+        Ok(memory.attach(json))
+    });
+    (response.await).map_err(|error| Refusal::Internal(error.to_string()))?
+}
+
+/// Batches can be slices of one buffer, so only their own part counts, with a copy of it.
+fn bytes_for(batch: &RecordBatch) -> usize {
+    let columns = batch.columns().iter();
+    let bytes = columns.map(|values| values.to_data().get_slice_memory_size().unwrap_or_default());
+    2 * bytes.sum::<usize>() + batch.num_rows() * ROW_BYTES
+}
