@@ -1,10 +1,11 @@
-//! The gRPC API: OTLP, `watershed.v1`, health, reflection.
+//! The gRPC API: OTLP, `watershed.v1`, Arrow Flight SQL, health, reflection.
 
 mod alerts;
 mod analytics;
 mod call;
 mod cluster;
 mod discovery;
+mod flight;
 mod follow;
 mod keys;
 mod lake;
@@ -37,6 +38,7 @@ pub(crate) fn routes(service: &Service) -> anyhow::Result<Routes> {
     let raw = otlp::routes(service)
         .merge(publish::routes(service))
         .merge(subscribe::routes(service))
+        .merge(flight::routes(service))
         .merge(follow::routes(service))
         .merge(lookup::routes(service));
     let api = || Api(service.clone());

@@ -17,8 +17,8 @@ use axum::extract::{ConnectInfo, Request, State};
 use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
 use http::header::{
-    ACCESS_CONTROL_ALLOW_CREDENTIALS, ACCESS_CONTROL_ALLOW_ORIGIN, CONTENT_LENGTH, CONTENT_TYPE,
-    ORIGIN, RETRY_AFTER, SEC_WEBSOCKET_PROTOCOL, VARY, WWW_AUTHENTICATE,
+    ACCESS_CONTROL_ALLOW_CREDENTIALS, ACCESS_CONTROL_ALLOW_ORIGIN, AUTHORIZATION, CONTENT_LENGTH,
+    CONTENT_TYPE, ORIGIN, RETRY_AFTER, SEC_WEBSOCKET_PROTOCOL, VARY, WWW_AUTHENTICATE,
 };
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, StatusCode};
@@ -86,12 +86,17 @@ impl Guard {
             Err(refusal) => return self.deny(refusal, &parts.headers),
         };
         let has_subprotocol = credential::in_subprotocol(&parts.headers).is_some();
+        let token = (endpoint.path == endpoints::FLIGHT_HANDSHAKE)
+            .then(|| credential::as_bearer(&parts.headers));
         credential::remove(&mut parts.headers);
         parts.extensions.insert(Arc::clone(&caller));
         let audited = (endpoint.audit).map(|name| caller.audited(name, endpoint.access));
         let mut response = next.run(Request::from_parts(parts, body)).await;
         if let Some(call) = audited {
             call.finish(failure(&response)).await;
+        }
+        if let Some(token) = token {
+            response.headers_mut().insert(AUTHORIZATION, token);
         }
         if has_subprotocol {
             let selected = HeaderValue::from_static(credential::SUBPROTOCOL);

@@ -6,6 +6,7 @@ mod api;
 mod console;
 mod health;
 pub(crate) mod iceberg;
+mod jaeger;
 mod otlp;
 mod prometheus;
 mod remote_write;
@@ -55,6 +56,7 @@ pub(crate) fn routes() -> Router<Context> {
         .merge(api::routes())
         .merge(console::routes())
         .merge(iceberg::routes())
+        .merge(jaeger::routes())
         .merge(prometheus::routes())
         .merge(sql::routes())
         .merge(stream::routes())

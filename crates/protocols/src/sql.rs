@@ -9,7 +9,9 @@ use arrow::ipc::writer::StreamWriter;
 use serde_json::Value;
 use watershed_service::{Encoder, Param, Refusal};
 
-const PARAMS_MAX: usize = 65_535;
+/// The limit of a statement together with its parameters.
+pub(crate) const REQUEST_BYTES_MAX: usize = 1 << 20;
+pub(crate) const PARAMS_MAX: usize = 65_535;
 
 /// The deadline of a request; 0 is the server's default.
 pub(crate) fn deadline(ms: u32) -> Option<Duration> {

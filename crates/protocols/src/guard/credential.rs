@@ -7,7 +7,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 use http::header::{AUTHORIZATION, CONTENT_ENCODING, CONTENT_LENGTH, SEC_WEBSOCKET_PROTOCOL};
 use http::request::Parts;
-use http::{HeaderMap, HeaderName};
+use http::{HeaderMap, HeaderName, HeaderValue};
 use serde::Deserialize;
 
 use watershed_service::Refusal;
@@ -44,6 +44,15 @@ fn in_authorization(value: &str) -> Option<Cow<'_, str>> {
     let (user, password) = pair.split_once(':').unwrap_or((&pair, ""));
     let key = if password.is_empty() { user } else { password };
     (!key.is_empty()).then(|| Cow::Owned(key.to_owned()))
+}
+
+/// The key in the headers as a value for `Authorization`. Flight's clients need one also from a
+/// node without keys.
+pub(super) fn as_bearer(headers: &HeaderMap) -> HeaderValue {
+    let token = in_headers(headers).and_then(|key| format!("Bearer {key}").try_into().ok());
+    let mut token = token.unwrap_or(HeaderValue::from_static("Bearer"));
+    token.set_sensitive(true);
+    token
 }
 
 pub(super) fn in_subprotocol(headers: &HeaderMap) -> Option<&str> {

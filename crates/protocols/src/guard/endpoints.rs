@@ -25,6 +25,8 @@ pub(super) struct Endpoint {
 }
 
 const GRPC: &str = "gRPC";
+/// Its response has the key as a bearer token.
+pub(super) const FLIGHT_HANDSHAKE: &str = "/arrow.flight.protocol.FlightService/Handshake";
 
 /// The ingest paths of the source registry are added to these.
 #[rustfmt::skip]
@@ -101,6 +103,17 @@ const TABLE: &[Endpoint] = &[
     get("/prometheus/api/v1/status/tsdb", Query),
     get("/prometheus/-/healthy", Public),
     get("/prometheus/-/ready", Public),
+    get("/jaeger/api/services", Query),
+    get("/jaeger/api/services/{service}/operations", Query),
+    get("/jaeger/api/operations", Query),
+    get("/jaeger/api/traces", Query),
+    get("/jaeger/api/traces/{id}", Query),
+    get("/jaeger/api/dependencies", Query),
+    get("/jaeger/api/v3/services", Query),
+    get("/jaeger/api/v3/operations", Query),
+    get("/jaeger/api/v3/trace-summaries", Query),
+    get("/jaeger/api/v3/traces", Query),
+    get("/jaeger/api/v3/traces/{id}", Query),
     get("/v1/status", Query),
     get("/v1/cluster", ClusterAdmin),
     get("/v1/lake", ClusterAdmin),
@@ -113,6 +126,13 @@ const TABLE: &[Endpoint] = &[
     rpc("/opentelemetry.proto.collector.trace.v1.TraceService/Export", Ingest),
     rpc("/opentelemetry.proto.collector.metrics.v1.MetricsService/Export", Ingest),
     rpc("/opentelemetry.proto.collector.logs.v1.LogsService/Export", Ingest),
+    rpc(FLIGHT_HANDSHAKE, Query),
+    rpc("/arrow.flight.protocol.FlightService/GetFlightInfo", Query),
+    rpc("/arrow.flight.protocol.FlightService/GetSchema", Query),
+    rpc("/arrow.flight.protocol.FlightService/DoGet", Query),
+    rpc("/arrow.flight.protocol.FlightService/DoPut", Query),
+    rpc("/arrow.flight.protocol.FlightService/DoAction", Query),
+    rpc("/arrow.flight.protocol.FlightService/ListActions", Query),
     rpc("/watershed.v1.IngestService/Publish", Ingest),
     rpc("/watershed.v1.IngestService/PublishStream", Ingest),
     rpc("/watershed.v1.IngestService/Send", Ingest),
@@ -286,7 +306,10 @@ mod tests {
                 served.extend(service.method.iter().map(|rpc| prefix.clone() + rpc.name()));
             }
         }
-        assert_same(&served, &listed(true));
+        // Flight has no descriptors here; the access matrix test calls each of its entries.
+        let mut listed = listed(true);
+        listed.retain(|path| !path.starts_with("/arrow.flight."));
+        assert_same(&served, &listed);
     }
 
     #[test]

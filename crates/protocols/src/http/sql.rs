@@ -27,7 +27,6 @@ use crate::{headers, inbound};
 pub(super) use write::Format;
 use write::{JsonArray, JsonLines};
 
-const BODY_BYTES_MAX: usize = 1 << 20;
 /// The response starts when this much of the result is ready, or this long after its first row.
 const HELD_BYTES: usize = 256 << 10;
 const HELD_TIME: Duration = Duration::from_millis(200);
@@ -67,7 +66,7 @@ async fn handle(
 
 async fn run(service: &Service, caller: &Caller, request: Request) -> Result<Response, Refusal> {
     let (parts, body) = request.into_parts();
-    let body = inbound::plain(&parts, body, BODY_BYTES_MAX).await?;
+    let body = inbound::plain(&parts, body, sql::REQUEST_BYTES_MAX).await?;
     let request: SqlRequest<'_> = serde_json::from_slice(&body)
         .map_err(|error| Refusal::Invalid(format!("body: {error}")))?;
     let statement = Statement {

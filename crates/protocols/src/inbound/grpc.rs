@@ -22,7 +22,12 @@ const COMMAND_BYTES_MAX: usize = 4 << 20;
 const OTLP: &str = "/opentelemetry.";
 const INGEST_SERVICES: [&str; 2] = [OTLP, "/watershed.v1.IngestService/"];
 /// Methods whose clients may pause between messages.
-const CLIENT_STREAMS: [&str; 3] = ["/PublishStream", "/Follow", "/ServerReflectionInfo"];
+const CLIENT_STREAMS: [&str; 4] = [
+    "/PublishStream",
+    "/Follow",
+    "/DoPut",
+    "/ServerReflectionInfo",
+];
 
 /// Keeps the request of a generated service reserved while the service works on its decoded copy.
 pub(crate) type Retained = Arc<OnceLock<Bytes>>;
