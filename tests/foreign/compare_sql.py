@@ -23,7 +23,6 @@ import urllib.error
 import urllib.request
 from typing import Any, Callable
 
-import duckdb
 import pyarrow as pa
 
 Row = tuple[Any, ...]
@@ -285,7 +284,9 @@ def load(url: str, tier: str, events: list[dict[str, Any]]) -> None:
         time.sleep(0.2)
 
 
-def reference(events: list[dict[str, Any]]) -> duckdb.DuckDBPyConnection:
+def reference(events: list[dict[str, Any]]) -> Any:
+    import duckdb  # Other scripts use the grammar without it.
+
     duck = duckdb.connect(config={"threads": 1})
     duck.execute(MACROS)
     duck.register("sent", pa.Table.from_pylist([e | {"properties": json.dumps(e["properties"])} for e in events]))

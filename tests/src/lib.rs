@@ -8,6 +8,7 @@ pub mod cluster;
 pub mod curl;
 pub mod debezium;
 pub mod disk;
+pub mod flight;
 pub mod mariadb;
 pub mod otlp;
 pub mod ports;

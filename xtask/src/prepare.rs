@@ -2,6 +2,7 @@
 //! the target folder; and programs of Debian: a browser, PostgreSQL with wal2json, MariaDB, Java.
 
 pub(crate) mod alertmanager;
+pub(crate) mod jaeger;
 pub(crate) mod kubernetes;
 pub(crate) mod prometheus;
 
@@ -23,6 +24,7 @@ pub(crate) fn prepare(root: &Path, all: bool) -> anyhow::Result<()> {
             .and_then(|()| prometheus::install(root))
             .and_then(|()| unpack(root, "nginx", &nginx_path(root)))
             .and_then(|()| alertmanager::install(root))
+            .and_then(|()| jaeger::install(root))
             .and_then(|()| kubernetes::install(root))
     {
         crate::report(&format!("{error:#}"));

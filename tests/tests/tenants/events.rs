@@ -40,7 +40,7 @@ pub(crate) fn own(stage: Stage) -> Value {
     let event = |n: usize| {
         json!({
             "id": format!("e{}-{n:03}", stage as u8), "event_name": NAMES[n % 3],
-            "event_type": if n % 10 == 4 { "metric" } else { "track" },
+            "event_type": match n % 10 { 4 => "metric", 9 => "trace", _ => "track" },
             "metric_name": NAMES[n % 3], "metric_value": n, "labels": { "kind": NAMES[n % 2] },
             "timestamp": stage.time(n / per_hour, 600 + 20 * (n % per_hour)),
             "trace_id": trace_id(n % 20), "session_id": format!("s{}", n % 10),

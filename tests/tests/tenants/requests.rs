@@ -9,6 +9,8 @@ pub(crate) enum Request {
     Sql(String),
     Arrow(String),
     GrpcSql(String),
+    /// The ticket comes from one node, and the rows from the next.
+    Flight(String),
     GrpcTrace(String),
     GrpcSession(String),
     Get(String),
@@ -96,6 +98,7 @@ pub(crate) fn known() -> Vec<Request> {
         Request::Get(format!("/v1/errors?{range}&persons=true")),
         Request::Get(format!("/v1/logs/patterns?{range}")),
         Request::Arrow(dictionary.to_owned()),
+        Request::Flight(dictionary.to_owned()),
         Request::Get("/v1/fields?from=2025-01-01T00:00:00Z".to_owned()),
         Request::Get("/v1/search?columns=id&q=person_id:u0+OR+http_path:*".to_owned()),
         Request::Get("/v1/services?from=2025-01-01&to=2025-12-31".to_owned()),
@@ -149,7 +152,23 @@ pub(crate) fn known() -> Vec<Request> {
         .chain(of_metrics)
         .chain(of_panels)
         .chain([of_rules])
+        .chain(of_jaeger())
         .collect()
+}
+
+fn of_jaeger() -> impl Iterator<Item = Request> {
+    let range = "start=1740787200000000&end=1741046400000000&endTs=1741046400000&lookback=259200000\
+        &query.startTimeMin=2025-03-01T00:00:00Z&query.startTimeMax=2025-03-04T00:00:00Z";
+    let paths = [
+        "services?".to_owned(),
+        "v3/operations?".to_owned(),
+        "dependencies?".to_owned(),
+        "traces?limit=3".to_owned(),
+        "traces?tag=error:false&operation=View".to_owned(),
+        "v3/trace-summaries?".to_owned(),
+        format!("v3/traces/{}?", trace_id(9)),
+    ];
+    (paths.into_iter()).map(move |path| Request::Get(format!("/jaeger/api/{path}&{range}")))
 }
 
 pub(crate) struct Grammar {
@@ -276,7 +295,7 @@ impl Grammar {
     pub(crate) fn request(&mut self) -> Request {
         let (trace, session) = (trace_id(self.random.usize(..30)), self.random.u8(..15));
         let columns = "columns=id,event_name,service_name,properties";
-        match self.random.u8(..30) {
+        match self.random.u8(..33) {
             0..10 => Request::Sql(self.statement()),
             10 | 11 => Request::Arrow(self.statement()),
             12 | 13 => Request::GrpcSql(self.statement()),
@@ -292,6 +311,8 @@ impl Grammar {
             20..26 => self.analytics(),
             26 => Request::Stream(self.stream_condition()),
             27 => Request::GrpcStream(self.stream_condition()),
+            28 | 29 => Request::Flight(self.statement()),
+            30 => Request::Get(format!("/jaeger/api/traces?traceID={trace}")),
             _ => Request::Live(format!(
                 "SELECT count(*) AS n, max({}) AS x FROM events WHERE event_name = 'View' OR ({})",
                 self.pick(&VALUES[..5]),

@@ -6,6 +6,7 @@ use arrow::util::pretty::pretty_format_batches;
 use reqwest::RequestBuilder;
 use serde_json::{Value, json};
 use watershed_client::{Client, Error, Event, Filter, Start};
+use watershed_tests::flight::{Flight, batches};
 
 use crate::events::{HOURS, SECRET};
 use crate::requests::Request;
@@ -44,6 +45,8 @@ pub(crate) async fn of(world: &World, node: usize, request: &Request) -> String 
             .await
             .map(|body| arrow(text, &body)),
         Request::GrpcSql(text) => grpc(client.query(text).await).map(|rows| table(text, &rows)),
+        Request::Flight(text) => (flight(world, node, text).await)
+            .map_err(|error| format!("{:?} {}", error.code(), error.message())),
         Request::GrpcTrace(id) => grpc(client.get_trace(id).await).map(events),
         Request::GrpcSession(id) => grpc(client.get_session(id).await).map(events),
         Request::Get(path) => body(get(path)).await.map(|body| json(&body).to_string()),
@@ -128,6 +131,20 @@ fn arrow(sql: &str, body: &[u8]) -> String {
     }
     let reader = StreamReader::try_new(body, None).expect("Arrow");
     table(sql, &reader.collect::<Result<Vec<_>, _>>().expect("Arrow"))
+}
+
+async fn flight(world: &World, node: usize, sql: &str) -> Result<String, tonic::Status> {
+    let [first, next] = [node, node + 1]
+        .map(|node| Flight::new(&world.nodes[node % world.nodes.len()].grpc, &world.key));
+    let messages = next.get(first.ticket(sql).await?).await?;
+    let has_secret = |bytes| String::from_utf8_lossy(bytes).contains(SECRET);
+    if messages
+        .iter()
+        .any(|message| has_secret(&message.data_body))
+    {
+        return Ok(format!("{SECRET} is in the bytes"));
+    }
+    Ok(table(sql, &batches(messages).await))
 }
 
 fn events(events: Vec<Event>) -> String {

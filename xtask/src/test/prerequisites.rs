@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::prepare::{self, Program, alertmanager, kubernetes, prometheus};
+use crate::prepare::{self, Program, alertmanager, jaeger, kubernetes, prometheus};
 
 /// Tests that cannot run here.
 pub(super) struct Missing {
@@ -25,6 +25,7 @@ const NEED_ROOT: &str = "binary(smoke) | test(#documented::*) | test(#packages::
     | test(=retries::replica_that_caught_up_by_a_snapshot_recognises_retries)";
 const NEED_CHROMIUM: &str = "(binary(console) - test(=api) - test(=logic))
     | test(#browser::*) | test(#segment_browser::*) | test(#shop::*)
+    | test(=jaeger::ui_shows_search_trace_and_dependencies)
     | test(=browsers::chromium_reads_only_from_allowed_origins)
     | test(=clients::snippet_works_only_from_the_allowed_origin)
     | test(=libraries::web_sdk_packed_rrweb_and_analytics_js_send_from_another_origin)
@@ -66,6 +67,12 @@ pub(super) fn missing(root: &Path, all: bool) -> Vec<Missing> {
         missing.push(Missing {
             reason: format!("Kubernetes cannot run here: {lack}"),
             tests: "binary(kubernetes) - test(#manifests::*)",
+        });
+    }
+    if !jaeger::is_installed(root) {
+        missing.push(Missing {
+            reason: "Jaeger UI is installed with micromamba, after Debian's packages".to_owned(),
+            tests: "test(=jaeger::ui_shows_search_trace_and_dependencies)",
         });
     }
     let scripts = std::env::var_os("TEST_PROMQL")
