@@ -83,7 +83,7 @@ def main(binary: str, spans: int, traces: int) -> None:
         [hot] = node.sql("SELECT count(*) AS n FROM events WHERE _tier = 'hot'")
         report = {"spans": spans, "hot_spans": hot["n"], "trace": lookups(node, traces), "flight_hot": flight(node, spans)}
         # A deletion archives everything first.
-        node.run("lake", "delete", "--actor", "no such actor")
+        node.run("lake", "delete", "--tenant", "default", "--actor", "no such actor")
         node.wait_until_archived()
         print_report(report | {"flight_lake": flight(node, spans)})
 
