@@ -84,7 +84,7 @@ fn separate_shared_ids(spans: &mut [Span]) {
     for (id, sharing) in by_id.iter().filter(|(_, sharing)| sharing.len() > 1) {
         let of_kind = |kind| {
             let mut sharing = sharing.iter().copied();
-            sharing.find(|index| count(&parse(&spans[*index].data)["kind"]) == kind)
+            sharing.find(|index| stored::kind(&parse(&spans[*index].data)) == kind)
         };
         if let (Some(id), Some(_), Some(server)) = (id, of_kind(CLIENT), of_kind(SERVER)) {
             servers.insert((*id).to_owned(), (server, spans[server].service.clone()));
@@ -263,7 +263,7 @@ impl<'a> Tag<'a> {
 
 /// The attributes, and the fields of the span for which Jaeger has only tags.
 fn tags<'a>(span: &Span, attributes: &'a Value, data: &'a Value, scope: &'a Value) -> Vec<Tag<'a>> {
-    let kind = match count(&data["kind"]) {
+    let kind = match stored::kind(data) {
         SERVER => "server",
         CLIENT => "client",
         4 => "producer",

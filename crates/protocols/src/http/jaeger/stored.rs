@@ -26,6 +26,11 @@ pub(super) fn count(value: &Value) -> u64 {
     value.as_u64().unwrap_or_default()
 }
 
+/// The number of the kind in a span's `data`. Sources other than OTLP may send it as a text.
+pub(super) fn kind(data: &Value) -> u64 {
+    text(&data["kind"]).parse().unwrap_or(count(&data["kind"]))
+}
+
 /// The links of a span's `data` that name a trace.
 pub(super) fn links(data: &Value) -> impl Iterator<Item = &Value> {
     elements(&data["links"]).filter(|link| !text(&link["trace_id"]).is_empty())

@@ -152,7 +152,7 @@ impl Serialize for Written<'_> {
             "traceState": text(&data["trace_state"]),
             "flags": count(&data["flags"]),
             "name": span.name,
-            "kind": count(&data["kind"]),
+            "kind": stored::kind(&data),
             "startTimeUnixNano": span.start_ns.to_string(),
             "endTimeUnixNano": span.end_ns().to_string(),
             "droppedAttributesCount": count(&data["dropped_attributes_count"]),
