@@ -95,7 +95,7 @@ fn command(encoded: Bytes) -> Result<Command, Status> {
         .map_err(|error| Status::invalid_argument(format!("cannot decode the command: {error}")))
 }
 
-/// What a descriptor or a ticket asks for.
+/// The subject of a descriptor or a ticket.
 enum Target {
     Statement(Handle),
     Metadata(Box<metadata::Listing>),

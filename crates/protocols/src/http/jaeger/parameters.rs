@@ -25,10 +25,8 @@ pub(super) struct Parameters(Vec<(String, String)>);
 /// Version 3 takes both `query.serviceName` and `query.service_name`.
 fn is_named(sent: &str, name: &str) -> bool {
     let sent = sent.strip_prefix("query.").unwrap_or(sent).bytes();
-    let letters = sent.filter(|letter| *letter != b'_');
-    letters
-        .map(|letter| letter.to_ascii_lowercase())
-        .eq(name.bytes())
+    let kept = sent.filter(|byte| *byte != b'_');
+    kept.map(|byte| byte.to_ascii_lowercase()).eq(name.bytes())
 }
 
 impl Parameters {
@@ -72,7 +70,7 @@ impl Parameters {
     }
 
     fn duration(&self, name: &str) -> Result<Option<Duration>, Refusal> {
-        // Go also writes the Greek letter in place of the micro sign.
+        // Go also writes the Greek mu in place of the micro sign.
         let parse = |text: &str| humantime::parse_duration(&text.replace(['µ', 'μ'], "u")).ok();
         let durations = self.parse(name, "a duration such as 1.5s or 100ms", parse)?;
         Ok(durations.first().copied().filter(|time| !time.is_zero()))

@@ -26,7 +26,7 @@ pub(super) fn summaries(traces: &[Vec<Span>]) -> Result<Vec<u8>, Refusal> {
     encode(&BTreeMap::from([("summaries", summaries)]))
 }
 
-/// The first span stands in for a root that is missing.
+/// Without a root, the first span is shown as the root.
 fn summary(spans: &[Span]) -> Value {
     let root = spans.iter().find(|span| span.parent_id.is_none());
     let root = root.unwrap_or(&spans[0]);
