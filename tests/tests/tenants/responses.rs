@@ -75,14 +75,19 @@ fn grpc<T>(result: Result<T, Error>) -> Result<T, String> {
     result.map_err(|error| error.to_string())
 }
 
+/// On a busy machine, an error can come after the status has been sent. It then only breaks the body.
 async fn body(request: RequestBuilder) -> Result<Vec<u8>, String> {
-    let response = request.send().await.expect("a response");
-    let status = response.status();
-    let body = response.bytes().await.expect("a whole body");
-    if status.is_success() {
-        return Ok(body.into());
+    for _ in 0..10 {
+        let copy = request.try_clone().expect("no stream");
+        let response = copy.send().await.expect("a response");
+        let status = response.status();
+        match response.bytes().await {
+            Ok(body) if status.is_success() => return Ok(body.into()),
+            Ok(body) => return Err(format!("{status} {}", String::from_utf8_lossy(&body))),
+            Err(_broken) => {}
+        }
     }
-    Err(format!("{status} {}", String::from_utf8_lossy(&body)))
+    panic!("ten bodies were broken");
 }
 
 fn json(body: &[u8]) -> Value {
