@@ -1,6 +1,6 @@
 //! Rule files: the format of Prometheus, with further kinds of queries.
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use watershed_panels::{Labels, Panel, Span, is_default, one_or_many};
 
 const INTERVAL_DEFAULT: Span = Span(60_000);
@@ -25,7 +25,7 @@ pub struct Group {
     /// A rule with more alerts fails.
     #[serde(skip_serializing_if = "is_default")]
     pub limit: usize,
-    #[serde(skip_serializing_if = "is_default")]
+    #[serde(skip_serializing_if = "is_default", deserialize_with = "empty_if_null")]
     pub labels: Labels,
     #[serde(skip_serializing_if = "is_default", deserialize_with = "one_or_many")]
     pub notify: Vec<String>,
@@ -33,7 +33,9 @@ pub struct Group {
     pub rules: Vec<RuleText>,
 }
 
-fn empty_if_null<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Vec<RuleText>, D::Error> {
+fn empty_if_null<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(
+    from: D,
+) -> Result<T, D::Error> {
     Option::deserialize(from).map(Option::unwrap_or_default)
 }
 
@@ -71,9 +73,9 @@ pub struct RuleText {
     pub hold: Span,
     #[serde(skip_serializing_if = "is_default")]
     pub keep_firing_for: Span,
-    #[serde(skip_serializing_if = "is_default")]
+    #[serde(skip_serializing_if = "is_default", deserialize_with = "empty_if_null")]
     pub labels: Labels,
-    #[serde(skip_serializing_if = "is_default")]
+    #[serde(skip_serializing_if = "is_default", deserialize_with = "empty_if_null")]
     pub annotations: Labels,
     #[serde(skip_serializing_if = "is_default", deserialize_with = "one_or_many")]
     pub notify: Vec<String>,

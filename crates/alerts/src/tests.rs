@@ -156,7 +156,7 @@ fn label_is_never_read_as_a_template_and_unknown_syntax_is_reported() {
         rule(r#"alert: A, expr: up, annotations: {a: '{{ with query "up" }}x{{ end }}'}"#).unwrap();
     assert_eq!(
         rule.warnings,
-        ["a: is used as plain text, because \"with\" is not supported"]
+        ["a: is used as plain text, because \"query\" is not supported"]
     );
 }
 

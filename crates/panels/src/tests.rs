@@ -10,7 +10,7 @@ fn ready_made_dashboards_are_valid_in_every_encoding() {
         let dashboard = one.dashboard();
         dashboard.check().unwrap();
         let json = serde_json::to_string_pretty(&dashboard).unwrap();
-        let windows = format!("\u{feff}{}", json.replace('\n', "\r\n").replace("  ", "\t"));
+        let windows = format!("\u{feff}{}", json.replace('\n', "\r\n\t"));
         let wide = Vec::from_iter(windows.encode_utf16().flat_map(u16::to_le_bytes));
         for bytes in [json.as_bytes(), windows.as_bytes(), &wide] {
             assert_eq!(read::<Dashboard>(bytes).unwrap(), dashboard);
