@@ -91,7 +91,7 @@ async fn firing_alerts_are_repeated_unless_silenced() {
     };
     let hour_ms = now_ms() + 3_600_000;
     let stored = parsed(&silence(
-        "work",
+        "noon",
         "{alertname='Leak', resource_id=~'b|c'}",
         hour_ms,
     ));
@@ -121,7 +121,7 @@ async fn firing_alerts_are_repeated_unless_silenced() {
     node.toggle(&["c"]).await;
     node.history("Leak", 4).await;
     parsed(&node.post(
-        &format!("/v1/silences/work/delete?version={}", stored["version"]),
+        &format!("/v1/silences/noon/delete?version={}", stored["version"]),
         "",
     ));
     receiver.body_with("hook", "a firing, b firing").await;
