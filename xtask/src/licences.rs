@@ -18,6 +18,7 @@ const ALLOWED: &[&str] = &[
     "MIT",
     "Unicode-3.0",
     "Zlib",
+    "bzip2-1.0.6",
 ];
 /// The platforms that packages are made for.
 const PLATFORMS: [&str; 2] = [
