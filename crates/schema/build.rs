@@ -1,7 +1,7 @@
 //! Messages from `proto/`, without protoc.
 
 /// Messages that are read from JSON.
-const REQUESTS: [&str; 10] = [
+const REQUESTS: [&str; 11] = [
     "TrackRequest",
     "EventStep",
     "FunnelRequest",
@@ -12,9 +12,10 @@ const REQUESTS: [&str; 10] = [
     "DropoffRequest",
     "ApplyRulesRequest",
     "TestRulesRequest",
+    "CreateKeyRequest",
 ];
 /// Messages that are written as JSON.
-const ANSWERS: [&str; 26] = [
+const ANSWERS: [&str; 31] = [
     "Progress",
     "TrackResponse",
     "TrackPoint",
@@ -41,6 +42,31 @@ const ANSWERS: [&str; 26] = [
     "Alert",
     "TestRulesResponse",
     "RuleTest",
+    "ApiKey",
+    "CreatedKey",
+    "ListKeysResponse",
+    "ReplayDeadLettersResponse",
+    "Replayed",
+];
+/// The rules of the JSON form that protobuf cannot express, for a message or one of its fields.
+#[rustfmt::skip]
+const SCHEMA_RULES: [(&str, &str); 15] = [
+    ("EventStep", r#"extend("required" = ["event"])"#),
+    ("FunnelRequest", r#"extend("required" = ["steps", "within"])"#),
+    ("FunnelRequest.steps", "length(min = 1, max = 32)"),
+    ("CohortRequest", r#"extend("required" = ["anchor", "activity", "periods"])"#),
+    ("CohortRequest.periods", "range(min = 1, max = 366)"),
+    ("RatioRequest", r#"extend("required" = ["a", "b"])"#),
+    ("PathsRequest", r#"extend("required" = ["event"])"#),
+    ("PathsRequest.depth", "range(max = 10)"),
+    ("PathsRequest.limit", "range(max = 1000)"),
+    ("DropoffRequest", r#"extend("required" = ["funnel", "step"])"#),
+    ("DropoffRequest.step", "range(min = 2, max = 32)"),
+    ("DropoffRequest.limit", "range(max = 1000)"),
+    ("CreateKeyRequest", r#"extend("required" = ["scopes", "tenants"])"#),
+    ("CreateKeyRequest.scopes", r#"length(min = 1), extend("items" = {"type": "string", "enum": ["ingest", "query", "edit", "admin"]})"#),
+    // JSON has no NaN.
+    ("Alert.value", r#"with = "Option<f64>""#),
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -86,6 +112,22 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             format!(".watershed.v1.{message}"),
             "#[derive(serde::Serialize)]",
         );
+    }
+    let optional = |attribute: &str| format!("#[cfg_attr(feature = \"schemars\", {attribute})]");
+    for message in REQUESTS.iter().chain(&ANSWERS) {
+        config.type_attribute(
+            format!(".watershed.v1.{message}"),
+            optional("derive(schemars::JsonSchema)"),
+        );
+    }
+    for (name, rule) in SCHEMA_RULES {
+        let path = format!(".watershed.v1.{name}");
+        let attribute = optional(&format!("schemars({rule})"));
+        if name.contains('.') {
+            config.field_attribute(path, attribute);
+        } else {
+            config.type_attribute(path, attribute);
+        }
     }
     config.compile_fds(descriptors)?;
     println!("cargo:rerun-if-changed=proto");

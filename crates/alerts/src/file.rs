@@ -1,22 +1,26 @@
 //! Rule files: the format of Prometheus, with further kinds of queries.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
-use watershed_panels::{Labels, Panel, Span, is_default, one_or_many};
+use watershed_panels::{Labels, Panel, Span, is_default, one_or_many, one_or_many_schema};
 
 const INTERVAL_DEFAULT: Span = Span(60_000);
 
-/// A file.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+/// Alert rules and recording rules, in the format of Prometheus with further kinds of queries.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RuleFile {
     pub groups: Vec<Group>,
 }
 
 /// Rules that are evaluated at the same times. It is stored as one object.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
+#[schemars(rename = "RuleGroupDefinition")]
+#[schemars(extend("required" = ["name"]))]
 pub struct Group {
     pub name: String,
+    /// The time between evaluations; `1m` by default.
     #[serde(skip_serializing_if = "is_default")]
     pub interval: Span,
     /// Queries end this long before the time of their evaluation.
@@ -25,11 +29,16 @@ pub struct Group {
     /// A rule with more alerts fails.
     #[serde(skip_serializing_if = "is_default")]
     pub limit: usize,
+    /// Added to those of each rule.
     #[serde(skip_serializing_if = "is_default", deserialize_with = "empty_if_null")]
+    #[schemars(with = "Option<Labels>")]
     pub labels: Labels,
+    /// The destinations of notifications.
     #[serde(skip_serializing_if = "is_default", deserialize_with = "one_or_many")]
+    #[schemars(schema_with = "one_or_many_schema")]
     pub notify: Vec<String>,
     #[serde(deserialize_with = "empty_if_null")]
+    #[schemars(with = "Option<Vec<RuleText>>")]
     pub rules: Vec<RuleText>,
 }
 
@@ -39,50 +48,72 @@ fn empty_if_null<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(
     Option::deserialize(from).map(Option::unwrap_or_default)
 }
 
-/// A rule as it is written.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+/// A rule has `alert` or `record`, and one query.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
+#[schemars(rename = "Rule")]
 pub struct RuleText {
+    /// The name of an alert rule.
     #[serde(skip_serializing_if = "is_default")]
     pub alert: String,
+    /// The metric that a recording rule stores.
     #[serde(skip_serializing_if = "is_default")]
     pub record: String,
+    /// PromQL: an alert for each series.
     #[serde(skip_serializing_if = "is_default")]
     pub expr: Option<String>,
+    /// An alert for each row. The column `value` is the value, and the others are labels.
     #[serde(skip_serializing_if = "is_default")]
     pub sql: Option<String>,
+    /// An alert for each value of `by` with matching events. The value is their number.
     #[serde(skip_serializing_if = "is_default")]
     pub search: Option<String>,
+    /// The fields by which `search` is split.
     #[serde(skip_serializing_if = "is_default", deserialize_with = "one_or_many")]
+    #[schemars(schema_with = "one_or_many_schema")]
     pub by: Vec<String>,
     #[serde(skip_serializing_if = "is_default")]
     pub errors: Option<ErrorChange>,
+    /// An alert for each value that the panel has as a number.
     #[serde(skip_serializing_if = "is_default")]
     pub panel: Option<Panel>,
+    /// The time range of a query other than `expr`; `5m` by default.
     #[serde(skip_serializing_if = "is_default")]
     pub window: Option<Span>,
+    /// Keeps only the values above this bound.
     #[serde(skip_serializing_if = "is_default")]
     pub above: Option<f64>,
+    /// Keeps only the values below this bound.
     #[serde(skip_serializing_if = "is_default")]
     pub below: Option<f64>,
+    /// Fires when the query finds nothing.
     #[serde(skip_serializing_if = "is_default")]
     pub absent: bool,
+    /// With `absent` and `by`, the time in which a value must have had events; `1h` by default.
     #[serde(skip_serializing_if = "is_default")]
     pub lookback: Option<Span>,
+    /// The time for which the condition must hold before the alert fires.
     #[serde(rename = "for", skip_serializing_if = "is_default")]
     pub hold: Span,
+    /// The time for which it must not hold before the alert ends.
     #[serde(skip_serializing_if = "is_default")]
     pub keep_firing_for: Span,
+    /// Values may be templates.
     #[serde(skip_serializing_if = "is_default", deserialize_with = "empty_if_null")]
+    #[schemars(with = "Option<Labels>")]
     pub labels: Labels,
+    /// Values may be templates.
     #[serde(skip_serializing_if = "is_default", deserialize_with = "empty_if_null")]
+    #[schemars(with = "Option<Labels>")]
     pub annotations: Labels,
+    /// The destinations of notifications.
     #[serde(skip_serializing_if = "is_default", deserialize_with = "one_or_many")]
+    #[schemars(schema_with = "one_or_many_schema")]
     pub notify: Vec<String>,
 }
 
 /// The error groups that a rule reports.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum ErrorChange {
     New,

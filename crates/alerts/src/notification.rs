@@ -1,5 +1,6 @@
 //! The notifications that are due, and the silences that hold them back.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use watershed_panels::{Invalid, Labels, at_most, invalid};
 use watershed_promql::Matcher;
@@ -15,15 +16,19 @@ pub struct Route {
 }
 
 /// Holds back the notifications of some alerts for a time.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Silence {
     /// A selector of PromQL, such as `{alertname="Slow", service=~"cart|web"}`.
+    #[schemars(length(max = 8192))]
     pub matchers: String,
+    /// Milliseconds since the Unix epoch.
     #[serde(default)]
     pub starts_at_ms: i64,
+    /// After `starts_at_ms`.
     pub ends_at_ms: i64,
     #[serde(default)]
+    #[schemars(length(max = 1024))]
     pub comment: String,
 }
 

@@ -1,5 +1,6 @@
 //! Dashboards and saved searches.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::Panel;
@@ -13,8 +14,9 @@ const REFRESH_MIN: Span = Span(5_000);
 const RESERVED: [&str; 4] = ["from", "to", "step", "window"];
 
 /// Panels in a grid, in reading order.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
+#[schemars(extend("required" = ["title"]))]
 pub struct Dashboard {
     /// In a file, the name under which it is stored.
     #[serde(skip_serializing_if = "is_default")]
@@ -22,22 +24,31 @@ pub struct Dashboard {
     /// In a file, the stored version that it is based on.
     #[serde(skip_serializing_if = "is_default")]
     pub version: Option<u64>,
+    #[schemars(length(min = 1, max = 200))]
     pub title: String,
     #[serde(skip_serializing_if = "is_default")]
+    #[schemars(length(max = VALUE_BYTES_MAX))]
     pub description: String,
+    /// The time range that it opens with.
     #[serde(skip_serializing_if = "is_default")]
     pub range: Option<Span>,
+    /// The time between updates, at least `5s`.
     #[serde(skip_serializing_if = "is_default")]
     pub refresh: Option<Span>,
     #[serde(skip_serializing_if = "is_default")]
+    #[schemars(length(max = VARIABLES_MAX))]
     pub variables: Vec<Variable>,
+    #[schemars(length(max = PANELS_MAX))]
     pub panels: Vec<Panel>,
 }
 
 /// A value that the viewer chooses.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
+#[schemars(extend("required" = ["name"]))]
 pub struct Variable {
+    /// Queries use it as `$name`. It cannot be `from`, `to`, `step` or `window`.
+    #[schemars(pattern("^[A-Za-z][A-Za-z0-9_]{0,63}$"))]
     pub name: String,
     /// The frequent values of this field are offered.
     #[serde(skip_serializing_if = "is_default")]
@@ -45,9 +56,11 @@ pub struct Variable {
     /// The values of this PromQL label are offered.
     #[serde(skip_serializing_if = "is_default")]
     pub label: String,
+    /// These values are offered.
     #[serde(skip_serializing_if = "is_default")]
     pub values: Vec<String>,
     #[serde(skip_serializing_if = "is_default")]
+    #[schemars(length(max = VALUE_BYTES_MAX))]
     pub default: String,
 }
 
@@ -109,13 +122,15 @@ impl Dashboard {
 }
 
 /// A search with the settings of its view.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct SavedSearch {
+    /// The text of the search.
     pub search: String,
     /// The kind of events.
     #[serde(skip_serializing_if = "is_default")]
     pub show: String,
+    /// The columns of its table.
     #[serde(skip_serializing_if = "is_default")]
     pub columns: Vec<String>,
 }

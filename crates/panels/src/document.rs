@@ -1,8 +1,10 @@
 //! Reads documents in YAML or JSON, and the values that all of them share.
 
+use std::borrow::Cow;
 use std::fmt;
 
 use chrono::{DateTime, SecondsFormat};
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::de::{DeserializeOwned, Error as _, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -81,6 +83,11 @@ pub fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
+/// The schema of [`one_or_many`].
+pub fn one_or_many_schema(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({ "anyOf": [{ "type": "array", "items": { "type": "string" } }, { "type": "string" }] })
+}
+
 /// Reads a list of texts, or one text.
 ///
 /// # Errors
@@ -128,6 +135,20 @@ impl fmt::Display for Span {
         let unit = units.into_iter().find(|(_, ms)| self.0 % ms == 0);
         let (name, ms) = unit.unwrap_or(("ms", 1));
         write!(out, "{}{name}", self.0 / ms)
+    }
+}
+
+impl JsonSchema for Span {
+    fn schema_name() -> Cow<'static, str> {
+        "Duration".into()
+    }
+
+    fn json_schema(_: &mut SchemaGenerator) -> Schema {
+        json_schema!({
+            "description": "A duration as in Prometheus, such as `30s` or `1h30m`, of at most ten years.",
+            "type": "string",
+            "examples": ["5m"],
+        })
     }
 }
 

@@ -10,7 +10,8 @@ mod tests;
 
 pub use dashboard::{Dashboard, SavedSearch, Variable, check_variable};
 pub use document::{
-    Invalid, Span, at_most, invalid, is_default, one_or_many, read, rfc3339, text_of,
+    Invalid, Span, at_most, invalid, is_default, one_or_many, one_or_many_schema, read, rfc3339,
+    text_of,
 };
 pub use links::{events_link, term};
 pub use panel::{Display, Labels, Panel, Query, QueryKind};

@@ -2,12 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use watershed_schema::proto::{CohortRequest, FunnelRequest, TrackRequest};
 
-use crate::document::{Invalid, Span, at_most, invalid, is_default, one_or_many};
+use crate::document::{
+    Invalid, Span, at_most, invalid, is_default, one_or_many, one_or_many_schema,
+};
 
 const TEXT_BYTES_MAX: usize = 32 << 10;
 const TITLE_BYTES_MAX: usize = 200;
@@ -19,10 +22,11 @@ const ROWS_MAX: u8 = 12;
 pub type Labels = BTreeMap<String, String>;
 
 /// A chart, a number or a table.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Panel {
     #[serde(default, skip_serializing_if = "is_default")]
+    #[schemars(length(max = TITLE_BYTES_MAX))]
     pub title: String,
     pub query: Query,
     /// Replaces the range of its dashboard.
@@ -32,17 +36,20 @@ pub struct Panel {
     pub display: Display,
     /// UCUM, such as `ms` or `By/s`.
     #[serde(default, skip_serializing_if = "is_default")]
+    #[schemars(length(max = TITLE_BYTES_MAX))]
     pub unit: String,
     /// Columns of the grid.
     #[serde(default, skip_serializing_if = "is_default")]
+    #[schemars(range(min = 1, max = COLUMNS))]
     pub width: Option<u8>,
     /// Rows of the grid.
     #[serde(default, skip_serializing_if = "is_default")]
+    #[schemars(range(min = 1, max = ROWS_MAX))]
     pub height: Option<u8>,
 }
 
-/// The form in which a result is shown.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// The form in which a result is shown; `lines` by default.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Display {
     #[default]
@@ -55,24 +62,31 @@ pub enum Display {
 }
 
 /// At most one of `sql`, `promql`, `count`, `funnel` and `cohort`. With none, the search is counted.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
+#[schemars(rename = "PanelQuery")]
 pub struct Query {
     /// Filters the events. Beside `sql` and `promql`, it only names the events that a point leads to.
     #[serde(skip_serializing_if = "is_default")]
     pub search: Option<String>,
-    /// The fields by which a search is split.
+    /// Up to 8 fields by which a search is split.
     #[serde(skip_serializing_if = "is_default", deserialize_with = "one_or_many")]
+    #[schemars(schema_with = "one_or_many_schema")]
     pub by: Vec<String>,
+    /// The first time column is the time. The column `value`, or else every number, is a value.
     #[serde(skip_serializing_if = "is_default")]
     pub sql: Option<String>,
+    /// Up to 8 queries.
     #[serde(skip_serializing_if = "is_default", deserialize_with = "one_or_many")]
+    #[schemars(schema_with = "one_or_many_schema")]
     pub promql: Vec<String>,
-    /// This and the next two are requests of the analytics API, without their times.
+    /// A `TrackRequest` without its times.
     #[serde(skip_serializing_if = "is_default")]
     pub count: Option<Map<String, Value>>,
+    /// A `FunnelRequest` without its times.
     #[serde(skip_serializing_if = "is_default")]
     pub funnel: Option<Map<String, Value>>,
+    /// A `CohortRequest` without its times.
     #[serde(skip_serializing_if = "is_default")]
     pub cohort: Option<Map<String, Value>>,
 }

@@ -1,5 +1,6 @@
 //! Analytics, facets and lookups. Cancelling also ends the work on the nodes that are read from.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -71,7 +72,7 @@ impl Service {
         &self,
         caller: &Caller,
         range: JsonPathsRequest,
-    ) -> Result<impl serde::Serialize + use<>, Refusal> {
+    ) -> Result<BTreeSet<String>, Refusal> {
         let tenant = self.reader(caller).await?;
         let paths = self.engine.json_paths(tenant, range).await;
         paths.map_err(|error| Failures::of(caller).query(&error))

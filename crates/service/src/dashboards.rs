@@ -1,5 +1,6 @@
 //! The list of a tenant's dashboards: the stored ones, and the ready-made ones that have data.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use watershed_access::{Caller, Refusal};
 use watershed_panels::{Dashboard, READY_MADE};
@@ -14,11 +15,13 @@ use crate::objects::{DASHBOARD, ready_made};
 const EVENTS_DAYS: i64 = 7;
 const METRICS_MS: i64 = 3_600_000;
 
-#[derive(Serialize)]
-struct Entry {
+/// A dashboard in the list.
+#[derive(Serialize, JsonSchema)]
+pub struct DashboardEntry {
     name: String,
     title: String,
     description: String,
+    /// The number of its panels.
     panels: usize,
     /// 0 for a ready-made one.
     version: u64,
@@ -36,7 +39,7 @@ impl Service {
         &self,
         caller: &Caller,
         has_ready_made: bool,
-    ) -> Result<impl Serialize + use<>, Refusal> {
+    ) -> Result<Vec<DashboardEntry>, Refusal> {
         let request = ListObjectsRequest {
             kind: DASHBOARD.to_owned(),
         };
@@ -52,7 +55,7 @@ impl Service {
         }
         let entry = |object: Object| {
             let dashboard: Dashboard = serde_json::from_slice(&object.value).unwrap_or_default();
-            Entry {
+            DashboardEntry {
                 name: object.name,
                 title: dashboard.title,
                 description: dashboard.description,

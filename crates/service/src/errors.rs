@@ -6,6 +6,7 @@ mod status;
 
 use std::collections::BTreeMap;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use watershed_access::{Access, Caller, Refusal};
@@ -22,43 +23,62 @@ const GROUPS_MAX: usize = 500;
 const LOOKBACK_US: i64 = 30 * 86_400_000_000;
 
 /// The exceptions with one fingerprint.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "ErrorGroup")]
 struct Group {
     fingerprint: String,
+    /// The type of the exception, without its module.
     #[serde(rename = "type")]
     kind: Option<String>,
+    /// The newest message.
     message: Option<String>,
+    /// The application's innermost frame.
     culprit: Option<String>,
+    /// Up to 20 values of `service_name`.
     services: Vec<String>,
+    /// Up to 20 values of `service_version`.
     releases: Vec<String>,
+    /// The occurrences in the range.
     count: u64,
+    /// The occurrences in each of its 30 parts.
     trend: Vec<u64>,
+    /// The first occurrence, whatever the search, up to 30 days before the range.
     first_seen: String,
+    /// The last occurrence in the range.
     last_seen: String,
+    /// Whether `first_seen` is in the range.
     is_new: bool,
     status: ErrorStatus,
     status_changed_at: Option<String>,
+    /// The number of persons that its events name, or else other events of their traces.
     #[serde(skip_serializing_if = "Option::is_none")]
     persons: Option<i64>,
 }
 
 /// The most frequent groups of a selection.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 pub struct ErrorGroups {
     #[serde(flatten)]
     axis: Axis,
+    /// Up to 500, the most frequent first.
     groups: Vec<Group>,
+    /// Whether there were more, before `status` was applied.
     is_truncated: bool,
 }
 
 /// A group with its newest occurrences.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 pub struct ErrorDetails {
     #[serde(flatten)]
     axis: Axis,
     #[serde(flatten)]
     group: Group,
+    /// Up to 20 affected persons.
+    #[schemars(with = "Vec<String>")]
     person_ids: Vec<Value>,
+    /// Up to 20 of the newest events, one for each trace, with columns such as `timestamp`,
+    /// `error_stack`, `trace_id` and `session_id`.
+    #[schemars(with = "Vec<serde_json::Map<String, Value>>")]
     occurrences: Vec<Value>,
 }
 

@@ -44,12 +44,13 @@ use watershed_streams::Streams;
 
 pub use aggregates::Slices;
 pub use analytics::{Question, Reply};
+pub use dashboards::DashboardEntry;
 pub use deletion::RowsToDelete;
 pub use errors::{ErrorDetails, ErrorGroups, ErrorStatus};
 pub use hot_tier::ClusterShards;
 pub use intake::{Format, IntakeLimits, Receipt, Visitors};
 pub use log_patterns::LogPatterns;
-pub use panels::PanelsRequest;
+pub use panels::{PanelResult, PanelsRequest};
 pub use sql::{Pieces, Prepared, Rows, Statement};
 pub use subscriptions::{LiveQuery, Subscriptions};
 pub use time_range::TimeRange;
@@ -57,13 +58,19 @@ pub use traces::spans;
 pub use trend::Selection;
 pub use watershed_access::{Auth, Caller, Refusal};
 pub use watershed_actors::priority;
+pub use watershed_alerts::{RuleFile, Silence};
 pub use watershed_notify::Notifier;
 pub use watershed_query::{
     Description, Encoder, FacetsRequest, FacetsResponse, JsonPathsRequest, Listing, Lookup, Param,
     ParquetWriter, PlanBuilder, PromQuery, function_names,
 };
 pub use watershed_traces::Scope as SpanScope;
-pub use watershed_traces::list::Sort as TraceSort;
+pub use watershed_traces::figures::Report as ServiceReport;
+pub use watershed_traces::list::{
+    LIMIT_MAX as TRACES_MAX, Sort as TraceSort, Trace as TraceSummary,
+};
+pub use watershed_traces::map::Map as ServiceMap;
+pub use watershed_traces::tree::TraceTree;
 
 /// The parts of a running node. Protocols cannot reach them.
 pub struct Parts {

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use watershed_access::{Access, Caller, Refusal};
 use watershed_grouping::Pattern;
@@ -18,25 +19,38 @@ const SERVICES_MAX: usize = 20;
 const SEARCH_WORDS_MAX: usize = 16;
 
 /// The most frequent patterns of a selection.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 pub struct LogPatterns {
     #[serde(flatten)]
     axis: Axis,
+    /// Up to 1 000, the most frequent first.
     patterns: Vec<LogPattern>,
+    /// Whether rare messages were left out. A pattern can then be marked as new although it is not.
     is_truncated: bool,
 }
 
-#[derive(Debug, Serialize)]
+/// The messages that one statement in a program wrote.
+#[derive(Debug, Serialize, JsonSchema)]
 struct LogPattern {
+    /// The common words, such as `payment for order <*> failed`.
     template: String,
+    /// The lines in the range.
     count: u64,
+    /// The lines in the preceding range of the same length.
     previous_count: u64,
+    /// Whether `previous_count` is 0.
     is_new: bool,
+    /// The highest level.
     level: Option<&'static str>,
+    /// Up to 20 services.
     services: Vec<String>,
+    /// The lines in each of the 30 parts of the range.
     trend: Vec<u64>,
+    /// One message.
     example: String,
+    /// A search for messages with its words in this order. It can match other patterns too.
     search: String,
+    /// The values of `log_template(log_message)` that it consists of.
     variants: Vec<String>,
 }
 

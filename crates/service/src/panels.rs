@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt as _};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use watershed_access::{Access, Caller, Refusal};
@@ -33,21 +34,35 @@ const EVENT_COLUMNS: &str = "timestamp, _shard, _seq, event_type, service_name, 
     left(coalesce(log_message, error_message, event_name), 300) AS text, duration_ms, outcome, log_level";
 
 /// Panels, and what they share.
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct PanelsRequest {
+    #[schemars(length(max = PANELS_MAX))]
     panels: Vec<Panel>,
     since: String,
     from: String,
     to: String,
     timezone: String,
+    /// The values of up to 16 variables, which queries use as `$name`.
     variables: Labels,
     /// The client has the points before this time, so a chart may leave them out.
     known_until_ms: Option<i64>,
 }
 
+/// A line of the response: the `data` or the `error` of one panel.
+#[derive(Debug, Serialize, JsonSchema)]
+pub struct PanelResult {
+    /// The position of the panel in the request.
+    index: usize,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    data: Option<Data>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    error: Option<String>,
+}
+
 /// The result of a panel: series, or the rows of a table.
-#[derive(Debug, Default, Serialize)]
+#[derive(Debug, Default, Serialize, JsonSchema)]
+#[schemars(rename = "PanelData")]
 struct Data {
     from_ms: i64,
     to_ms: i64,
@@ -58,7 +73,9 @@ struct Data {
     partial_from_ms: Option<i64>,
     series: Vec<Series>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<Vec<serde_json::Map<String, Value>>>")]
     rows: Option<Vec<Value>>,
+    /// The columns of `rows`, in their order.
     columns: Vec<String>,
     /// The search for all events behind the panel.
     events: String,
@@ -73,7 +90,7 @@ fn step_ms(length_ms: i64) -> i64 {
 }
 
 impl Service {
-    /// A line of JSON for each panel, with its `index`, and its `data` or its `error`.
+    /// A line of JSON for each panel, a [`PanelResult`].
     pub fn panels(
         &self,
         caller: Arc<Caller>,
@@ -98,12 +115,13 @@ impl Service {
             async move {
                 let (service, caller, request) = &*shared;
                 let from_us = panel.range.map_or(from_us, |range| to_us - range.0 * 1000);
-                let line = match Box::pin(service.panel(caller, &panel, request, (from_us, to_us)))
-                    .await
-                {
-                    Ok(data) => json!({ "index": index, "data": data }),
-                    Err(refusal) => json!({ "index": index, "error": refusal.to_string() }),
-                };
+                let found =
+                    Box::pin(service.panel(caller, &panel, request, (from_us, to_us))).await;
+                let line = json!(PanelResult {
+                    index,
+                    error: found.as_ref().err().map(Refusal::to_string),
+                    data: found.ok(),
+                });
                 service
                     .memory()
                     .charge(Purpose::Query, Bytes::from(format!("{line}\n")))

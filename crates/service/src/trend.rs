@@ -3,6 +3,7 @@
 use arrow::json::ArrayWriter;
 use chrono::{DateTime, SecondsFormat};
 use futures::TryStreamExt as _;
+use schemars::JsonSchema;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use watershed_access::{Caller, Refusal};
@@ -22,10 +23,13 @@ pub struct Selection {
 }
 
 /// The time axis of the trends in a response.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct Axis {
+    /// The start of the range, RFC 3339.
     from: String,
+    /// Its end, inclusive.
     to: String,
+    /// The width of each of the 30 parts of a trend.
     bucket_ms: f64,
 }
 

@@ -12,7 +12,7 @@ use watershed_schema::{Column, EventType};
 use crate::json::{self, Loose as _, Members, Object};
 use crate::rows::{Row, Rows};
 use crate::trace_context::TraceParent;
-use crate::{Context, Fault, InvalidRequest, Transformed, clock};
+use crate::{Context, Fault, InvalidRequest, Transformed, clock, members};
 
 /// One kind of request.
 pub(crate) struct Kind {
@@ -32,18 +32,7 @@ pub(crate) struct Kind {
 type Unpack = fn(&str, &mut usize) -> Result<Box<RawValue>, Fault>;
 
 /// Members that records have in common, and that are columns; the key is the transport's.
-const SHARED: [&str; 10] = [
-    "sessionId",
-    "pageUrl",
-    "traceparent",
-    "traceId",
-    "parentId",
-    "userId",
-    "anonymousId",
-    "userAgent",
-    "timestamp",
-    "writeKey",
-];
+const SHARED: [&str; 10] = members::names(&members::VISIT);
 
 impl Kind {
     /// Members of a record or an envelope that have no column.

@@ -3,6 +3,7 @@
 use watershed_schema::{Column, EventType};
 
 use crate::json::{Loose as _, Object, missing};
+use crate::members;
 use crate::rows::{self, Row};
 use crate::trace_context::TraceParent;
 use crate::{Context, Fault, InvalidRequest, Transformed};
@@ -10,26 +11,7 @@ use crate::{Context, Fault, InvalidRequest, Transformed};
 const SOURCE: &str = "do_action";
 
 /// The fields that have a column.
-const OWN: [&str; 18] = [
-    "id",
-    "verb",
-    "status",
-    "sessionId",
-    "workflowId",
-    "requestId",
-    "actor",
-    "target",
-    "startedAt",
-    "completedAt",
-    "durationMs",
-    "error",
-    "durability",
-    "inputVersion",
-    "traceparent",
-    "traceId",
-    "parentId",
-    "actorType",
-];
+const OWN: [&str; 18] = members::names(&members::ACTION);
 
 /// Events of a request.
 ///

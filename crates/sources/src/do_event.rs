@@ -7,6 +7,7 @@
 use watershed_schema::{Column, EventType};
 
 use crate::json::{self, Object};
+use crate::members;
 use crate::native_json;
 use crate::rows::{Row, Rows};
 use crate::trace_context::TraceParent;
@@ -15,27 +16,7 @@ use crate::{Context, Fault, InvalidRequest, Transformed};
 const SOURCE: &str = "do_event";
 
 /// The fields that have a column.
-const OWN: [&str; 19] = [
-    "id",
-    "verb",
-    "actionId",
-    "actor",
-    "actorType",
-    "source",
-    "sourceType",
-    "timestamp",
-    "createdAt",
-    "data",
-    "bizStep",
-    "disposition",
-    "bizTransaction",
-    "bizLocation",
-    "readPoint",
-    "sessionId",
-    "traceparent",
-    "traceId",
-    "parentId",
-];
+const OWN: [&str; 19] = members::names(&members::DOMAIN_EVENT);
 
 /// Events of a request.
 ///

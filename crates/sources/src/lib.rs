@@ -13,6 +13,7 @@ pub mod do_action;
 pub mod do_event;
 mod ids;
 mod json;
+pub mod members;
 pub mod native;
 pub mod native_json;
 mod normalize;

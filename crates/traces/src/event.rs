@@ -1,5 +1,6 @@
 //! The parts of an event that decide its position in a trace.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::Table;
@@ -7,8 +8,9 @@ use crate::scope::FAILED;
 use crate::table::Row;
 
 /// The kind of a span, or of another event.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
+#[schemars(rename = "TreeRowKind")]
 pub enum Kind {
     #[default]
     Internal,
@@ -48,7 +50,8 @@ pub struct Event<'a> {
 }
 
 /// A reference to a span, usually of another trace.
-#[derive(Clone, Debug, Deserialize, Serialize)]
+#[derive(Clone, Debug, Deserialize, Serialize, JsonSchema)]
+#[schemars(rename = "SpanLink")]
 pub struct Link {
     #[serde(default)]
     pub trace_id: String,

@@ -6,6 +6,7 @@
 use std::cmp::Reverse;
 
 use arrow::error::ArrowError;
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::scope::{FAILED, time};
@@ -22,14 +23,17 @@ const STEPS_S: [i64; 16] = [
 ];
 
 /// The figures of some requests. Counts include those that sampling has dropped.
-#[derive(Clone, Debug, Default, Serialize)]
+#[derive(Clone, Debug, Default, Serialize, JsonSchema)]
 pub struct Figures {
     pub requests: f64,
     pub errors: f64,
     /// The stored spans that the figures come from.
     pub spans: i64,
+    /// Requests per minute.
     pub per_minute: f64,
+    /// The share of the requests that failed. Null without requests, as are the durations.
     pub error_rate: Option<f64>,
+    /// The median duration. Percentiles are accurate to 2%.
     pub p50_ms: Option<f64>,
     pub p95_ms: Option<f64>,
     pub p99_ms: Option<f64>,
@@ -37,7 +41,8 @@ pub struct Figures {
 }
 
 /// A service in one namespace and environment, or an operation.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "ServiceFigures")]
 pub struct Group {
     pub name: String,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -51,7 +56,8 @@ pub struct Group {
 }
 
 /// The requests of all groups in one step of time.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "ServicePoint")]
 pub struct Point {
     /// The start, RFC 3339.
     pub at: String,
@@ -60,13 +66,15 @@ pub struct Point {
 }
 
 /// The figures of a time range.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "ServiceReport")]
 pub struct Report {
-    /// The busiest first.
+    /// Up to 500, the busiest first.
     pub groups: Vec<Group>,
-    /// The number of groups beyond [`GROUPS_MAX`].
+    /// The number of further groups.
     pub groups_omitted: usize,
     pub step_ms: i64,
+    /// The figures of all groups together, one point for each `step_ms`.
     pub series: Vec<Point>,
 }
 

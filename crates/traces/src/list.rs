@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::scope::{FAILED, HOUR_US, literal, spans_between, time};
@@ -20,8 +21,9 @@ const LONGEST_SPANS: u32 = 10_000;
 const CORRECTED_SPANS_MAX: i64 = 50_000;
 
 /// The order of the list.
-#[derive(Clone, Copy, Debug, Default, Deserialize, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, Deserialize, PartialEq, Eq, JsonSchema)]
 #[serde(rename_all = "lowercase")]
+#[schemars(rename = "TraceSort")]
 pub enum Sort {
     #[default]
     Newest,
@@ -36,13 +38,16 @@ pub struct Listing {
 }
 
 /// A row of the list. Name, service and path are those of the root, or else of the first span.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "TraceSummary")]
 pub struct Trace {
     pub trace_id: String,
     pub name: Option<String>,
     pub service: Option<String>,
     pub http_path: Option<String>,
+    /// Whether a span without a parent is stored.
     pub has_root: bool,
+    /// RFC 3339.
     pub started_at: String,
     pub duration_ms: f64,
     pub spans: i64,

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::parents::Spans;
@@ -14,7 +15,7 @@ const ID_ENDINGS: i64 = 0x1_0000;
 const CALLS_MAX: usize = 500;
 
 /// The way in which a service is reached.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Via {
     Request,
@@ -23,7 +24,8 @@ pub enum Via {
 }
 
 /// The calls from a service to another, or to a database system.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "ServiceCalls")]
 pub struct Calls {
     pub from: String,
     pub to: String,
@@ -44,10 +46,12 @@ pub(crate) struct Call<'a, 'e> {
 }
 
 /// The service map.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "ServiceMap")]
 pub struct Map {
-    /// The busiest first.
+    /// Up to 500, the busiest first.
     pub edges: Vec<Calls>,
+    /// The number of further edges.
     pub edges_omitted: usize,
     /// The share of the stored traces that was read. Counts are scaled up from it.
     pub share: f64,

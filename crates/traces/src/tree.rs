@@ -9,12 +9,13 @@ mod times;
 
 use std::collections::BTreeMap;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub use crate::event::Link;
 use crate::scope::{literal, millis, time};
 use crate::{Event, Kind};
-pub use json::to_json;
+pub use json::{TraceTree, to_json};
 use shape::Node;
 
 /// The most events of a tree.
@@ -45,7 +46,7 @@ pub struct Tree {
 }
 
 /// The figures of a trace.
-#[derive(Debug, Default, Serialize)]
+#[derive(Debug, Default, Serialize, JsonSchema)]
 pub struct Summary {
     /// The start of the first span, RFC 3339. Without spans, the other events count.
     pub started_at: String,
@@ -56,28 +57,31 @@ pub struct Summary {
     pub other_events: usize,
     /// Spans whose parent is not stored, or is one of their descendants.
     pub missing_parents: usize,
-    /// The row of the longest span without a parent.
+    /// The position in `rows` of the longest span without a parent.
     pub root: Option<usize>,
     /// The largest own time first.
     pub services: Vec<Service>,
 }
 
 /// The part of a service in a trace.
-#[derive(Debug, Default, Serialize)]
+#[derive(Debug, Default, Serialize, JsonSchema)]
+#[schemars(rename = "TraceService")]
 pub struct Service {
     pub name: String,
+    /// The time in which its spans had no running child.
     pub own_ms: f64,
     /// The largest correction of its clock.
     pub shift_ms: f64,
 }
 
 /// An event in the tree. Times count from the start of the trace.
-#[derive(Debug, Default, Serialize)]
+#[derive(Debug, Default, Serialize, JsonSchema)]
 pub struct Row {
     /// The position of the event in the input.
     #[serde(skip)]
     pub index: usize,
     pub kind: Kind,
+    /// 0 for a root.
     pub depth: usize,
     pub start_ms: f64,
     pub end_ms: f64,
@@ -89,6 +93,7 @@ pub struct Row {
     pub shift_ms: f64,
     #[serde(skip_serializing_if = "is_default")]
     pub failed: bool,
+    /// The parent of this span is not stored.
     #[serde(skip_serializing_if = "is_default")]
     pub parent_missing: bool,
     /// The number of replay events that this row represents.
@@ -104,7 +109,7 @@ pub struct Row {
 }
 
 /// A named moment of a span.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 pub struct SpanEvent {
     pub name: String,
     pub at_ms: f64,

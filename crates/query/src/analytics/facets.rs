@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use arrow::array::{AsArray as _, RecordBatch};
 use arrow::datatypes::Int64Type;
 use futures::TryStreamExt as _;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use watershed_schema::{Kind, TenantId};
 
@@ -30,39 +31,49 @@ const _: () = assert!(
 );
 
 /// The events and fields to count.
-#[derive(Clone, Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct FacetsRequest {
+    /// Columns, or paths such as `properties.plan`.
+    #[schemars(length(max = FIELDS_MAX))]
     fields: Vec<String>,
     filters: Vec<String>,
     since: String,
     from: String,
     to: String,
     timezone: String,
-    /// Values per field.
+    /// Values per field; 10 by default.
+    #[schemars(range(min = 1, max = LIMIT_MAX))]
     limit: Option<usize>,
-    /// Width of the histogram's buckets; without it there is no histogram.
+    /// The width of the histogram's buckets, of which there may be 1 000. It requires `since` or
+    /// `from`. Without it there is no histogram.
+    #[schemars(range(min = 1))]
     bucket_ms: Option<u64>,
 }
 
 /// The counts.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 pub struct FacetsResponse {
+    /// The matching events.
     total: i64,
     facets: Vec<Facet>,
     /// Buckets that have events, by time.
     histogram: Vec<Bucket>,
 }
 
-#[derive(Debug, Serialize)]
+/// The frequent values of a field. Counts are exact for up to 4 096 distinct values.
+#[derive(Debug, Serialize, JsonSchema)]
 struct Facet {
     field: String,
     #[serde(flatten)]
     counts: ValueCounts,
 }
 
-#[derive(Debug, Default, Serialize)]
+/// Exact counts by outcome. Logs of the levels `error` and `fatal` count as errors.
+#[derive(Debug, Default, Serialize, JsonSchema)]
+#[schemars(rename = "OutcomeBucket")]
 struct Bucket {
+    /// RFC 3339.
     start: String,
     success: u64,
     error: u64,

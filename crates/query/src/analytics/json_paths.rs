@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use futures::TryStreamExt as _;
 use futures::future::{BoxFuture, try_join_all};
+use schemars::JsonSchema;
 use serde::Deserialize;
 use watershed_lake::{FieldNames, FileFilter};
 use watershed_schema::{Column, TenantId};
@@ -19,7 +20,7 @@ const FILES_AT_ONCE: usize = 64;
 const NEWEST_EVENTS: usize = 500;
 
 /// A time range, as in analytics requests.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct JsonPathsRequest {
     since: String,

@@ -17,6 +17,7 @@ use datafusion::logical_expr::function::{AccumulatorArgs, StateFieldsArgs};
 use datafusion::logical_expr::{
     Accumulator, AggregateUDF, AggregateUDFImpl, Signature, Volatility,
 };
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// Distinct values that are counted exactly.
@@ -27,9 +28,9 @@ const VALUE_BYTES_MAX: usize = 1024;
 const LANES: usize = 4;
 
 /// The frequent values of a field.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct ValueCounts {
-    /// The most frequent value first.
+    /// The most frequent value first. Those longer than 1 024 bytes are not listed.
     pub(crate) values: Vec<ValueCount>,
     /// Rows that have a value, listed or not.
     pub(crate) total: u64,
@@ -38,7 +39,7 @@ pub(crate) struct ValueCounts {
 }
 
 /// A value as text and the number of rows that have it.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct ValueCount {
     /// The value.
     pub(crate) value: String,

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use watershed_access::{Access, Caller, Refusal};
 use watershed_actors::ObjectError;
@@ -12,15 +13,15 @@ use crate::objects::{audited_key, refusal};
 
 const KIND: &str = "error_status";
 
-/// The state of the work on an error.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// The state of the work on an error. `regressed` means that it occurred after it was resolved; it
+/// is computed and cannot be set.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum ErrorStatus {
     #[default]
     Open,
     Resolved,
     Ignored,
-    /// It occurred after it was resolved. This is computed, not stored.
     Regressed,
 }
 

@@ -1,6 +1,7 @@
 //! Runs each kind of query, and returns its result as series. Panels and alert rules share this.
 
 use chrono::DateTime;
+use schemars::JsonSchema;
 use serde::Serialize;
 use watershed_access::{Caller, Refusal};
 use watershed_panels::{Labels, Query, QueryKind};
@@ -38,9 +39,12 @@ pub(crate) enum Shape {
     Single,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "PanelSeries")]
 pub(crate) struct Series {
     pub(crate) labels: Labels,
+    /// Pairs of a time in milliseconds and a value, which is null if it is not finite.
+    #[schemars(with = "Vec<(i64, Option<f64>)>")]
     pub(crate) points: Vec<(i64, f64)>,
     /// The search for its events.
     pub(crate) events: String,

@@ -7,26 +7,11 @@ use super::key;
 use super::position::Position;
 use crate::Fault;
 use crate::json::Object;
+use crate::members;
 use crate::trace_context::TraceParent;
 
 /// The fields that have a column.
-const OWN: [&str; 15] = [
-    "operation",
-    "table",
-    "schema",
-    "primaryKey",
-    "before",
-    "after",
-    "transactionId",
-    "lsn",
-    "version",
-    "timestamp",
-    "dbSystem",
-    "traceparent",
-    "traceId",
-    "parentId",
-    "sessionId",
-];
+const OWN: [&str; 15] = members::names(&members::CHANGE);
 
 pub(super) fn change<'a>(record: &Object<'a>) -> Result<Change<'a>, Fault> {
     let whole = |name| record.raw(name).map(|raw| Cow::Borrowed(raw.get()));

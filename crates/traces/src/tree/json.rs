@@ -2,23 +2,30 @@
 
 use arrow::error::ArrowError;
 use arrow::json::LineDelimitedWriter;
+use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::value::RawValue;
 
 use super::{Row, Summary, Tree};
 use crate::{Error, Event, Table};
 
-#[derive(Serialize)]
-struct Response<'a> {
+/// The events of a trace as a tree, and its figures.
+#[derive(Serialize, JsonSchema)]
+pub struct TraceTree<'a> {
     #[serde(flatten)]
     summary: &'a Summary,
+    /// Parents before their children, siblings by start.
     rows: Vec<Line<'a>>,
 }
 
-#[derive(Serialize)]
+/// An event in the tree. Times count from the start of the trace.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "TreeRow")]
 struct Line<'a> {
     #[serde(flatten)]
     row: &'a Row,
+    /// The requested columns; null values are left out.
+    #[schemars(with = "serde_json::Map<String, serde_json::Value>")]
     event: &'a RawValue,
 }
 
@@ -42,7 +49,7 @@ pub fn to_json(table: &Table, columns: usize) -> Result<Vec<u8>, Error> {
         row,
         event: events[row.index],
     });
-    let response = Response {
+    let response = TraceTree {
         summary: &tree.summary,
         rows: rows.collect(),
     };
