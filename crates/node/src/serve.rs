@@ -122,6 +122,8 @@ async fn run(
     let http = HttpSettings {
         console_dir: config.console_dir.clone(),
         grpc_port: server.address(Port::Grpc).port(),
+        has_tls: config.has_tls(),
+        external_url: config.alerts.external_url.clone(),
         metrics_public: config.metrics_public,
         metrics: Box::new(move |is_ready| {
             gauges.update(is_ready);

@@ -1,5 +1,6 @@
 //! The HTTP API: every source, SQL, analytics, streams, health, metrics.
 
+mod address;
 mod analytics;
 mod answer;
 mod api;
@@ -7,6 +8,7 @@ mod console;
 mod health;
 pub(crate) mod iceberg;
 mod jaeger;
+mod mcp;
 mod otlp;
 mod prometheus;
 mod remote_write;
@@ -27,6 +29,9 @@ pub struct HttpSettings {
     /// The folder of the console; empty for the embedded one.
     pub console_dir: PathBuf,
     pub grpc_port: u16,
+    pub has_tls: bool,
+    /// The address for links to the console; empty for that of the request.
+    pub external_url: String,
     pub metrics_public: bool,
     /// Renders the metrics of the process, given whether the node is ready.
     pub metrics: Box<dyn Fn(bool) -> String + Send + Sync>,
@@ -57,6 +62,7 @@ pub(crate) fn routes() -> Router<Context> {
         .merge(console::routes())
         .merge(iceberg::routes())
         .merge(jaeger::routes())
+        .merge(mcp::routes())
         .merge(prometheus::routes())
         .merge(sql::routes())
         .merge(stream::routes())

@@ -12,7 +12,7 @@ const WARNING_DELAY: Duration = Duration::from_secs(20);
 
 /// The log filter for the setting `log`.
 ///
-/// The Raft and actor libraries report routine events as errors. They are silenced unless the
+/// The Raft, actor and MCP libraries report routine events as errors. They are silenced unless the
 /// setting names them or asks for `debug` in general.
 pub(crate) fn log_filter(setting: &str) -> String {
     let names = |name: &str| {
@@ -29,7 +29,7 @@ pub(crate) fn log_filter(setting: &str) -> String {
     } else {
         "off"
     };
-    let libraries = ["openraft", "ractor", "ractor_cluster"]
+    let libraries = ["openraft", "ractor", "ractor_cluster", "rmcp"]
         .into_iter()
         .filter(|name| !names(name));
     libraries.fold(setting.to_owned(), |filter, name| {

@@ -4,7 +4,7 @@ use watershed_sources::registry;
 
 const OTLP: [&str; 3] = ["/v1/traces", "/v1/metrics", "/v1/logs"];
 const PROBES: [&str; 3] = ["/livez", "/readyz", "/healthz"];
-const READS: [&str; 3] = ["/v1/sql", "/v1/stream", "/metrics"];
+const READS: [&str; 4] = ["/v1/sql", "/v1/stream", "/metrics", "/mcp"];
 const TYPO_DISTANCE_MAX: usize = 3;
 const SHOWN_CHARS_MAX: usize = 100;
 

@@ -114,6 +114,7 @@ const TABLE: &[Endpoint] = &[
     get("/jaeger/api/v3/trace-summaries", Query),
     get("/jaeger/api/v3/traces", Query),
     get("/jaeger/api/v3/traces/{id}", Query),
+    post("/mcp", Query),
     get("/v1/status", Query),
     get("/v1/cluster", ClusterAdmin),
     get("/v1/lake", ClusterAdmin),

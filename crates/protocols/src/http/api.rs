@@ -19,6 +19,7 @@ use watershed_service::Refusal;
 
 use super::{Context, answer};
 use crate::inbound;
+pub(super) use fields::type_name;
 
 const BODY_BYTES_MAX: usize = 1 << 20;
 

@@ -7,7 +7,7 @@ use axum::Router;
 use axum::extract::{ConnectInfo, Path, Request, State};
 use axum::response::Response;
 use axum::routing::{get, post};
-use http::header::{CACHE_CONTROL, HOST, RETRY_AFTER};
+use http::header::{CACHE_CONTROL, RETRY_AFTER};
 use http::{HeaderValue, Method, StatusCode};
 use serde_json::{Value, json};
 use tower_http::cors::{AllowHeaders, AllowOrigin, CorsLayer};
@@ -15,10 +15,9 @@ use watershed_service::{Caller, Format, Receipt, Refusal, Service};
 use watershed_sources::registry::{self, Endpoint, Protocol, Source};
 use watershed_sources::snippet;
 
+use super::address::Address;
 use super::{Authenticated, Context, answer, remote_write};
 use crate::{headers, inbound};
-
-const PREFIX_BYTES_MAX: usize = 256;
 
 pub(super) fn routes() -> Router<Context> {
     let script = Router::new().route("/snippet.js", get(script)).route(
@@ -38,41 +37,15 @@ pub(super) fn routes() -> Router<Context> {
 /// The settings that `analytics.js` loads from its `cdnURL`. They point it at the address under
 /// which it reached this node, and turn off the usage metrics that it would send to Segment.
 async fn segment_settings(Path(key): Path<String>, request: Request) -> Response {
-    let header = |name: &str| {
-        Some(
-            request
-                .headers()
-                .get(name)?
-                .to_str()
-                .ok()?
-                .split(',')
-                .next()?
-                .trim(),
-        )
-    };
-    let authority = request.uri().authority().map(http::uri::Authority::as_str);
-    let host = header("x-forwarded-host")
-        .or(header(HOST.as_str()))
-        .or(authority)
-        .unwrap_or_default();
-    let prefix = match path_prefix(header("x-forwarded-prefix").unwrap_or_default()) {
-        Ok(prefix) => prefix,
+    let address = match Address::of(&request.into_parts().0) {
+        Ok(address) => address,
         Err(refusal) => return answer::refusal_json(&refusal),
     };
-    // A browser does not let an HTTPS page load these settings over HTTP.
-    let is_secure = [
-        header("x-forwarded-proto"),
-        request.uri().scheme_str(),
-        header("origin"),
-    ]
-    .into_iter()
-    .flatten()
-    .any(|value| value.starts_with("https"));
     let settings = json!({
         "integrations": { "Segment.io": {
             "apiKey": key,
-            "apiHost": format!("{host}{prefix}/v1"),
-            "protocol": if is_secure { "https" } else { "http" },
+            "apiHost": format!("{}/v1", address.host_and_prefix),
+            "protocol": if address.is_secure { "https" } else { "http" },
         } },
         "metrics": { "sampleRate": 0 },
     });
@@ -82,20 +55,6 @@ async fn segment_settings(Path(key): Path<String>, request: Request) -> Response
         HeaderValue::from_static("private, max-age=300"),
     );
     response
-}
-
-/// The path under which a proxy serves this node, without a final slash.
-fn path_prefix(header: &str) -> Result<&str, Refusal> {
-    let prefix = header.strip_suffix('/').unwrap_or(header);
-    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~".contains(&byte);
-    let is_segment = |text: &str| !["", ".", ".."].contains(&text) && text.bytes().all(is_plain);
-    let mut segments = prefix.split('/');
-    if prefix.len() <= PREFIX_BYTES_MAX && segments.next() == Some("") && segments.all(is_segment) {
-        return Ok(prefix);
-    }
-    Err(Refusal::Invalid(format!(
-        "header x-forwarded-prefix: `{header:.100}` is not a path such as /watershed, of at most {PREFIX_BYTES_MAX} letters, digits and `/-._~`"
-    )))
 }
 
 async fn script() -> Response {

@@ -24,8 +24,8 @@ use super::{Authenticated, Context, answer};
 use crate::Csv;
 use crate::sql::{self, ArrowStream};
 use crate::{headers, inbound};
-pub(super) use write::Format;
-use write::{JsonArray, JsonLines};
+use write::JsonArray;
+pub(super) use write::{Format, JsonLines};
 
 /// The response starts when this much of the result is ready, or this long after its first row.
 const HELD_BYTES: usize = 256 << 10;

@@ -29,7 +29,7 @@ pub(super) async fn fields(
     Ok(Json(fields))
 }
 
-fn type_name(kind: Kind) -> &'static str {
+pub(in crate::http) fn type_name(kind: Kind) -> &'static str {
     match kind {
         Kind::Text => "text",
         Kind::Json | Kind::Payload => "json",

@@ -28,7 +28,7 @@ pub(in crate::http) enum Format {
     Parquet,
 }
 
-pub(super) struct JsonLines;
+pub(in crate::http) struct JsonLines;
 
 impl Encoder for JsonLines {
     fn rows(&mut self, batch: &RecordBatch) -> Encoded {

@@ -1,0 +1,196 @@
+//! The tool `describe`.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use watershed_schema::{COMPUTED, Column, Kind};
+use watershed_service::{Listing, Refusal, function_names};
+
+use super::{Outcome, Tool, without};
+use crate::http::api::type_name;
+use crate::http::mcp::arguments::{Page, Range, Times};
+use crate::http::mcp::call::Call;
+use crate::http::mcp::line::Line;
+use crate::http::mcp::report::Report;
+use crate::http::mcp::rows::select;
+use crate::http::mcp::sample::{Counts, Sample};
+
+const GUIDE: &str = include_str!("guide.txt");
+/// The newest events of each type that are read, so that a frequent type hides no other.
+const SAMPLE_EVENTS: usize = 300;
+const TYPES_MAX: usize = 20;
+const SERVICES_MAX: usize = 10;
+const NAMES_MAX: usize = 15;
+const EXAMPLES_MAX: usize = 4;
+const EXAMPLES_BYTES_MAX: usize = 60;
+
+/// Start here. Shows which events, services and fields this tenant has, with their meaning and sample values, and explains
+/// the search syntax and the SQL functions. The default range is the last day.
+#[derive(Deserialize, JsonSchema)]
+pub(super) struct Describe {
+    /// overview: the data and the syntax. columns: all columns, also unused ones. functions: the names of all SQL functions. metrics: the names for PromQL.
+    #[serde(default)]
+    topic: Topic,
+    /// For the overview: a search that the events must match, such as: service:cart event_type:trace
+    #[serde(default)]
+    query: String,
+    #[serde(flatten)]
+    range: Range,
+    #[serde(flatten)]
+    page: Page<200>,
+}
+
+#[derive(Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+enum Topic {
+    #[default]
+    Overview,
+    Columns,
+    Functions,
+    Metrics,
+}
+
+impl Tool for Describe {
+    async fn run(self, call: &Call) -> Outcome {
+        let (times, page) = (self.range.or_hours(24)?, self.page.get()?);
+        if self.topic != Topic::Overview && !self.query.is_empty() {
+            return Err(Refusal::Invalid(
+                "query: applies only to the topic overview".to_owned(),
+            ));
+        }
+        let mut report = Report::new(call.link("sql", &[("sql", "DESCRIBE events")]));
+        match self.topic {
+            Topic::Overview => return overview(call, &self.query, &times, page).await,
+            Topic::Metrics => return metrics(call, &times, page).await,
+            Topic::Functions => report.note(function_names().join(" ")),
+            Topic::Columns => {
+                let stored = Column::ALL.iter().map(|column| column.spec());
+                let stored = stored.map(|spec| (spec.name, spec.kind, spec.doc));
+                let all =
+                    stored.chain(COMPUTED.iter().map(|spec| (spec.name, spec.kind, spec.doc)));
+                report.list(Vec::from_iter(all), page, |(name, kind, meaning)| {
+                    Line::of(&json!([name, type_name(kind), meaning]))
+                });
+            }
+        }
+        Ok(report)
+    }
+}
+
+async fn metrics(call: &Call, times: &Times, page: (usize, usize)) -> Outcome {
+    let listing = Listing {
+        selectors: Vec::new(),
+        from_ms: times.from_ms,
+        to_ms: times.to_ms,
+    };
+    let (service, caller) = (&call.service, &call.caller);
+    let names = service
+        .labels(
+            caller,
+            listing.clone(),
+            Some(watershed_promql::NAME.to_owned()),
+        )
+        .await?;
+    let described = service.metric_metadata(caller, listing).await?;
+    let mut report = Report::new(call.link("metrics", &times.and(&[])));
+    if names.get().is_empty() {
+        report.note(times.nothing());
+    }
+    report.list(names.get(), page, |name| {
+        let metadata = described.get().get(name).and_then(BTreeSet::first);
+        let (kind, help) = metadata.map(|known| (&known.kind, &known.help)).unzip();
+        let help = help.filter(|help| !help.is_empty());
+        Line::of(&without(
+            json!({ "name": name, "type": kind, "help": help }),
+            &[],
+        ))
+    });
+    Ok(report)
+}
+
+/// The types of the events, each with its most frequent services and names.
+async fn types(call: &Call, condition: &str) -> Result<Vec<Value>, Refusal> {
+    let sql = format!(
+        "SELECT event_type, count(*) AS events, max(timestamp) AS newest FROM events WHERE {condition} \
+         GROUP BY 1 ORDER BY 2 DESC, 1 LIMIT {TYPES_MAX}"
+    );
+    let mut types = select(call, sql).await?;
+    for (column, limit) in [("service_name", SERVICES_MAX), ("event_name", NAMES_MAX)] {
+        let sql = format!(
+            "SELECT event_type, CASE WHEN place > {limit} THEN '…' ELSE left({column}, 100) END AS name FROM ( \
+               SELECT event_type, {column}, row_number() OVER (PARTITION BY event_type ORDER BY count(*) DESC, {column}) AS place \
+               FROM events WHERE {condition} AND {column} IS NOT NULL GROUP BY 1, 2) \
+             WHERE place <= {limit} + 1 ORDER BY place, event_type LIMIT {}",
+            TYPES_MAX * (limit + 1)
+        );
+        let rows = select(call, sql).await?;
+        for kind in &mut types {
+            let own = rows
+                .iter()
+                .filter(|row| row["event_type"] == kind["event_type"]);
+            kind[format!("{column}s")] = own.map(|row| row["name"].clone()).collect();
+        }
+    }
+    Ok(types)
+}
+
+async fn overview(call: &Call, query: &str, times: &Times, page: (usize, usize)) -> Outcome {
+    let condition = times.condition(query);
+    let (mut lines, mut all) = (Vec::new(), Sample::new(call));
+    for kind in types(call, &condition).await? {
+        let name = kind["event_type"]
+            .as_str()
+            .unwrap_or_default()
+            .replace('\'', "''");
+        let newest = format!(
+            "{condition} AND event_type = '{name}' ORDER BY timestamp DESC, _shard DESC, _seq DESC LIMIT {SAMPLE_EVENTS}"
+        );
+        all = all.with(call, &newest).await?;
+        lines.push(without(kind, &[]));
+    }
+    let mut report = Report::new(call.link("explore", &times.and(&[("q", query)])));
+    if lines.is_empty() {
+        report.note(times.nothing());
+    } else {
+        report.note(format!(
+            "First come the types of events, with their most frequent services and names. Then come the fields that have \
+             values in the newest {SAMPLE_EVENTS} events of each type: [column, type, meaning, examples] or [JSON path, examples]."
+        ));
+    }
+    let stored = Column::ALL.iter().filter_map(|column| {
+        let (spec, counts) = (column.spec(), all.fields.get(column.name())?);
+        let examples = if spec.kind == Kind::Time {
+            Vec::new()
+        } else {
+            examples(counts)
+        };
+        Some(json!([spec.name, type_name(spec.kind), spec.doc, examples]))
+    });
+    let paths = all.fields.iter().filter(|(name, _)| name.contains('.'));
+    let paths = paths.map(|(name, counts)| json!([name, examples(counts)]));
+    lines.extend(stored.chain(paths));
+    report.list(&lines, page, |line: &Value| Line::of(line));
+    all.note().into_iter().for_each(|note| report.note(note));
+    if page.0 == 0 {
+        report.note(GUIDE.trim_end());
+    }
+    Ok(report)
+}
+
+/// The most frequent values: one, and as many more as are short.
+fn examples(counts: &Counts) -> Vec<&String> {
+    let mut values = Vec::from_iter(counts);
+    values.sort_by_key(|(_, count)| Reverse(**count));
+    let (mut examples, mut bytes) = (Vec::new(), 0);
+    for (value, _) in values.into_iter().take(EXAMPLES_MAX) {
+        bytes += value.len();
+        if bytes > EXAMPLES_BYTES_MAX && !examples.is_empty() {
+            break;
+        }
+        examples.push(value);
+    }
+    examples
+}

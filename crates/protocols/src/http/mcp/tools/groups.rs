@@ -1,0 +1,111 @@
+//! The tools `errors` and `patterns`: exceptions and log messages in groups.
+
+use schemars::JsonSchema;
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::{Outcome, Tool, without};
+use crate::http::mcp::arguments::{Page, Range, Times};
+use crate::http::mcp::call::Call;
+use crate::http::mcp::line::Line;
+use crate::http::mcp::report::Report;
+use crate::http::mcp::rows::internal;
+
+const OCCURRENCES: usize = 3;
+const STACK_BYTES: usize = 6_000;
+
+/// Lists exceptions of spans, logs and browsers, grouped by type and stack trace, the most frequent first.
+/// With a fingerprint, shows that group with its newest stack trace, traces and sessions. The default range is the last hour.
+#[derive(Deserialize, JsonSchema)]
+pub(super) struct Errors {
+    /// A search that the events must match, such as: service:cart
+    #[serde(default)]
+    query: String,
+    /// The fingerprint of one group in the list.
+    #[serde(default)]
+    fingerprint: String,
+    #[serde(flatten)]
+    range: Range,
+    #[serde(flatten)]
+    page: Page<20>,
+}
+
+impl Tool for Errors {
+    async fn run(self, call: &Call) -> Outcome {
+        let (times, page) = (self.range.or_hours(1)?, self.page.get()?);
+        let selection = times.selection(&self.query)?;
+        let parameters = times.and(&[("id", &self.fingerprint), ("q", &self.query)]);
+        let mut report = Report::new(call.link("errors", &parameters));
+        if self.fingerprint.is_empty() {
+            let groups = (call.service.errors(&call.caller, &selection, None, false)).await?;
+            let groups = serde_json::to_value(groups).map_err(internal)?;
+            list(&mut report, groups, "groups", page, &times);
+            return Ok(report);
+        }
+        let group = (call
+            .service
+            .error(&call.caller, &selection, &self.fingerprint))
+        .await?;
+        let mut group = serde_json::to_value(group).map_err(internal)?;
+        let occurrences = elements(group["occurrences"].take());
+        report.summary(Line::of(&without(group, &["trend", "bucket_ms"])));
+        // The stack traces of a group are alike.
+        for (index, event) in occurrences.into_iter().take(OCCURRENCES).enumerate() {
+            report.summary(match index {
+                0 => Line::of_json(&event.to_string(), STACK_BYTES),
+                _ => Line::of(&without(event, &["error_stack"])),
+            });
+        }
+        report.note(format!(
+            "After the group come its newest occurrences. For all, call search with error_fingerprint:{}",
+            self.fingerprint
+        ));
+        Ok(report)
+    }
+}
+
+/// Groups log messages by their template, the most frequent first. previous_count is for the preceding range of the
+/// same length, and `search` is a query for the tool search. The default range is the last hour.
+#[derive(Deserialize, JsonSchema)]
+pub(super) struct Patterns {
+    /// A search that the logs must match, such as: level:>=warn
+    #[serde(default)]
+    query: String,
+    #[serde(flatten)]
+    range: Range,
+    #[serde(flatten)]
+    page: Page<20>,
+}
+
+impl Tool for Patterns {
+    async fn run(self, call: &Call) -> Outcome {
+        let (times, page) = (self.range.or_hours(1)?, self.page.get()?);
+        let selection = times.selection(&self.query)?;
+        let patterns = call.service.log_patterns(&call.caller, &selection).await?;
+        let patterns = serde_json::to_value(patterns).map_err(internal)?;
+        let parameters = times.and(&[("tab", "patterns"), ("q", &self.query)]);
+        let mut report = Report::new(call.link("logs", &parameters));
+        list(&mut report, patterns, "patterns", page, &times);
+        Ok(report)
+    }
+}
+
+fn elements(list: Value) -> Vec<Value> {
+    match list {
+        Value::Array(elements) => elements,
+        _ => Vec::new(),
+    }
+}
+
+fn list(report: &mut Report, mut response: Value, name: &str, page: (usize, usize), times: &Times) {
+    let groups = elements(response[name].take());
+    if groups.is_empty() {
+        report.note(times.nothing());
+    }
+    report.list(groups, page, |group| {
+        Line::of(&without(group, &["trend", "variants"]))
+    });
+    if response["is_truncated"] == true {
+        report.note("Cut: rare groups are on no page. To see them, narrow the query.");
+    }
+}
