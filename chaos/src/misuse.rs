@@ -9,6 +9,7 @@ pub mod clients;
 mod grammar;
 mod load;
 pub mod node;
+mod readers;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

@@ -21,7 +21,7 @@ use watershed_client::services::subscribe_service_client::SubscribeServiceClient
 use watershed_client::{Client, Start};
 use watershed_schema::proto;
 
-use super::grammar;
+use super::{grammar, readers};
 use crate::workload::Times;
 use crate::workload::otlp::{Exporter, TRACES, spans};
 
@@ -53,9 +53,12 @@ enum Action {
     UnreadEventStreams,
     UnreadWebSockets,
     UnreadSubscriptions,
+    Mcp,
+    Jaeger,
+    UnreadFlight,
 }
 
-const ACTIONS: [Action; 12] = [
+const ACTIONS: &[Action] = &[
     Action::Sql,
     Action::Sql,
     Action::Sql,
@@ -68,7 +71,14 @@ const ACTIONS: [Action; 12] = [
     Action::UnreadEventStreams,
     Action::UnreadWebSockets,
     Action::UnreadSubscriptions,
+    Action::Mcp,
+    Action::Jaeger,
+    Action::UnreadFlight,
 ];
+
+fn large_trace() -> String {
+    format!("{:032x}", u128::from_be_bytes(LARGE_TRACE))
+}
 
 pub(super) async fn store_large_trace(target: &Target, count: u64) -> anyhow::Result<()> {
     let exporter = Exporter::new(&target.grpc, "default");
@@ -130,6 +140,19 @@ async fn act(action: Action, target: &Target, mut random: Rng) -> anyhow::Result
             let body = serde_json::json!({ "sql": grammar::statement(&mut random) }).to_string();
             many(count, (post_head("/v1/sql", body.len()) + &body).as_bytes()).await
         }
+        Action::Mcp | Action::Jaeger => {
+            let request = match action {
+                Action::Mcp => readers::mcp,
+                _ => readers::jaeger,
+            };
+            let requests = Vec::from_iter((0..count).map(|_| request(&mut random, &large_trace())));
+            join_all(
+                requests
+                    .iter()
+                    .map(|request| send(&target.http, request.as_bytes())),
+            )
+            .await
+        }
         _ => return act_over_grpc(action, &target.grpc, count, random).await,
     };
     loop {
@@ -156,7 +179,7 @@ async fn act_over_grpc(
         }
         Action::LargeTrace => {
             // Left unread: decoding it here would measure this process rather than the node.
-            let id = format!("{:032x}", u128::from_be_bytes(LARGE_TRACE));
+            let id = large_trace();
             let message = [b"\0\0\0\0\x22\x0a\x20", id.as_bytes()].concat();
             let get = |_| {
                 call(
@@ -166,6 +189,11 @@ async fn act_over_grpc(
                 )
             };
             let _unread = join_all((0..count.div_ceil(2)).map(get)).await;
+            std::future::pending::<()>().await;
+        }
+        Action::UnreadFlight => {
+            let read = |_| readers::flight(channel.clone(), grammar::statement(&mut random));
+            let _unread = join_all((0..count).map(read)).await;
             std::future::pending::<()>().await;
         }
         Action::UnreadSubscriptions => {

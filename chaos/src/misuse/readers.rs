@@ -1,0 +1,91 @@
+//! Expensive and malformed requests over MCP, Jaeger's API and Flight SQL.
+
+use arrow_flight::flight_service_client::FlightServiceClient;
+use arrow_flight::sql::{CommandStatementQuery, ProstMessageExt as _};
+use arrow_flight::{FlightData, FlightDescriptor};
+use fastrand::Rng;
+use prost::Message as _;
+use serde_json::json;
+use tonic::Streaming;
+use tonic::transport::Channel;
+
+use super::grammar;
+
+/// An HTTP request that calls a tool.
+pub(super) fn mcp(random: &mut Rng, trace: &str) -> String {
+    let always = "2000-01-01";
+    let (tool, arguments) = match random.u8(..12) {
+        0 => ("describe", json!({ "from": always })),
+        1 => (
+            "trace",
+            json!({ "trace_id": trace, "columns": ["*"], "offset": random.u32(..100_000) }),
+        ),
+        2 => (
+            "search",
+            json!({ "query": "*a*b*c*", "from": always, "columns": ["*"], "limit": 1000 }),
+        ),
+        3 => ("compare", json!({ "selection": trace, "from": always })),
+        4 => ("errors", json!({ "from": always })),
+        5 => (
+            "promql",
+            json!({ "expression": "{__name__=~\".+\"}", "from": always }),
+        ),
+        6 => (
+            "wait_for",
+            json!({ "position": "A".repeat(random.usize(..100_000)) }),
+        ),
+        7 => (
+            "sql",
+            json!({ "sql": "SELECT 1", "params": vec![0; 2 << random.u32(..18)] }),
+        ),
+        _ => (
+            "sql",
+            json!({ "sql": grammar::statement(random), "limit": 1000 }),
+        ),
+    };
+    let params = json!({ "name": tool, "arguments": arguments });
+    let body =
+        json!({ "jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": params }).to_string();
+    format!(
+        "POST /mcp HTTP/1.1\r\nHost: localhost\r\nAccept: application/json, text/event-stream\r\n\
+         Content-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",
+        body.len()
+    )
+}
+
+/// An HTTP request for many spans.
+pub(super) fn jaeger(random: &mut Rng, trace: &str) -> String {
+    let path = match random.u8(..5) {
+        0 => format!("traces/{trace}"),
+        1 => format!("v3/traces/{trace}"),
+        2 => format!(
+            "traces?{}",
+            format!("traceID={trace}&").repeat(random.usize(1..200))
+        ),
+        3 => format!(
+            "traces?start=1&limit=1000{}",
+            "&tag=error:false".repeat(random.usize(..40))
+        ),
+        _ => "dependencies?lookback=999999999999".to_owned(),
+    };
+    format!("GET /jaeger/api/{path} HTTP/1.1\r\nHost: localhost\r\n\r\n")
+}
+
+/// Starts a statement, and returns its result unread.
+pub(super) async fn flight(
+    channel: Channel,
+    query: String,
+) -> anyhow::Result<Streaming<FlightData>> {
+    let command = CommandStatementQuery {
+        query,
+        transaction_id: None,
+    };
+    let descriptor = FlightDescriptor::new_cmd(command.as_any().encode_to_vec());
+    let mut client = FlightServiceClient::new(channel);
+    let mut info = client.get_flight_info(descriptor).await?.into_inner();
+    let ticket = info.endpoint.pop().and_then(|endpoint| endpoint.ticket);
+    Ok(client
+        .do_get(ticket.unwrap_or_default())
+        .await?
+        .into_inner())
+}
