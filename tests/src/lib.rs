@@ -10,6 +10,7 @@ pub mod debezium;
 pub mod disk;
 pub mod flight;
 pub mod mariadb;
+pub mod mcp;
 pub mod otlp;
 pub mod ports;
 pub mod postgres;

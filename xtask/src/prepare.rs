@@ -57,6 +57,10 @@ pub(crate) fn prepare(root: &Path, all: bool) -> anyhow::Result<()> {
         &root.join("tests/foreign/browser/package.json"),
         &folder.join("browser"),
     )?;
+    node(
+        &root.join("tests/foreign/mcp/package.json"),
+        &folder.join("mcp"),
+    )?;
     let nextest = Command::new(env!("CARGO"))
         .args(["nextest", "--version"])
         .output()?;

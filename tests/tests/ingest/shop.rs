@@ -1,5 +1,6 @@
 //! `examples/shop` with Chromium and PostgreSQL: the figures that its visitors really produce.
 
+mod agent;
 mod browser;
 mod errors;
 mod metrics;
@@ -107,6 +108,7 @@ async fn funnel_crosses_the_sign_in_and_the_failed_payment_explains_the_loss() {
     })
     .await;
 
+    agent::documented_calls_find_the_slow_credit_check(&server);
     services::figures_are_those_of_the_requests(&server).await;
 
     let steps = STEPS.map(|event| json!({ "event": event }));

@@ -9,6 +9,7 @@ mod jaeger;
 mod keyed;
 mod live;
 mod live_resume;
+mod mcp;
 mod metrics;
 mod search;
 mod sql;

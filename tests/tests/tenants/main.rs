@@ -11,6 +11,7 @@
 //! * the order of rows without `ORDER BY`, and which error is reported if several rows fail
 
 mod events;
+mod mcp;
 mod requests;
 mod responses;
 mod storage;

@@ -11,6 +11,8 @@ pub(crate) enum Request {
     GrpcSql(String),
     /// The ticket comes from one node, and the rows from the next.
     Flight(String),
+    /// A tool of MCP and its arguments.
+    Mcp(&'static str, Value),
     GrpcTrace(String),
     GrpcSession(String),
     Get(String),
@@ -153,6 +155,7 @@ pub(crate) fn known() -> Vec<Request> {
         .chain(of_panels)
         .chain([of_rules])
         .chain(of_jaeger())
+        .chain(crate::mcp::calls().map(|(tool, arguments)| Request::Mcp(tool, arguments)))
         .collect()
 }
 
@@ -296,7 +299,8 @@ impl Grammar {
         let (trace, session) = (trace_id(self.random.usize(..30)), self.random.u8(..15));
         let columns = "columns=id,event_name,service_name,properties";
         match self.random.u8(..33) {
-            0..10 => Request::Sql(self.statement()),
+            0..9 => Request::Sql(self.statement()),
+            9 => Request::Mcp("sql", json!({ "sql": self.statement(), "limit": 1000 })),
             10 | 11 => Request::Arrow(self.statement()),
             12 | 13 => Request::GrpcSql(self.statement()),
             14..17 => {

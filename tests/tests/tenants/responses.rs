@@ -47,6 +47,7 @@ pub(crate) async fn of(world: &World, node: usize, request: &Request) -> String 
         Request::GrpcSql(text) => grpc(client.query(text).await).map(|rows| table(text, &rows)),
         Request::Flight(text) => (flight(world, node, text).await)
             .map_err(|error| format!("{:?} {}", error.code(), error.message())),
+        Request::Mcp(tool, arguments) => crate::mcp::response(world, node, tool, arguments).await,
         Request::GrpcTrace(id) => grpc(client.get_trace(id).await).map(events),
         Request::GrpcSession(id) => grpc(client.get_session(id).await).map(events),
         Request::Get(path) => body(get(path)).await.map(|body| json(&body).to_string()),

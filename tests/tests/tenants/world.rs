@@ -22,6 +22,8 @@ const SETTINGS: [(&str, &str); 5] = [
 pub(crate) struct World {
     pub(crate) nodes: Vec<Server>,
     pub(crate) key: String,
+    /// A position of `wait_for` before the first event.
+    pub(crate) position: String,
     pub(crate) stage: Stage,
     pub(crate) http: reqwest::Client,
     pub(crate) dir: TempDir,
@@ -55,11 +57,13 @@ impl World {
                 .map(|node| node.expect("starts"))
                 .collect(),
             key: String::new(),
+            position: String::new(),
             stage: Stage::First,
             http: http.build().expect("a client"),
             dir,
         };
         world.key = world.create_key("query", TENANT).await;
+        world.position = crate::mcp::position(&world).await;
         world
     }
 
