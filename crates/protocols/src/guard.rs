@@ -33,6 +33,9 @@ use crate::http::iceberg;
 use crate::port::Port;
 use crate::{codes, headers};
 use endpoints::Endpoint;
+pub(crate) use endpoints::access_rule;
+#[cfg(test)]
+pub(crate) use endpoints::http_endpoints;
 
 struct Guard {
     port: Port,

@@ -8,7 +8,7 @@ use watershed_service::Refusal;
 pub(crate) const TENANT: &str = "x-scope-orgid";
 /// Marks the response to a query with `allow_stale`.
 pub(crate) const STALE: &str = "x-watershed-stale";
-const IDEMPOTENCY_KEY_BYTES_MAX: usize = 1024;
+pub(crate) const IDEMPOTENCY_KEY_BYTES_MAX: usize = 1024;
 
 /// The tenant that the headers name.
 pub(crate) fn tenant(headers: &HeaderMap) -> Option<Result<TenantId, Refusal>> {

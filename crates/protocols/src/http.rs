@@ -9,12 +9,14 @@ mod health;
 pub(crate) mod iceberg;
 mod jaeger;
 mod mcp;
+mod openapi;
 mod otlp;
 mod prometheus;
 mod remote_write;
 mod sources;
 mod sql;
 mod stream;
+mod typed;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -23,6 +25,7 @@ use axum::{Extension, Router};
 use watershed_service::{Caller, Service};
 
 pub use answer::refusal_json;
+use openapi::{AccessRule, Route};
 
 /// The parts of the HTTP API that are not operations of the service.
 pub struct HttpSettings {
@@ -42,29 +45,42 @@ pub struct HttpSettings {
 pub(crate) struct Context {
     service: Service,
     settings: Arc<HttpSettings>,
+    access: AccessRule,
 }
 
 /// The caller, which the guard adds to every request that is not public.
 type Authenticated = Extension<Arc<Caller>>;
 
-pub(crate) fn router(service: Service, settings: HttpSettings) -> Router {
+pub(crate) fn router(service: Service, settings: HttpSettings, access: AccessRule) -> Router {
     let settings = Arc::new(settings);
-    routes().with_state(Context { service, settings })
+    routes().with_state(Context {
+        service,
+        settings,
+        access,
+    })
 }
 
 /// Each of these needs an entry in `guard/endpoints.rs`.
 pub(crate) fn routes() -> Router<Context> {
-    Router::new()
+    let add = |router: Router<_>, route: Route| router.route(route.operation.path, route.handler);
+    (described().into_iter().fold(Router::new(), add))
         .merge(otlp::routes())
         .merge(sources::routes())
-        .merge(analytics::routes())
-        .merge(api::routes())
         .merge(console::routes())
         .merge(iceberg::routes())
         .merge(jaeger::routes())
         .merge(mcp::routes())
         .merge(prometheus::routes())
-        .merge(sql::routes())
-        .merge(stream::routes())
-        .merge(health::routes())
+}
+
+/// The routes of our own API, in the order of its OpenAPI document.
+fn described() -> Vec<Route> {
+    let mut routes = sources::script_route();
+    routes.extend(sql::routes());
+    routes.extend(stream::routes());
+    routes.extend(analytics::routes());
+    routes.extend(api::routes());
+    routes.extend(health::routes());
+    routes.extend(openapi::routes());
+    routes
 }

@@ -27,7 +27,7 @@ pub use port::Port;
 /// All HTTP routes, behind access control.
 pub fn http_router(service: &Service, settings: HttpSettings) -> Router {
     let metrics_public = settings.metrics_public;
-    let router = http::router(service.clone(), settings);
+    let router = http::router(service.clone(), settings, guard::access_rule);
     guard::protect(router, Port::Http, service.auth(), metrics_public)
 }
 

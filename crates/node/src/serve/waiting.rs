@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
+use axum::response::IntoResponse as _;
 use axum::routing::get;
 use http::StatusCode;
 use metrics_exporter_prometheus::PrometheusHandle;
@@ -60,9 +61,10 @@ fn http(presence: Presence, gauges: Arc<Gauges>, metrics: Option<PrometheusHandl
     let metrics = get(|| async move {
         gauges.update(false);
         // Keys cannot be checked yet, so metrics that need one are unavailable.
-        metrics
-            .map(|metrics| metrics.render())
-            .ok_or(StatusCode::SERVICE_UNAVAILABLE)
+        match metrics {
+            Some(metrics) => metrics.render().into_response(),
+            None => refusal_json(&Refusal::Unavailable("the node is starting".to_owned())),
+        }
     });
     Router::new()
         .route("/livez", get(|| async { "ok\n" }))

@@ -35,6 +35,7 @@ const TABLE: &[Endpoint] = &[
     get("/readyz", Public),
     get("/healthz", Public),
     get("/metrics", Metrics),
+    get("/openapi.json", Public),
     get("/snippet.js", Public),
     get("/v1/projects/{write_key}/settings", Public),
     get("/", Public),
@@ -244,6 +245,19 @@ pub(super) fn find(port: Port, path: &str) -> &'static [Endpoint] {
         .or_else(by_pattern)
         .filter(|entries| (entries[0].method == GRPC) == (port == Port::Grpc))
         .map_or(&[], Vec::as_slice)
+}
+
+/// The rule of a route, for its description.
+pub(crate) fn access_rule(method: &str, path: &str) -> Option<Access> {
+    let found = all().find(|entry| entry.method == method && entry.path == path);
+    found.map(|entry| entry.access)
+}
+
+/// The method and path of every route.
+#[cfg(test)]
+pub(crate) fn http_endpoints() -> impl Iterator<Item = (&'static str, &'static str)> {
+    let routes = all().filter(|entry| entry.method != GRPC);
+    routes.map(|entry| (entry.method, entry.path))
 }
 
 fn matches(pattern: &str, path: &str) -> bool {

@@ -2,86 +2,125 @@
 //! events gets progress reports. Closing the connection cancels the request.
 
 use std::convert::Infallible;
+use std::marker::PhantomData;
 
-use axum::Router;
+use axum::Json;
 use axum::body::Body;
-use axum::extract::{Request, State};
+use axum::extract::State;
 use axum::response::sse::{Event, Sse};
 use axum::response::{IntoResponse as _, Response};
-use axum::routing::post;
 use futures::{StreamExt as _, TryStreamExt as _};
 use http::header::ACCEPT;
 use http::{HeaderMap, StatusCode};
+use schemars::JsonSchema;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use watershed_memory::Purpose;
+use watershed_schema::proto;
 use watershed_service::{Caller, Question, Refusal, Reply, Service};
 
+use super::answer::{EVENTS, Failure};
+use super::openapi::{Draft, Part, Route, post, tagged};
+use super::typed::{ApiError, JsonBody, Typed};
 use super::{Authenticated, Context, answer};
-use crate::{codes, inbound};
 
-/// The largest request body, in bytes.
-const BODY_BYTES_MAX: usize = 1 << 20;
-const EVENTS: &str = "text/event-stream";
+const ABOUT: &str = "Without a range, it covers all time (`docs/analytics.md`). With \
+    `Accept: text/event-stream`, the events `progress` come first, and then `answer` or `error`.";
 
-pub(super) fn routes() -> Router<Context> {
-    let ask = |of: fn(&[u8]) -> serde_json::Result<Question>| {
-        post(
-            move |State(context): State<Context>, caller: Authenticated, request: Request| async move {
-                let handled = handle(&context.service, &caller, request, of).await;
-                handled.unwrap_or_else(|refusal| answer::refusal_json(&refusal))
-            },
-        )
-    };
-    Router::new()
-        .route(
-            "/v1/analytics/track",
-            ask(|text| question(text, Question::Track)),
-        )
-        .route(
-            "/v1/analytics/funnel",
-            ask(|text| question(text, Question::Funnel)),
-        )
-        .route(
-            "/v1/analytics/cohort",
-            ask(|text| question(text, Question::Cohort)),
-        )
-        .route(
-            "/v1/analytics/ratio",
-            ask(|text| question(text, Question::Ratio)),
-        )
-        .route(
-            "/v1/analytics/sessions",
-            ask(|text| question(text, Question::Sessions)),
-        )
-        .route(
-            "/v1/analytics/paths",
-            ask(|text| question(text, Question::Paths)),
-        )
-        .route(
-            "/v1/analytics/dropoff",
-            ask(|text| question(text, Question::Dropoff)),
-        )
+pub(super) fn routes() -> Vec<Route> {
+    let routes = [
+        post("/v1/analytics/track", ask::<proto::TrackRequest>)
+            .named("analyzeTrack", "Count events, or aggregate a field")
+            .example_body(r#"{"event": "Signup", "by": "properties.plan", "every": "day", "since": "7days"}"#),
+        post("/v1/analytics/funnel", ask::<proto::FunnelRequest>)
+            .named("analyzeFunnel", "Count the actors that reach each step of a funnel")
+            .example_body(r#"{"steps": [{"event": "Signup"}, {"event": "Purchase"}], "within": "1d"}"#),
+        post("/v1/analytics/cohort", ask::<proto::CohortRequest>)
+            .named("analyzeCohorts", "Count the actors that return")
+            .example_body(r#"{"anchor": {"event": "Signup"}, "activity": {"event": "Purchase"}, "periods": 4}"#),
+        post("/v1/analytics/ratio", ask::<proto::RatioRequest>)
+            .named("analyzeRatio", "Divide the counts of two events")
+            .example_body(r#"{"a": {"event": "Purchase"}, "b": {"event": "Signup"}}"#),
+        post("/v1/analytics/sessions", ask::<proto::SessionsRequest>)
+            .named("analyzeSessions", "Count sessions and their bounces")
+            .example_body(r#"{"every": "day", "since": "7days"}"#),
+        post("/v1/analytics/paths", ask::<proto::PathsRequest>)
+            .named("analyzePaths", "List the frequent paths after or before an event")
+            .example_body(r#"{"event": {"event": "Signup"}, "depth": 2}"#),
+        post("/v1/analytics/dropoff", ask::<proto::DropoffRequest>)
+            .named("analyzeDropoff", "Find what the actors that left a funnel have in common")
+            .example_body(r#"{"funnel": {"steps": [{"event": "Signup"}, {"event": "Purchase"}], "within": "1d"}, "step": 2}"#),
+    ];
+    tagged("Analytics", routes.map(|route| route.about(ABOUT)))
 }
 
-fn question<Q: DeserializeOwned>(
-    text: &[u8],
-    of: impl FnOnce(Q) -> Question,
-) -> serde_json::Result<Question> {
-    serde_json::from_slice(text).map(of)
+/// A request, and the message of its result.
+trait Analysis: DeserializeOwned {
+    type Response: JsonSchema;
+    const QUESTION: fn(Self) -> Question;
+}
+
+macro_rules! analyses {
+    ($($variant:ident: $request:ident -> $response:ident,)+) => {
+        $(impl Analysis for proto::$request {
+            type Response = proto::$response;
+            const QUESTION: fn(Self) -> Question = Question::$variant;
+        })+
+
+        fn to_json(reply: &Reply) -> Result<Value, Refusal> {
+            match reply {
+                Reply::Progress(progress) => encode::<proto::Progress>(progress),
+                $(Reply::$variant(response) => encode::<proto::$response>(response),)+
+            }
+        }
+    };
+}
+analyses! {
+    Track: TrackRequest -> TrackResponse,
+    Funnel: FunnelRequest -> FunnelResponse,
+    Cohort: CohortRequest -> CohortResponse,
+    Ratio: RatioRequest -> RatioResponse,
+    Sessions: SessionsRequest -> SessionsResponse,
+    Paths: PathsRequest -> PathsResponse,
+    Dropoff: DropoffRequest -> DropoffResponse,
+}
+
+/// The form of a result: JSON, or server-sent events.
+struct WithProgress<T>(PhantomData<T>);
+
+impl<T: JsonSchema> Part for WithProgress<T> {
+    fn describe(draft: &mut Draft<'_>) {
+        Json::<T>::describe(draft);
+        let progress = draft.written::<proto::Progress>();
+        let (result, error) = (draft.written::<T>(), draft.written::<Failure>());
+        draft.events(&[
+            (&["progress"], progress),
+            (&["answer"], result),
+            (&["error"], error),
+        ]);
+    }
+}
+
+async fn ask<A: Analysis>(
+    State(Context { service, .. }): State<Context>,
+    caller: Authenticated,
+    headers: HeaderMap,
+    body: JsonBody<A>,
+) -> Result<Typed<WithProgress<A::Response>>, ApiError> {
+    let request = A::QUESTION(body.parse()?);
+    Ok(Typed::new(
+        handle(&service, &caller, request, &headers).await?,
+    ))
 }
 
 async fn handle(
     service: &Service,
     caller: &Caller,
-    request: Request,
-    parse: fn(&[u8]) -> serde_json::Result<Question>,
+    request: Question,
+    headers: &HeaderMap,
 ) -> Result<Response, Refusal> {
-    let (parts, body) = request.into_parts();
-    let body = inbound::plain(&parts, body, BODY_BYTES_MAX).await?;
-    let request = parse(&body).map_err(|error| Refusal::Invalid(format!("body: {error}")))?;
-    if !accepts_events(&parts.headers) {
+    if !accepts_events(headers) {
         let reply = service.analyze(caller, &request).await?;
         return Ok(answer::json(StatusCode::OK, &to_json(&reply)?));
     }
@@ -106,12 +145,7 @@ fn event(reply: Result<&Reply, &Refusal>) -> Event {
     let encoded = reply
         .map_err(Clone::clone)
         .and_then(|reply| Ok((name(reply), to_json(reply)?)));
-    let (name, data) = encoded.unwrap_or_else(|refusal| {
-        (
-            "error",
-            json!({ "code": codes::grpc(&refusal) as i32, "message": refusal.to_string() }),
-        )
-    });
+    let (name, data) = encoded.unwrap_or_else(|refusal| ("error", json!(Failure::from(&refusal))));
     Event::default().event(name).data(data.to_string())
 }
 
@@ -123,18 +157,6 @@ fn name(reply: &Reply) -> &'static str {
     }
 }
 
-fn to_json(reply: &Reply) -> Result<Value, Refusal> {
-    fn of(message: &impl Serialize) -> Result<Value, Refusal> {
-        serde_json::to_value(message).map_err(|error| Refusal::Internal(error.to_string()))
-    }
-    match reply {
-        Reply::Progress(progress) => of(progress),
-        Reply::Track(answer) => of(answer),
-        Reply::Funnel(answer) => of(answer),
-        Reply::Cohort(answer) => of(answer),
-        Reply::Ratio(answer) => of(answer),
-        Reply::Sessions(answer) => of(answer),
-        Reply::Paths(answer) => of(answer),
-        Reply::Dropoff(answer) => of(answer),
-    }
+fn encode<T: Serialize>(message: &T) -> Result<Value, Refusal> {
+    serde_json::to_value(message).map_err(|error| Refusal::Internal(error.to_string()))
 }

@@ -4,12 +4,35 @@ use axum::body::Body;
 use axum::response::Response;
 use http::header::{CONTENT_TYPE, RETRY_AFTER};
 use http::{HeaderName, HeaderValue, StatusCode};
+use schemars::JsonSchema;
+use serde::Serialize;
 use serde_json::Value;
 use watershed_access::{Refusal, Spent};
 
 use crate::codes;
 
 pub(super) const JSON: &str = "application/json";
+pub(super) const NDJSON: &str = "application/x-ndjson";
+pub(super) const EVENTS: &str = "text/event-stream";
+
+/// An error, as the JSON of a `google.rpc.Status`.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "Error")]
+pub(super) struct Failure {
+    /// A status code of gRPC, such as 3 for an invalid argument (`docs/operations.md`).
+    code: i32,
+    /// The reason. For invalid input it names the field, the value and the limit.
+    message: String,
+}
+
+impl From<&Refusal> for Failure {
+    fn from(refusal: &Refusal) -> Self {
+        Self {
+            code: codes::grpc(refusal) as i32,
+            message: refusal.to_string(),
+        }
+    }
+}
 
 pub(super) fn respond(status: StatusCode, kind: &'static str, body: impl Into<Body>) -> Response {
     let mut response = Response::new(body.into());
@@ -66,7 +89,6 @@ const LIMIT: HeaderName = HeaderName::from_static("ratelimit");
 /// A refusal as the JSON of a `google.rpc.Status`.
 #[must_use]
 pub fn refusal_json(refused: &Refusal) -> Response {
-    let status =
-        serde_json::json!({ "code": codes::grpc(refused) as i32, "message": refused.to_string() });
+    let status = serde_json::json!(Failure::from(refused));
     refusal(refused, JSON, status.to_string())
 }

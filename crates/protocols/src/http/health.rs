@@ -1,21 +1,44 @@
 //! Health and the node's own metrics.
 
-use axum::Router;
 use axum::extract::State;
-use axum::routing::get;
 use http::StatusCode;
+use serde_json::json;
 
 use super::Context;
+use super::openapi::{Draft, Part, Route, get, tagged};
 
-pub(super) fn routes() -> Router<Context> {
-    Router::new()
-        .route("/livez", get(|| async { "ok\n" }))
-        .route("/readyz", get(ready))
-        .route("/healthz", get(ready))
-        .route("/metrics", get(metrics))
+const TEXT: &str = "text/plain";
+
+pub(super) fn routes() -> Vec<Route> {
+    let routes = [
+        get("/livez", async || "ok\n".to_owned())
+            .named("getLiveness", "Check that the process runs"),
+        get("/readyz", ready)
+            .named("getReadiness", "Check that the node can serve requests")
+            .about("The lines after `ok` are conditions that need attention."),
+        get("/healthz", ready).named("getHealth", "The same as /readyz"),
+        get("/metrics", metrics)
+            .named("getNodeMetrics", "Get the node's own metrics")
+            .about("The text format of Prometheus (`docs/node-metrics.md`)."),
+    ];
+    tagged("Node", routes)
 }
 
-/// 200 if the node can serve requests. The lines after `ok` are conditions that need attention.
+impl Part for String {
+    fn describe(draft: &mut Draft<'_>) {
+        draft.text(TEXT);
+    }
+}
+
+impl Part for (StatusCode, String) {
+    fn describe(draft: &mut Draft<'_>) {
+        draft.text(TEXT);
+        draft.status(503, "The reasons why it cannot, one per line.")["content"] =
+            json!({ TEXT: { "schema": { "type": "string" } } });
+    }
+}
+
+/// 200 if the node can serve requests.
 pub(super) async fn ready(State(context): State<Context>) -> (StatusCode, String) {
     match context.service.readiness() {
         Ok(conditions) => (StatusCode::OK, format!("ok\n{conditions}")),

@@ -3,24 +3,74 @@
 
 use std::net::SocketAddr;
 
-use axum::Router;
 use axum::extract::{ConnectInfo, Path, Request, State};
-use axum::response::Response;
+use axum::response::{IntoResponse as _, Response};
 use axum::routing::{get, post};
+use axum::{Json, Router};
 use http::header::{CACHE_CONTROL, RETRY_AFTER};
 use http::{HeaderValue, Method, StatusCode};
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde::Serialize;
+use serde_json::json;
 use tower_http::cors::{AllowHeaders, AllowOrigin, CorsLayer};
 use watershed_service::{Caller, Format, Receipt, Refusal, Service};
 use watershed_sources::registry::{self, Endpoint, Protocol, Source};
 use watershed_sources::snippet;
 
 use super::address::Address;
+use super::openapi::{self, Draft, Part, Route};
+use super::typed::Typed;
 use super::{Authenticated, Context, answer, remote_write};
 use crate::{headers, inbound};
 
+const JAVASCRIPT: &str = "text/javascript; charset=utf-8";
+
+/// The outcome of a request.
+#[derive(Serialize, JsonSchema)]
+pub(super) struct IngestReceipt<'a> {
+    /// The events that are durable.
+    accepted: u64,
+    /// Those of them that were recognised as retries, and are not stored again.
+    duplicates: u64,
+    /// The number of invalid records.
+    rejected: u64,
+    /// The first ten of them.
+    rejects: Vec<RejectedRecord<'a>>,
+    /// Segment's libraries check this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(skip)]
+    success: Option<bool>,
+    /// Input that was modified or is suspicious.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
+}
+
+/// A record that was not stored.
+#[derive(Serialize, JsonSchema)]
+struct RejectedRecord<'a> {
+    field: &'a str,
+    reason: &'a str,
+    /// Its position in the request, from 0.
+    record: u64,
+}
+
+struct Script;
+
+impl Part for Script {
+    fn describe(draft: &mut Draft<'_>) {
+        draft.text(JAVASCRIPT);
+    }
+}
+
+pub(super) fn script_route() -> Vec<Route> {
+    let route = openapi::get("/snippet.js", script)
+        .named("getSnippet", "Get the script for web pages")
+        .about("It sends the events of a page to this node (`docs/browser.md`).");
+    openapi::tagged("Ingest", [route])
+}
+
 pub(super) fn routes() -> Router<Context> {
-    let script = Router::new().route("/snippet.js", get(script)).route(
+    let settings = Router::new().route(
         "/v1/projects/{write_key}/settings",
         get(segment_settings).layer(any_origin()),
     );
@@ -31,7 +81,7 @@ pub(super) fn routes() -> Router<Context> {
             Protocol::RemoteWrite => Some(remote_write::routes(source)),
             _ => Some(routes_of(source)),
         })
-        .fold(script, Router::merge)
+        .fold(settings, Router::merge)
 }
 
 /// The settings that `analytics.js` loads from its `cdnURL`. They point it at the address under
@@ -57,17 +107,13 @@ async fn segment_settings(Path(key): Path<String>, request: Request) -> Response
     response
 }
 
-async fn script() -> Response {
-    let mut response = answer::respond(
-        StatusCode::OK,
-        "text/javascript; charset=utf-8",
-        snippet::SCRIPT,
-    );
+async fn script() -> Typed<Script> {
+    let mut response = answer::respond(StatusCode::OK, JAVASCRIPT, snippet::SCRIPT);
     response.headers_mut().insert(
         CACHE_CONTROL,
         HeaderValue::from_static("public, max-age=3600"),
     );
-    response
+    Typed::new(response)
 }
 
 fn routes_of(source: &'static Source) -> Router<Context> {
@@ -117,7 +163,7 @@ async fn receive(
     )
     .await
     {
-        Ok(receipt) => answer::json(StatusCode::OK, &to_json(source.protocol, &receipt)),
+        Ok(receipt) => Json(to_json(source.protocol, &receipt)).into_response(),
         Err(refusal) if source.protocol == Protocol::Segment => {
             let body = json!({ "success": false, "message": refusal.to_string() });
             answer::refusal(&refusal, answer::JSON, body.to_string())
@@ -149,22 +195,18 @@ pub(super) async fn ingest_body(
         .await
 }
 
-fn to_json(protocol: Protocol, receipt: &Receipt) -> Value {
-    let rejects = receipt.rejects.first.iter().map(
-        |reject| json!({ "record": reject.index, "field": reject.field, "reason": reject.reason }),
-    );
-    let mut response = json!({
-        "accepted": receipt.accepted,
-        "duplicates": receipt.duplicates,
-        "rejected": receipt.rejects.count,
-        "rejects": rejects.collect::<Value>(),
+fn to_json(protocol: Protocol, receipt: &Receipt) -> IngestReceipt<'_> {
+    let rejects = receipt.rejects.first.iter().map(|reject| RejectedRecord {
+        field: reject.field,
+        reason: &reject.reason,
+        record: reject.index,
     });
-    if receipt.warnings.kinds().next().is_some() {
-        response["warnings"] = receipt.warnings.messages().collect();
+    IngestReceipt {
+        accepted: receipt.accepted,
+        duplicates: receipt.duplicates,
+        rejected: receipt.rejects.count,
+        rejects: rejects.collect(),
+        success: (protocol == Protocol::Segment).then_some(true),
+        warnings: receipt.warnings.messages().collect(),
     }
-    if protocol == Protocol::Segment {
-        // Segment's libraries check this field.
-        response["success"] = Value::Bool(true);
-    }
-    response
 }

@@ -7,42 +7,42 @@ mod write;
 
 use std::time::Duration;
 
-use axum::Router;
 use axum::body::Body;
-use axum::extract::{Request, State};
-use axum::response::Response;
-use axum::routing::post;
+use axum::extract::State;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use http::StatusCode;
+use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::json;
 use serde_json::value::RawValue;
 use tokio::time::{Instant, timeout_at};
 use watershed_service::{Caller, Encoder, ParquetWriter, Refusal, Service, Statement};
 
+use super::openapi::{Draft, Part, Route, post, tagged};
+use super::typed::{self, ApiError, JsonBody, Typed};
 use super::{Authenticated, Context, answer};
-use crate::Csv;
 use crate::sql::{self, ArrowStream};
-use crate::{headers, inbound};
+use crate::{Csv, headers};
 use write::JsonArray;
 pub(super) use write::{Format, JsonLines};
 
 /// The response starts when this much of the result is ready, or this long after its first row.
 const HELD_BYTES: usize = 256 << 10;
 const HELD_TIME: Duration = Duration::from_millis(200);
-const CSV: &str = "text/csv; charset=utf-8";
 
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct SqlRequest<'a> {
     /// One statement that reads the table `events`.
     sql: String,
     /// Values for `$1`, `$2`, …
     #[serde(default, borrow)]
+    #[schemars(length(max = sql::PARAMS_MAX), extend("items" = { "type": ["string", "number", "boolean", "null"] }))]
     params: Vec<&'a RawValue>,
+    /// `json` by default.
     #[serde(default)]
     format: Format,
-    /// 0 = the server's default.
+    /// The time limit; by default that of the node.
     #[serde(default)]
     deadline_ms: u32,
     /// Read without a quorum; recent events may be missing.
@@ -50,34 +50,47 @@ struct SqlRequest<'a> {
     allow_stale: bool,
 }
 
-pub(super) fn routes() -> Router<Context> {
-    Router::new().route("/v1/sql", post(handle))
+/// The rows of a query, in the format of the request.
+pub(super) type Rows = Typed<Format>;
+
+impl Part for Format {
+    fn describe(draft: &mut Draft<'_>) {
+        let row = json!({ "type": "object", "additionalProperties": true });
+        draft.response(answer::JSON, json!({ "type": "array", "items": row }));
+        draft.response(answer::NDJSON, row);
+        draft.text(Self::Csv.content_type());
+        for format in [Self::Arrow, Self::Parquet] {
+            let bytes = json!({ "type": "string", "format": "binary" });
+            draft.response(format.content_type(), bytes);
+        }
+        draft.header(headers::STALE, "`true` for SQL with `allow_stale`.");
+    }
 }
 
-async fn handle(
-    State(context): State<Context>,
+pub(super) fn routes() -> Vec<Route> {
+    let route = post("/v1/sql", run)
+        .named("runSql", "Run a SQL query")
+        .about("The result is streamed, and closing the connection cancels the query. An error after the first rows aborts the response, so a complete one has all rows (`docs/sql.md`).")
+        .example_body(r#"{"sql": "SELECT service_name, count(*) AS n FROM events WHERE outcome = $1 GROUP BY 1", "params": ["error"]}"#);
+    tagged("Query", [route])
+}
+
+async fn run(
+    State(Context { service, .. }): State<Context>,
     caller: Authenticated,
-    request: Request,
-) -> Response {
-    run(&context.service, &caller, request)
-        .await
-        .unwrap_or_else(|refusal| answer::refusal_json(&refusal))
-}
-
-async fn run(service: &Service, caller: &Caller, request: Request) -> Result<Response, Refusal> {
-    let (parts, body) = request.into_parts();
-    let body = inbound::plain(&parts, body, sql::REQUEST_BYTES_MAX).await?;
-    let request: SqlRequest<'_> = serde_json::from_slice(&body)
-        .map_err(|error| Refusal::Invalid(format!("body: {error}")))?;
+    body: JsonBody<SqlRequest<'static>>,
+) -> Result<Rows, ApiError> {
+    let request: SqlRequest<'_> = typed::parse(&body.0)?;
     let statement = Statement {
         allow_stale: request.allow_stale,
         sql: request.sql,
         params: sql::params(request.params.into_iter().map(RawValue::get))?,
         deadline: sql::deadline(request.deadline_ms),
     };
-    let mut response = respond(service, caller, statement, request.format).await?;
+    let mut response = respond(&service, &caller, statement, request.format).await?;
     if request.allow_stale {
         response
+            .0
             .headers_mut()
             .insert(headers::STALE, http::HeaderValue::from_static("true"));
     }
@@ -90,20 +103,14 @@ pub(super) async fn respond(
     caller: &Caller,
     statement: Statement,
     format: Format,
-) -> Result<Response, Refusal> {
-    let (content_type, encoder): (_, Box<dyn Encoder>) = match format {
-        Format::Json => (answer::JSON, Box::<JsonArray>::default()),
-        Format::Ndjson => ("application/x-ndjson", Box::new(JsonLines)),
-        Format::Csv => (CSV, Box::new(Csv::Exact)),
-        Format::CsvSpreadsheet => (CSV, Box::new(Csv::Spreadsheet)),
-        Format::Parquet => (
-            "application/vnd.apache.parquet",
-            Box::<ParquetWriter>::default(),
-        ),
-        Format::Arrow => (
-            "application/vnd.apache.arrow.stream",
-            Box::<ArrowStream>::default(),
-        ),
+) -> Result<Rows, Refusal> {
+    let encoder: Box<dyn Encoder> = match format {
+        Format::Json => Box::<JsonArray>::default(),
+        Format::Ndjson => Box::new(JsonLines),
+        Format::Csv => Box::new(Csv::Exact),
+        Format::CsvSpreadsheet => Box::new(Csv::Spreadsheet),
+        Format::Parquet => Box::<ParquetWriter>::default(),
+        Format::Arrow => Box::<ArrowStream>::default(),
     };
     let mut pieces = service
         .execute_encoded(caller, statement, encoder)
@@ -139,5 +146,6 @@ pub(super) async fn respond(
         Err(error)
     });
     let body = Body::from_stream(stream::iter(held).chain(rest));
-    Ok(answer::respond(StatusCode::OK, content_type, body))
+    let response = answer::respond(StatusCode::OK, format.content_type(), body);
+    Ok(Typed::new(response))
 }

@@ -2,19 +2,20 @@
 
 mod commands;
 mod events;
+mod form;
 mod output;
 mod socket;
 
-use axum::Router;
 use axum::extract::ws::WebSocketUpgrade;
 use axum::extract::ws::rejection::WebSocketUpgradeRejection;
 use axum::extract::{RawQuery, State};
-use axum::response::{IntoResponse as _, Response};
-use axum::routing::get;
+use axum::response::IntoResponse as _;
 use http::HeaderMap;
 use http::header::UPGRADE;
 use watershed_service::Refusal;
 
+use super::openapi::{Route, get, tagged};
+use super::typed::Typed;
 use super::{Authenticated, Context, answer};
 use crate::headers::TENANT;
 
@@ -23,8 +24,12 @@ const COMMAND_BYTES_MAX: usize = 512 << 10;
 /// Commands are short, and the default of 128 KiB is allocated for every connection.
 const READ_BUFFER_BYTES: usize = 4 << 10;
 
-pub(super) fn routes() -> Router<Context> {
-    Router::new().route("/v1/stream", get(stream))
+pub(super) fn routes() -> Vec<Route> {
+    let route = get("/v1/stream", stream)
+        .named("streamEvents", "Follow events or a live query")
+        .about("The response does not end. The `id` of each event is a token from which a new request continues without a loss. A WebSocket to this address carries several subscriptions (`docs/streams.md`).")
+        .example_query("topic=log.**&from=earliest");
+    tagged("Query", [route])
 }
 
 async fn stream(
@@ -33,15 +38,15 @@ async fn stream(
     RawQuery(query): RawQuery,
     headers: HeaderMap,
     upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
-) -> Response {
+) -> Typed<form::Stream> {
     let opened = async {
         let query = commands::Query::parse(query.as_deref().unwrap_or_default())?;
-        check_tenants(&headers, &query.tenants)?;
+        check_tenants(&headers, &query.tenant)?;
         Ok((context.service.subscriptions(&caller).await?, query))
     };
-    match (opened.await, upgrade) {
+    Typed::new(match (opened.await, upgrade) {
         (Err(refusal), _) => answer::refusal_json(&refusal),
-        (Ok((_, query)), Ok(_)) if query.is_live() => {
+        (Ok((_, query)), Ok(_)) if query.sql.is_some() => {
             let reason =
                 "sql: over a WebSocket it is in the message `subscribe`, not in the address";
             answer::refusal_json(&Refusal::Invalid(reason.to_owned()))
@@ -56,7 +61,7 @@ async fn stream(
         }
         (Ok(_), Err(rejection)) if headers.contains_key(UPGRADE) => rejection.into_response(),
         (Ok((streams, query)), Err(_no_upgrade)) => events::respond(streams, query, &headers).await,
-    }
+    })
 }
 
 /// A proxy that sets the header must not be bypassed through the URL.

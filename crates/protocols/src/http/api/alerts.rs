@@ -1,31 +1,73 @@
-//! `/v1/rules`: the messages of `alerts.proto` as JSON. The body of a request is a rule file.
+//! `/v1/rules`, with the messages of `alerts.proto` as JSON, and `/v1/silences`.
 
-use axum::extract::{Request, State};
-use axum::routing::{get, post};
-use axum::{Json, Router};
-use serde::Deserialize;
+use axum::Json;
+use axum::extract::State;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 use watershed_schema::proto::{
     ApplyRulesRequest, ApplyRulesResponse, ListRulesResponse, TestRulesRequest, TestRulesResponse,
 };
-use watershed_service::Refusal;
+use watershed_service::{Refusal, RuleFile, Silence};
 
-use super::{ApiError, body, parameters};
+use super::objects::{self, Kind, Stored};
+use crate::http::openapi::{Route, get, post, tagged};
+use crate::http::typed::{ApiError, Document, InQuery};
 use crate::http::{Authenticated, Context};
 
-pub(super) fn routes() -> Router<Context> {
-    Router::new()
-        .route("/v1/rules", get(list).post(apply))
-        .route("/v1/rules/test", post(test))
+const EXAMPLE: &str = r#"{"groups": [{"name": "checkout", "interval": "1m", "rules": [
+    {"alert": "ManyErrors", "search": "level:>=error", "by": "service_name", "window": "5m", "above": 0}
+]}]}"#;
+
+pub(super) fn routes() -> Vec<Route> {
+    let routes = [
+        get("/v1/rules", list).named("listRules", "List the groups of rules with their alerts"),
+        post("/v1/rules", apply)
+            .named("applyRules", "Create or replace groups of rules")
+            .about("Nothing is stored unless the whole file is valid (`docs/alerts.md`).")
+            .example_body(EXAMPLE),
+        post("/v1/rules/test", test)
+            .named("testRules", "Evaluate rules over the past")
+            .about("Nothing is stored or sent. The default range is the past week.")
+            .without(&["file"])
+            .example_query("since=1h")
+            .example_body(EXAMPLE),
+        post("/v1/rules/{name}/delete", objects::delete::<RuleFile>)
+            .named("deleteRuleGroup", "Delete a group of rules")
+            .about("Its alerts are resolved."),
+        get("/v1/silences", silences).named("listSilences", "List silences"),
+        post("/v1/silences/{name}", objects::put::<Silence>)
+            .named("putSilence", "Create or replace a silence")
+            .example_body(
+                r#"{"matchers": "{alertname=\"ManyErrors\"}", "ends_at_ms": 4000000000000}"#,
+            ),
+        post("/v1/silences/{name}/delete", objects::delete::<Silence>)
+            .named("deleteSilence", "Delete a silence"),
+    ];
+    tagged("Alerts", routes)
 }
 
-#[derive(Deserialize)]
+impl Kind for RuleFile {
+    const NAME: &str = "alert_rule";
+}
+
+impl Kind for Silence {
+    const NAME: &str = "silence";
+}
+
+#[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct Expected {
+    /// For a file with one group: the version to replace, or 0 if the group must be new.
     version: Option<u64>,
 }
 
-async fn file(request: Request) -> Result<String, Refusal> {
-    watershed_panels::text_of(&body(request).await?).map_err(|error| Refusal::Invalid(error.0))
+#[derive(Serialize, JsonSchema)]
+struct SilenceList {
+    silences: Vec<Stored<Silence>>,
+}
+
+fn text(file: &Document<RuleFile>) -> Result<String, Refusal> {
+    watershed_panels::text_of(&file.0).map_err(|error| Refusal::Invalid(error.0))
 }
 
 async fn list(
@@ -38,11 +80,11 @@ async fn list(
 async fn apply(
     State(Context { service, .. }): State<Context>,
     caller: Authenticated,
-    request: Request,
+    InQuery(Expected { version }): InQuery<Expected>,
+    file: Document<RuleFile>,
 ) -> Result<Json<ApplyRulesResponse>, ApiError> {
-    let Expected { version } = parameters(request.uri())?;
     let request = ApplyRulesRequest {
-        file: file(request).await?,
+        file: text(&file)?,
         expected_version: version,
     };
     Ok(Json(Box::pin(service.apply_rules(&caller, request)).await?))
@@ -51,12 +93,20 @@ async fn apply(
 async fn test(
     State(Context { service, .. }): State<Context>,
     caller: Authenticated,
-    request: Request,
+    InQuery(range): InQuery<TestRulesRequest>,
+    file: Document<RuleFile>,
 ) -> Result<Json<TestRulesResponse>, ApiError> {
-    let range: TestRulesRequest = parameters(request.uri())?;
     let request = TestRulesRequest {
-        file: file(request).await?,
+        file: text(&file)?,
         ..range
     };
     Ok(Json(Box::pin(service.test_rules(&caller, request)).await?))
+}
+
+async fn silences(
+    State(Context { service, .. }): State<Context>,
+    caller: Authenticated,
+) -> Result<Json<SilenceList>, ApiError> {
+    let silences = objects::list(&service, &caller).await?;
+    Ok(Json(SilenceList { silences }))
 }

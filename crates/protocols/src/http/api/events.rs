@@ -1,26 +1,61 @@
 //! All events of a trace or a session, streamed like the result of a SQL query.
 
-use axum::extract::{Path, Query, State};
-use axum::response::Response;
-use http::Uri;
+use axum::extract::State;
+use schemars::JsonSchema;
 use serde::Deserialize;
 use watershed_schema::Column;
 use watershed_service::{Caller, Refusal, Statement};
 
-use super::ApiError;
+use crate::http::openapi::{Route, get, tagged};
+use crate::http::typed::{ApiError, InPath, InQuery};
 use crate::http::{Authenticated, Context, sql};
 
-#[derive(Default, Deserialize)]
+const ABOUT: &str = "They are streamed like the result of SQL. An unknown id has no rows.";
+const EXAMPLE: &str = "columns=timestamp,event_name,duration_ms";
+
+pub(super) fn routes() -> Vec<Route> {
+    let routes = [
+        get("/v1/traces/{id}", trace)
+            .named("getTrace", "Get all events of a trace")
+            .about(ABOUT)
+            .example_query(EXAMPLE),
+        get("/v1/sessions/{id}", session)
+            .named("getSession", "Get all events of a session")
+            .about(ABOUT)
+            .example_query(EXAMPLE),
+    ];
+    tagged("Query", routes)
+}
+
+#[derive(Deserialize, JsonSchema)]
+pub(super) struct Trace {
+    /// The `trace_id`.
+    #[schemars(example = &"0af7651916cd43dd8448eb211c80319c")]
+    pub(super) id: String,
+}
+
+#[derive(Deserialize, JsonSchema)]
+struct Session {
+    /// The `session_id`.
+    #[schemars(example = &"s-42")]
+    id: String,
+}
+
+#[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 struct Options {
-    /// Comma-separated; all columns by default.
+    /// Names of columns, separated by commas; all by default.
     columns: Option<String>,
+    /// `json` by default.
     format: sql::Format,
+    /// `time` by default.
     order: Order,
 }
 
-#[derive(Default, Deserialize)]
+/// The order of events.
+#[derive(Default, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
+#[schemars(rename = "EventOrder")]
 enum Order {
     #[default]
     Time,
@@ -28,40 +63,33 @@ enum Order {
     None,
 }
 
-pub(super) async fn trace(
+async fn trace(
     State(context): State<Context>,
-    Path(id): Path<String>,
-    uri: Uri,
+    InPath(Trace { id }): InPath<Trace>,
+    InQuery(options): InQuery<Options>,
     caller: Authenticated,
-) -> Result<Response, ApiError> {
+) -> Result<sql::Rows, ApiError> {
     // W3C ids are stored in lower case; other ids as they were sent.
     let ids = [literal(&id), literal(&id.to_ascii_lowercase())].join(", ");
-    select(&context, &format!("trace_id IN ({ids})"), &uri, &caller).await
+    select(&context, &format!("trace_id IN ({ids})"), options, &caller).await
 }
 
-pub(super) async fn session(
+async fn session(
     State(context): State<Context>,
-    Path(id): Path<String>,
-    uri: Uri,
+    InPath(Session { id }): InPath<Session>,
+    InQuery(options): InQuery<Options>,
     caller: Authenticated,
-) -> Result<Response, ApiError> {
-    select(
-        &context,
-        &format!("session_id = {}", literal(&id)),
-        &uri,
-        &caller,
-    )
-    .await
+) -> Result<sql::Rows, ApiError> {
+    let condition = format!("session_id = {}", literal(&id));
+    select(&context, &condition, options, &caller).await
 }
 
 async fn select(
     context: &Context,
     condition: &str,
-    uri: &Uri,
+    options: Options,
     caller: &Caller,
-) -> Result<Response, ApiError> {
-    let Query(options) =
-        Query::<Options>::try_from_uri(uri).map_err(|error| Refusal::Invalid(error.body_text()))?;
+) -> Result<sql::Rows, ApiError> {
     let columns = match &options.columns {
         Some(names) => {
             let quoted = |column: Column| format!("\"{}\"", column.name());

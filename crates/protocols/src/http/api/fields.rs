@@ -1,51 +1,112 @@
 //! The columns and functions that queries can use, and the frequent values of fields.
 
-use axum::Json;
-use axum::extract::{Query, Request, State};
-use serde_json::{Value, json};
-use watershed_schema::{COMPUTED, Column, Kind};
-use watershed_service::{FacetsResponse, JsonPathsRequest};
+use std::collections::BTreeSet;
 
-use super::{ApiError, json_body};
+use axum::Json;
+use axum::extract::State;
+use schemars::JsonSchema;
+use serde::Serialize;
+use watershed_schema::{COMPUTED, Column, Kind};
+use watershed_service::{FacetsRequest, FacetsResponse, JsonPathsRequest};
+
+use crate::http::openapi::{Route, get, post, tagged};
+use crate::http::typed::{ApiError, InQuery, JsonBody, Sorted, sorted};
 use crate::http::{Authenticated, Context};
 
-pub(super) async fn fields(
+pub(super) fn routes() -> Vec<Route> {
+    let routes = [
+        get("/v1/fields", fields)
+            .named("listFields", "List the columns, JSON paths and SQL functions")
+            .example_query("since=1d"),
+        post("/v1/facets", facets)
+            .named("countFacets", "Count the frequent values of fields")
+            .about("One scan counts all fields and the histogram. Without a range, it covers all time.")
+            .example_body(r#"{"fields": ["service_name"], "since": "15m", "bucket_ms": 60000}"#),
+    ];
+    tagged("Query", routes)
+}
+
+#[derive(Serialize, JsonSchema)]
+struct Fields {
+    columns: Vec<Field>,
+    /// Queries compute these, and `SELECT *` leaves them out.
+    computed_columns: Vec<Field>,
+    /// The names of the SQL functions.
+    functions: &'static [String],
+    /// With a time range: up to 1 000 paths that occur in `attributes`, `properties` and `traits`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    paths: Option<BTreeSet<String>>,
+}
+
+/// A column of `events`.
+#[derive(Serialize, JsonSchema)]
+struct Field {
+    name: &'static str,
+    r#type: FieldType,
+    description: &'static str,
+}
+
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub(in crate::http) enum FieldType {
+    Text,
+    Json,
+    Integer,
+    Double,
+    Boolean,
+    Bytes,
+    Timestamp,
+}
+
+impl From<Kind> for FieldType {
+    fn from(kind: Kind) -> Self {
+        match kind {
+            Kind::Text => Self::Text,
+            Kind::Json | Kind::Payload => Self::Json,
+            Kind::Int | Kind::Int32 => Self::Integer,
+            Kind::Float => Self::Double,
+            Kind::Bool => Self::Boolean,
+            Kind::Bytes => Self::Bytes,
+            Kind::Time => Self::Timestamp,
+        }
+    }
+}
+
+fn field(name: &'static str, kind: Kind, description: &'static str) -> Field {
+    Field {
+        name,
+        r#type: kind.into(),
+        description,
+    }
+}
+
+async fn fields(
     State(context): State<Context>,
-    Query(range): Query<JsonPathsRequest>,
+    InQuery(range): InQuery<JsonPathsRequest>,
     caller: Authenticated,
-) -> Result<Json<Value>, ApiError> {
-    let columns: Vec<Value> = Column::ALL
-        .iter()
-        .map(|column| column.spec())
-        .map(|spec| json!({ "name": spec.name, "type": type_name(spec.kind), "description": spec.doc }))
-        .collect();
-    let computed = COMPUTED.iter().map(
-        |spec| json!({ "name": spec.name, "type": type_name(spec.kind), "description": spec.doc }),
-    );
-    let mut fields = json!({ "columns": columns, "computed_columns": Value::from_iter(computed), "functions": watershed_service::function_names() });
+) -> Result<Sorted<Fields>, ApiError> {
+    let mut paths = None;
     if range != JsonPathsRequest::default() {
-        fields["paths"] = json!(context.service.paths(&caller, range).await?);
+        paths = Some(context.service.paths(&caller, range).await?);
     }
-    Ok(Json(fields))
+    let stored = Column::ALL.iter().map(|column| column.spec());
+    let computed = COMPUTED.iter();
+    Ok(sorted(Fields {
+        columns: stored
+            .map(|one| field(one.name, one.kind, one.doc))
+            .collect(),
+        computed_columns: computed
+            .map(|one| field(one.name, one.kind, one.doc))
+            .collect(),
+        functions: watershed_service::function_names(),
+        paths,
+    }))
 }
 
-pub(in crate::http) fn type_name(kind: Kind) -> &'static str {
-    match kind {
-        Kind::Text => "text",
-        Kind::Json | Kind::Payload => "json",
-        Kind::Int | Kind::Int32 => "integer",
-        Kind::Float => "double",
-        Kind::Bool => "boolean",
-        Kind::Bytes => "bytes",
-        Kind::Time => "timestamp",
-    }
-}
-
-pub(super) async fn facets(
+async fn facets(
     State(context): State<Context>,
     caller: Authenticated,
-    request: Request,
+    body: JsonBody<FacetsRequest>,
 ) -> Result<Json<FacetsResponse>, ApiError> {
-    let request = json_body(request).await?;
-    Ok(Json(context.service.facets(&caller, &request).await?))
+    Ok(Json(context.service.facets(&caller, &body.parse()?).await?))
 }

@@ -1,25 +1,59 @@
 //! `/v1/errors` and `/v1/logs/patterns`: exceptions and log messages in groups.
 
 use axum::Json;
-use axum::extract::{Path, Request, State};
-use http::Uri;
+use axum::extract::State;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use watershed_service::{
     ErrorDetails, ErrorGroups, ErrorStatus, LogPatterns, Refusal, Selection, TimeRange,
 };
 
-use super::{ApiError, json_body, parameters};
+use crate::http::openapi::{Route, get, post, tagged};
+use crate::http::typed::{ApiError, InPath, InQuery, JsonBody};
 use crate::http::{Authenticated, Context};
 
-#[derive(Default, Deserialize)]
+pub(super) fn routes() -> Vec<Route> {
+    let routes = [
+        get("/v1/errors", errors)
+            .named("listErrors", "List the groups of exceptions")
+            .about("The default range is the last hour (`docs/errors.md`).")
+            .example_query("since=1d&persons=true"),
+        get("/v1/errors/{fingerprint}", error)
+            .named("getError", "Get a group of exceptions with its newest events")
+            .about("The default range is the last hour. A group without an event in the range is not found.")
+            .without(&["status", "persons"])
+            .example_query("since=1d"),
+        post("/v1/errors/{fingerprint}/status", set_status)
+            .named("setErrorStatus", "Resolve, ignore or reopen a group of exceptions")
+            .example_body(r#"{"status": "resolved"}"#),
+        get("/v1/logs/patterns", log_patterns)
+            .named("listLogPatterns", "List the patterns of log messages")
+            .about("The default range is the last hour (`docs/logs.md`).")
+            .without(&["status", "persons"])
+            .example_query("q=level:>=warn&since=1h"),
+    ];
+    tagged("Errors and logs", routes)
+}
+
+#[derive(Deserialize, JsonSchema)]
+struct Group {
+    /// The `fingerprint` of a group.
+    #[schemars(pattern("^[0-9a-f]{16}$"))]
+    fingerprint: String,
+}
+
+#[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 struct Options {
+    /// A search, such as `service_name:cart level:>=warn "timed out"` (`docs/search.md`).
     q: String,
     since: String,
     from: String,
     to: String,
     timezone: String,
+    /// Only the groups with this status.
     status: Option<ErrorStatus>,
+    /// `true` counts the persons of each group, which reads the range a second time.
     persons: Option<bool>,
 }
 
@@ -35,18 +69,18 @@ impl Options {
     }
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Change {
+#[schemars(rename = "ErrorStatusChange")]
+struct Change {
     status: ErrorStatus,
 }
 
-pub(super) async fn errors(
+async fn errors(
     State(Context { service, .. }): State<Context>,
-    uri: Uri,
+    InQuery(mut options): InQuery<Options>,
     caller: Authenticated,
 ) -> Result<Json<ErrorGroups>, ApiError> {
-    let mut options = parameters::<Options>(&uri)?;
     let (status, persons) = (options.status.take(), options.persons.take() == Some(true));
     let selection = options.selection()?;
     Ok(Json(
@@ -54,36 +88,36 @@ pub(super) async fn errors(
     ))
 }
 
-pub(super) async fn error(
+async fn error(
     State(Context { service, .. }): State<Context>,
-    Path(fingerprint): Path<String>,
-    uri: Uri,
+    InPath(Group { fingerprint }): InPath<Group>,
+    InQuery(options): InQuery<Options>,
     caller: Authenticated,
 ) -> Result<Json<ErrorDetails>, ApiError> {
-    let selection = parameters::<Options>(&uri)?.selection()?;
+    let selection = options.selection()?;
     Ok(Json(
         service.error(&caller, &selection, &fingerprint).await?,
     ))
 }
 
-pub(super) async fn set_status(
+async fn set_status(
     State(Context { service, .. }): State<Context>,
-    Path(fingerprint): Path<String>,
+    InPath(Group { fingerprint }): InPath<Group>,
     caller: Authenticated,
-    request: Request,
+    body: JsonBody<Change>,
 ) -> Result<Json<Change>, ApiError> {
-    let change: Change = json_body(request).await?;
+    let change = body.parse()?;
     service
         .set_error_status(&caller, &fingerprint, change.status)
         .await?;
     Ok(Json(change))
 }
 
-pub(super) async fn log_patterns(
+async fn log_patterns(
     State(Context { service, .. }): State<Context>,
-    uri: Uri,
+    InQuery(options): InQuery<Options>,
     caller: Authenticated,
 ) -> Result<Json<LogPatterns>, ApiError> {
-    let selection = parameters::<Options>(&uri)?.selection()?;
+    let selection = options.selection()?;
     Ok(Json(service.log_patterns(&caller, &selection).await?))
 }

@@ -1,160 +1,240 @@
-//! Dashboards, saved searches and silences, which are stored objects, and the results of panels.
+//! Stored objects, of which dashboards and saved searches are served here, and the results of panels.
 
+use std::borrow::Cow;
 use std::convert::Infallible;
+use std::marker::PhantomData;
 
+use axum::Json;
 use axum::body::Body;
-use axum::extract::{Path, Request, State};
-use axum::response::Response;
-use axum::routing::{MethodRouter, get, post};
-use axum::{Json, Router};
+use axum::extract::State;
 use futures::StreamExt as _;
-use http::{StatusCode, Uri};
-use serde::Deserialize;
-use serde_json::{Value, json};
+use http::StatusCode;
+use schemars::{JsonSchema, Schema, SchemaGenerator};
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
+use watershed_panels::{Dashboard, SavedSearch};
+use watershed_schema::limits::OBJECT_NAME_BYTES_MAX;
 use watershed_schema::proto::{
     DeleteObjectRequest, GetObjectRequest, ListObjectsRequest, Object, PutObjectRequest,
 };
+use watershed_service::{Caller, DashboardEntry, PanelResult, PanelsRequest, Refusal, Service};
 
-use super::{ApiError, body, json_body, parameters};
+use crate::http::openapi::{Route, get, post, tagged};
+use crate::http::typed::{
+    ApiError, Document, InPath, InQuery, JsonBody, Lines, Sorted, Typed, sorted,
+};
 use crate::http::{Authenticated, Context, answer};
 
-const DASHBOARD: &str = "dashboard";
-
-type Outcome = Result<Json<Value>, ApiError>;
-
-pub(super) fn routes() -> Router<Context> {
-    Router::new()
-        .route("/v1/panels", post(panels))
-        .route("/v1/dashboards", get(dashboards))
-        .route("/v1/dashboards/{name}", put(DASHBOARD).get(dashboard))
-        .route("/v1/dashboards/{name}/delete", delete(DASHBOARD))
-        .route("/v1/searches", list("search", "searches"))
-        .route("/v1/searches/{name}", put("search"))
-        .route("/v1/searches/{name}/delete", delete("search"))
-        .route("/v1/silences", list("silence", "silences"))
-        .route("/v1/silences/{name}", put("silence"))
-        .route("/v1/silences/{name}/delete", delete("silence"))
-        .route("/v1/rules/{name}/delete", delete("alert_rule"))
+pub(super) fn routes() -> Vec<Route> {
+    let routes = [
+        post("/v1/panels", panels)
+            .named("runPanels", "Run the queries of panels")
+            .about("The response has a line for each panel as it finishes. The default range is the last hour (`docs/dashboards.md`).")
+            .example_body(r#"{"since": "1h", "panels": [
+                {"query": {"search": "level:error", "by": "service_name"}},
+                {"query": {"sql": "SELECT service_name, count(*) AS n FROM events GROUP BY 1"}, "display": "table"}
+            ]}"#),
+        get("/v1/dashboards", dashboards).named("listDashboards", "List dashboards"),
+        post("/v1/dashboards/{name}", put::<Dashboard>)
+            .named("putDashboard", "Create or replace a dashboard")
+            .example_body(r#"{"title": "Checkout", "range": "6h", "panels": [
+                {"title": "Errors", "query": {"search": "level:>=error"}, "display": "bars"}
+            ]}"#),
+        get("/v1/dashboards/{name}", dashboard)
+            .named("getDashboard", "Get a dashboard")
+            .about("A ready-made one has the version 0."),
+        post("/v1/dashboards/{name}/delete", delete::<Dashboard>)
+            .named("deleteDashboard", "Delete a dashboard"),
+        get("/v1/searches", searches).named("listSavedSearches", "List saved searches"),
+        post("/v1/searches/{name}", put::<SavedSearch>)
+            .named("putSavedSearch", "Create or replace a saved search")
+            .example_body(r#"{"search": "service_name:checkout level:>=warn"}"#),
+        post("/v1/searches/{name}/delete", delete::<SavedSearch>)
+            .named("deleteSavedSearch", "Delete a saved search"),
+    ];
+    tagged("Dashboards", routes)
 }
 
-/// The version that a change replaces. A new object has 0.
-#[derive(Default, Deserialize)]
+/// The document of a stored object.
+pub(super) trait Kind {
+    const NAME: &str;
+}
+
+impl Kind for Dashboard {
+    const NAME: &str = "dashboard";
+}
+
+impl Kind for SavedSearch {
+    const NAME: &str = "search";
+}
+
+#[derive(Deserialize, JsonSchema)]
+pub(super) struct Named {
+    /// Any text without control characters, other than `.` and `..`.
+    #[schemars(length(min = 1, max = OBJECT_NAME_BYTES_MAX), example = &"checkout")]
+    name: String,
+}
+
+#[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
-struct Expected {
+pub(super) struct Expected {
+    /// The stored version that is replaced or deleted. Leave it out to create an object.
     version: u64,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct Listing {
+    /// `false` leaves out the ready-made dashboards, and saves the queries that find them.
     ready_made: Option<bool>,
 }
 
-/// The stored document, with its name and version.
-fn document(object: Object) -> Value {
-    let mut members: serde_json::Map<_, _> =
-        serde_json::from_slice(&object.value).unwrap_or_default();
-    members.extend([
-        ("name".to_owned(), object.name.into()),
-        ("version".to_owned(), object.version.into()),
-    ]);
-    members.into()
+/// The version that the next change must name.
+#[derive(Serialize, JsonSchema)]
+pub(super) struct NewVersion {
+    version: u64,
 }
 
-fn list(kind: &'static str, member: &'static str) -> MethodRouter<Context> {
-    get(
-        async move |State(context): State<Context>, caller: Authenticated| -> Outcome {
-            let listed = context
-                .service
-                .list_objects(
-                    &caller,
-                    ListObjectsRequest {
-                        kind: kind.to_owned(),
-                    },
-                )
-                .await?;
-            Ok(Json(
-                json!({ member: Value::from_iter(listed.objects.into_iter().map(document)) }),
-            ))
-        },
-    )
+#[derive(Serialize, JsonSchema)]
+pub(super) struct Deleted {}
+
+#[derive(Serialize, JsonSchema)]
+struct DashboardList {
+    dashboards: Vec<DashboardEntry>,
 }
 
-fn put(kind: &'static str) -> MethodRouter<Context> {
-    post(
-        async move |State(context): State<Context>,
-                    Path(name): Path<String>,
-                    caller: Authenticated,
-                    request: Request|
-                    -> Outcome {
-            let Expected { version } = parameters(request.uri())?;
-            let request = PutObjectRequest {
-                kind: kind.to_owned(),
-                name,
-                expected_version: version,
-                value: body(request).await?,
-            };
-            Ok(Json(
-                json!({ "version": context.service.put_object(&caller, request).await?.version }),
-            ))
-        },
-    )
+#[derive(Serialize, JsonSchema)]
+struct SavedSearchList {
+    searches: Vec<Stored<SavedSearch>>,
 }
 
-fn delete(kind: &'static str) -> MethodRouter<Context> {
-    post(
-        async move |State(context): State<Context>,
-                    Path(name): Path<String>,
-                    caller: Authenticated,
-                    uri: Uri|
-                    -> Outcome {
-            let Expected { version } = parameters(&uri)?;
-            let request = DeleteObjectRequest {
-                kind: kind.to_owned(),
-                name,
-                expected_version: version,
-            };
-            context.service.delete_object(&caller, request).await?;
-            Ok(Json(json!({})))
-        },
-    )
+/// A `T` as it was stored, with its name and version.
+#[derive(Serialize)]
+#[serde(transparent, bound = "")]
+pub(super) struct Stored<T> {
+    members: Map<String, Value>,
+    #[serde(skip)]
+    kind: PhantomData<T>,
 }
 
-async fn dashboards(State(context): State<Context>, caller: Authenticated, uri: Uri) -> Outcome {
-    let Listing { ready_made } = parameters(&uri)?;
-    let listed = context
-        .service
+impl<T> From<Object> for Stored<T> {
+    fn from(object: Object) -> Self {
+        let mut members: Map<_, _> = serde_json::from_slice(&object.value).unwrap_or_default();
+        members.extend([
+            ("name".to_owned(), object.name.into()),
+            ("version".to_owned(), object.version.into()),
+        ]);
+        Self {
+            members,
+            kind: PhantomData,
+        }
+    }
+}
+
+impl<T: JsonSchema> JsonSchema for Stored<T> {
+    fn schema_name() -> Cow<'static, str> {
+        format!("Stored{}", T::schema_name()).into()
+    }
+
+    fn json_schema(generator: &mut SchemaGenerator) -> Schema {
+        let mut schema = T::json_schema(generator);
+        let members = schema.ensure_object();
+        members["properties"]["name"] = json!({ "type": "string" });
+        members["properties"]["version"] = generator.subschema_for::<u64>().into();
+        if let Value::Array(required) = members.entry("required").or_insert(json!([])) {
+            required.extend([json!("name"), json!("version")]);
+        }
+        schema
+    }
+}
+
+pub(super) async fn list<T: Kind>(
+    service: &Service,
+    caller: &Caller,
+) -> Result<Vec<Stored<T>>, Refusal> {
+    let kind = T::NAME.to_owned();
+    let listed = service.list_objects(caller, ListObjectsRequest { kind });
+    Ok(listed
+        .await?
+        .objects
+        .into_iter()
+        .map(Stored::from)
+        .collect())
+}
+
+pub(super) async fn put<T: Kind>(
+    State(Context { service, .. }): State<Context>,
+    InPath(Named { name }): InPath<Named>,
+    caller: Authenticated,
+    InQuery(Expected { version }): InQuery<Expected>,
+    document: Document<T>,
+) -> Result<Json<NewVersion>, ApiError> {
+    let request = PutObjectRequest {
+        kind: T::NAME.to_owned(),
+        name,
+        expected_version: version,
+        value: document.0,
+    };
+    let version = service.put_object(&caller, request).await?.version;
+    Ok(Json(NewVersion { version }))
+}
+
+pub(super) async fn delete<T: Kind>(
+    State(Context { service, .. }): State<Context>,
+    InPath(Named { name }): InPath<Named>,
+    caller: Authenticated,
+    InQuery(Expected { version }): InQuery<Expected>,
+) -> Result<Json<Deleted>, ApiError> {
+    let request = DeleteObjectRequest {
+        kind: T::NAME.to_owned(),
+        name,
+        expected_version: version,
+    };
+    service.delete_object(&caller, request).await?;
+    Ok(Json(Deleted {}))
+}
+
+async fn searches(
+    State(Context { service, .. }): State<Context>,
+    caller: Authenticated,
+) -> Result<Json<SavedSearchList>, ApiError> {
+    let searches = list(&service, &caller).await?;
+    Ok(Json(SavedSearchList { searches }))
+}
+
+async fn dashboards(
+    State(Context { service, .. }): State<Context>,
+    caller: Authenticated,
+    InQuery(Listing { ready_made }): InQuery<Listing>,
+) -> Result<Sorted<DashboardList>, ApiError> {
+    let dashboards = service
         .dashboards(&caller, ready_made != Some(false))
         .await?;
-    Ok(Json(json!({ "dashboards": listed })))
+    Ok(sorted(DashboardList { dashboards }))
 }
 
 async fn dashboard(
-    State(context): State<Context>,
-    Path(name): Path<String>,
+    State(Context { service, .. }): State<Context>,
+    InPath(Named { name }): InPath<Named>,
     caller: Authenticated,
-) -> Outcome {
+) -> Result<Json<Stored<Dashboard>>, ApiError> {
     let request = GetObjectRequest {
-        kind: DASHBOARD.to_owned(),
+        kind: Dashboard::NAME.to_owned(),
         name,
     };
-    Ok(Json(document(
-        context.service.get_object(&caller, request).await?,
-    )))
+    Ok(Json(service.get_object(&caller, request).await?.into()))
 }
 
 async fn panels(
-    State(context): State<Context>,
+    State(Context { service, .. }): State<Context>,
     caller: Authenticated,
-    request: Request,
-) -> Result<Response, ApiError> {
-    let lines = context
-        .service
-        .panels(caller.0, json_body(request).await?)?;
+    body: JsonBody<PanelsRequest>,
+) -> Result<Typed<Lines<PanelResult>>, ApiError> {
+    let lines = service.panels(caller.0, body.parse()?)?;
     let lines = Body::from_stream(lines.map(Ok::<_, Infallible>));
-    Ok(answer::respond(
+    Ok(Typed::new(answer::respond(
         StatusCode::OK,
-        "application/x-ndjson",
+        answer::NDJSON,
         lines,
-    ))
+    )))
 }

@@ -1,37 +1,52 @@
 //! `GET /v1/search`: a page of the events that match a search, newest first.
 
-use axum::extract::{Query, State};
-use axum::response::Response;
-use http::Uri;
+use axum::extract::State;
+use schemars::JsonSchema;
 use serde::Deserialize;
 use watershed_client::Search;
 use watershed_service::{Refusal, Statement, TimeRange};
 
-use super::ApiError;
+use crate::http::openapi::{Route, get, tagged};
+use crate::http::typed::{ApiError, InQuery};
 use crate::http::{Authenticated, Context, sql};
 
-#[derive(Default, Deserialize)]
+pub(super) fn routes() -> Vec<Route> {
+    let route = get("/v1/search", search)
+        .named("searchEvents", "Search events")
+        .about(
+            "A page of the matching events, the newest first. Without a range, it covers all time.",
+        )
+        .example_query(
+            "q=level:error&since=1h&columns=timestamp,service_name,log_message&limit=20",
+        );
+    tagged("Query", [route])
+}
+
+#[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 struct Options {
+    /// A search, such as `service_name:cart level:>=warn "timed out"` (`docs/search.md`).
     q: String,
     since: String,
     from: String,
     to: String,
     timezone: String,
-    /// Comma-separated.
+    /// Stored or computed columns, separated by commas; all stored ones by default. `_cursor` is added.
     columns: Option<String>,
+    /// The most rows; 100 by default. A page with fewer is the last.
+    #[schemars(range(min = 1, max = 10_000))]
     limit: Option<u32>,
+    /// For the next page: the `_cursor` of the last row.
     after: Option<String>,
+    /// `json` by default.
     format: sql::Format,
 }
 
-pub(super) async fn search(
+async fn search(
     State(context): State<Context>,
-    uri: Uri,
+    InQuery(options): InQuery<Options>,
     caller: Authenticated,
-) -> Result<Response, ApiError> {
-    let Query(options) = Query::<Options>::try_from_uri(&uri)
-        .map_err(|error| Refusal::Invalid(error.body_text()))?;
+) -> Result<sql::Rows, ApiError> {
     let range = TimeRange::of(
         &options.since,
         &options.from,

@@ -1,98 +1,253 @@
 //! The state of the node, the cluster and the lake. Fields have the names that they have in the gRPC messages.
 
-use axum::Json;
-use axum::extract::{Request, State};
-use serde::Deserialize;
-use serde_json::{Value, json};
-
-use super::{ApiError, json_body};
-use crate::http::{Authenticated, Context};
+use axum::extract::State;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use watershed_schema::proto::{self, ReplayDeadLettersResponse};
 use watershed_service::Refusal;
+
+use crate::http::openapi::{Route, get, post, tagged};
+use crate::http::typed::{ApiError, JsonBody, Sorted, sorted};
+use crate::http::{Authenticated, Context};
 
 const SNAPSHOTS_MAX: usize = 20;
 
-/// A JSON array with the named fields of each item.
-macro_rules! objects {
-    ($items:expr; $($field:ident),+) => {
-        $items.map(|item| json!({ $(stringify!($field): item.$field),+ })).collect::<Value>()
+pub(super) fn routes() -> Vec<Route> {
+    let routes = [
+        get("/v1/status", status).named("getStatus", "Get the state of this node"),
+        get("/v1/cluster", cluster).named("getCluster", "Get the state of the cluster"),
+        get("/v1/lake", lake).named("getLake", "Get the newest snapshots of the lake"),
+        get("/v1/dead-letters", dead_letters).named(
+            "listDeadLetters",
+            "List the events that the lake has refused",
+        ),
+        post("/v1/dead-letters/replay", replay)
+            .named("replayDeadLetters", "Write dead letters to the lake again")
+            .example_body(r#"{"names": []}"#),
+    ];
+    tagged("Node", routes)
+}
+
+/// Defines a struct with some of the fields of the gRPC message of the same name.
+macro_rules! part_of_message {
+    ($(#[$about:meta])* $name:ident { $($(#[$doc:meta])* $field:ident: $kind:ty,)+ }) => {
+        $(#[$about])*
+        #[derive(Serialize, JsonSchema)]
+        struct $name { $($(#[$doc])* $field: $kind,)+ }
+
+        impl $name {
+            fn all(messages: Vec<proto::$name>) -> Vec<Self> {
+                messages.into_iter().map(|message| Self { $($field: message.$field,)+ }).collect()
+            }
+        }
     };
 }
 
-pub(super) async fn status(
+part_of_message! {
+    /// A shard, as this node sees it. Positions are exclusive: all events below are in that state.
+    ShardStatus {
+        shard: u32,
+        /// `leader`, `follower`, `candidate`, `learner`, `stopped`, or `isolated` (a leader without a quorum).
+        role: String,
+        /// 0 if this node knows none.
+        leader_node: u64,
+        voters: Vec<u64>,
+        term: u64,
+        trimmed_seq: u64,
+        archived_seq: u64,
+        tail_seq: u64,
+        hot_bytes: u64,
+    }
+}
+
+part_of_message! {
+    /// A member of the cluster.
+    NodeStatus {
+        node: u64,
+        /// The host and port at which other nodes reach it.
+        address: String,
+        zone: String,
+        /// `active`, `draining` or `removed`.
+        state: String,
+        /// Whether the responding node is connected to it.
+        reachable: bool,
+        /// Whether it leads the control group.
+        controller: bool,
+        /// The number of shards that are assigned to it.
+        shards: u32,
+        /// Its release; for an unreachable node, the last one known.
+        version: String,
+    }
+}
+
+part_of_message! {
+    /// A replica, as its node sees it.
+    ReplicaStatus {
+        node: u64,
+        /// Null for the control group.
+        shard: Option<u32>,
+        /// As for a shard.
+        role: String,
+        term: u64,
+        /// 0 without contact to a leader.
+        leader: u64,
+        voters: Vec<u64>,
+        learners: Vec<u64>,
+        trimmed_seq: u64,
+        archived_seq: u64,
+        tail_seq: u64,
+        hot_bytes: u64,
+    }
+}
+
+part_of_message! {
+    /// A version of the table. Counts that its writer did not record are null.
+    LakeSnapshot {
+        id: i64,
+        /// The time of the commit, in milliseconds since the Unix epoch.
+        at_ms: i64,
+        /// `append`, `replace` (a compaction), `overwrite` or `delete`.
+        operation: String,
+        /// Whether queries read this snapshot.
+        current: bool,
+        rows: Option<u64>,
+        rows_added: Option<u64>,
+        files: Option<u64>,
+        bytes: Option<u64>,
+    }
+}
+
+part_of_message! {
+    /// Events that the lake has refused. They are in no query until they are replayed.
+    DeadLetter {
+        name: String,
+        shard: u32,
+        rows: u64,
+        /// The lake's last error.
+        reason: String,
+        attempts: u32,
+        /// The time of the last attempt, in microseconds since the Unix epoch.
+        since_us: i64,
+        /// The first 16 by name.
+        tenants: Vec<String>,
+    }
+}
+
+#[derive(Serialize, JsonSchema)]
+struct Status {
+    /// The release of this node.
+    version: String,
+    /// Its number.
+    node: u64,
+    /// 0 if this node knows none.
+    control_leader_node: u64,
+    grpc_port: u16,
+    /// The events on this node that are not archived yet. At the limit it refuses writes.
+    archive_backlog_bytes: u64,
+    archive_backlog_max_bytes: u64,
+    /// The reason why archiving fails; empty if it does not.
+    archive_failing: String,
+    shards: Vec<ShardStatus>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct Cluster {
+    cluster_id: String,
+    /// The oldest release that may join.
+    minimum_version: String,
+    /// The next move of a replica, or what it waits for. Empty if there is none.
+    next_step: String,
+    /// Conditions under which requests fail, such as a lost quorum.
+    outages: Vec<String>,
+    /// Conditions that need attention while requests still succeed.
+    warnings: Vec<String>,
+    nodes: Vec<NodeStatus>,
+    /// The replicas of the nodes that responded.
+    replicas: Vec<ReplicaStatus>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct Lake {
+    enabled: bool,
+    /// The newest ones of the shared table `events`.
+    #[schemars(length(max = SNAPSHOTS_MAX))]
+    snapshots: Vec<LakeSnapshot>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct DeadLetterList {
+    dead_letters: Vec<DeadLetter>,
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct ReplayRequest {
+    /// The dead letters to replay. An empty list means all.
+    names: Vec<String>,
+}
+
+async fn status(
     State(context): State<Context>,
     caller: Authenticated,
-) -> Result<Json<Value>, ApiError> {
+) -> Result<Sorted<Status>, ApiError> {
     let status = context.service.status(&caller)?;
-    let shards = objects!(status.shards.iter();
-        shard, role, leader_node, voters, term, trimmed_seq, archived_seq, tail_seq, hot_bytes);
-    Ok(Json(json!({
-        "version": status.version,
-        "node": status.node,
-        "control_leader_node": status.control_leader_node,
-        "grpc_port": context.settings.grpc_port,
-        "archive_backlog_bytes": status.archive_backlog_bytes,
-        "archive_backlog_max_bytes": status.archive_backlog_max_bytes,
-        "archive_failing": status.archive_failing,
-        "shards": shards,
-    })))
+    Ok(sorted(Status {
+        version: status.version,
+        node: status.node,
+        control_leader_node: status.control_leader_node,
+        grpc_port: context.settings.grpc_port,
+        archive_backlog_bytes: status.archive_backlog_bytes,
+        archive_backlog_max_bytes: status.archive_backlog_max_bytes,
+        archive_failing: status.archive_failing,
+        shards: ShardStatus::all(status.shards),
+    }))
 }
 
-pub(super) async fn cluster(
+async fn cluster(
     State(context): State<Context>,
     caller: Authenticated,
-) -> Result<Json<Value>, ApiError> {
+) -> Result<Sorted<Cluster>, ApiError> {
     let cluster = context.service.describe_cluster(&caller).await?;
-    Ok(Json(json!({
-        "cluster_id": cluster.cluster_id,
-        "minimum_version": cluster.minimum_version,
-        "next_step": cluster.next_step,
-        "outages": cluster.outages,
-        "warnings": cluster.warnings,
-        "nodes": objects!(cluster.nodes.iter(); node, address, zone, state, reachable, controller, shards, version),
-        "replicas": objects!(cluster.replicas.iter();
-            node, shard, role, term, leader, voters, learners, trimmed_seq, archived_seq, tail_seq, hot_bytes),
-    })))
+    Ok(sorted(Cluster {
+        cluster_id: cluster.cluster_id,
+        minimum_version: cluster.minimum_version,
+        next_step: cluster.next_step,
+        outages: cluster.outages,
+        warnings: cluster.warnings,
+        nodes: NodeStatus::all(cluster.nodes),
+        replicas: ReplicaStatus::all(cluster.replicas),
+    }))
 }
 
-pub(super) async fn lake(
+async fn lake(
     State(Context { service, .. }): State<Context>,
     caller: Authenticated,
-) -> Result<Json<Value>, ApiError> {
+) -> Result<Sorted<Lake>, ApiError> {
     let mut snapshots = Vec::new();
     if service.has_lake() {
         let listed = service.list_snapshots(&caller, &Default::default()).await;
         snapshots = listed.map_err(Refusal::unavailable)?.snapshots;
     }
-    let snapshots = objects!(snapshots.iter().take(SNAPSHOTS_MAX);
-        id, at_ms, operation, current, rows, rows_added, files, bytes);
-    Ok(Json(
-        json!({ "enabled": service.has_lake(), "snapshots": snapshots }),
-    ))
+    snapshots.truncate(SNAPSHOTS_MAX);
+    Ok(sorted(Lake {
+        enabled: service.has_lake(),
+        snapshots: LakeSnapshot::all(snapshots),
+    }))
 }
 
-pub(super) async fn dead_letters(
+async fn dead_letters(
     State(context): State<Context>,
     caller: Authenticated,
-) -> Result<Json<Value>, ApiError> {
-    let found = context.service.list_dead_letters(&caller).await?.letters;
-    let found = objects!(found.iter(); name, shard, rows, reason, attempts, since_us, tenants);
-    Ok(Json(json!({ "dead_letters": found })))
+) -> Result<Sorted<DeadLetterList>, ApiError> {
+    let dead_letters = DeadLetter::all(context.service.list_dead_letters(&caller).await?.letters);
+    Ok(sorted(DeadLetterList { dead_letters }))
 }
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct ReplayRequest {
-    /// Empty means all.
-    names: Vec<String>,
-}
-
-pub(super) async fn replay(
-    State(context): State<Context>,
+async fn replay(
+    State(Context { service, .. }): State<Context>,
     caller: Authenticated,
-    request: Request,
-) -> Result<Json<Value>, ApiError> {
-    let ReplayRequest { names } = json_body(request).await?;
-    let response = context.service.replay_dead_letters(&caller, names).await?;
-    let replayed = objects!(response.replayed.iter(); name, refused);
-    Ok(Json(json!({ "replayed": replayed })))
+    body: JsonBody<ReplayRequest>,
+) -> Result<Sorted<ReplayDeadLettersResponse>, ApiError> {
+    let ReplayRequest { names } = body.parse()?;
+    Ok(sorted(service.replay_dead_letters(&caller, names).await?))
 }

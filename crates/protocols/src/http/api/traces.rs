@@ -1,43 +1,72 @@
 //! Service figures, the service map, the trace list and the trace tree (`docs/services.md`).
 
-use axum::extract::{Path, Query, State};
-use axum::response::Response;
-use http::{StatusCode, Uri};
+use axum::Json;
+use axum::extract::State;
+use schemars::JsonSchema;
 use serde::Deserialize;
-use serde::de::DeserializeOwned;
-use watershed_service::{Refusal, SpanScope, TimeRange, TraceSort};
+use watershed_service::{
+    Refusal, ServiceMap, ServiceReport, SpanScope, TRACES_MAX, TimeRange, TraceSort, TraceSummary,
+    TraceTree,
+};
 
-use super::{ApiError, events};
-use crate::http::{Authenticated, Context, answer};
+use super::events::{self, Trace};
+use crate::http::openapi::{Route, get, tagged};
+use crate::http::typed::{ApiError, InPath, InQuery, Typed};
+use crate::http::{Authenticated, Context};
 
 const TREE_COLUMNS: &str =
     "timestamp,event_type,event_name,service_name,span_id,parent_id,duration_ms,log_message";
 
-#[derive(Default, Deserialize)]
+pub(super) fn routes() -> Vec<Route> {
+    let routes = [
+        get("/v1/services", services)
+            .named("listServices", "Get the rate, errors and latency of services")
+            .about("With `service`, the groups are its operations. The default range is the last hour (`docs/services.md`).")
+            .without(&["sort", "limit"])
+            .example_query("since=1h"),
+        get("/v1/services/map", map)
+            .named("getServiceMap", "Get the calls between services")
+            .about("Both ends of a call must match the filters. The default range is the last hour.")
+            .without(&["sort", "limit"])
+            .example_query("since=1h"),
+        get("/v1/search/traces", list)
+            .named("searchTraces", "List the newest or slowest traces")
+            .about("A trace is listed if one of its spans matches. The default range is the last hour.")
+            .example_query("q=outcome:error&sort=slowest&limit=10"),
+        get("/v1/traces/{id}/tree", tree)
+            .named("getTraceTree", "Get a trace as a tree")
+            .about("An unknown trace has no rows. One with more than 500 000 events is refused."),
+    ];
+    tagged("Services", routes)
+}
+
+#[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 struct Options {
+    /// A search, such as `service_name:cart level:>=warn "timed out"` (`docs/search.md`).
     q: String,
     since: String,
     from: String,
     to: String,
     timezone: String,
+    /// Only the spans of this service.
     service: String,
+    /// Only the spans of this `service.namespace`.
     namespace: String,
+    /// Only the spans of this deployment environment.
     environment: String,
+    /// `newest` by default.
     sort: Option<TraceSort>,
+    /// The most traces; 100 by default.
+    #[schemars(range(min = 1, max = TRACES_MAX))]
     limit: Option<u32>,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct TreeOptions {
-    /// Comma-separated.
+    /// The columns of each row's `event`, separated by commas; by default those that a waterfall shows.
     columns: Option<String>,
-}
-
-fn options<T: DeserializeOwned>(uri: &Uri) -> Result<T, Refusal> {
-    let options = Query::try_from_uri(uri).map_err(|error| Refusal::Invalid(error.body_text()))?;
-    Ok(options.0)
 }
 
 impl Options {
@@ -54,51 +83,44 @@ impl Options {
     }
 }
 
-pub(super) async fn services(
-    State(context): State<Context>,
-    uri: Uri,
+async fn services(
+    State(Context { service, .. }): State<Context>,
+    InQuery(options): InQuery<Options>,
     caller: Authenticated,
-) -> Result<Response, ApiError> {
-    let scope = options::<Options>(&uri)?.scope()?;
-    let json = context.service.service_figures(&caller, scope).await?;
-    Ok(answer::respond(StatusCode::OK, answer::JSON, json))
+) -> Result<Typed<Json<ServiceReport>>, ApiError> {
+    let json = service.service_figures(&caller, options.scope()?).await?;
+    Ok(Typed::encoded(json))
 }
 
-pub(super) async fn map(
-    State(context): State<Context>,
-    uri: Uri,
+async fn map(
+    State(Context { service, .. }): State<Context>,
+    InQuery(options): InQuery<Options>,
     caller: Authenticated,
-) -> Result<Response, ApiError> {
-    let scope = options::<Options>(&uri)?.scope()?;
-    let json = context.service.service_map(&caller, scope).await?;
-    Ok(answer::respond(StatusCode::OK, answer::JSON, json))
+) -> Result<Typed<Json<ServiceMap>>, ApiError> {
+    let json = service.service_map(&caller, options.scope()?).await?;
+    Ok(Typed::encoded(json))
 }
 
-pub(super) async fn list(
-    State(context): State<Context>,
-    uri: Uri,
+async fn list(
+    State(Context { service, .. }): State<Context>,
+    InQuery(mut options): InQuery<Options>,
     caller: Authenticated,
-) -> Result<Response, ApiError> {
-    let mut options: Options = options(&uri)?;
+) -> Result<Typed<Json<Vec<TraceSummary>>>, ApiError> {
     let (sort, limit) = (
         options.sort.take().unwrap_or_default(),
         options.limit.take(),
     );
-    let json = context
-        .service
-        .trace_list(&caller, options.scope()?, sort, limit)
-        .await?;
-    Ok(answer::respond(StatusCode::OK, answer::JSON, json))
+    let json = service.trace_list(&caller, options.scope()?, sort, limit);
+    Ok(Typed::encoded(json.await?))
 }
 
-pub(super) async fn tree(
-    State(context): State<Context>,
-    Path(id): Path<String>,
-    uri: Uri,
+async fn tree(
+    State(Context { service, .. }): State<Context>,
+    InPath(Trace { id }): InPath<Trace>,
+    InQuery(options): InQuery<TreeOptions>,
     caller: Authenticated,
-) -> Result<Response, ApiError> {
-    let options: TreeOptions = options(&uri)?;
+) -> Result<Typed<Json<TraceTree<'static>>>, ApiError> {
     let columns = events::projection(options.columns.as_deref().unwrap_or(TREE_COLUMNS))?;
-    let json = context.service.trace_tree(&caller, &id, &columns).await?;
-    Ok(answer::respond(StatusCode::OK, answer::JSON, json))
+    let json = service.trace_tree(&caller, &id, &columns).await?;
+    Ok(Typed::encoded(json))
 }

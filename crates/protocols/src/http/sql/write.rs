@@ -3,15 +3,19 @@
 use arrow::array::RecordBatch;
 use arrow::datatypes::Schema;
 use arrow::error::ArrowError;
+use schemars::JsonSchema;
 use serde::Deserialize;
 use watershed_service::Encoder;
 
 use crate::Csv;
+use crate::http::answer;
 
 type Encoded = Result<Vec<u8>, ArrowError>;
 
-#[derive(Clone, Copy, Default, Deserialize)]
+/// The encoding of rows.
+#[derive(Clone, Copy, Default, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
+#[schemars(rename = "ResultFormat")]
 pub(in crate::http) enum Format {
     /// An array of objects; NULL values are left out.
     #[default]
@@ -26,6 +30,18 @@ pub(in crate::http) enum Format {
     Arrow,
     /// A Parquet file.
     Parquet,
+}
+
+impl Format {
+    pub(super) fn content_type(self) -> &'static str {
+        match self {
+            Self::Json => answer::JSON,
+            Self::Ndjson => answer::NDJSON,
+            Self::Csv | Self::CsvSpreadsheet => "text/csv; charset=utf-8",
+            Self::Arrow => "application/vnd.apache.arrow.stream",
+            Self::Parquet => "application/vnd.apache.parquet",
+        }
+    }
 }
 
 pub(in crate::http) struct JsonLines;

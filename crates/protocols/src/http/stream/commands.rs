@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use futures::future::Either;
+use schemars::JsonSchema;
 use serde::Deserialize;
 use watershed_client::Start;
 use watershed_schema::proto;
@@ -60,11 +61,15 @@ struct Predicates {
     condition: String,
 }
 
-#[derive(Clone, Copy, Debug, Default, Deserialize)]
+/// The reaction to a reader that is more than 10 000 events behind a shard.
+#[derive(Clone, Copy, Debug, Default, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
+#[schemars(rename = "OnLag")]
 enum Lag {
+    /// It receives all events.
     #[default]
     CatchUp,
+    /// It skips them and receives a `gap`.
     Drop,
 }
 
@@ -142,10 +147,33 @@ impl Subscribe {
 }
 
 /// The query of an address, for server-sent events: `?topic=trace.*&topic=log.**&from=earliest`.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, JsonSchema)]
 pub(super) struct Query {
-    pub(super) subscribe: Subscribe,
-    pub(super) tenants: Vec<String>,
+    /// Only events whose topic matches one of these patterns, such as `trace.**`.
+    topic: Vec<String>,
+    /// Only events of these types.
+    event_type: Vec<String>,
+    /// Only events of these services.
+    service_name: Vec<String>,
+    /// Only events of these traces.
+    trace_id: Vec<String>,
+    /// Only events of these sessions.
+    session_id: Vec<String>,
+    /// A SQL condition, without `WHERE`.
+    r#where: String,
+    /// `now` (the default), `earliest`, a time, or a token.
+    pub(super) from: String,
+    /// `catch_up` by default.
+    on_lag: Lag,
+    /// The tenant, for pages that cannot set the header.
+    #[schemars(with = "String")]
+    pub(super) tenant: Vec<String>,
+    /// A live query: `SELECT … FROM events [WHERE …] [GROUP BY …]`. Its rows are sent instead of events.
+    pub(super) sql: Option<String>,
+    /// The length of a live query's windows; `1s` by default.
+    every: Option<String>,
+    /// The time for which they wait for late events; `5s` by default.
+    lateness: Option<String>,
 }
 
 impl Query {
@@ -158,38 +186,47 @@ impl Query {
     }
 
     fn take(&mut self, key: &str, value: String) -> Result<(), Refusal> {
-        let request = &mut self.subscribe;
         match key {
-            "topic" => request.topics.push(value),
-            "event_type" => request.filter.event_types.push(value),
-            "service_name" => request.filter.service_names.push(value),
-            "trace_id" => request.filter.trace_ids.push(value),
-            "session_id" => request.filter.session_ids.push(value),
-            "where" => request.filter.condition = value,
-            "from" => request.from = value,
-            "on_lag" if value == "catch_up" => request.on_lag = Lag::CatchUp,
-            "on_lag" if value == "drop" => request.on_lag = Lag::Drop,
+            "topic" => self.topic.push(value),
+            "event_type" => self.event_type.push(value),
+            "service_name" => self.service_name.push(value),
+            "trace_id" => self.trace_id.push(value),
+            "session_id" => self.session_id.push(value),
+            "where" => self.r#where = value,
+            "from" => self.from = value,
+            "on_lag" if value == "catch_up" => self.on_lag = Lag::CatchUp,
+            "on_lag" if value == "drop" => self.on_lag = Lag::Drop,
             "on_lag" => {
                 return Err(Refusal::Invalid(
                     "on_lag: must be catch_up or drop".to_owned(),
                 ));
             }
-            "tenant" => self.tenants.push(value),
-            "sql" => request.sql = Some(value),
-            "every" => request.every = Some(value),
-            "lateness" => request.lateness = Some(value),
+            "tenant" => self.tenant.push(value),
+            "sql" => self.sql = Some(value),
+            "every" => self.every = Some(value),
+            "lateness" => self.lateness = Some(value),
             other => return Err(Refusal::Invalid(format!("query: `{other}` is unknown"))),
         }
         Ok(())
     }
 
-    pub(super) fn is_live(&self) -> bool {
-        self.subscribe.sql.is_some()
-    }
-
-    /// Starts after the last event that a reconnecting client has seen.
-    pub(super) fn resume(&mut self, last_event_id: &str) {
-        last_event_id.clone_into(&mut self.subscribe.from);
+    pub(super) fn into_subscribe(self) -> Subscribe {
+        Subscribe {
+            topics: self.topic,
+            filter: Predicates {
+                event_types: self.event_type,
+                service_names: self.service_name,
+                trace_ids: self.trace_id,
+                session_ids: self.session_id,
+                condition: self.r#where,
+            },
+            from: self.from,
+            on_lag: self.on_lag,
+            sql: self.sql,
+            every: self.every,
+            lateness: self.lateness,
+            ..Subscribe::default()
+        }
     }
 }
 

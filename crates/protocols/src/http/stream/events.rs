@@ -15,7 +15,7 @@ use crate::http::answer;
 use watershed_service::{Refusal, Subscriptions};
 
 const HEADERS: [(&str, &str); 3] = [
-    ("content-type", "text/event-stream"),
+    ("content-type", answer::EVENTS),
     ("cache-control", "no-cache"),
     // nginx would hold events back until its buffer is full.
     ("x-accel-buffering", "no"),
@@ -49,9 +49,13 @@ async fn open(
         .get("last-event-id")
         .and_then(|value| value.to_str().ok());
     if let Some(last) = last.filter(|last| !last.is_empty()) {
-        query.resume(last);
+        last.clone_into(&mut query.from);
     }
-    Box::pin(output::open(streams, query.subscribe.into_request()?)).await
+    Box::pin(output::open(
+        streams,
+        query.into_subscribe().into_request()?,
+    ))
+    .await
 }
 
 fn event(message: &JsonMessage) -> String {

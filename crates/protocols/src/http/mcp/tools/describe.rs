@@ -10,7 +10,7 @@ use watershed_schema::{COMPUTED, Column, Kind};
 use watershed_service::{Listing, Refusal, function_names};
 
 use super::{Outcome, Tool, without};
-use crate::http::api::type_name;
+use crate::http::api::FieldType;
 use crate::http::mcp::arguments::{Page, Range, Times};
 use crate::http::mcp::call::Call;
 use crate::http::mcp::line::Line;
@@ -72,7 +72,7 @@ impl Tool for Describe {
                 let all =
                     stored.chain(COMPUTED.iter().map(|spec| (spec.name, spec.kind, spec.doc)));
                 report.list(Vec::from_iter(all), page, |(name, kind, meaning)| {
-                    Line::of(&json!([name, type_name(kind), meaning]))
+                    Line::of(&json!([name, FieldType::from(kind), meaning]))
                 });
             }
         }
@@ -167,7 +167,12 @@ async fn overview(call: &Call, query: &str, times: &Times, page: (usize, usize))
         } else {
             examples(counts)
         };
-        Some(json!([spec.name, type_name(spec.kind), spec.doc, examples]))
+        Some(json!([
+            spec.name,
+            FieldType::from(spec.kind),
+            spec.doc,
+            examples
+        ]))
     });
     let paths = all.fields.iter().filter(|(name, _)| name.contains('.'));
     let paths = paths.map(|(name, counts)| json!([name, examples(counts)]));
