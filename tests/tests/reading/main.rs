@@ -11,6 +11,7 @@ mod live;
 mod live_resume;
 mod mcp;
 mod metrics;
+mod openapi;
 mod search;
 mod sql;
 mod stream;
