@@ -16,7 +16,7 @@ use crate::optimization::Switches;
 use crate::persons::LinkCache;
 use crate::runtime::cores;
 use crate::series_cache::{MetricSettings, SeriesCache};
-use crate::{Frame, HotTier, Optimization, Progress};
+use crate::{Frame, HotTier, Optimization, Progress, postgres};
 
 /// The default number of queries that run at once, for each core.
 const QUERIES_PER_CORE: usize = 4;
@@ -51,6 +51,7 @@ pub struct Engine {
     /// Whether `EXPLAIN` may show files and metrics, which describe the rows of all tenants.
     pub(crate) shows_storage: bool,
     pub(crate) frame: Option<Arc<Frame>>,
+    pub(crate) postgres: Option<Arc<postgres::Session>>,
     switches: Switches,
 }
 
@@ -73,6 +74,7 @@ impl Engine {
             shutdown: CancellationToken::new(),
             shows_storage: false,
             frame: None,
+            postgres: None,
             switches: Switches::default(),
         }
     }
@@ -170,6 +172,15 @@ impl Engine {
     pub fn framed(&self, frame: Frame) -> Self {
         Self {
             frame: Some(Arc::new(frame)),
+            ..self.clone()
+        }
+    }
+
+    /// The same engine, for one statement of a PostgreSQL client.
+    #[must_use]
+    pub fn for_postgres(&self, session: postgres::Session) -> Self {
+        Self {
+            postgres: Some(Arc::new(session)),
             ..self.clone()
         }
     }

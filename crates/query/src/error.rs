@@ -180,3 +180,13 @@ impl QueryError {
         Self::Internal(cause.to_string())
     }
 }
+
+/// Refuses SQL that has more than `limit` of something.
+pub(crate) fn within(count: usize, limit: usize, what: &str) -> Result<(), QueryError> {
+    if count <= limit {
+        return Ok(());
+    }
+    Err(QueryError::sql(format!(
+        "too complex: more than {limit} {what}"
+    )))
+}

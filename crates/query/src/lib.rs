@@ -4,7 +4,7 @@
 //!
 //! * requests: `analytics`, `live`, `condition`, `history`, `lookup`, `sql`, `metrics`, `computed`,
 //!   `persons`, `search`, `engine`
-//! * planning: `session`, `optimizer`, `scan`
+//! * planning: `postgres`, `session`, `optimizer`, `scan`
 //! * changes to DataFusion: `limits`, `upstream` (its defects), `semantics` (our rules),
 //!   `search_text`, `messages`, `functions`
 //! * shared by all: `runtime`, `plans`, `encode`, `error`, `optimization`, `progress`, `hot`,
@@ -35,6 +35,7 @@ mod optimization;
 mod optimizer;
 mod persons;
 mod plans;
+pub mod postgres;
 mod progress;
 mod runtime;
 mod scan;

@@ -18,6 +18,7 @@ use crate::runtime::{BATCH_ROWS_MAX, Scope};
 use crate::upstream::unique_keys::ForgetWrongKeys;
 use crate::upstream::{aggregate_filters, aggregate_schema, join_keys};
 
+pub(crate) use analyzer::rewrite_expressions;
 pub(crate) use planner::{Executable, Planner};
 
 /// A session for a plan that runs on this node alone.

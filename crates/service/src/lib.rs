@@ -60,6 +60,7 @@ pub use watershed_access::{Auth, Caller, Refusal};
 pub use watershed_actors::priority;
 pub use watershed_alerts::{RuleFile, Silence};
 pub use watershed_notify::Notifier;
+pub use watershed_query::postgres;
 pub use watershed_query::{
     Description, Encoder, FacetsRequest, FacetsResponse, JsonPathsRequest, Listing, Lookup, Param,
     ParquetWriter, PlanBuilder, PromQuery, function_names,

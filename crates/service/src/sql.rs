@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures::stream::{BoxStream, StreamExt as _, TryStreamExt as _};
 use watershed_access::{Caller, Refusal};
 use watershed_query::{
-    Description, Encoder, Engine, Param, PlanBuilder, PlanQuery, QueryError, SqlQuery,
+    Description, Encoder, Engine, Param, PlanBuilder, PlanQuery, QueryError, SqlQuery, postgres,
 };
 
 use crate::Service;
@@ -79,6 +79,12 @@ impl Prepared {
 }
 
 impl Service {
+    /// The same service, for one statement of a PostgreSQL client.
+    #[must_use]
+    pub fn for_postgres(&self, session: postgres::Session) -> Self {
+        self.with_engine(self.engine.for_postgres(session))
+    }
+
     /// Checks and plans a statement without running it.
     pub async fn prepare(&self, caller: &Caller, sql: String) -> Result<Prepared, Refusal> {
         let tenant = self.reader(caller).await?;

@@ -100,7 +100,7 @@ impl AnalyzerRule for AfterCoercion {
 type Rule<'a> = dyn FnMut(&mut Expr, &DFSchema) -> Result<()> + 'a;
 
 /// Applies `rule` to all parts of the expressions of one node, from the leaves up.
-fn rewrite_expressions(node: LogicalPlan, rule: &mut Rule<'_>) -> Result<LogicalPlan> {
+pub(crate) fn rewrite_expressions(node: LogicalPlan, rule: &mut Rule<'_>) -> Result<LogicalPlan> {
     let schema: DFSchemaRef = match node.inputs().as_slice() {
         [input] => Arc::clone(input.schema()),
         _ if matches!(node, LogicalPlan::Union(_)) => return Ok(node),

@@ -18,6 +18,14 @@ use crate::scan::time_travel::EVENTS_AT;
 /// # Errors
 /// [`QueryError::InvalidSql`] when it does not parse, [`QueryError::Refused`] for everything that is not a plain read.
 pub(crate) fn check(sql: &str) -> Result<Parsed, QueryError> {
+    check_rewritten(sql, |_| Ok(()))
+}
+
+/// Like [`check`], for the statement that `rewrite` makes of the parsed one.
+pub(crate) fn check_rewritten(
+    sql: &str,
+    rewrite: impl FnOnce(&mut Parsed) -> Result<(), QueryError>,
+) -> Result<Parsed, QueryError> {
     let mut statements = syntax::statements(sql)?.into_iter();
     match (statements.next(), statements.next()) {
         (None, _) => Err(QueryError::InvalidSql {
@@ -26,7 +34,10 @@ pub(crate) fn check(sql: &str) -> Result<Parsed, QueryError> {
         (Some(_), Some(_)) => Err(QueryError::Refused {
             what: "more than one statement",
         }),
-        (Some(only), None) => check_parsed(&only).map(|()| only),
+        (Some(mut only), None) => {
+            rewrite(&mut only)?;
+            check_parsed(&only).map(|()| only)
+        }
     }
 }
 

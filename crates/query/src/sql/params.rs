@@ -121,6 +121,7 @@ pub(super) fn types(plan: &LogicalPlan) -> Result<Vec<Option<DataType>>, QueryEr
 pub(super) fn null_for(wanted: &DataType) -> ScalarValue {
     match wanted {
         DataType::Boolean => ScalarValue::Boolean(None),
+        DataType::List(item) => ScalarValue::new_null_list(item.data_type().clone(), true, 1),
         _ if wanted.is_integer() => ScalarValue::Int64(None),
         _ if wanted.is_numeric() => ScalarValue::Float64(None),
         _ => ScalarValue::Utf8(None),

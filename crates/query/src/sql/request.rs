@@ -114,9 +114,12 @@ impl Request {
         let bytes = self.text().len() + params::bytes(&self.params);
         let mut memory = self.engine.memory.reserve(Purpose::Query, bytes).await?;
         let slot = self.engine.admit().await?;
-        memory
-            .grow(SESSION_BYTES + syntax::planning_bytes(self.text()))
-            .await?;
+        let values = self.engine.postgres.iter().flat_map(|it| it.texts());
+        let planning_bytes: usize = values
+            .chain([self.text()])
+            .map(syntax::planning_bytes)
+            .sum();
+        memory.grow(SESSION_BYTES + planning_bytes).await?;
         Ok((slot, memory))
     }
 
@@ -154,9 +157,20 @@ impl Request {
     ) -> Result<LogicalPlan, QueryError> {
         let failed = |error| self.failure(error);
         let is_long = sql.len() > LONG_TEXT_BYTES;
-        let parse = || threads::compute(is_long, || guard::check(sql));
-        let statement = parse()?;
+        let postgres = self.engine.postgres.as_deref();
+        let parse = |state: &SessionState| {
+            threads::compute(is_long, || match postgres {
+                Some(postgres) => guard::check_rewritten(sql, |it| postgres.translate(it, state)),
+                None => guard::check(sql),
+            })
+        };
+        let statement = parse(state)?;
         let tables = state.resolve_table_references(&statement).map_err(failed)?;
+        if let Some(postgres) = postgres {
+            let names: Vec<_> = tables.iter().map(|table| table.table()).collect();
+            let equipped = Box::pin(postgres.equip(state, &names)).await;
+            equipped.map_err(failed)?;
+        }
         let reads = |name| tables.iter().any(|table| table.table() == name);
         // A statement that does not read `events` works while the hot tier is unavailable.
         let mut pinned = None;
@@ -182,7 +196,11 @@ impl Request {
         let plan = async |statement| {
             let planning = Box::pin(state.statement_to_plan(statement));
             let planned = threads::compute_async(is_long, planning).await;
-            planned.map_err(failed)
+            match postgres {
+                Some(postgres) => planned.and_then(|plan| postgres.adjust(plan)),
+                None => planned,
+            }
+            .map_err(failed)
         };
         let needs = || threads::compute(is_long, || Needs::of(sql));
         if reads(PERSONS) {
@@ -200,7 +218,7 @@ impl Request {
             return stored;
         }
         Box::pin(self.register_computed(session, &needs, false)).await?;
-        plan(parse()?).await
+        plan(parse(state)?).await
     }
 
     /// Adds computed columns to the table `events`, and perhaps the table `persons`.

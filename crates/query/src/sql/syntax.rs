@@ -15,6 +15,7 @@ use datafusion::sql::parser::{DFParser, DFParserBuilder, Statement};
 use datafusion::sql::sqlparser::ast::ExprWithAlias;
 
 use crate::QueryError;
+pub(crate) use crate::error::within;
 use dialect::EventsDialect;
 
 /// The longest text, in bytes.
@@ -64,16 +65,6 @@ fn parse<T>(
                 QueryError::in_text(&error, text)
             }
         })
-}
-
-/// Refuses SQL that has more than `limit` of something.
-pub(crate) fn within(count: usize, limit: usize, what: &str) -> Result<(), QueryError> {
-    if count <= limit {
-        return Ok(());
-    }
-    Err(QueryError::sql(format!(
-        "too complex: more than {limit} {what}"
-    )))
 }
 
 #[cfg(test)]

@@ -150,8 +150,10 @@ pub(super) fn result_bytes(function: &str, args: &[ColumnarValue], rows: usize) 
         "array_replace_all" | "array_replace_n" => {
             |row| row.bytes(0) + row.elements(0) * row.bytes(2)
         }
-        "string_to_array" | "translate" => return Ok(4 * args.first().map_or(0, total)),
-        "to_char" => return Ok(16 * args.last().map_or(0, total)),
+        "string_to_array" | "translate" | "encode" | "quote_ident" | "parse_ident" => {
+            return Ok(4 * args.first().map_or(0, total));
+        }
+        "to_char" | "format_time" => return Ok(16 * args.last().map_or(0, total)),
         "concat" | "make_array" | "array_concat" | "struct" | "named_struct" => {
             return Ok(args.iter().map(total).sum());
         }

@@ -1,0 +1,129 @@
+//! Names the columns of a result as PostgreSQL does, which allows equal names.
+//!
+//! DataFusion does not, so a name may continue with a NUL and a number. A name on the wire ends at
+//! the first NUL.
+
+use std::collections::HashSet;
+
+use datafusion::sql::sqlparser::ast::{
+    AccessExpr, Distinct, Expr, Ident, OrderByKind, Query, Select, SelectItem, SetExpr, Statement,
+};
+
+use super::tree;
+
+pub(super) fn assign(statement: &mut Statement) {
+    if let Statement::Query(query) = statement {
+        in_body(&mut query.body, true);
+        order_by_names(query);
+    }
+}
+
+/// After `DISTINCT`, DataFusion does not find an expression of `ORDER BY` under its alias.
+fn order_by_names(query: &mut Query) {
+    if let Some(select) = query.body.as_select()
+        && select.distinct == Some(Distinct::Distinct)
+        && let Some(order) = &mut query.order_by
+        && let OrderByKind::Expressions(keys) = &mut order.kind
+    {
+        for item in &select.projection {
+            if let SelectItem::ExprWithAlias { expr, alias } = item
+                && alias.value.contains('\0')
+                && !matches!(expr, Expr::Value(_) | Expr::Identifier(_))
+                && let Some(key) = keys.iter_mut().find(|key| key.expr == *expr)
+            {
+                key.expr = Expr::Identifier(alias.clone());
+            }
+        }
+    }
+}
+
+/// The `ORDER BY` of a union can only use names, so they stay as plain as possible there.
+fn in_body(body: &mut SetExpr, is_alone: bool) {
+    match body {
+        SetExpr::Select(select) => in_select(select, is_alone),
+        SetExpr::Query(query) => in_body(&mut query.body, is_alone),
+        SetExpr::SetOperation { left, right, .. } => {
+            in_body(left, false);
+            in_body(right, false);
+        }
+        _ => {}
+    }
+}
+
+fn in_select(select: &mut Select, is_alone: bool) {
+    let has_wildcard = select.projection.iter().any(|item| of_item(item).is_none());
+    let mut taken = HashSet::new();
+    for (position, item) in select.projection.iter_mut().enumerate() {
+        let Some(name) = of_item(item) else { continue };
+        let is_first = taken.insert(name.clone());
+        let expr = match item {
+            SelectItem::ExprWithAlias { .. } if is_first => continue,
+            SelectItem::UnnamedExpr(expr) if is_column(expr) && is_first && !has_wildcard => {
+                continue;
+            }
+            SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. } => expr,
+            _ => continue,
+        };
+        // The suffix also keeps a derived name from hiding a column.
+        let alias = match is_first && !is_alone && !has_wildcard {
+            true => Ident::with_quote('"', name),
+            false => unique(&name, position),
+        };
+        let expr = tree::take(expr);
+        *item = SelectItem::ExprWithAlias { expr, alias };
+    }
+}
+
+/// A longer name may be a path into JSON, which DataFusion would name after a function.
+fn is_column(expr: &Expr) -> bool {
+    match expr {
+        Expr::Identifier(name) => !tree::folded(name).starts_with("current_"),
+        Expr::CompoundIdentifier(parts) => {
+            let column = |name: &Ident| watershed_schema::Column::from_name(&tree::folded(name));
+            parts[..parts.len() - 1]
+                .iter()
+                .all(|part| column(part).is_none())
+        }
+        _ => false,
+    }
+}
+
+pub(super) fn unique(name: &str, position: usize) -> Ident {
+    Ident::with_quote('"', format!("{name}\0{position}"))
+}
+
+/// The name of an item; `None` if it has several columns.
+pub(super) fn of_item(item: &SelectItem) -> Option<String> {
+    match item {
+        SelectItem::ExprWithAlias { alias, .. } => Some(tree::folded(alias)),
+        SelectItem::UnnamedExpr(expr) => Some(of(expr).unwrap_or_else(|| "?column?".to_owned())),
+        _ => None,
+    }
+}
+
+fn of(expr: &Expr) -> Option<String> {
+    let fixed = |name: &str| Some(name.to_owned());
+    match expr {
+        Expr::Identifier(name) => Some(tree::folded(name)),
+        Expr::CompoundIdentifier(parts) => parts.last().map(tree::folded),
+        Expr::CompoundFieldAccess { root, access_chain } => match access_chain.last()? {
+            AccessExpr::Dot(name) => of(name),
+            AccessExpr::Subscript(_) => of(root),
+        },
+        Expr::Function(call) => tree::parts(&call.name).pop(),
+        Expr::Nested(inner) | Expr::Collate { expr: inner, .. } => of(inner),
+        Expr::Cast {
+            expr, data_type, ..
+        } => of(expr).or_else(|| Some(data_type.to_string().to_lowercase())),
+        Expr::Subquery(query) => of_item(query.body.as_select()?.projection.first()?),
+        Expr::Case { .. } => fixed("case"),
+        Expr::Array(_) => fixed("array"),
+        Expr::Exists { .. } => fixed("exists"),
+        Expr::Extract { .. } => fixed("extract"),
+        Expr::Floor { .. } => fixed("floor"),
+        Expr::Ceil { .. } => fixed("ceil"),
+        Expr::Substring { .. } => fixed("substring"),
+        Expr::AtTimeZone { .. } => fixed("timezone"),
+        _ => None,
+    }
+}

@@ -1,0 +1,328 @@
+//! Resolves the names of tables, and removes the parts of a statement that cannot have rows.
+//!
+//! Tools ask for indexes, constraints, defaults and policies with SQL that DataFusion cannot plan.
+//! Those catalogs are empty here, so a `SELECT` that needs a row of one is replaced by its columns.
+
+use std::collections::HashSet;
+use std::ops::ControlFlow;
+
+use datafusion::execution::SessionState;
+use datafusion::sql::sqlparser::ast::{
+    Expr, FunctionArguments, GroupByExpr, Ident, JoinOperator, ObjectName, Query, Select,
+    SelectItem, SetExpr, Statement, TableAlias, TableAliasColumnDef, TableFactor, TableWithJoins,
+    Visit, VisitMut, Visitor, VisitorMut, visit_relations,
+};
+
+use super::variables::Variables;
+use super::{catalog, expressions, names, tree};
+use crate::QueryError;
+
+/// Grafana's way to list the schemas of `search_path`.
+const SEARCH_PATH: &str = "CASE WHEN TRIM(s[i]) = '\"$user\"' THEN user ELSE TRIM(s[i]) END";
+
+pub(super) fn translate(
+    statement: &mut Statement,
+    variables: &Variables,
+    state: &SessionState,
+) -> Result<(), QueryError> {
+    let found = visit_relations(statement, |name| {
+        let is_catalog = |part: &String| part.starts_with("pg_") || part == "information_schema";
+        match tree::parts(name).iter().any(is_catalog) {
+            true => ControlFlow::Break(()),
+            false => ControlFlow::Continue(()),
+        }
+    });
+    let mut translator = Translator {
+        variables,
+        state,
+        own_names: HashSet::new(),
+        reads_catalog: found.is_break(),
+    };
+    let visited = VisitMut::visit(statement, &mut translator);
+    visited.break_value().map_or(Ok(()), Err)
+}
+
+struct Translator<'a> {
+    variables: &'a Variables,
+    state: &'a SessionState,
+    /// The names of `WITH` queries.
+    own_names: HashSet<String>,
+    reads_catalog: bool,
+}
+
+type Flow = ControlFlow<QueryError>;
+
+impl VisitorMut for Translator<'_> {
+    type Break = QueryError;
+
+    fn pre_visit_query(&mut self, query: &mut Query) -> Flow {
+        let named = query.with.iter().flat_map(|with| &with.cte_tables);
+        (self.own_names).extend(named.map(|table| tree::folded(&table.alias.name)));
+        Flow::Continue(())
+    }
+
+    fn post_visit_table_factor(&mut self, table: &mut TableFactor) -> Flow {
+        let TableFactor::Table {
+            name, alias, args, ..
+        } = table
+        else {
+            return Flow::Continue(());
+        };
+        let mut parts = tree::parts(name);
+        if parts.len() == 3 && parts[0] == self.variables.database {
+            parts.remove(0);
+            name.0.remove(0);
+        }
+        let (path, last) = (parts.join("."), parts.pop().unwrap_or_default());
+        let path = path.trim_start_matches("pg_catalog.");
+        if let Some(call) = args
+            && path == "generate_series"
+        {
+            let alias = alias.take().unwrap_or_else(|| alias_of(last));
+            *table = series(tree::arguments(&mut call.args), alias);
+        } else if catalog::has(path) {
+            (*name, *args) = (ObjectName::from(vec![Ident::with_quote('"', path)]), None);
+            alias.get_or_insert_with(|| alias_of(last));
+        }
+        Flow::Continue(())
+    }
+
+    fn pre_visit_expr(&mut self, expr: &mut Expr) -> Flow {
+        match expr {
+            Expr::CompoundIdentifier(parts) if parts.len() > 2 => {
+                if matches!(
+                    &*tree::folded(&parts[0]),
+                    "pg_catalog" | "information_schema"
+                ) {
+                    parts.remove(0);
+                }
+            }
+            Expr::InSubquery {
+                expr: schema,
+                subquery,
+                negated: false,
+            } if lists_search_path(subquery) => {
+                *expr = tree::template("$1 = 'public'", [tree::take(schema)]);
+            }
+            _ => {}
+        }
+        Flow::Continue(())
+    }
+
+    fn post_visit_expr(&mut self, expr: &mut Expr) -> Flow {
+        if self.reads_catalog {
+            self.simplify(expr);
+        }
+        expressions::translate(expr, self.variables).map_or_else(Flow::Break, Flow::Continue)
+    }
+
+    fn post_visit_select(&mut self, select: &mut Select) -> Flow {
+        if self.reads_catalog
+            && self.is_empty_select(select)
+            && let Some(columns) = null_columns(select)
+            && let SetExpr::Select(empty) = *tree::query("SELECT 1 WHERE false", []).body
+        {
+            *select = *empty;
+            select.projection = columns;
+        }
+        Flow::Continue(())
+    }
+
+    fn post_visit_query(&mut self, query: &mut Query) -> Flow {
+        if self.reads_catalog && self.is_empty(&query.body) {
+            query.order_by = None;
+        }
+        Flow::Continue(())
+    }
+}
+
+impl Translator<'_> {
+    fn simplify(&self, expr: &mut Expr) {
+        *expr = match expr {
+            Expr::Subquery(query) if self.is_empty(&query.body) => tree::null(),
+            Expr::Subquery(query) => return self.aggregate(query),
+            Expr::Exists { subquery, negated }
+            | Expr::InSubquery {
+                subquery, negated, ..
+            } if self.is_empty(&subquery.body) => tree::boolean(*negated),
+            Expr::Function(call)
+                if matches!(&call.args, FunctionArguments::Subquery(query)
+                    if self.is_empty(&query.body)) =>
+            {
+                tree::template("CAST([] AS TEXT[])", [])
+            }
+            Expr::Case {
+                conditions,
+                else_result,
+                ..
+            } if conditions.iter().all(|when| tree::is_null(&when.result))
+                && else_result.as_deref().is_none_or(tree::is_null) =>
+            {
+                tree::null()
+            }
+            _ => return,
+        };
+    }
+
+    /// DataFusion plans a correlated lookup only as an aggregate. Keys of the catalogs are unique.
+    fn aggregate(&self, query: &mut Query) {
+        if query.limit_clause.is_none()
+            && query.order_by.is_none()
+            && let SetExpr::Select(select) = &mut *query.body
+            && (select.from.first()).is_some_and(|from| self.catalog(&from.relation).is_some())
+            && !is_grouped(select)
+            && !self.has_aggregate(select)
+            && let [SelectItem::UnnamedExpr(value) | SelectItem::ExprWithAlias { expr: value, .. }] =
+                &mut select.projection[..]
+        {
+            *value = tree::template("max($1)", [tree::take(value)]);
+        }
+    }
+
+    fn has_aggregate(&self, select: &Select) -> bool {
+        let mut search = AggregateSearch {
+            state: self.state,
+            depth: 0,
+        };
+        Visit::visit(&select.projection, &mut search).is_break() || select.having.is_some()
+    }
+
+    fn is_empty(&self, body: &SetExpr) -> bool {
+        match body {
+            SetExpr::Select(select) => self.is_empty_select(select),
+            SetExpr::Query(query) => self.is_empty(&query.body),
+            SetExpr::SetOperation { left, right, .. } => {
+                self.is_empty(left) && self.is_empty(right)
+            }
+            _ => false,
+        }
+    }
+
+    fn is_empty_select(&self, select: &Select) -> bool {
+        let has_no_input = select.from.iter().any(|from| self.is_empty_join(from))
+            || select.from.is_empty() && select.selection == Some(tree::boolean(false));
+        has_no_input && (is_grouped(select) || !self.has_aggregate(select))
+    }
+
+    fn is_empty_join(&self, from: &TableWithJoins) -> bool {
+        use JoinOperator::{CrossJoin, Inner, Join, Left, LeftOuter};
+        let first = self.is_empty_table(&from.relation);
+        (from.joins.iter()).fold(first, |is_empty, join| match join.join_operator {
+            Join(_) | Inner(_) | CrossJoin(_) => is_empty || self.is_empty_table(&join.relation),
+            Left(_) | LeftOuter(_) => is_empty,
+            _ => false,
+        })
+    }
+
+    fn is_empty_table(&self, table: &TableFactor) -> bool {
+        match table {
+            TableFactor::Derived { subquery, .. } => self.is_empty(&subquery.body),
+            // psql lists the options of a table, and ours have none.
+            TableFactor::Table {
+                args: Some(call), ..
+            } => matches!(&call.args[..], [list] if list.to_string() == "tc.reloptions"),
+            TableFactor::NestedJoin {
+                table_with_joins, ..
+            } => self.is_empty_join(table_with_joins),
+            _ => self
+                .catalog(table)
+                .is_some_and(|name| catalog::is_empty(&name)),
+        }
+    }
+
+    /// The name of the table, if it belongs to the catalogs.
+    fn catalog(&self, table: &TableFactor) -> Option<String> {
+        let TableFactor::Table { name, .. } = table else {
+            return None;
+        };
+        let name = tree::parts(name).join(".");
+        (catalog::has(&name) && !self.own_names.contains(&name)).then_some(name)
+    }
+}
+
+/// Finds a call of an aggregate outside subqueries.
+struct AggregateSearch<'a> {
+    state: &'a SessionState,
+    depth: usize,
+}
+
+impl Visitor for AggregateSearch<'_> {
+    type Break = ();
+
+    fn pre_visit_query(&mut self, _: &Query) -> ControlFlow<()> {
+        self.depth += 1;
+        ControlFlow::Continue(())
+    }
+
+    fn post_visit_query(&mut self, _: &Query) -> ControlFlow<()> {
+        self.depth -= 1;
+        ControlFlow::Continue(())
+    }
+
+    fn pre_visit_expr(&mut self, expr: &Expr) -> ControlFlow<()> {
+        if let Expr::Function(call) = expr
+            && self.depth == 0
+            && call.over.is_none()
+            && let Some(name) = tree::parts(&call.name).pop()
+            && (name.ends_with("_agg") || self.state.aggregate_functions().contains_key(&name))
+        {
+            return ControlFlow::Break(());
+        }
+        ControlFlow::Continue(())
+    }
+}
+
+fn lists_search_path(query: &Query) -> bool {
+    query.body.as_select().is_some_and(|select| {
+        matches!(&select.projection[..], [SelectItem::UnnamedExpr(case @ Expr::Case { .. })]
+            if case.to_string() == SEARCH_PATH)
+    })
+}
+
+fn is_grouped(select: &Select) -> bool {
+    !matches!(&select.group_by, GroupByExpr::Expressions(keys, _) if keys.is_empty())
+}
+
+/// A NULL for each column, unless a wildcard hides their names.
+fn null_columns(select: &Select) -> Option<Vec<SelectItem>> {
+    let mut taken = HashSet::new();
+    let columns = select.projection.iter().enumerate().map(|(at, item)| {
+        let name = names::of_item(item)?;
+        let alias = match taken.insert(name.clone()) {
+            true => Ident::with_quote('"', name),
+            false => names::unique(&name, at),
+        };
+        let expr = tree::null();
+        Some(SelectItem::ExprWithAlias { expr, alias })
+    });
+    columns.collect()
+}
+
+fn alias_of(name: String) -> TableAlias {
+    TableAlias {
+        explicit: true,
+        name: Ident::with_quote('"', name),
+        columns: Vec::new(),
+        at: None,
+    }
+}
+
+/// Uses the scalar function, whose result is limited like that of any other.
+fn series(bounds: Vec<&mut Expr>, mut alias: TableAlias) -> TableFactor {
+    if alias.columns.is_empty() {
+        alias.columns.push(TableAliasColumnDef {
+            name: alias.name.clone(),
+            data_type: None,
+        });
+    }
+    let sql = match bounds.len() {
+        2 => "SELECT unnest(generate_series($1, $2)) AS value",
+        _ => "SELECT unnest(generate_series($1, $2, $3)) AS value",
+    };
+    TableFactor::Derived {
+        lateral: false,
+        subquery: tree::query(sql, bounds.into_iter().map(tree::take)),
+        alias: Some(alias),
+        sample: None,
+    }
+}

@@ -1,0 +1,126 @@
+//! Small helpers that build and inspect parts of a syntax tree.
+
+use std::convert::Infallible;
+use std::ops::ControlFlow;
+
+use datafusion::sql::sqlparser::ast::{
+    Array, BinaryOperator, DataType, Expr, FunctionArg, FunctionArgExpr, Ident, ObjectName, Query,
+    Value, VisitMut, visit_expressions_mut,
+};
+use datafusion::sql::sqlparser::dialect::GenericDialect;
+use datafusion::sql::sqlparser::parser::{Parser, ParserError};
+
+/// An expression of ours, with each `$n` replaced by an argument. It uses each at most once.
+pub(super) fn template(sql: &str, arguments: impl IntoIterator<Item = Expr>) -> Expr {
+    filled(sql, |parser| parser.parse_expr(), arguments)
+}
+
+/// Like [`template`], for a query.
+pub(super) fn query(sql: &str, arguments: impl IntoIterator<Item = Expr>) -> Box<Query> {
+    filled(sql, |parser| parser.parse_query(), arguments)
+}
+
+fn filled<T: VisitMut>(
+    sql: &str,
+    parse: impl FnOnce(&mut Parser<'_>) -> Result<T, ParserError>,
+    arguments: impl IntoIterator<Item = Expr>,
+) -> T {
+    let parser = Parser::new(&GenericDialect).try_with_sql(sql);
+    let parsed = parser.and_then(|mut parser| parse(&mut parser));
+    let mut tree = parsed.expect("invariant: templates are valid");
+    let mut arguments: Vec<_> = arguments.into_iter().collect();
+    let ControlFlow::<Infallible>::Continue(()) = visit_expressions_mut(&mut tree, |expr| {
+        if let Some(index) = placeholder(expr) {
+            *expr = arguments.get_mut(index).map_or_else(null, take);
+        }
+        ControlFlow::Continue(())
+    });
+    tree
+}
+
+/// 0 for `$1`, and so on.
+pub(super) fn placeholder(expr: &Expr) -> Option<usize> {
+    let Expr::Value(literal) = expr else {
+        return None;
+    };
+    let Value::Placeholder(name) = &literal.value else {
+        return None;
+    };
+    let number: usize = name.strip_prefix('$')?.parse().ok()?;
+    number.checked_sub(1)
+}
+
+pub(super) fn null() -> Expr {
+    Expr::value(Value::Null)
+}
+
+pub(super) fn is_null(expr: &Expr) -> bool {
+    matches!(expr, Expr::Value(literal) if literal.value == Value::Null)
+}
+
+pub(super) fn take(expr: &mut Expr) -> Expr {
+    std::mem::replace(expr, null())
+}
+
+pub(super) fn text(value: impl Into<String>) -> Expr {
+    Expr::value(Value::SingleQuotedString(value.into()))
+}
+
+pub(super) fn number(value: i64) -> Expr {
+    Expr::value(Value::Number(value.to_string(), false))
+}
+
+pub(super) fn boolean(value: bool) -> Expr {
+    Expr::value(Value::Boolean(value))
+}
+
+pub(super) fn array(elem: Vec<Expr>) -> Expr {
+    Expr::Array(Array { elem, named: true })
+}
+
+/// The value of an expression that consists of constant texts.
+pub(super) fn constant_text(expr: &Expr) -> Option<String> {
+    match expr {
+        Expr::Value(literal) => match &literal.value {
+            Value::SingleQuotedString(text) | Value::EscapedStringLiteral(text) => {
+                Some(text.clone())
+            }
+            _ => None,
+        },
+        Expr::Nested(inner)
+        | Expr::Cast {
+            expr: inner,
+            data_type: DataType::Text | DataType::Varchar(None),
+            ..
+        } => constant_text(inner),
+        Expr::BinaryOp {
+            left,
+            op: BinaryOperator::StringConcat,
+            right,
+        } => Some(constant_text(left)? + &constant_text(right)?),
+        _ => None,
+    }
+}
+
+/// The name as PostgreSQL stores it.
+pub(super) fn folded(name: &Ident) -> String {
+    match name.quote_style {
+        Some(_) => name.value.clone(),
+        None => name.value.to_ascii_lowercase(),
+    }
+}
+
+/// The parts of a qualified name.
+pub(super) fn parts(name: &ObjectName) -> Vec<String> {
+    let parts = name.0.iter().filter_map(|part| part.as_ident());
+    parts.map(folded).collect()
+}
+
+/// The arguments that are plain expressions.
+pub(super) fn arguments(list: &mut [FunctionArg]) -> Vec<&mut Expr> {
+    let plain = list.iter_mut().filter_map(|argument| match argument {
+        FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => Some(expr),
+        _ => None,
+    });
+    plain.collect()
+}
