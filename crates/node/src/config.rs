@@ -73,6 +73,8 @@ pub struct Config {
     pub grpc_addr: SocketAddr,
     /// Listen address for HTTP: sources, SQL, streams, console, health and metrics.
     pub http_addr: SocketAddr,
+    /// Listen address for PostgreSQL's clients, such as `127.0.0.1:5432`. Empty: off.
+    pub pg_addr: String,
     /// Whether requests need an API key: `on`, `off`, or `auto` for as soon as a key or an admin key exists.
     pub auth: AuthMode,
     /// A key with all rights that is valid at every start: 16 or more random characters.
@@ -186,6 +188,7 @@ impl Default for Config {
             adopt_lake: false,
             grpc_addr: SocketAddr::from(([127, 0, 0, 1], 4317)),
             http_addr: SocketAddr::from(([127, 0, 0, 1], 4318)),
+            pg_addr: String::new(),
             auth: AuthMode::Auto,
             admin_key: Secret::default(),
             admin_key_file: PathBuf::new(),
@@ -333,6 +336,7 @@ impl Config {
         self.limits.records()?;
         self.cluster_security()?;
         self.check_tls()?;
+        self.pg_address()?;
         if !self.join.is_empty() && self.has_own_lake()? {
             return range(
                 "lake.catalog",

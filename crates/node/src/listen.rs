@@ -1,4 +1,4 @@
-//! The two client ports: one accept loop for each, serving a router that can be replaced.
+//! The client ports: one accept loop for each. Those of HTTP and gRPC serve a router that can be replaced.
 //!
 //! Every request carries the client's address as `ConnectInfo<SocketAddr>` in its extensions.
 
@@ -8,6 +8,7 @@ mod connection;
 mod dispatch;
 mod endpoint;
 mod paths;
+mod postgres;
 mod problem;
 mod registry;
 mod response;
@@ -19,6 +20,7 @@ use std::time::Duration;
 
 use axum::Router;
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::watch;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 use watershed_memory::MemoryBudget;
@@ -33,11 +35,14 @@ use endpoint::{Endpoint, Shared};
 pub(crate) struct Server {
     shared: Arc<Shared>,
     tasks: TaskTracker,
+    /// The address of the port for PostgreSQL's clients, if there is one.
+    pub(crate) pg_addr: Option<SocketAddr>,
+    admission: watch::Sender<Option<postgres::Admission>>,
     _abort: DropGuard,
 }
 
 impl Server {
-    /// Binds both ports and accepts connections. Requests wait until their port has a router.
+    /// Binds the ports and accepts connections. Requests wait until their port has a router.
     pub(crate) async fn bind(config: &Config, memory: &MemoryBudget) -> anyhow::Result<Self> {
         let tls = Tls::load(config)?;
         let (grpc, grpc_listener) = Endpoint::bind(Port::Grpc, config.grpc_addr)?;
@@ -55,7 +60,26 @@ impl Server {
             let accepting = acceptor.run(listener);
             tasks.spawn(abort.clone().run_until_cancelled_owned(accepting));
         }
+        let (admission, mut pg_addr) = (watch::Sender::new(None), None);
+        if let Some(address) = config.pg_address()? {
+            let listener = endpoint::bind("pg", address)?;
+            pg_addr = Some(listener.local_addr()?);
+            let acceptor = Arc::new(postgres::Acceptor {
+                tls,
+                shared: Arc::clone(&shared),
+                admission: admission.subscribe(),
+                tasks: tasks.clone(),
+                abort: abort.clone(),
+            });
+            tasks.spawn(
+                abort
+                    .clone()
+                    .run_until_cancelled_owned(acceptor.run(listener)),
+            );
+        }
         Ok(Self {
+            pg_addr,
+            admission,
             shared,
             tasks,
             _abort: abort.drop_guard(),
@@ -70,6 +94,11 @@ impl Server {
     /// Serves all further requests to a port with `router`, also on connections that are open.
     pub(crate) fn route(&self, port: Port, router: Router) {
         self.shared.route(port, router);
+    }
+
+    /// Decides on all further logins of PostgreSQL's clients with `admission`.
+    pub(crate) fn admit_postgres(&self, admission: postgres::Admission) {
+        self.admission.send_replace(Some(admission));
     }
 
     /// Stops accepting, lets requests in progress finish until `deadline`, and closes the rest.

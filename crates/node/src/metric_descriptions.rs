@@ -66,7 +66,7 @@ describe! {
     watershed_connections_closed_total: counter by reason;
     /// The effective connection limit.
     watershed_connections_max: gauge;
-    /// Open client connections on both ports.
+    /// Open client connections on all ports.
     watershed_connections_open: gauge;
     /// 1 if this node reaches a majority of the control group.
     watershed_control_has_quorum: gauge;

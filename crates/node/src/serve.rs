@@ -15,7 +15,7 @@ use watershed_access::{Auth, lost_keys};
 use watershed_actors::{Node, Settings};
 use watershed_lake::Lake;
 use watershed_memory::MemoryBudget;
-use watershed_protocols::{HttpSettings, Port, grpc_router, http_router, set_health};
+use watershed_protocols::{HttpSettings, Port, grpc_router, http_router, postgres, set_health};
 use watershed_query::{Engine, Limits};
 use watershed_service::{ClusterShards, IntakeLimits, Parts, Service, Slices};
 use watershed_sources::redact::Redactions;
@@ -35,6 +35,8 @@ pub struct Started {
     pub grpc_addr: SocketAddr,
     /// HTTP.
     pub http_addr: SocketAddr,
+    /// PostgreSQL's protocol, if it is on.
+    pub pg_addr: Option<SocketAddr>,
     /// `https` with TLS, otherwise `http`.
     pub scheme: &'static str,
     /// Its folder.
@@ -51,7 +53,8 @@ impl Started {
             ..
         } = self;
         let console = format!("{scheme}://{http_addr}/console/");
-        tracing::info!(%grpc_addr, %http_addr, console, data_dir = %self.data_dir.display(), "watershed is ready");
+        let pg_addr = self.pg_addr.map(tracing::field::display);
+        tracing::info!(%grpc_addr, %http_addr, pg_addr, console, data_dir = %self.data_dir.display(), "watershed is ready");
     }
 }
 
@@ -134,7 +137,10 @@ async fn run(
     lifecycle::report(&health, node.operator().health().is_ready()).await;
     server.route(Port::Grpc, grpc);
     server.route(Port::Http, http_router(&service, http));
+    let postgres = postgres::Server::new(service.clone());
+    server.admit_postgres(Arc::new(move || Ok(postgres.clone())));
     started(&Started {
+        pg_addr: server.pg_addr,
         grpc_addr: server.address(Port::Grpc),
         http_addr: server.address(Port::Http),
         scheme,

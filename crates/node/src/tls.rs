@@ -4,6 +4,7 @@
 //! a new certificate whose key is not written yet, leave the previous ones in effect.
 
 use std::io;
+use std::net::SocketAddr;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -88,10 +89,19 @@ impl Tls {
             let config = tokio::task::spawn_blocking(move || self.current()).await?;
             TlsAcceptor::from(config).accept(stream).await
         };
-        accepted.inspect_err(|error| {
-            metrics::counter!("watershed_tls_handshake_failures_total").increment(1);
-            tracing::debug!(%peer, %error, "TLS handshake failed");
-        })
+        accepted.inspect_err(|error| count_failure(peer, error))
+    }
+
+    /// Like [`Tls::accept`], for PostgreSQL's protocol.
+    pub(crate) async fn accept_postgres(
+        self: Arc<Self>,
+        stream: TcpStream,
+    ) -> io::Result<TlsStream<TcpStream>> {
+        let peer = stream.peer_addr()?;
+        let mut config = tokio::task::spawn_blocking(move || self.current()).await?;
+        Arc::make_mut(&mut config).alpn_protocols = vec![b"postgresql".to_vec()];
+        let accepted = TlsAcceptor::from(config).accept(stream).await;
+        accepted.inspect_err(|error| count_failure(peer, error))
     }
 
     fn current(&self) -> Arc<ServerConfig> {
@@ -119,6 +129,11 @@ impl Tls {
         }
         Arc::clone(&loaded.config)
     }
+}
+
+fn count_failure(peer: SocketAddr, error: &io::Error) {
+    metrics::counter!("watershed_tls_handshake_failures_total").increment(1);
+    tracing::debug!(%peer, %error, "TLS handshake failed");
 }
 
 /// Reads the request after responding: closing with unread data would reset the connection.

@@ -1,4 +1,4 @@
-//! The protocols that clients speak, one folder each: `http` and `grpc`.
+//! The protocols that clients speak, one folder each: `http`, `grpc` and `postgres`.
 //!
 //! **Invariant:** a protocol decodes a request, calls the [`Service`] with the caller, and encodes
 //! the result. It cannot reach the cluster, the lake or the query engine.
@@ -12,6 +12,7 @@ mod http;
 pub mod inbound;
 mod otlp;
 mod port;
+pub mod postgres;
 mod sql;
 
 use axum::Router;

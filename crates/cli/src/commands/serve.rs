@@ -43,6 +43,7 @@ fn announce(started: &Started) {
     let Started {
         grpc_addr,
         http_addr,
+        pg_addr,
         scheme,
         data_dir,
     } = started;
@@ -51,6 +52,9 @@ fn announce(started: &Started) {
         data_dir.display()
     ));
     out::print_note(&format!("  console     {scheme}://{http_addr}/console/"));
+    if let Some(address) = pg_addr {
+        out::print_note(&format!("  PostgreSQL  postgresql://{address}/default"));
+    }
     out::print_note(&format!(
         "  OTLP/gRPC   OTEL_EXPORTER_OTLP_ENDPOINT={scheme}://{grpc_addr}"
     ));

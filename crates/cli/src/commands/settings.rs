@@ -25,6 +25,9 @@ pub(crate) struct Flags {
     /// HTTP listen address [default: 127.0.0.1:4318].
     #[arg(long, value_name = "ADDR")]
     http_addr: Option<String>,
+    /// Listen address for PostgreSQL's clients [default: off].
+    #[arg(long, value_name = "ADDR")]
+    pg_addr: Option<String>,
     /// Number of shards; fixed when the data folder is created [default: 4].
     #[arg(long, value_name = "N")]
     shards: Option<String>,
@@ -68,6 +71,7 @@ impl Flags {
             ("data_dir", &self.data_dir),
             ("grpc_addr", &self.grpc_addr),
             ("http_addr", &self.http_addr),
+            ("pg_addr", &self.pg_addr),
             ("shards", &self.shards),
             ("join", &self.join),
             ("hot_retention", &self.hot_retention),

@@ -1,5 +1,7 @@
 //! Settings of access control and of TLS on the client ports.
 
+use std::net::SocketAddr;
+
 use anyhow::Context as _;
 use watershed_access::{AUDIT_TENANT, AdminKey, AuthSettings, Marker, Rate};
 use watershed_actors::Maintenance;
@@ -25,6 +27,7 @@ impl Config {
             marker: Marker::of(&self.data_dir),
             exposed: [self.grpc_addr, self.http_addr]
                 .into_iter()
+                .chain(self.pg_address()?)
                 .find(|address| !address.ip().to_canonical().is_loopback()),
         })
     }
@@ -40,6 +43,18 @@ impl Config {
                 AdminKey::new(&name, &key).map(Some)
             }
             _ => anyhow::bail!("admin_key and admin_key_file are both set; use one of them"),
+        }
+    }
+
+    /// The address for PostgreSQL's clients, unless that port is off.
+    pub(crate) fn pg_address(&self) -> Result<Option<SocketAddr>, ConfigError> {
+        match self.pg_addr.parse() {
+            Ok(address) => Ok(Some(address)),
+            Err(_) if self.pg_addr.is_empty() => Ok(None),
+            Err(_) => range(
+                "pg_addr",
+                "must be an address such as 127.0.0.1:5432, or empty",
+            ),
         }
     }
 

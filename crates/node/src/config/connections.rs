@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{ConfigError, DurationSetting, SizeSetting, range};
 
-/// Limits and timeouts of client connections, on both ports.
+/// Limits and timeouts of client connections, on all ports.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct ConnectionsConfig {
@@ -12,10 +12,12 @@ pub struct ConnectionsConfig {
     pub max: usize,
     /// Concurrent requests and streams on one HTTP/2 or gRPC connection.
     pub http2_streams: u32,
-    /// Time to send the headers of a request, including the TLS handshake.
+    /// Time to send the headers of a request, including the TLS handshake. For PostgreSQL's clients, the time to log in or to send a message.
     pub header_timeout: DurationSetting,
     /// Time after which a connection without a request or stream is closed.
     pub idle_timeout: DurationSetting,
+    /// The same for PostgreSQL's clients, whose sessions have settings and prepared statements.
+    pub pg_idle_timeout: DurationSetting,
     /// Time that a request body may pause or lag behind `body_min_rate` before it is refused with 408, or 503 for OTLP.
     pub body_timeout: DurationSetting,
     /// Minimum transfer rate of a request body, per second. `0B`: no minimum.
@@ -32,6 +34,7 @@ impl Default for ConnectionsConfig {
             header_timeout: DurationSetting::from_secs(10),
             // Longer than the 60 s of load balancers, so that they close first.
             idle_timeout: DurationSetting::from_secs(75),
+            pg_idle_timeout: DurationSetting::from_secs(3_600),
             body_timeout: DurationSetting::from_secs(10),
             body_min_rate: SizeSetting(1 << 10),
             ping_interval: DurationSetting::from_secs(20),
@@ -49,6 +52,10 @@ impl ConnectionsConfig {
                 self.header_timeout.0.is_zero(),
             ),
             ("connections.idle_timeout", self.idle_timeout.0.is_zero()),
+            (
+                "connections.pg_idle_timeout",
+                self.pg_idle_timeout.0.is_zero(),
+            ),
             ("connections.body_timeout", self.body_timeout.0.is_zero()),
             ("connections.ping_interval", self.ping_interval.0.is_zero()),
         ];

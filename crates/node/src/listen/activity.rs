@@ -14,7 +14,7 @@ const CLOSING_MAX: Duration = Duration::from_secs(30);
 
 pub(super) struct Activity {
     pub(super) state: Mutex<State>,
-    /// Wakes the connection's task when `closing_since` or `is_closed` is set.
+    /// Wakes the futures of the connection's task when `closing_since` or `is_closed` is set.
     pub(super) changed: Notify,
     /// Wakes the task that waits on the socket, which is another one after an upgrade.
     pub(super) socket_waker: AtomicWaker,
@@ -34,6 +34,7 @@ pub(super) struct State {
     /// Responses that wait for the client to read.
     pub(super) unread: Vec<Unread>,
     pub(super) is_websocket: bool,
+    pub(super) is_postgres: bool,
     /// Whether the last request failed, so that the client may still be sending its body.
     pub(super) was_refused: bool,
     pub(super) is_closed: bool,
@@ -58,6 +59,7 @@ impl Activity {
             closing_since: None,
             unread: Vec::new(),
             is_websocket: false,
+            is_postgres: false,
             was_refused: false,
             is_closed: false,
         };
@@ -74,19 +76,29 @@ impl Activity {
         if state.closing_since.is_none() {
             state.last_traffic = Instant::now();
             state.closing_since = Some(state.last_traffic);
-            self.changed.notify_one();
+            self.notify();
         }
     }
 
     pub(super) fn close(&self) {
         self.state.lock().is_closed = true;
-        self.changed.notify_one();
+        self.notify();
         self.socket_waker.wake();
     }
 
+    /// Wakes all futures that wait, or else the next one.
+    fn notify(&self) {
+        self.changed.notify_waiters();
+        self.changed.notify_one();
+    }
+
     pub(super) async fn wait_until(&self, condition: impl Fn(&State) -> bool) {
-        while !condition(&self.state.lock()) {
-            self.changed.notified().await;
+        loop {
+            let changed = self.changed.notified();
+            if condition(&self.state.lock()) {
+                return;
+            }
+            changed.await;
         }
     }
 }
@@ -104,7 +116,8 @@ impl State {
         } else {
             Purpose::Connection
         };
-        (self.blocked_since.is_some_and(is_old) && matters(of_socket))
+        let is_needed = matters(of_socket) || self.is_postgres && matters(Purpose::Query);
+        (self.blocked_since.is_some_and(is_old) && is_needed)
             || self
                 .unread
                 .iter()

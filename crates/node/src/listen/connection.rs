@@ -35,38 +35,14 @@ impl Connection {
         port: Port,
         shared: &Arc<Shared>,
     ) -> Option<(TcpStream, Self)> {
-        loop {
-            match shared
-                .stopping
-                .run_until_cancelled(listener.accept())
-                .await?
-            {
-                Ok((stream, peer)) => {
-                    let Some(registration) = shared.registry.register() else {
-                        continue;
-                    };
-                    if let Err(error) = configure(&stream) {
-                        tracing::debug!(%error, %peer, "cannot set socket options");
-                    }
-                    let shared = Arc::clone(shared);
-                    return Some((
-                        stream,
-                        Self {
-                            port,
-                            peer,
-                            shared,
-                            registration,
-                        },
-                    ));
-                }
-                Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
-                Err(error) => {
-                    shared.registry.warn(&format!("cannot accept connections: {error}; check the limit for open files (ulimit -n)"));
-                    shared.registry.evict(None);
-                    tokio::time::sleep(ACCEPT_RETRY).await;
-                }
-            }
-        }
+        let (stream, peer, registration) = accept(listener, shared).await?;
+        let connection = Self {
+            port,
+            peer,
+            shared: Arc::clone(shared),
+            registration,
+        };
+        Some((stream, connection))
     }
 
     /// Serves HTTP/1 and HTTP/2 over the stream that `transport` yields, such as a TLS handshake.
@@ -118,6 +94,38 @@ impl Connection {
                 if let Some(serving) = &mut serving {
                     serving.as_mut().graceful_shutdown();
                 }
+            }
+        }
+    }
+}
+
+/// Accepts and registers the next connection of any port; `None` when the server stops.
+pub(super) async fn accept(
+    listener: &TcpListener,
+    shared: &Shared,
+) -> Option<(TcpStream, SocketAddr, Registration)> {
+    loop {
+        match shared
+            .stopping
+            .run_until_cancelled(listener.accept())
+            .await?
+        {
+            Ok((stream, peer)) => {
+                let Some(registration) = shared.registry.register() else {
+                    continue;
+                };
+                if let Err(error) = configure(&stream) {
+                    tracing::debug!(%error, %peer, "cannot set socket options");
+                }
+                return Some((stream, peer, registration));
+            }
+            Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
+            Err(error) => {
+                shared.registry.warn(&format!(
+                    "cannot accept connections: {error}; check the limit for open files (ulimit -n)"
+                ));
+                shared.registry.evict(None);
+                tokio::time::sleep(ACCEPT_RETRY).await;
             }
         }
     }

@@ -124,10 +124,7 @@ impl Dispatcher {
             && !["/metrics", "/grpc.health.v1.Health/Check"].contains(&path)
         {
             count_closed("limit");
-            let limit = self.shared.registry.config.max;
-            let message = format!(
-                "too many open connections; retry later, or raise the settings connections.max (now {limit}) and memory_budget"
-            );
+            let message = self.shared.registry.too_many();
             return Err(Problem::new(StatusCode::TOO_MANY_REQUESTS, message));
         }
         progress

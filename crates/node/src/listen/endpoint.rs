@@ -25,12 +25,7 @@ pub(super) struct Endpoint {
 
 impl Endpoint {
     pub(super) fn bind(port: Port, address: SocketAddr) -> anyhow::Result<(Self, TcpListener)> {
-        let name = port.as_str();
-        let listener = listen(address).with_context(|| {
-            format!(
-                "cannot listen on {name}_addr {address} (choose another address with --{name}-addr)"
-            )
-        })?;
+        let listener = bind(port.as_str(), address)?;
         let endpoint = Self {
             address: listener.local_addr()?,
             router: watch::Sender::new(None),
@@ -46,6 +41,15 @@ impl Endpoint {
             .and_then(|router| router.clone())
             .unwrap_or_default()
     }
+}
+
+/// Listens on the address of the setting `NAME_addr`.
+pub(super) fn bind(name: &str, address: SocketAddr) -> anyhow::Result<TcpListener> {
+    listen(address).with_context(|| {
+        format!(
+            "cannot listen on {name}_addr {address} (choose another address with --{name}-addr)"
+        )
+    })
 }
 
 fn listen(address: SocketAddr) -> std::io::Result<TcpListener> {

@@ -121,6 +121,14 @@ impl Registry {
         true
     }
 
+    /// The message for a connection beyond the limit.
+    pub(super) fn too_many(&self) -> String {
+        let limit = self.config.max;
+        format!(
+            "too many open connections; retry later, or raise the settings connections.max (now {limit}) and memory_budget"
+        )
+    }
+
     /// Logs at most one warning a minute.
     pub(super) fn warn(&self, message: &str) {
         let mut warned_at = self.warned_at.lock();
@@ -144,11 +152,15 @@ impl Registry {
             } else if state.closing_since.is_some() || !state.is_idle() {
                 Verdict::Keep
             } else {
+                let idle_timeout = match state.is_postgres {
+                    true => self.config.pg_idle_timeout,
+                    false => self.config.idle_timeout,
+                };
                 match state.head_since {
                     Some(since) if now - since >= self.config.header_timeout.0 => {
                         Verdict::HeaderTimeout
                     }
-                    None if now - state.idle_since >= self.config.idle_timeout.0 => Verdict::Idle,
+                    None if now - state.idle_since >= idle_timeout.0 => Verdict::Idle,
                     _ => Verdict::Keep,
                 }
             }

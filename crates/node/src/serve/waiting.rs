@@ -1,4 +1,4 @@
-//! The responses of both ports while the node starts.
+//! The responses of the ports while the node starts.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -33,6 +33,10 @@ pub(super) async fn answer(
     sleep(HOLD).await;
     server.route(Port::Http, http(presence.clone(), gauges, metrics));
     server.route(Port::Grpc, grpc(presence.clone()).await);
+    server.admit_postgres(Arc::new({
+        let presence = presence.clone();
+        move || Err(Refusal::Unavailable(presence.waiting_for()))
+    }));
     let (grpc_addr, http_addr) = (server.address(Port::Grpc), server.address(Port::Http));
     let mut logged = String::new();
     loop {
