@@ -49,6 +49,7 @@ class Server:
 class Node(Server):
     binary: str
     grpc_url: str
+    postgres_url: str = ""
 
     def sql(self, statement: str) -> list[dict[str, Any]]:
         return list(json.loads(self.call("/v1/sql", {"sql": statement})))
@@ -90,7 +91,7 @@ def serve(binary: str, folder: str | Path, settings: list[str], environment: dic
                         sys.exit(text + log.read())
                     time.sleep(0.02)
                     text += log.read()
-                yield Node(urls[1], process.pid, binary, urls[0])
+                yield Node(urls[1], process.pid, binary, urls[0], *re.findall(r"postgresql://\S+", text))
             except Exception:
                 print(log.read()[-4000:], file=sys.stderr)
                 raise

@@ -1,4 +1,4 @@
-"""Measures a trace through Jaeger's API among hot spans, and rows through Flight SQL from both tiers.
+"""Measures a trace through Jaeger's API among hot spans, and rows through Flight SQL and PostgreSQL's protocol from both tiers.
 
     python bench/protocols.py target/release/watershed [--spans 1000000]
 
@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Any
 
 import grpc
+import psycopg
 from adbc_driver_flightsql import dbapi
 from debugging import HOUR_NS, REQUEST_TRACES, requests
 from log_records import field
@@ -26,7 +27,7 @@ from otlp import send
 
 TRACE_SPANS = 7
 COLUMNS = "timestamp, trace_id, service_name, event_name, duration_ms, http_status"
-SETTINGS = ["flush_interval=1h", "archive_rows=100000000", "archive_bytes=8GiB", "query_rows=1000000000", "query_deadline=10m"]
+SETTINGS = ["flush_interval=1h", "archive_rows=100000000", "archive_bytes=8GiB", "query_rows=1000000000", "query_deadline=10m", "pg_addr=127.0.0.1:0"]
 
 
 def lookups(node: Node, count: int) -> dict[str, Any]:
@@ -60,11 +61,10 @@ def lookups(node: Node, count: int) -> dict[str, Any]:
     return {"median_ms": medians, "p99_ms": p99, "jaeger_over": ratios}
 
 
-def read(node: Node, cursor: dbapi.Cursor, rows: int) -> dict[str, Any]:
+def read(node: Node, count_rows: Callable[[str], int], rows: int) -> dict[str, Any]:
     Path(f"/proc/{node.pid}/clear_refs").write_text("5")  # Resets the peak.
     cpu_ms, start_mib = node.cpu_ms(), node.peak_mib()
-    cursor.execute(f"SELECT {COLUMNS} FROM events LIMIT {rows}")
-    assert sum(len(batch) for batch in cursor.fetch_record_batch()) == rows
+    assert count_rows(f"SELECT {COLUMNS} FROM events LIMIT {rows}") == rows
     rate = round(rows * 1000 / (node.cpu_ms() - cpu_ms))
     return {"rows": rows, "rows_per_cpu_second": rate, "peak_growth_mib": node.peak_mib() - start_mib}
 
@@ -72,7 +72,22 @@ def read(node: Node, cursor: dbapi.Cursor, rows: int) -> dict[str, Any]:
 def flight(node: Node, spans: int) -> list[dict[str, Any]]:
     """A tenth of the rows, then all: the memory must not grow with them."""
     with dbapi.connect(node.grpc_url.replace("http:", "grpc:"), autocommit=True) as connection, connection.cursor() as cursor:
-        return [read(node, cursor, rows) for rows in [spans // 10, spans, spans]]
+
+        def count_rows(sql: str) -> int:
+            cursor.execute(sql)
+            return sum(len(batch) for batch in cursor.fetch_record_batch())
+
+        return [read(node, count_rows, rows) for rows in [spans // 10, spans, spans]]
+
+
+def postgres(node: Node, spans: int) -> dict[str, list[dict[str, Any]]]:
+    """The same in both formats."""
+    with psycopg.connect(node.postgres_url, autocommit=True) as connection:
+
+        def reads(binary: bool) -> list[dict[str, Any]]:
+            return [read(node, lambda sql: connection.execute(sql, binary=binary).rowcount, rows) for rows in [spans // 10, spans, spans]]
+
+        return {"text": reads(False), "binary": reads(True)}
 
 
 def main(binary: str, spans: int, traces: int) -> None:
@@ -82,10 +97,11 @@ def main(binary: str, spans: int, traces: int) -> None:
         send(node, "/v1/traces", requests("traces", count, time.time_ns() - HOUR_NS))
         [hot] = node.sql("SELECT count(*) AS n FROM events WHERE _tier = 'hot'")
         report = {"spans": spans, "hot_spans": hot["n"], "trace": lookups(node, traces), "flight_hot": flight(node, spans)}
+        report["postgres_hot"] = postgres(node, spans)
         # A deletion archives everything first.
         node.run("lake", "delete", "--tenant", "default", "--actor", "no such actor")
         node.wait_until_archived()
-        print_report(report | {"flight_lake": flight(node, spans)})
+        print_report(report | {"flight_lake": flight(node, spans), "postgres_lake": postgres(node, spans)})
 
 
 if __name__ == "__main__":

@@ -9,6 +9,7 @@ pub mod clients;
 mod grammar;
 mod load;
 pub mod node;
+pub mod postgres;
 mod readers;
 
 use std::path::{Path, PathBuf};
@@ -16,6 +17,7 @@ use std::process::Command;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
+use anyhow::Context as _;
 use serde::Serialize;
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinSet;
@@ -92,11 +94,13 @@ impl Misuse {
     /// # Errors
     /// When the node dies, reaches its memory limit, does not shut down in time, or loses events.
     pub async fn run(&self, server: PathBuf, dir: &Path) -> anyhow::Result<Report> {
-        let budget = [format!("memory_budget={}MiB", self.memory_mib / 2)];
-        let mut node = Node::start(Command::new(&server), dir, &budget).await?;
+        let budget = format!("memory_budget={}MiB", self.memory_mib / 2);
+        let settings = [budget, "pg_addr=127.0.0.1:0".to_owned()];
+        let mut node = Node::start(Command::new(&server), dir, &settings).await?;
         let target = Target {
             grpc: node.grpc.clone(),
             http: node.http.clone(),
+            postgres: node.postgres().context("the node reports no pg_addr")?,
         };
         clients::store_large_trace(&target, self.trace_spans).await?;
         let load = Load::new(&node.grpc);

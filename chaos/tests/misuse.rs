@@ -19,6 +19,6 @@ async fn misbehaving_clients_do_not_stop_a_node() {
     };
     let report = scenario.run(server, dir.path()).await.unwrap();
     println!("{report:#?}");
-    assert_eq!(report.actions.len(), 13, "every action took place");
+    assert_eq!(report.actions.len(), 14, "every action took place");
     assert_eq!(report.disturbed.failed, 0);
 }

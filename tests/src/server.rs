@@ -142,6 +142,17 @@ impl Server {
         value.map_or(0.0, |value| value.parse().expect("a number"))
     }
 
+    /// The address for PostgreSQL's clients.
+    ///
+    /// # Panics
+    /// Without the setting `pg_addr`.
+    #[must_use]
+    pub fn postgres(&self) -> String {
+        let log = self.log();
+        let (_, url) = log.split_once("postgresql://").expect("pg_addr is set");
+        url.split('/').next().unwrap_or_default().to_owned()
+    }
+
     /// Its log so far.
     #[must_use]
     pub fn log(&self) -> String {

@@ -196,6 +196,12 @@ pub(crate) const JAVA: Program = Program {
     packages: &["openjdk-17-jre-headless"],
     is_long: true,
 };
+/// The compiler runs a program from its source file.
+pub(crate) const JDBC: Program = Program {
+    files: &["/usr/bin/javac", "/usr/share/java/postgresql.jar"],
+    packages: &["openjdk-17-jdk-headless", "libpostgresql-jdbc-java"],
+    is_long: true,
+};
 pub(crate) const PACKAGING: Program = Program {
     files: &[
         "/usr/bin/umoci",
@@ -207,11 +213,13 @@ pub(crate) const PACKAGING: Program = Program {
 };
 
 fn debian(all: bool) -> anyhow::Result<()> {
-    let packages: Vec<&str> = [IPROUTE, CHROMIUM, POSTGRESQL, MARIADB, JAVA, PACKAGING]
-        .iter()
-        .filter(|program| program.is_wanted(all))
-        .flat_map(|program| program.packages.iter().copied())
-        .collect();
+    let packages: Vec<&str> = [
+        IPROUTE, CHROMIUM, POSTGRESQL, MARIADB, JAVA, JDBC, PACKAGING,
+    ]
+    .iter()
+    .filter(|program| program.is_wanted(all))
+    .flat_map(|program| program.packages.iter().copied())
+    .collect();
     if packages.is_empty() {
         return Ok(());
     }

@@ -21,7 +21,7 @@ use watershed_client::services::subscribe_service_client::SubscribeServiceClient
 use watershed_client::{Client, Start};
 use watershed_schema::proto;
 
-use super::{grammar, readers};
+use super::{grammar, postgres, readers};
 use crate::workload::Times;
 use crate::workload::otlp::{Exporter, TRACES, spans};
 
@@ -33,6 +33,7 @@ static ZEROS: [u8; 1 << 16] = [0; 1 << 16];
 pub(super) struct Target {
     pub(super) grpc: String,
     pub(super) http: String,
+    pub(super) postgres: String,
 }
 
 #[derive(Default)]
@@ -53,6 +54,7 @@ enum Action {
     UnreadEventStreams,
     UnreadWebSockets,
     UnreadSubscriptions,
+    Postgres,
     Mcp,
     Jaeger,
     UnreadFlight,
@@ -74,6 +76,8 @@ const ACTIONS: &[Action] = &[
     Action::Mcp,
     Action::Jaeger,
     Action::UnreadFlight,
+    Action::Postgres,
+    Action::Postgres,
 ];
 
 fn large_trace() -> String {
@@ -139,6 +143,11 @@ async fn act(action: Action, target: &Target, mut random: Rng) -> anyhow::Result
         Action::UnreadSql => {
             let body = serde_json::json!({ "sql": grammar::statement(&mut random) }).to_string();
             many(count, (post_head("/v1/sql", body.len()) + &body).as_bytes()).await
+        }
+        Action::Postgres => {
+            let clients = (0..count).map(|_| postgres::misbehave(&target.postgres, random.fork()));
+            let _unread = join_all(clients).await;
+            return std::future::pending().await;
         }
         Action::Mcp | Action::Jaeger => {
             let request = match action {

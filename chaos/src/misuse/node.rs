@@ -82,6 +82,18 @@ impl Node {
         String::from_utf8_lossy(&std::fs::read(&self.log).unwrap_or_default()).into_owned()
     }
 
+    /// The address for PostgreSQL's clients, if the node has reported one.
+    pub(super) fn postgres(&self) -> Option<String> {
+        let log = self.log();
+        Some(
+            log.split_once("postgresql://")?
+                .1
+                .split_once('/')?
+                .0
+                .to_owned(),
+        )
+    }
+
     /// The peak of the resident memory.
     ///
     /// # Errors

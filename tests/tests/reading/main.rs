@@ -12,6 +12,7 @@ mod live_resume;
 mod mcp;
 mod metrics;
 mod openapi;
+mod postgres;
 mod search;
 mod sql;
 mod stream;

@@ -13,6 +13,7 @@ pub(crate) enum Request {
     Flight(String),
     /// A tool of MCP and its arguments.
     Mcp(&'static str, Value),
+    Postgres(String),
     GrpcTrace(String),
     GrpcSession(String),
     Get(String),
@@ -101,6 +102,8 @@ pub(crate) fn known() -> Vec<Request> {
         Request::Get(format!("/v1/logs/patterns?{range}")),
         Request::Arrow(dictionary.to_owned()),
         Request::Flight(dictionary.to_owned()),
+        Request::Postgres(dictionary.to_owned()),
+        Request::Postgres("SELECT * FROM pg_class, pg_database, pg_roles".to_owned()),
         Request::Get("/v1/fields?from=2025-01-01T00:00:00Z".to_owned()),
         Request::Get("/v1/search?columns=id&q=person_id:u0+OR+http_path:*".to_owned()),
         Request::Get("/v1/services?from=2025-01-01&to=2025-12-31".to_owned()),
@@ -298,7 +301,7 @@ impl Grammar {
     pub(crate) fn request(&mut self) -> Request {
         let (trace, session) = (trace_id(self.random.usize(..30)), self.random.u8(..15));
         let columns = "columns=id,event_name,service_name,properties";
-        match self.random.u8(..33) {
+        match self.random.u8(..35) {
             0..9 => Request::Sql(self.statement()),
             9 => Request::Mcp("sql", json!({ "sql": self.statement(), "limit": 1000 })),
             10 | 11 => Request::Arrow(self.statement()),
@@ -317,6 +320,7 @@ impl Grammar {
             27 => Request::GrpcStream(self.stream_condition()),
             28 | 29 => Request::Flight(self.statement()),
             30 => Request::Get(format!("/jaeger/api/traces?traceID={trace}")),
+            33 | 34 => Request::Postgres(self.statement()),
             _ => Request::Live(format!(
                 "SELECT count(*) AS n, max({}) AS x FROM events WHERE event_name = 'View' OR ({})",
                 self.pick(&VALUES[..5]),

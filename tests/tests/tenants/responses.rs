@@ -5,6 +5,7 @@ use arrow::ipc::reader::StreamReader;
 use arrow::util::pretty::pretty_format_batches;
 use reqwest::RequestBuilder;
 use serde_json::{Value, json};
+use watershed_chaos::misuse::postgres::{Connection, query};
 use watershed_client::{Client, Error, Event, Filter, Start};
 use watershed_tests::flight::{Flight, batches};
 
@@ -48,6 +49,7 @@ pub(crate) async fn of(world: &World, node: usize, request: &Request) -> String 
         Request::Flight(text) => (flight(world, node, text).await)
             .map_err(|error| format!("{:?} {}", error.code(), error.message())),
         Request::Mcp(tool, arguments) => crate::mcp::response(world, node, tool, arguments).await,
+        Request::Postgres(text) => postgres(world, node, text).await,
         Request::GrpcTrace(id) => grpc(client.get_trace(id).await).map(events),
         Request::GrpcSession(id) => grpc(client.get_session(id).await).map(events),
         Request::Get(path) => body(get(path)).await.map(|body| json(&body).to_string()),
@@ -151,6 +153,20 @@ async fn flight(world: &World, node: usize, sql: &str) -> Result<String, tonic::
         return Ok(format!("{SECRET} is in the bytes"));
     }
     Ok(table(sql, &batches(messages).await))
+}
+
+async fn postgres(world: &World, node: usize, sql: &str) -> Result<String, String> {
+    let address = world.nodes[node % world.nodes.len()].postgres();
+    let connection = Connection::log_in(&address, Some(&world.key)).await;
+    let response = connection.expect("logs in").exchange(&query(sql)).await;
+    let messages = response.expect("a response");
+    match messages.iter().find(|(kind, _)| *kind == 'E') {
+        Some((_, error)) => Err(error.clone()),
+        None => Ok(in_order(
+            sql,
+            messages.into_iter().map(|(_, body)| body).collect(),
+        )),
+    }
 }
 
 fn events(events: Vec<Event>) -> String {

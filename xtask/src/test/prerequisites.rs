@@ -32,6 +32,7 @@ const NEED_CHROMIUM: &str = "(binary(console) - test(=api) - test(=logic))
     | test(=stream::a_browser_that_loses_the_network_comes_back_and_misses_nothing)";
 const NEED_POSTGRESQL: &str = "test(#channel_binding::*) | test(#databases::*) | test(#shop::*)
     | binary(ingest) & (test(#debezium::*) | test(#postgres::*) | test(#pump::*))
+    | binary(reading) & test(#postgres::*)
     | binary(console) & test(=shop)
     | test(=tls::pump_follows_sslmode_and_sends_with_key_over_tls)";
 const NEED_JAVA: &str = "binary(ingest) & test(#debezium::*) | test(#debezium_mysql::*)
@@ -47,6 +48,10 @@ const PROGRAMS: &[(&Program, &str)] = &[
     (&prepare::CHROMIUM, NEED_CHROMIUM),
     (&prepare::POSTGRESQL, NEED_POSTGRESQL),
     (&prepare::JAVA, NEED_JAVA),
+    (
+        &prepare::JDBC,
+        "test(=postgres::jdbc_reads_metadata_and_rows)",
+    ),
     (&prepare::MARIADB, "test(#debezium_mysql::*)"),
     (
         &prepare::PACKAGING,
