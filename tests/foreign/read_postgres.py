@@ -214,6 +214,7 @@ def check_own_names(connection: Connection) -> None:
     expect_equal(rows(connection, "SELECT current_database(), current_user, count(*) FROM acme.public.events"), [("acme", "anyone", len(EVENTS))])
     cursor = connection.execute("SELECT n.oid, n.* FROM pg_catalog.pg_namespace n ORDER BY nspname")
     expect_equal([column.name for column in cursor.description or []][:3], ["oid", "oid", "nspname"])
+    expect_equal(value(connection, "SELECT pg_backend_pid()"), connection.info.backend_pid)
     assert ("TimeZone", "UTC", None) in rows(connection, "SHOW ALL")
 
 
@@ -228,6 +229,7 @@ EXPRESSIONS = [
     "t >= '2024-10-27', t >= DATE '2024-10-27', t < TIMESTAMP '2024-03-31 01:45', t BETWEEN '2024-03-31T00:00:00Z' AND '2024-03-31 03:00'",
     "'2024-06-01 12:00'::timestamptz, TIMESTAMPTZ '2024-06-01 12:00+02', '2024-06-01 12:00+02'::timestamp, coalesce(NULL, t, DATE '2020-01-01')",
     "to_timestamp(1700000000), to_timestamp(1700000000)::date, current_date = now()::date",
+    "to_timestamp('2024-06-01 12:00:00.500000', 'YYYY-MM-DD HH24:MI:SS.US'), to_date('2024-06-01', 'YYYY-MM-DD')",
     "to_char(t, 'YYYY-MM-DD\"T\"HH24:MI:SS.MS US OF'), to_char(t::date, 'Day Dy DY month Mon FMMonth FMDD, YY'), to_char(t::timestamp, 'HH12 am PM Q IYYY-IW-ID DDD D WW W')",
     "1e15::float8, 1e14::float8, 0.0001::float8, -0.00001234::float8, 'NaN'::float8, '-Infinity'::float8, 0.1::real, 1.50::numeric(5, 2), true",
     "interval '1 year 2 months -3 days 4 hours', interval '-1 day 0.5 seconds', interval '0 seconds', interval '-100:30:00', ARRAY[t], decode('00ff', 'hex')",

@@ -39,7 +39,7 @@ async fn sqlalchemy_and_grafana_read_the_catalogs() {
 #[tokio::test]
 async fn times_and_formats_agree_with_postgresql() {
     let oracle = Postgres::start(&[]);
-    assert_eq!(read_with_python("oracle", &oracle.url).await, 52);
+    assert_eq!(read_with_python("oracle", &oracle.url).await, 56);
 }
 
 #[tokio::test]

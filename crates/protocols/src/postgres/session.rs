@@ -91,6 +91,7 @@ impl<'a> Session<'a> {
         let variables = Variables {
             user: self.login.user.clone(),
             database: self.login.tenant.as_str().to_owned(),
+            process_id: self.cancel.key[0],
             zone: settings.zone,
             settings: values.collect(),
         };

@@ -12,6 +12,13 @@ use super::variables::Variables;
 use super::{array_literal, catalog, to_char};
 use crate::QueryError;
 
+/// The patterns of texts that a cast reads.
+const ISO_PATTERNS: [&str; 4] = [
+    "YYYY-MM-DD",
+    "YYYY-MM-DD HH24:MI:SS",
+    "YYYY-MM-DD HH24:MI:SS.MS",
+    "YYYY-MM-DD HH24:MI:SS.US",
+];
 const NO_TEXT: &str = "CAST(NULL AS TEXT)";
 
 /// Functions that an expression replaces. There are no defaults, indexes or privileges to describe.
@@ -142,6 +149,16 @@ fn function(call: &mut Function, variables: &Variables) -> Result<Option<Expr>, 
             None if arguments.len() > 1 => template(NO_TEXT, []),
             None => return Err(QueryError::sql(format!("no setting {name:.100}"))),
         },
+        "pg_backend_pid" => oid(Some(variables.process_id)),
+        "to_timestamp" if text(1).is_some_and(|pattern| ISO_PATTERNS.contains(&&*pattern)) => {
+            template(
+                "CAST($1 AS TIMESTAMPTZ(6))",
+                arguments.into_iter().map(take),
+            )
+        }
+        "to_date" if text(1).is_some_and(|pattern| pattern == ISO_PATTERNS[0]) => {
+            template("CAST($1 AS DATE)", arguments.into_iter().map(take))
+        }
         "to_regtype" if let Some(name) = text(0) => oid(catalog::type_named(&name)),
         "to_regclass" if let Some(name) = text(0) => oid(catalog::table_named(&name)),
         // Patterns with `%` keep the meaning that they have over HTTP.

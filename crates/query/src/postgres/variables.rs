@@ -9,6 +9,8 @@ pub struct Variables {
     pub user: String,
     /// The tenant.
     pub database: String,
+    /// The number of the session that the client was sent.
+    pub process_id: i32,
     /// The setting `TimeZone`.
     pub zone: TimeZone,
     /// The names and values of all settings.
