@@ -22,7 +22,7 @@ from node import Node, serve
 DAY_EVENTS, LAKE_DAYS, HOT_DAYS, REQUEST_EVENTS = 50_000, 6, 2, 5_000
 RUNS = 40
 START = datetime(2025, 3, 1, tzinfo=timezone.utc)
-SETTINGS = ["shards=1", "lake.partition=day", "lake.partition_max=day", "query_memory=1GiB"]
+SETTINGS = ["shards=1", "lake.partition=day", "lake.partition_max=day"]
 ARCHIVING = [*SETTINGS, "flush_interval=2s", "archive_rows=500000", "archive_bytes=256MiB"]
 KEEPING = [*SETTINGS, "lake.compaction=false", "flush_interval=1h", "archive_rows=100000000", "archive_bytes=8GiB"]
 WORDS = "the request for order item of user was sent to payment service and card declined after retry".split()
@@ -51,6 +51,7 @@ REQUESTS = {
     "group_by_hash": FUNNEL,
     "substring_search": f"SELECT count(*) {LAKE} AND outcome_reason ILIKE '%Card Declined%'",
     "json_key_search": f"SELECT count(*) {LAKE} AND json_get(properties, 'plan') = 'team'",
+    "in_memory": f"SELECT event_name, count(*) {LAKE} GROUP BY 1 ORDER BY 1",
 }
 
 

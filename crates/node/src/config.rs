@@ -137,8 +137,10 @@ pub struct Config {
     pub archive_attempts: u32,
     /// Longest time a query may take.
     pub query_deadline: DurationSetting,
-    /// Memory of one query.
+    /// Memory of one query; beyond it, the query spills to disk. `0B`: half of what other queries leave of their part of `memory_budget`, and at least 128MiB.
     pub query_memory: SizeSetting,
+    /// Size of the spill files of all queries, in the data folder. `0B`: queries that do not fit into memory are refused.
+    pub query_disk: SizeSetting,
     /// Rows a query may return.
     pub query_rows: u64,
     /// Queries that run at once; others wait up to 5 s and are then refused. 0 = four for each core, at least 8.
@@ -220,7 +222,8 @@ impl Default for Config {
             archive_backlog: SizeSetting(8 << 30),
             archive_attempts: 5,
             query_deadline: DurationSetting::from_secs(30),
-            query_memory: SizeSetting(128 << 20),
+            query_memory: SizeSetting(0),
+            query_disk: SizeSetting(64 << 30),
             query_rows: 1_000_000,
             query_concurrency: 0,
             query_nice: 10,

@@ -134,6 +134,10 @@ describe! {
     /// Queries that were refused or failed, also after their first rows. `reason`: invalid,
     /// overloaded, deadline, unavailable, internal.
     watershed_queries_failed_total: counter by reason;
+    /// Size of the spill files of queries.
+    watershed_query_disk_used_bytes: gauge;
+    /// Bytes that queries have spilled.
+    watershed_query_disk_written_bytes_total: counter;
     /// Pages of the hot tier that queries read.
     watershed_query_pages_total: counter;
     /// 1 if /readyz answers 200.

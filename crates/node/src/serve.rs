@@ -12,11 +12,11 @@ use futures::future::{BoxFuture, LocalBoxFuture};
 use tokio_util::sync::CancellationToken;
 use tonic_health::ServingStatus;
 use watershed_access::{Auth, lost_keys};
-use watershed_actors::{Node, Settings};
+use watershed_actors::{DiskSpace, Node, Settings};
 use watershed_lake::Lake;
 use watershed_memory::MemoryBudget;
 use watershed_protocols::{HttpSettings, Port, grpc_router, http_router, postgres, set_health};
-use watershed_query::{Engine, Limits};
+use watershed_query::{Engine, Limits, SpillSettings};
 use watershed_service::{ClusterShards, IntakeLimits, Parts, Service, Slices};
 use watershed_sources::redact::Redactions;
 use watershed_storage::{DataFolder, identity, open_lake, prepare_in_cluster, recorded};
@@ -216,16 +216,33 @@ fn streams(
     ))
 }
 
+/// The memory that a query may use however many others run, unless `query_memory` is set.
+const QUERY_BYTES_MIN: usize = 128 << 20;
+
 fn engine(config: &Config, node: &Node, lake: Option<&Lake>) -> anyhow::Result<Engine> {
     let lake = lake.map(|lake| Arc::new(lake.for_queries()));
     watershed_query::set_query_niceness(config.query_nice);
+    let is_sharing = config.query_memory.0 == 0;
     let limits = Limits {
         deadline: config.query_deadline.0,
-        memory_bytes: config.query_memory.0,
+        memory_bytes: if is_sharing {
+            QUERY_BYTES_MIN
+        } else {
+            config.query_memory.0
+        },
         rows_max: config.query_rows,
+    };
+    let spilling = SpillSettings {
+        folder: config.data_dir.clone(),
+        bytes_max: config.query_disk.0 as u64,
+        // Less than the caches leave, so that full caches do not prevent spilling.
+        free_bytes_min: DiskSpace::free_of_caches(&config.data_dir, config.disk_reserve.0 as u64)
+            / 2,
     };
     Ok(
         Engine::new(Arc::new(ClusterShards(node.clone())), lake, limits)
+            .sharing_memory(is_sharing)
+            .with_spilling(spilling)
             .with_concurrency(config.query_concurrency)
             .with_persons(
                 config.persons.placeholders(),

@@ -14,9 +14,10 @@ use watershed_schema::Placeholders;
 use crate::limits::allowance::Allowances;
 use crate::optimization::Switches;
 use crate::persons::LinkCache;
-use crate::runtime::cores;
+use crate::runtime::disk::Disk;
+use crate::runtime::{Overflow, cores};
 use crate::series_cache::{MetricSettings, SeriesCache};
-use crate::{Frame, HotTier, Optimization, Progress, postgres};
+use crate::{Frame, HotTier, Optimization, Progress, SpillSettings, SpillUsage, postgres};
 
 /// The default number of queries that run at once, for each core.
 const QUERIES_PER_CORE: usize = 4;
@@ -52,6 +53,7 @@ pub struct Engine {
     pub(crate) shows_storage: bool,
     pub(crate) frame: Option<Arc<Frame>>,
     pub(crate) postgres: Option<Arc<postgres::Session>>,
+    overflow: Overflow,
     switches: Switches,
 }
 
@@ -75,6 +77,7 @@ impl Engine {
             shows_storage: false,
             frame: None,
             postgres: None,
+            overflow: Overflow::default(),
             switches: Switches::default(),
         }
     }
@@ -83,6 +86,28 @@ impl Engine {
     #[must_use]
     pub fn with_memory(self, memory: MemoryBudget) -> Self {
         Self { memory, ..self }
+    }
+
+    /// The same engine. If `is_sharing`, sorts, joins and aggregates may exceed the limit for
+    /// memory, up to half of what other queries leave of the budget.
+    #[must_use]
+    pub fn sharing_memory(mut self, is_sharing: bool) -> Self {
+        self.overflow.is_sharing = is_sharing;
+        self
+    }
+
+    /// The same engine, where queries that do not fit into memory spill to disk, if any is allowed.
+    #[must_use]
+    pub fn with_spilling(mut self, settings: SpillSettings) -> Self {
+        self.overflow.disk = (settings.bytes_max > 0).then(|| Arc::new(Disk::new(settings)));
+        self
+    }
+
+    /// The use of the disk by this engine and its clones.
+    #[must_use]
+    pub fn spill_usage(&self) -> SpillUsage {
+        let disk = self.overflow.disk.as_deref();
+        disk.map(Disk::usage).unwrap_or_default()
     }
 
     /// The same engine with other ids that name no person, and a limit for the links between ids.

@@ -58,6 +58,9 @@ pub enum QueryError {
         /// The part of the query that needed it.
         message: String,
     },
+    /// It has to spill, and cannot.
+    #[error("the query does not fit into memory, and {0}; read fewer rows or columns")]
+    Disk(String),
     /// A PromQL query selects too much.
     #[error(
         "too many series: {what} has more than {limit}; add label filters, shorten the time range, or raise the setting promql.series_max"
@@ -146,6 +149,7 @@ impl QueryError {
             Self::TooManyRows { .. }
             | Self::TooManySeries { .. }
             | Self::Memory { .. }
+            | Self::Disk(_)
             | Self::LiveLimit { .. }
             | Self::Links { .. }
             | Self::Budget(_)

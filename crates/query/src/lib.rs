@@ -4,7 +4,7 @@
 //!
 //! * requests: `analytics`, `live`, `condition`, `history`, `lookup`, `sql`, `metrics`, `computed`,
 //!   `persons`, `search`, `engine`
-//! * planning: `postgres`, `session`, `optimizer`, `scan`
+//! * planning: `postgres`, `session`, `spill`, `optimizer`, `scan`
 //! * changes to DataFusion: `limits`, `upstream` (its defects), `semantics` (our rules),
 //!   `search_text`, `messages`, `functions`
 //! * shared by all: `runtime`, `plans`, `encode`, `error`, `optimization`, `progress`, `hot`,
@@ -44,6 +44,7 @@ mod search_text;
 mod semantics;
 mod series_cache;
 mod session;
+mod spill;
 mod sql;
 mod upstream;
 
@@ -62,6 +63,7 @@ pub use lookup::Lookup;
 pub use metrics::{Charged, Listing, PromQuery};
 pub use optimization::{Optimization, UnknownOptimization};
 pub use progress::Progress;
+pub use runtime::disk::{SpillSettings, SpillUsage};
 pub use runtime::threads::set_query_niceness;
 pub use search_text::{search_condition, search_field};
 pub use series_cache::MetricSettings;

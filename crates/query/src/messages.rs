@@ -45,6 +45,11 @@ impl QueryError {
             {
                 Self::SearchIncomplete(search.clone())
             }
+            DataFusionError::External(inner)
+                if let Some(Self::Disk(reason)) = inner.downcast_ref() =>
+            {
+                Self::Disk(reason.clone())
+            }
             DataFusionError::ResourcesExhausted(_) => Self::Memory {
                 limit: memory_bytes,
                 message: "sorting, joining or grouping holds too much".to_owned(),

@@ -60,6 +60,8 @@ optimizations! {
     SubstringSearch = "substring_search",
     /// A top-level key of a JSON column is found without parsing the document.
     JsonKeySearch = "json_key_search",
+    /// A query spills to disk only after it has run out of memory.
+    InMemory = "in_memory",
 }
 
 const COUNT: usize = Optimization::ALL.len();

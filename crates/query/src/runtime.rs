@@ -4,15 +4,16 @@
 //! carries its cancellation flag and its memory limits. The work checks the flag between operators,
 //! between optimizer rules and in functions.
 //!
-//! Nothing spills to disk: a query that needs more memory than it may use is refused.
+//! A query that needs more memory than it may use starts again, with spill files on [`disk`].
 
+pub(crate) mod disk;
 pub(crate) mod pool;
 mod scope;
 pub(crate) mod threads;
 pub(crate) mod width;
 
 pub(crate) use scope::{
-    Attempts, BATCH_BYTES_MAX, BATCH_ROWS_MAX, Scope, TRIMMED_ATTEMPTS, applies, check_cancelled,
-    is_on,
+    Attempts, BATCH_BYTES_MAX, BATCH_ROWS_MAX, Overflow, Scope, TRIMMED_ATTEMPTS, applies,
+    check_cancelled, is_on,
 };
 pub(crate) use threads::cores;

@@ -9,14 +9,15 @@ use std::sync::Arc;
 use datafusion::common::Result;
 use datafusion::execution::SessionStateBuilder;
 use datafusion::execution::disk_manager::{DiskManagerBuilder, DiskManagerMode};
+use datafusion::execution::memory_pool::{MemoryLimit, MemoryPool as _};
 use datafusion::execution::runtime_env::RuntimeEnvBuilder;
 use datafusion::prelude::{SessionConfig, SessionContext};
 
-use crate::functions;
 use crate::runtime::pool::QueryPool;
 use crate::runtime::{BATCH_ROWS_MAX, Scope};
 use crate::upstream::unique_keys::ForgetWrongKeys;
 use crate::upstream::{aggregate_filters, aggregate_schema, join_keys};
+use crate::{functions, spill};
 
 pub(crate) use analyzer::rewrite_expressions;
 pub(crate) use planner::{Executable, Planner};
@@ -39,19 +40,25 @@ pub(crate) fn for_streams() -> Result<SessionContext> {
 }
 
 fn limited(memory_bytes: usize, partitions: usize) -> Result<SessionStateBuilder> {
+    let (scope, pool) = (Scope::current(), Arc::new(QueryPool::new(memory_bytes)));
     let runtime = RuntimeEnvBuilder::new()
-        .with_memory_pool(Arc::new(QueryPool::new(memory_bytes)))
+        .with_memory_pool(Arc::clone(&pool) as _)
         .with_disk_manager_builder(
             DiskManagerBuilder::default().with_mode(DiskManagerMode::Disabled),
         )
         .build_arc()?;
     let mut config = SessionConfig::new()
         .with_target_partitions(partitions)
-        .with_batch_size(Scope::current().limit_batch_rows(BATCH_ROWS_MAX))
+        .with_batch_size(scope.limit_batch_rows(BATCH_ROWS_MAX))
         .with_information_schema(false);
     aggregate_filters::correct(config.options_mut());
     aggregate_schema::correct(config.options_mut());
     join_keys::correct(config.options_mut());
+    if scope.is_spilling()
+        && let MemoryLimit::Finite(bytes) = pool.memory_limit()
+    {
+        spill::configure(config.options_mut(), bytes);
+    }
     Ok(SessionStateBuilder::new()
         .with_config(config)
         .with_runtime_env(runtime))

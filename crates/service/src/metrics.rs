@@ -17,6 +17,7 @@ fn refusal(caller: &Caller, error: &QueryError) -> Refusal {
     match error {
         QueryError::Evaluation(_)
         | QueryError::TooManySeries { .. }
+        | QueryError::Disk(_)
         | QueryError::Memory { .. } => Refusal::Precondition(refusal.to_string()),
         _ => refusal,
     }

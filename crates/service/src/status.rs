@@ -103,6 +103,9 @@ impl Service {
             metrics::gauge!("watershed_memory_used_bytes", "purpose" => purpose.as_str())
                 .set(memory.used_bytes(purpose) as f64);
         }
+        let spill = self.engine.spill_usage();
+        metrics::gauge!("watershed_query_disk_used_bytes").set(spill.used_bytes as f64);
+        metrics::counter!("watershed_query_disk_written_bytes_total").absolute(spill.written_bytes);
         let budget = node.budget();
         metrics::gauge!("watershed_budget_used_bytes").set(budget.used() as f64);
         metrics::gauge!("watershed_budget_max_bytes").set(budget.max() as f64);

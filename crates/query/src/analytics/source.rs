@@ -10,7 +10,7 @@ use watershed_schema::{Seq, TenantId, proto};
 use super::field::is_hot;
 use super::range::{self, Range};
 use crate::computed::Needs;
-use crate::runtime::cores;
+use crate::runtime::{Scope, cores};
 use crate::scan::events::Events;
 use crate::scan::hot::slice::Slice;
 use crate::{Engine, HotRange, QueryError, session};
@@ -43,7 +43,9 @@ impl Source {
         has_states: bool,
     ) -> Result<Self, QueryError> {
         let mut events = Events::pin(tenant, None, &engine.hot, engine.lake.as_deref()).await?;
-        events.is_split = has_states && !needs.reads_other_events();
+        // Other nodes would not arrive at the same plan as one that spills.
+        events.is_split =
+            has_states && !needs.reads_other_events() && !Scope::current().is_spilling();
         events.progress = engine.progress.clone();
         events.progress.begin();
         let of = |error| QueryError::of(error, engine.limits.memory_bytes);

@@ -64,6 +64,7 @@ impl Engine {
             self.memory.clone(),
             purpose,
             self.limits.memory_bytes,
+            self.overflow.clone(),
             self.switches.clone(),
         );
         let task = threads::runtime(purpose).spawn(Arc::clone(&scope).enter(work));

@@ -14,6 +14,7 @@ use arrow::compute::take_record_batch;
 use datafusion::common::Result;
 use datafusion::datasource::physical_plan::FileScanConfig;
 use datafusion::datasource::source::DataSourceExec;
+use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_plan::coalesce_partitions::CoalescePartitionsExec;
 use datafusion::physical_plan::coop::CooperativeExec;
@@ -166,6 +167,10 @@ impl ExecutionPlan for Checkpoint {
     ) -> Result<SendableRecordBatchStream> {
         let scope = Scope::current();
         let batch_rows = context.session_config().batch_size();
+        let can_spill =
+            matches!(self.consumer, Consumer::Buffers { .. }) && scope.can_still_spill();
+        let operator =
+            can_spill.then(|| MemoryConsumer::new("window").register(context.memory_pool()));
         let mut input = self.input.execute(partition, context)?;
         if unions::is_uneven(self.input.as_ref()) {
             input = unions::relabel(input, self.schema());
@@ -177,6 +182,7 @@ impl ExecutionPlan for Checkpoint {
             is_window: self.input.is::<WindowAggExec>() || self.input.is::<BoundedWindowAggExec>(),
             reader_bytes: self.reader_bytes(partition).unwrap_or(0),
             reservation: scope.reservation(),
+            operator,
             scope,
             rest: None,
             kept_rows: 0,
@@ -205,6 +211,8 @@ struct Batches {
     scope: Arc<Scope>,
     /// The most that was needed so far.
     reservation: Reservation,
+    /// In its place: the query's own memory, whose refusal makes the query spill.
+    operator: Option<MemoryReservation>,
     /// The remaining rows of a batch that was split.
     rest: Option<RecordBatch>,
     /// The rows that the consumer may still hold.
@@ -289,6 +297,9 @@ impl Batches {
     }
 
     async fn reserve(&mut self, bytes: usize) -> Result<()> {
+        if let Some(operator) = &self.operator {
+            return operator.try_resize(operator.size().max(bytes + self.reader_bytes));
+        }
         let missing = (bytes + self.reader_bytes).saturating_sub(self.reservation.bytes());
         if missing == 0 {
             return Ok(());

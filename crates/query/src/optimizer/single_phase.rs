@@ -49,40 +49,44 @@ fn apply(plan: Plan) -> Result<Plan> {
         // Operators above rely on the partitions, which the same keys and count preserve.
         let count = node.properties().output_partitioning().partition_count();
         let by_keys = Partitioning::Hash(partial.group_expr().input_exprs(), count);
-        let single = AggregateExec::try_new(
-            AggregateMode::SinglePartitioned,
-            partial.group_expr().clone(),
-            partial.aggr_expr().to_vec(),
-            partial.filter_expr().to_vec(),
-            Arc::new(RepartitionExec::try_new(
-                Arc::clone(partial.input()),
-                by_keys,
-            )?),
-            partial.input_schema(),
-        )?;
-        by_hash::or_unchanged(single).map(Transformed::yes)
+        let exchange = RepartitionExec::try_new(Arc::clone(partial.input()), by_keys)?;
+        over(partial, Arc::new(exchange)).map(Transformed::yes)
     });
     Ok(plan?.data)
+}
+
+/// Both phases of `partial` as one, over an input that has all rows of a group in one partition.
+pub(crate) fn over(partial: &AggregateExec, input: Plan) -> Result<Plan> {
+    by_hash::or_unchanged(AggregateExec::try_new(
+        AggregateMode::SinglePartitioned,
+        partial.group_expr().clone(),
+        partial.aggr_expr().to_vec(),
+        partial.filter_expr().to_vec(),
+        input,
+        partial.input_schema(),
+    )?)
 }
 
 fn partial_funnel(node: &Plan) -> Option<&AggregateExec> {
     let last = node.downcast_ref::<AggregateExec>()?;
     let exchange = last.input().downcast_ref::<RepartitionExec>()?;
     let partial = exchange.input().downcast_ref::<AggregateExec>()?;
-    let functions = partial.aggr_expr();
-    let applies = (*last.mode(), *partial.mode())
-        == (AggregateMode::FinalPartitioned, AggregateMode::Partial)
+    (*last.mode() == AggregateMode::FinalPartitioned && applies(partial)).then_some(partial)
+}
+
+/// Whether this is the first phase of a funnel that is to run in one.
+pub(crate) fn applies(partial: &AggregateExec) -> bool {
+    let (keys, functions) = (partial.group_expr(), partial.aggr_expr());
+    let is_remote = partial.input().exists(|node| Ok(node.is::<RemoteScan>()));
+    *partial.mode() == AggregateMode::Partial
         && *partial.input_order_mode() == InputOrderMode::Linear
-        && partial.group_expr().is_single()
-        && !partial.group_expr().input_exprs().iter().any(is_volatile)
+        && keys.is_single()
+        && !keys.is_empty()
+        && !keys.input_exprs().iter().any(is_volatile)
         && functions
             .iter()
             .any(|call| call.fun().inner().is::<WindowFunnel>())
         && functions.iter().all(|call| call.order_bys().is_empty())
-        && !partial
-            .input()
-            .exists(|node| Ok(node.is::<RemoteScan>()))
-            .ok()?
-        && runtime::applies(Optimization::SinglePhase);
-    applies.then_some(partial)
+        && matches!(is_remote, Ok(false))
+        && runtime::applies(Optimization::SinglePhase)
 }

@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use watershed_memory::Reservation;
 
 use super::Scope;
+use super::scope::Refusal;
 
 #[derive(Debug)]
 pub(crate) struct QueryPool {
@@ -49,11 +50,16 @@ impl MemoryPool for QueryPool {
 
     fn try_grow(&self, operator: &MemoryReservation, bytes: usize) -> Result<()> {
         let mut reserved = self.reserved.lock();
-        let is_allowed = reserved.bytes().saturating_add(bytes) <= self.limit_bytes;
-        *self.scope.exhausted.lock() = match is_allowed.then(|| reserved.try_grow(bytes)) {
+        let needed = reserved.bytes().saturating_add(bytes);
+        let limit = if needed <= self.limit_bytes {
+            self.limit_bytes
+        } else {
+            self.scope.fair_share(self.limit_bytes, reserved.bytes())
+        };
+        *self.scope.refusal.lock() = match (needed <= limit).then(|| reserved.try_grow(bytes)) {
             Some(Ok(())) => return Ok(()),
-            Some(Err(exhausted)) => Some(exhausted),
-            None => None,
+            Some(Err(exhausted)) => Some(Refusal::Budget(exhausted)),
+            None => Some(Refusal::Limit(limit)),
         };
         resources_err!("{} needs {bytes} more bytes", operator.consumer().name())
     }
@@ -63,6 +69,8 @@ impl MemoryPool for QueryPool {
     }
 
     fn memory_limit(&self) -> MemoryLimit {
-        MemoryLimit::Finite(self.limit_bytes)
+        let held_bytes = self.reserved();
+        let limit = self.scope.fair_share(self.limit_bytes, held_bytes);
+        MemoryLimit::Finite(limit.min(self.scope.reachable_bytes(held_bytes)))
     }
 }

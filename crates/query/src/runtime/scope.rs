@@ -8,10 +8,11 @@ use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::sync::{Arc, Weak};
 
 use arrow::array::{Array, ArrayRef};
-use datafusion::common::{DataFusionError, Result, exec_err};
+use datafusion::common::{DataFusionError, Result, exec_err, internal_err};
 use parking_lot::Mutex;
 use watershed_memory::{Exhausted, MemoryBudget, Purpose, Reservation};
 
+use super::disk::{Disk, SpillFile};
 use crate::optimization::Switches;
 use crate::{Optimization, QueryError};
 
@@ -26,11 +27,29 @@ tokio::task_local! {
     static SCOPE: Arc<Scope>;
 }
 
+/// The resources of a query beyond the memory that each may use.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Overflow {
+    /// Whether its operators may take a share of the memory that other queries leave.
+    pub(crate) is_sharing: bool,
+    pub(crate) disk: Option<Arc<Disk>>,
+}
+
+/// The reason why an operator got no more memory.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Refusal {
+    Limit(usize),
+    Budget(Exhausted),
+}
+
 #[derive(Debug)]
 pub(crate) struct Scope {
     budget: MemoryBudget,
     purpose: Purpose,
     memory_bytes: usize,
+    overflow: Overflow,
+    /// Whether plans are made to spill.
+    is_spilling: AtomicBool,
     switches: Switches,
     /// The optimizations that the query has used.
     applied: [AtomicBool; Optimization::ALL.len()],
@@ -47,8 +66,8 @@ pub(crate) struct Scope {
     results: Mutex<Vec<(Weak<dyn Array>, Reservation)>>,
     /// Kept here because the Parquet reader turns errors into text.
     failure: Mutex<Option<QueryError>>,
-    /// The last refusal of an operator's memory, if it came from the node's budget.
-    pub(super) exhausted: Mutex<Option<Exhausted>>,
+    /// The last refusal of an operator's memory.
+    pub(super) refusal: Mutex<Option<Refusal>>,
 }
 
 /// Fails once the current query is cancelled.
@@ -82,12 +101,15 @@ impl Scope {
         budget: MemoryBudget,
         purpose: Purpose,
         memory_bytes: usize,
+        overflow: Overflow,
         switches: Switches,
     ) -> Arc<Self> {
         Arc::new(Self {
             budget,
             purpose,
             memory_bytes,
+            overflow,
+            is_spilling: AtomicBool::new(false),
             switches,
             applied: Default::default(),
             is_cancelled: AtomicBool::new(false),
@@ -97,7 +119,7 @@ impl Scope {
             window_bytes: AtomicUsize::new(0),
             results: Mutex::default(),
             failure: Mutex::default(),
-            exhausted: Mutex::default(),
+            refusal: Mutex::default(),
         })
     }
 
@@ -116,6 +138,7 @@ impl Scope {
                 MemoryBudget::unlimited(),
                 Purpose::Query,
                 BATCH_BYTES_MAX,
+                Overflow::default(),
                 Switches::default(),
             )
         })
@@ -145,6 +168,37 @@ impl Scope {
     /// The memory that work which only saves time may take: a quarter of what is free.
     pub(crate) fn spare_bytes(&self) -> usize {
         self.budget.available_bytes(self.purpose) / 4
+    }
+
+    /// The memory that this query could have if it held `held_bytes` and took all that is free.
+    pub(super) fn reachable_bytes(&self, held_bytes: usize) -> usize {
+        self.budget.available_bytes(self.purpose) + held_bytes
+    }
+
+    /// The limit for operators that hold `held_bytes`: half of what the other queries leave, so
+    /// that n large queries get 1/(n + 1) each, and small ones always find memory.
+    pub(super) fn fair_share(&self, at_least: usize, held_bytes: usize) -> usize {
+        if self.overflow.is_sharing && self.purpose == Purpose::Query {
+            at_least.max(self.reachable_bytes(held_bytes) / 2)
+        } else {
+            at_least
+        }
+    }
+
+    pub(crate) fn is_spilling(&self) -> bool {
+        self.is_spilling.load(Relaxed)
+    }
+
+    /// Whether a refusal of memory would start the query again, to spill.
+    pub(crate) fn can_still_spill(&self) -> bool {
+        self.overflow.disk.is_some() && !self.is_spilling() && self.can_restart.load(Relaxed)
+    }
+
+    pub(crate) fn spill_file(&self) -> Result<Arc<SpillFile>> {
+        match &self.overflow.disk {
+            Some(disk) => disk.create(),
+            None => internal_err!("this query has no disk to spill to"),
+        }
     }
 
     /// Lowers the batch size to at most `rows`, and returns it.
@@ -225,18 +279,20 @@ impl Scope {
 
     /// The error to report for a query that ended with `error`.
     pub(crate) fn cause_of(&self, error: QueryError) -> QueryError {
-        match (self.failure.lock().take(), *self.exhausted.lock()) {
-            (Some(cause), _) => cause,
-            (None, Some(exhausted)) if matches!(error, QueryError::Memory { .. }) => {
-                exhausted.into()
+        match (self.failure.lock().take(), *self.refusal.lock(), error) {
+            (Some(cause), ..) => cause,
+            (None, Some(Refusal::Budget(exhausted)), QueryError::Memory { .. }) => exhausted.into(),
+            (None, Some(Refusal::Limit(limit)), QueryError::Memory { message, .. }) => {
+                QueryError::Memory { limit, message }
             }
-            (None, _) => error,
+            (None, _, error) => error,
         }
     }
 }
 
 /// Decides whether a query that has not sent a row starts again: against a newer snapshot when
-/// its rows were trimmed from the hot tier, or with smaller batches when its rows are very wide.
+/// its rows were trimmed from the hot tier, with smaller batches when its rows are very wide, or
+/// with spill files when its operators were refused memory.
 pub(crate) struct Attempts {
     scope: Arc<Scope>,
     trimmed: usize,
@@ -247,6 +303,9 @@ impl Attempts {
     pub(crate) fn begin() -> Self {
         let scope = Scope::current();
         scope.can_restart.store(true, Relaxed);
+        if scope.can_still_spill() && !applies(Optimization::InMemory) {
+            scope.is_spilling.store(true, Relaxed);
+        }
         Self {
             scope,
             trimmed: 0,
@@ -258,6 +317,11 @@ impl Attempts {
         if error.is_trimmed() {
             self.trimmed += 1;
             return self.trimmed < TRIMMED_ATTEMPTS;
+        }
+        if self.should_spill(error) {
+            self.scope.is_spilling.store(true, Relaxed);
+            self.scope.applied[Optimization::InMemory as usize].store(false, Relaxed);
+            return true;
         }
         let rows = self.scope.batch_rows.load(Relaxed);
         let is_smaller = rows < std::mem::replace(&mut self.batch_rows, rows);
@@ -271,5 +335,12 @@ impl Attempts {
             )
         };
         is_smaller && self.scope.failure.lock().take_if(is_too_wide).is_some()
+    }
+
+    fn should_spill(&self, error: &QueryError) -> bool {
+        matches!(error, QueryError::Memory { .. })
+            && self.scope.can_still_spill()
+            && !self.scope.is_ending()
+            && self.scope.refusal.lock().take().is_some()
     }
 }

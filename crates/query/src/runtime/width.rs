@@ -1,9 +1,11 @@
 //! The size that values have when they are copied, whatever buffers they share now.
 
 use std::ops::Range;
+use std::sync::Arc;
 
-use arrow::array::{Array, AsArray as _, OffsetSizeTrait, RecordBatch};
+use arrow::array::{Array, ArrayRef, AsArray as _, OffsetSizeTrait, RecordBatch};
 use arrow::datatypes::DataType;
+use arrow::error::ArrowError;
 
 /// The bytes of some rows of an array.
 pub(crate) fn of_rows(array: &dyn Array, rows: Range<usize>) -> usize {
@@ -88,4 +90,23 @@ pub(crate) fn of_unnested(batch: &RecordBatch, lists: usize) -> usize {
     }
     list_bytes.sort_unstable();
     elements * (copied_bytes + list_bytes.iter().skip(lists).sum::<usize>())
+}
+
+/// A slice of string views refers to all buffers of its batch, and Arrow IPC would send them all.
+pub(crate) fn compact(batch: RecordBatch) -> Result<RecordBatch, ArrowError> {
+    if batch
+        .columns()
+        .iter()
+        .all(|column| column.as_string_view_opt().is_none())
+    {
+        return Ok(batch);
+    }
+    let columns = batch
+        .columns()
+        .iter()
+        .map(|column| match column.as_string_view_opt() {
+            Some(views) => Arc::new(views.gc()) as ArrayRef,
+            None => Arc::clone(column),
+        });
+    RecordBatch::try_new(batch.schema(), columns.collect())
 }

@@ -54,9 +54,9 @@ impl Planner {
         let options = state.config_mut().options_mut();
         options.execution.batch_size = scope.limit_batch_rows(batch_size::of(&plan)?);
         // A round-robin queue grows while one thread is slow, and a few batches of very wide rows would
-        // exceed the query's memory.
+        // exceed the query's memory, as would any queue of a query that spills.
         options.optimizer.enable_round_robin_repartition =
-            options.execution.batch_size >= batch_size::WIDE_ROWS;
+            options.execution.batch_size >= batch_size::WIDE_ROWS && !scope.is_spilling();
         options.optimizer.enable_topk_aggregation = top_groups::is_allowed(&plan)?;
         Ok((
             Self {

@@ -21,7 +21,8 @@ use crate::optimizer::distinct::SharedDistinct;
 use crate::optimizer::into_scans::IntoScans;
 use crate::optimizer::single_phase::SinglePhase;
 use crate::persons::PersonPresence;
-use crate::runtime::check_cancelled;
+use crate::runtime::{Scope, check_cancelled};
+use crate::spill::{DistinctAsGroups, Spill};
 use crate::upstream::aggregate_statistics;
 use crate::upstream::join_filters::BelowJoins;
 use crate::upstream::unique_keys::{DEPENDENT_RULES, ForgetWrongKeys};
@@ -42,11 +43,17 @@ pub(super) fn logical() -> Result<Vec<LogicalRule>> {
         }
     }
     rules.push(Arc::new(PersonPresence));
+    if Scope::current().is_spilling() {
+        rules.push(Arc::new(DistinctAsGroups));
+    }
     Ok(rules)
 }
 
 /// The physical rules for a plan that runs on this node alone.
 pub(super) fn local() -> Result<Vec<PhysicalRule>> {
+    if Scope::current().is_spilling() {
+        return spilling();
+    }
     let mut rules = physical()?;
     replace(&mut rules, &EnforceDistribution::new(), |rule| {
         vec![Arc::new(SharedDistinct), Arc::new(IntoScans), rule]
@@ -54,8 +61,21 @@ pub(super) fn local() -> Result<Vec<PhysicalRule>> {
     Ok(rules)
 }
 
+/// The physical rules for a plan that does not fit into memory.
+fn spilling() -> Result<Vec<PhysicalRule>> {
+    let mut rules = physical()?;
+    replace(&mut rules, &EnforceDistribution::new(), |rule| {
+        vec![Arc::new(IntoScans), Arc::new(Spill::Keys), rule]
+    })?;
+    rules.push(Arc::new(Spill::Chunks));
+    Ok(rules)
+}
+
 /// The physical rules that keep partial aggregates even over one partition.
 pub(super) fn split() -> Result<Vec<PhysicalRule>> {
+    if Scope::current().is_spilling() {
+        return spilling();
+    }
     let mut rules = physical()?;
     replace(&mut rules, &CombinePartialFinalAggregate::new(), |_| {
         Vec::new()

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use arrow::array::{ArrayRef, AsArray as _, RecordBatch};
+use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 use datafusion::execution::SendableRecordBatchStream;
 use futures::stream::{self, BoxStream, StreamExt as _, TryStreamExt as _};
@@ -150,8 +150,8 @@ impl<T> Producer<T> {
             } else if rows > 0 {
                 // Escaping makes a text up to six times as long.
                 let factor = if bytes > PIECE_BYTES { 6 } else { 2 };
-                self.send(Piece::Rows(compact(batch)?), factor * bytes)
-                    .await?;
+                let batch = width::compact(batch).map_err(QueryError::internal)?;
+                self.send(Piece::Rows(batch), factor * bytes).await?;
             }
         }
         Ok(())
@@ -177,23 +177,4 @@ impl<T> Producer<T> {
         }
         Ok(())
     }
-}
-
-/// A slice of string views refers to all buffers of its batch, and Arrow IPC would send them all.
-fn compact(batch: RecordBatch) -> Result<RecordBatch, QueryError> {
-    if batch
-        .columns()
-        .iter()
-        .all(|column| column.as_string_view_opt().is_none())
-    {
-        return Ok(batch);
-    }
-    let columns = batch
-        .columns()
-        .iter()
-        .map(|column| match column.as_string_view_opt() {
-            Some(views) => Arc::new(views.gc()) as ArrayRef,
-            None => Arc::clone(column),
-        });
-    RecordBatch::try_new(batch.schema(), columns.collect()).map_err(QueryError::internal)
 }

@@ -10,6 +10,7 @@ mod journeys;
 mod limits;
 mod options;
 mod remote;
+mod spilling;
 mod sql;
 mod track;
 mod world;

@@ -8,7 +8,7 @@ use watershed_test_support::assert_contains;
 
 use crate::support::cold::{Cold, HOUR_US, LIMITS, SHARD, session, trace};
 use crate::support::hot::Hot;
-use crate::support::texts;
+use crate::support::{spill_settings, texts};
 
 const FUNNEL: &str = "SELECT actor_id, \
     window_funnel('1h', timestamp, _shard, _seq, event_name = 'name 0', event_name = 'name 1') \
@@ -66,6 +66,10 @@ fn case(optimization: Optimization) -> (Option<&'static str>, Sign) {
             "SELECT sum(json_number(properties, 'n')) FROM events",
             Sign::None,
         ),
+        Optimization::InMemory => (
+            "SELECT actor_id, count(*) FROM events GROUP BY 1 ORDER BY 1",
+            Sign::Plan("  SortExec"),
+        ),
     };
     (Some(sql), sign)
 }
@@ -115,7 +119,10 @@ impl World {
         let lake = self.cold.restarted_lake().await;
         let engine = Engine::new(Arc::clone(&self.hot) as _, Some(Arc::new(lake)), LIMITS);
         let (engine, tenant) = (
-            engine.without(off).showing_storage(true),
+            engine
+                .with_spilling(spill_settings())
+                .without(off)
+                .showing_storage(true),
             TenantId::default(),
         );
         let query = async |sql: &str| {

@@ -1,4 +1,5 @@
 //! Runs each file of `tests/sql` over the hot tier and over the lake, with and without optimizations.
+//! Without them, every sort, join, window and grouping spills.
 //!
 //! The format is that of `sqllogictest`; rows are compared in sorted order. `INSERT INTO events`
 //! stores rows in the tier under test. Every error must be the client's, and short.
@@ -18,7 +19,7 @@ use watershed_schema::{BatchBuilder, Column, EventBatch, EventWriter, Kind, Tena
 
 use crate::support::cold::{Cold, LIMITS, SHARD};
 use crate::support::hot::Hot;
-use crate::support::texts;
+use crate::support::{spill_settings, texts};
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/sql");
 
@@ -73,7 +74,8 @@ impl Database {
     async fn open(tier: &'static str, off: &[Optimization]) -> Result<Self, QueryError> {
         let (hot, cold) = (Arc::new(Hot::default()), Cold::new().await);
         let lake = Some(Arc::new(cold.lake.clone()));
-        let engine = Engine::new(Arc::clone(&hot) as _, lake, LIMITS).without(off);
+        let engine = Engine::new(Arc::clone(&hot) as _, lake, LIMITS);
+        let engine = engine.with_spilling(spill_settings()).without(off);
         Ok(Self {
             tier,
             hot,

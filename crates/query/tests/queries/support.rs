@@ -6,7 +6,16 @@ pub(crate) mod hot;
 
 use arrow::util::display::{ArrayFormatter, FormatOptions};
 use futures::TryStreamExt as _;
-use watershed_query::{QueryError, Rows};
+use watershed_query::{QueryError, Rows, SpillSettings};
+
+/// Spill files in the temporary folder, without a limit.
+pub(crate) fn spill_settings() -> SpillSettings {
+    SpillSettings {
+        folder: std::env::temp_dir(),
+        bytes_max: u64::MAX,
+        free_bytes_min: 0,
+    }
+}
 
 /// The values of each row of a result, as text.
 pub(crate) async fn texts(rows: Result<Rows, QueryError>) -> Result<Vec<Vec<String>>, QueryError> {

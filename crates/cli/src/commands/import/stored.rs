@@ -161,5 +161,5 @@ impl Stored {
 
 fn is_too_large(error: &Error) -> bool {
     let message = error.to_string();
-    message.contains("the result has more than") || message.contains("query_memory")
+    message.contains("the result has more than") || message.contains("read fewer rows")
 }

@@ -83,6 +83,12 @@ pub(crate) async fn world(limits: Limits) -> World {
 }
 
 impl World {
+    /// Another engine over the same events.
+    pub(crate) fn engine_with(&self, limits: Limits) -> Engine {
+        let lake = Some(Arc::new(self.lake.clone()));
+        Engine::new(Arc::clone(&self.hot) as _, lake, limits)
+    }
+
     /// In the order given, per shard.
     pub(crate) fn push(&self, owner: &str, events: &[Event]) {
         for shard in 0..SHARDS {

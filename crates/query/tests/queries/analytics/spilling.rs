@@ -1,0 +1,218 @@
+//! Queries that do not fit into memory spill, and have the results that they have in memory.
+
+use std::time::Duration;
+
+use futures::TryStreamExt as _;
+use serde_json::json;
+use watershed_memory::{MemoryBudget, Purpose};
+use watershed_query::{Engine, ErrorKind, Limits, Optimization, QueryError, SpillSettings};
+use watershed_test_support::{assert_contains, until};
+
+use super::world::{DAY_US, DAY0_US, Event, LIMITS, SHARDS, World, request, tenant, world};
+use crate::support::{spill_settings, texts};
+
+const EVENTS: i64 = 120_000;
+const TIGHT: Limits = Limits {
+    memory_bytes: 4 << 20,
+    deadline: Duration::from_secs(600),
+    ..LIMITS
+};
+const GROUPS: &str = "SELECT count(*), sum(n * n) FROM (SELECT actor_id, event_name, \
+    date_trunc('day', timestamp), count(*) n FROM events GROUP BY 1, 2, 3)";
+const SORTED: &str = "SELECT actor_id, timestamp FROM events ORDER BY 1 DESC NULLS FIRST, 2";
+
+/// Half of the events are in the lake, a third has no actor, and another tenant has the same actors.
+async fn shop() -> World {
+    let world = world(LIMITS).await;
+    let mut random = fastrand::Rng::with_seed(41);
+    for (owner, count) in [("shop", EVENTS), ("other", 500)] {
+        let events = (0..count).map(|n| Event {
+            at_us: DAY0_US + n * (3 * DAY_US / count),
+            name: ["a", "a", "b", "c"][random.usize(..4)].to_owned(),
+            actor: (n % 3 > 0).then(|| format!("{:>90}", random.u32(..70_000))),
+            shard: random.u16(..SHARDS),
+            ..Event::default()
+        });
+        world.push(owner, &Vec::from_iter(events));
+    }
+    world.archive(0.5).await;
+    world
+}
+
+async fn rows(engine: &Engine, sql: &str) -> Result<Vec<Vec<String>>, QueryError> {
+    texts(engine.sql(&tenant("shop"), sql, None).await).await
+}
+
+async fn until_files_are_gone(engine: &Engine) {
+    until("the files are gone", async || {
+        engine.spill_usage().used_bytes == 0
+    })
+    .await;
+}
+
+async fn expect_same_results(statements: &[&str]) {
+    let world = shop().await;
+    let refusing = world.engine_with(TIGHT);
+    let spilling = refusing.clone().with_spilling(spill_settings());
+    for sql in statements {
+        let refused = rows(&refusing, sql).await.map(|rows| rows.len());
+        assert!(
+            matches!(refused, Err(QueryError::Memory { .. })),
+            "{sql}: {refused:?}"
+        );
+        let expected = rows(&world.engine, sql).await.expect(sql);
+        let before = spilling.spill_usage().written_bytes;
+        assert!(rows(&spilling, sql).await.expect(sql) == expected, "{sql}");
+        assert!(spilling.spill_usage().written_bytes > before, "{sql}");
+        until_files_are_gone(&spilling).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn groupings_and_distinct_counts() {
+    expect_same_results(&[
+        GROUPS,
+        "SELECT count(*), sum(n) FROM (SELECT count(*) n FROM events GROUP BY ROLLUP (actor_id, event_name))",
+        "SELECT count(*), count(DISTINCT actor_id), count(DISTINCT id) FILTER (WHERE event_name = 'a') FROM events",
+        "SELECT nullif(event_name, 'a'), count(DISTINCT actor_id), avg(_seq), count(DISTINCT _shard) \
+         FROM events GROUP BY 1 ORDER BY 1",
+    ])
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn joins() {
+    expect_same_results(&[
+        "SELECT count(*) FROM events JOIN (SELECT DISTINCT actor_id FROM events WHERE event_name = 'a') b USING (actor_id)",
+        "SELECT count(*), count(a.timestamp), count(b.timestamp) FROM events a \
+         FULL JOIN events b ON a.actor_id = b.actor_id AND a.timestamp < b.timestamp",
+        "SELECT count(*) FROM events a WHERE NOT EXISTS \
+         (SELECT 1 FROM events b WHERE a.actor_id = b.actor_id AND b.timestamp > a.timestamp)",
+    ])
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn sorts_and_windows() {
+    expect_same_results(&[
+        SORTED,
+        &format!("{SORTED} LIMIT 20 OFFSET 100000"),
+        "SELECT count(gap), max(gap) FROM (SELECT timestamp - lag(timestamp) \
+         OVER (PARTITION BY actor_id ORDER BY timestamp) gap FROM events)",
+        "SELECT sum(n) FROM (SELECT count(*) OVER (PARTITION BY actor_id) n FROM events)",
+        "SELECT sum(n * _seq) FROM (SELECT _seq, row_number() OVER (ORDER BY actor_id, timestamp) n FROM events)",
+    ])
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn analytics() {
+    let world = shop().await;
+    let spilling = world.engine_with(TIGHT).with_spilling(spill_settings());
+    let (shop, now_us) = (tenant("shop"), DAY0_US + 3 * DAY_US);
+    macro_rules! compare {
+        ($question:ident, $json:tt) => {
+            let (question, before) = (request(json!($json)), spilling.spill_usage().written_bytes);
+            let expected = world
+                .engine
+                .$question(&shop, &question, now_us)
+                .await
+                .unwrap();
+            assert_eq!(
+                spilling.$question(&shop, &question, now_us).await.unwrap(),
+                expected
+            );
+            assert!(
+                spilling.spill_usage().written_bytes > before,
+                stringify!($question)
+            );
+        };
+    }
+    compare!(funnel, { "steps": [{ "event": "a" }, { "event": "b" }], "within": "1d" });
+    compare!(cohort, { "anchor": { "event": "a" }, "activity": { "event": "b" }, "granularity": "day" });
+    compare!(track, { "event": "a", "aggregate": "unique" });
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn files_have_limits_and_end_with_their_query() {
+    let world = shop().await;
+    let with = |settings| world.engine_with(TIGHT).with_spilling(settings);
+    let (bytes_max, free_bytes_min) = (1 << 20, u64::MAX);
+    for (settings, reason) in [
+        (
+            SpillSettings {
+                bytes_max,
+                ..spill_settings()
+            },
+            "1048576 bytes (setting query_disk)",
+        ),
+        (
+            SpillSettings {
+                free_bytes_min,
+                ..spill_settings()
+            },
+            "kept for events",
+        ),
+    ] {
+        let engine = with(settings);
+        let error = rows(&engine, GROUPS).await.expect_err("refused");
+        assert_eq!(error.kind(), ErrorKind::ResourceExhausted);
+        assert_contains(&error.to_string(), reason);
+        assert!(engine.spill_usage().written_bytes <= bytes_max);
+        until_files_are_gone(&engine).await;
+    }
+
+    let folder = tempfile::tempdir().unwrap();
+    let engine = with(SpillSettings {
+        folder: folder.path().to_owned(),
+        ..spill_settings()
+    });
+    let mut unread = engine
+        .sql(&tenant("shop"), SORTED, None)
+        .await
+        .unwrap()
+        .batches;
+    unread.try_next().await.unwrap();
+    assert!(engine.spill_usage().used_bytes > 0);
+    // A crash could leave only files that have a name.
+    assert_eq!(folder.path().read_dir().unwrap().count(), 0);
+    drop(unread);
+    until_files_are_gone(&engine).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn query_takes_half_of_the_memory_that_others_leave() {
+    let world = shop().await;
+    let budget = MemoryBudget::new(512 << 20);
+    let engine = (world.engine_with(TIGHT).with_memory(budget.clone()))
+        .sharing_memory(true)
+        .with_spilling(spill_settings());
+    let alone = rows(&engine, GROUPS).await.unwrap();
+    assert_eq!(engine.spill_usage().written_bytes, 0);
+    until("its memory is free", async || {
+        budget.used_bytes(Purpose::Query) == 0
+    })
+    .await;
+    let _others = budget.try_reserve(Purpose::Query, 230 << 20).unwrap();
+    assert_eq!(rows(&engine, GROUPS).await.unwrap(), alone);
+    assert!(engine.spill_usage().written_bytes > 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn sort_of_very_many_runs_merges_several_times() {
+    let world = shop().await;
+    let limits = Limits {
+        memory_bytes: 3 << 20,
+        ..TIGHT
+    };
+    let engine = (world.engine_with(limits).with_spilling(spill_settings()))
+        .without(&[Optimization::InMemory]);
+    // The join makes batches small, and each is a run.
+    let sql = "SELECT repeat(actor_id, 3), timestamp, n FROM events, (VALUES (1), (2)) v(n) ORDER BY 1, 2, 3";
+    let expected = world.engine_with(Limits {
+        memory_bytes: 1 << 30,
+        ..TIGHT
+    });
+    let expected = rows(&expected, sql).await.unwrap();
+    assert!(rows(&engine, sql).await.unwrap() == expected);
+}
