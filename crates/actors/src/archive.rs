@@ -10,6 +10,7 @@ mod committer;
 mod dead_letters;
 mod error;
 mod maintenance;
+mod merging;
 mod read_back;
 mod read_dead_letters;
 mod reconcile;
@@ -26,7 +27,7 @@ use ractor::rpc::CallResult;
 use ractor::{Actor, ActorCell, ActorProcessingErr, ActorRef, RpcReplyPort};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
-use watershed_lake::Lake;
+use watershed_lake::{Lake, Workers};
 use watershed_schema::proto::{PeerDeleteFilter, Purged, Replayed, UpkeepStep};
 use watershed_schema::{Epoch, Seq, ShardId};
 
@@ -40,6 +41,7 @@ pub(crate) use reconcile::replace_lost_shards;
 
 use check::LakeCheck;
 use maintenance::{Job, Rounds, STEPS_MAX, Steps};
+use merging::{Merger, OtherNodes};
 
 const TICK: Duration = Duration::from_secs(1);
 const BACKOFF_MAX: Duration = Duration::from_secs(60);
@@ -254,7 +256,10 @@ impl Archiver {
         if !commits || self.maintenance.hold_commits().await {
             return staged;
         }
-        staged.and(commit::commit(&self.check, self.epoch()).await)?;
+        let committed = commit::commit(&self.check, self.epoch()).await;
+        self.maintenance
+            .count_snapshots(*committed.as_ref().unwrap_or(&0));
+        staged.and(committed)?;
         self.maintenance.begin_if_due(self.epoch());
         Ok(())
     }
@@ -288,6 +293,7 @@ pub(crate) struct ArchiverHandle {
     shards: Vec<ShardHandle>,
     control: ControlHandle,
     lake: Arc<Lake>,
+    pub(crate) merger: Merger,
 }
 
 impl ArchiverHandle {
@@ -306,8 +312,10 @@ impl ArchiverHandle {
             ..
         } = *settings;
         dead_letters::report_legacy_folder(&settings.data_dir);
+        let others = OtherNodes::new(control.clone(), &settings.maintenance);
         let maintenance = Rounds::new(
             Arc::clone(&lake),
+            Workers::new(Arc::new(others)),
             shards.clone(),
             settings.maintenance.clone(),
         );
@@ -352,6 +360,7 @@ impl ArchiverHandle {
             tasks: Mutex::new(tasks),
             shards,
             control,
+            merger: Merger::new(Arc::clone(&lake), &settings.maintenance),
             lake,
         })
     }

@@ -51,6 +51,8 @@ pub enum Method {
     StaleScan = 60,
     /// Like `Heads`, from any replica and without a quorum.
     StaleHeads = 61,
+    /// Merge data files; [`watershed_schema::proto::PeerMerge`].
+    Merge = 62,
 }
 
 impl Method {
@@ -67,7 +69,7 @@ impl Method {
         shards
             .into_iter()
             .chain([Maintenance, Stage, Partial, DeadLetters, Self::RecentIds])
-            .chain([Self::StaleScan, Self::StaleHeads])
+            .chain([Self::StaleScan, Self::StaleHeads, Self::Merge])
             .find(|method| *method as u8 == number)
     }
 
@@ -91,6 +93,7 @@ impl Method {
                 | Self::RecentIds
                 | Self::StaleScan
                 | Self::StaleHeads
+                | Self::Merge
         )
     }
 }

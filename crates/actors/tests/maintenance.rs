@@ -182,6 +182,7 @@ async fn what_is_too_old_goes_by_itself_and_snapshots_after_it() {
         snapshots: SnapshotRetention {
             age: Duration::ZERO,
             count: 1,
+            count_max: usize::MAX,
         },
         expiry_interval: second,
         ..Maintenance::default()

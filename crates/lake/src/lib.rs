@@ -31,7 +31,7 @@ pub use error::LakeError;
 pub use error::TableNameTooLong;
 pub use format::encoding::Encodings;
 pub use format::paths::FileName;
-pub use maintenance::compact::{Compacted, CompactionLimits};
+pub use maintenance::compact::{Compacted, CompactionLimits, Mergers, Workers};
 pub use maintenance::delete::{DeleteFilter, Deleted};
 pub use maintenance::expire::{Expired, SnapshotRetention};
 pub use maintenance::orphans::{Logged, OrphanRule, Orphans};

@@ -13,7 +13,7 @@ use crate::partitioning::Partitioning;
 use crate::table::erasure;
 use crate::{
     Compacted, CompactionLimits, DeleteFilter, Deleted, EventTable, Expired, Lake, LakeError,
-    Logged, OrphanRule, Orphans, SnapshotInfo, SnapshotRetention,
+    Logged, OrphanRule, Orphans, SnapshotInfo, SnapshotRetention, Workers,
 };
 
 /// Tables that one call of [`Lake::compact`] changes.
@@ -41,9 +41,22 @@ impl Lake {
         limits: &CompactionLimits,
         epoch: Epoch,
     ) -> Result<Option<Compacted>, LakeError> {
+        self.compact_on(&Workers::default(), limits, epoch).await
+    }
+
+    /// The same, with the merges spread over `workers`.
+    ///
+    /// # Errors
+    /// As [`EventTable::compact`]. The failure of another node only leaves its files for the next round.
+    pub async fn compact_on(
+        &self,
+        workers: &Workers,
+        limits: &CompactionLimits,
+        epoch: Epoch,
+    ) -> Result<Option<Compacted>, LakeError> {
         let (mut all, mut failed, mut tables) = (None::<Compacted>, None, 0);
         for table in self.tables().await? {
-            match table.compact(limits, epoch).await {
+            match table.compact_on(workers, limits, epoch).await {
                 Ok(None) => {}
                 Ok(Some(done)) => {
                     tables += 1;

@@ -52,6 +52,8 @@ describe! {
     watershed_cluster_nodes_unreachable: gauge;
     /// Connections that still use cluster_previous_secret_file.
     watershed_cluster_previous_secret_sessions: gauge;
+    /// Input bytes of the merges that ran on this node.
+    watershed_compaction_bytes_merged_total: counter;
     /// Input bytes of compactions.
     watershed_compaction_bytes_replaced_total: counter;
     /// Output bytes of compactions.
@@ -62,6 +64,8 @@ describe! {
     watershed_compaction_files_written_total: counter;
     /// Committed compactions.
     watershed_compaction_rounds_total: counter;
+    /// Merges that the committer gave to another node, and that failed there.
+    watershed_compaction_worker_failures_total: counter;
     /// Client connections that the node closed. `reason`: idle, header_timeout, not_reading, limit.
     watershed_connections_closed_total: counter by reason;
     /// The effective connection limit.

@@ -33,7 +33,7 @@ async fn send(cluster: &Cluster, run: u64) {
 }
 
 /// The place and the number of each node, the committer first.
-async fn nodes(cluster: &Cluster) -> Vec<(usize, u64)> {
+pub(crate) async fn nodes(cluster: &Cluster) -> Vec<(usize, u64)> {
     let reported = client(cluster, 0, "default")
         .await
         .cluster()
@@ -59,7 +59,7 @@ async fn nodes(cluster: &Cluster) -> Vec<(usize, u64)> {
         .collect()
 }
 
-async fn archived(cluster: &Cluster) {
+pub(crate) async fn archived(cluster: &Cluster) {
     for tenant in TENANTS {
         let client = client(cluster, 0, tenant).await;
         until("everything is archived", async || {
@@ -76,7 +76,7 @@ async fn count(client: &Client, sql: &str) -> Option<i64> {
     Some(batch.column(0).as_primitive::<Int64Type>().value(0))
 }
 
-fn failed(steps: &[UpkeepStep]) -> Vec<String> {
+pub(crate) fn failed(steps: &[UpkeepStep]) -> Vec<String> {
     steps
         .iter()
         .filter(|step| !step.failed.is_empty())

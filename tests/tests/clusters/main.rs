@@ -2,6 +2,7 @@
 
 mod analytics_cluster;
 mod cluster;
+mod compaction;
 mod dead_letters_cluster;
 mod lake_cluster;
 mod membership;

@@ -213,3 +213,23 @@ async fn a_tenants_rows_go_from_both_tiers() {
         Value::from(2 * RUN)
     );
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn frequent_commits_expire_snapshots_before_the_interval() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let server = start(
+        dir.path(),
+        &["lake_snapshots_max=2", "lake_snapshots_kept=1"],
+    );
+    let client = server.client().await;
+    for run in 0..RUNS {
+        send(&server, run * RUN).await;
+        archived(&client).await;
+    }
+    // All are younger than `snapshot_retention`, and `expiry_interval` has not passed.
+    until("two snapshots are left", async || {
+        server.metric("watershed_snapshots_expired_total") == 4.0
+    })
+    .await;
+    assert_eq!(number(&client, COUNT).await, 6 * OF_RUN);
+}

@@ -279,7 +279,7 @@ async fn slow_queries_block_neither_ingest_nor_shutdown() {
 
 #[tokio::test]
 async fn large_values_are_refused_or_computed_in_small_batches() {
-    let node = Node::hot(&["query_memory=16MiB", "query_deadline=5m"]);
+    let node = Node::hot(&["query_memory=16MiB", "query_disk=0B", "query_deadline=5m"]);
     node.store_numbered(3_000).await;
     let statements = [
         "SELECT length(repeat('x', 2000000000))",

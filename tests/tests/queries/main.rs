@@ -5,3 +5,4 @@ mod fields;
 mod isolation;
 mod messages;
 mod node;
+mod spilling;

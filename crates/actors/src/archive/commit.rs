@@ -26,15 +26,15 @@ pub(super) async fn recover(shards: &[ShardHandle], lake: &Lake) -> Result<(), A
 }
 
 /// Commits every staged range: in one commit, unless there are too many files or `lake.own_tables`
-/// changed between two ranges.
-pub(super) async fn commit(check: &LakeCheck, epoch: Epoch) -> Result<(), ArchiveError> {
+/// changed between two ranges. Returns the number of commits.
+pub(super) async fn commit(check: &LakeCheck, epoch: Epoch) -> Result<usize, ArchiveError> {
     let mut staged = Vec::new();
     for shard in &check.shards {
         let (_, ranges) = shard.staged().await?;
         staged.extend(ranges.into_iter().map(|range| (shard, range)));
     }
     if staged.is_empty() {
-        return Ok(());
+        return Ok(0);
     }
     let pinned = check.run().await?;
     let (watermark, mut ranges) = (known(&pinned), Vec::new());
@@ -48,7 +48,9 @@ pub(super) async fn commit(check: &LakeCheck, epoch: Epoch) -> Result<(), Archiv
             ranges.push(with_files(check, &pinned, shard, &range, epoch).await?);
         }
     }
-    for ranges in steps(ranges).into_iter().flat_map(with_few_files) {
+    let commits = Vec::from_iter(steps(ranges).into_iter().flat_map(with_few_files));
+    let count = commits.len();
+    for ranges in commits {
         let request = CommitRequest {
             ranges,
             replayed: Staged::default(),
@@ -69,7 +71,7 @@ pub(super) async fn commit(check: &LakeCheck, epoch: Epoch) -> Result<(), Archiv
             fail::fail_point!("archive::after_archived");
         }
     }
-    Ok(())
+    Ok(count)
 }
 
 /// Splits ranges into consecutive commits.

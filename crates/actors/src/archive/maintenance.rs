@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
-use watershed_lake::Lake;
+use watershed_lake::{Lake, Workers};
 use watershed_schema::Epoch;
 use watershed_schema::proto::UpkeepStep;
 
@@ -33,12 +33,15 @@ pub(super) const STEPS_MAX: usize = 64;
 /// The rounds of a node, one at a time.
 pub(super) struct Rounds {
     lake: Arc<Lake>,
+    workers: Arc<Workers>,
     shards: Vec<ShardHandle>,
     maintenance: Arc<Maintenance>,
     due: Vec<(Job, Instant)>,
     /// Requested jobs, which run first.
     requested: VecDeque<(Job, Steps)>,
     running: Option<Round>,
+    /// The commits since their number last made an expiry due.
+    new_snapshots: usize,
 }
 
 struct Round {
@@ -64,7 +67,12 @@ enum Next {
 }
 
 impl Rounds {
-    pub(super) fn new(lake: Arc<Lake>, shards: Vec<ShardHandle>, maintenance: Maintenance) -> Self {
+    pub(super) fn new(
+        lake: Arc<Lake>,
+        workers: Workers,
+        shards: Vec<ShardHandle>,
+        maintenance: Maintenance,
+    ) -> Self {
         // A node that is started every day looks for orphans, too.
         let due = |job: Job| {
             let first = Instant::now() + job.interval(&maintenance).min(FIRST_MAX);
@@ -73,11 +81,22 @@ impl Rounds {
         let due = Job::of(&maintenance).into_iter().map(due).collect();
         Self {
             lake,
+            workers: Arc::new(workers),
             shards,
             maintenance: Arc::new(maintenance),
             due,
             requested: VecDeque::new(),
             running: None,
+            new_snapshots: 0,
+        }
+    }
+
+    /// Expires snapshots before their interval if they would exceed their limit by a quarter.
+    pub(super) fn count_snapshots(&mut self, commits: usize) {
+        self.new_snapshots += commits;
+        if self.new_snapshots > self.maintenance.snapshots.count_max / 4 {
+            self.new_snapshots = 0;
+            self.postpone(&Job::Expiry, Next::Now);
         }
     }
 
@@ -202,6 +221,7 @@ impl Rounds {
         };
         let work = Work {
             lake: Arc::clone(&self.lake),
+            workers: Arc::clone(&self.workers),
             shards: self.shards.clone(),
             maintenance: Arc::clone(&self.maintenance),
             epoch,

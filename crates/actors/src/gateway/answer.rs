@@ -9,8 +9,8 @@ use watershed_cluster::{Accepted, Group, RaftCall, Refusal};
 use watershed_schema::proto::control_command::Command;
 use watershed_schema::proto::peer_refusal::Reason;
 use watershed_schema::proto::{
-    JoinNode, PeerAnswer, PeerAppend, PeerMaintenance, PeerPartial, PeerPositions, PeerPropose,
-    PeerRefusal, PeerScan, PeerTail, PeerTransfer, PeerVoters,
+    JoinNode, PeerAnswer, PeerAppend, PeerMaintenance, PeerMerge, PeerPartial, PeerPositions,
+    PeerPropose, PeerRefusal, PeerScan, PeerTail, PeerTransfer, PeerVoters,
 };
 use watershed_schema::{EntryKind, EventBatch, GroupId, NodeId, Seq};
 
@@ -78,6 +78,7 @@ impl Gateway {
             Method::Staged => self.staged(group).await,
             Method::Maintenance => self.maintenance(body).await,
             Method::Stage => self.stage().await,
+            Method::Merge => self.merge(body).await,
             Method::DeadLetters => self.dead_letters(group).await,
             Method::RecentIds => self.recent_ids(group).await,
             // The controller gives no work to a node that reports no replicas.
@@ -356,6 +357,18 @@ impl Gateway {
             .maintenance_here(requested)
             .await
             .map_err(of_maintenance)
+    }
+
+    async fn merge(&self, body: Bytes) -> Result<PeerAnswer, PeerRefusal> {
+        let job = PeerMerge::decode(body).map_err(invalid)?;
+        if self.local.is_stopping() {
+            return Err(refusal(Reason::Stopped, "this node is stopping"));
+        }
+        let merged = self.lake()?.merger.merge(job).await;
+        Ok(PeerAnswer {
+            merged: merged.map_err(|reason| refusal(Reason::Busy, reason))?,
+            ..PeerAnswer::default()
+        })
     }
 
     async fn stage(&self) -> Result<PeerAnswer, PeerRefusal> {

@@ -40,6 +40,7 @@ impl Default for Maintenance {
             snapshots: SnapshotRetention {
                 age: 5 * day,
                 count: 10,
+                count_max: usize::MAX,
             },
             expiry_interval: None,
             orphans: OrphanRule {

@@ -12,6 +12,7 @@ mod join;
 pub(crate) mod live;
 pub(crate) mod manifests;
 mod memory;
+mod merge;
 pub(crate) mod order;
 mod pick;
 mod place;
@@ -22,12 +23,12 @@ pub(crate) mod rewrite;
 mod source;
 pub(crate) mod summary;
 mod target;
+mod workers;
 
 use std::collections::BTreeSet;
 use std::thread;
 
-use iceberg::spec::{DataFile, Operation, PartitionSpecRef};
-use iceberg::table::Table;
+use iceberg::spec::Operation;
 use watershed_schema::Epoch;
 
 use crate::manifest_entry::Entry;
@@ -36,13 +37,13 @@ use crate::table::fence;
 use crate::{EventTable, LakeError};
 
 pub(crate) use join::{Joined, joined};
+pub use workers::{Mergers, Workers};
 
 use files::Written;
-use pick::Group;
 use replace::Replacement;
-use rewrite::Rewrite;
+use workers::{Merged, Round};
 
-/// The limits of one compaction round.
+/// The limits of one compaction round, for each node that merges.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CompactionLimits {
     /// Length of the files it aims at, in bytes; files of half of that are not merged.
@@ -97,6 +98,23 @@ pub struct Compacted {
 }
 
 impl Compacted {
+    fn of(merged: &Merged) -> Self {
+        let mut round = Self {
+            decoded_bytes_peak: merged.decoded_bytes_peak,
+            ..Self::default()
+        };
+        for (group, file) in &merged.files {
+            round.files_before += group.files.len();
+            round.bytes_before += group.bytes();
+            round.rows += group.rows();
+            if let Some(file) = file {
+                round.files_after += 1;
+                round.bytes_after += file.file_size_in_bytes();
+            }
+        }
+        round
+    }
+
     /// The result of both rounds.
     pub(crate) fn and(self, other: Self) -> Self {
         Self {
@@ -124,6 +142,16 @@ impl EventTable {
         limits: &CompactionLimits,
         epoch: Epoch,
     ) -> Result<Option<Compacted>, LakeError> {
+        self.compact_on(&Workers::default(), limits, epoch).await
+    }
+
+    /// The same, with the merges spread over `workers`.
+    pub(crate) async fn compact_on(
+        &self,
+        workers: &Workers,
+        limits: &CompactionLimits,
+        epoch: Epoch,
+    ) -> Result<Option<Compacted>, LakeError> {
         let updates = self.updates()?;
         let table = self.load_complete().await?;
         fence(&table, epoch)?;
@@ -136,9 +164,10 @@ impl EventTable {
             files.extend(entries.iter().filter_map(classified));
         }
         let now_us = chrono::Utc::now().timestamp_micros();
+        let nodes = workers.available();
         let pick = |files| {
             let partitions = place::placed(files, coarsest, limits.target_bytes, now_us);
-            pick::round(partitions, limits)
+            pick::round(partitions, limits, nodes.len())
         };
         let groups = pick(files.clone());
         if groups.is_empty() {
@@ -151,15 +180,30 @@ impl EventTable {
             return Err(LakeError::Overtaken);
         }
         let written = Written::new(&table, "compacted", &self.files);
-        let (round, added) = match merged(&table, &groups, limits, &written).await {
-            Ok(done) => done,
+        let round = Round {
+            of: self,
+            table: &table,
+            limits,
+            written: &written,
+        };
+        let merged = match workers.merge(&round, groups, &nodes).await {
+            Ok(merged) => merged,
             Err(error) => return Err(written.remove_after(error).await),
         };
-        let replaced: BTreeSet<String> = groups
-            .iter()
-            .flat_map(|group| &group.files)
-            .map(|file| file.path.clone())
-            .collect();
+        let round = Compacted::of(&merged);
+        let (mut replaced, mut added) = (BTreeSet::new(), Vec::new());
+        for (group, file) in merged.files {
+            let (spec, _) = group.partition.in_table(table.metadata())?;
+            added.extend(file.map(|file| (spec.clone(), file)));
+            replaced.extend(group.files.into_iter().map(|file| file.path));
+        }
+        if replaced.is_empty() {
+            // The nodes that failed are left out of the next round.
+            return Ok(Some(Compacted {
+                has_more: true,
+                ..round
+            }));
+        }
         files.retain(|(_, file)| !replaced.contains(&file.path));
         for (spec, file) in &added {
             files.extend(place::classified(&Entry::of(file, spec), spec, finest));
@@ -175,48 +219,4 @@ impl EventTable {
         self.publish(updates, &next, Some(epoch), &written).await?;
         Ok(Some(Compacted { has_more, ..round }))
     }
-}
-
-/// The new files of all groups, and what they are.
-async fn merged(
-    table: &Table,
-    groups: &[Group],
-    limits: &CompactionLimits,
-    written: &Written,
-) -> Result<(Compacted, Vec<(PartitionSpecRef, DataFile)>), LakeError> {
-    let (mut round, mut added) = (Compacted::default(), Vec::new());
-    for group in groups {
-        let (spec, partition) = group.partition.in_table(table.metadata())?;
-        let rewrite = Rewrite::open(table, &group.files, limits, written).await?;
-        let order = rewrite.merged().await?;
-        let rewritten = rewrite.write(&order, spec, partition, group.grade).await?;
-        round.decoded_bytes_peak = rewritten
-            .iter()
-            .map(|one| one.decoded_bytes_peak)
-            .fold(round.decoded_bytes_peak, usize::max);
-        let files: Vec<DataFile> = rewritten.into_iter().map(|one| one.file).collect();
-        round.files_before += group.files.len();
-        round.bytes_before += group.bytes();
-        round.files_after += files.len();
-        round.bytes_after += files.iter().map(DataFile::file_size_in_bytes).sum::<u64>();
-        round.rows += same_rows(group, &files)?;
-        added.extend(files.into_iter().map(|file| (spec.clone(), file)));
-    }
-    Ok((round, added))
-}
-
-/// Checks the new files' row count against the manifests, so that a merge never loses rows.
-fn same_rows(group: &Group, files: &[DataFile]) -> Result<u64, LakeError> {
-    let (before, after) = (
-        group.rows(),
-        files.iter().map(DataFile::record_count).sum::<u64>(),
-    );
-    if before == after {
-        return Ok(after);
-    }
-    let first = group.files.first().map_or("", |file| file.path.as_str());
-    Err(LakeError::NotCompactable(format!(
-        "{after} rows were read of {before} in {} files, {first} first",
-        group.files.len()
-    )))
 }

@@ -24,6 +24,8 @@ pub struct SnapshotRetention {
     pub age: Duration,
     /// As many of the newest stay, whatever their age, but none from before rows were deleted; at least one.
     pub count: usize,
+    /// Beyond as many, the oldest go whatever their age, because each commit writes the list of all.
+    pub count_max: usize,
 }
 
 /// The result of a round.

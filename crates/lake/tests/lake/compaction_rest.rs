@@ -182,6 +182,7 @@ async fn a_bucket_keeps_what_is_named_and_nothing_else() {
     let newest = SnapshotRetention {
         age: Duration::ZERO,
         count: 1,
+        count_max: usize::MAX,
     };
     let expired = lake
         .expire(&newest, EPOCH)

@@ -16,6 +16,7 @@ const EPOCH: Epoch = Epoch(3);
 const NOTHING: SnapshotRetention = SnapshotRetention {
     age: Duration::ZERO,
     count: 1,
+    count_max: usize::MAX,
 };
 
 /// Three runs of four files each, then compacted into four: four snapshots.
@@ -146,6 +147,7 @@ async fn what_a_reader_may_have_pinned_stays() {
     let young = SnapshotRetention {
         age: Duration::from_secs(3_600),
         count: 1,
+        count_max: usize::MAX,
     };
     assert_eq!(
         world.lake.expire(&young, EPOCH).await.expect("looks"),
@@ -155,6 +157,7 @@ async fn what_a_reader_may_have_pinned_stays() {
     let two = SnapshotRetention {
         age: Duration::ZERO,
         count: 2,
+        count_max: usize::MAX,
     };
     assert_eq!(
         world

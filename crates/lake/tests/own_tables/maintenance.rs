@@ -37,6 +37,7 @@ async fn maintenance_goes_over_all_tables() {
     let newest = SnapshotRetention {
         age: Duration::ZERO,
         count: 1,
+        count_max: usize::MAX,
     };
     let expired = lake
         .expire(&newest, EPOCH)

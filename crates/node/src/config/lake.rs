@@ -82,6 +82,8 @@ pub struct LakeConfig {
     pub snapshot_retention: DurationSetting,
     /// Number of newest snapshots that are kept regardless of age, unless rows were deleted since.
     pub snapshots_kept: u32,
+    /// Number of snapshots beyond which the oldest expire early. 0: 2000 with the default `snapshot_retention`, otherwise no limit.
+    pub snapshots_max: u32,
     /// Minimum age at which an unreferenced file is deleted.
     pub orphan_age: DurationSetting,
     /// Interval of snapshot expiry.
@@ -151,6 +153,7 @@ impl Default for LakeConfig {
             // A commit a minute is 1 440 snapshots a day, and each commit writes the list of all that stay.
             snapshot_retention: DurationSetting::from_secs(DAY_S),
             snapshots_kept: 10,
+            snapshots_max: 0,
             orphan_age: DurationSetting::from_secs(DAY_S),
             expiry_interval: DurationSetting::from_secs(3_600),
             orphan_interval: DurationSetting::from_secs(DAY_S),

@@ -21,6 +21,8 @@ const MEMORY_MIN: SizeSetting = SizeSetting(1 << 20);
 const INTERVAL_MIN: DurationSetting = DurationSetting::from_secs(1);
 /// Longer than a file is on its way into a snapshot, and than clocks differ.
 const ORPHAN_AGE_MIN: DurationSetting = DurationSetting::from_secs(3_600);
+/// A day of commits at the default `flush_interval`, or half an hour at the highest rate.
+const SNAPSHOTS_MAX: usize = 2_000;
 
 impl LakeConfig {
     /// The maintenance of these settings.
@@ -66,6 +68,7 @@ impl LakeConfig {
             snapshots: SnapshotRetention {
                 age: self.snapshot_retention.0,
                 count,
+                count_max: self.snapshots_limit(),
             },
             expiry_interval: Some(self.expiry_interval.0),
             orphans: OrphanRule {
@@ -79,6 +82,14 @@ impl LakeConfig {
             retention_interval: deletes.then_some(self.retention_interval.0),
             deadline: self.upkeep_deadline.0,
         })
+    }
+
+    fn snapshots_limit(&self) -> usize {
+        match self.snapshots_max {
+            0 if self.snapshot_retention == Self::default().snapshot_retention => SNAPSHOTS_MAX,
+            0 => usize::MAX,
+            count => usize::try_from(count).unwrap_or(usize::MAX),
+        }
     }
 
     fn compaction_limits(&self) -> CompactionLimits {
@@ -132,6 +143,14 @@ mod tests {
                 .orphans
                 .with_metadata
         );
+    }
+
+    #[test]
+    fn snapshots_are_limited_unless_their_retention_is_set() {
+        let limit = |text: &str| maintenance(text).expect("fits").snapshots.count_max;
+        assert_eq!(limit(""), SNAPSHOTS_MAX);
+        assert_eq!(limit("snapshot_retention = \"7d\""), usize::MAX);
+        assert_eq!(limit("snapshot_retention = \"7d\"\nsnapshots_max = 50"), 50);
     }
 
     #[test]

@@ -231,6 +231,7 @@ async fn what_a_node_writes_or_compacts_it_need_not_ask_and_what_is_gone_is_not_
     let newest = SnapshotRetention {
         age: Duration::ZERO,
         count: 1,
+        count_max: usize::MAX,
     };
     cold.lake
         .expire(&newest, Epoch(1))

@@ -299,6 +299,7 @@ async fn it_reads_on_when_the_files_it_knew_are_merged_and_gone() {
     let retention = SnapshotRetention {
         age: std::time::Duration::ZERO,
         count: 1,
+        count_max: usize::MAX,
     };
     let expired = cold
         .lake

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use tokio::sync::oneshot;
-use watershed_lake::{DeleteFilter, Lake, LakeError, Logged, OrphanRule};
+use watershed_lake::{DeleteFilter, Lake, LakeError, Logged, OrphanRule, Workers};
 use watershed_schema::proto::UpkeepStep;
 use watershed_schema::{Epoch, Selection};
 
@@ -93,6 +93,7 @@ enum Failed {
 /// The context of a round.
 pub(super) struct Work {
     pub(super) lake: Arc<Lake>,
+    pub(super) workers: Arc<Workers>,
     pub(super) shards: Vec<ShardHandle>,
     pub(super) maintenance: Arc<Maintenance>,
     pub(super) epoch: Epoch,
@@ -158,7 +159,7 @@ impl Work {
     async fn compact(&self) -> Result<Option<(Next, UpkeepStep)>, Failed> {
         let Some(done) = self
             .lake
-            .compact(&self.maintenance.compaction, self.epoch)
+            .compact_on(&self.workers, &self.maintenance.compaction, self.epoch)
             .await?
         else {
             return Ok(None);

@@ -81,7 +81,8 @@ impl Written {
         Ok(self.io.new_output(self.noted(path))?)
     }
 
-    fn noted(&self, path: String) -> String {
+    /// Records a file of the round, also one that another node has written.
+    pub(super) fn noted(&self, path: String) -> String {
         self.paths.lock().push(path.clone());
         path
     }

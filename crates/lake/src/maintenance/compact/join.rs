@@ -10,7 +10,7 @@ use iceberg::table::Table;
 
 use super::files::Written;
 use super::pick::{self, Group};
-use super::{CompactionLimits, merged, place};
+use super::{CompactionLimits, merge, place};
 use crate::Partitioning;
 use crate::format::encoding::Grade;
 use crate::manifest_entry::Entry;
@@ -45,17 +45,20 @@ pub(crate) async fn joined(
 ) -> Joined {
     let groups = groups(table.metadata().default_partition_spec(), &files, finest);
     let written = Written::new(table, "joined", stored);
-    let added = match merged(table, &groups, &LIMITS, &written).await {
-        Ok((_, added)) => added.into_iter().map(|(_, file)| file),
-        Err(error) => {
-            let error = written.remove_after(error).await;
-            tracing::warn!(%error, "small files are not joined, they are committed as they are");
-            return Joined {
-                files,
-                replaced: BTreeSet::new(),
-            };
+    let mut added = Vec::new();
+    for group in &groups {
+        match merge::rewrite(table, group, &LIMITS, &written).await {
+            Ok(done) => added.extend(done.map(|done| done.file)),
+            Err(error) => {
+                let error = written.remove_after(error).await;
+                tracing::warn!(%error, "small files are not joined, they are committed as they are");
+                return Joined {
+                    files,
+                    replaced: BTreeSet::new(),
+                };
+            }
         }
-    };
+    }
     let replaced = paths(&groups);
     files.retain(|file| !replaced.contains(file.file_path()));
     files.extend(added);
@@ -75,7 +78,7 @@ fn groups(spec: &PartitionSpec, files: &[DataFile], finest: Partitioning) -> Vec
         group.grade = Grade::Fresh;
         Some(group)
     };
-    let groups = pick::round(partitions, &LIMITS);
+    let groups = pick::round(partitions, &LIMITS, 1);
     groups.into_iter().filter_map(listed).collect()
 }
 

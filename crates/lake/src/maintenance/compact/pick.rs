@@ -17,7 +17,7 @@ const LONGEST_TO_REST_MAX: u64 = 2;
 const TINY_SHARE: u64 = 512;
 /// A file with fewer rows gains too little from being settled alone.
 const SETTLED_ROWS_MIN: u64 = 8_192;
-/// Groups of a round. Each takes several round trips to the store, and commits wait for the round.
+/// Groups of a round, for each node. Each takes several round trips to the store, and commits wait for the round.
 const GROUPS_MAX: usize = 64;
 
 /// Each input of a merge holds a page of the column that is worked on, about so long, or all of the file where that is shorter.
@@ -41,27 +41,38 @@ impl Group {
     }
 }
 
-/// Picks a merge in each partition, those with most small files first, and then single files to
-/// settle, newest first, as far as the limits go. `partitions` are ordered by time.
-pub(super) fn round(partitions: Vec<Placed>, limits: &CompactionLimits) -> Vec<Group> {
+/// Picks up to a merge for each of `nodes` in each partition, those with most small files first, and
+/// then single files to settle, newest first, as far as the limits go. `partitions` are ordered by time.
+pub(super) fn round(
+    partitions: Vec<Placed>,
+    limits: &CompactionLimits,
+    nodes: usize,
+) -> Vec<Group> {
     let (mut merges, mut single) = (Vec::new(), Vec::new());
     for placed in partitions.into_iter().rev() {
-        let (small, mut alone): (Vec<_>, Vec<_>) =
+        let (mut small, mut alone): (Vec<_>, Vec<_>) =
             (placed.files.into_iter()).partition(|file| file.bytes < limits.target_bytes / 2);
         let group = |files, grade| Group {
             partition: placed.partition.clone(),
             files,
             grade,
         };
-        let mut files = fitting(small.clone(), limits);
-        leave_out_long(&mut files, placed.is_closed, limits);
-        if files.len() > 1 {
-            let mut merge = group(files, Grade::Fresh);
+        small.sort_by(|a, b| (a.bytes, &a.path).cmp(&(b.bytes, &b.path)));
+        let mut rest = &small[..];
+        for _ in 0..nodes {
+            let mut files = fitting(rest, limits);
+            leave_out_long(&mut files, placed.is_closed, limits);
+            if files.len() < 2 {
+                break;
+            }
+            let (waiting, mut merge) = (rest.len(), group(files, Grade::Fresh));
             if placed.is_closed || merge.bytes() >= limits.target_bytes / 2 {
                 merge.grade = Grade::Settled;
             }
-            merges.push((small.len(), merge));
-        } else {
+            rest = &rest[merge.files.len()..];
+            merges.push((waiting, merge));
+        }
+        if rest.len() == small.len() {
             alone.extend(small);
         }
         // A much longer file would not be rewritten within the round's deadline.
@@ -79,19 +90,24 @@ pub(super) fn round(partitions: Vec<Placed>, limits: &CompactionLimits) -> Vec<G
     }
     merges.sort_by_key(|(small, _)| Reverse(*small));
     let wanted = merges.into_iter().map(|(_, merge)| merge).chain(single);
-    within(wanted, limits)
+    within(wanted, limits, nodes)
 }
 
 /// The groups that fit into a round, each whole. Settling is dearer and has a budget of its own.
-fn within(wanted: impl Iterator<Item = Group>, limits: &CompactionLimits) -> Vec<Group> {
+fn within(
+    wanted: impl Iterator<Item = Group>,
+    limits: &CompactionLimits,
+    nodes: usize,
+) -> Vec<Group> {
     let (mut round, mut files, mut bytes, mut settled_bytes) = (Vec::new(), 0, 0, 0);
     for group in wanted {
         let is_settled = group.grade == Grade::Settled;
         let settled = if is_settled { group.bytes() } else { 0 };
-        let fits = round.len() < GROUPS_MAX
-            && files + group.files.len() <= limits.files_max
-            && bytes + group.bytes() <= limits.bytes_max
-            && (!is_settled || settled_bytes + settled <= limits.target_bytes);
+        let fits = round.len() < nodes * GROUPS_MAX
+            && files + group.files.len() <= limits.files_max.saturating_mul(nodes)
+            && bytes + group.bytes() <= limits.bytes_max.saturating_mul(nodes as u64)
+            && (!is_settled
+                || settled_bytes + settled <= limits.target_bytes.saturating_mul(nodes as u64));
         if fits || round.is_empty() {
             files += group.files.len();
             bytes += group.bytes();
@@ -102,10 +118,9 @@ fn within(wanted: impl Iterator<Item = Group>, limits: &CompactionLimits) -> Vec
     round
 }
 
-/// The shortest files that one merge can take, shortest first.
-fn fitting(mut files: Vec<LiveFile>, limits: &CompactionLimits) -> Vec<LiveFile> {
-    files.sort_by(|a, b| (a.bytes, &a.path).cmp(&(b.bytes, &b.path)));
-    files.truncate(limits.files_max.min(INPUTS_MAX));
+/// The first files that one merge can take.
+fn fitting(files: &[LiveFile], limits: &CompactionLimits) -> Vec<LiveFile> {
+    let mut files = files[..files.len().min(limits.files_max).min(INPUTS_MAX)].to_vec();
     // With more pages than this, some would be decoded several times.
     let pages_bytes_max = limits.decoded_bytes_max as u64 / 2;
     let (mut bytes, mut pages_bytes) = (0, 0);
@@ -181,7 +196,7 @@ mod tests {
             let lengths = Vec::from_iter(group.files.iter().map(|file| file.bytes));
             format!("{:?} {lengths:?}", group.grade)
         };
-        let round = round(partitions.into(), limits);
+        let round = round(partitions.into(), limits, 1);
         round.iter().map(text).collect()
     }
 
@@ -211,7 +226,7 @@ mod tests {
             target_bytes: 41 * TINY_SHARE,
             ..LIMITS
         };
-        let found = picked([open(&[40, 1]), open(&[41, 1])], &limits);
+        let found = picked([open(&[40, 1]), open(&[41, 1])], &limits, 1);
         assert_eq!(found, ["Fresh [1, 40]"]);
         assert_eq!(picked([closed(&[40, 5])], &LIMITS), ["Settled [5, 40]"]);
         let late = with_settled_first(closed(&[40, 5]));
@@ -243,11 +258,20 @@ mod tests {
                 decoded_bytes_max,
                 threads: 1,
             };
-            let round = round(vec![open(&[1 << 19; 40]), open(&[3 << 20; 40])], &limits);
+            let round = round(vec![open(&[1 << 19; 40]), open(&[3 << 20; 40])], &limits, 1);
             Vec::from_iter(round.iter().map(|group| group.files.len()))
         };
         assert_eq!(lengths(64 << 20), [32, 40]);
         assert_eq!(lengths(20 << 20), [10, 20]);
+    }
+
+    #[test]
+    fn one_busy_partition_has_work_for_every_node() {
+        for (nodes, expected) in [(1, &[10][..]), (3, &[10, 10, 10]), (9, &[10, 10, 10, 4])] {
+            let round = round(vec![open(&[10; 34])], &LIMITS, nodes);
+            let lengths = Vec::from_iter(round.iter().map(|group| group.files.len()));
+            assert_eq!(lengths, expected);
+        }
     }
 
     #[test]
@@ -258,7 +282,7 @@ mod tests {
                 bytes_max,
                 ..LIMITS
             };
-            let round = round(vec![open(&[5; 6]), open(&[5; 5])], &limits);
+            let round = round(vec![open(&[5; 6]), open(&[5; 5])], &limits, 1);
             let lengths = round.iter().map(|group| group.files.len());
             lengths.collect::<Vec<_>>()
         };

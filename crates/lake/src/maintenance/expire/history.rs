@@ -49,7 +49,8 @@ pub(super) fn unneeded(
         .enumerate()
     {
         of_main.insert(id);
-        if place < retention.count && !has_deleted_rows || superseded_ms >= oldest_ms {
+        let is_young = superseded_ms >= oldest_ms && place < retention.count_max;
+        if place < retention.count && !has_deleted_rows || is_young {
             kept.insert(id);
         }
         let snapshot = metadata.snapshot_by_id(id);
@@ -94,6 +95,11 @@ fn joined(ours: &SnapshotRetention, main: Option<&SnapshotReference>) -> Snapsho
     SnapshotRetention {
         age: ours.age.max(std::time::Duration::from_millis(age_ms)),
         count: ours.count.max(count).max(1),
+        count_max: if age_ms > 0 {
+            usize::MAX
+        } else {
+            ours.count_max
+        },
     }
 }
 
@@ -162,6 +168,7 @@ mod tests {
         let retention = SnapshotRetention {
             age: Duration::from_secs(hours * 3_600),
             count,
+            count_max: usize::MAX,
         };
         unneeded(
             table,
@@ -199,6 +206,21 @@ mod tests {
         );
         assert_eq!(removed(&table, 10, 3, 62), [1]);
         assert_eq!(removed(&table, 1_000, 1, 62), [0i64; 0]);
+    }
+
+    #[test]
+    fn busy_table_keeps_fewer_snapshots_unless_its_branch_has_an_age() {
+        let retention = SnapshotRetention {
+            age: Duration::MAX,
+            count: 1,
+            count_max: 2,
+        };
+        let aged = json!({"snapshot-id": 4, "type": "branch", "max-snapshot-age-ms": 1});
+        for (main, expected) in [(main_at(4), &[1, 2][..]), (aged, &[])] {
+            let table = table(&LINE, &SINCE, &json!({ "main": main }));
+            let refs = refs(&table).expect("refs");
+            assert_eq!(unneeded(&table, &refs, &retention, 55 * HOUR_MS), expected);
+        }
     }
 
     #[test]
