@@ -25,12 +25,16 @@ use datafusion::common::tree_node::{Transformed, TreeNode as _};
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_plan::ExecutionPlan;
 
+use crate::runtime::Scope;
+
 pub(crate) use distinct::DistinctAsGroups;
 
 type Plan = Arc<dyn ExecutionPlan>;
 
 /// A thread with less memory would write pieces too small to be worth their headers.
 const THREAD_BYTES_MIN: usize = 32 << 20;
+/// The memory for each row of a batch. It lowers the batch size only below 32 MiB.
+const BATCH_ROW_BYTES: usize = 4 << 10;
 /// The rows after which a partial aggregate that reduces too little passes the rest of its chunk on.
 const PROBE_ROWS: usize = 16_384;
 
@@ -39,6 +43,8 @@ pub(crate) fn configure(options: &mut ConfigOptions, memory_bytes: usize) {
     let execution = &mut options.execution;
     execution.target_partitions =
         (memory_bytes / THREAD_BYTES_MIN).clamp(1, execution.target_partitions);
+    execution.batch_size =
+        Scope::current().limit_batch_rows((memory_bytes / BATCH_ROW_BYTES).max(1));
     execution.skip_partial_aggregation_probe_rows_threshold = PROBE_ROWS;
 }
 

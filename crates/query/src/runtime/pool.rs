@@ -74,3 +74,54 @@ impl MemoryPool for QueryPool {
         MemoryLimit::Finite(limit.min(self.scope.reachable_bytes(held_bytes)))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use datafusion::execution::memory_pool::MemoryConsumer;
+    use watershed_memory::{MemoryBudget, Purpose};
+
+    use super::*;
+    use crate::optimization::Switches;
+    use crate::runtime::Overflow;
+
+    const MIB: usize = 1 << 20;
+
+    async fn operator(budget: &MemoryBudget, is_sharing: bool) -> MemoryReservation {
+        let overflow = Overflow {
+            is_sharing,
+            disk: None,
+        };
+        let scope = Scope::new(
+            budget.clone(),
+            Purpose::Query,
+            8 * MIB,
+            overflow,
+            Switches::default(),
+        );
+        let pool: Arc<dyn MemoryPool> = scope
+            .enter(async { Arc::new(QueryPool::new(8 * MIB)) })
+            .await;
+        MemoryConsumer::new("").register(&pool)
+    }
+
+    /// Grows the operators in turns until all are refused, and returns their sizes in MiB.
+    fn fill<const N: usize>(operators: [&MemoryReservation; N]) -> [usize; N] {
+        while operators
+            .map(|one| one.try_grow(MIB).is_ok())
+            .contains(&true)
+        {}
+        operators.map(|one| one.size() / MIB)
+    }
+
+    #[tokio::test]
+    async fn query_takes_half_of_what_the_others_leave() {
+        let budget = MemoryBudget::new(240 * MIB);
+        let (first, second) = (operator(&budget, true).await, operator(&budget, true).await);
+        assert_eq!(fill([&first]), [60]);
+        assert_eq!(fill([&second]), [30]);
+        assert_eq!(fill([&operator(&budget, false).await]), [8]);
+        first.free();
+        second.free();
+        assert_eq!(fill([&first, &second]), [40, 40]);
+    }
+}

@@ -10,7 +10,6 @@ use std::sync::{Arc, OnceLock};
 
 use arrow::datatypes::SchemaRef;
 use datafusion::common::{DataFusionError, Result};
-use datafusion::execution::memory_pool::MemoryReservation;
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_expr::EquivalenceProperties;
 use datafusion::physical_expr_common::physical_expr::is_volatile;
@@ -31,7 +30,7 @@ use super::pieces::Pieces;
 use super::{Plan, given, sort};
 use crate::limits::checkpoint;
 use crate::optimizer::single_phase;
-use split::{Keys, PARTS};
+use split::{Keys, Splitter};
 
 pub(super) fn replace(node: &Plan, threads: usize) -> Result<Option<Plan>> {
     let mut operator = Arc::clone(node);
@@ -104,7 +103,8 @@ fn unordered(schema: SchemaRef, partitions: usize) -> Arc<PlanProperties> {
 /// The parts that have not run yet, each with the rows of every input.
 struct Parts {
     waiting: Mutex<Vec<Vec<Pieces>>>,
-    _index: Arc<MemoryReservation>,
+    /// Holds their memory.
+    _splitter: Arc<Splitter>,
 }
 
 type Splitting = Shared<BoxFuture<'static, Result<Arc<Parts>, Arc<DataFusionError>>>>;
@@ -123,10 +123,10 @@ struct InParts {
 
 impl Parts {
     async fn of(inputs: Vec<Plan>, keys: Vec<Keys>, context: Arc<TaskContext>) -> Result<Self> {
-        let index = split::empty_index(&context);
-        let mut parts = Vec::from_iter((0..PARTS).map(|_| Vec::new()));
+        let splitter = Splitter::new(context);
+        let mut parts = Vec::from_iter((0..splitter.parts).map(|_| Vec::new()));
         for (input, keys) in inputs.iter().zip(&keys) {
-            let split = split::split(input, keys, &context, &index).await?;
+            let split = splitter.split(input, keys).await?;
             for (part, pieces) in parts.iter_mut().zip(split) {
                 part.push(pieces);
             }
@@ -137,7 +137,7 @@ impl Parts {
         parts.sort_by_cached_key(bytes);
         Ok(Self {
             waiting: Mutex::new(parts),
-            _index: index,
+            _splitter: splitter,
         })
     }
 }

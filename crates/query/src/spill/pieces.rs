@@ -17,6 +17,8 @@ use futures::stream;
 use crate::runtime::disk::SpillFile;
 use crate::runtime::{check_cancelled, width};
 
+/// Smaller pieces cost more for their headers than for their rows.
+pub(super) const PIECE_BYTES_MIN: usize = 8 << 10;
 /// Enough for all values but 128-bit ones, which the reader copies.
 const ALIGNMENT_BYTES: usize = 8;
 

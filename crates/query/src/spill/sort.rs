@@ -19,7 +19,7 @@ use futures::{TryStreamExt as _, stream};
 
 use super::Plan;
 use super::chunks::{self, Chunks};
-use super::pieces::Pieces;
+use super::pieces::{PIECE_BYTES_MIN, Pieces};
 use crate::runtime::disk::SpillFile;
 use crate::runtime::{Scope, width};
 
@@ -28,9 +28,10 @@ const TOP_ROWS_MAX: usize = 10_000;
 /// A chunk is copied once, so sorts take a third of the memory.
 const CHUNKS_PER_PARTITION: usize = 6;
 /// The sorted runs that are merged at once.
-const FAN_IN: usize = 64;
+const FAN_IN_MIN: usize = 4;
+const FAN_IN_MAX: usize = 64;
 /// A merge holds two pieces of each run and their keys: together, a chunk.
-const PIECES_PER_CHUNK: usize = 4 * FAN_IN;
+const PIECES_PER_RUN: usize = 4;
 
 pub(super) fn replace(node: &Plan) -> Option<Plan> {
     let sort = node.downcast_ref::<SortExec>()?;
@@ -85,9 +86,13 @@ impl ExecutionPlan for ExternalSort {
         let partitions = self.input.output_partitioning().partition_count();
         let partitions = partitions.max(context.session_config().target_partitions());
         let input = self.input.execute(partition, Arc::clone(&context))?;
+        let chunk_bytes = chunks::size(&context, CHUNKS_PER_PARTITION * partitions).max(1);
+        let fan_in = chunk_bytes / (PIECES_PER_RUN * PIECE_BYTES_MIN);
         let sorter = Sorter {
             sort: Arc::clone(&self.sort),
-            chunk_bytes: chunks::size(&context, CHUNKS_PER_PARTITION * partitions),
+            chunk_bytes,
+            fan_in: fan_in.clamp(FAN_IN_MIN, FAN_IN_MAX),
+            batch_rows: context.session_config().batch_size(),
             context,
         };
         let sorted = stream::once(sorter.run(input)).try_flatten();
@@ -101,11 +106,14 @@ impl ExecutionPlan for ExternalSort {
 struct Sorter {
     sort: Arc<SortExec>,
     chunk_bytes: usize,
+    fan_in: usize,
+    /// The batches of a merge; it keeps the pieces that a batch comes from.
+    batch_rows: usize,
     context: Arc<TaskContext>,
 }
 
 impl Sorter {
-    async fn run(self, input: SendableRecordBatchStream) -> Result<SendableRecordBatchStream> {
+    async fn run(mut self, input: SendableRecordBatchStream) -> Result<SendableRecordBatchStream> {
         let mut chunks = Chunks::new(input, self.chunk_bytes, &self.context);
         let (mut runs, mut only) = (VecDeque::new(), None);
         let mut file = None;
@@ -133,8 +141,8 @@ impl Sorter {
             )));
         }
         drop((chunks, file));
-        while runs.len() > FAN_IN {
-            let count = FAN_IN.min(runs.len() - FAN_IN + 1);
+        while runs.len() > self.fan_in {
+            let count = self.fan_in.min(runs.len() - self.fan_in + 1);
             let mut merged = self.merge(runs.drain(..count).collect())?;
             let (file, mut run) = (Scope::current().spill_file()?, Pieces::default());
             while let Some(batch) = merged.try_next().await? {
@@ -146,10 +154,17 @@ impl Sorter {
         self.merge(runs.into())
     }
 
-    fn write(&self, run: &mut Pieces, file: &Arc<SpillFile>, sorted: &RecordBatch) -> Result<()> {
+    fn write(
+        &mut self,
+        run: &mut Pieces,
+        file: &Arc<SpillFile>,
+        sorted: &RecordBatch,
+    ) -> Result<()> {
         let rows = sorted.num_rows();
-        let count = (width::of_batch(sorted) * PIECES_PER_CHUNK).div_ceil(self.chunk_bytes.max(1));
-        let piece_rows = rows.div_ceil(count.max(1)).max(1);
+        let row_bytes = width::of_batch(sorted) / rows.max(1) + 1;
+        let quarter_rows = self.chunk_bytes / PIECES_PER_RUN / row_bytes;
+        self.batch_rows = self.batch_rows.min(quarter_rows.max(1));
+        let piece_rows = (quarter_rows / self.fan_in).max(1);
         (0..rows).step_by(piece_rows).try_for_each(|first| {
             run.write(file, sorted.slice(first, piece_rows.min(rows - first)))
         })
@@ -163,7 +178,7 @@ impl Sorter {
             .with_schema(schema)
             .with_expressions(self.sort.expr())
             .with_fetch(self.sort.fetch())
-            .with_batch_size(self.context.session_config().batch_size())
+            .with_batch_size(self.batch_rows)
             .with_metrics(BaselineMetrics::new(&ExecutionPlanMetricsSet::new(), 0))
             .with_reservation(MemoryConsumer::new("merge").register(self.context.memory_pool()))
             .build()

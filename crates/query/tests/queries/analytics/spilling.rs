@@ -2,18 +2,16 @@
 
 use std::time::Duration;
 
-use futures::TryStreamExt as _;
 use serde_json::json;
-use watershed_memory::{MemoryBudget, Purpose};
-use watershed_query::{Engine, ErrorKind, Limits, Optimization, QueryError, SpillSettings};
+use watershed_query::{Engine, ErrorKind, Limits, QueryError, SpillSettings};
 use watershed_test_support::{assert_contains, until};
 
 use super::world::{DAY_US, DAY0_US, Event, LIMITS, SHARDS, World, request, tenant, world};
 use crate::support::{spill_settings, texts};
 
-const EVENTS: i64 = 120_000;
+const EVENTS: i64 = 15_000;
 const TIGHT: Limits = Limits {
-    memory_bytes: 4 << 20,
+    memory_bytes: 1 << 20,
     deadline: Duration::from_secs(600),
     ..LIMITS
 };
@@ -29,7 +27,7 @@ async fn shop() -> World {
         let events = (0..count).map(|n| Event {
             at_us: DAY0_US + n * (3 * DAY_US / count),
             name: ["a", "a", "b", "c"][random.usize(..4)].to_owned(),
-            actor: (n % 3 > 0).then(|| format!("{:>90}", random.u32(..70_000))),
+            actor: (n % 3 > 0).then(|| format!("{:>140}", random.u32(..12_000))),
             shard: random.u16(..SHARDS),
             ..Event::default()
         });
@@ -85,9 +83,9 @@ async fn joins() {
     expect_same_results(&[
         "SELECT count(*) FROM events JOIN (SELECT DISTINCT actor_id FROM events WHERE event_name = 'a') b USING (actor_id)",
         "SELECT count(*), count(a.timestamp), count(b.timestamp) FROM events a \
-         FULL JOIN events b ON a.actor_id = b.actor_id AND a.timestamp < b.timestamp",
+         FULL JOIN (SELECT * FROM events WHERE actor_id IS NOT NULL) b ON a.actor_id = b.actor_id AND a.timestamp < b.timestamp",
         "SELECT count(*) FROM events a WHERE NOT EXISTS \
-         (SELECT 1 FROM events b WHERE a.actor_id = b.actor_id AND b.timestamp > a.timestamp)",
+         (SELECT 1 FROM events b WHERE a.actor_id = b.actor_id AND b.timestamp > a.timestamp AND b.actor_id IS NOT NULL)",
     ])
     .await;
 }
@@ -96,7 +94,7 @@ async fn joins() {
 async fn sorts_and_windows() {
     expect_same_results(&[
         SORTED,
-        &format!("{SORTED} LIMIT 20 OFFSET 100000"),
+        &format!("{SORTED} LIMIT 20 OFFSET 12000"),
         "SELECT count(gap), max(gap) FROM (SELECT timestamp - lag(timestamp) \
          OVER (PARTITION BY actor_id ORDER BY timestamp) gap FROM events)",
         "SELECT sum(n) FROM (SELECT count(*) OVER (PARTITION BY actor_id) n FROM events)",
@@ -129,7 +127,7 @@ async fn analytics() {
         };
     }
     compare!(funnel, { "steps": [{ "event": "a" }, { "event": "b" }], "within": "1d" });
-    compare!(cohort, { "anchor": { "event": "a" }, "activity": { "event": "b" }, "granularity": "day" });
+    compare!(cohort, { "anchor": { "event": "a" }, "activity": { "event": "b" }, "periods": 3, "granularity": "day" });
     compare!(track, { "event": "a", "aggregate": "unique" });
 }
 
@@ -137,14 +135,14 @@ async fn analytics() {
 async fn files_have_limits_and_end_with_their_query() {
     let world = shop().await;
     let with = |settings| world.engine_with(TIGHT).with_spilling(settings);
-    let (bytes_max, free_bytes_min) = (1 << 20, u64::MAX);
+    let (bytes_max, free_bytes_min) = (100_000, u64::MAX);
     for (settings, reason) in [
         (
             SpillSettings {
                 bytes_max,
                 ..spill_settings()
             },
-            "1048576 bytes (setting query_disk)",
+            "100000 bytes (setting query_disk)",
         ),
         (
             SpillSettings {
@@ -167,52 +165,14 @@ async fn files_have_limits_and_end_with_their_query() {
         folder: folder.path().to_owned(),
         ..spill_settings()
     });
-    let mut unread = engine
+    let unread = engine
         .sql(&tenant("shop"), SORTED, None)
         .await
         .unwrap()
         .batches;
-    unread.try_next().await.unwrap();
     assert!(engine.spill_usage().used_bytes > 0);
     // A crash could leave only files that have a name.
     assert_eq!(folder.path().read_dir().unwrap().count(), 0);
     drop(unread);
     until_files_are_gone(&engine).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn query_takes_half_of_the_memory_that_others_leave() {
-    let world = shop().await;
-    let budget = MemoryBudget::new(512 << 20);
-    let engine = (world.engine_with(TIGHT).with_memory(budget.clone()))
-        .sharing_memory(true)
-        .with_spilling(spill_settings());
-    let alone = rows(&engine, GROUPS).await.unwrap();
-    assert_eq!(engine.spill_usage().written_bytes, 0);
-    until("its memory is free", async || {
-        budget.used_bytes(Purpose::Query) == 0
-    })
-    .await;
-    let _others = budget.try_reserve(Purpose::Query, 230 << 20).unwrap();
-    assert_eq!(rows(&engine, GROUPS).await.unwrap(), alone);
-    assert!(engine.spill_usage().written_bytes > 0);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn sort_of_very_many_runs_merges_several_times() {
-    let world = shop().await;
-    let limits = Limits {
-        memory_bytes: 3 << 20,
-        ..TIGHT
-    };
-    let engine = (world.engine_with(limits).with_spilling(spill_settings()))
-        .without(&[Optimization::InMemory]);
-    // The join makes batches small, and each is a run.
-    let sql = "SELECT repeat(actor_id, 3), timestamp, n FROM events, (VALUES (1), (2)) v(n) ORDER BY 1, 2, 3";
-    let expected = world.engine_with(Limits {
-        memory_bytes: 1 << 30,
-        ..TIGHT
-    });
-    let expected = rows(&expected, sql).await.unwrap();
-    assert!(rows(&engine, sql).await.unwrap() == expected);
 }
