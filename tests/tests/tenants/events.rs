@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 
 pub(crate) const TENANT: &str = "mine";
-/// They sort before and after the tenant, and are enough to be in each shard.
-pub(crate) const OTHERS: [&str; 8] = ["a", "b", "c", "min", "mine2", "x", "y", "z"];
+/// They sort before and after the tenant, and are enough to be in each shard. `apart` has its own table.
+pub(crate) const OTHERS: [&str; 9] = ["a", "apart", "b", "c", "min", "mine2", "x", "y", "z"];
 /// A part of the other tenants' values, and of no request.
 pub(crate) const SECRET: &str = "SECRET";
 const OWN_EVENTS: usize = 150;

@@ -5,7 +5,8 @@
 //! included. Every protocol that reads events has a variant in [`requests::Request`].
 //!
 //! Only this may differ, as in `docs/security.md`:
-//! * timings: `ingested_at`, `batch_id`, `complete_to`, and `Duration` in `EXPLAIN ANALYZE`
+//! * timings: `ingested_at`, `batch_id`, `complete_to`, versions of stored objects, and `Duration` in
+//!   `EXPLAIN ANALYZE`
 //! * positions: `_shard`, `_seq`, resume tokens, `coverage.shards`, and where messages end
 //! * progress reports
 //! * the order of rows without `ORDER BY`, and which error is reported if several rows fail

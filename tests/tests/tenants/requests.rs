@@ -22,6 +22,14 @@ pub(crate) enum Request {
     Stream(String),
     GrpcStream(String),
     Live(String),
+    /// A subscription with this condition, over a WebSocket.
+    Socket(String),
+    /// The details of the error with this message.
+    ErrorGroup(&'static str),
+    /// A table of Iceberg's catalog that the tenant must not get.
+    ForeignTable(&'static str),
+    /// The saved searches, and the one with this name.
+    GrpcObjects(&'static str),
 }
 
 /// These fail on values of the other tenants only.
@@ -38,7 +46,8 @@ const FAIL_ON_OTHERS: [&str; 9] = [
 ];
 const FAILS_ON_OWN: &str = "CAST(outcome_reason AS INT) = 1";
 /// Bounds, Bloom filters or constant columns skip the tenant's files for these, unless they are shared.
-const TRUE_FOR_OTHERS: [&str; 9] = [
+const TRUE_FOR_OTHERS: [&str; 10] = [
+    "has_word(log_message, 'Purchase')",
     "actor_id = 'u9'",
     "session_id IN ('s12', 's13')",
     "id = 'e0-300'",
@@ -49,7 +58,8 @@ const TRUE_FOR_OTHERS: [&str; 9] = [
     "upper(service_name) <> 'SHOP'",
     "timestamp BETWEEN '2025-03-01T01:50:00Z' AND '2025-03-01T01:59:59Z'",
 ];
-const ORDINARY: [&str; 9] = [
+const ORDINARY: [&str; 10] = [
+    "has_word(log_message, '17')",
     "actor_id = 'u3'",
     "actor_id IN ('u0', 'u9')",
     "session_id = 's7'",
@@ -159,7 +169,26 @@ pub(crate) fn known() -> Vec<Request> {
         .chain([of_rules])
         .chain(of_jaeger())
         .chain(crate::mcp::calls().map(|(tool, arguments)| Request::Mcp(tool, arguments)))
+        .chain(of_shared_indexes_and_catalogs())
         .collect()
+}
+
+fn of_shared_indexes_and_catalogs() -> [Request; 11] {
+    let word = TRUE_FOR_OTHERS[0];
+    [
+        Request::Sql(format!("SELECT count(*) FROM events WHERE {FAILS_ON_OWN} AND {word}")),
+        Request::Sql(format!("SELECT id FROM events WHERE {FAILS_ON_OWN} AND {word} ORDER BY timestamp DESC LIMIT 5")),
+        Request::Sql("SELECT id FROM events WHERE has_word(log_message, 'paid') ORDER BY timestamp DESC LIMIT 5".to_owned()),
+        Request::Socket(format!("{word} OR actor_id = 'u3'")),
+        // The others have both errors, and the tenant only the first.
+        Request::ErrorGroup("View"),
+        Request::ErrorGroup("Purchase"),
+        Request::Get("/iceberg/v1/namespaces/watershed/tables".to_owned()),
+        Request::ForeignTable("events"),
+        Request::ForeignTable("events_apart"),
+        Request::GrpcObjects("stage 0"),
+        Request::GrpcObjects("only theirs 0"),
+    ]
 }
 
 fn of_jaeger() -> impl Iterator<Item = Request> {
@@ -316,6 +345,7 @@ impl Grammar {
             19 if self.random.bool() => Request::Get(format!("/v1/traces/{trace}?{columns}")),
             19 => Request::Get(format!("/v1/sessions/s{session}?{columns}")),
             20..26 => self.analytics(),
+            26 if self.random.bool() => Request::Socket(self.stream_condition()),
             26 => Request::Stream(self.stream_condition()),
             27 => Request::GrpcStream(self.stream_condition()),
             28 | 29 => Request::Flight(self.statement()),

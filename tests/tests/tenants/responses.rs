@@ -3,9 +3,12 @@
 use arrow::array::RecordBatch;
 use arrow::ipc::reader::StreamReader;
 use arrow::util::pretty::pretty_format_batches;
+use futures::{SinkExt as _, StreamExt as _};
 use reqwest::RequestBuilder;
 use serde_json::{Value, json};
 use watershed_chaos::misuse::postgres::{Connection, query};
+use tokio_tungstenite::tungstenite::Message;
+use tokio_tungstenite::tungstenite::client::IntoClientRequest as _;
 use watershed_client::{Client, Error, Event, Filter, Start};
 use watershed_tests::flight::{Flight, batches};
 
@@ -70,6 +73,25 @@ pub(crate) async fn of(world: &World, node: usize, request: &Request) -> String 
                 stream().query(&[("sql", sql.as_str()), ("every", "1h"), ("lateness", "1s")]);
             server_sent(request, "rows", |rows| rows.len() == HOURS).await
         }
+        Request::Socket(condition) => {
+            socket(&url("/v1/stream"), &world.key, until_last(condition), &last).await
+        }
+        Request::ErrorGroup(message) => {
+            let text = format!("SELECT exception_fingerprint('Failure', '{message}', '') AS f");
+            let rows = json(&body(sql(&text, "json")).await.expect("runs"));
+            let group = rows[0]["f"].as_str().expect("a fingerprint");
+            let details = body(get(&format!(
+                "/v1/errors/{group}?from=2025-03-01&to=2025-03-04"
+            )))
+            .await;
+            assert_eq!(details.is_ok(), *message == "View", "{details:?}");
+            Ok(details.map_or_else(|missing| missing, |body| json(&body).to_string()))
+        }
+        Request::ForeignTable(name) => {
+            let table = get(&format!("/iceberg/v1/namespaces/watershed/tables/{name}"));
+            Ok(body(table).await.expect_err("is not found"))
+        }
+        Request::GrpcObjects(name) => Ok(objects(&client, name).await),
     };
     response.unwrap_or_else(|error| format!("{ERROR} {error}"))
 }
@@ -175,6 +197,44 @@ fn events(events: Vec<Event>) -> String {
         format!("{event:?}")
     };
     events.into_iter().map(fields).collect()
+}
+
+async fn objects(client: &Client, name: &str) -> String {
+    let objects = client.objects();
+    let mut all = objects.list("search").await.expect("lists");
+    assert!(!all.is_empty());
+    let missing = grpc(objects.get("search", name).await).map(|one| all.push(one));
+    for object in &mut all {
+        (object.updated_at_ms, object.version) = (0, 0);
+    }
+    format!("{missing:?} {all:?}")
+}
+
+async fn socket(url: &str, key: &str, condition: String, last: &str) -> Result<String, String> {
+    let mut request = (url.replacen("http", "ws", 1).into_client_request()).expect("a URL");
+    let bearer = format!("Bearer {key}").parse().expect("a header");
+    request.headers_mut().insert("authorization", bearer);
+    let connected = tokio_tungstenite::connect_async(request).await;
+    let (mut socket, _) = connected.expect("connects");
+    let command =
+        json!({ "type": "subscribe", "from": "earliest", "filter": { "where": condition } });
+    socket
+        .send(command.to_string().into())
+        .await
+        .expect("sends");
+    let (mut events, mut others) = (Vec::<Value>::new(), Vec::new());
+    while events.last().is_none_or(|event| event["id"] != last) {
+        let Message::Text(text) = socket.next().await.expect("continues").expect("reads") else {
+            continue;
+        };
+        let mut message = json(text.as_bytes());
+        match message["events"].take() {
+            _ if message["type"] == "error" => return Err(message.to_string()),
+            Value::Array(more) => events.extend(more),
+            _ => others.push(message),
+        }
+    }
+    Ok(json!([others, events]).to_string())
 }
 
 async fn follow(client: &Client, where_sql: String, last: &str) -> Result<Vec<Event>, Error> {

@@ -1,13 +1,13 @@
 //! A deployment that archives only when it is asked to, and a query key for the tenant.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 use tempfile::TempDir;
 use watershed_client::{Client, CreateKeyRequest};
 use watershed_tests::cluster::Cluster;
 use watershed_tests::server::Server;
 use watershed_tests::{answered, number, until};
 
-use crate::events::{self, OTHERS, Stage, TENANT};
+use crate::events::{self, OTHERS, SECRET, Stage, TENANT};
 
 pub(crate) const ADMIN: &str = "the-admin-key-of-a-test";
 const SETTINGS: [(&str, &str); 6] = [
@@ -15,6 +15,7 @@ const SETTINGS: [(&str, &str); 6] = [
     ("WATERSHED_ADMIN_KEY", ADMIN),
     ("WATERSHED_AUTH", "on"),
     ("WATERSHED_FLUSH_INTERVAL", "1h"),
+    ("WATERSHED_LAKE_OWN_TABLES", "apart"),
     // Streams read archived events from the lake.
     ("WATERSHED_HOT_RETENTION", "1s"),
     ("FAILPOINTS", "trim::without_dedupe_window=return"),
@@ -97,13 +98,26 @@ impl World {
 
     pub(crate) async fn send_own(&mut self, stage: Stage) {
         self.send(TENANT, &events::own(stage)).await;
+        self.save_search(TENANT, "stage", stage, "mine").await;
         self.stage = stage;
     }
 
     pub(crate) async fn send_others(&self, stage: Stage) {
         for tenant in OTHERS {
             self.send(tenant, &events::others(stage)).await;
+            for name in ["stage", "only theirs"] {
+                self.save_search(tenant, name, stage, SECRET).await;
+            }
         }
+    }
+
+    async fn save_search(&self, tenant: &str, name: &str, stage: Stage, search: &str) {
+        let (name, value) = (
+            format!("{name} {}", stage as u8),
+            json!({ "search": search }),
+        );
+        let objects = self.admin(tenant).objects();
+        answered(async || objects.put("search", &name, 0, value.to_string()).await).await;
     }
 
     /// Returns when the tenant's events are in the lake, and in no node's hot tier.
