@@ -146,6 +146,7 @@ def send_other_forms():
     for name in ["services", "runtime", "web-vitals", "product", "watershed"]:
         succeed("getDashboard", path={"name": name})
     assert succeed("getLake").json()["snapshots"]
+    succeed("searchEvents", query={"after": f"{2**63 - 1}_0_0"})
 
 
 def send_other_keys():

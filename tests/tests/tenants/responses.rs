@@ -6,9 +6,9 @@ use arrow::util::pretty::pretty_format_batches;
 use futures::{SinkExt as _, StreamExt as _};
 use reqwest::RequestBuilder;
 use serde_json::{Value, json};
-use watershed_chaos::misuse::postgres::{Connection, query};
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest as _;
+use watershed_chaos::misuse::postgres::{Connection, query};
 use watershed_client::{Client, Error, Event, Filter, Start};
 use watershed_tests::flight::{Flight, batches};
 

@@ -10,7 +10,7 @@ use watershed_tests::{answered, number, until};
 use crate::events::{self, OTHERS, SECRET, Stage, TENANT};
 
 pub(crate) const ADMIN: &str = "the-admin-key-of-a-test";
-const SETTINGS: [(&str, &str); 6] = [
+const SETTINGS: [(&str, &str); 7] = [
     ("WATERSHED_PG_ADDR", "127.0.0.1:0"),
     ("WATERSHED_ADMIN_KEY", ADMIN),
     ("WATERSHED_AUTH", "on"),

@@ -121,7 +121,8 @@ impl Predicates {
         let Some((floor, exact)) = micros(value) else {
             return;
         };
-        let above = if exact { floor } else { floor + 1 };
+        let next = floor.saturating_add(1);
+        let above = if exact { floor } else { next };
         match op {
             Operator::Gt | Operator::GtEq | Operator::Eq => {
                 self.from_us = Some(self.from_us.map_or(floor, |at| at.max(floor)));
@@ -131,7 +132,7 @@ impl Predicates {
         match op {
             Operator::Lt => self.to_us = Some(self.to_us.map_or(above, |at| at.min(above))),
             Operator::LtEq | Operator::Eq => {
-                self.to_us = Some(self.to_us.map_or(floor + 1, |at| at.min(floor + 1)));
+                self.to_us = Some(self.to_us.map_or(next, |at| at.min(next)));
             }
             _ => {}
         }
