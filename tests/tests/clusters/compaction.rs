@@ -77,7 +77,7 @@ async fn worker_that_dies_or_hangs_in_a_merge_loses_and_repeats_nothing() {
         ("lake::merge=5*off->pause", true),
     ] {
         let dir = tempfile::tempdir().unwrap();
-        let settings = [SETTINGS, &[("WATERSHED_LAKE_MAINTENANCE_DEADLINE", "12s")]].concat();
+        let settings = [SETTINGS, &[("WATERSHED_LAKE_MAINTENANCE_DEADLINE", "30s")]].concat();
         let mut cluster = Cluster::start_with(dir.path(), 3, &settings);
         cluster.settled(0).await;
         let (worker, _) = nodes(&cluster).await[2];

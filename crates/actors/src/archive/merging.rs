@@ -13,7 +13,7 @@ use watershed_schema::proto::PeerMerge;
 use crate::control::ControlHandle;
 use crate::{Maintenance, Method, background};
 
-/// The part of a round's deadline that one merge elsewhere may take. The rest is for the commit of the others.
+/// The part of a round's deadline that another node has. The rest is for the commit.
 fn time_limit(maintenance: &Maintenance) -> Duration {
     maintenance.deadline / 4 * 3
 }
@@ -41,6 +41,10 @@ impl Mergers for OtherNodes {
         members
             .filter(|node| self.control.is_reachable(*node))
             .collect()
+    }
+
+    fn time_limit(&self) -> Duration {
+        self.time_limit
     }
 
     async fn merge(&self, node: NodeId, job: PeerMerge) -> Result<String, String> {

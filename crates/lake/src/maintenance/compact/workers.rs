@@ -13,6 +13,7 @@ use iceberg::spec::DataFile;
 use iceberg::table::Table;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
+use tokio::time::timeout_at;
 use watershed_schema::NodeId;
 use watershed_schema::proto::PeerMerge;
 
@@ -32,7 +33,10 @@ pub trait Mergers: Send + Sync {
     /// The other nodes that answer now.
     fn nodes(&self) -> Vec<NodeId>;
 
-    /// Runs [`crate::Lake::merge`] on a node, for a limited time.
+    /// The time that a node has for all its merges of a round.
+    fn time_limit(&self) -> Duration;
+
+    /// Runs [`crate::Lake::merge`] on a node.
     ///
     /// # Errors
     /// The reason, for the log.
@@ -177,9 +181,10 @@ async fn in_turn(
     node: NodeId,
     jobs: Vec<(PeerMerge, Group)>,
 ) -> (NodeId, Vec<(Group, Result<String, String>)>) {
-    let mut results = Vec::new();
+    let (end, mut results) = (Instant::now() + others.time_limit(), Vec::new());
     for (job, group) in jobs {
-        let result = others.merge(node, job).await;
+        let result = timeout_at(end.into(), others.merge(node, job)).await;
+        let result = result.unwrap_or_else(|_elapsed| Err("it took too long".to_owned()));
         let has_failed = result.is_err();
         results.push((group, result));
         if has_failed {
