@@ -184,7 +184,7 @@ def check_sqlalchemy(connection: Connection) -> None:
         expect_equal(rows(connection, listed, [name]), sent)
         expect_equal([column.name for column in table.columns], [name for name, _ in sent])
     events = tables.tables["events"].columns
-    assert events.timestamp.type.timezone and not events.timestamp.nullable and events.timestamp.comment
+    assert events.timestamp.type.timezone and not events.id.nullable and events.timestamp.comment
     with engine.connect() as session:
         newest = sqlalchemy.select(events.id).where(events.timestamp > dt.datetime(2025, 1, 1), events.id.startswith("e1", autoescape=True))
         expect_equal(session.scalars(newest.order_by(events.id).limit(2).offset(1)).all(), ["e121", "e122"])

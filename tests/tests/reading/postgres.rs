@@ -95,7 +95,8 @@ async fn psql_describes_tables_and_sees_no_erased_rows() {
     assert_eq!(run(r"\l"), "acme|anyone|UTF8|C|C||libc|\n");
     let columns = run(r"\d events");
     assert!(
-        columns.contains("\ntimestamp|timestamp with time zone||not null|\n")
+        columns.contains("\ntimestamp|timestamp with time zone|||\n")
+            && columns.starts_with("id|text||not null|\n")
             && !columns.contains("ERROR"),
         "{columns}"
     );
@@ -168,7 +169,7 @@ async fn jdbc_reads_metadata_and_rows() {
 catalogs: [acme]
 schemas: [information_schema, pg_catalog, public]
 tables: [public events, public persons]
-time: [timestamptz NO]
+time: [timestamptz YES]
 persons: [traits text, anonymous_ids _text, events int8]
 primary keys: []
 foreign keys: []
