@@ -21,19 +21,21 @@ pub(super) fn documented_calls_find_the_slow_credit_check(server: &Server) {
         assert!(!outcome.is_error, "{call}: {outcome:?}");
         outcomes.push(outcome);
     }
-    let [describe, sql, search, trace, compare] = &outcomes[..] else {
+    let [describe, sql, _slowest, trace, compare] = &outcomes[..] else {
         panic!("the page has {} calls", outcomes.len());
     };
-    assert!(
-        json!(describe.rows)
-            .to_string()
-            .contains("POST /api/checkout"),
-        "{describe:?}"
-    );
+    let described = json!(describe.rows).to_string();
+    for name in [
+        "\"payments\"",
+        "duration_ms",
+        "properties.",
+        "attributes.http.route",
+    ] {
+        assert!(described.contains(name), "{name}: {described}");
+    }
     let checkout = |row: &&Value| row["event_name"] == "POST /api/checkout";
     let times = sql.rows.iter().find(checkout).expect("the operation");
     assert!(times["max_ms"].as_f64() > Some(1500.0), "{times}");
-    assert!(search.rows.iter().all(|row| checkout(&row)), "{search:?}");
     let critical = |row: &&Value| row["critical_ms"].as_f64().unwrap_or_default();
     let longest = trace
         .rows

@@ -21,6 +21,8 @@ use crate::http::mcp::sample::{Counts, Sample};
 const GUIDE: &str = include_str!("guide.txt");
 /// The newest events of each type that are read, so that a frequent type hides no other.
 const SAMPLE_EVENTS: usize = 300;
+/// Libraries add many of these, so they come after the application's own if the result is cut.
+const LATE_PATHS: [&str; 3] = ["attributes.", "context.", "data."];
 const TYPES_MAX: usize = 20;
 const SERVICES_MAX: usize = 10;
 const NAMES_MAX: usize = 15;
@@ -174,8 +176,9 @@ async fn overview(call: &Call, query: &str, times: &Times, page: (usize, usize))
             examples
         ]))
     });
-    let paths = all.fields.iter().filter(|(name, _)| name.contains('.'));
-    let paths = paths.map(|(name, counts)| json!([name, examples(counts)]));
+    let mut paths = Vec::from_iter(all.fields.iter().filter(|(name, _)| name.contains('.')));
+    paths.sort_by_key(|(name, _)| LATE_PATHS.iter().position(|start| name.starts_with(start)));
+    let paths = (paths.iter()).map(|(name, counts)| json!([name, examples(counts)]));
     lines.extend(stored.chain(paths));
     report.list(&lines, page, |line: &Value| Line::of(line));
     all.note().into_iter().for_each(|note| report.note(note));
