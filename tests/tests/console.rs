@@ -40,6 +40,11 @@ fn cluster() {
 }
 
 #[test]
+fn connect() {
+    run("connect");
+}
+
+#[test]
 fn dashboards() {
     run("dashboards");
 }

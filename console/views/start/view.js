@@ -7,10 +7,10 @@ import { follow } from "../../lib/stream.js";
 import { parseTime, rangeParams } from "../../lib/time.js";
 import { link, param } from "../../lib/url.js";
 import { typeBadge } from "../../ui/badges.js";
-import { copyButton } from "../../ui/copy.js";
 import { muted } from "../../ui/parts.js";
 import { region } from "../../ui/region.js";
 import { titleOf } from "../../ui/title.js";
+import { addresses, lineToCopy } from "./lines.js";
 import { sources } from "./sources.js";
 
 const DEFAULT_GRPC_PORT = 4317;
@@ -35,19 +35,8 @@ export default function start(page, signal) {
       // A key may lack the scope for queries or for the status.
       if (await isEmpty(loading).catch(() => false)) title.textContent = "Send your first event";
       const { grpc_port = DEFAULT_GRPC_PORT } = await json("status", { signal: loading }).catch(() => ({}));
-      return sources({
-        http: new URL("..", location.href).href.slice(0, -1),
-        grpc: `${location.protocol}//${location.hostname}:${grpc_port}`,
-        tenant: param("tenant"),
-        needsKey: Boolean(sessionStorage.getItem("key")),
-      }).map(source);
+      return sources({ ...addresses(grpc_port), tenant: param("tenant") }).map(lineToCopy);
     });
-}
-
-/** @param {{ name: string, hint: string, line: string }} source */
-function source({ name, hint, line }) {
-  const copy = copyButton("Copy", () => line, { "aria-label": `Copy: ${name}` });
-  return h("div", "source", h("div", {}, h("h2", {}, name), muted(hint)), h("pre", {}, line), copy);
 }
 
 /** @param {AbortSignal} signal */

@@ -9,6 +9,8 @@ export async function tour(page, server, stop) {
   await visit(page, server, "start");
   await page.getByText("Listening.").waitFor();
   await stop("start");
+  await press(page, "Connect");
+  await stop("connect");
   await press(page, "Overview");
   await stop("overview");
   await visit(page, server, "explore", { show: "activity", live: "1" });

@@ -3,6 +3,7 @@
 use axum::extract::State;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use watershed_access::Access;
 use watershed_schema::proto::{self, ReplayDeadLettersResponse};
 use watershed_service::Refusal;
 
@@ -142,6 +143,8 @@ struct Status {
     /// 0 if this node knows none.
     control_leader_node: u64,
     grpc_port: u16,
+    /// The tenant that the key or the header selects; null if the name is not valid.
+    tenant: Option<String>,
     /// The events on this node that are not archived yet. At the limit it refuses writes.
     archive_backlog_bytes: u64,
     archive_backlog_max_bytes: u64,
@@ -191,11 +194,13 @@ async fn status(
     caller: Authenticated,
 ) -> Result<Sorted<Status>, ApiError> {
     let status = context.service.status(&caller)?;
+    let tenant = caller.tenant_for(Access::Query).ok();
     Ok(sorted(Status {
         version: status.version,
         node: status.node,
         control_leader_node: status.control_leader_node,
         grpc_port: context.settings.grpc_port,
+        tenant: tenant.map(|tenant| tenant.as_str().to_owned()),
         archive_backlog_bytes: status.archive_backlog_bytes,
         archive_backlog_max_bytes: status.archive_backlog_max_bytes,
         archive_failing: status.archive_failing,

@@ -1,0 +1,17 @@
+/** @file The parts that Add data and Connect share: this server's addresses, and a line to copy. */
+import { h } from "../../lib/dom.js";
+import { copyButton } from "../../ui/copy.js";
+import { muted } from "../../ui/parts.js";
+
+/** The addresses as this browser reaches the node. @param {number} grpcPort */
+export const addresses = (grpcPort) => ({
+  http: new URL("..", location.href).href.slice(0, -1),
+  grpc: `${location.protocol}//${location.hostname}:${grpcPort}`,
+  needsKey: Boolean(sessionStorage.getItem("key")),
+});
+
+/** @param {{ name: string, hint: string, line: string }} entry */
+export function lineToCopy({ name, hint, line }) {
+  const copy = copyButton("Copy", () => line, { "aria-label": `Copy: ${name}` });
+  return h("div", "source", h("div", {}, h("h2", {}, name), muted(hint)), h("pre", {}, line), copy);
+}
