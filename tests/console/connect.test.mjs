@@ -10,7 +10,7 @@ import { startServer, TARGET, temporaryFolder } from "./support/server.mjs";
 const ADMIN = "the-admin-key-of-a-test";
 const TRACE = "ab".repeat(16);
 const ACME = { "x-scope-orgid": "acme" };
-const server = await startServer({ admin_key: ADMIN, auth: "on" });
+const server = await startServer({ admin_key: ADMIN, auth: "on", pg_addr: "127.0.0.1:0" });
 const { page, close } = await startBrowser();
 after(() => server.kill().then(close));
 await page.context().grantPermissions(["clipboard-read"]);
@@ -69,6 +69,10 @@ test("the copied lines read the tenant that the key implies", async () => {
   await press(page, "Connect");
   assert(!(await page.content()).includes(secret));
   const count = "SELECT count(*) AS n FROM events";
+  assert.match(run("sh", await copy("psql"), count), /^ +6$/m);
+  const url = (await copy("SQLAlchemy")).replace("API_KEY", secret);
+  const alchemy = `import sqlalchemy; print(sqlalchemy.create_engine("${url}").connect().exec_driver_sql("${count}").scalar())`;
+  assert.equal(python(alchemy), "6\n");
   assert.match(python(await copy("pandas")), /track +3/);
   assert.deepEqual(JSON.parse(run("sh", `${await copy("Jaeger")} -s`)).data, ["till"]);
   assert(JSON.parse(run("sh", `${await copy("OpenAPI")} -s`)).paths["/v1/sql"]);
@@ -94,14 +98,18 @@ print(db.execute("SHOW DATABASES").fetchall())`;
   }
 });
 
-test("an open node without PostgreSQL's port names the setting", async () => {
+test("an open node without PostgreSQL's port names the setting, which switches it on", async () => {
   const open = await startServer();
   await open.send(logs("open", 2));
   await visit(page, open, "connect");
   assert.doesNotMatch(await page.locator("main").innerText(), /_KEY|postgresql:/);
   assert.match(python(await copy("pandas")), /log +2/);
-  assert.match(await copy("Switched off"), /^WATERSHED_PG_ADDR=/);
+  const [name, address] = (await copy("Switched off")).split("=");
   await open.kill();
+  const restarted = await startServer({}, { [name]: address.replace(/\d+$/, "0") });
+  await visit(page, restarted, "connect", { tenant: "other" });
+  assert.match(run("sh", await copy("psql"), "SELECT current_database()"), /other/);
+  await restarted.kill();
 });
 
 test("the links of the tools open their views, with the tenant, the search and the range", async () => {

@@ -125,6 +125,7 @@ async fn run(
     let http = HttpSettings {
         console_dir: config.console_dir.clone(),
         grpc_port: server.address(Port::Grpc).port(),
+        pg_port: server.pg_addr.map(|address| address.port()),
         has_tls: config.has_tls(),
         external_url: config.alerts.external_url.clone(),
         metrics_public: config.metrics_public,

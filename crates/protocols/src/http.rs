@@ -32,6 +32,7 @@ pub struct HttpSettings {
     /// The folder of the console; empty for the embedded one.
     pub console_dir: PathBuf,
     pub grpc_port: u16,
+    pub pg_port: Option<u16>,
     pub has_tls: bool,
     /// The address for links to the console; empty for that of the request.
     pub external_url: String,

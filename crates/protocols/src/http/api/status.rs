@@ -143,6 +143,8 @@ struct Status {
     /// 0 if this node knows none.
     control_leader_node: u64,
     grpc_port: u16,
+    /// The port of PostgreSQL's protocol; null if it is off.
+    pg_port: Option<u16>,
     /// The tenant that the key or the header selects; null if the name is not valid.
     tenant: Option<String>,
     /// The events on this node that are not archived yet. At the limit it refuses writes.
@@ -200,6 +202,7 @@ async fn status(
         node: status.node,
         control_leader_node: status.control_leader_node,
         grpc_port: context.settings.grpc_port,
+        pg_port: context.settings.pg_port,
         tenant: tenant.map(|tenant| tenant.as_str().to_owned()),
         archive_backlog_bytes: status.archive_backlog_bytes,
         archive_backlog_max_bytes: status.archive_backlog_max_bytes,
