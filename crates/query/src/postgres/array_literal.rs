@@ -5,7 +5,7 @@ use crate::error::within;
 
 const ELEMENTS_MAX: usize = 65_535;
 
-/// The elements; `None` stands for NULL.
+/// The elements; `None` is NULL.
 pub(super) fn parse(text: &str) -> Result<Vec<Option<String>>, QueryError> {
     let malformed = || {
         QueryError::sql(format!(
