@@ -33,7 +33,7 @@ pub(super) fn read(bind: &Bind<'_>, types: &[u32]) -> Result<Vec<Parameter>, Fai
                     if oid == Type::UUID.oid()
                         && let Ok(uuid) = uuid::Uuid::try_parse_ascii(bytes) =>
                 {
-                    display(&mut text, uuid)
+                    display(&mut text, uuid);
                 }
                 false => text.extend_from_slice(bytes),
             }

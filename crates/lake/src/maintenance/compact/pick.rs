@@ -226,7 +226,7 @@ mod tests {
             target_bytes: 41 * TINY_SHARE,
             ..LIMITS
         };
-        let found = picked([open(&[40, 1]), open(&[41, 1])], &limits, 1);
+        let found = picked([open(&[40, 1]), open(&[41, 1])], &limits);
         assert_eq!(found, ["Fresh [1, 40]"]);
         assert_eq!(picked([closed(&[40, 5])], &LIMITS), ["Settled [5, 40]"]);
         let late = with_settled_first(closed(&[40, 5]));

@@ -82,10 +82,10 @@ impl Tool for Promql {
                     "No series matches. The tool describe lists the names with the topic metrics.",
                 ),
                 Value::Vector(all) => {
-                    report.list(all, page, |one| line(&Value::Vector(vec![one.clone()])))
+                    report.list(all, page, |one| line(&Value::Vector(vec![one.clone()])));
                 }
                 Value::Matrix(all) => {
-                    report.list(all, page, |one| line(&Value::Matrix(vec![one.clone()])))
+                    report.list(all, page, |one| line(&Value::Matrix(vec![one.clone()])));
                 }
                 single => report.summary(Line::of(&json!(QueryResult(single, steps.start_ms)))),
             }
