@@ -52,7 +52,7 @@ async fn maintain(cluster: &Cluster, place: usize) {
     })
     .await;
     let (_, output) = cluster.node(place).cli(&["lake", "stats", "--json"]);
-    let stats: Value = serde_json::from_slice(&output.stdout).unwrap();
+    let stats: Value = serde_json::from_slice(&output.stdout).expect("JSON");
     assert_eq!(stats["total"]["files"], DAYS);
 }
 

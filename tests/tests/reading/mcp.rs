@@ -265,10 +265,8 @@ async fn errors_say_how_to_correct_the_call() {
             outcome.is_error && outcome.texts("error")[0].contains(expected),
             "{arguments}: {outcome:?}"
         );
-        assert!(
-            outcome.notes.contains("Correct what the error names"),
-            "{outcome:?}"
-        );
+        let advice = "Correct what the error names";
+        assert!(outcome.notes.contains(advice), "{outcome:?}");
     }
 }
 

@@ -49,6 +49,5 @@ pub(super) fn documented_calls_find_the_slow_credit_check(server: &Server) {
     let cause = json!({ "field": "attributes.payment.method", "value": "invoice", "selected": 1.0, "others": 0.0 });
     assert_eq!(compare.rows[0], cause, "{compare:?}");
     let bytes = Vec::from_iter(outcomes.iter().map(|outcome| outcome.bytes));
-    println!("the agent's responses have {bytes:?} bytes");
     assert!(bytes.iter().sum::<usize>() < RESULTS_BYTES_MAX, "{bytes:?}");
 }

@@ -21,7 +21,7 @@ fn follow(node: &Node, tool: &str, mut arguments: Value) -> (Vec<Value>, usize) 
         rows.extend(outcome.rows.iter().cloned());
         match (outcome.next("offset"), outcome.next("after")) {
             (Some(offset), _) => {
-                arguments["offset"] = json!(offset.parse::<u32>().expect("a number"))
+                arguments["offset"] = json!(offset.parse::<u32>().expect("a number"));
             }
             (_, Some(after)) => arguments["after"] = json!(after),
             _ => return (rows, calls),
