@@ -130,6 +130,7 @@ fn metrics_page_is_current_and_complete() {
         "crates/actors/src",
         "crates/lake/src/cache.rs",
         "crates/lake/src/cache",
+        "crates/lake/src/maintenance",
         "crates/lake/src/storage",
     ]);
     let literals = code
