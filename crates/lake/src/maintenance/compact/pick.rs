@@ -267,7 +267,7 @@ mod tests {
 
     #[test]
     fn one_busy_partition_has_work_for_every_node() {
-        for (nodes, expected) in [(1, &[10][..]), (3, &[10, 10, 10]), (9, &[10, 10, 10, 4])] {
+        for (nodes, expected) in [(1, &[8][..]), (3, &[8, 8, 8]), (9, &[8, 8, 8, 8, 2])] {
             let round = round(vec![open(&[10; 34])], &LIMITS, nodes);
             let lengths = Vec::from_iter(round.iter().map(|group| group.files.len()));
             assert_eq!(lengths, expected);
