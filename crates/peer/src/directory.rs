@@ -13,6 +13,7 @@ use crate::handshake::{Arbiter, Claim};
 use crate::hello::Hello;
 use crate::home::LocalNode;
 use crate::peer::Peer;
+use crate::tunnel;
 use crate::{HandshakeRefusal, RefusalCode};
 
 pub(crate) struct Directory {
@@ -20,6 +21,7 @@ pub(crate) struct Directory {
     peers: RwLock<BTreeMap<NodeId, Peer>>,
     /// Held while a peer is added or removed, which takes an await.
     changes: Mutex<Removed>,
+    pub(crate) tunnels: RwLock<Option<tunnel::Handler>>,
 }
 
 /// Node ids are never reused, so a removed node is refused until it is named again.
@@ -35,6 +37,7 @@ impl Directory {
             home,
             peers: RwLock::default(),
             changes: Mutex::default(),
+            tunnels: RwLock::default(),
         }
     }
 
@@ -122,6 +125,13 @@ impl Arbiter for Directory {
         theirs: &Hello,
         candidate: Candidate,
     ) -> Result<Box<dyn Claim>, HandshakeRefusal> {
+        if theirs.is_tunnel {
+            // A removed node is not among the peers.
+            let handler = self.get(theirs.node()).and(self.tunnels.read().clone());
+            return Ok(Box::new(
+                handler.ok_or_else(|| tunnel::refusal(self.home.me))?,
+            ));
+        }
         let peer = {
             let changes = self.changes.lock().await;
             self.get_or_start(theirs.node(), &changes).await?

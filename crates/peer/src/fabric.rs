@@ -26,6 +26,7 @@ use crate::library::{Arrivals, Events, Server};
 use crate::limits::{CALL_DEADLINE_MAX, FRAME_BYTES_MAX, GUEST_NODE_MIN, HANDSHAKE_DEADLINE};
 use crate::peer::PeerState;
 use crate::proof::token;
+use crate::tunnel::{self, Tunnel};
 use crate::{
     CallError, CertificateError, Config, DialError, Request, Service, StartError, listener, socket,
     tls,
@@ -190,6 +191,22 @@ impl Fabric {
             .ok_or(CallError::Unreachable { to })?
             .call(request, Instant::now() + deadline.min(CALL_DEADLINE_MAX))
             .await
+    }
+
+    /// Opens a tunnel to a node.
+    ///
+    /// # Errors
+    /// The node is unknown or unreachable, or accepts no tunnels.
+    pub async fn open_tunnel(&self, to: NodeId) -> Result<Tunnel, DialError> {
+        let address = self.directory.get(to).and_then(|peer| peer.state().address);
+        let address =
+            address.ok_or_else(|| DialError::Network(format!("node {to} has no address")))?;
+        tunnel::open(&self.home, to, &address).await
+    }
+
+    /// From now on, passes the tunnels that other nodes open to `handler`, which must not block.
+    pub fn accept_tunnels(&self, handler: impl Fn(Tunnel) + Send + Sync + 'static) {
+        *self.directory.tunnels.write() = Some(tunnel::Handler(Arc::new(handler)));
     }
 
     /// All nodes that are known, connected or not, by number.

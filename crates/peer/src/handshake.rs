@@ -49,6 +49,11 @@ pub(crate) struct Handshaken {
 /// Decides whether an authenticated connection becomes the one that two nodes use.
 #[async_trait]
 pub(crate) trait Arbiter: Sync {
+    /// Whether the connection is to be a tunnel instead.
+    fn dials_tunnel(&self) -> bool {
+        false
+    }
+
     async fn claim(
         &self,
         theirs: &Hello,
@@ -206,7 +211,7 @@ async fn as_dialler(
     expected: Option<NodeId>,
     answered: &mut Option<NodeId>,
 ) -> Result<Done, DialError> {
-    let mine = home.hello(credential);
+    let mine = home.hello(credential, arbiter.dials_tunnel());
     let Greeting::Hello(_, my_bytes) = Greeting::hello(&mine) else {
         unreachable!("invariant: a hello is a hello")
     };
@@ -261,7 +266,7 @@ async fn as_acceptor(
     let credential = home
         .credentials
         .for_hello(wire.certificates().is_some(), &theirs);
-    let mine = home.hello(credential);
+    let mine = home.hello(credential, theirs.is_tunnel);
     is_welcome(wire, &theirs, &mine, None)?;
     // Before it has proven that: it may have another connection already, and says so in place of the proof.
     *dialler = Some(theirs.node());

@@ -59,6 +59,9 @@ pub(crate) struct Hello {
     /// Identifies the sender's secret to a node that accepts two. Earlier releases send none.
     #[prost(bytes = "vec", tag = "60")]
     pub(crate) secret_hint: Vec<u8>,
+    /// Set by a dialler that opens a tunnel, and repeated by an acceptor that knows tunnels.
+    #[prost(bool, tag = "61")]
+    pub(crate) is_tunnel: bool,
 }
 
 impl Hello {

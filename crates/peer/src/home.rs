@@ -36,7 +36,7 @@ pub(crate) struct LocalNode {
 
 impl LocalNode {
     /// A Hello for a new connection.
-    pub(crate) fn hello(&self, credential: &Credential) -> Hello {
+    pub(crate) fn hello(&self, credential: &Credential, is_tunnel: bool) -> Hello {
         let nonce = nonce();
         Hello {
             cluster: self.cluster.clone(),
@@ -48,6 +48,7 @@ impl LocalNode {
             secret_hint: credential.secret.prove(Role::Hint, &nonce, &[]),
             nonce,
             token: token(),
+            is_tunnel,
         }
     }
 

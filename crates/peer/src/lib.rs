@@ -33,6 +33,7 @@ mod service;
 mod session;
 mod socket;
 mod tls;
+mod tunnel;
 mod wire;
 
 pub use chunks::Chunked;
@@ -44,4 +45,6 @@ pub use fabric::Fabric;
 pub use hello::{BootId, PROTOCOL_VERSION};
 pub use peer::{PeerState, SessionState};
 pub use service::{Refused, Request, Service};
+pub use socket::Duplex;
 pub use tls::certificate_expiry;
+pub use tunnel::Tunnel;

@@ -64,7 +64,7 @@ fn tune(stream: &TcpStream) -> io::Result<()> {
 }
 
 /// A plain or a TLS stream.
-trait Duplex: AsyncRead + AsyncWrite + Send + Unpin {}
+pub trait Duplex: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Duplex for T {}
 
 /// A connection before it belongs to the actor library.
@@ -130,6 +130,10 @@ impl Wire {
 
     pub(crate) fn stream(&mut self) -> &mut (impl AsyncRead + AsyncWrite + Unpin) {
         &mut self.stream
+    }
+
+    pub(crate) fn into_stream(self) -> Box<dyn Duplex> {
+        self.stream
     }
 
     pub(crate) fn certificates(&self) -> Option<&[CertificateDer<'static>]> {

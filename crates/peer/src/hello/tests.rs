@@ -11,6 +11,7 @@ fn hello(node: u64, boot: u64) -> Hello {
         advertised,
         attempt: 1,
         secret_hint: Vec::new(),
+        is_tunnel: false,
         nonce: vec![7; 32],
         token: 9,
         cluster_id: String::new(),
