@@ -15,6 +15,10 @@ use datafusion::common::{DataFusionError, Result};
 
 use crate::QueryError;
 
+/// A file is synced whenever it has grown by this much. The kernel would otherwise write hundreds of
+/// megabytes at once, and the acknowledgements of events would wait behind them.
+const SYNC_BYTES: u64 = 1 << 20;
+
 /// The place and the limits of the spill files of all queries.
 #[derive(Clone, Debug)]
 pub struct SpillSettings {
@@ -95,6 +99,9 @@ impl SpillFile {
             )));
         }
         self.file.write_all_at(data, start).map_err(failed)?;
+        if (start + bytes) / SYNC_BYTES > start / SYNC_BYTES {
+            self.file.sync_data().map_err(failed)?;
+        }
         self.disk.written_bytes.fetch_add(bytes, Relaxed);
         Ok(start..start + bytes)
     }
