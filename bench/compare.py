@@ -16,7 +16,6 @@ from engines import Engine, open_clickhouse, open_duckdb
 from node import print_report, serve
 
 SETTINGS = [
-    "query_memory=8GiB",
     "query_deadline=10m",
     "archive_rows=500000",
     "archive_bytes=256MiB",

@@ -3,8 +3,8 @@
     python bench/large_queries.py target/release/watershed DIR [--events 100000000]
 
 Fills DIR once with a month of events, 50 for each visitor. Then runs each query on a node with
-memory to spare, and on one with the budget that a limit of 2 GiB gives, where it spills. On the
-second, it repeats the queries while another tenant sends events. Needs Linux and `duckdb`.
+memory to spare, and on one with a limit of 2 GiB, where it spills. On the
+second, another tenant sends events meanwhile. Needs root, cgroup v1 and `duckdb`.
 """
 
 import argparse
@@ -15,13 +15,15 @@ import time
 import urllib.error
 import urllib.request
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 import duckdb
+from cgroups import limited
 from node import Node, print_report, serve
 
-# The deadline is longer than the default, so that a slow query is measured too.
+# For nodes that do not spill. The deadline is longer than the default, so that a slow query is measured too.
 SETTINGS = ["query_deadline=10m", "lake.compaction=false"]
 FILE_EVENTS = 10_000_000
 EVENTS = """
@@ -64,8 +66,7 @@ def ask(node: Node, name: str) -> Any:
 
 
 def spilled_mib(node: Node) -> int:
-    lines = node.call("/metrics").decode().splitlines()
-    return next(int(line.split()[1]) for line in lines if line.startswith("watershed_query_disk_written_bytes_total")) >> 20
+    return int(node.metric("watershed_query_disk_written_bytes_total")) >> 20
 
 
 def measure(node: Node, name: str) -> dict[str, Any]:
@@ -103,16 +104,18 @@ def main() -> None:
     if not data.exists():
         fill(options.binary, options.folder, options.events)
     report: dict[str, Any] = {"events": options.events}
-    for label, memory in [("in memory", ["memory_budget=40GiB", "query_memory=16GiB"]), ("pod", ["memory_budget=1GiB"])]:
-        with serve(options.binary, data, SETTINGS + memory) as node:
+    for label, gib, settings in [("in memory", 20, [*SETTINGS, "memory_budget=40GiB", "query_memory=16GiB"]), ("pod", 2, ["lake.compaction=false"])]:
+        with limited("memory.limit_in_bytes", gib << 30) as pod, serve(options.binary, data, settings, launcher=pod) as node:
             # This loads the manifests, the footers and the links between ids.
             node.sql("SELECT max(person_id) FROM events")
-            report[label] = {name: measure(node, name) for name in names}
+            results = report[label] = {}
             if label == "pod":
                 report["ingest_p99_ms"] = {
-                    "alone": ingest_p99_ms(node, lambda: time.sleep(30)),
-                    "with queries": ingest_p99_ms(node, lambda: [ask(node, name) for name in names]),
+                    "alone": ingest_p99_ms(node, lambda: time.sleep(15)),
+                    "with queries": ingest_p99_ms(node, partial(results.update, ((name, measure(node, name)) for name in names))),
                 }
+            else:
+                results.update((name, measure(node, name)) for name in names)
             report[label]["peak_mib"] = node.peak_mib()
     print_report(report)
     if any(report["pod"][name]["result"] != report["in memory"][name]["result"] for name in names):

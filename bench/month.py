@@ -22,8 +22,7 @@ from duckdb_extensions import import_extension
 from engines import Engine, check, open_clickhouse, open_duckdb
 from node import print_report, serve
 
-# The funnel and the distinct actors need more than the default memory.
-SETTINGS = ["flush_interval=5s", "query_memory=2GiB", "query_deadline=10m"]
+SETTINGS = ["flush_interval=5s", "query_deadline=10m"]
 
 
 def fill(binary: str, folder: Path, events: int, bucket: Bucket) -> dict[str, Any]:

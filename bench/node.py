@@ -8,7 +8,7 @@ import sys
 import tempfile
 import time
 import urllib.request
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -54,6 +54,10 @@ class Node(Server):
     def sql(self, statement: str) -> list[dict[str, Any]]:
         return list(json.loads(self.call("/v1/sql", {"sql": statement})))
 
+    def metric(self, name: str) -> float:
+        lines = self.call("/metrics").decode().splitlines()
+        return next(float(line.split()[1]) for line in lines if line.startswith(f"{name} "))
+
     def run(self, *arguments: str) -> bytes:
         """Runs a command of the command line against this node."""
         return subprocess.check_output([self.binary, *arguments, "--endpoint", self.grpc_url])
@@ -80,8 +84,10 @@ class Node(Server):
 
 
 @contextmanager
-def serve(binary: str, folder: str | Path, settings: list[str], environment: dict[str, str] | None = None) -> Iterator[Node]:
-    command = [binary, "serve", f"--data-dir={folder}", *(f"--set={setting}" for setting in ADDRESSES + settings)]
+def serve(
+    binary: str, folder: str | Path, settings: list[str], environment: dict[str, str] | None = None, launcher: Sequence[str] = ()
+) -> Iterator[Node]:
+    command = [*launcher, binary, "serve", f"--data-dir={folder}", *(f"--set={setting}" for setting in ADDRESSES + settings)]
     with tempfile.NamedTemporaryFile("r") as log, open(log.name, "w") as output:
         with subprocess.Popen(command, stderr=output, env=os.environ | (environment or {})) as process:
             try:

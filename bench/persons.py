@@ -21,7 +21,7 @@ import duckdb
 from engines import open_clickhouse
 from node import Node, print_report, serve
 
-SETTINGS = ["flush_interval=5s", "query_memory=2GiB", "query_deadline=10m"]
+SETTINGS = ["flush_interval=5s", "query_deadline=10m"]
 STEPS = ["View", "Cart", "Purchase"]
 RUNS = 3
 

@@ -26,10 +26,8 @@ pub(super) struct Flags {
     repeat: usize,
 }
 
-/// Node settings for these queries: memory for a funnel's events, large files, and a cache for
-/// their footers.
-pub(super) const SETTINGS: [&str; 5] = [
-    "query_memory=2GiB",
+/// Node settings for these queries: time, large files, and a cache for their footers.
+pub(super) const SETTINGS: [&str; 4] = [
     "query_deadline=10m",
     "archive_rows=500000",
     "archive_bytes=256MiB",
