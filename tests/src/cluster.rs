@@ -14,6 +14,11 @@ use crate::until;
 /// The default number of shards.
 const SHARDS: usize = 4;
 
+/// Makes a cluster distribute every query that it can.
+pub const DISTRIBUTED: (&str, &str) = ("WATERSHED_QUERY_DISTRIBUTION_ROWS", "0");
+/// Makes every sort, join, window and grouping spill.
+pub const SPILLING: (&str, &str) = ("WATERSHED_DISABLED_OPTIMIZATIONS", "in_memory");
+
 /// Nodes by place; `None` where one is down. All of them share a lake.
 #[derive(Debug)]
 pub struct Cluster {
@@ -97,7 +102,7 @@ impl Cluster {
         self.overrides.insert(place, (name, value.to_owned()));
     }
 
-    /// Nodes with certificates of `authority`, each at a host of its own.
+    /// Nodes with certificates of `authority`, each at a host of its own. Their queries are distributed.
     ///
     /// # Panics
     /// When one does not start.
@@ -109,7 +114,7 @@ impl Cluster {
         let addresses = (0..count)
             .map(|place| format!("{}:{}", host(place), free_port()))
             .collect();
-        Self::start_at(dir, addresses, &[], BTreeMap::new())
+        Self::start_at(dir, addresses, &[DISTRIBUTED], BTreeMap::new())
     }
 
     fn start_at(
@@ -225,6 +230,16 @@ impl Cluster {
     #[must_use]
     pub fn node(&self, place: usize) -> &Server {
         self.nodes[place].as_ref().expect("it is up")
+    }
+
+    /// The sum of a metric over the running nodes.
+    #[must_use]
+    pub fn metric(&self, name: &str) -> f64 {
+        self.nodes
+            .iter()
+            .flatten()
+            .map(|node| node.metric(name))
+            .sum()
     }
 
     /// `kill -9`.

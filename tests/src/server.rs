@@ -179,8 +179,16 @@ impl Server {
     /// # Panics
     /// When there is no process.
     pub fn terminate(&self) {
+        self.signal("-TERM");
+    }
+
+    /// Sends a signal, such as `-STOP`.
+    ///
+    /// # Panics
+    /// When there is no process.
+    pub fn signal(&self, signal: &str) {
         let sent = Command::new("kill")
-            .args(["-TERM", &self.pid().to_string()])
+            .args([signal, &self.pid().to_string()])
             .status()
             .expect("kill runs");
         assert!(sent.success());

@@ -70,7 +70,7 @@ const LAYERS: &[Layer] = &[
             "schema", "memory", "lake", "catalog", "visitor", "grouping", "sources", "traces",
             "promql", "series",
         ],
-        &["datafusion", "object_store", "parquet"],
+        &["datafusion", "object_store", "parquet", "tonic"],
     ),
     layer(
         "actors",

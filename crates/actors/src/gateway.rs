@@ -11,7 +11,7 @@ use watershed_schema::NodeId;
 use crate::archive::ArchiverHandle;
 use crate::control::ControlHandle;
 use crate::local::Local;
-use crate::{Aggregates, Backlog, Budget, Health};
+use crate::{Backlog, Budget, Health};
 
 /// Serves the requests of other nodes. Cheap to clone.
 #[derive(Clone)]
@@ -25,7 +25,6 @@ pub struct Gateway {
 struct Services {
     control: Option<ControlHandle>,
     archiver: Option<Arc<ArchiverHandle>>,
-    aggregates: Option<Arc<dyn Aggregates>>,
 }
 
 impl Gateway {
@@ -54,11 +53,6 @@ impl Gateway {
         self.services.write().archiver = Some(archiver);
     }
 
-    /// Starts to accept partial aggregations.
-    pub(crate) fn open_aggregates(&self, aggregates: Arc<dyn Aggregates>) {
-        self.services.write().aggregates = Some(aggregates);
-    }
-
     /// Releases the services. They refer to the gateway, so neither would be dropped otherwise.
     pub(crate) fn close(&self) {
         *self.services.write() = Services::default();
@@ -66,10 +60,6 @@ impl Gateway {
 
     fn archiver(&self) -> Option<Arc<ArchiverHandle>> {
         self.services.read().archiver.clone()
-    }
-
-    fn aggregates(&self) -> Option<Arc<dyn Aggregates>> {
-        self.services.read().aggregates.clone()
     }
 
     fn control(&self) -> Option<ControlHandle> {

@@ -55,7 +55,7 @@ pub use key_log::KeyLog;
 pub use node::{Membership, Node};
 pub use objects::{ObjectError, ObjectKey, ObjectLog};
 pub use operator::Operator;
-pub use peers::{Aggregates, Alone, Method, PeerRequest, Peers};
+pub use peers::{Alone, Method, PeerRequest, Peers};
 pub use replica::{AppendError, Appended, Erased, Page, ReadError, Replica};
 pub use settings::{Maintenance, Settings};
 pub use shard::{ShardHandle, StaleReplica};

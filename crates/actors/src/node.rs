@@ -31,7 +31,7 @@ use crate::subscriber::{Cursor, Filter, Hub, OnLag, Pages, Subscriber};
 use crate::supervisor::{self, Supervisor};
 use crate::table_log::TableLog;
 use crate::tick::{Now, Tick as _};
-use crate::{Aggregates, Backlog, Budget, Gateway, Peers, Permit, Settings, StartError};
+use crate::{Backlog, Budget, Gateway, Peers, Permit, Settings, StartError};
 
 /// Replicas that a shard has, as soon as there are so many nodes.
 const REPLICAS: u32 = 3;
@@ -336,11 +336,6 @@ impl Node {
             on_lag,
             cursors,
         )
-    }
-
-    /// From now on other nodes may have events aggregated here.
-    pub fn aggregate_with(&self, aggregates: Arc<dyn Aggregates>) {
-        self.inner.gateway.open_aggregates(aggregates);
     }
 
     /// Returns with the reason when an actor failed: the process should end.

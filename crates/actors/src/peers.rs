@@ -6,10 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use watershed_cluster::{Call, Transport, TransportError};
-use watershed_schema::proto::{PeerPartial, PeerStates};
-use watershed_schema::{GroupId, NodeId, ShardId};
-
-use crate::ReadError;
+use watershed_schema::{GroupId, NodeId};
 
 /// The kinds of requests other than Raft's. The numbers are on the wire and differ from those of `RaftCall`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,8 +42,7 @@ pub enum Method {
     DeadLetters = 48,
     /// The ids by which a shard recognises retries; no body.
     RecentIds = 52,
-    /// Aggregate committed events; [`watershed_schema::proto::PeerPartial`]. Numbers below it, from 45 on, were others'.
-    Partial = 47,
+    // Earlier releases use 45 to 47.
     /// Like `Scan`, from any replica and without a quorum.
     StaleScan = 60,
     /// Like `Heads`, from any replica and without a quorum.
@@ -60,15 +56,15 @@ impl Method {
     #[must_use]
     pub fn from_number(number: u8) -> Option<Self> {
         use Method::{
-            Append, DeadLetters, Heads, Join, Maintenance, Partial, Propose, ReadIndex, Replicas,
-            Scan, Stage, Staged, Tail, Transfer, Voters,
+            Append, DeadLetters, Heads, Join, Maintenance, Propose, ReadIndex, Replicas, Scan,
+            Stage, Staged, Tail, Transfer, Voters,
         };
         let shards = [
             Append, ReadIndex, Propose, Voters, Transfer, Join, Scan, Heads, Tail, Staged, Replicas,
         ];
         shards
             .into_iter()
-            .chain([Maintenance, Stage, Partial, DeadLetters, Self::RecentIds])
+            .chain([Maintenance, Stage, DeadLetters, Self::RecentIds])
             .chain([Self::StaleScan, Self::StaleHeads, Self::Merge])
             .find(|method| *method as u8 == number)
     }
@@ -81,7 +77,7 @@ impl Method {
     /// Whether its answer may be large.
     #[must_use]
     pub fn is_bulky(self) -> bool {
-        use Method::{DeadLetters, Heads, Maintenance, Partial, Replicas, Scan, Staged};
+        use Method::{DeadLetters, Heads, Maintenance, Replicas, Scan, Staged};
         matches!(
             self,
             Scan | Heads
@@ -89,7 +85,6 @@ impl Method {
                 | Replicas
                 | Maintenance
                 | DeadLetters
-                | Partial
                 | Self::RecentIds
                 | Self::StaleScan
                 | Self::StaleHeads
@@ -126,17 +121,6 @@ pub trait Peers: Transport {
 
     /// Whether a node answers now.
     fn is_connected(&self, node: NodeId) -> bool;
-}
-
-/// Aggregates events where they are; the node's wiring fills this in.
-#[async_trait]
-pub trait Aggregates: Send + Sync {
-    /// States of a partial aggregate over committed events of a shard that has a replica here.
-    ///
-    /// # Errors
-    /// [`ReadError`]; [`ReadError::Refused`] when it cannot be done here.
-    async fn states(&self, shard: ShardId, requested: PeerPartial)
-    -> Result<PeerStates, ReadError>;
 }
 
 /// The way of a node that is alone.

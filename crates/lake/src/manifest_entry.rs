@@ -10,7 +10,7 @@ use crate::format::paths::folder;
 use crate::statistics::needs_repair;
 
 /// A Parquet file of the snapshot.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct FileToRead {
     /// Its location.
     pub path: String,

@@ -35,7 +35,7 @@ const TEXTS: [Column; 7] = [
 ];
 
 /// The reliable statistics of one data file. The default proves nothing.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct FileStatistics {
     numbers: [Option<(i64, i64)>; NUMBERS.len()],
     texts: [TextBounds; TEXTS.len()],
@@ -44,13 +44,13 @@ pub struct FileStatistics {
     nan_columns: Vec<Column>,
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 struct TextBounds {
     lower: Option<Box<str>>,
     upper: Option<Box<str>>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 enum Nulls {
     None,
     All,

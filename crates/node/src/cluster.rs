@@ -7,6 +7,7 @@ pub(crate) mod monitor;
 mod peers;
 mod presence;
 mod seeds;
+pub(crate) mod workers;
 
 use std::path::Path;
 use std::sync::Arc;

@@ -21,6 +21,7 @@ mod visitors;
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use toml::Table;
@@ -137,10 +138,14 @@ pub struct Config {
     pub archive_attempts: u32,
     /// Longest time a query may take.
     pub query_deadline: DurationSetting,
+    /// The same for a query that has started to spill to disk. `0s`: 5m, or `query_deadline` if that is changed.
+    pub query_spill_deadline: DurationSetting,
     /// Memory of one query; beyond it, the query spills to disk. `0B`: half of what other queries leave of their part of `memory_budget`, and at least 128MiB.
     pub query_memory: SizeSetting,
     /// Size of the spill files of all queries, in the data folder. `0B`: queries that do not fit into memory are refused.
     pub query_disk: SizeSetting,
+    /// A query that scans at least this many rows of the lake runs on several nodes; hot events count more. 0: every query that can.
+    pub query_distribution_rows: u64,
     /// Rows a query may return.
     pub query_rows: u64,
     /// Queries that run at once; others wait up to 5 s and are then refused. 0 = four for each core, at least 8.
@@ -222,8 +227,10 @@ impl Default for Config {
             archive_backlog: SizeSetting(8 << 30),
             archive_attempts: 5,
             query_deadline: DurationSetting::from_secs(30),
+            query_spill_deadline: DurationSetting::from_secs(0),
             query_memory: SizeSetting(0),
             query_disk: SizeSetting(64 << 30),
+            query_distribution_rows: 10_000_000,
             query_rows: 1_000_000,
             query_concurrency: 0,
             query_nice: 10,
@@ -280,6 +287,17 @@ pub enum ConfigError {
 }
 
 impl Config {
+    /// The engine takes the longer of this and `query_deadline`.
+    pub(crate) fn spill_deadline(&self) -> Duration {
+        let is_default = self.query_spill_deadline.0.is_zero()
+            && self.query_deadline.0 == Self::default().query_deadline.0;
+        if is_default {
+            Duration::from_secs(300)
+        } else {
+            self.query_spill_deadline.0
+        }
+    }
+
     /// Settings from everywhere; `flags` are keys and values as they were typed.
     ///
     /// # Errors
@@ -390,7 +408,7 @@ impl Config {
 
     /// The setting `drain_timeout`.
     #[must_use]
-    pub fn shutdown_limit(&self) -> std::time::Duration {
+    pub fn shutdown_limit(&self) -> Duration {
         self.drain_timeout.0
     }
 

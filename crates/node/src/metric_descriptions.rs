@@ -131,13 +131,19 @@ describe! {
     watershed_notifications_total: counter by result;
     /// Deleted orphan files.
     watershed_orphans_deleted_total: counter;
-    /// Partial aggregates computed for other nodes.
+    /// Queries of other nodes that this node has worked on.
     watershed_peer_partials_total: counter;
     /// Hot tier scans served for other nodes.
     watershed_peer_scans_total: counter;
+    /// Distributed attempts that failed. Before its first row, the query starts again.
+    watershed_queries_distributed_failed_total: counter;
+    /// Attempts of this node's queries that ran on several nodes.
+    watershed_queries_distributed_total: counter;
     /// Queries that were refused or failed, also after their first rows. `reason`: invalid,
     /// overloaded, deadline, unavailable, internal.
     watershed_queries_failed_total: counter by reason;
+    /// Size of the lake files, or of their parts, that distributed queries have assigned to this node.
+    watershed_query_assigned_bytes_total: counter;
     /// Size of the spill files of queries.
     watershed_query_disk_used_bytes: gauge;
     /// Bytes that queries have spilled.

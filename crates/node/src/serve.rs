@@ -17,7 +17,7 @@ use watershed_lake::Lake;
 use watershed_memory::MemoryBudget;
 use watershed_protocols::{HttpSettings, Port, grpc_router, http_router, postgres, set_health};
 use watershed_query::{Engine, Limits, SpillSettings};
-use watershed_service::{ClusterShards, IntakeLimits, Parts, Service, Slices};
+use watershed_service::{ClusterShards, IntakeLimits, Parts, Service};
 use watershed_sources::redact::Redactions;
 use watershed_storage::{DataFolder, identity, open_lake, prepare_in_cluster, recorded};
 use watershed_streams::Streams;
@@ -105,7 +105,7 @@ async fn run(
         () = &mut shutdown => return Ok(()),
     };
     let engine = engine(&config, &node, lake.as_deref())?.with_memory(memory);
-    node.aggregate_with(Arc::new(Slices::new(engine.clone())));
+    let (engine, _serving) = cluster::workers::connect(engine, &config, &node, &presence);
     let (auth, drain) = (Auth::start(access, &node), CancellationToken::new());
     let streams = streams(&config, &node, &engine, drain.child_token())?;
     let scheme = if config.has_tls() { "https" } else { "http" };
@@ -244,6 +244,7 @@ fn engine(config: &Config, node: &Node, lake: Option<&Lake>) -> anyhow::Result<E
         Engine::new(Arc::new(ClusterShards(node.clone())), lake, limits)
             .sharing_memory(is_sharing)
             .with_spilling(spilling)
+            .with_spill_deadline(config.spill_deadline())
             .with_concurrency(config.query_concurrency)
             .with_persons(
                 config.persons.placeholders(),

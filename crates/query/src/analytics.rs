@@ -18,16 +18,13 @@ mod run;
 mod series;
 mod sessions;
 mod source;
-mod states;
 mod statistics;
 mod step;
 mod track;
 
 use futures::future::BoxFuture;
-use watershed_schema::proto::analytics_request::Question;
 use watershed_schema::{TenantId, proto};
 
-use self::run::Invocation;
 use crate::{Engine, QueryError};
 
 /// Longest name of an event, bytes.
@@ -68,12 +65,9 @@ impl Engine {
         let (tenant, request) = (tenant.clone(), request.clone());
         self.run_query(|engine| async move {
             let track = track::Track::of(&request, now_us)?;
-            let requested = Invocation {
-                tenant: &tenant,
-                question: Question::Track(request),
-                now_us,
-            };
-            let (points, coverage) = engine.analyse(&requested, &track, &track.range).await?;
+            let (points, coverage) = engine
+                .analyse(&tenant, now_us, &track, &track.range)
+                .await?;
             Ok(proto::TrackResponse {
                 skipped: points.skipped,
                 points: track.answer(points)?,
@@ -95,12 +89,9 @@ impl Engine {
         let (tenant, request) = (tenant.clone(), request.clone());
         self.run_query(|engine| async move {
             let funnel = funnel::Funnel::of(&request, now_us)?;
-            let requested = Invocation {
-                tenant: &tenant,
-                question: Question::Funnel(request),
-                now_us,
-            };
-            let (groups, coverage) = engine.analyse(&requested, &funnel, &funnel.range).await?;
+            let (groups, coverage) = engine
+                .analyse(&tenant, now_us, &funnel, &funnel.range)
+                .await?;
             Ok(proto::FunnelResponse {
                 groups: funnel.answer(groups)?,
                 coverage: Some(coverage),
@@ -121,12 +112,9 @@ impl Engine {
         let (tenant, request) = (tenant.clone(), request.clone());
         self.run_query(|engine| async move {
             let cohort = cohort::CohortSpec::of(&request, now_us)?;
-            let requested = Invocation {
-                tenant: &tenant,
-                question: Question::Cohort(request),
-                now_us,
-            };
-            let (cohorts, coverage) = engine.analyse(&requested, &cohort, &cohort.range).await?;
+            let (cohorts, coverage) = engine
+                .analyse(&tenant, now_us, &cohort, &cohort.range)
+                .await?;
             Ok(proto::CohortResponse {
                 cohorts: cohort.answer(cohorts, now_us),
                 coverage: Some(coverage),
@@ -147,12 +135,9 @@ impl Engine {
         let (tenant, request) = (tenant.clone(), request.clone());
         self.run_query(|engine| async move {
             let ratio = ratio::Ratio::of(&request, now_us)?;
-            let requested = Invocation {
-                tenant: &tenant,
-                question: Question::Ratio(request),
-                now_us,
-            };
-            let ((a, b), coverage) = engine.analyse(&requested, &ratio, &ratio.range).await?;
+            let ((a, b), coverage) = engine
+                .analyse(&tenant, now_us, &ratio, &ratio.range)
+                .await?;
             let value = if b == 0 { 0.0 } else { a as f64 / b as f64 };
             Ok(proto::RatioResponse {
                 a,
@@ -176,14 +161,9 @@ impl Engine {
         let (tenant, request) = (tenant.clone(), request.clone());
         self.run_query(|engine| async move {
             let sessions = sessions::Sessions::of(&request, now_us)?;
-            let requested = Invocation {
-                tenant: &tenant,
-                question: Question::Sessions(request),
-                now_us,
-            };
             let journeys = &sessions.journeys;
             let (events, coverage) = engine
-                .analyse(&requested, journeys, &journeys.range)
+                .analyse(&tenant, now_us, journeys, &journeys.range)
                 .await?;
             Ok(proto::SessionsResponse {
                 points: sessions.answer(events)?,
@@ -205,14 +185,9 @@ impl Engine {
         let (tenant, request) = (tenant.clone(), request.clone());
         self.run_query(|engine| async move {
             let paths = paths::Paths::of(&request, now_us)?;
-            let requested = Invocation {
-                tenant: &tenant,
-                question: Question::Paths(request),
-                now_us,
-            };
             let journeys = &paths.journeys;
             let (events, coverage) = engine
-                .analyse(&requested, journeys, &journeys.range)
+                .analyse(&tenant, now_us, journeys, &journeys.range)
                 .await?;
             let (paths, sessions) = paths.answer(events);
             Ok(proto::PathsResponse {

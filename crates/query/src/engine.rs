@@ -12,6 +12,7 @@ use watershed_memory::MemoryBudget;
 use watershed_schema::Placeholders;
 
 use crate::limits::allowance::Allowances;
+use crate::nodes::{Distribution, DistributionCounts, DistributionSettings};
 use crate::optimization::Switches;
 use crate::persons::LinkCache;
 use crate::runtime::disk::Disk;
@@ -39,6 +40,8 @@ pub struct Engine {
     pub(crate) hot: Arc<dyn HotTier>,
     pub(crate) lake: Option<Arc<Lake>>,
     pub(crate) limits: Limits,
+    /// The deadline of a query that spills, if it is longer than that of `limits`.
+    pub(crate) spill_deadline: Duration,
     pub(crate) memory: MemoryBudget,
     pub(crate) allowances: Allowances,
     pub(crate) link_cache: Arc<LinkCache>,
@@ -53,8 +56,9 @@ pub struct Engine {
     pub(crate) shows_storage: bool,
     pub(crate) frame: Option<Arc<Frame>>,
     pub(crate) postgres: Option<Arc<postgres::Session>>,
-    overflow: Overflow,
-    switches: Switches,
+    pub(crate) distribution: Option<Arc<Distribution>>,
+    pub(crate) overflow: Overflow,
+    pub(crate) switches: Switches,
 }
 
 impl Engine {
@@ -66,6 +70,7 @@ impl Engine {
             hot,
             lake,
             limits,
+            spill_deadline: Duration::ZERO,
             memory: MemoryBudget::unlimited(),
             allowances: Allowances::default(),
             link_cache: Arc::new(LinkCache::new(Placeholders::default(), usize::MAX)),
@@ -77,6 +82,7 @@ impl Engine {
             shows_storage: false,
             frame: None,
             postgres: None,
+            distribution: None,
             overflow: Overflow::default(),
             switches: Switches::default(),
         }
@@ -103,11 +109,42 @@ impl Engine {
         self
     }
 
+    /// The same engine, where a query that has started to spill may run for this long in all.
+    #[must_use]
+    pub fn with_spill_deadline(self, spill_deadline: Duration) -> Self {
+        Self {
+            spill_deadline,
+            ..self
+        }
+    }
+
     /// The use of the disk by this engine and its clones.
     #[must_use]
     pub fn spill_usage(&self) -> SpillUsage {
         let disk = self.overflow.disk.as_deref();
         disk.map(Disk::usage).unwrap_or_default()
+    }
+
+    /// The same engine, where large queries run on several nodes. The current Tokio runtime keeps the
+    /// contact with them.
+    #[must_use]
+    pub fn with_distribution(mut self, settings: DistributionSettings) -> Self {
+        self.distribution = Some(Arc::new(Distribution::new(settings, self.concurrency)));
+        self
+    }
+
+    /// The distributed work of this engine and its clones.
+    #[must_use]
+    pub fn distribution_counts(&self) -> DistributionCounts {
+        self.distribution
+            .as_ref()
+            .map(|it| *it.counts.lock())
+            .unwrap_or_default()
+    }
+
+    /// A plan with one partition has no exchange at which it could be distributed.
+    pub(crate) fn partitions(&self) -> usize {
+        cores().max(1 + usize::from(self.distribution.is_some()))
     }
 
     /// The same engine with other ids that name no person, and a limit for the links between ids.
@@ -168,10 +205,14 @@ impl Engine {
         &self.memory
     }
 
-    /// The same engine over another hot tier.
+    /// The same engine over another hot tier. Other nodes do not have it, so queries stay on this one.
     #[must_use]
     pub fn with_hot_tier(self, hot: Arc<dyn HotTier>) -> Self {
-        Self { hot, ..self }
+        Self {
+            hot,
+            distribution: None,
+            ..self
+        }
     }
 
     /// The same engine for a caller who may see all tenants: `EXPLAIN` shows files and metrics.

@@ -111,6 +111,14 @@ pub enum QueryError {
     /// The node is shutting down.
     #[error("the node is shutting down: retry the query on another node")]
     ShuttingDown,
+    /// Another node that works on the query has failed or is lost.
+    #[error("{message}")]
+    Worker {
+        /// The class of its error.
+        kind: ErrorKind,
+        /// The cause, which the client may see.
+        message: String,
+    },
     /// The hot tier.
     #[error(transparent)]
     Hot(#[from] HotTierError),
@@ -123,7 +131,7 @@ pub enum QueryError {
 }
 
 /// The class of an error, which decides the status of the response.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum ErrorKind {
     /// The query is wrong.
     InvalidArgument,
@@ -158,6 +166,7 @@ impl QueryError {
             Self::Hot(_) | Self::Lake(_) | Self::ShuttingDown | Self::LinksBusy => {
                 ErrorKind::Unavailable
             }
+            Self::Worker { kind, .. } => *kind,
             Self::Internal(_) => ErrorKind::Internal,
         }
     }

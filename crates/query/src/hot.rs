@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use watershed_schema::proto::{BatchHeader, PeerPartial, PeerStates};
+use watershed_schema::proto::BatchHeader;
 use watershed_schema::{EventBatch, Seq, ShardId, TenantId};
 
 /// Committed events of the hot tier.
@@ -52,16 +52,6 @@ pub trait HotTier: Send + Sync + Debug {
     fn expired(&self, _shard: ShardId) -> Seq {
         Seq::FIRST
     }
-
-    /// Whether a shard's events are read on this node.
-    fn is_here(&self, shard: ShardId) -> bool;
-
-    /// Calls [`crate::Engine::states`] on the node that has the events.
-    async fn states(
-        &self,
-        shard: ShardId,
-        requested: &PeerPartial,
-    ) -> Result<PeerStates, HotTierError>;
 }
 
 /// The header of a batch.
@@ -76,7 +66,7 @@ pub struct HotHead {
 }
 
 /// The range of a shard that is in the hot tier.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct HotRange {
     /// The shard.
     pub shard: ShardId,
@@ -167,9 +157,6 @@ pub enum HotTierError {
         /// First event still there.
         first: Seq,
     },
-    /// The node that has the events does not aggregate them; reading them may work.
-    #[error("refused: {0}")]
-    Refused(String),
     /// Not now.
     #[error("hot tier: {0}")]
     Unavailable(String),

@@ -3,12 +3,12 @@
 //! Each module uses only those that are listed after it:
 //!
 //! * requests: `analytics`, `live`, `condition`, `history`, `lookup`, `sql`, `metrics`, `computed`,
-//!   `persons`, `search`, `engine`
+//!   `persons`, `search`, `distributed`, `engine`
 //! * planning: `postgres`, `session`, `spill`, `optimizer`, `scan`
 //! * changes to DataFusion: `limits`, `upstream` (its defects), `semantics` (our rules),
 //!   `search_text`, `messages`, `functions`
 //! * shared by all: `runtime`, `plans`, `encode`, `error`, `optimization`, `progress`, `hot`,
-//!   `series_cache`, `frame`
+//!   `nodes`, `series_cache`, `frame`
 //!
 //! Hot rows come through the [`HotTier`] trait; this crate does not know where they are stored.
 //!
@@ -19,6 +19,7 @@
 mod analytics;
 mod computed;
 mod condition;
+mod distributed;
 mod encode;
 mod engine;
 mod error;
@@ -31,6 +32,7 @@ mod live;
 mod lookup;
 mod messages;
 mod metrics;
+mod nodes;
 mod optimization;
 mod optimizer;
 mod persons;
@@ -61,6 +63,7 @@ pub use hot::{HotHead, HotPage, HotRange, HotRequest, HotTier, HotTierError, Hot
 pub use live::{LiveLimits, LiveQuery, Windows};
 pub use lookup::Lookup;
 pub use metrics::{Charged, Listing, PromQuery};
+pub use nodes::{Connection, DistributionCounts, DistributionSettings, Duplex, Nodes};
 pub use optimization::{Optimization, UnknownOptimization};
 pub use progress::Progress;
 pub use runtime::disk::{SpillSettings, SpillUsage};

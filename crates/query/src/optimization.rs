@@ -62,9 +62,11 @@ optimizations! {
     JsonKeySearch = "json_key_search",
     /// A query spills to disk only after it has run out of memory.
     InMemory = "in_memory",
+    /// Large scans run on several nodes.
+    Distribution = "distribution",
 }
 
-const COUNT: usize = Optimization::ALL.len();
+pub(crate) const COUNT: usize = Optimization::ALL.len();
 
 /// A name that no optimization has.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -90,7 +92,7 @@ pub(crate) fn list(optimizations: &[Optimization]) -> String {
 /// The optimizations of an engine that are off, and the use of the others. Clones share the counts.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Switches {
-    is_off: [bool; COUNT],
+    pub(crate) is_off: [bool; COUNT],
     queries: Arc<[AtomicU64; COUNT]>,
 }
 

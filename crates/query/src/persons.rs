@@ -20,8 +20,8 @@ use datafusion::logical_expr::{
 
 pub(crate) use cache::{Known, LinkCache};
 pub(crate) use links::Links;
-pub(crate) use presence::PersonPresence;
-pub(crate) use traits::{Keys, latest_traits};
+pub(crate) use presence::{HasPerson, PersonPresence};
+pub(crate) use traits::{Keys, LatestTraits, latest_traits};
 
 /// The person of an `actor_id` and an `anonymous_id`.
 pub(crate) fn person_of(links: Arc<Links>) -> ScalarUDF {
@@ -29,7 +29,7 @@ pub(crate) fn person_of(links: Arc<Links>) -> ScalarUDF {
 }
 
 #[derive(Debug)]
-struct PersonOf(Arc<Links>);
+pub(crate) struct PersonOf(pub(crate) Arc<Links>);
 
 impl PartialEq for PersonOf {
     fn eq(&self, other: &Self) -> bool {

@@ -1,11 +1,28 @@
 //! Small helpers that inspect and rebuild DataFusion's plans and expressions.
 
+use std::sync::Arc;
+
+use arrow::datatypes::SchemaRef;
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::{Expr, LogicalPlan, Operator};
-use datafusion::physical_plan::ExecutionPlan;
+use datafusion::physical_expr::EquivalenceProperties;
+use datafusion::physical_plan::execution_plan::{Boundedness, EmissionType};
 use datafusion::physical_plan::recursive_query::RecursiveQueryExec;
 use datafusion::physical_plan::scalar_subquery::ScalarSubqueryExec;
 use datafusion::physical_plan::union::{InterleaveExec, UnionExec};
+use datafusion::physical_plan::{ExecutionPlan, Partitioning, PlanProperties};
+
+pub(crate) type Plan = Arc<dyn ExecutionPlan>;
+
+/// The properties of rows that arrive in any order and in any partition.
+pub(crate) fn unordered(schema: SchemaRef, partitions: usize) -> Arc<PlanProperties> {
+    Arc::new(PlanProperties::new(
+        EquivalenceProperties::new(schema),
+        Partitioning::UnknownPartitioning(partitions),
+        EmissionType::Incremental,
+        Boundedness::Bounded,
+    ))
+}
 
 pub(crate) fn is_union(node: &dyn ExecutionPlan) -> bool {
     node.is::<UnionExec>() || node.is::<InterleaveExec>()

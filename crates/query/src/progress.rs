@@ -48,15 +48,27 @@ impl Progress {
 
     /// Resets the counters for a new attempt.
     pub(crate) fn begin(&self) {
-        let Counts {
-            hot_events,
-            lake_events,
-            lake_files,
-        } = &*self.0;
-        for part in [hot_events, lake_events, lake_files] {
+        for part in self.parts() {
             part.planned.store(0, Ordering::Relaxed);
             part.read.store(0, Ordering::Relaxed);
         }
+    }
+
+    /// The hot events, lake events and files that were read since the last call.
+    pub(crate) fn take_reads(&self) -> [u64; 3] {
+        self.parts()
+            .map(|part| part.read.swap(0, Ordering::Relaxed))
+    }
+
+    /// Adds the reads of another node.
+    pub(crate) fn add_reads(&self, reads: [u64; 3]) {
+        for (part, read) in self.parts().into_iter().zip(reads) {
+            part.read.fetch_add(read, Ordering::Relaxed);
+        }
+    }
+
+    fn parts(&self) -> [&Part; 3] {
+        [&self.0.hot_events, &self.0.lake_events, &self.0.lake_files]
     }
 
     pub(crate) fn plan_hot(&self, events: u64) {

@@ -4,5 +4,4 @@ pub(crate) mod events;
 pub(crate) mod hot;
 pub(crate) mod lake;
 pub(crate) mod predicates;
-pub(crate) mod remote;
 pub(crate) mod time_travel;

@@ -32,7 +32,9 @@ use datafusion::prelude::DataFrame;
 use futures::stream::{self, FuturesOrdered, StreamExt as _, TryStreamExt as _};
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout_at};
+use watershed_schema::TenantId;
 
+use crate::Engine;
 use crate::Optimization;
 use crate::SearchIncomplete;
 use crate::runtime::{self, cores};
@@ -53,12 +55,14 @@ const CANDIDATES_MAX: usize = 100_000;
 
 /// Runs a query: as a search if it has that shape, otherwise as it is.
 pub(crate) async fn execute(
+    engine: &Engine,
+    tenant: &TenantId,
     query: DataFrame,
     deadline: Instant,
 ) -> Result<SendableRecordBatchStream> {
     let (planner, plan) = Planner::optimize(query)?;
     let Some(shape) = Shape::of(&plan) else {
-        return planner.physical(&plan).await?.execute();
+        return engine.execute(tenant, planner.physical(&plan).await?).await;
     };
     let sources = Arc::new(Sources::list(planner, shape).await?);
     if sources.may_have_null_times() || !runtime::applies(Optimization::Search) {

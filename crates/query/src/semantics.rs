@@ -1,7 +1,7 @@
 //! Our rules for numbers, times and ids, where DataFusion has others. `docs/sql.md` lists them.
 
-mod checked_sum;
-mod dates;
+pub(crate) mod checked_sum;
+pub(crate) mod dates;
 pub(crate) mod ids;
 pub(crate) mod numbers;
 pub(crate) mod text_numbers;

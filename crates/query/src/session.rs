@@ -22,14 +22,9 @@ use crate::{functions, spill};
 pub(crate) use analyzer::rewrite_expressions;
 pub(crate) use planner::{Executable, Planner};
 
-/// A session for a plan that runs on this node alone.
+/// A session for statements and analytics.
 pub(crate) fn for_queries(memory_bytes: usize, partitions: usize) -> Result<SessionContext> {
-    finish(limited(memory_bytes, partitions)?.with_physical_optimizer_rules(rules::local()?))
-}
-
-/// A session that keeps partial aggregates, so that other nodes can compute them.
-pub(crate) fn for_analytics(memory_bytes: usize, partitions: usize) -> Result<SessionContext> {
-    finish(limited(memory_bytes, partitions)?.with_physical_optimizer_rules(rules::split()?))
+    finish(limited(memory_bytes, partitions)?.with_physical_optimizer_rules(rules::physical()?))
 }
 
 /// A session that compiles conditions and live queries. Its errors have a line and a column.
@@ -39,7 +34,8 @@ pub(crate) fn for_streams() -> Result<SessionContext> {
     finish(SessionStateBuilder::new().with_config(config))
 }
 
-fn limited(memory_bytes: usize, partitions: usize) -> Result<SessionStateBuilder> {
+/// The options and the memory of a query, without rules and functions.
+pub(crate) fn limited(memory_bytes: usize, partitions: usize) -> Result<SessionStateBuilder> {
     let (scope, pool) = (Scope::current(), Arc::new(QueryPool::new(memory_bytes)));
     let runtime = RuntimeEnvBuilder::new()
         .with_memory_pool(Arc::clone(&pool) as _)

@@ -12,10 +12,10 @@
 mod chunks;
 mod distinct;
 mod given;
-mod partial;
-mod parts;
+pub(crate) mod partial;
+pub(crate) mod parts;
 mod pieces;
-mod sort;
+pub(crate) mod sort;
 
 use std::sync::Arc;
 

@@ -68,7 +68,7 @@ macro_rules! is_required {
 macro_rules! columns {
     ($($id:literal $variant:ident $name:literal $kind:ident $required:ident $group:ident $origin:ident $doc:literal;)*) => {
         /// A column of `events`; its number is its field id.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
         #[repr(u16)]
         pub enum Column {
             $(#[doc = $doc] $variant = $id,)*

@@ -10,7 +10,7 @@ use watershed_hot::ScanRequest;
 use watershed_query::{
     HotHead, HotPage, HotRange, HotRequest, HotTier, HotTierError, HotTimeBounds,
 };
-use watershed_schema::proto::{BatchHeader, PeerPartial, PeerStates};
+use watershed_schema::proto::BatchHeader;
 use watershed_schema::{Seq, ShardId, TenantId};
 
 /// The shards, wherever they are.
@@ -115,21 +115,6 @@ impl HotTier for ClusterShards {
         self.shard(shard)
             .map_or(Seq::FIRST, |shard| shard.positions().expired())
     }
-
-    fn is_here(&self, shard: ShardId) -> bool {
-        self.shard(shard).is_ok_and(ShardHandle::is_here)
-    }
-
-    async fn states(
-        &self,
-        shard: ShardId,
-        requested: &PeerPartial,
-    ) -> Result<PeerStates, HotTierError> {
-        self.shard(shard)?
-            .partial(requested)
-            .await
-            .map_err(|error| unreadable(shard, error))
-    }
 }
 
 impl ClusterShards {
@@ -173,7 +158,6 @@ fn scan(request: &HotRequest) -> ScanRequest {
 fn unreadable(shard: ShardId, error: ReadError) -> HotTierError {
     match error {
         ReadError::Trimmed { first } => HotTierError::Trimmed { shard, first },
-        ReadError::Refused(reason) => HotTierError::Refused(reason),
         error => HotTierError::Unavailable(error.to_string()),
     }
 }

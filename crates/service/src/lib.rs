@@ -8,7 +8,6 @@
     reason = "every operation fails with a `Refusal`, whose variants are documented"
 )]
 
-mod aggregates;
 mod alerts;
 mod analytics;
 mod cluster;
@@ -42,7 +41,6 @@ use watershed_memory::MemoryBudget;
 use watershed_query::Engine;
 use watershed_streams::Streams;
 
-pub use aggregates::Slices;
 pub use analytics::{Question, Reply};
 pub use dashboards::DashboardEntry;
 pub use deletion::RowsToDelete;

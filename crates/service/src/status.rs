@@ -106,6 +106,13 @@ impl Service {
         let spill = self.engine.spill_usage();
         metrics::gauge!("watershed_query_disk_used_bytes").set(spill.used_bytes as f64);
         metrics::counter!("watershed_query_disk_written_bytes_total").absolute(spill.written_bytes);
+        let distributed = self.engine.distribution_counts();
+        metrics::counter!("watershed_queries_distributed_total").absolute(distributed.coordinated);
+        metrics::counter!("watershed_queries_distributed_failed_total")
+            .absolute(distributed.failed);
+        metrics::counter!("watershed_peer_partials_total").absolute(distributed.for_others);
+        metrics::counter!("watershed_query_assigned_bytes_total")
+            .absolute(distributed.assigned_bytes);
         let budget = node.budget();
         metrics::gauge!("watershed_budget_used_bytes").set(budget.used() as f64);
         metrics::gauge!("watershed_budget_max_bytes").set(budget.max() as f64);

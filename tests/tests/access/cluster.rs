@@ -1,14 +1,12 @@
 //! Keys on three nodes: creation, revocation under load, restarts and lag.
 
 use std::cell::Cell;
-use std::process::Command;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use tonic::Code;
 use watershed_client::Client;
 use watershed_tests::cluster::Cluster;
-use watershed_tests::server::Server;
 use watershed_tests::{answered, until};
 
 use crate::common::{
@@ -33,13 +31,6 @@ pub(crate) async fn settled(admin: &Client) {
         })
     })
     .await;
-}
-
-fn signal(server: &Server, name: &str) {
-    let sent = Command::new("kill")
-        .args([name, &server.pid().to_string()])
-        .status();
-    assert!(sent.expect("kill runs").success());
 }
 
 async fn start(dir: &tempfile::TempDir) -> (Cluster, Client) {
@@ -97,7 +88,7 @@ async fn lagging_node_neither_refuses_a_new_key_nor_accepts_a_revoked_one() {
     let (mut cluster, admin) = start(&dir).await;
     let old = create(&admin, rights("ingest,query", "acme")).await;
     assert_eq!(decided(&client(cluster.node(2), &old)).await, Code::Ok);
-    signal(cluster.node(2), "-STOP");
+    cluster.node(2).signal("-STOP");
     until("the others give up the connection", async || {
         let nodes = answered(async || admin.cluster().describe().await)
             .await
@@ -111,7 +102,7 @@ async fn lagging_node_neither_refuses_a_new_key_nor_accepts_a_revoked_one() {
     answered(async || admin.keys().revoke(id(&old)).await).await;
     cluster.kill(0);
     cluster.kill(1);
-    signal(cluster.node(2), "-CONT");
+    cluster.node(2).signal("-CONT");
 
     // The status needs no quorum, so only access control can refuse it.
     let lagging = cluster.node(2);

@@ -11,7 +11,7 @@ use futures::stream;
 use watershed_client::{Client, Coverage};
 use watershed_schema::{BatchBuilder, Column, EventBatch, TenantId};
 use watershed_test_support::sets;
-use watershed_tests::cluster::Cluster;
+use watershed_tests::cluster::{Cluster, DISTRIBUTED, SPILLING};
 use watershed_tests::{answered, number};
 
 use sets::event::Event;
@@ -242,21 +242,21 @@ fn sets(first: u64) -> Vec<Set> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn random_sets_on_three_nodes_are_those_of_the_oracles() {
-    let slices = check_all(3, sets(20_000)).await;
-    assert!(slices < 1.0, "each node has all shards");
+    check_all(3, sets(20_000), &[]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn random_sets_that_spill_on_three_nodes_are_those_of_the_oracles() {
+    check_all(3, sets(22_000), &[SPILLING]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn random_sets_on_four_nodes_of_which_each_lacks_shards_are_those_of_the_oracles() {
-    let slices = check_all(4, sets(21_000)).await;
-    assert!(
-        slices > sets(0).len() as f64 / 4.0,
-        "{slices} slices were aggregated for other nodes"
-    );
+    check_all(4, sets(21_000), &[]).await;
 }
 
-/// Sends the sets and runs a query on each; returns the number of remote aggregations.
-async fn check_all(nodes: usize, mut sets: Vec<Set>) -> f64 {
+/// Sends the sets and runs a distributed query on each.
+async fn check_all(nodes: usize, mut sets: Vec<Set>, more: &[(&'static str, &'static str)]) {
     let dir = tempfile::tempdir().expect("a folder");
     // Every other tenant of each kind is spread over all shards.
     let is_spread = |place: usize| (place + place / KINDS.len()).is_multiple_of(2);
@@ -271,8 +271,9 @@ async fn check_all(nodes: usize, mut sets: Vec<Set>) -> f64 {
         ("WATERSHED_FLUSH_INTERVAL", "1h"),
         ("WATERSHED_HIGH_VOLUME_TENANTS", spread),
         patient,
+        DISTRIBUTED,
     ];
-    let cluster = Cluster::start_with(dir.path(), nodes, &settings);
+    let cluster = Cluster::start_with(dir.path(), nodes, &[&settings, more].concat());
     cluster.settled(0).await;
     let nodes = Nodes::of(&cluster).await;
     stream::iter(&mut sets)
@@ -302,10 +303,9 @@ async fn check_all(nodes: usize, mut sets: Vec<Set>) -> f64 {
         of_both > count / 2,
         "{of_both} of {count} answers are of hot and lake"
     );
-    cluster
-        .nodes
-        .iter()
-        .flatten()
-        .map(|node| node.metric("watershed_peer_partials_total"))
-        .sum()
+    assert!(cluster.metric("watershed_queries_distributed_total") >= count as f64);
+    assert_eq!(
+        cluster.metric("watershed_queries_distributed_failed_total"),
+        0.0
+    );
 }

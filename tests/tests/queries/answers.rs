@@ -6,17 +6,22 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 use watershed_schema::{BatchBuilder, Column, TenantId};
+use watershed_tests::cluster::{Cluster, DISTRIBUTED, SPILLING};
 
 use crate::node::Node;
 
 fn compare_with_duckdb(settings: &[&str]) {
     let (hot, lake) = (Node::hot(settings), Node::lake_with(settings));
+    compare_at(&hot.server.http, &lake.server.http);
+}
+
+fn compare_at(hot: &str, lake: &str) {
     let status = Command::new(watershed_tests::target().join("foreign/readers/bin/python"))
         .arg(concat!(
             env!("CARGO_MANIFEST_DIR"),
             "/foreign/compare_sql.py"
         ))
-        .args([&hot.server.http, &lake.server.http, "1", "150"])
+        .args([hot, lake, "1", "150"])
         .status();
     assert!(status.expect("Python runs").success());
 }
@@ -34,6 +39,42 @@ fn random_statements_agree_with_duckdb_without_optimizations() {
     let names = Vec::from_iter(names);
     assert!(names.contains(&"search"), "{names:?}");
     compare_with_duckdb(&[&format!("disabled_optimizations={}", names.join(","))]);
+}
+
+async fn compare_on_three_nodes(more: &[(&'static str, &'static str)]) {
+    let clusters = ["1h", "200ms"].map(|interval| {
+        let dir = tempfile::tempdir().expect("a folder");
+        let settings = [
+            DISTRIBUTED,
+            ("WATERSHED_FLUSH_INTERVAL", interval),
+            ("WATERSHED_HIGH_VOLUME_TENANTS", "default"),
+            ("WATERSHED_LAKE_COMPACTION", "false"),
+        ];
+        (
+            Cluster::start_with(dir.path(), 3, &[&settings, more].concat()),
+            dir,
+        )
+    });
+    let [(hot, _), (lake, _)] = &clusters;
+    tokio::join!(hot.settled(0), lake.settled(0));
+    compare_at(&hot.node(0).http, &lake.node(1).http);
+    for cluster in [hot, lake] {
+        assert!(cluster.metric("watershed_queries_distributed_total") > 100.0);
+        assert_eq!(
+            cluster.metric("watershed_queries_distributed_failed_total"),
+            0.0
+        );
+    }
+}
+
+#[tokio::test]
+async fn random_statements_agree_with_duckdb_on_three_nodes() {
+    compare_on_three_nodes(&[]).await;
+}
+
+#[tokio::test]
+async fn random_statements_agree_with_duckdb_on_three_nodes_that_spill() {
+    compare_on_three_nodes(&[SPILLING]).await;
 }
 
 fn track(node: &Node, request: &Value) -> f64 {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use watershed_client::{Client, Progress};
-use watershed_tests::cluster::Cluster;
+use watershed_tests::cluster::{Cluster, DISTRIBUTED};
 use watershed_tests::otlp::{Exporter, spans, text};
 use watershed_tests::server::Server;
 use watershed_tests::{curl, until};
@@ -35,22 +35,14 @@ async fn send(endpoint: &str) {
     }
 }
 
-/// Pages that were read, slices that were aggregated for other nodes, and pages that these were sent, on all nodes.
+/// Pages that were read, queries that were worked on for other nodes, and pages that these were sent, on all nodes.
 fn work(cluster: &Cluster) -> [f64; 3] {
-    let count = |name: &str| {
-        cluster
-            .nodes
-            .iter()
-            .flatten()
-            .map(|node| node.metric(name))
-            .sum()
-    };
     [
         "watershed_query_pages_total",
         "watershed_peer_partials_total",
         "watershed_peer_scans_total",
     ]
-    .map(count)
+    .map(|name| cluster.metric(name))
 }
 
 /// Returns the work done since then.
@@ -112,6 +104,7 @@ async fn disconnect_cancels_the_work_on_all_nodes() {
     let dir = tempfile::tempdir().expect("a folder");
     let settings = [
         SLOW,
+        DISTRIBUTED,
         ("WATERSHED_HIGH_VOLUME_TENANTS", "default"),
         ("WATERSHED_FLUSH_INTERVAL", "1h"),
     ];
@@ -126,10 +119,10 @@ async fn disconnect_cancels_the_work_on_all_nodes() {
     .await;
     let before = work(&cluster);
     assert_eq!(answered(&client).await, (REQUESTS * SPANS) as f64);
-    let [pages, slices, scans] = since(&cluster, before);
+    let [pages, workers, scans] = since(&cluster, before);
     assert!(
-        pages >= 16.0 && slices >= 2.0,
-        "{pages} pages, {slices} slices of other nodes"
+        pages >= 16.0 && workers >= 2.0,
+        "{pages} pages, {workers} workers"
     );
     assert!(scans < 1.0, "no events travel, only what they amount to");
 
@@ -144,12 +137,8 @@ async fn disconnect_cancels_the_work_on_all_nodes() {
     drop(lines);
     // As long as the work that was cut off would have taken.
     assert_eq!(answered(&client).await, (REQUESTS * SPANS) as f64);
-    let [both, both_slices, _] = since(&cluster, began);
-    let (cut, cut_slices) = (both - pages, both_slices - slices);
-    assert!(
-        cut < pages / 2.0 && cut_slices < slices,
-        "{cut} of {pages} pages were read, {cut_slices} of {slices} slices"
-    );
+    let cut = since(&cluster, began)[0] - pages;
+    assert!(cut < pages / 2.0, "{cut} of {pages} pages were read");
 }
 
 #[tokio::test(flavor = "multi_thread")]

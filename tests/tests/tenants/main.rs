@@ -19,6 +19,7 @@ mod storage;
 mod world;
 
 use watershed_test_support::servers::{BUCKET, Moto};
+use watershed_tests::cluster::{DISTRIBUTED, SPILLING};
 
 use events::{SECRET, Stage};
 use requests::Grammar;
@@ -85,12 +86,24 @@ async fn responses_are_the_same(mut worlds: [World; 2], seed: u64, count: u64) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn other_tenants_change_no_response_on_one_node() {
-    responses_are_the_same([World::start(1).await, World::start(1).await], 1, 60).await;
+    responses_are_the_same(
+        [World::one_node(&[]).await, World::one_node(&[]).await],
+        1,
+        60,
+    )
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn other_tenants_change_no_response_on_three_nodes() {
-    responses_are_the_same([World::start(3).await, World::start(3).await], 2, 30).await;
+    let start = || World::three_nodes(&[DISTRIBUTED]);
+    responses_are_the_same([start().await, start().await], 2, 30).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn other_tenants_change_no_response_that_spills() {
+    let start = || World::three_nodes(&[DISTRIBUTED, SPILLING]);
+    responses_are_the_same([start().await, start().await], 5, 30).await;
 }
 
 /// Without a cache every scan reads ahead; with one, it has the rows of all tenants.

@@ -11,7 +11,7 @@ use crate::world::{ADMIN, World};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn plans_and_errors_name_files_to_operators_only() {
-    let mut world = World::start(1).await;
+    let mut world = World::one_node(&[]).await;
     world.send_others(Stage::First).await;
     world.send_own(Stage::First).await;
     world.archive().await;
@@ -75,7 +75,7 @@ async fn plans_and_errors_name_files_to_operators_only() {
 /// The tenants' rows begin and end inside pages, and the middle one has whole pages too.
 #[tokio::test(flavor = "multi_thread")]
 async fn each_tenant_gets_exactly_its_rows_of_a_large_file() {
-    let world = World::start(1).await;
+    let world = World::one_node(&[]).await;
     let tenants = [("a", 1), ("c", 700), (TENANT, 3), ("b", 45_000)];
     for (tenant, count) in tenants {
         let event = |n: i64| json!({ "id": n.to_string(), "event_type": "track", "event_name": tenant, "timestamp": "2025-03-01T00:00:00Z", "bot_score": n });

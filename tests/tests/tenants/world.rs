@@ -32,12 +32,13 @@ pub(crate) struct World {
 }
 
 impl World {
-    pub(crate) async fn start(nodes: usize) -> Self {
-        if nodes == 1 {
-            return Self::one_node(&[]).await;
-        }
+    pub(crate) async fn three_nodes(more: &[(&'static str, &'static str)]) -> Self {
         let dir = tempfile::tempdir().expect("a folder");
-        Self::of(Cluster::start_with(dir.path(), nodes, &SETTINGS).nodes, dir).await
+        Self::of(
+            Cluster::start_with(dir.path(), 3, &[&SETTINGS, more].concat()).nodes,
+            dir,
+        )
+        .await
     }
 
     pub(crate) async fn one_node(more: &[(&str, &str)]) -> Self {

@@ -9,8 +9,8 @@ use watershed_cluster::{Accepted, Group, RaftCall, Refusal};
 use watershed_schema::proto::control_command::Command;
 use watershed_schema::proto::peer_refusal::Reason;
 use watershed_schema::proto::{
-    JoinNode, PeerAnswer, PeerAppend, PeerMaintenance, PeerMerge, PeerPartial, PeerPositions,
-    PeerPropose, PeerRefusal, PeerScan, PeerTail, PeerTransfer, PeerVoters,
+    JoinNode, PeerAnswer, PeerAppend, PeerMaintenance, PeerMerge, PeerPositions, PeerPropose,
+    PeerRefusal, PeerScan, PeerTail, PeerTransfer, PeerVoters,
 };
 use watershed_schema::{EntryKind, EventBatch, GroupId, NodeId, Seq};
 
@@ -73,7 +73,6 @@ impl Gateway {
             Method::Join => self.join(body).await,
             Method::Scan | Method::StaleScan => self.scan(method, group, body).await,
             Method::Heads | Method::StaleHeads => self.heads(method, group, body).await,
-            Method::Partial => self.partial(group, body).await,
             Method::Tail => self.tail(group, body).await,
             Method::Staged => self.staged(group).await,
             Method::Maintenance => self.maintenance(body).await,
@@ -276,20 +275,6 @@ impl Gateway {
             .map_err(of_read)?;
         Ok(PeerAnswer {
             page: Some(wire::heads(heads)),
-            ..PeerAnswer::default()
-        })
-    }
-
-    async fn partial(&self, group: GroupId, body: Bytes) -> Result<PeerAnswer, PeerRefusal> {
-        metrics::counter!("watershed_peer_partials_total").increment(1);
-        let requested = PeerPartial::decode(body).map_err(invalid)?;
-        let shard = self.leading(group)?.id();
-        let aggregates = self
-            .aggregates()
-            .ok_or_else(|| invalid("this node does not aggregate yet"))?;
-        let states = aggregates.states(shard, requested).await.map_err(of_read)?;
-        Ok(PeerAnswer {
-            states: Some(states),
             ..PeerAnswer::default()
         })
     }

@@ -13,8 +13,7 @@ use watershed_cluster::GroupError;
 use watershed_hot::ScanRequest;
 use watershed_schema::proto::peer_refusal::Reason;
 use watershed_schema::proto::{
-    BatchHeader, DeadLetter, PeerAnswer, PeerAppend, PeerPage, PeerPartial, PeerPositions,
-    PeerStates, PeerTail,
+    BatchHeader, DeadLetter, PeerAnswer, PeerAppend, PeerPage, PeerPositions, PeerTail,
 };
 use watershed_schema::{EntryKind, EventBatch, NodeId, Positions, Seq, ShardId, proto};
 
@@ -289,28 +288,10 @@ impl ShardHandle {
         self.here().is_some()
     }
 
-    /// Has the node that leads aggregate committed events, for a moment.
-    ///
-    /// # Errors
-    /// [`ReadError`]; after [`ReadError::Refused`] the events can still be read.
-    pub async fn partial(&self, requested: &PeerPartial) -> Result<PeerStates, ReadError> {
-        let body = Bytes::from(requested.encode_to_vec());
-        let attempt = async |leader, left| match self
-            .route
-            .request(leader, Method::Partial, body.clone(), left)
-            .await
-        {
-            Ok(answer) => answer
-                .states
-                .ok_or_else(|| ReadError::Refused("no states came".to_owned())),
-            Err(error) if error.is_elsewhere() => Err(of_read(error)),
-            Err(error) => match of_read(error) {
-                // A node of an older version does not know the method.
-                ReadError::NoLeader(reason) => Err(ReadError::Refused(reason)),
-                trimmed => Err(trimmed),
-            },
-        };
-        self.of_leader(attempt).await
+    /// The leader, as far as this node knows.
+    #[must_use]
+    pub fn leader(&self) -> Option<NodeId> {
+        self.route.leader()
     }
 
     async fn scan_elsewhere(

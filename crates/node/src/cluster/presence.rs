@@ -39,6 +39,11 @@ impl Presence {
         self.fabric.send_replace(Some(fabric));
     }
 
+    /// `None` for a node that is alone.
+    pub(super) fn fabric(&self) -> Option<Arc<Fabric>> {
+        self.fabric.borrow().clone()
+    }
+
     /// Records the outcome of an attempt to reach `address`.
     pub(super) fn dialled(&self, address: &str, error: Option<String>) {
         let errors = &mut self.state.lock().errors;

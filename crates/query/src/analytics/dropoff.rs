@@ -79,7 +79,7 @@ impl Dropoff {
         tenant: &TenantId,
         now_us: i64,
     ) -> Result<proto::DropoffResponse, QueryError> {
-        let source = Box::pin(Source::pin(engine, tenant, &self.needs, false)).await?;
+        let source = Box::pin(Source::pin(engine, tenant, &self.needs)).await?;
         let mut scans = Scans::new(&source, engine.limits.memory_bytes);
         let (subjects, [events, hot]) = Box::pin(Subjects::of(&self.funnel, &mut scans)).await?;
         let mut features = Features::default();

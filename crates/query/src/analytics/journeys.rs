@@ -69,8 +69,6 @@ impl Collected {
 impl Analysis for Journeys {
     type Fold = Collected;
 
-    const HAS_STATES: bool = false;
-
     fn needs(&self) -> &Needs {
         &self.needs
     }

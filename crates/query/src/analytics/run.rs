@@ -6,33 +6,20 @@ use datafusion::execution::memory_pool::MemoryConsumer;
 
 use datafusion::prelude::DataFrame;
 use futures::StreamExt as _;
-use std::sync::Arc;
 
-use watershed_schema::proto::analytics_request::Question;
 use watershed_schema::{TenantId, proto};
 
 use super::range::Range;
 use super::source::{EVENTS, HOT, Source};
 use crate::computed::Needs;
 use crate::runtime::Attempts;
-use crate::scan::remote;
 use crate::session::Executable;
 use crate::{Engine, QueryError};
-
-/// A request with its tenant and time.
-pub(crate) struct Invocation<'a> {
-    pub(crate) tenant: &'a TenantId,
-    pub(crate) question: Question,
-    pub(crate) now_us: i64,
-}
 
 /// A plan, and the way its rows are folded into a result.
 pub(crate) trait Analysis: Sync {
     /// The accumulated result.
     type Fold: Default + Send;
-
-    /// Whether the plan is an aggregate whose states other nodes can compute.
-    const HAS_STATES: bool = true;
 
     /// The computed columns that the plan reads.
     fn needs(&self) -> &Needs;
@@ -50,17 +37,18 @@ impl Engine {
     /// The result is returned in one piece, so the analysis can start again at any point.
     pub(crate) async fn analyse<A: Analysis>(
         &self,
-        request: &Invocation<'_>,
+        tenant: &TenantId,
+        now_us: i64,
         analysis: &A,
         range: &Range,
     ) -> Result<(A::Fold, proto::Coverage), QueryError> {
         let mut attempts = Attempts::begin();
         loop {
-            match Box::pin(self.once(request, analysis)).await {
+            match Box::pin(self.once(tenant, analysis)).await {
                 Err(error) if attempts.should_retry(&error) => {}
                 Err(error) => return Err(error),
                 Ok((fold, source, (events, hot))) => {
-                    return Ok((fold, source.coverage(range, request.now_us, events, hot)));
+                    return Ok((fold, source.coverage(range, now_us, events, hot)));
                 }
             }
         }
@@ -68,22 +56,16 @@ impl Engine {
 
     async fn once<A: Analysis>(
         &self,
-        request: &Invocation<'_>,
+        tenant: &TenantId,
         analysis: &A,
     ) -> Result<(A::Fold, Source, (u64, u64)), QueryError> {
         let memory_bytes = self.limits.memory_bytes;
         let of = |error| QueryError::of(error, memory_bytes);
-        let source = Box::pin(Source::pin(
-            self,
-            request.tenant,
-            analysis.needs(),
-            A::HAS_STATES,
-        ))
-        .await?;
+        let source = Box::pin(Source::pin(self, tenant, analysis.needs())).await?;
         let held =
             MemoryConsumer::new("answer").register(&source.session.runtime_env().memory_pool);
-        let plan = request.planned(&source, analysis).await?;
-        let mut rows = plan.execute().map_err(of)?;
+        let plan = Executable::of(analysis.plan(&source)?).await.map_err(of)?;
+        let mut rows = self.execute(tenant, plan).await.map_err(of)?;
         let (mut fold, mut events, mut hot) = (A::Fold::default(), 0, 0);
         while let Some(batch) = rows.next().await {
             let batch = batch.map_err(of)?;
@@ -93,30 +75,6 @@ impl Engine {
             held.try_resize(analysis.bytes(&fold)).map_err(of)?;
         }
         Ok((fold, source, (events, hot)))
-    }
-}
-
-impl Invocation<'_> {
-    /// With what other nodes do of it.
-    async fn planned(
-        &self,
-        source: &Source,
-        analysis: &impl Analysis,
-    ) -> Result<Executable, QueryError> {
-        let of = |error| QueryError::of(error, 0);
-        let question = proto::PeerPartial {
-            tenant: self.tenant.as_str().to_owned(),
-            request: Some(proto::AnalyticsRequest {
-                question: Some(self.question.clone()),
-            }),
-            now_us: self.now_us,
-            counts_hot: source.counts_hot(),
-            ..proto::PeerPartial::default()
-        };
-        let Executable { plan, context } =
-            Executable::of(analysis.plan(source)?).await.map_err(of)?;
-        let plan = remote::push(plan, &Arc::new(question)).map_err(of)?;
-        Ok(Executable { plan, context })
     }
 }
 

@@ -10,9 +10,7 @@ use watershed_schema::{Seq, TenantId, proto};
 use super::field::is_hot;
 use super::range::{self, Range};
 use crate::computed::Needs;
-use crate::runtime::{Scope, cores};
 use crate::scan::events::Events;
-use crate::scan::hot::slice::Slice;
 use crate::{Engine, HotRange, QueryError, session};
 
 /// Names of the columns that count what was read.
@@ -35,21 +33,17 @@ enum Tiers {
 }
 
 impl Source {
-    /// Everything. With `has_states`, other nodes aggregate their events unless those depend on others.
     pub(crate) async fn pin(
         engine: &Engine,
         tenant: &TenantId,
         needs: &Needs,
-        has_states: bool,
     ) -> Result<Self, QueryError> {
         let mut events = Events::pin(tenant, None, &engine.hot, engine.lake.as_deref()).await?;
-        // Other nodes would not arrive at the same plan as one that spills.
-        events.is_split =
-            has_states && !needs.reads_other_events() && !Scope::current().is_spilling();
         events.progress = engine.progress.clone();
         events.progress.begin();
         let of = |error| QueryError::of(error, engine.limits.memory_bytes);
-        let session = session::for_analytics(engine.limits.memory_bytes, cores()).map_err(of)?;
+        let session =
+            session::for_queries(engine.limits.memory_bytes, engine.partitions()).map_err(of)?;
         let has_lake = events
             .pinned
             .as_ref()
@@ -70,42 +64,6 @@ impl Source {
         })
     }
 
-    /// The start of a local range, for a request from another node.
-    pub(crate) async fn slice(
-        engine: &Engine,
-        tenant: &TenantId,
-        range: HotRange,
-        needs: &Needs,
-        counts_hot: bool,
-    ) -> Result<(Self, Arc<Slice>), QueryError> {
-        let of = |error| QueryError::of(error, engine.limits.memory_bytes);
-        let slice = Arc::new(Slice::new(range.trimmed));
-        let session = session::for_analytics(engine.limits.memory_bytes, 1).map_err(of)?;
-        let events = Arc::new(Events::slice(
-            tenant,
-            &engine.hot,
-            range,
-            Arc::clone(&slice),
-        ));
-        let events = session.read_table(events).map_err(of)?;
-        let events = engine.with_computed(tenant, needs, events).await?;
-        let tiers = if counts_hot { Tiers::Both } else { Tiers::Hot };
-        Ok((
-            Self {
-                session,
-                events,
-                tiers,
-                shards: Vec::new(),
-            },
-            slice,
-        ))
-    }
-
-    /// Whether rows of the hot tier are counted apart.
-    pub(crate) fn counts_hot(&self) -> bool {
-        self.tiers == Tiers::Both
-    }
-
     /// Aggregates that count all rows and, if both tiers are read, those of the hot tier.
     pub(crate) fn tallies(&self) -> Vec<Expr> {
         let count = datafusion::functions_aggregate::expr_fn::count;
@@ -116,7 +74,7 @@ impl Source {
                 .ok()?;
             Some(count(one).alias(HOT))
         };
-        let hot = self.counts_hot().then(hot).flatten();
+        let hot = (self.tiers == Tiers::Both).then(hot).flatten();
         std::iter::once(all).chain(hot).collect()
     }
 

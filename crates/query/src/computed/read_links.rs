@@ -45,7 +45,7 @@ impl Engine {
         if has_all {
             return Ok(Arc::clone(&known.links));
         }
-        (events.is_split, events.progress) = (false, Progress::default());
+        events.progress = Progress::default();
         let engine = self.clone();
         let reading = self.spawn(Purpose::Query, DEADLINE, async move {
             let mut attempts = Attempts::begin();

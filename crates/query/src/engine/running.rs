@@ -24,6 +24,7 @@ const SHUTDOWN_GRACE: Duration = Duration::from_millis(500);
 /// Work on the query threads. Dropping it cancels the work.
 pub(crate) struct Running<T> {
     supervisor: JoinHandle<Result<T, QueryError>>,
+    pub(crate) scope: Arc<Scope>,
 }
 
 impl<T> Running<T> {
@@ -59,7 +60,7 @@ impl Engine {
         work: impl Future<Output = Result<T, QueryError>> + Send + 'static,
     ) -> Running<T> {
         let work: BoxFuture<'static, _> = Box::pin(work);
-        let end = Instant::now() + deadline;
+        let (start, spill_deadline) = (Instant::now(), self.spill_deadline.max(deadline));
         let scope = Scope::new(
             self.memory.clone(),
             purpose,
@@ -68,7 +69,10 @@ impl Engine {
             self.switches.clone(),
         );
         let task = threads::runtime(purpose).spawn(Arc::clone(&scope).enter(work));
-        let work = CancelOnDrop { task, scope };
+        let work = CancelOnDrop {
+            task,
+            scope: Arc::clone(&scope),
+        };
         let shutdown = self.shutdown.clone();
         let supervisor = tokio::spawn(async move {
             let mut work = work;
@@ -76,16 +80,24 @@ impl Engine {
                 shutdown.cancelled().await;
                 sleep(SHUTDOWN_GRACE).await;
             };
+            let expired = async {
+                sleep_until(start + deadline).await;
+                if !work.scope.is_spilling() {
+                    return deadline;
+                }
+                sleep_until(start + spill_deadline).await;
+                spill_deadline
+            };
             tokio::select! {
                 biased;
-                () = sleep_until(end) => Err(QueryError::Deadline { ms: deadline.as_millis() }),
+                deadline = expired => Err(QueryError::Deadline { ms: deadline.as_millis() }),
                 () = shutting_down => Err(QueryError::ShuttingDown),
                 result = &mut work.task => {
                     result.map_err(QueryError::internal)?.map_err(|error| work.scope.cause_of(error))
                 }
             }
         });
-        Running { supervisor }
+        Running { supervisor, scope }
     }
 
     /// Runs a query whose result is returned in one piece.

@@ -8,7 +8,7 @@ const HOUR_US: i64 = 3_600_000_000;
 const DAY_US: i64 = 86_400_000_000;
 
 /// Length of a period.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub(crate) enum Grain {
     Minute,
     Hour,
@@ -79,7 +79,7 @@ impl Grain {
 }
 
 /// The periods of a time zone. A day may have 23 or 25 hours, and a repeated hour is two periods.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub(crate) struct Calendar {
     pub(crate) grain: Grain,
     pub(crate) zone: Zone,

@@ -23,7 +23,7 @@ use super::zone::Zone;
 use groups::CohortGroups;
 
 /// The definition of cohorts and their periods.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub(crate) struct CohortRule {
     /// Days, weeks or months.
     pub(crate) calendar: Calendar,
@@ -50,7 +50,7 @@ impl CohortRule {
 #[derive(Debug, PartialEq, Eq, Hash)]
 pub(crate) struct CohortRetention {
     signature: Signature,
-    rule: Option<CohortRule>,
+    pub(crate) rule: Option<CohortRule>,
 }
 
 impl CohortRetention {

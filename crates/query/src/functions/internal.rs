@@ -19,7 +19,7 @@ const NANOSECONDS: DataType = DataType::Decimal128(38, 0);
 static SIGNATURE: LazyLock<Signature> =
     LazyLock::new(|| Signature::variadic_any(Volatility::Immutable));
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub(crate) enum Internal {
     /// Its argument, which the optimizer cannot combine with the expression around it.
     Opaque,
@@ -38,13 +38,27 @@ pub(crate) enum Internal {
     /// The finite double that a text spells, or NULL.
     Number,
     /// `+`, `-` or `*` of integers that fails on overflow.
-    Checked(Operator),
+    Checked(#[serde(with = "by_name")] Operator),
     /// The regular expression for a `SIMILAR TO` pattern with this escape character.
     SimilarPattern(char),
     /// `LIKE` or `~` that can be cancelled.
-    Match(Operator),
+    Match(#[serde(with = "by_name")] Operator),
     /// `ILIKE '%text%'`.
     Contains,
+}
+
+mod by_name {
+    use datafusion::logical_expr::Operator;
+    use datafusion_proto::logical_plan::from_proto::from_proto_binary_op;
+    use serde::{Deserialize as _, Deserializer, Serializer, de};
+
+    pub(super) fn serialize<S: Serializer>(operator: &Operator, to: S) -> Result<S::Ok, S::Error> {
+        to.serialize_str(&format!("{operator:?}"))
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Operator, D::Error> {
+        from_proto_binary_op(&String::deserialize(from)?).map_err(de::Error::custom)
+    }
 }
 
 impl Internal {

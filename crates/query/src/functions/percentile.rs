@@ -21,7 +21,7 @@ use super::single::Single;
 pub(crate) struct Percentile {
     signature: Signature,
     /// Bits of a double between 0 and 1.
-    part: u64,
+    pub(crate) part: u64,
 }
 
 impl Percentile {

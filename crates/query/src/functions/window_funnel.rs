@@ -25,11 +25,11 @@ use groups::{FunnelGroups, Layout};
 #[derive(Debug, PartialEq, Eq, Hash)]
 pub(crate) struct WindowFunnel {
     signature: Signature,
-    form: Form,
+    pub(crate) form: Form,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-enum Form {
+pub(crate) enum Form {
     /// Words first; the answer is the number of steps.
     Sql,
     /// The answer is the attempt: times of its steps and, if it is split by a text, the first step's.

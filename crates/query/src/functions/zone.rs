@@ -7,10 +7,25 @@ const SECOND_US: i64 = 1_000_000;
 /// No offset is larger, and no zone changes its clocks twice within this time.
 const DAY_US: i64 = 86_400 * SECOND_US;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub(crate) enum Zone {
     Fixed { offset_us: i64 },
-    Named(Tz),
+    Named(#[serde(with = "by_name")] Tz),
+}
+
+mod by_name {
+    use chrono_tz::Tz;
+    use serde::{Deserialize as _, Deserializer, Serializer, de};
+
+    pub(super) fn serialize<S: Serializer>(zone: &Tz, to: S) -> Result<S::Ok, S::Error> {
+        to.serialize_str(zone.name())
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Tz, D::Error> {
+        String::deserialize(from)?
+            .parse()
+            .map_err(de::Error::custom)
+    }
 }
 
 impl Default for Zone {

@@ -5,7 +5,7 @@
 
 mod cost;
 mod levenshtein;
-mod window;
+pub(crate) mod window;
 
 use std::sync::Arc;
 
@@ -57,7 +57,7 @@ fn wrap(expr: &mut Expr) {
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]
-struct Bounded(Arc<ScalarUDF>);
+pub(crate) struct Bounded(pub(crate) Arc<ScalarUDF>);
 
 impl Bounded {
     fn invoke_in_slices(

@@ -26,6 +26,7 @@ use datafusion::physical_plan::union::UnionExec;
 use datafusion::physical_plan::unnest::UnnestExec;
 use datafusion::physical_plan::windows::{BoundedWindowAggExec, WindowAggExec};
 use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties};
+use datafusion_distributed::NetworkBoundaryExt as _;
 use futures::{TryStreamExt as _, stream};
 use watershed_memory::Reservation;
 
@@ -66,8 +67,20 @@ pub(crate) fn insert(plan: Plan) -> Result<Plan> {
     above(plan, Consumer::Passes)
 }
 
+/// The same for a plan whose rows are repartitioned.
+pub(crate) fn insert_below_exchange(plan: Plan) -> Result<Plan> {
+    above(plan, Consumer::Coalesces)
+}
+
 fn above(plan: Plan, consumer: Consumer) -> Result<Plan> {
     check_cancelled()?;
+    // The nodes that run a stage add its checkpoints.
+    if plan.is_network_boundary() {
+        return Ok(Arc::new(Checkpoint {
+            input: plan,
+            consumer,
+        }));
+    }
     let children = plan.children().into_iter().enumerate();
     let children = children
         .map(|(index, child)| above(Arc::clone(child), consumer_of(&plan, index)))

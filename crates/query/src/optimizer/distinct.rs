@@ -84,9 +84,9 @@ fn grouping(node: &Plan) -> Option<&AggregateExec> {
 }
 
 #[derive(Debug)]
-struct Distinct {
+pub(crate) struct Distinct {
     input: Plan,
-    keys: Vec<Arc<dyn PhysicalExpr>>,
+    pub(crate) keys: Vec<Arc<dyn PhysicalExpr>>,
     properties: Arc<PlanProperties>,
     hasher: RowHasher,
     state: Mutex<State>,
@@ -100,7 +100,7 @@ struct State {
 }
 
 impl Distinct {
-    fn new(input: Plan, keys: Vec<Arc<dyn PhysicalExpr>>, schema: SchemaRef) -> Self {
+    pub(crate) fn new(input: Plan, keys: Vec<Arc<dyn PhysicalExpr>>, schema: SchemaRef) -> Self {
         let partitions = input.output_partitioning().partition_count();
         let properties = PlanProperties::new(
             EquivalenceProperties::new(schema),

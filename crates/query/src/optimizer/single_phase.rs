@@ -1,9 +1,9 @@
 //! Runs funnels in one phase instead of two.
 //!
 //! A funnel keeps every event, so a partial aggregate reduces nothing: it only groups the events and
-//! copies them into lists. Partial aggregates remain where other nodes compute them.
+//! copies them into lists.
 
-mod by_hash;
+pub(crate) mod by_hash;
 mod groups;
 
 use std::sync::Arc;
@@ -18,7 +18,6 @@ use datafusion::physical_plan::repartition::RepartitionExec;
 use datafusion::physical_plan::{ExecutionPlan, InputOrderMode, Partitioning};
 
 use crate::functions::WindowFunnel;
-use crate::scan::remote::RemoteScan;
 use crate::{Optimization, runtime};
 
 type Plan = Arc<dyn ExecutionPlan>;
@@ -77,7 +76,6 @@ fn partial_funnel(node: &Plan) -> Option<&AggregateExec> {
 /// Whether this is the first phase of a funnel that is to run in one.
 pub(crate) fn applies(partial: &AggregateExec) -> bool {
     let (keys, functions) = (partial.group_expr(), partial.aggr_expr());
-    let is_remote = partial.input().exists(|node| Ok(node.is::<RemoteScan>()));
     *partial.mode() == AggregateMode::Partial
         && *partial.input_order_mode() == InputOrderMode::Linear
         && keys.is_single()
@@ -87,6 +85,5 @@ pub(crate) fn applies(partial: &AggregateExec) -> bool {
             .iter()
             .any(|call| call.fun().inner().is::<WindowFunnel>())
         && functions.iter().all(|call| call.order_bys().is_empty())
-        && matches!(is_remote, Ok(false))
         && runtime::applies(Optimization::SinglePhase)
 }

@@ -3,15 +3,19 @@
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::hash::{BuildHasher as _, BuildHasherDefault, Hash, Hasher, RandomState};
+use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use arrow::array::StringArray;
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use watershed_schema::Placeholders;
 use xxhash_rust::xxh3::xxh3_128_with_seed;
 
 /// The most bytes of one tenant's links: positions have 32 bits.
 pub(crate) const BYTES_MAX: usize = 3 << 30;
+/// The links that are sent to another node at once.
+const CHUNK_LINKS: usize = 8_192;
 
 /// Maps anonymous ids to users. An anonymous id is held as 96 bits of its hash.
 pub(crate) struct Links {
@@ -140,6 +144,59 @@ impl Links {
             persons[row] = Some(owner.user(&self.users));
         }
         persons
+    }
+
+    /// Writes the links for another node, which then resolves every id as this one does.
+    pub(crate) async fn write(&self, to: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
+        for number in [self.seed, self.owners.len() as u64, self.users.len() as u64] {
+            to.write_u64(number).await?;
+        }
+        to.write_all(self.users.as_bytes()).await?;
+        let (mut owners, mut chunk) = (self.owners.iter(), Vec::new());
+        while owners.len() > 0 {
+            chunk.clear();
+            for (key, Owner { at_us, start, end }) in owners.by_ref().take(CHUNK_LINKS) {
+                for field in [&key.0[..], at_us, &start.to_le_bytes(), &end.to_le_bytes()] {
+                    chunk.extend_from_slice(field);
+                }
+            }
+            to.write_all(&chunk).await?;
+        }
+        to.flush().await
+    }
+
+    /// Reads what [`Self::write`] has written. The caller accounts for the memory.
+    pub(crate) async fn read(
+        from: &mut (impl AsyncRead + Unpin),
+        placeholders: Placeholders,
+    ) -> io::Result<Self> {
+        let mut links = Self::new(placeholders, Arc::default());
+        links.seed = from.read_u64().await?;
+        let size = |number| usize::try_from(number).map_err(io::Error::other);
+        let count = size(from.read_u64().await?)?;
+        let mut users = vec![0; size(from.read_u64().await?)?];
+        from.read_exact(&mut users).await?;
+        links.users = String::from_utf8(users).map_err(io::Error::other)?;
+        links.owners.reserve(count);
+        let mut chunk = Vec::new();
+        for first in (0..count).step_by(CHUNK_LINKS) {
+            chunk.resize(
+                CHUNK_LINKS.min(count - first),
+                [0; size_of::<(Key, Owner)>()],
+            );
+            from.read_exact(chunk.as_flattened_mut()).await?;
+            for link in &chunk {
+                let [start, end] = [20, 24]
+                    .map(|field| u32::from_le_bytes(std::array::from_fn(|at| link[field + at])));
+                let (key, at_us) = (
+                    std::array::from_fn(|at| link[at]),
+                    std::array::from_fn(|at| link[12 + at]),
+                );
+                links.owners.insert(Key(key), Owner { at_us, start, end });
+            }
+            tokio::task::yield_now().await;
+        }
+        Ok(links)
     }
 
     pub(crate) fn bytes(&self) -> usize {

@@ -57,7 +57,7 @@ fn without_lookup(expr: &Expr) -> Option<Expr> {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-struct HasPerson(PersonOf);
+pub(crate) struct HasPerson(pub(crate) PersonOf);
 
 impl Hash for HasPerson {
     fn hash<H: Hasher>(&self, _: &mut H) {}

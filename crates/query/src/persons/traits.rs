@@ -17,7 +17,7 @@ use serde_json::value::RawValue;
 const TRAIT_BYTES: usize = 96;
 
 /// The traits that a request reads; only those are held in memory.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub(crate) enum Keys {
     All,
     /// Keys that begin with one of these words, in any case.
@@ -56,7 +56,7 @@ pub(crate) fn latest_traits(keys: Keys) -> AggregateUDF {
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]
-struct LatestTraits(Arc<Keys>);
+pub(crate) struct LatestTraits(pub(crate) Arc<Keys>);
 
 impl AggregateUDFImpl for LatestTraits {
     fn name(&self) -> &'static str {

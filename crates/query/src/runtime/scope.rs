@@ -11,6 +11,7 @@ use arrow::array::{Array, ArrayRef};
 use datafusion::common::{DataFusionError, Result, exec_err, internal_err};
 use parking_lot::Mutex;
 use watershed_memory::{Exhausted, MemoryBudget, Purpose, Reservation};
+use watershed_schema::NodeId;
 
 use super::disk::{Disk, SpillFile};
 use crate::optimization::Switches;
@@ -68,6 +69,16 @@ pub(crate) struct Scope {
     failure: Mutex<Option<QueryError>>,
     /// The last refusal of an operator's memory.
     pub(super) refusal: Mutex<Option<Refusal>>,
+    pub(crate) placement: Mutex<Placement>,
+}
+
+/// The nodes that the next attempt of a query may use.
+#[derive(Debug, Default)]
+pub(crate) struct Placement {
+    pub(crate) is_local: bool,
+    pub(crate) lost: Vec<NodeId>,
+    /// Whether a distributed attempt has failed, and the next one has not started.
+    pub(crate) has_failed: bool,
 }
 
 /// Fails once the current query is cancelled.
@@ -120,6 +131,7 @@ impl Scope {
             results: Mutex::default(),
             failure: Mutex::default(),
             refusal: Mutex::default(),
+            placement: Mutex::default(),
         })
     }
 
@@ -189,6 +201,11 @@ impl Scope {
         self.is_spilling.load(Relaxed)
     }
 
+    pub(crate) fn start_spilling(&self) {
+        self.is_spilling.store(true, Relaxed);
+        self.applied[Optimization::InMemory as usize].store(false, Relaxed);
+    }
+
     /// Whether a refusal of memory would start the query again, to spill.
     pub(crate) fn can_still_spill(&self) -> bool {
         self.overflow.disk.is_some() && !self.is_spilling() && self.can_restart.load(Relaxed)
@@ -206,8 +223,12 @@ impl Scope {
         self.batch_rows.fetch_min(rows, Relaxed).min(rows)
     }
 
-    pub(crate) fn forbid_restart(&self) {
-        self.can_restart.store(false, Relaxed);
+    pub(crate) fn can_restart(&self) -> bool {
+        self.can_restart.load(Relaxed)
+    }
+
+    pub(crate) fn allow_restart(&self, is_allowed: bool) {
+        self.can_restart.store(is_allowed, Relaxed);
     }
 
     /// Ends this attempt if `rows` rows of `bytes` are too much for a batch and a restart with
@@ -291,8 +312,8 @@ impl Scope {
 }
 
 /// Decides whether a query that has not sent a row starts again: against a newer snapshot when
-/// its rows were trimmed from the hot tier, with smaller batches when its rows are very wide, or
-/// with spill files when its operators were refused memory.
+/// its rows were trimmed from the hot tier, with smaller batches when its rows are very wide,
+/// with spill files when its operators were refused memory, or on fewer nodes.
 pub(crate) struct Attempts {
     scope: Arc<Scope>,
     trimmed: usize,
@@ -314,13 +335,17 @@ impl Attempts {
     }
 
     pub(crate) fn should_retry(&mut self, error: &QueryError) -> bool {
+        if std::mem::take(&mut self.scope.placement.lock().has_failed) {
+            *self.scope.failure.lock() = None;
+            *self.scope.refusal.lock() = None;
+            return true;
+        }
         if error.is_trimmed() {
             self.trimmed += 1;
             return self.trimmed < TRIMMED_ATTEMPTS;
         }
         if self.should_spill(error) {
-            self.scope.is_spilling.store(true, Relaxed);
-            self.scope.applied[Optimization::InMemory as usize].store(false, Relaxed);
+            self.scope.start_spilling();
             return true;
         }
         let rows = self.scope.batch_rows.load(Relaxed);

@@ -15,7 +15,6 @@ use watershed_lake::{FileToRead, Lake, Pinned, View};
 use watershed_schema::arrow::schema_of;
 use watershed_schema::{Column, Seq, TenantId};
 
-use super::hot::slice::Slice;
 use super::predicates::Predicates;
 use super::{hot, lake};
 use crate::hot::TIER;
@@ -32,10 +31,6 @@ pub(crate) struct Events {
     pub(crate) pinned: Option<View>,
     /// The amount read so far.
     pub(crate) progress: Progress,
-    /// Whether other nodes are to aggregate what they have; else it is read in pages as if it were here.
-    pub(crate) is_split: bool,
-    /// Only as much as this takes.
-    pub(crate) slice: Option<Arc<Slice>>,
     /// Restricts the scan to these files of each table.
     files: Option<Vec<Vec<FileToRead>>>,
     schema: SchemaRef,
@@ -90,31 +85,15 @@ impl Events {
             };
             parts.extend(part.map_err(|error| DataFusionError::External(Box::new(error)))?);
         }
-        parts.push(self.plan_hot(predicates, schema)?);
-        UnionExec::try_new(parts)
-    }
-
-    fn plan_hot(
-        &self,
-        predicates: &Predicates,
-        schema: &SchemaRef,
-    ) -> Result<Arc<dyn ExecutionPlan>> {
-        let (hot, tenant, progress, slice) =
-            (&self.hot, &self.tenant, &self.progress, self.slice.as_ref());
         let scan = hot::Scan {
-            hot,
-            tenant,
+            hot: &self.hot,
+            tenant: &self.tenant,
             predicates,
             schema,
-            progress,
-            slice,
+            progress: &self.progress,
         };
-        let is_here = |range: &HotRange| !self.is_split || self.hot.is_here(range.shard);
-        let (here, there): (Vec<_>, Vec<_>) = self.ranges.iter().partition(|range| is_here(range));
-        if there.is_empty() {
-            return scan.plan(&here);
-        }
-        UnionExec::try_new(vec![scan.plan(&here)?, scan.plan_remote(&there)])
+        parts.push(scan.plan(&self.ranges));
+        UnionExec::try_new(parts)
     }
 
     /// Hot tails first, the snapshots after: what is archived in between is in both and cut off by the watermark.
@@ -154,34 +133,9 @@ impl Events {
             tails,
             pinned,
             progress: Progress::default(),
-            is_split: false,
-            slice: None,
             files: None,
             schema: full_schema(),
         })
-    }
-
-    /// The beginning of a range of the hot tier, and nothing of the lake.
-    pub(crate) fn slice(
-        tenant: &TenantId,
-        hot: &Arc<dyn HotTier>,
-        range: HotRange,
-        slice: Arc<Slice>,
-    ) -> Self {
-        let (tenant, hot, ranges) = (tenant.clone(), Arc::clone(hot), vec![range]);
-        let (tails, progress, slice) = (Vec::new(), Progress::default(), Some(slice));
-        Self {
-            tenant,
-            hot,
-            ranges,
-            tails,
-            pinned: None,
-            progress,
-            is_split: false,
-            slice,
-            files: None,
-            schema: full_schema(),
-        }
     }
 
     /// The lake of one moment, and nothing of the hot tier.
@@ -195,8 +149,6 @@ impl Events {
             tails,
             pinned: Some(pinned),
             progress,
-            is_split: false,
-            slice: None,
             files: None,
             schema: full_schema(),
         }

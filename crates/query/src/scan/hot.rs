@@ -3,24 +3,25 @@
 mod counts;
 mod ids;
 pub(crate) mod shard;
-pub(crate) mod slice;
 
+use std::fmt;
 use std::sync::Arc;
 
 use arrow::datatypes::SchemaRef;
 use datafusion::error::Result;
-use datafusion::physical_plan::ExecutionPlan;
+use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_plan::empty::EmptyExec;
-use datafusion::physical_plan::streaming::{PartitionStream, StreamingTableExec};
+use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
+use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties};
+use futures::{StreamExt as _, stream};
 use watershed_schema::{Seq, TenantId};
 
 use super::predicates::Predicates;
-use super::remote::RemoteScan;
+use crate::plans::{self, Plan};
 use crate::runtime::cores;
 use crate::{HotRange, HotRequest, HotTier, Progress};
 use ids::Ids;
 use shard::ShardScan;
-use slice::Slice;
 
 /// Events of one tenant with these columns.
 pub(crate) struct Scan<'a> {
@@ -29,60 +30,94 @@ pub(crate) struct Scan<'a> {
     pub(crate) predicates: &'a Predicates,
     pub(crate) schema: &'a SchemaRef,
     pub(crate) progress: &'a Progress,
-    /// Only as much as this takes.
-    pub(crate) slice: Option<&'a Arc<Slice>>,
 }
 
 impl Scan<'_> {
     /// Partitions of about equal length: several for each shard, so that all cores have work.
-    pub(crate) fn plan(&self, ranges: &[HotRange]) -> Result<Arc<dyn ExecutionPlan>> {
-        let parts: Vec<HotRange> = match self.slice {
-            // A slice ends in one place.
-            Some(_) => ranges.to_vec(),
-            None => ranges.iter().flat_map(|range| split(*range)).collect(),
-        };
+    pub(crate) fn plan(&self, ranges: &[HotRange]) -> Plan {
+        let parts = Vec::from_iter(ranges.iter().flat_map(|range| split(*range)));
         if parts.is_empty() {
-            return Ok(Arc::new(EmptyExec::new(Arc::clone(self.schema))));
+            return Arc::new(EmptyExec::new(Arc::clone(self.schema)));
         }
-        let partitions = parts
-            .iter()
-            .map(|part| Arc::new(self.of(part)) as Arc<dyn PartitionStream>)
-            .collect();
-        Ok(Arc::new(StreamingTableExec::try_new(
-            Arc::clone(self.schema),
-            partitions,
-            None,
-            [],
-            false,
-            None,
-        )?))
+        self.in_partitions(&parts, parts.len())
     }
 
-    /// The same for shards on other nodes, with one request at a time.
-    pub(crate) fn plan_remote(&self, ranges: &[HotRange]) -> Arc<dyn ExecutionPlan> {
-        Arc::new(RemoteScan::new(
-            ranges.iter().map(|range| self.of(range)).collect(),
-            self.schema,
-        ))
+    pub(crate) fn in_partitions(&self, parts: &[HotRange], partitions: usize) -> Plan {
+        Arc::new(HotScan {
+            parts: parts.iter().map(|part| self.of(part)).collect(),
+            predicates: self.predicates.clone(),
+            properties: plans::unordered(Arc::clone(self.schema), partitions),
+        })
     }
 
     fn of(&self, range: &HotRange) -> ShardScan {
-        let request = request(self.tenant, self.predicates, range);
         self.progress.plan_hot(range.to.0 - range.trimmed.0);
-        let (hot, schema, progress) = (
-            Arc::clone(self.hot),
-            Arc::clone(self.schema),
-            self.progress.clone(),
-        );
         ShardScan {
-            hot,
+            hot: Arc::clone(self.hot),
             shard: range.shard,
-            request,
+            request: request(self.tenant, self.predicates, range),
             ids: Ids::of(self.predicates),
-            schema,
-            progress,
-            slice: self.slice.cloned(),
+            schema: Arc::clone(self.schema),
+            progress: self.progress.clone(),
         }
+    }
+}
+
+/// The leaf of a plan that reads the hot tier.
+#[derive(Debug)]
+pub(crate) struct HotScan {
+    parts: Vec<ShardScan>,
+    pub(crate) predicates: Predicates,
+    properties: Arc<PlanProperties>,
+}
+
+impl HotScan {
+    pub(crate) fn ranges(&self) -> impl Iterator<Item = HotRange> {
+        self.parts.iter().map(|part| HotRange {
+            shard: part.shard,
+            trimmed: part.request.from_seq,
+            to: part.request.to_seq_exclusive,
+        })
+    }
+
+    pub(crate) fn reads_only_headers(&self) -> bool {
+        counts::answers(&self.schema())
+    }
+}
+
+impl DisplayAs for HotScan {
+    fn fmt_as(&self, _: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let schema = self.schema();
+        let columns = Vec::from_iter(schema.fields().iter().map(|field| field.name().as_str()));
+        write!(f, "{}: projection=[{}]", self.name(), columns.join(", "))
+    }
+}
+
+impl ExecutionPlan for HotScan {
+    fn name(&self) -> &'static str {
+        "HotScan"
+    }
+
+    fn properties(&self) -> &Arc<PlanProperties> {
+        &self.properties
+    }
+
+    fn children(&self) -> Vec<&Plan> {
+        Vec::new()
+    }
+
+    fn with_new_children(self: Arc<Self>, _: Vec<Plan>) -> Result<Plan> {
+        Ok(self)
+    }
+
+    fn execute(&self, partition: usize, _: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
+        let count = self.properties.partitioning.partition_count();
+        let parts = self.parts.iter().skip(partition).step_by(count);
+        let streams = Vec::from_iter(parts.cloned().map(ShardScan::execute));
+        Ok(Box::pin(RecordBatchStreamAdapter::new(
+            self.schema(),
+            stream::iter(streams).flatten(),
+        )))
     }
 }
 

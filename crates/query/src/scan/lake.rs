@@ -8,6 +8,7 @@ pub(crate) mod conditions;
 mod counts;
 mod files;
 pub(crate) mod pages;
+pub(crate) mod portable;
 mod read_ahead;
 mod repeated;
 mod source;
@@ -28,6 +29,7 @@ use datafusion::datasource::physical_plan::{FileGroup, FileScanConfigBuilder, Pa
 use datafusion::datasource::source::DataSourceExec;
 use datafusion::error::Result;
 use datafusion::execution::object_store::ObjectStoreUrl;
+use datafusion::execution::runtime_env::RuntimeEnv;
 use datafusion::logical_expr::{Expr, utils::conjunction};
 use datafusion::physical_expr::expressions::{Column as ColumnExpr, Literal};
 use datafusion::physical_plan::projection::ProjectionExec;
@@ -116,7 +118,7 @@ impl Scan<'_> {
         if files.is_empty() {
             return Ok(None);
         }
-        let url = self.store(state, &files[0].path)?;
+        let url = self.store(state.runtime_env(), &files[0].path)?;
         let is_count = self.schema.fields().is_empty() && filters.is_empty();
         let (counted, read): (Vec<_>, Vec<_>) = files.into_iter().partition(|file| {
             is_count
@@ -140,16 +142,14 @@ impl Scan<'_> {
     }
 
     /// Makes the store of this file known to the query; all files of a table are in one.
-    fn store(&self, state: &dyn Session, path: &str) -> Result<ObjectStoreUrl, QueryError> {
+    fn store(&self, runtime: &RuntimeEnv, path: &str) -> Result<ObjectStoreUrl, QueryError> {
         let place = self.pinned.place(path)?;
         let url = match place.bucket {
             Some(bucket) => ObjectStoreUrl::parse(format!("s3://{}", bucket.replace('@', ".")))
                 .map_err(|error| QueryError::of(error, 0))?,
             None => ObjectStoreUrl::local_filesystem(),
         };
-        state
-            .runtime_env()
-            .register_object_store(url.as_ref(), place.store);
+        runtime.register_object_store(url.as_ref(), place.store);
         Ok(url)
     }
 
@@ -201,27 +201,41 @@ impl Scan<'_> {
         columns.sort_unstable_by_key(|column| column.id());
         columns.dedup();
         let all = schema_of(&columns);
-        let opened = LakeFiles {
-            pinned: self.pinned.clone(),
-            progress: self.progress.clone(),
-        };
         let is_selected =
             |file: &PartitionedFile| file.extensions.get::<ParquetAccessPlan>().is_some();
         // Files without the ids are left out already; of those with several row groups, these filters leave out some.
-        let mut source = ParquetSource::new(Arc::clone(&all))
-            .with_pushdown_filters(true)
-            .with_enable_page_index(true)
-            .with_bloom_filter_on_read(!files.iter().all(is_selected));
-        if let Some(predicate) = physical(state, &all, filters)? {
-            source = source.with_predicate(predicate);
-        }
-        let source = TenantSource::new(source, opened, self.tenant.clone());
-        let groups = grouped(files, state.config().target_partitions());
+        let source = self.source(
+            &all,
+            physical(state, &all, filters)?,
+            !files.iter().all(is_selected),
+        );
+        let partitions = state.config().target_partitions().clamp(1, files.len());
+        let groups = grouped(files, partitions);
         let config = FileScanConfigBuilder::new(url, Arc::new(source))
             .with_file_groups(groups)
             .with_projection_indices(Some(self.indices(&all)?))?
             .build();
         Ok(DataSourceExec::from_data_source(config))
+    }
+
+    fn source(
+        &self,
+        all: &SchemaRef,
+        predicate: Option<Arc<dyn PhysicalExpr>>,
+        reads_bloom_filters: bool,
+    ) -> TenantSource {
+        let opened = LakeFiles {
+            pinned: self.pinned.clone(),
+            progress: self.progress.clone(),
+        };
+        let mut source = ParquetSource::new(Arc::clone(all))
+            .with_pushdown_filters(true)
+            .with_enable_page_index(true)
+            .with_bloom_filter_on_read(reads_bloom_filters);
+        if let Some(predicate) = predicate {
+            source = source.with_predicate(predicate);
+        }
+        TenantSource::new(source, opened, self.tenant.clone())
     }
 
     fn indices(&self, all: &Schema) -> Result<Vec<usize>> {
@@ -307,9 +321,8 @@ fn physical(
         .map(Some)
 }
 
-fn grouped(files: Vec<PartitionedFile>, groups: usize) -> Vec<FileGroup> {
-    let mut out = vec![Vec::new(); groups.clamp(1, files.len())];
-    let count = out.len();
+fn grouped(files: Vec<PartitionedFile>, count: usize) -> Vec<FileGroup> {
+    let mut out = vec![Vec::new(); count];
     for (index, file) in files.into_iter().enumerate() {
         out[index % count].push(file);
     }

@@ -11,7 +11,6 @@ use datafusion::common::{Result, internal_err};
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::optimizer::{Optimizer, OptimizerConfig, OptimizerRule};
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
-use datafusion::physical_optimizer::combine_partial_final_agg::CombinePartialFinalAggregate;
 use datafusion::physical_optimizer::enforce_distribution::EnforceDistribution;
 use datafusion::physical_optimizer::filter_pushdown::FilterPushdown;
 use datafusion::physical_optimizer::optimizer::PhysicalOptimizer;
@@ -49,12 +48,12 @@ pub(super) fn logical() -> Result<Vec<LogicalRule>> {
     Ok(rules)
 }
 
-/// The physical rules for a plan that runs on this node alone.
-pub(super) fn local() -> Result<Vec<PhysicalRule>> {
+/// The physical rules.
+pub(super) fn physical() -> Result<Vec<PhysicalRule>> {
     if Scope::current().is_spilling() {
         return spilling();
     }
-    let mut rules = physical()?;
+    let mut rules = common()?;
     replace(&mut rules, &EnforceDistribution::new(), |rule| {
         vec![Arc::new(SharedDistinct), Arc::new(IntoScans), rule]
     })?;
@@ -63,7 +62,7 @@ pub(super) fn local() -> Result<Vec<PhysicalRule>> {
 
 /// The physical rules for a plan that does not fit into memory.
 fn spilling() -> Result<Vec<PhysicalRule>> {
-    let mut rules = physical()?;
+    let mut rules = common()?;
     replace(&mut rules, &EnforceDistribution::new(), |rule| {
         vec![Arc::new(IntoScans), Arc::new(Spill::Keys), rule]
     })?;
@@ -71,20 +70,8 @@ fn spilling() -> Result<Vec<PhysicalRule>> {
     Ok(rules)
 }
 
-/// The physical rules that keep partial aggregates even over one partition.
-pub(super) fn split() -> Result<Vec<PhysicalRule>> {
-    if Scope::current().is_spilling() {
-        return spilling();
-    }
-    let mut rules = physical()?;
-    replace(&mut rules, &CombinePartialFinalAggregate::new(), |_| {
-        Vec::new()
-    })?;
-    Ok(rules)
-}
-
 /// The physical rules of all sessions, with a check for cancellation before each of DataFusion's.
-fn physical() -> Result<Vec<PhysicalRule>> {
+fn common() -> Result<Vec<PhysicalRule>> {
     let mut rules: Vec<PhysicalRule> = Vec::new();
     for rule in PhysicalOptimizer::new().rules {
         rules.extend([Arc::new(StopIfCancelled), rule]);
@@ -163,13 +150,16 @@ impl PhysicalOptimizerRule for StopIfCancelled {
 
 #[cfg(test)]
 mod tests {
+    use datafusion::physical_optimizer::combine_partial_final_agg::CombinePartialFinalAggregate;
+
     use super::*;
 
     #[test]
     fn replacing_a_missing_rule_is_an_error() {
         let combine = CombinePartialFinalAggregate::new();
-        replace(&mut local().unwrap(), &combine, |_| Vec::new()).unwrap();
-        let error = replace(&mut split().unwrap(), &combine, |_| Vec::new()).unwrap_err();
+        let mut rules = physical().unwrap();
+        replace(&mut rules, &combine, |_| Vec::new()).unwrap();
+        let error = replace(&mut rules, &combine, |_| Vec::new()).unwrap_err();
         assert!(
             error
                 .to_string()

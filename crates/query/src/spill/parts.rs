@@ -8,20 +8,15 @@ mod split;
 use std::fmt;
 use std::sync::{Arc, OnceLock};
 
-use arrow::datatypes::SchemaRef;
 use datafusion::common::{DataFusionError, Result};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
-use datafusion::physical_expr::EquivalenceProperties;
 use datafusion::physical_expr_common::physical_expr::is_volatile;
 use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode};
-use datafusion::physical_plan::execution_plan::{Boundedness, EmissionType};
 use datafusion::physical_plan::joins::{HashJoinExec, PartitionMode};
 use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::windows::{BoundedWindowAggExec, WindowAggExec, WindowExpr};
-use datafusion::physical_plan::{
-    DisplayAs, DisplayFormatType, ExecutionPlan, Partitioning, PlanProperties,
-};
+use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties};
 use futures::future::{BoxFuture, Shared};
 use futures::{FutureExt as _, TryFutureExt as _, TryStreamExt as _, stream};
 use parking_lot::Mutex;
@@ -30,6 +25,7 @@ use super::pieces::Pieces;
 use super::{Plan, given, sort};
 use crate::limits::checkpoint;
 use crate::optimizer::single_phase;
+use crate::plans::unordered;
 use split::{Keys, Splitter};
 
 pub(super) fn replace(node: &Plan, threads: usize) -> Result<Option<Plan>> {
@@ -66,19 +62,21 @@ pub(super) fn replace(node: &Plan, threads: usize) -> Result<Option<Plan>> {
     } else {
         return Ok(None);
     };
-    let inputs = Vec::from_iter(operator.children().into_iter().cloned());
-    let can_split = inputs.iter().zip(&keys).all(|(input, keys)| {
+    let can_split = operator.children().iter().zip(&keys).all(|(input, keys)| {
         !keys.is_empty() && !keys.iter().any(is_volatile) && !input.schema().fields().is_empty()
     });
-    Ok(can_split.then(|| {
-        Arc::new(InParts {
-            properties: unordered(node.schema(), threads),
-            operator,
-            inputs,
-            keys,
-            parts: OnceLock::new(),
-        }) as Plan
-    }))
+    Ok(can_split.then(|| in_parts(operator, keys, threads)))
+}
+
+/// Runs `operator` for each part of the keys of its inputs.
+pub(crate) fn in_parts(operator: Plan, keys: Vec<Keys>, threads: usize) -> Plan {
+    Arc::new(InParts {
+        properties: unordered(operator.schema(), threads),
+        inputs: operator.children().into_iter().cloned().collect(),
+        operator,
+        keys,
+        parts: OnceLock::new(),
+    })
 }
 
 fn common_keys(windows: &[Arc<dyn WindowExpr>]) -> Keys {
@@ -91,15 +89,6 @@ fn common_keys(windows: &[Arc<dyn WindowExpr>]) -> Keys {
     keys
 }
 
-fn unordered(schema: SchemaRef, partitions: usize) -> Arc<PlanProperties> {
-    Arc::new(PlanProperties::new(
-        EquivalenceProperties::new(schema),
-        Partitioning::UnknownPartitioning(partitions),
-        EmissionType::Final,
-        Boundedness::Bounded,
-    ))
-}
-
 /// The parts that have not run yet, each with the rows of every input.
 struct Parts {
     waiting: Mutex<Vec<Vec<Pieces>>>,
@@ -110,12 +99,12 @@ struct Parts {
 type Splitting = Shared<BoxFuture<'static, Result<Arc<Parts>, Arc<DataFusionError>>>>;
 
 #[derive(Debug)]
-struct InParts {
+pub(crate) struct InParts {
     /// Describes the work; copies of it are executed.
-    operator: Plan,
+    pub(crate) operator: Plan,
     inputs: Vec<Plan>,
     /// For each input.
-    keys: Vec<Keys>,
+    pub(crate) keys: Vec<Keys>,
     properties: Arc<PlanProperties>,
     /// Every partition waits for it, and then takes one part after the other.
     parts: OnceLock<Splitting>,

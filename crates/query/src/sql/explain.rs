@@ -18,33 +18,39 @@ use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::prelude::DataFrame;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use tokio::time::Instant;
+use watershed_schema::TenantId;
 
 use super::opaque::without_storage;
-use crate::optimization;
+use super::request::Request;
 use crate::runtime::Scope;
 use crate::search::{self, Shape};
 use crate::session::{Executable, Planner};
+use crate::{Engine, optimization};
 
 /// A row of the result: its kind and its text.
 type Row = (&'static str, String);
 
-/// Runs a statement. If it is an `EXPLAIN`, the result shows the storage only if `shows_storage`.
+/// Runs a statement. If it is an `EXPLAIN`, the result shows the storage only to operators.
 pub(super) async fn execute(
+    request: &Request,
     query: DataFrame,
     end: Instant,
-    shows_storage: bool,
 ) -> Result<SendableRecordBatchStream> {
     match query.logical_plan() {
-        LogicalPlan::Explain(_) => Box::pin(explain(query, shows_storage)).await,
-        LogicalPlan::Analyze(_) => Box::pin(analyze(query, end, shows_storage)).await,
-        _ => search::execute(query, end).await,
+        LogicalPlan::Explain(_) => Box::pin(explain(request, query)).await,
+        LogicalPlan::Analyze(_) => Box::pin(analyze(request, query, end)).await,
+        _ => search::execute(&request.engine, &request.tenant, query, end).await,
     }
 }
 
-async fn explain(query: DataFrame, shows_storage: bool) -> Result<SendableRecordBatchStream> {
+async fn explain(request: &Request, query: DataFrame) -> Result<SendableRecordBatchStream> {
     let search = first_step(query.clone())?;
-    if shows_storage && search.is_none() {
-        return Executable::of(query).await?.execute();
+    if request.engine.shows_storage && search.is_none() {
+        let stages = stages(request, query.clone()).await?;
+        let plans = Executable::of(query).await?.execute()?;
+        return Ok(followed_by(plans, || {
+            Vec::from_iter(stages.map(|text| ("stages", text)))
+        }));
     }
     let plans = opaque(query, search.is_some()).await?.execute()?;
     Ok(followed_by(plans, || {
@@ -52,22 +58,39 @@ async fn explain(query: DataFrame, shows_storage: bool) -> Result<SendableRecord
     }))
 }
 
+/// The stages of an explained query, if it would run on several nodes.
+async fn stages(request: &Request, query: DataFrame) -> Result<Option<String>> {
+    if request.engine.distribution.is_none() {
+        return Ok(None);
+    }
+    let (state, plan) = query.into_parts();
+    let plan = Executable::of(DataFrame::new(state, plan.inputs()[0].clone())).await?;
+    request.engine.explain_stages(&request.tenant, &plan)
+}
+
 async fn analyze(
+    request: &Request,
     query: DataFrame,
     end: Instant,
-    shows_storage: bool,
 ) -> Result<SendableRecordBatchStream> {
     let schema = Arc::clone(query.schema().inner());
     let input = query.logical_plan().inputs()[0].clone();
     let input = DataFrame::new(query.clone().into_parts().0, input);
     let search = first_step(input.clone())?;
-    let report = if shows_storage && search.is_none() {
+    let report = if request.engine.shows_storage && search.is_none() {
         Executable::of(query).await?.execute()?
     } else {
-        let totals = Box::pin(totals(input, end, search, Arc::clone(&schema)));
+        let totals = Box::pin(totals(
+            request.engine.clone(),
+            request.tenant.clone(),
+            input,
+            end,
+            search,
+            Arc::clone(&schema),
+        ));
         Box::pin(RecordBatchStreamAdapter::new(schema, stream::once(totals)))
     };
-    if !shows_storage {
+    if !request.engine.shows_storage {
         return Ok(report);
     }
     // Some of them apply only to files without other tenants.
@@ -78,6 +101,8 @@ async fn analyze(
 }
 
 async fn totals(
+    engine: Engine,
+    tenant: TenantId,
     query: DataFrame,
     end: Instant,
     search: Option<String>,
@@ -85,7 +110,7 @@ async fn totals(
 ) -> Result<RecordBatch> {
     let shown = opaque(query.clone(), search.is_some()).await?.plan;
     let (start, mut rows) = (Instant::now(), 0);
-    let mut batches = search::execute(query, end).await?;
+    let mut batches = search::execute(&engine, &tenant, query, end).await?;
     while let Some(batch) = batches.try_next().await? {
         rows += batch.num_rows();
     }

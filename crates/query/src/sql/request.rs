@@ -16,7 +16,7 @@ use super::params::{self, Param};
 use super::{guard, syntax};
 use crate::computed::{self, Needs};
 use crate::metrics::function::{PROMQL, PromqlFunction};
-use crate::runtime::{cores, threads};
+use crate::runtime::threads;
 use crate::scan::events::Events;
 use crate::scan::time_travel::{EVENTS_AT, EventsAt};
 use crate::{Engine, QueryError, session};
@@ -60,7 +60,7 @@ pub(super) struct Request {
     pub(super) engine: Engine,
     pub(super) deadline: Duration,
     pub(super) params: Vec<Param>,
-    tenant: TenantId,
+    pub(super) tenant: TenantId,
     source: Source,
 }
 
@@ -87,11 +87,13 @@ impl Request {
     }
 
     fn new(engine: &Engine, tenant: TenantId, deadline: Option<Duration>, source: Source) -> Self {
+        let mut engine = engine.clone();
+        let requested = deadline.unwrap_or(Duration::MAX);
+        engine.limits.deadline = requested.min(engine.limits.deadline);
+        engine.spill_deadline = requested.min(engine.spill_deadline);
         Self {
-            engine: engine.clone(),
-            deadline: deadline
-                .unwrap_or(Duration::MAX)
-                .min(engine.limits.deadline),
+            deadline: engine.limits.deadline,
+            engine,
             params: Vec::new(),
             tenant,
             source,
@@ -127,7 +129,8 @@ impl Request {
     pub(super) async fn plan(&self) -> Result<DataFrame, QueryError> {
         let failed = |error| self.failure(error);
         let session =
-            session::for_queries(self.engine.limits.memory_bytes, cores()).map_err(failed)?;
+            session::for_queries(self.engine.limits.memory_bytes, self.engine.partitions())
+                .map_err(failed)?;
         let mut state = Box::new(session.state());
         let plan = match &self.source {
             Source::Sql(sql) => self.plan_sql(&session, &mut state, sql).await?,

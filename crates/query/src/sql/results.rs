@@ -80,7 +80,7 @@ async fn first_rows(
         None => params::bind(planned, &request.params)?,
     };
     let declared = Arc::clone(bound.schema().inner());
-    let rows = Box::pin(explain::execute(bound, end, request.engine.shows_storage)).await;
+    let rows = Box::pin(explain::execute(request, bound, end)).await;
     let mut rows = rows.map_err(failed)?;
     if is_typed {
         rows = time_units::as_declared(&declared, rows)
@@ -115,7 +115,7 @@ impl<T> Producer<T> {
                 started => break started?,
             }
         };
-        Scope::current().forbid_restart();
+        Scope::current().allow_restart(false);
         self.send(Piece::Begin(rows.schema()), 0).await?;
         let (mut row_count, limit) = (0, self.engine.limits.rows_max);
         while let Some(batch) = next {

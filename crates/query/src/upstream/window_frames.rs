@@ -60,11 +60,11 @@ pub(crate) fn correct(expr: &mut Expr) {
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]
-struct OverFrame {
-    function: Arc<AggregateUDF>,
-    is_sliding: bool,
-    is_distinct: bool,
-    ignores_nulls: bool,
+pub(crate) struct OverFrame {
+    pub(crate) function: Arc<AggregateUDF>,
+    pub(crate) is_sliding: bool,
+    pub(crate) is_distinct: bool,
+    pub(crate) ignores_nulls: bool,
 }
 
 impl WindowUDFImpl for OverFrame {

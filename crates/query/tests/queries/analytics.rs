@@ -4,12 +4,12 @@
 use watershed_test_support::sets;
 
 mod cohort;
+mod distributed;
 mod dropoff;
 mod funnel;
 mod journeys;
 mod limits;
 mod options;
-mod remote;
 mod spilling;
 mod sql;
 mod track;

@@ -6,6 +6,7 @@ use watershed_query::{Engine, Lookup, Optimization};
 use watershed_schema::{BatchBuilder, Column, TenantId};
 use watershed_test_support::assert_contains;
 
+use crate::support::cluster::cluster;
 use crate::support::cold::{Cold, HOUR_US, LIMITS, SHARD, session, trace};
 use crate::support::hot::Hot;
 use crate::support::{spill_settings, texts};
@@ -66,6 +67,10 @@ fn case(optimization: Optimization) -> (Option<&'static str>, Sign) {
             "SELECT sum(json_number(properties, 'n')) FROM events",
             Sign::None,
         ),
+        Optimization::Distribution => (
+            "SELECT actor_id, count(*) FROM events GROUP BY 1 ORDER BY 1",
+            Sign::Plan("Stage 1 on 3 nodes, shuffled by actor_id"),
+        ),
         Optimization::InMemory => (
             "SELECT actor_id, count(*) FROM events GROUP BY 1 ORDER BY 1",
             Sign::Plan("  SortExec"),
@@ -117,7 +122,10 @@ impl World {
 
     async fn run(&self, optimization: Optimization, off: &[Optimization]) -> Run {
         let lake = self.cold.restarted_lake().await;
-        let engine = Engine::new(Arc::clone(&self.hot) as _, Some(Arc::new(lake)), LIMITS);
+        let mut engine = Engine::new(Arc::clone(&self.hot) as _, Some(Arc::new(lake)), LIMITS);
+        if optimization == Optimization::Distribution {
+            engine = cluster(&engine).remove(0);
+        }
         let (engine, tenant) = (
             engine
                 .with_spilling(spill_settings())
@@ -196,9 +204,12 @@ fn names_are_parsed_documented_and_measured() {
             include_str!("../../../../docs/optimizations.md"),
             &format!("| `{name}` |"),
         );
-        assert_contains(
-            include_str!("../../../../bench/optimizations.py"),
-            &format!("\"{name}\": "),
-        );
+        // That one needs a cluster, and has a benchmark of its own.
+        if optimization != Optimization::Distribution {
+            assert_contains(
+                include_str!("../../../../bench/optimizations.py"),
+                &format!("\"{name}\": "),
+            );
+        }
     }
 }

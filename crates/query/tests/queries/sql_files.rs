@@ -1,5 +1,5 @@
 //! Runs each file of `tests/sql` over the hot tier and over the lake, with and without optimizations.
-//! Without them, every sort, join, window and grouping spills.
+//! Without them, every sort, join, window and grouping spills. Both are repeated on three nodes.
 //!
 //! The format is that of `sqllogictest`; rows are compared in sorted order. `INSERT INTO events`
 //! stores rows in the tier under test. Every error must be the client's, and short.
@@ -17,6 +17,7 @@ use watershed_query::{Engine, ErrorKind, Optimization, QueryError};
 use watershed_schema::arrow::data_type;
 use watershed_schema::{BatchBuilder, Column, EventBatch, EventWriter, Kind, TenantId};
 
+use crate::support::cluster::cluster;
 use crate::support::cold::{Cold, LIMITS, SHARD};
 use crate::support::hot::Hot;
 use crate::support::{spill_settings, texts};
@@ -45,16 +46,22 @@ fn every_file_has_a_test() {
 }
 
 async fn run(name: &str) {
+    let spilling: &[_] = &[Optimization::InMemory];
     for tier in ["hot", "lake"] {
-        for off in [&[], Optimization::ALL] {
-            let mut runner = Runner::new(|| Database::open(tier, off));
+        for (off, is_distributed) in [
+            (&[][..], false),
+            (Optimization::ALL, false),
+            (&[], true),
+            (spilling, true),
+        ] {
+            let mut runner = Runner::new(|| Database::open(tier, off, is_distributed));
             runner
                 .run_script_async("control sortmode rowsort")
                 .await
                 .expect("is valid");
             if let Err(error) = runner.run_file_async(format!("{FOLDER}/{name}.slt")).await {
                 panic!(
-                    "{tier}, {} optimizations off: {}",
+                    "{tier}, {} optimizations off, distributed {is_distributed}: {}",
                     off.len(),
                     error.display(false)
                 );
@@ -71,11 +78,18 @@ struct Database {
 }
 
 impl Database {
-    async fn open(tier: &'static str, off: &[Optimization]) -> Result<Self, QueryError> {
+    async fn open(
+        tier: &'static str,
+        off: &[Optimization],
+        is_distributed: bool,
+    ) -> Result<Self, QueryError> {
         let (hot, cold) = (Arc::new(Hot::default()), Cold::new().await);
         let lake = Some(Arc::new(cold.lake.clone()));
         let engine = Engine::new(Arc::clone(&hot) as _, lake, LIMITS);
-        let engine = engine.with_spilling(spill_settings()).without(off);
+        let mut engine = engine.with_spilling(spill_settings()).without(off);
+        if is_distributed {
+            engine = cluster(&engine).remove(0);
+        }
         Ok(Self {
             tier,
             hot,
@@ -85,7 +99,14 @@ impl Database {
     }
 
     async fn query(&self, sql: &str) -> Result<Vec<Vec<String>>, QueryError> {
-        texts(self.engine.sql(&TenantId::default(), sql, None).await).await
+        let failed = self.engine.distribution_counts().failed;
+        let rows = texts(self.engine.sql(&TenantId::default(), sql, None).await).await?;
+        assert_eq!(
+            self.engine.distribution_counts().failed,
+            failed,
+            "only one node can run {sql}"
+        );
+        Ok(rows)
     }
 }
 

@@ -7,7 +7,6 @@ use async_trait::async_trait;
 use parking_lot::Mutex;
 use watershed_actors::{Node, StaleReplica};
 use watershed_query::{Engine, HotHead, HotPage, HotRange, HotRequest, HotTier, HotTierError};
-use watershed_schema::proto::{PeerPartial, PeerStates};
 use watershed_schema::{Seq, ShardId, TenantId};
 
 use super::{ClusterShards, head, scan, unreadable};
@@ -91,16 +90,5 @@ impl HotTier for StaleShards {
     fn expired(&self, shard: ShardId) -> Seq {
         self.replica(shard)
             .map_or(Seq::FIRST, |replica| replica.expired)
-    }
-
-    /// Only leaders aggregate, so every shard is read in pages.
-    fn is_here(&self, _: ShardId) -> bool {
-        true
-    }
-
-    async fn states(&self, _: ShardId, _: &PeerPartial) -> Result<PeerStates, HotTierError> {
-        Err(HotTierError::Refused(
-            "stale reads are not aggregated remotely".to_owned(),
-        ))
     }
 }

@@ -8,7 +8,9 @@
 pub(crate) const STEPS_MAX: usize = 32;
 
 /// The events that may occur between two steps.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Default)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, Hash, Default, serde::Serialize, serde::Deserialize,
+)]
 pub(crate) enum Mode {
     /// Any other events.
     #[default]
@@ -20,7 +22,9 @@ pub(crate) enum Mode {
 }
 
 /// Where the time that a funnel may take begins.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Default)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, Hash, Default, serde::Serialize, serde::Deserialize,
+)]
 pub(crate) enum Window {
     /// At the first step.
     #[default]
@@ -30,7 +34,7 @@ pub(crate) enum Window {
 }
 
 /// A funnel without its conditions.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub(crate) struct Rules {
     /// At most [`STEPS_MAX`].
     pub(crate) steps: usize,

@@ -35,7 +35,7 @@ pub(super) fn wrap(call: &mut WindowFunction, schema: &DFSchema) {
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]
-struct OverWindow(Arc<AggregateUDF>);
+pub(crate) struct OverWindow(pub(crate) Arc<AggregateUDF>);
 
 impl AggregateUDFImpl for OverWindow {
     fn name(&self) -> &str {

@@ -5,16 +5,14 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions, StringArray};
 use arrow::datatypes::SchemaRef;
 use datafusion::error::{DataFusionError, Result};
-use datafusion::execution::{SendableRecordBatchStream, TaskContext};
+use datafusion::execution::SendableRecordBatchStream;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
-use datafusion::physical_plan::streaming::PartitionStream;
 use futures::stream;
 use watershed_schema::arrow::ColumnsBuilder;
 use watershed_schema::{Column, Row, Seq, ShardId, Value, key_hash, name_hash};
 
 use super::counts;
 use super::ids::Ids;
-use super::slice::Slice;
 use crate::hot::TIER;
 use crate::{HotPage, HotRequest, HotTier, Optimization, Progress, runtime};
 
@@ -26,17 +24,12 @@ pub(crate) struct ShardScan {
     pub(super) ids: Ids,
     pub(crate) schema: SchemaRef,
     pub(crate) progress: Progress,
-    pub(crate) slice: Option<Arc<Slice>>,
 }
 
-impl PartitionStream for ShardScan {
-    fn schema(&self) -> &SchemaRef {
-        &self.schema
-    }
-
-    fn execute(&self, _: Arc<TaskContext>) -> SendableRecordBatchStream {
+impl ShardScan {
+    pub(super) fn execute(self) -> SendableRecordBatchStream {
         if counts::answers(&self.schema) && runtime::applies(Optimization::HeaderCounts) {
-            return counts::execute(self.whole());
+            return counts::execute(self);
         }
         let batches = stream::try_unfold(self.clone(), ShardScan::next);
         Box::pin(RecordBatchStreamAdapter::new(
@@ -44,24 +37,9 @@ impl PartitionStream for ShardScan {
             batches,
         ))
     }
-}
-
-impl ShardScan {
-    /// Headers are few: all of them fit into a slice.
-    fn whole(&self) -> Self {
-        self.slice
-            .iter()
-            .for_each(|slice| slice.add(0, self.request.to_seq_exclusive));
-        Self {
-            slice: None,
-            ..self.clone()
-        }
-    }
 
     pub(crate) async fn next(mut self) -> Result<Option<(RecordBatch, Self)>> {
-        while self.request.from_seq < self.request.to_seq_exclusive
-            && !self.slice.as_ref().is_some_and(|slice| slice.is_full())
-        {
+        while self.request.from_seq < self.request.to_seq_exclusive {
             let page = self
                 .hot
                 .page(self.shard, &self.request)
@@ -71,9 +49,6 @@ impl ShardScan {
             self.progress
                 .read_hot(page.next.0.saturating_sub(self.request.from_seq.0));
             self.request.from_seq = page.next;
-            self.slice
-                .iter()
-                .for_each(|slice| slice.add(batch.get_array_memory_size(), page.next));
             if batch.num_rows() > 0 {
                 return Ok(Some((batch, self)));
             }

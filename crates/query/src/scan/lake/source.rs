@@ -35,7 +35,7 @@ use super::{conditions, pages, read_ahead, tenant_rows};
 #[derive(Clone)]
 pub(super) struct TenantSource {
     parquet: Arc<dyn FileSource>,
-    files: Arc<LakeFiles>,
+    pub(super) files: Arc<LakeFiles>,
     tenant: TenantId,
     read_ahead: Arc<read_ahead::Shared>,
 }

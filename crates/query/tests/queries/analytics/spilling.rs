@@ -3,24 +3,26 @@
 use std::time::Duration;
 
 use serde_json::json;
-use watershed_query::{Engine, ErrorKind, Limits, QueryError, SpillSettings};
+use watershed_query::{Engine, ErrorKind, Limits, Optimization, QueryError, SpillSettings};
+use watershed_schema::ShardId;
 use watershed_test_support::{assert_contains, until};
 
 use super::world::{DAY_US, DAY0_US, Event, LIMITS, SHARDS, World, request, tenant, world};
 use crate::support::{spill_settings, texts};
 
 const EVENTS: i64 = 15_000;
-const TIGHT: Limits = Limits {
+pub(super) const TIGHT: Limits = Limits {
     memory_bytes: 1 << 20,
     deadline: Duration::from_secs(600),
     ..LIMITS
 };
-const GROUPS: &str = "SELECT count(*), sum(n * n) FROM (SELECT actor_id, event_name, \
+pub(super) const GROUPS: &str = "SELECT count(*), sum(n * n) FROM (SELECT actor_id, event_name, \
     date_trunc('day', timestamp), count(*) n FROM events GROUP BY 1, 2, 3)";
-const SORTED: &str = "SELECT actor_id, timestamp FROM events ORDER BY 1 DESC NULLS FIRST, 2";
+pub(super) const SORTED: &str =
+    "SELECT actor_id, timestamp FROM events ORDER BY 1 DESC NULLS FIRST, 2";
 
 /// Half of the events are in the lake, a third has no actor, and another tenant has the same actors.
-async fn shop() -> World {
+pub(super) async fn shop() -> World {
     let world = world(LIMITS).await;
     let mut random = fastrand::Rng::with_seed(41);
     for (owner, count) in [("shop", EVENTS), ("other", 500)] {
@@ -37,7 +39,7 @@ async fn shop() -> World {
     world
 }
 
-async fn rows(engine: &Engine, sql: &str) -> Result<Vec<Vec<String>>, QueryError> {
+pub(super) async fn rows(engine: &Engine, sql: &str) -> Result<Vec<Vec<String>>, QueryError> {
     texts(engine.sql(&tenant("shop"), sql, None).await).await
 }
 
@@ -175,4 +177,35 @@ async fn files_have_limits_and_end_with_their_query() {
     assert_eq!(folder.path().read_dir().unwrap().count(), 0);
     drop(unread);
     until_files_are_gone(&engine).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_a_query_that_spills_has_the_longer_deadline() {
+    let world = world(LIMITS).await;
+    world.push_columns("shop", &[json!({ "timestamp": 0, "event_name": "a" })]);
+    world.hot.stalled_shard.send_replace(Some(ShardId(0)));
+    let seconds = Duration::from_secs;
+    let engine = world
+        .engine_with(Limits {
+            deadline: seconds(2),
+            ..LIMITS
+        })
+        .with_spilling(spill_settings())
+        .with_spill_deadline(seconds(4));
+    let limit_ms = async |off, requested| match engine
+        .clone()
+        .without(off)
+        .sql(&tenant("shop"), GROUPS, requested)
+        .await
+    {
+        Err(QueryError::Deadline { ms }) => ms,
+        other => panic!("{:?}", other.err()),
+    };
+    let spilling: &[_] = &[Optimization::InMemory];
+    let limits = tokio::join!(
+        limit_ms(&[], None),
+        limit_ms(spilling, None),
+        limit_ms(spilling, Some(seconds(3)))
+    );
+    assert_eq!(limits, (2_000, 4_000, 3_000));
 }

@@ -1,7 +1,6 @@
 //! Events of several shards, partly in the lake.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use arrow::array::RecordBatch;
@@ -14,7 +13,7 @@ use watershed_schema::{BatchBuilder, Column, EventBatch, Seq, ShardId};
 pub(crate) use watershed_test_support::tenant;
 
 pub(crate) use super::sets::event::{DAY_US, DAY0_US, Event, HOUR_US, MINUTE_US, SHARDS};
-use crate::support::hot::Hot;
+use crate::support::{forced, hot::Hot};
 
 pub(crate) const LIMITS: Limits = Limits {
     deadline: Duration::from_secs(60),
@@ -64,16 +63,12 @@ pub(crate) async fn world(limits: Limits) -> World {
         .expect("opens");
     let lake = Lake::open(Arc::new(catalog)).await.expect("opens");
     let hot = Arc::new(Hot::with_shards(SHARDS));
-    hot.remote.slices_max.store(usize::MAX, Ordering::Relaxed);
-    hot.remote.slice.store(1_000, Ordering::Relaxed);
-    // It aggregates only hot events.
-    let other = Engine::new(Arc::clone(&hot) as Arc<dyn HotTier>, None, limits);
-    hot.remote.engine.set(other).expect("once");
     let engine = Engine::new(
         Arc::clone(&hot) as Arc<dyn HotTier>,
         Some(Arc::new(lake.clone())),
         limits,
     );
+    let engine = forced(engine);
     World {
         hot,
         lake,

@@ -1,10 +1,10 @@
-//! A hot tier in memory. It counts its reads, and can stall, be trimmed or span two nodes.
+//! A hot tier in memory. It counts its reads, and can stall or be trimmed.
 
 #![allow(dead_code, reason = "not every user needs all of it")]
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use async_trait::async_trait;
 use parking_lot::Mutex;
@@ -12,10 +12,8 @@ use tokio::sync::watch;
 use uuid::Uuid;
 use watershed_lake::{CommitRequest, Lake, Rows, Staged, StagedRange};
 use watershed_query::{
-    Engine, HotHead, HotPage, HotRange, HotRequest, HotTier, HotTierError, HotTimeBounds,
-    QueryError,
+    HotHead, HotPage, HotRange, HotRequest, HotTier, HotTierError, HotTimeBounds,
 };
-use watershed_schema::proto::{PeerPartial, PeerStates};
 use watershed_schema::{Epoch, EventBatch, Seq, ShardId, TenantId};
 
 type Blocks = Vec<(Seq, Arc<EventBatch>)>;
@@ -32,23 +30,6 @@ pub(crate) struct Hot {
     pub(crate) stalled_shard: watch::Sender<Option<ShardId>>,
     pub(crate) trimmed: Mutex<Option<Seq>>,
     pub(crate) batches_read: AtomicUsize,
-    pub(crate) remote: Remote,
-}
-
-/// Another node, which has all shards but the first once it has an engine.
-#[derive(Debug, Default)]
-pub(crate) struct Remote {
-    pub(crate) engine: OnceLock<Engine>,
-    /// Its shards are on this node as well.
-    pub(crate) are_here: AtomicBool,
-    /// Requests for partial aggregates so far.
-    pub(crate) slices: AtomicUsize,
-    /// The positions in one slice.
-    pub(crate) slice: AtomicU64,
-    /// It refuses further requests.
-    pub(crate) slices_max: AtomicUsize,
-    /// Its states have another schema.
-    pub(crate) is_of_another_form: AtomicBool,
 }
 
 fn end((first, batch): &(Seq, Arc<EventBatch>)) -> Seq {
@@ -197,43 +178,5 @@ impl HotTier for Hot {
             event_types: batch.header().event_types,
         });
         Ok(heads.collect())
-    }
-
-    fn is_here(&self, shard: ShardId) -> bool {
-        shard.0 == 0
-            || self.remote.engine.get().is_none()
-            || self.remote.are_here.load(Ordering::Relaxed)
-    }
-
-    async fn states(
-        &self,
-        shard: ShardId,
-        requested: &PeerPartial,
-    ) -> Result<PeerStates, HotTierError> {
-        let remote = &self.remote;
-        if remote.slices.fetch_add(1, Ordering::Relaxed)
-            >= remote.slices_max.load(Ordering::Relaxed)
-        {
-            return Err(HotTierError::Refused("of an older version".to_owned()));
-        }
-        let to_seq_exclusive = requested
-            .to_seq_exclusive
-            .min(requested.from_seq + remote.slice.load(Ordering::Relaxed));
-        let counts_hot = requested.counts_hot ^ remote.is_of_another_form.load(Ordering::Relaxed);
-        let requested = PeerPartial {
-            to_seq_exclusive,
-            counts_hot,
-            ..requested.clone()
-        };
-        let states = remote
-            .engine
-            .get()
-            .expect("a node")
-            .states(shard, &requested)
-            .await;
-        states.map_err(|error| match error {
-            QueryError::Hot(error) => error,
-            error => HotTierError::Refused(error.to_string()),
-        })
     }
 }

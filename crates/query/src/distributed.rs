@@ -1,0 +1,117 @@
+//! Runs large plans on several nodes, with `datafusion-distributed`. `docs/decisions/distribution.md`
+//! gives the reasons.
+//!
+//! The node that receives a query is its coordinator, and plans it as if it were alone. It then cuts
+//! the plan into [`stages`], each of which has one task on every worker, itself included. The library
+//! sends the stages, starts the tasks and moves their rows. The other modules carry our checks:
+//!
+//! * [`operators`], [`functions`]: the allowlists of what may travel, and its encoding
+//! * [`fragment`]: hides a stage from the library's own encoding
+//! * [`shares`]: the files and hot ranges of each worker
+//! * [`coordinator`], [`worker`], [`messages`]: tenant, limits, progress, failures and cancellation
+//! * [`tasks`], [`transport`]: the library's service and clients, within the scope of one query
+
+mod coordinator;
+mod fragment;
+mod functions;
+mod messages;
+mod operators;
+mod shares;
+mod stages;
+mod tasks;
+mod transport;
+mod worker;
+
+use std::sync::Arc;
+
+use datafusion::common::Result;
+use datafusion::execution::SendableRecordBatchStream;
+use futures::future::BoxFuture;
+use watershed_schema::{NodeId, TenantId};
+
+use crate::nodes::Distribution;
+use crate::runtime::{self, Scope};
+use crate::session::Executable;
+use crate::{Engine, Optimization};
+use coordinator::Coordinator;
+use stages::Stages;
+
+/// The most nodes of one query. Each has a connection to each of the others.
+const WORKERS_MAX: usize = 16;
+
+struct Proposal<'a> {
+    distribution: &'a Arc<Distribution>,
+    /// The nodes to invite, this one first.
+    nodes: Vec<NodeId>,
+    stages: Stages,
+}
+
+impl Engine {
+    /// Starts a plan over the tenant's events, on several nodes if that pays. The caller must repeat
+    /// failed [`runtime::Attempts`].
+    pub(crate) fn execute<'a>(
+        &'a self,
+        tenant: &'a TenantId,
+        plan: Executable,
+    ) -> BoxFuture<'a, Result<SendableRecordBatchStream>> {
+        Box::pin(async move {
+            let Some(Proposal {
+                distribution,
+                nodes,
+                mut stages,
+            }) = self.propose(tenant, &plan)?
+            else {
+                return plan.execute();
+            };
+            let coordinator =
+                Coordinator::begin(self, distribution, tenant, &nodes, &stages, &plan.context)
+                    .await?;
+            let Some(coordinator) =
+                coordinator.filter(|_| runtime::applies(Optimization::Distribution))
+            else {
+                return plan.execute();
+            };
+            if coordinator.workers() < nodes.len() {
+                stages = Stages::of(self, tenant, &plan, coordinator.workers())?;
+            }
+            coordinator.run(stages, &plan.context).await
+        })
+    }
+
+    /// The stages of a plan as text, if it would be distributed.
+    pub(crate) fn explain_stages(
+        &self,
+        tenant: &TenantId,
+        plan: &Executable,
+    ) -> Result<Option<String>> {
+        Ok(self.propose(tenant, plan)?.map(|it| it.stages.text))
+    }
+
+    fn propose(&self, tenant: &TenantId, plan: &Executable) -> Result<Option<Proposal<'_>>> {
+        let Some(distribution) = &self.distribution else {
+            return Ok(None);
+        };
+        let (settings, scope) = (&distribution.settings, Scope::current());
+        if scope.placement.lock().is_local
+            || !runtime::is_on(Optimization::Distribution)
+            || !shares::is_large(&plan.plan, settings)?
+        {
+            return Ok(None);
+        }
+        let mut nodes = settings.nodes.others();
+        nodes.retain(|node| !scope.placement.lock().lost.contains(node));
+        // A tenant keeps its nodes, and so their caches.
+        nodes.sort_by_key(|node| shares::rank(tenant.as_str(), 0, *node));
+        nodes.insert(0, settings.nodes.me());
+        nodes.truncate(WORKERS_MAX);
+        if nodes.len() < 2 {
+            return Ok(None);
+        }
+        let stages = Stages::of(self, tenant, plan, nodes.len())?;
+        Ok(stages.pay(settings).then_some(Proposal {
+            distribution,
+            nodes,
+            stages,
+        }))
+    }
+}

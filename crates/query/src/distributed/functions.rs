@@ -1,0 +1,243 @@
+//! The functions that may travel, with their parameters.
+//!
+//! A name is not enough: our checked versions have the names of DataFusion's functions. A function
+//! is sent only if its description yields an equal one.
+
+use std::sync::{Arc, OnceLock};
+
+use datafusion::common::{Result, not_impl_datafusion_err, not_impl_err};
+use datafusion::execution::{FunctionRegistry as _, TaskContext};
+use datafusion::logical_expr::{AggregateUDF, ScalarUDF, WindowUDF};
+use datafusion_proto::physical_plan::PhysicalExtensionCodec;
+use serde::{Deserialize, Serialize};
+
+use super::fragment::Input;
+use super::messages::{decode, encode};
+use crate::functions::percentile::Percentile;
+use crate::functions::window_funnel::Form;
+use crate::functions::window_funnel::attempt::Rules;
+use crate::functions::{CohortRetention, CohortRule, Internal, WindowFunnel};
+use crate::limits::bounded::Bounded;
+use crate::limits::bounded::window::OverWindow;
+use crate::persons::{HasPerson, Keys, LatestTraits, Links, PersonOf, latest_traits};
+use crate::plans::Plan;
+use crate::semantics::checked_sum::CHECKED_SUM;
+use crate::semantics::dates;
+use crate::upstream::window_frames::OverFrame;
+
+#[derive(Serialize, Deserialize)]
+enum Scalar {
+    Registered,
+    Bounded(Box<Self>),
+    Internal(Internal),
+    Date,
+    PersonOf,
+    HasPerson,
+}
+
+#[derive(Serialize, Deserialize)]
+enum Aggregate {
+    Registered,
+    OverWindow(Box<Self>),
+    CheckedSum,
+    Funnel { rules: Rules, is_split: bool },
+    Cohort(CohortRule),
+    Percentile(f64),
+    LatestTraits(Keys),
+}
+
+#[derive(Serialize, Deserialize)]
+enum Window {
+    Registered,
+    OverFrame {
+        function: Aggregate,
+        is_sliding: bool,
+        is_distinct: bool,
+        ignores_nulls: bool,
+    },
+}
+
+/// Encodes and decodes the functions of one operator, and the references to its inputs.
+#[derive(Clone, Debug)]
+pub(super) struct Codec {
+    /// The functions that every node has. A session may have others, such as those of PostgreSQL.
+    pub(super) registry: &'static TaskContext,
+    /// Set by the first function that resolves persons.
+    pub(super) links: Arc<OnceLock<Arc<Links>>>,
+    pub(super) inputs: Vec<Plan>,
+}
+
+impl Codec {
+    pub(super) fn new(links: Option<Arc<Links>>) -> Self {
+        static REGISTRY: OnceLock<Arc<TaskContext>> = OnceLock::new();
+        Self {
+            registry: REGISTRY
+                .get_or_init(|| crate::functions::session(Default::default()).task_ctx()),
+            links: Arc::new(links.map(OnceLock::from).unwrap_or_default()),
+            inputs: Vec::new(),
+        }
+    }
+
+    fn describe(&self, function: &ScalarUDF) -> Scalar {
+        let inner = function.inner();
+        if let Some(Bounded(function)) = inner.downcast_ref() {
+            Scalar::Bounded(Box::new(self.describe(function)))
+        } else if let Some(internal) = inner.downcast_ref() {
+            Scalar::Internal(*internal)
+        } else if let Some(PersonOf(links)) = inner.downcast_ref() {
+            self.links.get_or_init(|| Arc::clone(links));
+            Scalar::PersonOf
+        } else if let Some(HasPerson(PersonOf(links))) = inner.downcast_ref() {
+            self.links.get_or_init(|| Arc::clone(links));
+            Scalar::HasPerson
+        } else if dates::replacement(function.name()).is_some_and(|ours| *ours == *function) {
+            Scalar::Date
+        } else {
+            Scalar::Registered
+        }
+    }
+
+    fn scalar(&self, name: &str, description: Scalar) -> Result<Arc<ScalarUDF>> {
+        let unknown = || not_impl_datafusion_err!("the function {name}");
+        let person = || self.links.get().cloned().map(PersonOf).ok_or_else(unknown);
+        Ok(match description {
+            Scalar::Registered => self.registry.udf(name)?,
+            Scalar::Bounded(inner) => Arc::new(Bounded(self.scalar(name, *inner)?).into()),
+            Scalar::Internal(internal) => Arc::new(internal.into()),
+            Scalar::Date => dates::replacement(name).ok_or_else(unknown)?,
+            Scalar::PersonOf => Arc::new(person()?.into()),
+            Scalar::HasPerson => Arc::new(HasPerson(person()?).into()),
+        })
+    }
+
+    fn aggregate(&self, name: &str, description: Aggregate) -> Result<Arc<AggregateUDF>> {
+        Ok(match description {
+            Aggregate::Registered => self.registry.udaf(name)?,
+            Aggregate::OverWindow(inner) => {
+                Arc::new(OverWindow(self.aggregate(name, *inner)?).into())
+            }
+            Aggregate::CheckedSum => Arc::clone(&CHECKED_SUM),
+            Aggregate::Funnel { rules, is_split } => {
+                Arc::new(WindowFunnel::attempt(rules, is_split).into())
+            }
+            Aggregate::Cohort(rule) => Arc::new(CohortRetention::with(rule).into()),
+            Aggregate::Percentile(part) => Arc::new(Percentile::at(part).into()),
+            Aggregate::LatestTraits(keys) => Arc::new(latest_traits(keys)),
+        })
+    }
+}
+
+impl Aggregate {
+    fn of(function: &AggregateUDF) -> Self {
+        let inner = function.inner();
+        if let Some(OverWindow(function)) = inner.downcast_ref() {
+            Self::OverWindow(Box::new(Self::of(function)))
+        } else if let Some(&WindowFunnel {
+            form: Form::Attempt { rules, is_split },
+            ..
+        }) = inner.downcast_ref()
+        {
+            Self::Funnel { rules, is_split }
+        } else if let Some(&CohortRetention {
+            rule: Some(rule), ..
+        }) = inner.downcast_ref()
+        {
+            Self::Cohort(rule)
+        } else if let Some(&Percentile { part, .. }) = inner.downcast_ref() {
+            Self::Percentile(f64::from_bits(part))
+        } else if let Some(LatestTraits(keys)) = inner.downcast_ref() {
+            Self::LatestTraits(Keys::clone(keys))
+        } else if *function == **CHECKED_SUM {
+            Self::CheckedSum
+        } else {
+            Self::Registered
+        }
+    }
+}
+
+fn require_equal<T: PartialEq>(name: &str, original: &T, decoded: &T) -> Result<()> {
+    if original == decoded {
+        Ok(())
+    } else {
+        not_impl_err!("this variant of {name}")
+    }
+}
+
+impl PhysicalExtensionCodec for Codec {
+    fn try_encode(&self, node: Plan, bytes: &mut Vec<u8>) -> Result<()> {
+        let Some(input) = node.downcast_ref::<Input>() else {
+            return not_impl_err!("{}", node.name());
+        };
+        *bytes = encode(&input.number)?;
+        Ok(())
+    }
+
+    fn try_decode(&self, bytes: &[u8], _: &[Plan], _: &TaskContext) -> Result<Plan> {
+        Ok(Arc::clone(&self.inputs[decode::<usize>(bytes)?]))
+    }
+
+    fn try_encode_udf(&self, function: &ScalarUDF, bytes: &mut Vec<u8>) -> Result<()> {
+        *bytes = encode(&self.describe(function))?;
+        require_equal(
+            function.name(),
+            function,
+            &*self.try_decode_udf(function.name(), bytes)?,
+        )
+    }
+
+    fn try_decode_udf(&self, name: &str, bytes: &[u8]) -> Result<Arc<ScalarUDF>> {
+        self.scalar(name, decode(bytes)?)
+    }
+
+    fn try_encode_udaf(&self, function: &AggregateUDF, bytes: &mut Vec<u8>) -> Result<()> {
+        *bytes = encode(&Aggregate::of(function))?;
+        require_equal(
+            function.name(),
+            function,
+            &*self.try_decode_udaf(function.name(), bytes)?,
+        )
+    }
+
+    fn try_decode_udaf(&self, name: &str, bytes: &[u8]) -> Result<Arc<AggregateUDF>> {
+        self.aggregate(name, decode(bytes)?)
+    }
+
+    fn try_encode_udwf(&self, function: &WindowUDF, bytes: &mut Vec<u8>) -> Result<()> {
+        *bytes = encode(&match function.inner().downcast_ref::<OverFrame>() {
+            Some(over) => Window::OverFrame {
+                function: Aggregate::of(&over.function),
+                is_sliding: over.is_sliding,
+                is_distinct: over.is_distinct,
+                ignores_nulls: over.ignores_nulls,
+            },
+            None => Window::Registered,
+        })?;
+        require_equal(
+            function.name(),
+            function,
+            &*self.try_decode_udwf(function.name(), bytes)?,
+        )
+    }
+
+    fn try_decode_udwf(&self, name: &str, bytes: &[u8]) -> Result<Arc<WindowUDF>> {
+        let Window::OverFrame {
+            function,
+            is_sliding,
+            is_distinct,
+            ignores_nulls,
+        } = decode(bytes)?
+        else {
+            return self.registry.udwf(name);
+        };
+        let function = self.aggregate(name, function)?;
+        Ok(Arc::new(
+            OverFrame {
+                function,
+                is_sliding,
+                is_distinct,
+                ignores_nulls,
+            }
+            .into(),
+        ))
+    }
+}

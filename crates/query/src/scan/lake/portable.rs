@@ -1,0 +1,98 @@
+//! Takes an optimized scan apart, and builds it again over some of its files.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+use datafusion::common::{Result, internal_datafusion_err};
+use datafusion::datasource::physical_plan::parquet::ParquetAccessPlan;
+use datafusion::datasource::physical_plan::{
+    FileScanConfig, FileScanConfigBuilder, FileSource as _,
+};
+use datafusion::datasource::source::DataSourceExec;
+use datafusion::error::DataFusionError;
+use datafusion::execution::object_store::ObjectStoreUrl;
+use datafusion::execution::runtime_env::RuntimeEnv;
+use datafusion::physical_expr::projection::ProjectionExprs;
+use datafusion::physical_plan::PhysicalExpr;
+use serde::{Deserialize, Serialize};
+use watershed_lake::{FileToRead, Pinned};
+
+use super::files::Location;
+use super::source::TenantSource;
+use super::{Scan, grouped};
+use crate::plans::Plan;
+
+/// The leaf of a plan that reads the lake.
+pub(crate) struct LakeScan<'a> {
+    pub(crate) config: &'a FileScanConfig,
+    pub(crate) pinned: &'a Pinned,
+}
+
+/// The row groups of a file that start within some bytes.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct FilePart {
+    pub(crate) file: FileToRead,
+    pub(crate) bytes: Range<u64>,
+}
+
+impl<'a> LakeScan<'a> {
+    /// `None` for another operator, and for a lookup, whose rows are already selected.
+    pub(crate) fn of(node: &'a Plan) -> Option<Self> {
+        let source = node.downcast_ref::<DataSourceExec>()?.data_source();
+        let config = source.downcast_ref::<FileScanConfig>()?;
+        let pinned = &config
+            .file_source
+            .downcast_ref::<TenantSource>()?
+            .files
+            .pinned;
+        let mut files = config.file_groups.iter().flat_map(|group| group.iter());
+        let is_lookup = files.any(|file| file.extensions.get::<ParquetAccessPlan>().is_some());
+        (!is_lookup).then_some(Self { config, pinned })
+    }
+
+    /// Each file once, however many partitions read a part of it.
+    pub(crate) fn files(&self) -> Result<Vec<FileToRead>> {
+        let mut files = BTreeMap::new();
+        for file in self
+            .config
+            .file_groups
+            .iter()
+            .flat_map(|group| group.iter())
+        {
+            files.insert(&file.object_meta.location, Location::of(file)?.file.clone());
+        }
+        Ok(files.into_values().collect())
+    }
+}
+
+impl Scan<'_> {
+    /// A scan with expressions that the optimizer of another node has pushed into it.
+    pub(crate) fn rebuild(
+        &self,
+        runtime: &RuntimeEnv,
+        parts: &[FilePart],
+        partitions: usize,
+        predicate: Option<Arc<dyn PhysicalExpr>>,
+        projection: &ProjectionExprs,
+    ) -> Result<Plan> {
+        let external = |error| DataFusionError::External(Box::new(error));
+        let url = match parts.first() {
+            Some(part) => self.store(runtime, &part.file.path).map_err(external)?,
+            None => ObjectStoreUrl::local_filesystem(),
+        };
+        let mut files = Vec::new();
+        for FilePart { file, bytes } in parts {
+            let file = self.partitioned(None, file.clone()).map_err(external)?;
+            files.push(file.with_range(bytes.start.cast_signed(), bytes.end.cast_signed()));
+        }
+        let source = self
+            .source(self.schema, predicate, true)
+            .try_pushdown_projection(projection)?;
+        let source =
+            source.ok_or_else(|| internal_datafusion_err!("the scan takes no projection"))?;
+        let config =
+            FileScanConfigBuilder::new(url, source).with_file_groups(grouped(files, partitions));
+        Ok(DataSourceExec::from_data_source(config.build()))
+    }
+}
