@@ -79,9 +79,9 @@ def send(case, key=ADMIN, events=1):
     response = case.call(session=session, headers={"Authorization": f"Bearer {key}"}, timeout=120)
     # A request may set a deadline that is too short for it.
     is_late = response.status_code == 504 and isinstance(case.body, dict) and "deadline_ms" in case.body
-    checks = [check for check in CHECKS if not (is_late and check.__name__ == "not_a_server_error")]
+    applied = [check for check in CHECKS if not (is_late and check is schemathesis.checks.not_a_server_error)]
     try:
-        case.validate_response(response, checks=checks)
+        case.validate_response(response, checks=applied)
     except schemathesis.core.failures.FailureGroup as failure:
         failures.setdefault((name, response.status_code), str(failure)[:3000])
     if response.status_code == 200:

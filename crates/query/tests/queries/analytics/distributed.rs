@@ -47,18 +47,32 @@ async fn on_workers(engine: &Engine, sql: &str) -> String {
         .to_owned()
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn safe_operators_run_on_all_nodes() {
+/// Each case is a statement, a part of its plan, and whether that runs on all nodes.
+async fn compare(cases: &[(&str, &str, bool)]) {
     let world = visitors().await;
     let alone = world.engine_with(LIMITS).with_spilling(spill_settings());
-    let window = |call| {
-        format!(
-            "SELECT id, {call} OVER (PARTITION BY upper(event_name) ORDER BY timestamp) FROM events ORDER BY 1"
-        )
-    };
     for off in [&[][..], &[Optimization::InMemory]] {
         let engine = cluster(&alone).remove(0).without(off);
-        for (sql, operator, is_distributed) in [
+        for &(sql, operator, is_distributed) in cases {
+            assert_eq!(
+                rows(&engine, sql).await.expect(sql),
+                rows(&alone, sql).await.expect(sql),
+                "{sql}"
+            );
+            let stages = on_workers(&engine, sql).await;
+            assert_eq!(
+                stages.contains(operator),
+                is_distributed,
+                "{off:?} {sql}\n{stages}"
+            );
+            assert_eq!(engine.distribution_counts().failed, 0, "{sql}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn groupings_sorts_and_joins_run_on_all_nodes() {
+    compare(&[
             (GROUPS, "mode=Final", true),
             (SORTED, "SortExec", true),
             (
@@ -96,7 +110,17 @@ async fn safe_operators_run_on_all_nodes() {
                 "IS NOT NULL",
                 false,
             ),
-            (&window("lag(actor_id)"), "Window", true),
+]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_safe_windows_and_scans_run_on_all_nodes() {
+    let window = |call| {
+        format!(
+            "SELECT id, {call} OVER (PARTITION BY upper(event_name) ORDER BY timestamp) FROM events ORDER BY 1"
+        )
+    };
+    compare(&[            (&window("lag(actor_id)"), "Window", true),
             (&window("sum(http_status)"), "Window", true),
             (&window("lag(actor_id) IGNORE NULLS"), "Window", false),
             (
@@ -136,21 +160,7 @@ async fn safe_operators_run_on_all_nodes() {
                 "Stage",
                 false,
             ),
-        ] {
-            assert_eq!(
-                rows(&engine, sql).await.expect(sql),
-                rows(&alone, sql).await.expect(sql),
-                "{sql}"
-            );
-            let stages = on_workers(&engine, sql).await;
-            assert_eq!(
-                stages.contains(operator),
-                is_distributed,
-                "{off:?} {sql}\n{stages}"
-            );
-            assert_eq!(engine.distribution_counts().failed, 0, "{sql}");
-        }
-    }
+]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
