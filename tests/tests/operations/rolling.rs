@@ -9,7 +9,7 @@ use watershed_tests::authority::Authority;
 use watershed_tests::{answered, curl, until};
 
 use crate::fleet::{Fleet, Node, assert_contains, binary};
-use crate::load::{assert_stored_once, send};
+use crate::load::{archived, assert_stored_once, send};
 use crate::objects::{assert_refused, control_logs, key_of};
 
 const RELEASE: &str = env!("CARGO_PKG_VERSION");
@@ -61,6 +61,37 @@ async fn upgrade_from_the_released_binary_loses_nothing() {
     }
     fleet.start().await;
     roll(&mut fleet, &mut batches, |node| node.binary = binary()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn upgrade_with_the_clusters_catalog_keeps_events_keys_and_objects() {
+    let (mut fleet, mut batches) = (Fleet::new(3).await, 1);
+    let released = watershed_tests::released::binary("6d4bc65", fleet.path("released"));
+    for node in &mut fleet.nodes {
+        node.binary.clone_from(&released);
+    }
+    fleet.start().await;
+    let key = key_of(&fleet.nodes[0], "*").await;
+    fleet.set("key", &key);
+    let objects = fleet.nodes[0].client().await.objects();
+    let put = async || objects.put("dashboard", "sales", 0, "title: Sales").await;
+    let version = answered(put).await;
+    send(&fleet.nodes[0], 0).await;
+    archived(&fleet.nodes[0]).await;
+    for index in 0..3 {
+        restart(&mut fleet, index, &mut batches, |node| {
+            node.binary = binary()
+        })
+        .await;
+        archived(&fleet.nodes[index]).await;
+        for node in &fleet.nodes {
+            assert_stored_once(node, batches).await;
+            let objects = node.client().await.objects();
+            let stored = answered(async || objects.get("dashboard", "sales").await).await;
+            assert_eq!(stored.version, version);
+            assert_eq!(node.get("/v1/status").status, 401);
+        }
+    }
 }
 
 /// Checks the nodes' versions, in ascending order, and the minimum, in every form of the status.

@@ -10,7 +10,7 @@ use std::process::Command;
 use super::prerequisites::Missing;
 use crate::prepare;
 
-const COMMITS: [&str; 2] = ["0ec39cf", "6210f52"];
+const COMMITS: [&str; 3] = ["0ec39cf", "6210f52", "6d4bc65"];
 const NEED_BINARIES: &str = "(test(#rolling::*)
     - test(=rolling::secret_and_tls_are_rolled_out_without_an_outage))
     | test(=keys::key_committed_by_released_nodes_applies_after_their_upgrade)
