@@ -1,4 +1,5 @@
-//! A data folder and a backup that release 6210f52 wrote. The node was ended by `kill -9`.
+//! Data folders and backups that the releases 6210f52 (format 2) and 6d4bc65 (format 3) wrote.
+//! The nodes were ended by `kill -9`.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -18,15 +19,17 @@ const WITH_ADMIN: [(&str, &str); 3] = [
     ("WATERSHED_KEY", ADMIN),
 ];
 
-fn sample() -> Root {
+fn sample(format: u8) -> Root {
     let root = Root::new();
-    unpack("data-format-2.tar.zst", &root.path(""));
+    unpack(&format!("data-format-{format}.tar.zst"), &root.path(""));
     root
 }
 
 /// Compares a tenant's events with `expected.txt`.
 fn assert_tenant(root: &Root, server: &Server, tenant: &str, key: &str) {
-    let sql = "SELECT event_type, count(*) AS n, count(DISTINCT id) AS ids FROM events GROUP BY 1";
+    // Once a sample is a day old, its rule adds an event about the evaluations that it skips.
+    let sql = "SELECT event_type, count(*) AS n, count(DISTINCT id) AS ids FROM events
+        WHERE event_name IS DISTINCT FROM 'watershed.alert' GROUP BY 1";
     let rows = watershed(
         0,
         &["query", "--tenant", tenant, "--format", "ndjson", sql],
@@ -64,16 +67,19 @@ fn assert_complete(root: &Root, data: &str) {
 
 #[test]
 fn released_folder_opens_with_its_key() {
-    let root = sample();
+    let root = sample(2);
     assert_complete(&root, &root.path("data"));
 }
 
 #[test]
 fn released_backup_is_restored_and_continued() {
-    let root = sample();
+    restore_and_continue(&sample(2));
+}
+
+fn restore_and_continue(root: &Root) {
     let [backups, restored] = ["backup", "restored"].map(|name| root.path(name));
     watershed(0, &["restore", &backups, "--data-dir", &restored], &[]);
-    assert_complete(&root, &restored);
+    assert_complete(root, &restored);
     let server = start(&restored, &WITH_ADMIN);
     let created = backup(&server, &[&backups, "--verify", "--keep", "1"], &WITH_ADMIN);
     assert!(created["files_verified"].as_u64() > Some(20), "{created}");
@@ -83,10 +89,43 @@ fn released_backup_is_restored_and_continued() {
 
 #[test]
 fn released_folder_needs_an_admin_key_after_losing_its_control_log() {
-    let root = sample();
+    let root = sample(2);
     let data = root.path("data");
     remove_database(&root.path("data/shards/control.db"));
     assert_refused(&data, &[TWO_SHARDS, ADOPT], "start with an admin key");
     let server = start(&data, &[&WITH_ADMIN[..], &[ADOPT]].concat());
     assert_tenant(&root, &server, "acme", ADMIN);
+}
+
+fn assert_objects_and_person(data: &str) {
+    let server = start(data, &WITH_ADMIN);
+    let environment = [
+        ("WATERSHED_ENDPOINT", &*server.grpc),
+        ("WATERSHED_KEY", ADMIN),
+    ];
+    let cli = |arguments: &[&str]| {
+        watershed(
+            0,
+            &[arguments, &["--tenant", "acme"]].concat(),
+            &environment,
+        )
+    };
+    assert_contains(&cli(&["dashboards", "list"]), "kept");
+    assert_contains(&cli(&["alerts", "list"]), "Never");
+    let sql = "SELECT person_id, person.plan FROM events WHERE event_name = 'Seen'";
+    assert_contains(&cli(&["query", "--format", "csv", sql]), "\nu7,pro\n");
+}
+
+#[test]
+fn format_3_opens_with_its_objects_and_persons() {
+    let root = sample(3);
+    assert_complete(&root, &root.path("data"));
+    assert_objects_and_person(&root.path("data"));
+}
+
+#[test]
+fn format_3_backup_is_restored_and_continued() {
+    let root = sample(3);
+    restore_and_continue(&root);
+    assert_objects_and_person(&root.path("restored"));
 }
