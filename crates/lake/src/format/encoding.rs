@@ -26,7 +26,7 @@ use crate::Partitioning;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Encodings {
-    /// Delta and byte-stream-split encodings where they save space.
+    /// Delta encodings where they save space.
     #[default]
     Compact,
     /// Only plain and dictionary encoding, which every Parquet reader supports.
@@ -96,7 +96,7 @@ const NEAR: [Column; 8] = [
     Column::HttpResponseSize,
     Column::SnippetTransferSize,
 ];
-/// Measured fractions.
+/// Measured fractions. `BYTE_STREAM_SPLIT` saves nothing on the whole, and older engines lack it.
 const FRACTIONS: [Column; 3] = [Column::DurationMs, Column::CpuTimeMs, Column::MetricValue];
 
 /// A column's encoding, and the level of what it leaves.
@@ -104,7 +104,7 @@ const ENCODINGS: [(&[Column], Encoding, i32); 6] = [
     (&PREFIXED, Encoding::DELTA_BYTE_ARRAY, LEVEL_OF_TEXT),
     (&DISTINCT, Encoding::DELTA_LENGTH_BYTE_ARRAY, LEVEL_OF_TEXT),
     (&NEAR, Encoding::DELTA_BINARY_PACKED, LEVEL),
-    (&FRACTIONS, Encoding::BYTE_STREAM_SPLIT, LEVEL),
+    (&FRACTIONS, Encoding::PLAIN, LEVEL),
     (&ALIKE, Encoding::DELTA_LENGTH_BYTE_ARRAY, LEVEL_OF_TEXT),
     (&[Column::LogMessage], Encoding::PLAIN, LEVEL),
 ];
@@ -296,7 +296,7 @@ mod tests {
                     Encoding::DELTA_BINARY_PACKED => {
                         matches!(column.kind(), Kind::Int | Kind::Int32 | Kind::Time)
                     }
-                    Encoding::BYTE_STREAM_SPLIT => column.kind() == Kind::Float,
+                    Encoding::PLAIN if FRACTIONS.contains(column) => column.kind() == Kind::Float,
                     _ => matches!(column.kind(), Kind::Text | Kind::Json | Kind::Payload),
                 };
                 assert!(fits, "{} as {encoding}", column.name());
