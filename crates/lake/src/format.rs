@@ -4,4 +4,5 @@ pub(crate) mod bloom;
 pub(crate) mod encoding;
 pub(crate) mod file_columns;
 pub(crate) mod paths;
+pub(crate) mod s3_tables;
 pub(crate) mod side_files;

@@ -7,10 +7,12 @@ mod read_back;
 mod relocate;
 mod restage;
 
+pub use crate::format::s3_tables::{S3_TABLES_WARNING, is_in_s3_tables};
 pub use crate::format::side_files::OWNER_FILE;
 pub use crate::table::archived_below;
+pub use crate::table::hints::probe_commit;
 pub use owner::{Claimant, OtherOwner, Owner};
-pub use read_back::{ReadBack, describe_missing};
+pub use read_back::{Extent, ReadBack, describe_missing};
 pub use relocate::{RelocateError, is_relocating, local_path, relocate};
 
 use std::sync::Arc;

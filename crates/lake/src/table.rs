@@ -3,6 +3,7 @@
 pub(crate) mod erasure;
 pub(crate) mod evolve;
 pub(crate) mod fit;
+pub(crate) mod hints;
 pub(crate) mod lake;
 pub(crate) mod own;
 mod prepare;
@@ -22,7 +23,7 @@ use watershed_schema::{Epoch, Seq, ShardId, TenantId};
 use crate::catalog::pinned::PinnedCatalog;
 use crate::partitioning::Partitioning;
 use crate::storage::Files;
-use crate::{Encodings, LakeError, Updates, schema, storage::backoff};
+use crate::{LakeError, Updates, schema, storage::backoff};
 
 /// For each shard the first sequence number that is not in the lake.
 pub type Watermark = BTreeMap<ShardId, Seq>;
@@ -74,33 +75,17 @@ impl EventTable {
             return Ok(());
         }
         let namespace = self.ident.namespace();
-        unless(
-            ErrorKind::NamespaceAlreadyExists,
-            self.catalog
-                .create_namespace(namespace, HashMap::new())
-                .await,
-        )?;
-        unless(
-            ErrorKind::TableAlreadyExists,
-            self.catalog
-                .create_table(namespace, self.creation(by)?)
-                .await,
-        )
-    }
-
-    /// Properties that the table gets unless it has a value of its own.
-    fn default_properties(&self) -> Vec<(&'static str, &'static str)> {
-        let mut properties = vec![
-            // Without this, every commit would leave a metadata file behind.
-            ("write.metadata.delete-after-commit.enabled", "true"),
-            // Without this, Java engines write no bounds beyond the 100th column, such as `_seq`.
-            ("write.metadata.metrics.default", "truncate(64)"),
-        ];
-        if self.files.layout().encodings == Encodings::Compact {
-            // Spark's vectorized reader (Iceberg 1.10) fails on these encodings; its row reader works.
-            properties.push(("read.parquet.vectorization.enabled", "false"));
+        // The shared table comes first, so the others find the namespace.
+        let mut without_namespace = None;
+        if self.tenant.is_none() {
+            let created = self.catalog.create_namespace(namespace, HashMap::new());
+            without_namespace = unless(ErrorKind::NamespaceAlreadyExists, created.await).err();
         }
-        properties
+        let created = self.catalog.create_table(namespace, self.creation(by)?);
+        match (created.await, without_namespace) {
+            (Err(error), Some(cause)) if error.kind() == ErrorKind::NamespaceNotFound => Err(cause),
+            (created, _) => unless(ErrorKind::TableAlreadyExists, created),
+        }
     }
 
     fn creation(&self, by: Partitioning) -> iceberg::Result<TableCreation> {
@@ -109,13 +94,12 @@ impl EventTable {
             .tenant
             .iter()
             .flat_map(|tenant| [(TENANT, tenant.as_str()), (MADE, now.as_str())]);
-        let properties = self.default_properties().into_iter().chain(own);
         Ok(TableCreation::builder()
             .name(self.name().to_owned())
             .schema(schema::events()?)
             .partition_spec(by.spec()?)
             .sort_order(schema::initial_sort_order())
-            .properties(properties.map(|(key, value)| (key.to_owned(), value.to_owned())))
+            .properties(own.map(|(key, value)| (key.to_owned(), value.to_owned())))
             .build())
     }
 

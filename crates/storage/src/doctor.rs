@@ -12,8 +12,11 @@ use watershed_actors::recovery::{inspect_shard, verify_log};
 use watershed_actors::seed::{DAMAGED_SHARD_ADVICE, control_file, shard_file};
 use watershed_actors::{ArchiveError, DiskSpace, TableLog};
 use watershed_hot::Summary;
-use watershed_lake::integrity::{archived_below, describe_missing, peek, peek_file};
-use watershed_lake::storage::Files;
+use watershed_lake::integrity::{
+    S3_TABLES_WARNING, archived_below, describe_missing, is_in_s3_tables, peek, peek_file,
+    probe_commit,
+};
+use watershed_lake::storage::{Files, S3};
 use watershed_lake::{Pinned, rest};
 use watershed_schema::{Seq, ShardId};
 
@@ -215,7 +218,11 @@ impl Doctor<'_> {
         layout: Option<&Layout>,
         survey: &Survey,
     ) -> anyhow::Result<Vec<Pinned>> {
-        let files = Files::new(self.config.lake.buckets.clone());
+        // Retries would outlast the timeout, and hide the store's response.
+        let files = Files::new(S3 {
+            retries_max: 2,
+            ..self.config.lake.buckets.clone()
+        });
         let (mut tables, mut is_moved) = (Vec::new(), false);
         let name = if let Some(layout) = layout {
             let found = layout.survey(&survey.expected)?;
@@ -242,6 +249,7 @@ impl Doctor<'_> {
             let uri = without_login(&settings.uri);
             let shared = peek(rest::catalog(&settings, &files).await?, &files).await;
             tables.extend(shared.map_err(|error| anyhow::anyhow!("{uri}: {error}"))?);
+            self.rest_rules(*settings, tables.first()).await?;
             uri
         } else if let Catalog::Cluster(warehouse) = &self.config.lake.catalog {
             let pointers = ClusterPointers::new(warehouse, &files, TableLog::default(), false);
@@ -281,6 +289,41 @@ impl Doctor<'_> {
             .check_owner(shared.lake_owner().await?.as_ref())?;
         self.report(Severity::Ok, "catalog", name);
         Ok(tables)
+    }
+
+    /// Reports the rules of a REST catalog that a node would meet.
+    async fn rest_rules(
+        &mut self,
+        mut settings: rest::Settings,
+        shared: Option<&Pinned>,
+    ) -> anyhow::Result<()> {
+        let table = shared.map(|shared| shared.table.metadata());
+        if table.is_some_and(|table| is_in_s3_tables(table.location()))
+            || matches!(&settings.login, rest::Login::Signature { service, .. } if service == "s3tables")
+        {
+            self.report(Severity::Warn, "lake", S3_TABLES_WARNING);
+        }
+        // A single write needs no spacing.
+        settings.limits = rest::Limits::default();
+        let catalog = rest::updates(&settings)?;
+        let Err(error) = probe_commit(&*catalog, table, self.config.lake.encodings).await else {
+            return Ok(());
+        };
+        let (severity, message) = match rest::Failure::of(&error) {
+            Some(failure) if failure.is_forbidden() => (
+                Severity::Fail,
+                format!("nothing can be archived without the permission to commit: {failure}"),
+            ),
+            Some(failure) if failure.is_refusal() => (
+                Severity::Warn,
+                format!(
+                    "a hint for other engines is refused, archiving works without it: {failure}"
+                ),
+            ),
+            _ => (Severity::Warn, format!("cannot try a commit: {error}")),
+        };
+        self.report(severity, "catalog", message);
+        Ok(())
     }
 
     fn positions(&self, shared: &Pinned, survey: &Survey) -> anyhow::Result<()> {
@@ -324,7 +367,12 @@ impl Doctor<'_> {
                     self.report(Severity::Fail, "lake", problem);
                 }
             }
-            match timeout(FILES_TIMEOUT, table.missing_files(None)).await {
+            match timeout(
+                FILES_TIMEOUT,
+                table.missing_files(watershed_lake::integrity::Extent::All),
+            )
+            .await
+            {
                 Ok(Ok(missing)) => match describe_missing(&missing) {
                     Some(problem) => self.report(Severity::Fail, "lake", problem),
                     None => self.report(

@@ -12,6 +12,7 @@ use iceberg::writer::file_writer::location_generator::{FileNameGenerator, Locati
 use uuid::Uuid;
 use watershed_schema::{Epoch, Seq, ShardId};
 
+use super::s3_tables::is_in_s3_tables;
 use crate::partitioning::Partitioning;
 
 /// The parts of a file name. They differ between writers, so that a deposed leader never overwrites
@@ -36,7 +37,12 @@ pub(crate) struct Folders(pub(crate) String);
 impl LocationGenerator for Folders {
     fn generate_location(&self, key: Option<&PartitionKey>, file: &str) -> String {
         let folder = key.map_or_else(|| "all".to_owned(), |key| folder(key.spec(), key.data()));
-        format!("{}/data/{folder}/{file}", self.0.trim_end_matches('/'))
+        let path = format!("{}/data/{folder}/{file}", self.0.trim_end_matches('/'));
+        match path.strip_suffix(".parquet") {
+            // A repeated flush could not overwrite the files of its first attempt.
+            Some(stem) if is_in_s3_tables(stem) => format!("{stem}-{}.parquet", Uuid::now_v7()),
+            _ => path,
+        }
     }
 }
 

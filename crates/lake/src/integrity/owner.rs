@@ -2,10 +2,13 @@
 //!
 //! The owner is stored in a file in the shared table's location and not in the catalog, because a
 //! catalog file is copied with a data folder while the bucket that it points to is not.
+//!
+//! S3 Tables overwrites no file. There each new owner adds a numbered file, and none has a lease.
 
 use object_store::ObjectStoreExt as _;
 use serde::{Deserialize, Serialize};
 
+use crate::format::s3_tables::is_in_s3_tables;
 use crate::format::side_files::owner_path;
 use crate::table::{EPOCH, epoch_of};
 use crate::{Lake, LakeError, Pinned};
@@ -47,10 +50,10 @@ impl Owner {
         self.running_until_s.saturating_sub(now_s())
     }
 
-    /// Whether this owner's node should renew its lease.
+    /// Whether this owner's node should renew its lease: at every second check, because writes cost money.
     #[must_use]
     pub fn is_renewal_due(&self) -> bool {
-        self.lease_left_s() < LEASE_S * 3 / 4
+        self.lease_left_s() < LEASE_S / 2
     }
 
     fn lease_text(&self) -> String {
@@ -82,7 +85,8 @@ pub struct Claimant {
 #[derive(Clone, Debug, thiserror::Error)]
 #[error(
     "the lake belongs to another owner (cluster {}, data folder {}{}): give this node its own lake \
-     (lake.dir, lake.warehouse), or, if that owner is permanently gone, start once with the setting adopt_lake=true",
+     (lake.dir, lake.warehouse), or, if that owner is permanently gone, run `watershed restore --from-lake` \
+     with an empty data folder, or start once with the setting adopt_lake=true",
     .0.cluster_id, .0.data_dir, .0.lease_text()
 )]
 pub struct OtherOwner(pub Owner);
@@ -117,15 +121,31 @@ impl Pinned {
     /// # Errors
     /// When the storage fails or the file is damaged.
     pub async fn lake_owner(&self) -> Result<Option<Owner>, LakeError> {
-        let path = owner_path(self.table.metadata());
-        let place = self.place(&path)?;
+        Ok(self.owner_and_next_path().await?.0)
+    }
+
+    async fn owner_and_next_path(&self) -> Result<(Option<Owner>, String), LakeError> {
+        let first = owner_path(self.table.metadata());
+        if !is_in_s3_tables(&first) {
+            return Ok((self.read_owner(&first).await?, first));
+        }
+        let (mut newest, mut path, mut number) = (None, first.clone(), 0);
+        while let Some(owner) = self.read_owner(&path).await? {
+            number += 1;
+            (newest, path) = (Some(owner), format!("{first}.{number}"));
+        }
+        Ok((newest, path))
+    }
+
+    async fn read_owner(&self, path: &str) -> Result<Option<Owner>, LakeError> {
+        let place = self.place(path)?;
         let read = async { place.store.get(&place.key).await?.bytes().await };
         match read.await {
             Ok(bytes) => serde_json::from_slice(&bytes).map_err(|error| {
                 LakeError::Foreign(format!("{path} is damaged, delete it: {error}"))
             }),
             Err(object_store::Error::NotFound { .. }) => Ok(None),
-            Err(error) => Err(crate::storage::failed(&path, error).into()),
+            Err(error) => Err(crate::storage::failed(path, error).into()),
         }
     }
 
@@ -134,11 +154,16 @@ impl Pinned {
     /// # Errors
     /// When the storage fails.
     pub async fn claim(&self, owner: &Owner) -> Result<(), LakeError> {
-        let file = self
-            .table
-            .file_io()
-            .new_output(owner_path(self.table.metadata()))?;
-        Ok(file.write(serde_json::to_vec(owner)?.into()).await?)
+        let (mut owner, mut path) = (owner.clone(), owner_path(self.table.metadata()));
+        if is_in_s3_tables(&path) {
+            let (stored, next) = Box::pin(self.owner_and_next_path()).await?;
+            (owner.running_until_s, path) = (0, next);
+            if stored.as_ref() == Some(&owner) {
+                return Ok(());
+            }
+        }
+        let file = self.table.file_io().new_output(path)?;
+        Ok(file.write(serde_json::to_vec(&owner)?.into()).await?)
     }
 }
 

@@ -1,8 +1,12 @@
 //! Messages for operators about tables that Watershed cannot use as they are.
 
+use std::time::Duration;
+
 use iceberg::spec::MAIN_BRANCH;
 use watershed_schema::TenantId;
 
+use crate::catalog::refs::refs;
+use crate::format::s3_tables::{S3_TABLES_WARNING, is_in_s3_tables};
 use crate::maintenance::expire::{collectable, history};
 use crate::table::fit::{
     check_deletes, check_format, check_identity, check_required, partitioning,
@@ -11,14 +15,18 @@ use crate::table::{TENANT, erasure};
 use crate::{Lake, LakeError, Pinned, table_name};
 
 impl Lake {
-    /// The [`Pinned::problems`] of all tables.
+    /// The [`Pinned::problems`] of all tables, and that of their store, as of at most `age_max` ago.
     ///
     /// # Errors
     /// When the catalog or the storage fails.
-    pub async fn problems(&self) -> Result<Vec<String>, LakeError> {
+    pub async fn problems(&self, age_max: Duration) -> Result<Vec<String>, LakeError> {
         let mut problems = Vec::new();
-        for table in self.pin_all().await? {
+        for table in self.pin_all_recent(age_max).await? {
             problems.extend(table.problems().await?);
+            let metadata = table.table.metadata();
+            if is_in_s3_tables(metadata.location()) && !metadata.properties().contains_key(TENANT) {
+                problems.push(S3_TABLES_WARNING.to_owned());
+            }
         }
         Ok(problems)
     }
@@ -69,7 +77,7 @@ impl Pinned {
         if collectable(&self.table).is_err() {
             return kept("the property gc.enabled: set it to true".to_owned());
         }
-        for (name, reference) in history::refs(metadata)? {
+        for (name, reference) in refs(metadata)? {
             let mut held = history::held_by(metadata, &reference);
             let is_older = |id| {
                 let snapshot = metadata.snapshot_by_id(id);

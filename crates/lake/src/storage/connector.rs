@@ -1,5 +1,5 @@
-//! The HTTP client of buckets. It counts requests, and pauses all of them after a `Retry-After`, which
-//! the retry loop of `object_store` ignores.
+//! The HTTP client of buckets. It counts requests, logs a summary of their failures, and obeys
+//! `Retry-After`, which the retry loop of `object_store` ignores.
 
 use std::time::Duration;
 
@@ -9,11 +9,14 @@ use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpRequest, HttpResponse, HttpService, ReqwestConnector,
 };
 use parking_lot::Mutex;
-use reqwest::Method;
 use reqwest::header::CONTENT_LENGTH;
+use reqwest::{Method, StatusCode};
 use tokio::time::{Instant, sleep_until};
 
-use super::{is_kept, retry_after};
+use super::retry_after::{self, Pauses};
+use super::{health, is_kept};
+
+const LOG_INTERVAL: Duration = Duration::from_secs(30);
 
 #[derive(Debug)]
 pub(super) struct Connector {
@@ -25,7 +28,7 @@ impl HttpConnector for Connector {
         Ok(HttpClient::new(Service {
             inner: ReqwestConnector::default().connect(options)?,
             delay_max: self.delay_max,
-            paused_until: Mutex::default(),
+            pauses: Pauses::default(),
         }))
     }
 }
@@ -34,22 +37,34 @@ impl HttpConnector for Connector {
 struct Service {
     inner: HttpClient,
     delay_max: Duration,
-    paused_until: Mutex<Option<Instant>>,
+    pauses: Pauses,
 }
 
 impl Service {
-    async fn pause(&self) {
-        let end = *self.paused_until.lock();
-        if let Some(end) = end.filter(|end| *end > Instant::now()) {
-            sleep_until(end).await;
+    async fn pause(&self, is_write: bool) {
+        if let Some(pause) = self.pauses.current(is_write) {
+            sleep_until(pause.end).await;
         }
+    }
+}
+
+/// Logs one line per interval for the whole process: vended credentials make many clients.
+fn log_failure(host: &str, reason: &dyn std::fmt::Display) {
+    static LOG: Mutex<(Option<Instant>, u64)> = Mutex::new((None, 0));
+    let (logged_at, failures) = &mut *LOG.lock();
+    *failures += 1;
+    if logged_at.is_none_or(|at| at.elapsed() >= LOG_INTERVAL) {
+        *logged_at = Some(Instant::now());
+        let failures = std::mem::take(failures);
+        tracing::warn!(host, %reason, failures, "requests to the object store fail, retrying for up to lake.s3.retry_timeout");
     }
 }
 
 #[async_trait]
 impl HttpService for Service {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
-        self.pause().await;
+        let is_write = !request.method().is_safe();
+        self.pause(is_write).await;
         let kind = match request.uri().path() {
             path if path.ends_with(".parquet") => "data",
             path if is_kept(path) => "metadata",
@@ -64,14 +79,27 @@ impl HttpService for Service {
             ("method", request.method().to_string()),
         ];
         metrics::counter!("watershed_lake_requests_total", &labels).increment(1);
-        let response = self.inner.execute(request).await?;
+        let host = request.uri().host().unwrap_or_default().to_owned();
+        let response = self.inner.execute(request).await;
+        let failed = |reason: &dyn std::fmt::Display| {
+            log_failure(&host, reason);
+            if !is_write {
+                health::BUCKET.refused();
+            }
+        };
+        let response = response.inspect_err(|error| failed(error))?;
+        let status = response.status();
+        if status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS {
+            failed(&status);
+        }
         let length = response.headers().get(CONTENT_LENGTH).filter(|_| is_get);
         let received = length.and_then(|length| length.to_str().ok()?.parse().ok());
         metrics::counter!("watershed_lake_request_bytes_total", &labels)
             .increment(received.unwrap_or(sent as u64));
-        if let Some(delay) = retry_after::delay(response.status(), response.headers()) {
-            *self.paused_until.lock() = Some(Instant::now() + delay.min(self.delay_max));
-            self.pause().await;
+        if let Some(delay) = retry_after::delay(status, response.headers()) {
+            self.pauses
+                .begin(is_write, delay.min(self.delay_max), status.as_str());
+            self.pause(is_write).await;
         }
         Ok(response)
     }

@@ -6,6 +6,8 @@
 
 mod catalog;
 mod client;
+mod failure;
+mod pace;
 mod signature;
 
 use std::sync::Arc;
@@ -14,6 +16,8 @@ use std::time::Duration;
 use iceberg::{Catalog, Result};
 
 pub use catalog::RestCatalog;
+pub use failure::Failure;
+pub use pace::Limits;
 
 use crate::storage::{Files, S3};
 use crate::{Secret, Updates};
@@ -61,6 +65,8 @@ pub struct Settings {
     pub login: Login,
     /// Whether to request vended storage credentials.
     pub vended: bool,
+    /// The rate limits that writes are spaced to fit.
+    pub limits: Limits,
     /// Longest time for one request.
     pub request_timeout: Duration,
     /// Timeout for establishing a connection.

@@ -3,8 +3,10 @@
 use std::time::Duration;
 
 use chrono::{DateTime, Utc};
+use parking_lot::Mutex;
 use reqwest::StatusCode;
 use reqwest::header::{HeaderMap, RETRY_AFTER};
+use tokio::time::Instant;
 
 /// One wrong header must not stop archiving for days.
 const DELAY_MAX: Duration = Duration::from_secs(600);
@@ -27,6 +29,41 @@ pub(super) fn delay(status: StatusCode, headers: &HeaderMap) -> Option<Duration>
             .ok()?,
     };
     Some(delay.min(DELAY_MAX))
+}
+
+/// The pauses that a server has requested. Servers limit writes separately, so a throttled write
+/// pauses only writes; a throttled read pauses all requests.
+#[derive(Debug, Default)]
+pub(super) struct Pauses {
+    reads: Mutex<Option<Pause>>,
+    writes: Mutex<Option<Pause>>,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Pause {
+    pub(super) end: Instant,
+    pub(super) reason: String,
+}
+
+impl Pauses {
+    pub(super) fn begin(&self, is_write: bool, delay: Duration, reason: &str) {
+        let end = Instant::now() + delay;
+        for pause in std::iter::once(&self.writes).chain((!is_write).then_some(&self.reads)) {
+            let mut pause = pause.lock();
+            if pause.as_ref().is_none_or(|pause| pause.end < end) {
+                let reason = reason.to_owned();
+                *pause = Some(Pause { end, reason });
+            }
+        }
+    }
+
+    pub(super) fn current(&self, is_write: bool) -> Option<Pause> {
+        let pause = if is_write { &self.writes } else { &self.reads };
+        pause
+            .lock()
+            .clone()
+            .filter(|pause| pause.end > Instant::now())
+    }
 }
 
 #[cfg(test)]

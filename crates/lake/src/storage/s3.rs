@@ -14,6 +14,14 @@ use super::connector::Connector;
 use super::credentials_file::CredentialsFile;
 use crate::Secret;
 
+/// The variables that apply whatever the source of the credentials is.
+const ENCRYPTION: [&str; 4] = [
+    "aws_server_side_encryption",
+    "aws_sse_kms_key_id",
+    "aws_sse_bucket_key_enabled",
+    "aws_sse_customer_key_base64",
+];
+
 /// The source of credentials. Configured ones take precedence over vended ones.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Keys {
@@ -83,7 +91,7 @@ impl Default for S3 {
             requests_max: 64,
             request_timeout: Duration::from_secs(30),
             connect_timeout: Duration::from_secs(5),
-            retries_max: 8,
+            retries_max: 1_000,
             retry_timeout: Duration::from_secs(120),
         }
     }
@@ -173,6 +181,12 @@ impl S3 {
 
     /// Configured keys are never combined with a session token of the environment.
     fn with_keys(&self, environment: AmazonS3Builder) -> AmazonS3Builder {
+        let mut builder = AmazonS3Builder::new();
+        for key in ENCRYPTION.iter().flat_map(|name| name.parse()) {
+            if let Some(value) = environment.get_config_value(&key) {
+                builder = builder.with_config(key, value);
+            }
+        }
         match &self.keys {
             Keys::Found => environment,
             Keys::Static {
@@ -180,7 +194,7 @@ impl S3 {
                 secret,
                 session,
             } => {
-                let builder = AmazonS3Builder::new()
+                let builder = builder
                     .with_access_key_id(id)
                     .with_secret_access_key(secret.reveal());
                 if session.is_empty() {
@@ -189,7 +203,7 @@ impl S3 {
                     builder.with_token(session.reveal())
                 }
             }
-            Keys::File { path, profile } => AmazonS3Builder::new().with_credentials(Arc::new(
+            Keys::File { path, profile } => builder.with_credentials(Arc::new(
                 CredentialsFile::new(path.clone(), profile.clone()),
             )),
         }
@@ -200,7 +214,8 @@ impl S3 {
         let backoff = BackoffConfig {
             init_backoff: first,
             max_backoff: longest,
-            base: 2.0,
+            // A pause is drawn below this multiple of the last one. Pauses grow only if it exceeds e.
+            base: 4.0,
         };
         RetryConfig {
             backoff,

@@ -1,13 +1,15 @@
-//! Adds the columns, properties and sort keys that a table lacks: those of a newer release, and columns that
+//! Adds the columns that a table lacks: those of a newer release, and columns that
 //! another engine dropped. A column keeps its field id, so the values in existing files return.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use backon::Retryable;
-use iceberg::spec::{NestedField, NestedFieldRef, NullOrder, Schema, TableMetadata};
+use iceberg::spec::{NestedField, NestedFieldRef, Schema, TableMetadata};
 use iceberg::table::Table;
 use iceberg::transaction::{ApplyTransactionAction, Transaction};
 
+use crate::table::hints::Hint;
 use crate::table::{fit, with_metadata};
 use crate::{EventTable, LakeError, schema, storage::backoff};
 
@@ -15,12 +17,12 @@ use crate::{EventTable, LakeError, schema, storage::backoff};
 const RETRIES: &str = "commit.retry.num-retries";
 
 impl EventTable {
-    /// Adds the fields whose ids the table lacks, and missing properties. Several nodes may do so concurrently.
+    /// Adds the fields whose ids the table lacks, and missing hints. Several nodes may do so concurrently.
     ///
     /// # Errors
     /// [`LakeError::Foreign`] for a table that is not ours; when the catalog fails.
     pub async fn evolve(&self, fields: &[NestedFieldRef]) -> Result<(), LakeError> {
-        (|| self.add_missing(fields))
+        (|| async { self.add_missing(fields, &mut BTreeSet::new()).await })
             .retry(backoff::commit())
             .when(LakeError::is_retryable)
             .await
@@ -41,32 +43,13 @@ impl EventTable {
         self.load().await
     }
 
-    pub(super) async fn add_missing(&self, fields: &[NestedFieldRef]) -> Result<(), LakeError> {
+    pub(super) async fn add_missing(
+        &self,
+        fields: &[NestedFieldRef],
+        refused: &mut BTreeSet<Hint>,
+    ) -> Result<(), LakeError> {
         self.add_columns(fields).await?;
-        match Box::pin(self.extend_sort_order()).await {
-            // Only other engines read the declared order.
-            Err(error) if error.is_permanent() => {
-                tracing::warn!(table = self.name(), %error, "the catalog refuses the sort order");
-                Ok(())
-            }
-            result => result,
-        }
-    }
-
-    /// Declares all sort keys, unless another engine has set an order.
-    async fn extend_sort_order(&self) -> Result<(), LakeError> {
-        let table = self.load().await?;
-        let metadata = table.metadata();
-        if metadata.default_sort_order().fields != schema::initial_sort_order().fields {
-            return Ok(());
-        }
-        let transaction = Transaction::new(&table);
-        let names = (schema::SORT_KEYS.into_iter())
-            .filter_map(|key| metadata.current_schema().name_by_field_id(schema::id(key)));
-        let order = names.fold(transaction.replace_sort_order(), |order, name| {
-            order.asc(name, NullOrder::First)
-        });
-        self.commit_metadata(table, order.apply(transaction)?).await
+        Box::pin(self.add_hints(refused)).await
     }
 
     async fn add_columns(&self, fields: &[NestedFieldRef]) -> Result<(), LakeError> {
@@ -74,17 +57,15 @@ impl EventTable {
         fit::check_identity(table.metadata())?;
         let missing = missing(table.metadata().current_schema(), fields);
         let current = table.metadata().properties();
-        let mut properties = self.default_properties();
-        properties.retain(|(key, _)| !current.contains_key(*key));
         let obsolete = current
             .get(RETRIES)
             .is_some_and(|value| value == "0")
             .then_some(RETRIES);
-        if missing.is_empty() && properties.is_empty() && obsolete.is_none() {
+        if missing.is_empty() && obsolete.is_none() {
             return Ok(());
         }
         let names = Vec::from_iter(missing.iter().map(|field| &field.name));
-        tracing::info!(table = self.name(), added_columns = ?names, added_properties = ?properties, removed_property = obsolete, "upgrading the table");
+        tracing::info!(table = self.name(), added_columns = ?names, removed_property = obsolete, "upgrading the table");
         let mut transaction = Transaction::new(&table);
         if !missing.is_empty() {
             // iceberg-rust chooses the ids of added columns. An empty update commits the schema that it is shown.
@@ -93,9 +74,6 @@ impl EventTable {
             transaction = transaction.update_schema().apply(transaction)?;
         }
         let mut update = transaction.update_table_properties();
-        for (key, value) in properties {
-            update = update.set(key.to_owned(), value.to_owned());
-        }
         if let Some(key) = obsolete {
             update = update.remove(key.to_owned());
         }

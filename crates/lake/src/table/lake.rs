@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use backon::Retryable;
 use iceberg::{Catalog, NamespaceIdent, TableIdent};
@@ -32,6 +33,8 @@ pub struct Lake {
     pub(crate) fenced: Arc<Mutex<Fenced>>,
     /// The catalog for queries, if they have their own.
     query_catalog: Option<Arc<dyn Catalog>>,
+    /// The longest time for which queries share a loaded table.
+    pub(crate) table_age_max: Duration,
 }
 
 impl Lake {
@@ -53,6 +56,7 @@ impl Lake {
             preparation: Arc::default(),
             fenced: Arc::default(),
             query_catalog: None,
+            table_age_max: Duration::ZERO,
         }
     }
 
@@ -104,7 +108,7 @@ impl Lake {
             let name = table_name(tenant)?;
             let own = self.shared.beside(&name, tenant.clone());
             own.open(self.by).await?;
-            (|| self.shared.name_own(&own))
+            (|| self.shared.name_own(std::slice::from_ref(&own)))
                 .retry(backoff::commit())
                 .when(LakeError::is_retryable)
                 .await?;
@@ -145,8 +149,9 @@ impl Lake {
 
     /// The lake for queries. They check the watermark against the shards themselves.
     #[must_use]
-    pub fn for_queries(&self) -> Self {
+    pub fn for_queries(&self, table_age_max: Duration) -> Self {
         let mut lake = self.clone();
+        lake.table_age_max = table_age_max;
         if let Some(catalog) = &self.query_catalog {
             lake.shared.catalog = Arc::clone(catalog);
         }

@@ -86,22 +86,27 @@ impl EventTable {
         Ok(Some(self.beside(&name, tenant.clone())))
     }
 
-    /// Names a table of a single tenant, once it is there.
-    pub(crate) async fn name_own(&self, own: &Self) -> Result<(), LakeError> {
-        let (shared, tenant) = (
-            self.load().await?,
-            own.tenant.as_ref().map_or("", TenantId::as_str),
-        );
-        let key = format!("{OWN}{}", own.name());
-        if shared.metadata().properties().contains_key(&key) {
+    /// Registers the existing tables of single tenants, in one commit.
+    pub(crate) async fn name_own(&self, own: &[Self]) -> Result<(), LakeError> {
+        let (shared, mut added) = (self.load().await?, Vec::new());
+        for table in own {
+            let key = format!("{OWN}{}", table.name());
+            if let Some(tenant) = table.tenant().map(TenantId::as_str)
+                && !shared.metadata().properties().contains_key(&key)
+            {
+                tracing::info!(
+                    tenant,
+                    table = table.name(),
+                    "the tenant has a table of its own"
+                );
+                added.push((key, tenant));
+            }
+        }
+        if added.is_empty() {
             return Ok(());
         }
-        tracing::info!(
-            tenant,
-            table = own.name(),
-            "the tenant has a table of its own"
-        );
-        self.set(shared, &[(key.as_str(), tenant)]).await
+        let added = Vec::from_iter(added.iter().map(|(key, tenant)| (key.as_str(), *tenant)));
+        self.set(shared, &added).await
     }
 }
 

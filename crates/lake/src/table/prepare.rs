@@ -2,13 +2,13 @@
 //!
 //! Writes complete the preparation first. Reads do not need it.
 
-use std::collections::BTreeSet;
-
 use object_store::{Error, ObjectStoreExt as _};
 
+use crate::format::s3_tables::{S3_TABLES_WARNING, is_in_s3_tables};
 use crate::format::side_files::{INSIDE_DATA, OWNER_FILE, is_inside_data, path};
 use crate::storage::failed;
 use crate::table::own::table_name;
+use crate::table::progress::Preparation;
 use crate::table::watermark_of;
 use crate::{EventTable, Lake, LakeError};
 
@@ -21,41 +21,51 @@ impl Lake {
     pub async fn prepare(&self) -> Result<(), LakeError> {
         let mut state = self.preparation.lock().await;
         if !state.is_complete {
-            Box::pin(self.prepare_tables(&mut state.tables)).await?;
+            Box::pin(self.prepare_tables(&mut state)).await?;
             state.is_complete = true;
         }
         Ok(())
     }
 
-    async fn prepare_tables(&self, done: &mut BTreeSet<String>) -> Result<(), LakeError> {
+    async fn prepare_tables(&self, state: &mut Preparation) -> Result<(), LakeError> {
         let mut configured = vec![self.shared.clone()];
         for tenant in &self.listed {
             configured.push(self.shared.beside(&table_name(tenant)?, tenant.clone()));
         }
-        configured.retain(|table| !done.contains(table.name()));
-        for table in configured {
-            table.create(self.by).await?;
-            self.upgrade(&table).await?;
-            if table.tenant.is_some() {
-                self.shared.name_own(&table).await?;
-            } else {
-                table.place_side_files().await?;
+        for table in &configured {
+            if !state.tables.contains(table.name()) {
+                table.create(self.by).await?;
+                self.upgrade(table, state).await?;
             }
-            done.insert(table.name().to_owned());
         }
+        if !self.listed.is_empty() {
+            self.shared.name_own(&configured[1..]).await?;
+        }
+        let shared = self.shared.load().await?;
         // Tables of tenants that are no longer configured are still read and maintained.
-        for table in self.shared.own_tables(&self.shared.load().await?)? {
-            if !done.contains(table.name()) && table.catalog.table_exists(&table.ident).await? {
-                self.upgrade(&table).await?;
-                done.insert(table.name().to_owned());
+        for table in self.shared.own_tables(&shared)? {
+            if !state.tables.contains(table.name())
+                && table.catalog.table_exists(&table.ident).await?
+            {
+                self.upgrade(&table, state).await?;
             }
+        }
+        if is_in_s3_tables(shared.metadata().location()) {
+            tracing::warn!("{S3_TABLES_WARNING}");
         }
         Ok(())
     }
 
-    async fn upgrade(&self, table: &EventTable) -> Result<(), LakeError> {
-        table.add_missing(&crate::schema::fields()).await?;
-        table.change_to(self.by).await
+    async fn upgrade(&self, table: &EventTable, state: &mut Preparation) -> Result<(), LakeError> {
+        table
+            .add_missing(&crate::schema::fields(), &mut state.refused_hints)
+            .await?;
+        table.change_to(self.by).await?;
+        if table.tenant.is_none() {
+            table.place_side_files().await?;
+        }
+        state.tables.insert(table.name().to_owned());
+        Ok(())
     }
 }
 

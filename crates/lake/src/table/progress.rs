@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 
 use watershed_schema::Epoch;
 
+use super::hints::Hint;
+
 /// Tables that already hold this process's newest epoch.
 #[derive(Debug, Default)]
 pub(crate) struct Fenced {
@@ -32,4 +34,5 @@ impl Fenced {
 pub(crate) struct Preparation {
     pub(crate) is_complete: bool,
     pub(crate) tables: BTreeSet<String>,
+    pub(crate) refused_hints: BTreeSet<Hint>,
 }

@@ -27,6 +27,7 @@ async fn lake(moto: &Moto, rest: &Proxy) -> Lake {
         prefix: None,
         location: None,
         login: rest::Login::None,
+        limits: rest::Limits::default(),
         vended: false,
         request_timeout: Duration::from_secs(10),
         connect_timeout: Duration::from_secs(10),
@@ -189,7 +190,10 @@ async fn a_bucket_keeps_what_is_named_and_nothing_else() {
         .await
         .expect("expires")
         .expect("something");
-    assert_eq!((expired.snapshots as u64, expired.files_left), (RUNS, 0));
+    assert_eq!(
+        (expired.snapshots as u64, expired.undeleted.len()),
+        (RUNS, 0)
+    );
     // A data file, a manifest and a list of each commit.
     assert!(expired.files as u64 >= 3 * RUNS, "{expired:?}");
     assert_eq!(

@@ -70,6 +70,7 @@ impl World {
             prefix: None,
             location: None,
             login,
+            limits: rest::Limits::default(),
             vended: false,
             request_timeout: REQUEST_MAX,
             connect_timeout: REQUEST_MAX,

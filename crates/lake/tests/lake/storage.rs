@@ -24,6 +24,7 @@ fn rest_settings(rustberg: &Rustberg) -> rest::Settings {
         prefix: None,
         location: None,
         login: rest::Login::None,
+        limits: rest::Limits::default(),
         vended: false,
         request_timeout: Duration::from_secs(10),
         connect_timeout: Duration::from_secs(5),

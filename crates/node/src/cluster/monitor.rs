@@ -12,8 +12,8 @@ const WARNING_DELAY: Duration = Duration::from_secs(20);
 
 /// The log filter for the setting `log`.
 ///
-/// The Raft, actor and MCP libraries report routine events as errors. They are silenced unless the
-/// setting names them or asks for `debug` in general.
+/// The Raft, actor and MCP libraries report routine events as errors, and `object_store` logs every
+/// retry. They are silenced unless the setting names them or asks for `debug` in general.
 pub(crate) fn log_filter(setting: &str) -> String {
     let names = |name: &str| {
         setting.split(',').any(|directive| {
@@ -29,9 +29,15 @@ pub(crate) fn log_filter(setting: &str) -> String {
     } else {
         "off"
     };
-    let libraries = ["openraft", "ractor", "ractor_cluster", "rmcp"]
-        .into_iter()
-        .filter(|name| !names(name));
+    let libraries = [
+        "object_store",
+        "openraft",
+        "ractor",
+        "ractor_cluster",
+        "rmcp",
+    ]
+    .into_iter()
+    .filter(|name| !names(name));
     libraries.fold(setting.to_owned(), |filter, name| {
         format!("{name}={level},{filter}")
     })

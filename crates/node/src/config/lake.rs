@@ -66,6 +66,12 @@ pub struct LakeConfig {
     pub location: String,
     /// REST: request storage credentials from the catalog.
     pub vended_credentials: bool,
+    /// REST: the catalog's limit of writes of all kinds. Writes are spaced to fit it; 0 means none, or R2's.
+    pub writes_per_minute: u32,
+    /// REST: the same for the commits to one table.
+    pub commits_per_minute: u32,
+    /// REST: the same for creations of tables.
+    pub creations_per_minute: u32,
     /// Timeout of one request.
     pub request_timeout: DurationSetting,
     /// Timeout for establishing a connection.
@@ -95,7 +101,7 @@ pub struct LakeConfig {
     pub retention: DurationSetting,
     /// Interval at which `retention` is applied.
     pub retention_interval: DurationSetting,
-    /// Time limit of a maintenance round that writes files. Commits wait for such a round.
+    /// Time after which a round of maintenance commits what it has finished. The job continues in the next round.
     pub upkeep_deadline: DurationSetting,
     /// `retention` for individual tenants: `[lake.tenant_retention]`, only in the settings file.
     pub tenant_retention: BTreeMap<String, DurationSetting>,
@@ -105,7 +111,7 @@ pub struct LakeConfig {
     /// `partition`.
     pub partition_max: String,
     /// Parquet encodings of new files: `compact`, or `compatible` for engines that lack the delta
-    /// and byte-stream-split encodings. Compatible files are larger.
+    /// encodings. Compatible files are larger.
     pub encodings: Encodings,
     /// Tenants whose new events go to a table of their own, `events_<tenant>`, instead of `events`.
     pub own_tables: Vec<String>,
@@ -121,6 +127,7 @@ pub struct LakeConfig {
     pub s3: S3Config,
 }
 
+const R2_CATALOG: &str = "https://catalog.cloudflarestorage.com/";
 const DAY_S: u64 = 24 * 3_600;
 
 impl Default for LakeConfig {
@@ -144,6 +151,9 @@ impl Default for LakeConfig {
             signing_region: String::new(),
             location: String::new(),
             vended_credentials: false,
+            writes_per_minute: 0,
+            commits_per_minute: 0,
+            creations_per_minute: 0,
             request_timeout: DurationSetting::from_secs(30),
             connect_timeout: DurationSetting::from_secs(5),
             compaction: true,
@@ -268,7 +278,7 @@ impl LakeConfig {
         }
         "rest".clone_into(&mut filled.catalog);
         or_else(&mut filled.uri, || {
-            format!("https://catalog.cloudflarestorage.com/{account}/{bucket}")
+            format!("{R2_CATALOG}{account}/{bucket}")
         });
         or_else(&mut filled.warehouse, || format!("{account}_{bucket}"));
         or_else(&mut filled.s3.endpoint, || {
@@ -316,9 +326,20 @@ impl LakeConfig {
             location: set(&self.location),
             login: self.login()?,
             vended: self.vended_credentials,
+            limits: self.limits(),
             request_timeout: self.request_timeout.0,
             connect_timeout: self.connect_timeout.0,
         })
+    }
+
+    fn limits(&self) -> rest::Limits {
+        let is_r2 = self.profile == "r2" || self.uri.starts_with(R2_CATALOG);
+        let or_r2 = |set, r2| if set == 0 && is_r2 { r2 } else { set };
+        rest::Limits {
+            writes: or_r2(self.writes_per_minute, rest::Limits::R2.writes),
+            commits: or_r2(self.commits_per_minute, rest::Limits::R2.commits),
+            creations: or_r2(self.creations_per_minute, rest::Limits::R2.creations),
+        }
     }
 
     fn login(&self) -> Result<Login, ConfigError> {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use tokio::sync::Semaphore;
-use watershed_lake::rest::{Login, RestCatalog, Settings};
+use watershed_lake::rest::{Limits, Login, RestCatalog, Settings};
 use watershed_lake::storage::Files;
 use watershed_lake::{CommitRequest, Lake, LakeError, Partitioning, Staged};
 use watershed_schema::{Epoch, TenantId};
@@ -21,6 +21,7 @@ async fn lake(world: &World) -> Lake {
         prefix: None,
         location: None,
         login: Login::None,
+        limits: Limits::default(),
         vended: false,
         request_timeout: Duration::from_secs(60),
         connect_timeout: Duration::from_secs(60),

@@ -1,6 +1,7 @@
 //! The operations of Iceberg's REST protocol that the lake uses.
 
 use std::collections::HashMap;
+use std::time::Instant;
 
 use async_trait::async_trait;
 use iceberg::io::FileIOBuilder;
@@ -16,10 +17,9 @@ use reqwest::{Method, Response, StatusCode};
 
 use super::Settings;
 use super::client::{Client, json, successful};
+use super::pace::Write;
 use crate::Updates;
 use crate::storage::{Files, vended};
-
-const NO_TABLE: (StatusCode, ErrorKind) = (StatusCode::NOT_FOUND, ErrorKind::TableNotFound);
 
 /// A REST catalog. As [`Catalog`] and as [`Updates`] it uses one token and one rate limit.
 #[derive(Debug)]
@@ -79,16 +79,10 @@ impl RestCatalog {
             requirements,
             updates,
         };
-        let request = self
-            .client
-            .request(Method::POST, &table_path(table))
-            .await?;
-        let conflict = (StatusCode::CONFLICT, ErrorKind::CatalogCommitConflicts);
-        successful(
-            self.client.send(request.json(&body)).await?,
-            &[NO_TABLE, conflict],
-        )
-        .await
+        let (write, path) = (Write::Commit(table.name().to_owned()), table_path(table));
+        self.client
+            .write(write, &path, &body, ErrorKind::TableNotFound)
+            .await
     }
 }
 
@@ -116,27 +110,38 @@ impl Updates for RestCatalog {
         requirements: Vec<TableRequirement>,
         updates: Vec<TableUpdate>,
     ) -> Result<()> {
-        self.commit(table, requirements, updates).await.map(drop)
+        let requested = Instant::now();
+        let response = self.commit(table, requirements, updates).await?;
+        if let Ok(table) = self.table(table, response).await {
+            self.files.loaded.committed(&table, requested);
+        }
+        Ok(())
     }
 }
 
 #[async_trait]
 impl Catalog for RestCatalog {
     async fn load_table(&self, table: &TableIdent) -> Result<Table> {
+        let requested = Instant::now();
         let request = self.client.request(Method::GET, &table_path(table)).await?;
-        let response = successful(self.client.send(request).await?, &[NO_TABLE]).await?;
-        self.table(table, response).await
+        let response = self.client.send(request, None).await?;
+        let response = successful(response, ErrorKind::TableNotFound).await?;
+        let table = self.table(table, response).await?;
+        self.files.loaded.loaded(&table, requested);
+        Ok(table)
     }
     async fn table_exists(&self, table: &TableIdent) -> Result<bool> {
         let request = self
             .client
             .request(Method::HEAD, &table_path(table))
             .await?;
-        let response = self.client.send(request).await?;
+        let response = self.client.send(request, None).await?;
         if response.status() == StatusCode::NOT_FOUND {
             return Ok(false);
         }
-        successful(response, &[]).await.map(|_| true)
+        successful(response, ErrorKind::Unexpected)
+            .await
+            .map(|_| true)
     }
     async fn create_namespace(
         &self,
@@ -147,9 +152,9 @@ impl Catalog for RestCatalog {
             namespace: name.clone(),
             properties,
         };
-        let request = self.client.request(Method::POST, "namespaces").await?;
-        let exists = (StatusCode::CONFLICT, ErrorKind::NamespaceAlreadyExists);
-        successful(self.client.send(request.json(&body)).await?, &[exists]).await?;
+        self.client
+            .write(Write::Namespace, "namespaces", &body, ErrorKind::Unexpected)
+            .await?;
         Ok(Namespace::with_properties(body.namespace, body.properties))
     }
     async fn create_table(
@@ -170,25 +175,24 @@ impl Catalog for RestCatalog {
             stage_create: Some(false),
             properties: creation.properties,
         };
-        let request = self
+        let (path, missing) = (tables_path(namespace), ErrorKind::NamespaceNotFound);
+        let response = self
             .client
-            .request(Method::POST, &tables_path(namespace))
+            .write(Write::Creation, &path, &body, missing)
             .await?;
-        let kinds = [
-            (StatusCode::CONFLICT, ErrorKind::TableAlreadyExists),
-            (StatusCode::NOT_FOUND, ErrorKind::NamespaceNotFound),
-        ];
-        let response = successful(self.client.send(request.json(&body)).await?, &kinds).await?;
         self.table(&TableIdent::new(namespace.clone(), body.name), response)
             .await
     }
     /// The returned table has no vended credentials: a commit response carries only metadata.
     async fn update_table(&self, mut commit: TableCommit) -> Result<Table> {
         let (requirements, updates) = (commit.take_requirements(), commit.take_updates());
+        let requested = Instant::now();
         let response = self
             .commit(commit.identifier(), requirements, updates)
             .await?;
-        self.table(commit.identifier(), response).await
+        let table = self.table(commit.identifier(), response).await?;
+        self.files.loaded.committed(&table, requested);
+        Ok(table)
     }
     async fn list_namespaces(
         &self,

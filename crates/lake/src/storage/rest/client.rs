@@ -1,25 +1,23 @@
 //! HTTP requests to a REST catalog: authentication, the server's configuration and rate limits.
 //!
-//! Every failure has the kind `Unexpected`, so that it is retried and never blamed on the rows.
+//! No failure has a kind that would be blamed on the rows.
 
 use std::collections::{BTreeMap, HashMap};
-use std::time::Duration;
 
 use iceberg::{Error, ErrorKind, Result};
-use parking_lot::Mutex;
 use reqwest::{Method, RequestBuilder, Response, StatusCode};
-use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use tokio::sync::OnceCell;
 use tokio::time::Instant;
 
+use super::failure::Failure;
+use super::pace::{Pace, Write};
 use super::signature::Signer;
 use super::{Login, Settings};
 use crate::Secret;
-use crate::storage::retry_after;
+use crate::storage::retry_after::{self, Pause, Pauses};
 
-/// The part of an error response that is reported; the rest is usually a stack trace.
-const MESSAGE_BYTES_MAX: usize = 400;
 const THROTTLED_ATTEMPTS_MAX: usize = 4;
 /// The REST specification's status for an expired token.
 const AUTHENTICATION_TIMEOUT: u16 = 419;
@@ -32,8 +30,8 @@ pub(super) struct Client {
     /// The response to `GET /v1/config`, merged with the settings. It may contain credentials.
     config: OnceCell<BTreeMap<String, Secret>>,
     token: tokio::sync::Mutex<Option<Secret>>,
-    /// No request is sent before this time.
-    paused_until: Mutex<Instant>,
+    pauses: Pauses,
+    pace: Pace,
 }
 
 #[derive(Default, Deserialize)]
@@ -66,7 +64,8 @@ impl Client {
             settings: settings.clone(),
             config: OnceCell::new(),
             token: tokio::sync::Mutex::default(),
-            paused_until: Mutex::new(Instant::now()),
+            pauses: Pauses::default(),
+            pace: Pace::new(settings.limits),
         })
     }
 
@@ -115,7 +114,7 @@ impl Client {
         if let Some(warehouse) = &self.settings.warehouse {
             request = request.query(&[("warehouse", warehouse)]);
         }
-        let server: ServerConfig = json(self.send(request).await?).await?;
+        let server: ServerConfig = json(self.send(request, None).await?).await?;
         let mut config = server.defaults;
         config.insert("uri".to_owned(), Secret::new(self.uri()));
         if let Some(prefix) = &self.settings.prefix {
@@ -128,20 +127,52 @@ impl Client {
         Ok(config)
     }
 
+    /// Sends a write when the catalog's limits allow it. Status 404 is an error of the kind `missing`.
+    pub(super) async fn write(
+        &self,
+        write: Write,
+        path: &str,
+        body: &(impl Serialize + Sync),
+        missing: ErrorKind,
+    ) -> Result<Response> {
+        let request = self.request(Method::POST, path).await?.json(body);
+        let response = self.send(request, Some(&write)).await?;
+        if response.status().is_success() {
+            return Ok(response);
+        }
+        let failure = Failure::read(response).await;
+        let kind = match write {
+            _ if failure.status == StatusCode::NOT_FOUND => missing,
+            _ if !failure.is_race() => ErrorKind::Unexpected,
+            Write::Namespace => ErrorKind::NamespaceAlreadyExists,
+            Write::Creation => ErrorKind::TableAlreadyExists,
+            Write::Commit(_) => {
+                // If the next attempt waited after loading the table, it would be overtaken again.
+                self.pace.wait(&write).await;
+                ErrorKind::CatalogCommitConflicts
+            }
+        };
+        Err(failure.into_error(kind))
+    }
+
     /// Sends a request with the current token, and once more with a new one if that has expired.
-    pub(super) async fn send(&self, mut request: RequestBuilder) -> Result<Response> {
+    pub(super) async fn send(
+        &self,
+        mut request: RequestBuilder,
+        write: Option<&Write>,
+    ) -> Result<Response> {
         if self.settings.vended {
             request = request.header("x-iceberg-access-delegation", "vended-credentials");
         }
         let token = self.token(None).await?;
-        let response = self.send_throttled(&request, token.as_ref()).await?;
+        let response = self.send_throttled(&request, token.as_ref(), write).await?;
         let status = response.status();
         let is_rejected = status == StatusCode::UNAUTHORIZED || status == AUTHENTICATION_TIMEOUT;
         if !is_rejected || !matches!(self.settings.login, Login::Client { .. }) {
             return Ok(response);
         }
         let token = self.token(token.as_ref()).await?;
-        self.send_throttled(&request, token.as_ref()).await
+        self.send_throttled(&request, token.as_ref(), write).await
     }
 
     async fn token(&self, rejected: Option<&Secret>) -> Result<Option<Secret>> {
@@ -168,30 +199,35 @@ impl Client {
                 ("client_secret", secret.reveal()),
                 ("scope", scope.as_deref().unwrap_or("catalog")),
             ]);
-            let issued: TokenResponse = json(self.send_throttled(&request, None).await?).await?;
+            let issued: TokenResponse =
+                json(self.send_throttled(&request, None, None).await?).await?;
             *token = Some(issued.access_token);
         }
         Ok(token.clone())
     }
 
-    /// Obeys `Retry-After` across all requests. A pause that exceeds the request timeout is an error.
+    /// Obeys `Retry-After`. A pause that exceeds the request timeout is an error.
     /// Repeating a commit is safe: if it was applied after all, its requirements no longer hold.
     async fn send_throttled(
         &self,
         request: &RequestBuilder,
         token: Option<&Secret>,
+        write: Option<&Write>,
     ) -> Result<Response> {
         let deadline = Instant::now() + self.settings.request_timeout;
         let mut attempts = 0;
         loop {
-            let resume = *self.paused_until.lock();
-            let pause = resume.saturating_duration_since(Instant::now());
-            if attempts == THROTTLED_ATTEMPTS_MAX || resume > deadline {
-                return Err(throttled(pause));
+            while let Some(pause) = self.pauses.current(write.is_some()) {
+                if pause.end > deadline {
+                    return Err(throttled(&pause));
+                }
+                tokio::time::sleep_until(pause.end).await;
             }
-            if !pause.is_zero() {
-                tokio::time::sleep_until(resume).await;
-                continue;
+            if let Some(write) = write {
+                self.pace.admit(write).await;
+                if self.pauses.current(true).is_some() {
+                    continue;
+                }
             }
             let mut attempt = request.try_clone().ok_or_else(|| {
                 Error::new(
@@ -213,9 +249,13 @@ impl Client {
             let Some(delay) = retry_after::delay(response.status(), response.headers()) else {
                 return Ok(response);
             };
+            let failure = Failure::read(response).await;
+            self.pauses
+                .begin(write.is_some(), delay, &failure.to_string());
             attempts += 1;
-            let mut paused_until = self.paused_until.lock();
-            *paused_until = paused_until.max(Instant::now() + delay);
+            if attempts == THROTTLED_ATTEMPTS_MAX {
+                return Err(failure.into_error(ErrorKind::Unexpected));
+            }
         }
     }
 
@@ -226,37 +266,28 @@ impl Client {
 
 /// The body of a successful response.
 pub(super) async fn json<T: DeserializeOwned>(response: Response) -> Result<T> {
-    let body = successful(response, &[]).await?.json().await;
+    let body = successful(response, ErrorKind::Unexpected)
+        .await?
+        .json()
+        .await;
     body.map_err(|error| failed("invalid response", error))
 }
 
-/// Turns a failure into an error, of the kind that `kinds` has for its status.
-pub(super) async fn successful(
-    mut response: Response,
-    kinds: &[(StatusCode, ErrorKind)],
-) -> Result<Response> {
-    let status = response.status();
-    if status.is_success() {
-        return Ok(response);
-    }
-    let known = kinds.iter().find(|(known, _)| *known == status);
-    let body = response.chunk().await.ok().flatten().unwrap_or_default();
-    let message = String::from_utf8_lossy(&body[..body.len().min(MESSAGE_BYTES_MAX)]);
-    Err(Error::new(
-        known.map_or(ErrorKind::Unexpected, |(_, kind)| *kind),
-        format!(
-            "catalog: {} returned {status}: {}",
-            response.url().path(),
-            message.replace(char::is_control, " ")
-        ),
-    ))
+/// Turns the failure of a read into an error, which has the kind `missing` for status 404.
+pub(super) async fn successful(response: Response, missing: ErrorKind) -> Result<Response> {
+    let kind = match response.status() {
+        status if status.is_success() => return Ok(response),
+        StatusCode::NOT_FOUND => missing,
+        _ => ErrorKind::Unexpected,
+    };
+    Err(Failure::read(response).await.into_error(kind))
 }
 
-fn throttled(pause: Duration) -> Error {
-    let seconds = pause.as_secs_f64().ceil();
+fn throttled(Pause { end, reason }: &Pause) -> Error {
+    let seconds = end.duration_since(Instant::now()).as_secs_f64().ceil();
     Error::new(
         ErrorKind::Unexpected,
-        format!("catalog: rate limited, its Retry-After ends in {seconds} s"),
+        format!("catalog: rate limited, its Retry-After ends in {seconds} s: {reason}"),
     )
 }
 

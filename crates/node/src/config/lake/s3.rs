@@ -39,7 +39,7 @@ pub struct S3Config {
     pub request_timeout: DurationSetting,
     /// Timeout for establishing a connection.
     pub connect_timeout: DurationSetting,
-    /// Maximum number of retries of one request.
+    /// Maximum number of retries of one request. With the default, `retry_timeout` ends them first.
     pub retries: u32,
     /// Time limit of a request including its retries; at most `5m`.
     pub retry_timeout: DurationSetting,
@@ -59,7 +59,7 @@ impl Default for S3Config {
             requests: 64,
             request_timeout: DurationSetting::from_secs(30),
             connect_timeout: DurationSetting::from_secs(5),
-            retries: 8,
+            retries: 1_000,
             retry_timeout: DurationSetting::from_secs(120),
         }
     }

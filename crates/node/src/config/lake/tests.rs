@@ -38,6 +38,17 @@ fn default_lake_is_in_the_data_folder() {
 }
 
 #[test]
+fn limits_are_those_of_r2_or_as_set() {
+    let limits =
+        |uri: &str, more: &str| rest(&format!("catalog = 'rest'\nuri = '{uri}'\n{more}")).limits;
+    assert_eq!(limits("https://x", ""), rest::Limits::default());
+    assert_eq!(limits(R2_CATALOG, ""), rest::Limits::R2);
+    for uri in ["https://x", R2_CATALOG] {
+        assert_eq!(limits(uri, "commits_per_minute = 7").commits, 7);
+    }
+}
+
+#[test]
 fn r2_follows_from_account_bucket_and_token() {
     let text = "profile = \"r2\"\naccount = \"acc\"\nbucket = \"buc\"\ntoken = \"t\"\n";
     let settings = rest(text);
