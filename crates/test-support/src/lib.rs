@@ -7,6 +7,7 @@ pub mod compaction;
 pub mod lake;
 pub mod nemesis;
 pub mod proxy;
+pub mod r2;
 pub mod random;
 pub mod servers;
 pub mod sets;

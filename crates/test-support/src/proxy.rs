@@ -17,6 +17,12 @@ use tokio::task::JoinHandle;
 pub enum Fault {
     /// It never reaches the server; this is answered.
     Refused(u16),
+    /// It never reaches the server; the response has this body, and a `Retry-After` in seconds.
+    Answered {
+        status: u16,
+        retry_after: Option<u64>,
+        body: String,
+    },
     /// The server does it, and this is answered all the same.
     Applied(u16),
     /// The server does it, the answer comes late.
@@ -41,7 +47,9 @@ pub enum Fault {
 impl Fault {
     fn name(&self) -> String {
         match self {
-            Self::Refused(status) => format!("refused with {status}"),
+            Self::Refused(status) | Self::Answered { status, .. } => {
+                format!("refused with {status}")
+            }
             Self::Applied(status) => format!("applied, answered {status}"),
             Self::Slow(_) => "slow".to_owned(),
             Self::CutBefore => "cut before".to_owned(),
@@ -60,6 +68,8 @@ pub struct ProxiedRequest {
     pub method: String,
     pub path: String,
     pub authorization: Option<String>,
+    /// By their names in lower case.
+    pub headers: BTreeMap<String, String>,
     pub body: Vec<u8>,
 }
 
@@ -149,6 +159,16 @@ async fn serve(mut client: TcpStream, state: &State) -> io::Result<()> {
     }
     match fault {
         Some(Fault::Refused(status)) => return answer(&mut client, status).await,
+        Some(Fault::Answered {
+            status,
+            retry_after,
+            body,
+        }) => {
+            let pause = retry_after.map_or_else(String::new, |s| format!("Retry-After: {s}\r\n"));
+            let text =
+                format!("HTTP/1.1 {status} Planned\r\n{pause}Connection: close\r\n\r\n{body}");
+            return client.write_all(text.as_bytes()).await;
+        }
         Some(Fault::Throttled(seconds)) => {
             let head = format!(
                 "HTTP/1.1 429 Planned\r\nRetry-After: {seconds}\r\nConnection: close\r\n\r\n"
@@ -156,6 +176,8 @@ async fn serve(mut client: TcpStream, state: &State) -> io::Result<()> {
             return client.write_all(head.as_bytes()).await;
         }
         Some(Fault::Edited { path, edit }) => {
+            // A compressed response could not be edited.
+            let request = without_header(&request, &requested.body, "accept-encoding:");
             let request = String::from_utf8_lossy(&request).replacen(&requested.path, &path, 1);
             let response = forward(state.upstream, request.as_bytes()).await?;
             return client
@@ -163,11 +185,7 @@ async fn serve(mut client: TcpStream, state: &State) -> io::Result<()> {
                 .await;
         }
         Some(Fault::Anonymous) => {
-            let head = String::from_utf8_lossy(&request[..request.len() - requested.body.len()]);
-            let lines = head.split_inclusive('\n');
-            let kept =
-                lines.filter(|line| !line.to_ascii_lowercase().starts_with("authorization:"));
-            request = [String::from_iter(kept).as_bytes(), &requested.body].concat();
+            request = without_header(&request, &requested.body, "authorization:")
         }
         Some(Fault::CutBefore) => return Ok(()),
         Some(Fault::Held(ref gate)) => gate.acquire().await.expect("stays open").forget(),
@@ -183,6 +201,13 @@ async fn serve(mut client: TcpStream, state: &State) -> io::Result<()> {
         }
         _ => client.write_all(&answered).await,
     }
+}
+
+fn without_header(request: &[u8], body: &[u8], start: &str) -> Vec<u8> {
+    let head = String::from_utf8_lossy(&request[..request.len() - body.len()]);
+    let lines = head.split_inclusive('\n');
+    let kept = lines.filter(|line| !line.to_ascii_lowercase().starts_with(start));
+    [String::from_iter(kept).as_bytes(), body].concat()
 }
 
 async fn answer(client: &mut TcpStream, status: u16) -> io::Result<()> {
@@ -203,15 +228,12 @@ async fn read_request(client: &mut TcpStream) -> io::Result<Option<(Vec<u8>, Pro
         }
     };
     let head = String::from_utf8_lossy(&bytes[..end]).into_owned();
-    let header = |name: &str| {
-        head.lines()
-            .skip(1)
-            .filter_map(|line| line.split_once(':'))
-            .find(|(key, _)| key.eq_ignore_ascii_case(name))
-    };
-    let length: usize = header("content-length")
-        .and_then(|(_, value)| value.trim().parse().ok())
-        .unwrap_or(0);
+    let fields = head.lines().skip(1).filter_map(|line| line.split_once(':'));
+    let headers = BTreeMap::from_iter(
+        fields.map(|(name, value)| (name.to_ascii_lowercase(), value.trim().to_owned())),
+    );
+    let length = headers.get("content-length");
+    let length: usize = length.and_then(|value| value.parse().ok()).unwrap_or(0);
     while bytes.len() < end + 4 + length {
         if client.read_buf(&mut bytes).await? == 0 {
             return Ok(None);
@@ -222,7 +244,7 @@ async fn read_request(client: &mut TcpStream) -> io::Result<Option<(Vec<u8>, Pro
         parts.next().unwrap_or_default(),
         parts.next().unwrap_or_default(),
     );
-    let authorization = header("authorization").map(|(_, value)| value.trim().to_owned());
+    let authorization = headers.get("authorization").cloned();
     let kept = head
         .lines()
         .filter(|line| !line.to_ascii_lowercase().starts_with("connection:"));
@@ -234,6 +256,7 @@ async fn read_request(client: &mut TcpStream) -> io::Result<Option<(Vec<u8>, Pro
             method,
             path,
             authorization,
+            headers,
             body: bytes.split_off(end + 4),
         },
     )))

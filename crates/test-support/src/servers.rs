@@ -97,16 +97,17 @@ impl Moto {
             .env("PYTHONUNBUFFERED", "1");
         let mut process = Process::spawn(&mut command, dir.path());
         let address = process.address("moto");
-        assert_eq!(
-            get(address, "PUT", &format!("/{BUCKET}")),
-            Some(200),
-            "the bucket is made"
-        );
-        Self {
+        let moto = Self {
             address,
             _process: process,
             _dir: dir,
-        }
+        };
+        moto.create_bucket(BUCKET);
+        moto
+    }
+
+    pub fn create_bucket(&self, name: &str) {
+        assert_eq!(get(self.address, "PUT", &format!("/{name}")), Some(200));
     }
 
     pub fn s3(&self) -> S3 {
@@ -135,11 +136,15 @@ pub struct Rustberg {
 
 impl Rustberg {
     pub fn start(moto: &Moto) -> Self {
+        Self::over(moto.address, BUCKET, ("test", "test"))
+    }
+
+    /// The catalog of a bucket on any S3 server.
+    pub fn over(s3: SocketAddr, bucket: &str, (id, secret): (&str, &str)) -> Self {
         let dir = tempfile::tempdir().expect("a folder");
         let config = format!(
-            "[rate_limit]\nenabled = false\n[storage.properties]\n\"s3.endpoint\" = \"http://{}\"\n\"s3.region\" = \"us-east-1\"\n\
-             \"s3.path-style-access\" = \"true\"\n\"s3.access-key-id\" = \"test\"\n\"s3.secret-access-key\" = \"test\"\n",
-            moto.address
+            "[rate_limit]\nenabled = false\n[storage.properties]\n\"s3.endpoint\" = \"http://{s3}\"\n\"s3.region\" = \"us-east-1\"\n\
+             \"s3.path-style-access\" = \"true\"\n\"s3.access-key-id\" = \"{id}\"\n\"s3.secret-access-key\" = \"{secret}\"\n"
         );
         std::fs::write(dir.path().join("config.toml"), config).expect("a file");
         let address = free();
@@ -160,7 +165,7 @@ impl Rustberg {
             "memory://",
         ]);
         command
-            .args(["-w", &format!("s3://{BUCKET}/rest"), "--log-level", "warn"])
+            .args(["-w", &format!("s3://{bucket}/rest"), "--log-level", "warn"])
             .env("TMPDIR", dir.path());
         let mut process = Process::spawn(&mut command, dir.path());
         let pid = process.child.id();

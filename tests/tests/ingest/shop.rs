@@ -4,6 +4,7 @@ mod agent;
 mod browser;
 mod errors;
 mod metrics;
+mod r2;
 mod rows;
 mod services;
 
@@ -44,7 +45,7 @@ fn run(command: &mut Command) {
 
 /// Follows the README in a copy of the example, with the packages that `cargo xtask prepare` installed.
 /// Also returns the shop's URL.
-fn open_and_visit(folder: &Path, server: &Server, database: &Postgres) -> (Services, String) {
+fn open_and_visit(folder: &Path, telemetry_url: &str, database: &Postgres) -> (Services, String) {
     let example = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/shop");
     let files = "tar -C \"$0\" --exclude node_modules --exclude venv -c . | tar -x";
     run(Command::new("sh")
@@ -62,7 +63,7 @@ fn open_and_visit(folder: &Path, server: &Server, database: &Postgres) -> (Servi
     let command = |program: &str| {
         let mut command = Command::new(program);
         command.current_dir(folder).env("PATH", &path);
-        command.env("TELEMETRY_URL", &server.http);
+        command.env("TELEMETRY_URL", telemetry_url);
         command.env("DATABASE_URL", &database.url);
         command
     };
@@ -98,7 +99,7 @@ async fn funnel_crosses_the_sign_in_and_the_failed_payment_explains_the_loss() {
     let [data, folder] = [(); 2].map(|()| tempfile::tempdir().expect("a folder"));
     let server = Server::start(data.path(), &["--set", "redaction.builtin=true"]);
     let database = rows::database();
-    let (_services, shop_url) = open_and_visit(folder.path(), &server, &database);
+    let (_services, shop_url) = open_and_visit(folder.path(), &server.http, &database);
     let client = server.client().await;
     let count = async |rows: &str| number(&client, &format!("SELECT count(*) FROM {rows}")).await;
     until("each service has exported the checkouts", async || {

@@ -14,6 +14,7 @@ const COMMITS: [&str; 3] = ["0ec39cf", "6210f52", "6d4bc65"];
 const NEED_BINARIES: &str = "(test(#rolling::*)
     - test(=rolling::secret_and_tls_are_rolled_out_without_an_outage))
     | test(=keys::key_committed_by_released_nodes_applies_after_their_upgrade)
+    | test(=r2::tables_of_each_release_are_continued)
     | test(#upgrade::*) & binary(kubernetes)";
 /// A lake of a million rows, too large for the repository.
 const BOUNDS_SAMPLE: &str = "data-format-1-bounds.tar.zst";
