@@ -26,5 +26,6 @@ pub use error::Error;
 pub use id_set::IdSet;
 pub use number::Decimal;
 pub use options::{Options, Preset};
+pub use read::ids::read_ids;
 pub use survey::{File, Import};
 pub use time::{TimeFormat, Zone};

@@ -2,6 +2,7 @@
 
 mod columnar;
 mod delimited;
+pub(crate) mod ids;
 mod json;
 mod text;
 

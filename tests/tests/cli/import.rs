@@ -124,3 +124,43 @@ fn import_checks_all_files_first_and_lists_rejects() {
     assert!(shell.ok("cat r").stdout.contains(r#""line":3"#));
     assert_eq!(totals(&shell), "1,5");
 }
+
+/// Each file has a few kilobytes, and 50 MB of values that take twice as much in one batch.
+#[test]
+fn preview_of_parquet_with_huge_values_needs_little_memory() {
+    const SCRIPT: &str = r#"
+import os, subprocess, sys
+if len(sys.argv) > 1:
+    _, status, usage = os.wait4(subprocess.Popen(sys.argv[1:], stdout=subprocess.DEVNULL).pid, 0)
+    print(usage.ru_maxrss >> 10)
+    sys.exit(os.waitstatus_to_exitcode(status))
+import pyarrow as pa, pyarrow.parquet as pq
+def texts(count, length):
+    return pa.DictionaryArray.from_arrays([0] * count, ["x" * length])
+def write(name, values, **options):
+    rows = len(values)
+    table = pa.table({"at": range(1704067200, 1704067200 + rows), "user": ["u"] * rows, "text": values})
+    pq.write_table(table, name, compression="zstd", store_schema=False, **options)
+write("dictionary", pa.DictionaryArray.from_arrays([0] + [1] * 10, ["x", "x" * 5000000]), dictionary_pagesize_limit=1 << 30)
+write("prefixes", ["x"] + ["x" * 5000000] * 10, use_dictionary=False, column_encoding={"text": "DELTA_BYTE_ARRAY"}, data_page_size=1 << 30)
+write("lists", pa.ListArray.from_arrays([0, *range(0, 1001, 100)], texts(1000, 50000)))
+write("one-row", pa.ListArray.from_arrays([0, 20000], texts(20000, 15000)))
+"#;
+    let shell = Shell::new();
+    std::fs::write(shell.dir.path().join("huge.py"), SCRIPT).expect("a writable folder");
+    let python = watershed_tests::target().join("foreign/python/bin/python3");
+    let script = format!("{} huge.py", python.display());
+    shell.ok(&script);
+    let peak_mib = |file: &str, message: &str| {
+        let run = shell.run(&format!(
+            "{script} watershed import {file} {FLAGS} --preview"
+        ));
+        assert!(run.stderr.contains(message), "{file}: {}", run.stderr);
+        run.stdout.trim().parse::<u32>().expect("a number")
+    };
+    let base = peak_mib("one-row", "with the column text");
+    for file in ["dictionary", "prefixes", "lists"] {
+        let peak = peak_mib(file, "read 11 rows");
+        assert!(peak < base + 70, "{file}: {peak} MiB, from {base}");
+    }
+}
