@@ -140,6 +140,7 @@ const LAYERS: &[Layer] = &[
             "streams",
             "storage",
             "access",
+            "backup",
             "service",
             "protocols",
             "notify",

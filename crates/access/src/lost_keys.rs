@@ -44,8 +44,8 @@ pub fn check_adoption(config: &Settings, settings: &AuthSettings) -> anyhow::Res
     let relies_on_stored_keys = settings.is_open(false) && !settings.is_open(true);
     anyhow::ensure!(
         !(is_lost && relies_on_stored_keys),
-        "adopt_lake: this data had API keys, which were lost with control.db: start with an admin key \
-         (admin_key_file or WATERSHED_ADMIN_KEY) and create new keys, or with auth = \"off\" to let every client read and delete all data"
+        "adopt_lake: this data had API keys, which may be lost with control.db: start with an admin key \
+         (admin_key_file or WATERSHED_ADMIN_KEY) and check `watershed keys list`, or with auth = \"off\" to let every client read and delete all data"
     );
     Ok(())
 }

@@ -111,6 +111,11 @@ pub struct ObjectLog {
 }
 
 impl ObjectLog {
+    /// The kind of a group of alert rules.
+    pub const RULES: &str = "alert_rule";
+    /// The kind of such a group's state.
+    pub const RULE_STATE: &str = "alert_state";
+
     pub(crate) fn new(control: ControlHandle) -> Self {
         let changes = Arc::new(Semaphore::new(CHANGES_MAX));
         Self { control, changes }

@@ -67,6 +67,7 @@ pub(crate) enum LakeState {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Topic {
+    ControlCopy,
     LostShard(ShardId),
     MissingFiles,
     Trimming,
@@ -117,6 +118,11 @@ impl Storage {
     #[must_use]
     pub fn warnings(&self) -> Vec<String> {
         self.0.warnings.lock().values().cloned().collect()
+    }
+
+    /// Sets or clears the warning that the lake's copy of the control state is outdated.
+    pub fn warn_of_control_copy(&self, warning: Option<String>) {
+        self.warn(Topic::ControlCopy, warning);
     }
 
     /// Whether the lake is known to be ours and to match the shards.

@@ -1,37 +1,29 @@
 //! Restores a backup as the data folder of a new cluster's first node, and fills its lake.
-//!
-//! The cluster gets a new id: nodes of the old one cannot join it, and old resume tokens, whose
-//! positions may be used again for other events, are refused.
 
-use std::fs;
-use std::path::Path;
+mod from_lake;
+
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use prost::Message as _;
-use uuid::Uuid;
-use watershed_actors::seed::{SeededLog, check_minimum, control_file, shard_file};
-use watershed_lake::integrity::{Owner, archived_below};
+use watershed_actors::seed::{SeededLog, shard_file};
+use watershed_lake::integrity::archived_below;
 use watershed_lake::{Lake, Watermark};
-use watershed_schema::proto::{
-    ControlNode, ControlState, DeadLetter, LogAppend, RecentIds, RestoredBackup,
-};
-use watershed_schema::{NodeId, Seq, ShardId, TenantId};
+use watershed_schema::proto::{ControlState, DeadLetter, LogAppend, RecentIds, RestoredBackup};
+use watershed_schema::{Seq, ShardId, TenantId};
+use watershed_storage::Settings;
 
+use crate::control_copy::{ControlCopy, Version, copied_part};
+use crate::founder::{Founder, NODE};
 use crate::manifest::{Manifest, RECENT_IDS, Summary};
 use crate::repository::Repository;
-use watershed_access::{Marker, lost_keys};
-use watershed_storage::Settings;
-use watershed_storage::write_durably;
-use watershed_storage::{DataFolder, RESTORING_FILE};
 
-const NODE: NodeId = NodeId(1);
+pub use from_lake::{RestoredFromLake, restore_from_lake};
+
 const NOT_EMPTY: &str = "the configured lake is not empty: restore into an empty one (lake.dir, lake.warehouse), \
      or use --keep-lake if it is the backup's own lake and the old cluster is gone";
 /// A table is loaded again after this time, because vended credentials expire.
 const PIN_LIFETIME: Duration = Duration::from_secs(60);
-/// Earlier restores that a cluster remembers.
-const ANCESTORS_MAX: usize = 64;
 
 /// Options of [`restore`].
 #[derive(Clone, Debug, Default)]
@@ -63,33 +55,17 @@ pub async fn restore(
     options: &RestoreOptions,
 ) -> anyhow::Result<Restored> {
     let repository = Repository::open(&config, source).await?;
-    let (restored, manifest) = choose(&repository, source, options.backup.as_deref()).await?;
-    anyhow::ensure!(
-        entries(&config.data_dir).next().is_none(),
-        "data_dir {} is not empty: restore into a new folder",
-        config.data_dir.display()
-    );
+    let (mut restored, manifest) = choose(&repository, source, options.backup.as_deref()).await?;
     config.shards = u16::try_from(manifest.shards.len())?;
     config.adopt_lake = options.keep_lake;
-    let folder = DataFolder::open(&config)?;
     let job = Job {
         config: &config,
         repository: &repository,
         manifest: &manifest,
         backup_id: &restored.backup.id,
-        cluster_id: Uuid::new_v4().to_string(),
     };
-    if let Err(error) = Box::pin(job.run(&folder, options.keep_lake)).await {
-        // The marker goes last.
-        let marker = config.data_dir.join(RESTORING_FILE);
-        for path in entries(&config.data_dir)
-            .filter(|path| *path != marker)
-            .chain([marker.clone()])
-        {
-            drop(fs::remove_file(&path).or_else(|_| fs::remove_dir_all(&path)));
-        }
-        return Err(error);
-    }
+    let warning = Box::pin(job.run(options.keep_lake)).await?;
+    restored.warnings.extend(warning);
     Ok(restored)
 }
 
@@ -142,32 +118,18 @@ async fn choose(
     Ok((restored, manifest))
 }
 
-fn entries(folder: &Path) -> impl Iterator<Item = std::path::PathBuf> {
-    let paths = folder
-        .read_dir()
-        .into_iter()
-        .flatten()
-        .flatten()
-        .map(|entry| entry.path());
-    paths.filter(|path| !path.ends_with("lost+found"))
-}
-
 struct Job<'a> {
     config: &'a Settings,
     repository: &'a Repository,
     manifest: &'a Manifest,
     backup_id: &'a str,
-    cluster_id: String,
 }
 
 impl Job<'_> {
-    async fn run(&self, folder: &DataFolder, keep_lake: bool) -> anyhow::Result<()> {
-        let (data_dir, marker) = (
-            &self.config.data_dir,
-            self.config.data_dir.join(RESTORING_FILE),
-        );
-        write_durably(&marker, "")?;
-        let lake = match watershed_storage::connect_lake(self.config, folder).await {
+    /// Returns a warning.
+    async fn run(&self, keep_lake: bool) -> anyhow::Result<Option<String>> {
+        let mut founder = Founder::begin(self.config)?;
+        let lake = match watershed_storage::connect_lake(self.config, &founder.folder).await {
             Err(error)
                 if matches!(
                     error.downcast_ref(),
@@ -177,12 +139,6 @@ impl Job<'_> {
                 anyhow::bail!(NOT_EMPTY)
             }
             lake => lake?,
-        };
-        let owner = Owner {
-            cluster_id: self.cluster_id.clone(),
-            folder_id: String::new(),
-            data_dir: watershed_storage::absolute(data_dir).display().to_string(),
-            ..Owner::default()
         };
         let (mut watermark, mut highest, mut dead_letters) =
             (Watermark::new(), Watermark::new(), Vec::new());
@@ -200,13 +156,12 @@ impl Job<'_> {
                     shared.snapshot_id.is_none() && shared.lake_owner().await?.is_none(),
                     NOT_EMPTY
                 );
-                shared.claim(&owner).await?;
+                shared.claim(&founder.owner()).await?;
                 self.tables(lake).await?;
             }
             (watermark, highest) = (lake.watermark().await?, lake.highest_watermark().await?);
             dead_letters = self.dead_letters(lake, keep_lake).await?;
         }
-        fs::create_dir_all(data_dir.join("shards"))?;
         for shard in (0..self.config.shards).map(ShardId) {
             let own = dead_letters
                 .iter()
@@ -222,12 +177,10 @@ impl Job<'_> {
             .await
             .with_context(|| format!("shard {shard}"))?;
         }
-        self.control(lake.as_ref().filter(|_| keep_lake)).await?;
-        if let Some(lake) = lake.filter(|_| keep_lake) {
-            lake.take_over(&owner).await?;
-        }
-        fs::remove_file(marker)?;
-        Ok(fs::File::open(data_dir)?.sync_all()?)
+        let kept_lake = lake.as_ref().filter(|_| keep_lake);
+        let (state, warning) = self.control(kept_lake).await?;
+        founder.finish(state, kept_lake).await?;
+        Ok(warning)
     }
 
     async fn tables(&self, lake: &Lake) -> anyhow::Result<()> {
@@ -290,8 +243,6 @@ impl Job<'_> {
         shared: &watershed_lake::Pinned,
         known: &[DeadLetter],
     ) -> anyhow::Result<()> {
-        let path = shared.dead_letter_path(&DeadLetter::default());
-        let folder = shared.place(path.rsplit_once('/').map_or(&*path, |(folder, _)| folder))?;
         let has_backed_up_events = |name: &str| {
             let mut parts = name.split('-');
             let shard = self
@@ -300,18 +251,15 @@ impl Job<'_> {
                 .get(parts.next()?.parse::<usize>().ok()?)?;
             Some(parts.next()?.parse::<u64>().ok()? < shard.to_seq_exclusive)
         };
-        for object in folder
-            .store
-            .list_with_delimiter(Some(&folder.key))
-            .await?
-            .objects
-        {
-            let name = object.location.filename().unwrap_or_default();
+        for name in shared.dead_letter_files().await? {
             anyhow::ensure!(
-                has_backed_up_events(name) != Some(true)
-                    || known.iter().any(|one| name.starts_with(&one.file)),
+                has_backed_up_events(&name) != Some(true)
+                    || known.iter().any(|one| one.file == name),
                 "--keep-lake: the dead letter {} is not in the backup but has events of it: restore into an empty lake, or delete that file to give them up",
-                object.location
+                shared.dead_letter_path(&DeadLetter {
+                    file: name,
+                    ..DeadLetter::default()
+                })
             );
         }
         Ok(())
@@ -374,45 +322,37 @@ impl Job<'_> {
         Ok(())
     }
 
-    /// Keeps the control state except for the members: this node holds every shard until others join.
-    async fn control(&self, kept_lake: Option<&Lake>) -> anyhow::Result<()> {
-        let (config, join_id) = (self.config, Uuid::new_v4().simple().to_string());
+    /// The backup's control state with the routing of a lake that is kept, and a warning.
+    async fn control(
+        &self,
+        kept_lake: Option<&Lake>,
+    ) -> anyhow::Result<(ControlState, Option<String>)> {
         let mut state = ControlState::decode(self.repository.read(&self.manifest.control).await?)?;
-        state.minimum.iter().try_for_each(check_minimum)?;
+        let mut warning = None;
+        if let Some(lake) = kept_lake
+            && let Some(copy) = ControlCopy::read(&lake.pin().await?).await?
+        {
+            let (ours, theirs) = (state.shards.len(), copy.state.shards.len());
+            anyhow::ensure!(
+                ours == theirs,
+                "--keep-lake: the backup has {ours} shards, but the lake was since written with {theirs}: use --from-lake, or restore into an empty lake"
+            );
+            if !Version::of(&copied_part(state.clone())).has_contents_of(&Version::of(&copy.state))
+            {
+                warning = Some(format!(
+                    "the lake has other keys or stored objects, from {}, which the first start replaces by the backup's; \
+                     to keep them, empty the data folder and run `watershed restore --from-lake`",
+                    humantime::format_rfc3339_seconds(copy.written)
+                ));
+            }
+            state.restored_from.insert(0, copy.origin());
+            state.spread_tenants.extend(copy.state.spread_tenants);
+        }
         let origin = RestoredBackup {
-            cluster_id: std::mem::replace(&mut state.cluster_id, self.cluster_id.clone()),
+            cluster_id: state.cluster_id.clone(),
             backup_id: self.backup_id.to_owned(),
         };
-        // The catalog finds the tables in the warehouse, as they are now.
-        state.tables.clear();
         state.restored_from.insert(0, origin);
-        state.restored_from.truncate(ANCESTORS_MAX);
-        let marker = Marker::of(&config.data_dir);
-        if !state.keys.is_empty() {
-            marker.write()?;
-        } else if let Some(lake) = kept_lake {
-            // The first key may be newer than the backup.
-            marker.recover_from(lake).await?;
-            state
-                .keys
-                .extend(marker.exists().then(lost_keys::placeholder));
-        }
-        state.nodes = vec![ControlNode {
-            node: NODE.0,
-            join_id: join_id.clone(),
-            address: config.advertise_addr.clone(),
-            zone: config.zone.clone(),
-            ..ControlNode::default()
-        }];
-        for shard in &mut state.shards {
-            shard.nodes = vec![NODE.0];
-        }
-        SeededLog::control(&control_file(&config.data_dir.join("shards")), NODE, &state)?;
-        write_durably(
-            &config.data_dir.join("shards.count"),
-            &config.shards.to_string(),
-        )?;
-        let identity = serde_json::json!({ "join_id": join_id, "node": NODE.0, "cluster_id": self.cluster_id });
-        write_durably(&config.data_dir.join("node.json"), &identity.to_string())
+        Ok((state, warning))
     }
 }

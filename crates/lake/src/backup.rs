@@ -5,7 +5,9 @@
 //! and storage. Older snapshots are not backed up.
 
 mod checked_file;
+mod control_file;
 mod import;
+mod inventory;
 
 use iceberg::spec::{DataFileFormat, ManifestContentType, ManifestFile, Schema, SnapshotRef};
 use serde::{Deserialize, Serialize};

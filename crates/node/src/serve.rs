@@ -6,6 +6,7 @@ mod waiting;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::Context as _;
 use futures::future::{BoxFuture, LocalBoxFuture};
@@ -13,6 +14,7 @@ use tokio_util::sync::CancellationToken;
 use tonic_health::ServingStatus;
 use watershed_access::{Auth, lost_keys};
 use watershed_actors::{DiskSpace, Node, Settings};
+use watershed_backup::{Adoption, Copier};
 use watershed_lake::Lake;
 use watershed_memory::MemoryBudget;
 use watershed_protocols::{HttpSettings, Port, grpc_router, http_router, postgres, set_health};
@@ -147,12 +149,14 @@ async fn run(
         scheme,
         data_dir: config.data_dir.clone(),
     });
+    let mut copier = Copier::new(&node, lake.as_deref());
     let ended = tokio::select! {
         () = shutdown => Ok(()),
         removed = lifecycle::removed(&node, &presence, &config.data_dir) => removed,
         never = lifecycle::watch(&node, &health) => match never {},
         never = lifecycle::watch_contact(&node, &streams) => match never {},
         never = service.run_rules() => match never {},
+        never = copier.run() => match never {},
         gone = folder.watch(&node, lake.as_deref()) => Err(gone),
         reason = node.failed() => Err(anyhow::anyhow!("an actor failed: {reason}")),
     };
@@ -160,6 +164,7 @@ async fn run(
     drain.cancel();
     engine.shut_down();
     set_health(&health, ServingStatus::NotServing).await;
+    copier.finish(config.drain_timeout.0 / 10).await;
     lifecycle::shut_down(
         &node,
         server,
@@ -219,9 +224,21 @@ fn streams(
 
 /// The memory that a query may use however many others run, unless `query_memory` is set.
 const QUERY_BYTES_MIN: usize = 128 << 20;
+/// Queries share a loaded table for this many flushes, and at most half the time that events stay hot.
+const TABLE_AGE_FLUSHES: u32 = 5;
+const TABLE_AGE_MAX: Duration = Duration::from_secs(300);
 
 fn engine(config: &Config, node: &Node, lake: Option<&Lake>) -> anyhow::Result<Engine> {
-    let lake = lake.map(|lake| Arc::new(lake.for_queries()));
+    let table_age_max = (config.flush_interval.0.saturating_mul(TABLE_AGE_FLUSHES))
+        .min(TABLE_AGE_MAX)
+        .min(
+            config
+                .lake
+                .snapshot_retention
+                .0
+                .saturating_sub(config.query_deadline.0),
+        );
+    let lake = lake.map(|lake| Arc::new(lake.for_queries(table_age_max)));
     watershed_query::set_query_niceness(config.query_nice);
     let is_sharing = config.query_memory.0 == 0;
     let limits = Limits {
@@ -261,11 +278,14 @@ async fn start(
     lake: Option<Arc<Lake>>,
     presence: &Presence,
 ) -> anyhow::Result<Node> {
+    let storage = config.storage()?;
+    let adoption = Adoption::read(&storage, config.is_shards_set, lake.as_deref()).await?;
+    let spread = [config.tenants()?, adoption.spread.clone()].concat();
     let settings = Settings {
         data_dir: config.data_dir.join("shards"),
         storage: folder.storage.clone(),
-        shards: config.shards,
-        high_volume: recorded::spread(&config.data_dir, config.tenants()?)?,
+        shards: adoption.shards,
+        high_volume: recorded::spread(&config.data_dir, spread)?,
         ingest_actors: std::thread::available_parallelism().map_or(1, usize::from),
         hot_retention: config.hot_retention.0,
         flush_interval: config.flush_interval.0,
@@ -277,7 +297,10 @@ async fn start(
     let tables = folder.tables.clone();
     let membership = cluster::membership(config, settings.shards, tables, presence).await?;
     if config.is_shards_set || config.join.is_empty() {
-        recorded::shards(&config.data_dir, config.shards)?;
+        recorded::shards(&config.data_dir, settings.shards)?;
+    }
+    if membership.founding.is_some() {
+        adoption.seed(&storage)?;
     }
     let node = Node::start(settings, membership, lake).await?;
     recorded::shards(&config.data_dir, u16::try_from(node.shards().len())?)?;

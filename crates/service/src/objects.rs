@@ -14,10 +14,10 @@ use watershed_schema::proto::{
 use crate::Service;
 
 pub(crate) const DASHBOARD: &str = "dashboard";
-pub(crate) const RULES: &str = "alert_rule";
+pub(crate) const RULES: &str = watershed_actors::ObjectLog::RULES;
 pub(crate) const SILENCE: &str = "silence";
 /// The state of a group of rules, which only nodes read and write.
-pub(crate) const RULE_STATE: &str = "alert_state";
+pub(crate) const RULE_STATE: &str = watershed_actors::ObjectLog::RULE_STATE;
 const SEARCH: &str = "search";
 /// The kinds that clients may use.
 const KINDS: [&str; 5] = [DASHBOARD, SEARCH, RULES, SILENCE, "error_status"];

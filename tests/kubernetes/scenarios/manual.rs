@@ -33,6 +33,9 @@ fn cluster_is_changed_scaled_stopped_and_restored() {
     );
 
     spans.survive_section("Stop and start again");
+    let report = cluster.follow("After the loss of all volumes");
+    assert!(report.contains("restored from the lake"), "{report}");
+    spans.survive(|| ());
 
     cluster.follow("Back up");
     cluster.follow("Restore");

@@ -14,7 +14,7 @@ use crate::load::{BATCH, archived, assert_stored_once, send};
 
 const WAREHOUSE: &str = "s3://lake/cluster";
 
-fn use_bucket(fleet: &mut Fleet, moto: &Moto) {
+pub(crate) fn use_bucket(fleet: &mut Fleet, moto: &Moto) {
     fleet.set("lake_warehouse", WAREHOUSE);
     fleet.set("lake_s3_endpoint", &format!("http://{}", moto.address));
     fleet.set("lake_s3_region", "us-east-1");

@@ -3,6 +3,7 @@
 mod alerts;
 mod availability;
 mod catalog;
+mod disaster;
 mod fleet;
 mod full;
 mod keys;

@@ -6,6 +6,7 @@ mod backup;
 mod backup_damage;
 mod backup_foreign;
 mod common;
+mod control_copy;
 mod disk;
 mod erasure;
 mod key_limit;

@@ -21,6 +21,7 @@ pub(crate) const RESTORE_EXAMPLES: &str = "Examples:
   watershed restore /mnt/backups/watershed --data-dir /var/lib/watershed
   watershed restore s3://backups/watershed --list
   watershed restore s3://backups/watershed --config watershed.toml --keep-lake
+  watershed restore --from-lake --set lake.warehouse=s3://my-bucket/watershed
 
 For a cluster, restore one node; the others join it with empty data folders.";
 
@@ -51,8 +52,11 @@ pub(crate) struct BackupFlags {
 #[derive(Args)]
 pub(crate) struct RestoreFlags {
     /// The destination of `watershed backup`.
-    #[arg(value_name = "DIR|URL")]
-    source: String,
+    #[arg(value_name = "DIR|URL", required_unless_present = "from_lake")]
+    source: Option<String>,
+    /// Use no backup: take over the configured lake of a lost cluster, with its copy of the keys, dashboards and rules.
+    #[arg(long, conflicts_with_all = ["source", "list", "backup", "keep_lake"])]
+    from_lake: bool,
     /// List the backups instead of restoring one.
     #[arg(long, conflicts_with_all = ["backup", "keep_lake"])]
     list: bool,
@@ -113,13 +117,26 @@ pub(crate) async fn backup(flags: BackupFlags) -> Result<(), Failure> {
 
 pub(crate) async fn restore(flags: RestoreFlags) -> Result<(), Failure> {
     let config = flags.settings.load_storage()?;
+    let data_dir = config.data_dir.clone();
+    let Some(source) = &flags.source else {
+        let restored = Box::pin(backup::restore_from_lake(config)).await?;
+        warn(&restored.warnings);
+        if flags.json {
+            return print_json(&restored);
+        }
+        let text = format!(
+            "from the lake: {} events, {} shards, {} dead letters",
+            restored.events, restored.shards, restored.dead_letters
+        );
+        return print_restored(&text, &data_dir, restored.shards);
+    };
     if flags.list {
-        let backups = Box::pin(backup::list(&config, &flags.source)).await?;
+        let backups = Box::pin(backup::list(&config, source)).await?;
         if flags.json {
             return print_json(&backups);
         }
         if backups.is_empty() {
-            out::print_note(&format!("{} has no backup", flags.source));
+            out::print_note(&format!("{source} has no backup"));
         }
         for backup in &backups {
             out::data(&match &backup.damage {
@@ -133,17 +150,23 @@ pub(crate) async fn restore(flags: RestoreFlags) -> Result<(), Failure> {
         backup: flags.backup,
         keep_lake: flags.keep_lake,
     };
-    let data_dir = config.data_dir.clone();
-    let restored = Box::pin(backup::restore(config, &flags.source, &options)).await?;
+    let restored = Box::pin(backup::restore(config, source, &options)).await?;
     warn(&restored.warnings);
     if flags.json {
         return print_json(&restored);
     }
-    out::data(&format!("restored {}\n", describe(&restored.backup)))?;
+    print_restored(
+        &describe(&restored.backup),
+        &data_dir,
+        restored.backup.shards,
+    )
+}
+
+fn print_restored(what: &str, data_dir: &std::path::Path, shards: usize) -> Result<(), Failure> {
+    out::data(&format!("restored {what}\n"))?;
     out::print_note(&format!(
-        "start `watershed serve` with the same --config and --set, the data folder {} and --shards {}",
-        data_dir.display(),
-        restored.backup.shards
+        "start `watershed serve` with the same --config and --set, the data folder {} and --shards {shards}",
+        data_dir.display()
     ));
     Ok(())
 }

@@ -85,6 +85,26 @@ impl Lake {
     /// # Errors
     /// When the dead letter is damaged, or the catalog or the storage fails.
     pub async fn dead_letter(&self, dead_letter: &DeadLetter) -> Result<Rows, LakeError> {
+        Ok(self.read_dead_letter(dead_letter).await?.1)
+    }
+
+    /// Reads the description of a dead letter from its file.
+    ///
+    /// # Errors
+    /// As [`Self::dead_letter`].
+    pub async fn describe_dead_letter(&self, file: &str) -> Result<DeadLetter, LakeError> {
+        let named = DeadLetter {
+            name: file.to_owned(),
+            file: file.to_owned(),
+            ..DeadLetter::default()
+        };
+        Ok(self.read_dead_letter(&named).await?.0)
+    }
+
+    async fn read_dead_letter(
+        &self,
+        dead_letter: &DeadLetter,
+    ) -> Result<(DeadLetter, Rows), LakeError> {
         let (io, path) = self.dead_letter_file(dead_letter).await?;
         let bytes = io.new_input(&path)?.read().await?;
         file::decode(bytes).map_err(|reason| LakeError::DeadLetter {

@@ -28,8 +28,7 @@ impl Config {
             let reason = format!("{:?} is not an octal number from 000 to 077", self.umask);
             return range("umask", &reason);
         };
-        let follows_cluster = !self.is_shards_set && !self.join.is_empty();
-        let recorded = recorded::shard_count(&self.data_dir).filter(|_| follows_cluster);
+        let recorded = recorded::shard_count(&self.data_dir).filter(|_| !self.is_shards_set);
         Ok(Settings {
             data_dir: self.data_dir.clone(),
             disk_reserve_bytes: self.disk_reserve.0 as u64,

@@ -46,7 +46,7 @@ pub(super) enum DecodeError {
     Batch(Box<dyn std::error::Error + Send + Sync>),
 }
 
-pub(super) fn decode(bytes: Bytes) -> Result<Rows, DecodeError> {
+pub(super) fn decode(bytes: Bytes) -> Result<(DeadLetter, Rows), DecodeError> {
     let (crc, rest) = bytes
         .split_first_chunk::<CRC_BYTES>()
         .ok_or(DecodeError::Truncated)?;
@@ -61,12 +61,13 @@ pub(super) fn decode(bytes: Bytes) -> Result<Rows, DecodeError> {
         .map(open)
         .collect::<Result<_, DecodeError>>()?;
     let shard = ShardId(u16::try_from(dead_letter.shard)?);
-    Ok(Rows {
+    let rows = Rows {
         shard,
         from_seq: Seq(dead_letter.from_seq_inclusive),
         to_seq: Seq(dead_letter.to_seq_exclusive),
         blocks,
-    })
+    };
+    Ok((dead_letter, rows))
 }
 
 fn open(block: DeadLetterBlock) -> Result<(Seq, Arc<EventBatch>), DecodeError> {

@@ -1,0 +1,212 @@
+//! All nodes and their disks are lost, and the bucket alone brings the cluster back.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::time::Duration;
+
+use futures::TryStreamExt as _;
+use serde_json::{Value, json};
+use watershed_client::{Client, Filter, Start};
+use watershed_test_support::servers::{Moto, Rustberg};
+use watershed_tests::otlp::{Exporter, spans};
+use watershed_tests::{answered, curl, number, until};
+
+use crate::catalog::use_bucket;
+use crate::fleet::{Fleet, Node, assert_contains};
+use crate::load::BATCH;
+use crate::objects::key_of;
+
+/// The first is spread, and has a table of its own.
+const TENANTS: [&str; 5] = ["default", "north", "south", "east", "west"];
+const RULES: &str =
+    "groups: [{name: all, interval: 1s, rules: [{alert: Always, expr: vector(1)}]}]";
+
+async fn start(fleet: &mut Fleet) {
+    fleet.nodes.iter_mut().for_each(Node::start);
+    for node in &fleet.nodes {
+        node.ready().await;
+    }
+}
+
+async fn client_of(node: &Node, tenant: &str) -> Client {
+    node.client().await.with_tenant(tenant).expect("a tenant")
+}
+
+async fn archive(node: &Node, batch: u64) {
+    for tenant in TENANTS {
+        let mut exporter = Exporter::connect(&node.grpc()).await.with_tenant(tenant);
+        exporter.key = node.key().cloned();
+        exporter.until_taken(spans(batch * BATCH, BATCH)).await;
+    }
+    for tenant in TENANTS {
+        let client = client_of(node, tenant).await;
+        let hot = "SELECT count(*) FROM events WHERE _tier = 'hot'";
+        until("archiving", async || number(&client, hot).await == 0).await;
+    }
+}
+
+/// The counters of the nodes that have written the copy.
+fn copies(fleet: &Fleet) -> String {
+    let metrics = String::from_iter(fleet.nodes.iter().map(|node| node.get("/metrics").body));
+    let counts = metrics
+        .lines()
+        .filter(|line| line.starts_with("watershed_control_copies_total"));
+    counts.collect()
+}
+
+/// Fills a cluster and destroys it, with its settings for the routing. Returns a revoked key.
+async fn lose(fleet: &mut Fleet) -> String {
+    fleet.set("shards", "16");
+    start(fleet).await;
+    let key = key_of(&fleet.nodes[0], "*").await;
+    fleet.set("key", &key);
+    let node = &fleet.nodes[0];
+    let revoked = key_of(node, "*").await;
+    let objects = client_of(node, "north").await.objects();
+    let put = async |version| {
+        objects
+            .put("dashboard", "sales", version, "title: Sales")
+            .await
+    };
+    let mut version = answered(async || put(0).await).await;
+    fs::write(fleet.path("rules.yml"), RULES).expect("written");
+    node.cli(
+        &[
+            "alerts",
+            "apply",
+            &fleet.path("rules.yml"),
+            "--tenant",
+            "ops",
+        ],
+        0,
+    );
+    archive(node, 0).await;
+    node.cli(&["keys", "revoke", &revoked[3..15]], 0);
+    // The second write begins after the revocation.
+    for _ in 0..2 {
+        let before = copies(fleet);
+        version = put(version).await.expect("stored");
+        until("the next copy", async || copies(fleet) != before).await;
+    }
+    for node in &mut fleet.nodes {
+        node.kill();
+        fs::remove_dir_all(node.setting("data_dir")).expect("removed");
+        node.unset("shards");
+        node.unset("high_volume_tenants");
+    }
+    revoked
+}
+
+async fn assert_back(fleet: &mut Fleet, revoked: &str) {
+    start(fleet).await;
+    archive(&fleet.nodes[1], 1).await;
+    for (tenant, node) in TENANTS.into_iter().zip(fleet.nodes.iter().cycle()) {
+        let client = client_of(node, tenant).await;
+        let rows = number(&client, "SELECT count(*) FROM events").await;
+        assert_eq!(rows.cast_unsigned(), 2 * BATCH, "{tenant}");
+        let mut stream = client.subscribe(Filter::default(), Start::Earliest);
+        let mut ids = BTreeSet::new();
+        while (ids.len() as u64) < 2 * BATCH {
+            let next = tokio::time::timeout(Duration::from_secs(60), stream.try_next()).await;
+            let item = next.expect(tenant).expect("a stream").expect("an item");
+            assert!(item.lost.is_none());
+            assert!(
+                item.events
+                    .into_iter()
+                    .all(|(_, event)| ids.insert(event.id))
+            );
+        }
+        let dashboards = client.objects().list("dashboard").await.expect("a list");
+        assert_eq!(dashboards.len(), usize::from(tenant == "north"));
+        assert_eq!(node.get("/v1/status").status, 401);
+        let header = format!("x-api-key: {revoked}");
+        assert_eq!(
+            curl::get_with(&node.url("/v1/status"), &[&header]).status,
+            401
+        );
+    }
+    let alerts = || fleet.nodes[2].cli(&["alerts", "list", "--tenant", "ops"], 0);
+    until("the rule fires", async || alerts().contains("firing")).await;
+    assert!(!copies(fleet).is_empty(), "the copy continues");
+}
+
+fn restore(fleet: &Fleet) {
+    let report = fleet.nodes[0].cli(&["restore", "--from-lake"], 0);
+    for part in [
+        "16 shards",
+        "2 API keys and 2 stored objects",
+        "not archived by 2",
+    ] {
+        assert_contains(&report, part);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restore_needs_only_the_bucket() {
+    let (moto, mut fleet) = (Moto::start(), Fleet::new(3).await);
+    use_bucket(&mut fleet, &moto);
+    let revoked = lose(&mut fleet).await;
+    restore(&fleet);
+    assert_back(&mut fleet, &revoked).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restore_works_with_a_rest_catalog() {
+    let (moto, mut fleet) = (Moto::start(), Fleet::new(3).await);
+    let rest = Rustberg::start(&moto);
+    use_bucket(&mut fleet, &moto);
+    fleet.set("lake_catalog", "rest");
+    fleet.set("lake_uri", &format!("http://{}", rest.address));
+    fleet.set("lake_warehouse", "");
+    let revoked = lose(&mut fleet).await;
+    restore(&fleet);
+
+    // Once more, with a catalog that knows only the newest metadata files.
+    fs::remove_dir_all(fleet.nodes[0].setting("data_dir")).expect("removed");
+    let new = Rustberg::start(&moto);
+    fleet.set("lake_uri", &format!("http://{}", new.address));
+    let refusal = fleet.nodes[0].cli(&["restore", "--from-lake"], 1);
+    assert_contains(&refusal, "register the tables");
+    let post = |path: &str, body: Value| {
+        let url = format!("http://{}/v1/namespaces{path}", new.address);
+        let response = curl::post(
+            &url,
+            &["content-type: application/json"],
+            body.to_string().as_bytes(),
+        );
+        assert!(response.status < 300, "{}", response.body);
+    };
+    post("", json!({ "namespace": ["watershed"] }));
+    for name in ["events", "events_default"] {
+        let url = format!(
+            "http://{}/v1/namespaces/watershed/tables/{name}",
+            rest.address
+        );
+        let table: Value = curl::get(&url).body.parse().expect("JSON");
+        post(
+            "/watershed/register",
+            json!({ "name": name, "metadata-location": table["metadata-location"] }),
+        );
+    }
+    drop(rest);
+    restore(&fleet);
+    assert_back(&mut fleet, &revoked).await;
+    let cluster = fleet.nodes[0].client().await.cluster();
+    for groups in 1..=17 {
+        until("the next group has three voters", async || {
+            let replicas = cluster.describe().await.expect("a description").replicas;
+            let leaders = replicas.iter().filter(|one| one.role == "leader");
+            leaders.filter(|one| one.voters.len() == 3).count() >= groups
+        })
+        .await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn adoption_takes_routing_keys_and_objects_from_the_lake() {
+    let mut fleet = Fleet::new(3).await;
+    let revoked = lose(&mut fleet).await;
+    fleet.set("adopt_lake", "true");
+    fleet.set("auth", "on");
+    assert_back(&mut fleet, &revoked).await;
+}
