@@ -97,6 +97,10 @@ impl Space {
             self.checkpoint(connection)?;
         }
         if has_purged {
+            if !is_tight {
+                // Files of earlier releases have it. It costs each append a page.
+                connection.execute_batch("DROP INDEX IF EXISTS heads_first_seq")?;
+            }
             let free = number(connection, "freelist_count")?;
             self.is_shrinking |= is_tight || free > number(connection, "page_count")? / 5;
         }

@@ -29,7 +29,6 @@ const TABLES: &str = "
     CREATE TABLE IF NOT EXISTS heads (
         lsn INTEGER PRIMARY KEY, first_seq INTEGER NOT NULL, rows INTEGER NOT NULL, min_ts INTEGER NOT NULL,
         max_ts INTEGER NOT NULL, types INTEGER NOT NULL, head BLOB NOT NULL);
-    CREATE INDEX IF NOT EXISTS heads_first_seq ON heads (first_seq);
     CREATE TABLE IF NOT EXISTS meta (key TEXT PRIMARY KEY, value BLOB NOT NULL) WITHOUT ROWID;";
 
 /// Options of a store.

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::{Condvar, Mutex, MutexGuard};
-use rusqlite::{Connection, params};
+use rusqlite::{Connection, OptionalExtension as _, params};
 use watershed_schema::{LogRecord, Lsn, Seq};
 
 use crate::entry::{Head, checksum};
@@ -210,13 +210,17 @@ fn insert(connection: &Connection, record: &LogRecord, first_seq: Seq) -> Result
     Ok(Seq(first_seq.0 + head.rows))
 }
 
+/// The first sequence number of the entries from `lsn` on.
+fn first_seq_from(connection: &Connection, lsn: i64) -> rusqlite::Result<Option<i64>> {
+    const FIRST: &str = "SELECT first_seq FROM heads WHERE lsn >= ?1 ORDER BY lsn LIMIT 1";
+    connection
+        .query_row(FIRST, [lsn], |row| row.get(0))
+        .optional()
+}
+
 fn truncate(connection: &Connection, lsn: Lsn, next_seq: Seq) -> Result<Seq, HotError> {
     let lsn = lsn.0.cast_signed();
-    let first: Option<i64> = connection.query_row(
-        "SELECT min(first_seq) FROM heads WHERE lsn >= ?1",
-        [lsn],
-        |row| row.get(0),
-    )?;
+    let first = first_seq_from(connection, lsn)?;
     connection.execute("DELETE FROM log WHERE lsn >= ?1", [lsn])?;
     connection.execute("DELETE FROM heads WHERE lsn >= ?1", [lsn])?;
     Ok(first.map_or(next_seq, |first| Seq(first.cast_unsigned())))
@@ -230,8 +234,7 @@ fn purge(connection: &Connection, lsn: Lsn, next_seq: Seq) -> Result<(), HotErro
     let lsn = lsn.0.cast_signed();
     connection.execute("DELETE FROM log WHERE lsn <= ?1", [lsn])?;
     connection.execute("DELETE FROM heads WHERE lsn <= ?1", [lsn])?;
-    let first: Option<i64> =
-        connection.query_row("SELECT min(first_seq) FROM heads", [], |row| row.get(0))?;
+    let first = first_seq_from(connection, 0)?;
     let first = first.map_or(next_seq.0, i64::cast_unsigned);
     meta::put(connection, meta::FIRST_SEQ, &first.to_le_bytes())
 }
@@ -244,8 +247,7 @@ fn install(
 ) -> Result<Seq, HotError> {
     let Base { lsn, next_seq } = base;
     purge(connection, lsn, next_seq)?;
-    let first: Option<i64> =
-        connection.query_row("SELECT min(first_seq) FROM heads", [], |row| row.get(0))?;
+    let first = first_seq_from(connection, 0)?;
     if let Some(first) = first
         .map(|first| Seq(first.cast_unsigned()))
         .filter(|first| *first != next_seq)

@@ -33,6 +33,22 @@ fn a_flipped_bit_is_noticed() {
 }
 
 #[test]
+fn small_append_writes_two_pages_also_in_a_released_file() {
+    let folder = tempfile::tempdir().unwrap();
+    drop(open(folder.path()));
+    rusqlite::Connection::open(folder.path().join("shard.db"))
+        .unwrap()
+        .execute_batch("CREATE INDEX heads_first_seq ON heads (first_seq)")
+        .unwrap();
+    let store = open(folder.path());
+    (1..=10).for_each(|lsn| write(&store, vec![simple(lsn)]).unwrap());
+    let before = store.bytes();
+    (11..=110).for_each(|lsn| write(&store, vec![simple(lsn)]).unwrap());
+    let each = (store.bytes() - before) / 100;
+    assert!((32 << 10..40 << 10).contains(&each), "{each}");
+}
+
+#[test]
 fn a_foreign_file_is_refused() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("shard.db");
