@@ -14,6 +14,7 @@ use iceberg::{
     TableRequirement, TableUpdate,
 };
 use parking_lot::Mutex;
+use tokio::sync::OnceCell;
 
 /// A store for the location of each table's current metadata file.
 #[async_trait]
@@ -26,13 +27,16 @@ pub trait Pointers: Debug + Send + Sync {
     async fn swap(&self, table: &TableIdent, previous: Option<&str>, next: &str) -> Result<bool>;
 }
 
+/// Concurrent readers of a metadata file wait for the first one.
+type Parsed = Arc<OnceCell<TableMetadataRef>>;
+
 #[derive(Clone, Debug)]
 pub(crate) struct Tables {
     warehouse: String,
     io: FileIO,
     runtime: Runtime,
-    /// The last metadata file read for each table. Every query needs it, and it never changes.
-    newest: Arc<Mutex<HashMap<TableIdent, (String, TableMetadataRef)>>>,
+    /// The last metadata file of each table. Every query needs it, and it never changes.
+    newest: Arc<Mutex<HashMap<TableIdent, (String, Parsed)>>>,
 }
 
 impl Tables {
@@ -52,14 +56,22 @@ impl Tables {
     pub(crate) async fn load(&self, pointers: &dyn Pointers, ident: &TableIdent) -> Result<Table> {
         let location = pointers.location(ident).await?;
         let location = location.ok_or_else(|| no_table(ident))?;
-        let known = self.newest.lock().get(ident).cloned();
-        if let Some((_, metadata)) = known.filter(|(at, _)| *at == location) {
-            return self.table(ident, metadata, location);
+        let read = || async {
+            TableMetadata::read_from(&self.io, &location)
+                .await
+                .map(Arc::new)
+        };
+        let metadata = Arc::clone(self.parsed(ident, &location).get_or_try_init(read).await?);
+        self.table(ident, metadata, location)
+    }
+
+    fn parsed(&self, ident: &TableIdent, location: &str) -> Parsed {
+        let mut newest = self.newest.lock();
+        let entry = newest.entry(ident.clone()).or_default();
+        if entry.0 != location {
+            *entry = (location.to_owned(), Parsed::default());
         }
-        let read = TableMetadataRef::from(TableMetadata::read_from(&self.io, &location).await?);
-        let entry = (location.clone(), Arc::clone(&read));
-        self.newest.lock().insert(ident.clone(), entry);
-        self.table(ident, read, location)
+        Arc::clone(&entry.1)
     }
 
     pub(crate) async fn create(
@@ -142,7 +154,10 @@ impl Tables {
         metadata.write_to(&self.io, next).await?;
         let location = next.to_string();
         if pointers.swap(ident, previous, &location).await? {
-            return self.table(ident, metadata.into(), location).map(Some);
+            let metadata = Arc::new(metadata);
+            // A reader may have been first.
+            drop(self.parsed(ident, &location).set(Arc::clone(&metadata)));
+            return self.table(ident, metadata, location).map(Some);
         }
         // A lost pointer is restored from the newest file, which must not be this one.
         self.delete(&location).await;
