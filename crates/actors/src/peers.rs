@@ -42,6 +42,8 @@ pub enum Method {
     DeadLetters = 48,
     /// The ids by which a shard recognises retries; no body.
     RecentIds = 52,
+    /// Whether a shard's log has all events of a scan; [`watershed_schema::proto::PeerScan`].
+    Coverage = 56,
     // Earlier releases use 45 to 47.
     /// Like `Scan`, from any replica and without a quorum.
     StaleScan = 60,
@@ -64,7 +66,13 @@ impl Method {
         ];
         shards
             .into_iter()
-            .chain([Maintenance, Stage, DeadLetters, Self::RecentIds])
+            .chain([
+                Maintenance,
+                Stage,
+                DeadLetters,
+                Self::RecentIds,
+                Self::Coverage,
+            ])
             .chain([Self::StaleScan, Self::StaleHeads, Self::Merge])
             .find(|method| *method as u8 == number)
     }

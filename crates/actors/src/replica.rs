@@ -7,6 +7,7 @@ pub(crate) mod actor;
 mod ages;
 pub(crate) mod dedupe;
 mod error;
+mod horizon;
 pub(crate) mod machine;
 mod recent;
 mod trim;
@@ -128,6 +129,29 @@ impl Replica {
     /// The last deletion that is applied here.
     pub(crate) fn erased(&self) -> Erased {
         self.committed.state().erased
+    }
+
+    /// The last change of archived events that is applied here.
+    pub(crate) fn lake_change(&self) -> Erased {
+        self.committed.state().lake_change
+    }
+
+    /// A position, not before `request.from_seq`, from which the log has all of the shard's matching events.
+    pub(crate) async fn covered_from(
+        &self,
+        request: ScanRequest,
+    ) -> Result<Option<Seq>, ReadError> {
+        let horizon = self.committed.state().horizon.clone();
+        if horizon.may_match(&request) {
+            return Ok(None);
+        }
+        let from = request.from_seq.max(horizon.below());
+        let skipped = ScanRequest {
+            from_seq: horizon.below(),
+            to_seq_exclusive: from,
+            ..request
+        };
+        Ok(self.heads(skipped).await?.is_empty().then_some(from))
     }
 
     /// The ids by which it recognises retries.

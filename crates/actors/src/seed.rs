@@ -76,6 +76,8 @@ impl SeededLog {
             dead_letters,
             ids,
             erased: None,
+            lake_change: None,
+            horizon: None,
             expired_seq: expired.0,
         };
         Self::create(

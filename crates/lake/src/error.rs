@@ -9,6 +9,9 @@ pub enum LakeError {
     /// The table format, the catalog or the storage failed; for a commit the outcome is unknown.
     #[error("iceberg: {0}")]
     Iceberg(#[from] iceberg::Error),
+    /// The catalog or the storage does not serve reads now.
+    #[error("the lake is unavailable: {0}")]
+    Unavailable(String),
     /// A data file cannot be read or is no Parquet.
     #[error("parquet: {0}")]
     Parquet(#[from] parquet::errors::ParquetError),
@@ -112,7 +115,22 @@ impl LakeError {
     /// Whether the same request may succeed later; a commit looks for its id first.
     #[must_use]
     pub fn is_retryable(&self) -> bool {
-        matches!(self, Self::Iceberg(_))
+        matches!(self, Self::Iceberg(_) | Self::Unavailable(_))
+    }
+
+    /// Whether the catalog or the storage has failed, as opposed to the table being absent or unfit.
+    #[must_use]
+    pub fn is_outage(&self) -> bool {
+        self.is_retryable() && !self.is_no_table()
+    }
+
+    /// A copy of its message, for readers that share the error.
+    #[must_use]
+    pub fn to_unavailable(&self) -> Self {
+        match self {
+            Self::Unavailable(reason) => Self::Unavailable(reason.clone()),
+            other => Self::Unavailable(other.to_string()),
+        }
     }
 
     /// Whether the catalog has no such table.
@@ -137,6 +155,7 @@ impl LakeError {
             ),
             Self::Parquet(_)
             | Self::Arrow(_)
+            | Self::Unavailable(_)
             | Self::Watermark(_)
             | Self::Fenced { .. }
             | Self::NotContiguous { .. } => false,

@@ -6,6 +6,7 @@ pub(crate) mod file_reader;
 mod filters;
 pub(crate) mod manifests;
 mod parquet;
+pub(crate) mod recent;
 mod scan_footer;
 pub(crate) mod time_travel;
 pub(crate) mod version;
@@ -37,6 +38,8 @@ pub struct FileFilter {
     pub to_us: Option<i64>,
     /// Event types.
     pub event_types: Vec<String>,
+    /// Columns that must have a value.
+    pub not_null: Vec<Column>,
     /// Value of `ns`.
     pub tenant: Option<String>,
     /// For each of these columns, one of the values: [`FileFilter::IDS`] are looked for in bloom filters, too.
@@ -106,6 +109,14 @@ impl Pinned {
             files: files.clone(),
             has_missed: watch::Sender::default(),
         })
+    }
+
+    /// The sequence number of the snapshot; 0 without one.
+    pub(crate) fn sequence(&self) -> i64 {
+        let snapshot = self
+            .snapshot_id
+            .and_then(|id| self.table.metadata().snapshot_by_id(id));
+        snapshot.map_or(0, |snapshot| snapshot.sequence_number())
     }
 
     /// Resolves a file's location for direct reading.

@@ -13,6 +13,8 @@ pub(crate) mod backoff;
 mod cloud;
 mod connector;
 mod credentials_file;
+pub mod health;
+mod loaded;
 mod multipart;
 mod places;
 mod reading;
@@ -69,6 +71,7 @@ pub struct Files {
     requests: Arc<Requests>,
     turns: Turns,
     layout: Layout,
+    pub(crate) loaded: loaded::LoadedTables,
 }
 
 impl Files {
@@ -258,12 +261,12 @@ impl Storage for ObjectStorage {
             return Ok(kept);
         }
         let at = self.places.find(path)?;
-        let got = at
-            .store
-            .get(&at.key)
-            .await
-            .map_err(|error| failed(path, error))?;
-        let bytes = got.bytes().await.map_err(|error| failed(path, error))?;
+        let read = Box::pin(async { at.store.get(&at.key).await?.bytes().await });
+        let bytes = match at.bucket {
+            Some(_) => health::BUCKET.watch(read).await,
+            None => read.await,
+        };
+        let bytes = bytes.map_err(|error| failed(path, error))?;
         if is_kept(path) {
             self.cache
                 .metadata

@@ -22,6 +22,8 @@ describe! {
     watershed_archive_backlog_max_bytes: gauge;
     /// Writes refused because the archive backlog was full.
     watershed_archive_backlog_refusals_total: counter;
+    /// Time that a commit of events waited for one of maintenance.
+    watershed_archive_commit_wait_seconds: histogram;
     /// Time for which archiving has been failing.
     watershed_archive_failing_seconds: gauge;
     /// Failed attempts to archive.
@@ -72,6 +74,8 @@ describe! {
     watershed_connections_max: gauge;
     /// Open client connections on all ports.
     watershed_connections_open: gauge;
+    /// Writes of the lake's copy of the keys, stored objects and routing.
+    watershed_control_copies_total: counter;
     /// 1 if this node reaches a majority of the control group.
     watershed_control_has_quorum: gauge;
     /// Number of the node that leads the control group; 0 if none.
@@ -123,6 +127,8 @@ describe! {
     watershed_lake_requests_total: counter by kind, method;
     /// Rows that deletion or retention removed.
     watershed_lake_rows_deleted_total: counter;
+    /// Maintenance jobs of the cluster that keep failing or cannot delete files.
+    watershed_maintenance_failing_jobs: gauge;
     /// The effective `memory_budget`.
     watershed_memory_budget_bytes: gauge;
     /// Memory that is reserved in the budget. `purpose`: ingest, connections, queries, streams.
@@ -158,6 +164,8 @@ describe! {
     watershed_rule_evaluation_seconds: histogram;
     /// Attempts to evaluate an alert rule; `result` is `ok` or `failed`.
     watershed_rule_evaluations_total: counter by result;
+    /// Time by which the earliest unfinished evaluation of a rule is overdue.
+    watershed_rule_lag_seconds: gauge;
     /// 1 if the local replica is in contact with a leader (without a local replica: if there is a
     /// quorum).
     watershed_shard_has_leader: gauge by shard;

@@ -5,7 +5,7 @@ mod running;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::Semaphore;
+use tokio::sync::{Notify, Semaphore};
 use tokio_util::sync::CancellationToken;
 use watershed_lake::Lake;
 use watershed_memory::MemoryBudget;
@@ -51,6 +51,8 @@ pub struct Engine {
     pub(crate) concurrency: usize,
     /// A permit for each query that may run.
     pub(crate) slots: Arc<Semaphore>,
+    /// Ends the oldest query, so that those that wait for the lake do not keep all slots.
+    pub(crate) eviction: Arc<Notify>,
     pub(crate) shutdown: CancellationToken,
     /// Whether `EXPLAIN` may show files and metrics, which describe the rows of all tenants.
     pub(crate) shows_storage: bool,
@@ -78,6 +80,7 @@ impl Engine {
             progress: Progress::default(),
             concurrency,
             slots: Arc::new(Semaphore::new(concurrency)),
+            eviction: Arc::default(),
             shutdown: CancellationToken::new(),
             shows_storage: false,
             frame: None,
@@ -179,6 +182,7 @@ impl Engine {
             concurrency => Self {
                 concurrency,
                 slots: Arc::new(Semaphore::new(concurrency)),
+                eviction: Arc::default(),
                 ..self
             },
         }
@@ -222,6 +226,13 @@ impl Engine {
             shows_storage,
             ..self
         }
+    }
+
+    /// The same engine with another deadline, for the node's own statements.
+    #[must_use]
+    pub fn with_deadline(mut self, deadline: Duration) -> Self {
+        self.limits.deadline = deadline;
+        self
     }
 
     /// The same engine, for one analytics request that counts what it reads in `progress`.

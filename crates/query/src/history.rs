@@ -18,11 +18,12 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use tokio::time::Instant;
-use watershed_lake::{FileOfView, Lake, ShardRows, View};
+use watershed_lake::{FileOfView, Freshness, Lake, LakeError, ShardRows, View};
 use watershed_schema::{Column, Seq};
 
+use crate::hot::lake_changed;
 use crate::limits::allowance::Allowances;
-use crate::{Engine, QueryError};
+use crate::{Engine, HotTier, QueryError};
 use files::Reader;
 use gather::Gather;
 use kept::Kept;
@@ -37,6 +38,7 @@ const HELD_MAX: Duration = Duration::from_secs(30);
 #[derive(Debug)]
 pub struct History {
     lake: Arc<Lake>,
+    hot: Arc<dyn HotTier>,
     allowances: Allowances,
     /// The remaining range.
     wanted: ShardRows,
@@ -77,6 +79,7 @@ impl Engine {
         };
         let mut history = History {
             lake,
+            hot: Arc::clone(&self.hot),
             allowances: self.allowances.clone(),
             wanted,
             any_of,
@@ -97,10 +100,10 @@ impl Engine {
         let Some(lake) = self.lake.clone() else {
             return Ok(None);
         };
-        let pinned = lake.view(&wanted.tenant).await?;
+        let (pinned, files) = view(&lake, &*self.hot, &wanted).await?;
         wanted.to = within(&pinned, &wanted);
         let mut lowest = None;
-        for file in pinned.files_of_shard(&wanted).await? {
+        for file in files {
             if file.of_shard.from >= wanted.to {
                 break;
             }
@@ -119,6 +122,24 @@ impl Engine {
         }
         Ok(lowest)
     }
+}
+
+/// Snapshots with these events and with the changes that the shard's last read index reported, and their files.
+async fn view(
+    lake: &Lake,
+    hot: &dyn HotTier,
+    wanted: &ShardRows,
+) -> Result<(View, Vec<FileOfView>), LakeError> {
+    let freshness = Freshness {
+        since: lake_changed(hot, wanted.shard),
+        watermark: [(wanted.shard, wanted.to)].into(),
+    };
+    let pinned = lake.recent_view(&wanted.tenant, &freshness).await?;
+    let files = pinned.files_of_shard(wanted).await;
+    if files.is_err() {
+        lake.forget_tables();
+    }
+    Ok((pinned, files?))
 }
 
 /// The end of the snapshots.
@@ -179,6 +200,7 @@ impl History {
             Err(error) if was_held => {
                 tracing::debug!(%error, "reads on from a newer snapshot");
                 self.held = None;
+                self.lake.forget_tables();
                 self.gathered().await
             }
             done => done,
@@ -218,8 +240,7 @@ impl History {
         {
             return Ok(Arc::clone(held));
         }
-        let pinned = self.lake.view(&self.wanted.tenant).await?;
-        let files = pinned.files_of_shard(&self.wanted).await?;
+        let (pinned, files) = view(&self.lake, &*self.hot, &self.wanted).await?;
         let held = Arc::new(Held {
             since: Instant::now(),
             pinned,

@@ -3,6 +3,7 @@
 use std::fmt::Debug;
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Instant;
 
 use async_trait::async_trait;
 use watershed_schema::proto::BatchHeader;
@@ -43,15 +44,36 @@ pub trait HotTier: Send + Sync + Debug {
         }])
     }
 
-    /// True only if no event of the shard has been archived, so that a query does not need the lake.
-    async fn has_all_events(&self, _shard: ShardId) -> bool {
-        false
+    /// A position from which the hot tier has all of the shard's events that match, archived or not,
+    /// and no deleted one, as of [`Self::tails`]. The request's own positions are ignored.
+    async fn covered_from(&self, _shard: ShardId, _request: &HotRequest) -> Option<Seq> {
+        None
+    }
+
+    /// The shard's record of the lake, as of its last read index. Without one, queries load the table.
+    fn archived(&self, _shard: ShardId) -> Option<Archived> {
+        None
     }
 
     /// The end of the events that retention has deleted, as of [`Self::tails`]; no tier has them.
     fn expired(&self, _shard: ShardId) -> Seq {
         Seq::FIRST
     }
+}
+
+/// The events of a shard that are in the lake.
+#[derive(Clone, Copy, Debug)]
+pub struct Archived {
+    /// Their end.
+    pub below: Seq,
+    /// A time after the last deletion or replay of any of them.
+    pub changed: Option<Instant>,
+}
+
+/// A time after the last change of a shard's archived events.
+pub(crate) fn lake_changed(hot: &dyn HotTier, shard: ShardId) -> Option<Instant> {
+    hot.archived(shard)
+        .map_or_else(|| Some(Instant::now()), |archived| archived.changed)
 }
 
 /// The header of a batch.

@@ -59,7 +59,9 @@ pub use error::{ErrorKind, QueryError, SearchIncomplete};
 pub use frame::{Frame, is_by_bucket};
 pub use functions::function_names;
 pub use history::{History, HistoryStep};
-pub use hot::{HotHead, HotPage, HotRange, HotRequest, HotTier, HotTierError, HotTimeBounds};
+pub use hot::{
+    Archived, HotHead, HotPage, HotRange, HotRequest, HotTier, HotTierError, HotTimeBounds,
+};
 pub use live::{LiveLimits, LiveQuery, Windows};
 pub use lookup::Lookup;
 pub use metrics::{Charged, Listing, PromQuery};

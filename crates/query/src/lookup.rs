@@ -10,7 +10,7 @@ use arrow::compute::{cast, filter_record_batch};
 use arrow::datatypes::{DataType, Int64Type};
 use bytes::Bytes;
 use datafusion::physical_plan::ExecutionPlan;
-use datafusion::prelude::{col, lit};
+use datafusion::prelude::{Expr, col, lit};
 use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use prost::Message as _;
@@ -126,10 +126,12 @@ impl Engine {
             limits: self.limits,
         };
         if runtime::applies(Optimization::DirectLookup) {
+            let filter = [col(wanted.column.name()).eq(lit(wanted.id))];
+            let events = events.select(&Predicates::of(&filter)).await?;
             for range in &events.ranges {
                 hot(&events, *range, wanted, &mut found).await?;
             }
-            self.lake(&events, wanted, &mut found).await?;
+            self.lake(&events, &filter, wanted, &mut found).await?;
         } else {
             Box::pin(self.planned(events, wanted, &mut found)).await?;
         }
@@ -168,6 +170,7 @@ impl Engine {
     async fn lake(
         &self,
         events: &Events,
+        filter: &[Expr],
         wanted: Wanted<'_>,
         found: &mut Found,
     ) -> Result<(), QueryError> {
@@ -175,8 +178,8 @@ impl Engine {
             return Ok(());
         };
         let of = |error| QueryError::of(error, self.limits.memory_bytes);
-        let filter = [col(wanted.column.name()).eq(lit(wanted.id))];
-        let (predicates, schema) = (Predicates::of(&filter), schema_of(Column::ALL));
+        let files = events.files.clone().unwrap_or_default();
+        let (predicates, schema) = (Predicates::of(filter), schema_of(Column::ALL));
         let (tenant, progress) = (wanted.tenant, &events.progress);
         let scan = |pinned| lake::Scan {
             pinned,
@@ -187,7 +190,7 @@ impl Engine {
         };
         let session = session::for_queries(self.limits.memory_bytes, cores()).map_err(of)?;
         let plan: Option<Arc<dyn ExecutionPlan>> =
-            lake::plan(&pinned.tables, scan, &session.state(), &filter).await?;
+            lake::plan(&pinned.tables, files, scan, &session.state(), filter).await?;
         let Some(plan) = plan else { return Ok(()) };
         let context = session.task_ctx();
         self.collect(Executable { plan, context }, wanted, found)

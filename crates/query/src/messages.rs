@@ -1,7 +1,10 @@
 //! Turns DataFusion's errors into ours, with short messages that name the next step.
 
+use std::error::Error;
+
 use datafusion::common::{Column as ColumnName, DataFusionError, SchemaError};
 use datafusion::sql::sqlparser::parser::ParserError;
+use watershed_lake::LakeError;
 use watershed_schema::Column;
 use watershed_schema::arrow::data_type;
 
@@ -33,6 +36,9 @@ impl QueryError {
 
     /// Decides whether the statement `sql` or the node is at fault.
     pub(crate) fn classify(error: &DataFusionError, memory_bytes: usize, sql: &str) -> Self {
+        if let Some(cause) = storage_failure(error) {
+            return cause.to_unavailable().into();
+        }
         let message = message(error, sql);
         match error.find_root() {
             DataFusionError::External(inner)
@@ -65,6 +71,17 @@ impl QueryError {
             _ => Self::Internal(message),
         }
     }
+}
+
+/// The cause of an error, if that is a failure of the storage or the catalog.
+fn storage_failure(error: &DataFusionError) -> Option<&LakeError> {
+    let first: &(dyn Error + 'static) = error;
+    std::iter::successors(Some(first), |error| (*error).source())
+        .filter_map(|cause| match cause.downcast_ref() {
+            Some(QueryError::Lake(lake)) => Some(lake),
+            _ => cause.downcast_ref(),
+        })
+        .find(|lake| lake.is_retryable())
 }
 
 /// Recognizes mistakes in SQL that DataFusion reports as internal, external or Parquet errors.

@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use watershed_actors::{Node, ReadError, ShardHandle};
 use watershed_hot::ScanRequest;
 use watershed_query::{
-    HotHead, HotPage, HotRange, HotRequest, HotTier, HotTierError, HotTimeBounds,
+    Archived, HotHead, HotPage, HotRange, HotRequest, HotTier, HotTierError, HotTimeBounds,
 };
 use watershed_schema::proto::BatchHeader;
 use watershed_schema::{Seq, ShardId, TenantId};
@@ -101,14 +101,15 @@ impl HotTier for ClusterShards {
             .collect())
     }
 
-    async fn has_all_events(&self, shard: ShardId) -> bool {
-        let Ok(shard) = self.shard(shard) else {
-            return false;
-        };
-        shard
-            .read_index()
-            .await
-            .is_ok_and(|now| now.archived() == Seq::FIRST)
+    async fn covered_from(&self, shard: ShardId, request: &HotRequest) -> Option<Seq> {
+        self.shard(shard).ok()?.covered_from(scan(request)).await
+    }
+
+    fn archived(&self, shard: ShardId) -> Option<Archived> {
+        self.shard(shard).ok().map(|shard| Archived {
+            below: shard.positions().archived(),
+            changed: shard.lake_changed(),
+        })
     }
 
     fn expired(&self, shard: ShardId) -> Seq {

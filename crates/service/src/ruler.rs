@@ -10,6 +10,7 @@ mod jobs;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
 use std::time::Duration;
 
 use tokio::sync::{Notify, Semaphore};
@@ -18,6 +19,7 @@ use watershed_cluster::ControlView;
 use watershed_schema::TenantId;
 
 use crate::Service;
+use crate::alerts::now_ms;
 use crate::objects::{RULE_STATE, RULES, SILENCE};
 
 const LOOK_INTERVAL: Duration = Duration::from_millis(250);
@@ -30,9 +32,16 @@ pub(crate) struct Lanes {
     slow: Semaphore,
 }
 
+/// The state that a group's task shares with the scheduler.
+struct Signals {
+    wake: Notify,
+    /// The time of the group's earliest evaluation that is not done.
+    due_ms: AtomicI64,
+}
+
 struct Task {
     handle: AbortOnDropHandle<()>,
-    wake: Arc<Notify>,
+    signals: Arc<Signals>,
     versions: u64,
 }
 
@@ -51,6 +60,11 @@ impl Service {
         loop {
             tokio::time::sleep(LOOK_INTERVAL).await;
             let ((me, leader), view) = (node.me_and_committer(), node.cluster());
+            let tasks = tenants.values().flat_map(|one| one.groups.values());
+            let due_ms = tasks.map(|task| task.signals.due_ms.load(Relaxed)).min();
+            let lag_ms = due_ms.map_or(0, |due_ms| (now_ms() - due_ms).max(0));
+            metrics::gauge!("watershed_rule_lag_seconds")
+                .set(Duration::from_millis(lag_ms.unsigned_abs()));
             if leader != Some(me) {
                 (tenants, seen) = (BTreeMap::new(), None);
                 continue;
@@ -92,23 +106,26 @@ impl Service {
                 })
             });
             let task = groups.entry(name.clone()).or_insert_with(|| {
-                let wake = Arc::new(Notify::new());
+                let signals = Arc::new(Signals {
+                    wake: Notify::new(),
+                    due_ms: AtomicI64::new(i64::MAX),
+                });
                 let run = group::run(
                     self.clone(),
                     id,
                     name.clone(),
                     Arc::clone(lanes),
-                    Arc::clone(&wake),
+                    Arc::clone(&signals),
                 );
                 Task {
                     handle: AbortOnDropHandle::new(tokio::spawn(run)),
-                    wake,
+                    signals,
                     versions: 0,
                 }
             });
             let versions = version ^ silences.get(tenant).copied().unwrap_or_default();
             if std::mem::replace(&mut task.versions, versions) != versions {
-                task.wake.notify_one();
+                task.signals.wake.notify_one();
             }
         }
     }

@@ -77,6 +77,10 @@ impl LakeReader {
             .await
             .map_err(unreadable)?
             .into();
+        if let Some(handle) = self.node.shards().get(usize::from(shard.0)) {
+            // Reports the deletions and replays that the lake's snapshot must have.
+            Box::pin(handle.read_index()).await?;
+        }
         let rows = ShardRows {
             tenant: self.tenant.clone(),
             shard,

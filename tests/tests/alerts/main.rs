@@ -9,5 +9,6 @@ mod formats;
 mod kinds;
 mod management;
 mod node;
+mod outage;
 mod programs;
 mod promtool;

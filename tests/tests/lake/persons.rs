@@ -221,3 +221,24 @@ async fn sql_has_computed_columns_only_where_it_needs_them() {
     let all = client.query("SELECT * FROM events").await.unwrap();
     assert!(all[0].column_by_name("person_id").is_none());
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn link_ends_with_its_event_without_a_lake() {
+    let node = People::start(&["lake.catalog=none", "hot_max_age=8s"]);
+    let client = node.client("acme").await;
+    let persons = async || texts(&client, "SELECT person_id FROM events").await;
+    for (user, person) in [(Some("u1"), "u1"), (None, "a1")] {
+        until("earlier events have expired", async || {
+            persons().await.is_empty()
+        })
+        .await;
+        let event = json!([{ "id": person, "event_type": "track", "event_name": "Click", "anonymous_id": "a1", "actor_id": user }]);
+        client
+            .send("/v1/native", event.to_string().into_bytes())
+            .await
+            .unwrap()
+            .check()
+            .unwrap();
+        assert_eq!(persons().await, [person]);
+    }
+}

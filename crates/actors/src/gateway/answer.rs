@@ -73,6 +73,7 @@ impl Gateway {
             Method::Join => self.join(body).await,
             Method::Scan | Method::StaleScan => self.scan(method, group, body).await,
             Method::Heads | Method::StaleHeads => self.heads(method, group, body).await,
+            Method::Coverage => self.coverage(group, body).await,
             Method::Tail => self.tail(group, body).await,
             Method::Staged => self.staged(group).await,
             Method::Maintenance => self.maintenance(body).await,
@@ -153,6 +154,7 @@ impl Gateway {
             let now = replica.read_index().await.map_err(of_read)?;
             return Ok(PeerAnswer {
                 erased: Some(replica.erased().into()),
+                lake_change: Some(replica.lake_change().into()),
                 ..positions(&now)
             });
         }
@@ -279,6 +281,15 @@ impl Gateway {
         })
     }
 
+    async fn coverage(&self, group: GroupId, body: Bytes) -> Result<PeerAnswer, PeerRefusal> {
+        let request = wire::scan_of(PeerScan::decode(body).map_err(invalid)?).map_err(invalid)?;
+        let from = self.leading(group)?.covered_from(request).await;
+        Ok(PeerAnswer {
+            covered_from_seq: from.map_err(of_read)?.map(|seq| seq.0),
+            ..PeerAnswer::default()
+        })
+    }
+
     async fn tail(&self, group: GroupId, body: Bytes) -> Result<PeerAnswer, PeerRefusal> {
         let requested = PeerTail::decode(body).map_err(invalid)?;
         let replica = self.leading(group)?;
@@ -351,7 +362,7 @@ impl Gateway {
         }
         let merged = self.lake()?.merger.merge(job).await;
         Ok(PeerAnswer {
-            merged: merged.map_err(|reason| refusal(Reason::Busy, reason))?,
+            rewritten: merged.map_err(|reason| refusal(Reason::Busy, reason))?,
             ..PeerAnswer::default()
         })
     }

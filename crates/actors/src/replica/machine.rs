@@ -18,6 +18,7 @@ use watershed_schema::{EntryKind, EventBatch, Lsn, Positions, Seq, proto};
 
 use super::ages::Ages;
 use super::dedupe::{Dedupe, ID_BYTES_MAX, Owner};
+use super::horizon::Horizon;
 use super::recent::Recent;
 use super::types::{Erased, StagedFiles};
 use crate::Backlog;
@@ -49,6 +50,9 @@ pub(crate) struct State {
     pub(crate) dead_letters: Arc<Vec<DeadLetter>>,
     pub(crate) ages: Ages,
     pub(crate) erased: Erased,
+    /// Like `erased`, but also for retention and dead letters.
+    pub(crate) lake_change: Erased,
+    pub(crate) horizon: Horizon,
     /// The staged and archived ranges after earlier entries, oldest first.
     marks: VecDeque<Mark>,
     no_files: Arc<watershed_lake::Staged>,
@@ -79,6 +83,8 @@ impl State {
             dead_letters: Arc::default(),
             ages: Ages::default(),
             erased: Erased::default(),
+            lake_change: Erased::default(),
+            horizon: Horizon::unknown(Seq::FIRST),
             marks: VecDeque::new(),
             no_files: Arc::default(),
             floor: Seq::default(),
@@ -120,6 +126,11 @@ impl State {
         for ((seq, id), owner) in (first.0..).zip(ids).zip(owners) {
             self.dedupe.insert(Seq(seq), id, owner);
         }
+    }
+
+    fn note_lake_change(&mut self, lsn: Lsn, below: Seq) {
+        let last = &mut self.lake_change;
+        (last.lsn, last.below) = (lsn.max(last.lsn), below.max(last.below));
     }
 
     fn raise_trimmed(&mut self) {
@@ -214,7 +225,10 @@ impl StateMachine for ShardMachine {
         let tail = self.store.next_seq_after(at).map_err(io::Error::other)?;
         // The ids pass through the write-ahead log, so they need their space twice.
         let ids_max = (self.store.available_bytes() / 2 / ID_BYTES_MAX).max(SNAPSHOT_IDS_MIN);
+        let horizon = self.committed.state().horizon.clone();
+        let horizon = horizon.extended(&self.store, tail);
         let mut state = self.committed.state();
+        state.horizon = horizon.clone();
         let (archived_seq, staged_seq) = (Seq::FIRST.0, Seq::FIRST.0);
         let mut snapshot = proto::ShardSnapshot {
             tail_seq: tail.0,
@@ -223,6 +237,8 @@ impl StateMachine for ShardMachine {
             // The entry that expired them comes later, but the events are purged with this snapshot.
             expired_seq: state.positions.expired().min(tail).0,
             ids: Some(state.dedupe.export(at, tail, ids_max)),
+            lake_change: Some(state.lake_change.into()),
+            horizon: Some(horizon.0),
             ..proto::ShardSnapshot::default()
         };
         if let Some(mark) = state.marked(at) {
@@ -251,6 +267,10 @@ impl StateMachine for ShardMachine {
             .collect();
         state.dead_letters = Arc::new(snapshot.dead_letters);
         state.erased = snapshot.erased.map(Erased::from).unwrap_or_default();
+        state.lake_change = snapshot.lake_change.map_or(state.erased, Erased::from);
+        state.horizon = snapshot
+            .horizon
+            .map_or_else(|| Horizon::unknown(first), Horizon);
         state.mark(Lsn(0));
         match &snapshot.ids {
             Some(ids) => state.dedupe = Dedupe::import(ids, state.positions.tail()),
@@ -373,6 +393,8 @@ impl ShardMachine {
         else {
             return false;
         };
+        let staged = state.positions.staged();
+        state.note_lake_change(lsn, staged);
         let dead_letters = Arc::make_mut(&mut state.dead_letters);
         match change.now {
             Some(now) => dead_letters[at] = now,
@@ -398,6 +420,10 @@ impl ShardMachine {
         }
         if archived.is_tick {
             state.dedupe.tick(lsn);
+        }
+        if archived.is_lake_changed || archived.erasure.is_some() {
+            let below = state.positions.archived();
+            state.note_lake_change(lsn, below);
         }
         if let Some(erasure) = &archived.erasure {
             let (below, tail) = (state.positions.archived(), state.positions.tail());

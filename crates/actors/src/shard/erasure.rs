@@ -97,6 +97,23 @@ impl ShardHandle {
             }),
             ..Archived::default()
         };
+        self.record(&entry).await
+    }
+
+    /// Records that retention has deleted archived events. No later query on any node returns them.
+    ///
+    /// # Errors
+    /// When the shard has no leader.
+    pub async fn record_lake_change(&self) -> Result<(), GroupError> {
+        let entry = Archived {
+            to_seq_exclusive: self.positions().archived().0,
+            is_lake_changed: true,
+            ..Archived::default()
+        };
+        self.record(&entry).await
+    }
+
+    async fn record(&self, entry: &Archived) -> Result<(), GroupError> {
         let (route, payload) = (self.route(), Bytes::from(entry.encode_to_vec()));
         let no_leader = || GroupError::NotLeader { leader: None };
         let attempt = |_, _| propose(route, EntryKind::Archived, payload.clone());

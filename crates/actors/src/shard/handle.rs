@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use prost::Message as _;
 use tokio::sync::watch;
 use watershed_cluster::GroupError;
@@ -17,6 +18,7 @@ use watershed_schema::proto::{
 };
 use watershed_schema::{EntryKind, EventBatch, NodeId, Positions, Seq, ShardId, proto};
 
+use super::coverage::LakeChange;
 use super::erasure::Lease;
 use super::mirror::Mirror;
 use super::wire;
@@ -39,6 +41,7 @@ pub struct ShardHandle {
     route: Arc<Route>,
     mirror: Arc<Mirror>,
     pub(super) lease: Arc<Lease>,
+    pub(super) lake_change: Arc<Mutex<LakeChange>>,
 }
 
 impl std::fmt::Debug for ShardHandle {
@@ -54,6 +57,7 @@ impl ShardHandle {
             route: Arc::new(route),
             mirror: Mirror::new(),
             lease: Arc::default(),
+            lake_change: Arc::default(),
         }
     }
 
@@ -228,12 +232,17 @@ impl ShardHandle {
 
     async fn read_index_at(&self, leader: NodeId, left: Duration) -> Result<Positions, ReadError> {
         if leader == self.route.me {
-            return self.at_home()?.read_index().await;
+            let replica = self.at_home()?;
+            let now = replica.read_index().await?;
+            self.note_lake_change(Some(replica.lake_change()), replica.erased());
+            return Ok(now);
         }
         let answer = self
             .call(leader, Method::ReadIndex, Bytes::new(), left)
             .await?;
         let reported = self.positions_of(answer.positions.as_ref())?;
+        let erased = answer.erased.unwrap_or_default().into();
+        self.note_lake_change(answer.lake_change.map(Into::into), erased);
         // Local reads must use the local trim point.
         if let Some(replica) = self.here()
             && let Some(applied) = replica

@@ -70,6 +70,15 @@ impl Blocks {
             || self.memory.policy().max_capacity() > Some(2 * SMALL_BYTES as u64)
     }
 
+    /// Whether all of a file is likely to be cached.
+    pub(crate) fn has_all(&self, file: FileId, size: u64) -> bool {
+        self.disk
+            .as_ref()
+            .is_some_and(|disk| disk.bytes_of(file.name) >= size)
+            || (0..size.div_ceil(BLOCK_BYTES as u64))
+                .all(|number| self.memory.contains_key(&(file, number)))
+    }
+
     /// Those of the blocks that are cached, of a file with `size` bytes.
     pub(crate) async fn get(
         &self,

@@ -85,6 +85,11 @@ impl Folder {
         Some((found.modified().ok()?, name, allocated(&found)))
     }
 
+    /// The space that an entry takes.
+    pub(super) fn bytes_of(&self, name: u64) -> u64 {
+        self.uses.lock().bytes_of(name)
+    }
+
     pub(super) fn at(&self, name: u64) -> PathBuf {
         self.settings.folder.join(format!("{name:016x}"))
     }

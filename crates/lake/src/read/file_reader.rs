@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::FutureExt as _;
@@ -14,19 +15,22 @@ use iceberg::io::FileIO;
 use parquet::arrow::async_reader::MetadataFetch;
 use parquet::errors::ParquetError;
 use tokio::sync::watch;
+use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::Pinned;
-use crate::LakeError;
 use crate::cache::blocks::{BLOCK_BYTES, Blocks, FileId, SMALL_BYTES};
 use crate::storage::requests::{Failure, Request, Requests};
-use crate::storage::{Files, ObjectLocation, failed};
+use crate::storage::{Files, ObjectLocation, failed, health};
+use crate::{FileToRead, LakeError};
 
 const BLOCK: u64 = BLOCK_BYTES as u64;
 /// Blocks that are fetched only to save a request.
 const GAP_BLOCKS_MAX: u64 = 8;
 /// Longer ranges are faster over several connections.
 const REQUEST_BLOCKS_MAX: u64 = 64;
+/// The probe of a large file fills no cache, so queries share its result for this time.
+const PROBE_AGE_MAX: Duration = Duration::from_secs(1);
 
 /// A data file.
 #[derive(Clone, Debug)]
@@ -51,6 +55,34 @@ impl Pinned {
             has_missed: self.has_missed.clone(),
             ..FileReader::new(&self.files, self.table.file_io(), path, size)?
         })
+    }
+
+    /// Checks that the bucket serves these files, by reading from the smallest one that is not cached.
+    ///
+    /// # Errors
+    /// When the storage fails.
+    pub async fn probe(&self, files: &[FileToRead]) -> Result<(), LakeError> {
+        let (blocks, requests) = (&self.files.cache().blocks, self.files.requests());
+        let uncached = files
+            .iter()
+            .filter(|file| !blocks.has_all(FileId::of(&file.path), file.size));
+        let Some(file) = uncached.min_by_key(|file| file.size) else {
+            return Ok(());
+        };
+        let reader = self.reader(&file.path, file.size)?;
+        if file.size <= SMALL_BYTES as u64 {
+            return reader.read_range(0..file.size).await.map(drop);
+        }
+        let is_due = requests
+            .probed
+            .lock()
+            .is_none_or(|at| at.elapsed() > PROBE_AGE_MAX);
+        if is_due || health::is_failing() {
+            let read = requests.get(&reader.place, 0..1).await;
+            read.map_err(|error| failed(&file.path, error))?;
+            *requests.probed.lock() = Some(Instant::now());
+        }
+        Ok(())
     }
 
     /// The number of requests that may be in flight; `None` for a table in a folder.

@@ -8,10 +8,12 @@
 //! not advance meanwhile. The shared table is therefore loaded again, and pinning restarts if it
 //! did.
 
+use std::time::Instant;
+
 use watershed_schema::{Seq, TenantId};
 
 use crate::read::{FileOfShard, Pinned, ShardRows};
-use crate::{Lake, LakeError, Moment, Watermark};
+use crate::{Freshness, Lake, LakeError, Moment, Watermark};
 
 /// Snapshots of the tables that hold a tenant's rows; later commits do not change them.
 #[derive(Clone, Debug)]
@@ -38,21 +40,36 @@ impl Lake {
     /// # Errors
     /// When the catalog or the storage fails.
     pub async fn view(&self, tenant: &TenantId) -> Result<View, LakeError> {
-        let mut shared = self.shared.pin().await?;
+        self.recent_view(tenant, &Freshness::since(Some(Instant::now())))
+            .await
+    }
+
+    /// Like [`Lake::view`], with tables that were loaded earlier if they are fresh enough.
+    ///
+    /// # Errors
+    /// When the catalog or the storage fails.
+    pub async fn recent_view(
+        &self,
+        tenant: &TenantId,
+        wanted: &Freshness,
+    ) -> Result<View, LakeError> {
+        let after = |at| Freshness::since(wanted.since.max(Some(at)));
+        let age_max = self.table_age_max;
+        let (mut shared, mut shared_at) = self.shared.pin_recent(wanted, age_max).await?;
         loop {
             let Some(own) = self.shared.own_of(&shared.table, tenant)? else {
                 return Ok(View::of(tenant, vec![shared]));
             };
             fail::fail_point!("lake::between_pins");
-            let own = own.pin().await?;
+            let (own, own_at) = own.pin_recent(&after(shared_at), age_max).await?;
             if !is_ahead(&own.watermark, &shared.watermark) {
                 return Ok(View::of(tenant, vec![shared, own]));
             }
-            let again = self.shared.pin().await?;
+            let (again, again_at) = self.shared.pin_recent(&after(own_at), age_max).await?;
             if again.watermark == shared.watermark {
                 return Ok(View::of(tenant, vec![shared, own]));
             }
-            shared = again;
+            (shared, shared_at) = (again, again_at);
         }
     }
 }

@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
 
-use super::{ObjectLocation, S3};
+use super::{ObjectLocation, S3, health};
 use crate::cache::blocks::FileId;
 
 /// A request is a straggler after this many times the average, but not before the minimum.
@@ -35,6 +35,8 @@ pub(crate) struct Requests {
     /// The setting.
     pub(crate) max: usize,
     pub(crate) in_flight: Mutex<Vec<InFlight>>,
+    /// The time of the last successful probe of a large file.
+    pub(crate) probed: Mutex<Option<Instant>>,
     first: Semaphore,
     second: Semaphore,
     average_us: AtomicU64,
@@ -52,6 +54,7 @@ impl Requests {
         Self {
             max,
             in_flight: Mutex::default(),
+            probed: Mutex::default(),
             first: Semaphore::new(max - max / SPARE_DIVISOR),
             second: Semaphore::new(max / SPARE_DIVISOR),
             average_us: AtomicU64::new(0),
@@ -64,7 +67,11 @@ impl Requests {
         // The transfer gets a microsecond for 32 bytes.
         let transfer = Duration::from_micros((range.end - range.start) / 32);
         let patience = (average * STRAGGLER_FACTOR).max(STRAGGLER_MIN) + transfer;
-        let send = || place.store.get_range(&place.key, range.clone()).boxed();
+        let send = || {
+            health::BUCKET
+                .watch(place.store.get_range(&place.key, range.clone()))
+                .boxed()
+        };
         let (started, mut first) = (Instant::now(), send());
         let result = match timeout(patience, &mut first).await {
             Ok(result) => result,

@@ -7,10 +7,12 @@ use futures::TryStreamExt as _;
 use futures::future::{BoxFuture, try_join_all};
 use schemars::JsonSchema;
 use serde::Deserialize;
-use watershed_lake::{FieldNames, FileFilter};
+use watershed_lake::FieldNames;
 use watershed_schema::{Column, TenantId};
 
 use super::range::{self, Range};
+use crate::scan::events::Events;
+use crate::scan::predicates::Predicates;
 use crate::{Engine, QueryError};
 
 /// The newest files of a table whose footers are read, and the number read concurrently.
@@ -65,17 +67,15 @@ async fn of_files(
     range: Range,
 ) -> Result<FieldNames, QueryError> {
     let mut names = FieldNames::default();
-    let Some(lake) = &engine.lake else {
-        return Ok(names);
-    };
-    let filter = FileFilter {
+    let predicates = Predicates {
         from_us: range.from_us,
         to_us: range.to_us.map(|to| to.saturating_add(1)),
-        tenant: Some(tenant.as_str().to_owned()),
-        ..FileFilter::default()
+        ..Predicates::default()
     };
-    for table in lake.view(&tenant).await?.tables {
-        let mut files = table.files(&filter).await?;
+    let events = Events::pin(&tenant, None, &engine.hot, engine.lake.as_deref()).await?;
+    let mut events = events.select(&predicates).await?;
+    let files = events.files.take().unwrap_or_default();
+    for (table, mut files) in events.tables().iter().zip(files) {
         files.sort_by_key(|file| Reverse(file.statistics.range(Column::Timestamp)));
         files.truncate(FILES_MAX);
         for some in files.chunks(FILES_AT_ONCE) {

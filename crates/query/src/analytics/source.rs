@@ -49,6 +49,7 @@ impl Source {
             .as_ref()
             .is_some_and(|pinned| !pinned.is_empty());
         let tiers = match (events.ranges.is_empty(), has_lake) {
+            _ if events.pending.is_some() => Tiers::Both,
             (false, true) => Tiers::Both,
             (true, true) => Tiers::Lake,
             (_, false) => Tiers::Hot,

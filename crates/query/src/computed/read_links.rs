@@ -15,7 +15,7 @@ use watershed_schema::{Column, EventType, Seq, ShardId};
 use crate::functions::JSON_GET;
 use crate::persons::{Known, Links};
 use crate::runtime::{Attempts, cores};
-use crate::scan::events::Events;
+use crate::scan::events::{Events, LAG_EVENTS_MAX};
 use crate::session::{self, Executable};
 use crate::{Engine, HotRange, Progress, QueryError};
 
@@ -33,16 +33,29 @@ impl Engine {
     /// The links of these events, or of later ones too.
     pub(crate) async fn links(&self, mut events: Events) -> Result<Arc<Links>, QueryError> {
         let mut known = self.link_cache.slot(&events.tenant).lock_owned().await;
-        let since =
-            (known.lake.as_ref()).map(|version| version.since(events.tables(), &events.tenant));
-        if since == Some(Since::Changed) {
-            *known = self.link_cache.empty();
+        let expired = events
+            .tails
+            .iter()
+            .map(|tail| self.hot.expired(tail.shard).0)
+            .sum();
+        if expired > known.expired {
+            *known = Known {
+                expired,
+                ..self.link_cache.empty()
+            };
         }
-        let has_all = ends(&events).all(|(shard, end)| end <= position(&known.seen, shard));
-        if !(has_all && since == Some(Since::Older)) {
-            known.lake = Some(Version::of(events.tables()));
-        }
-        if has_all {
+        events = match unseen_in_hot_tier(&events, &known) {
+            Some(hot) if events.pending.is_some() => {
+                if known.seen.is_empty() {
+                    // Any deletion in the lake's history then counts as a change.
+                    known.lake = Some(Version::of(&[]));
+                }
+                hot
+            }
+            hot => self.compare(Box::pin(events.with_lake()).await?, hot, &mut known),
+        };
+        if has_all(&events, &known) {
+            known.lake_changed = events.lake_changed;
             return Ok(Arc::clone(&known.links));
         }
         events.progress = Progress::default();
@@ -62,6 +75,25 @@ impl Engine {
             }
         });
         (tokio::spawn(reading.result()).await).map_err(QueryError::internal)?
+    }
+
+    /// Forgets the links if the lake has changed. Returns the events to read: `hot`, if that is little and enough.
+    fn compare(&self, events: Events, hot: Option<Events>, known: &mut Known) -> Events {
+        let since =
+            (known.lake.as_ref()).map(|version| version.since(events.tables(), &events.tenant));
+        if since == Some(Since::Changed) {
+            *known = Known {
+                expired: known.expired,
+                ..self.link_cache.empty()
+            };
+        }
+        if !(has_all(&events, known) && since == Some(Since::Older)) {
+            known.lake = Some(Version::of(events.tables()));
+        }
+        let is_short = |range: &HotRange| range.to.0 - range.trimmed.0 <= LAG_EVENTS_MAX;
+        let continues = since == Some(Since::Appended) && !known.seen.is_empty();
+        hot.filter(|hot| continues && hot.ranges.iter().all(is_short))
+            .unwrap_or(events)
     }
 
     /// Reading a link twice changes nothing, so a failed attempt needs no undoing.
@@ -99,6 +131,7 @@ impl Engine {
                 .seen
                 .insert(shard, end.max(position(&known.seen, shard)));
         }
+        known.lake_changed = events.lake_changed;
         Ok(())
     }
 
@@ -166,6 +199,18 @@ fn add(links: &mut Arc<Links>, rows: &RecordBatch) -> bool {
 
 fn position(positions: &Watermark, shard: ShardId) -> Seq {
     positions.get(&shard).copied().unwrap_or(Seq::FIRST)
+}
+
+fn has_all(events: &Events, known: &Known) -> bool {
+    ends(events).all(|(shard, end)| end <= position(&known.seen, shard))
+}
+
+/// The events that were not read yet, if the hot tier has them all and none was deleted since.
+fn unseen_in_hot_tier(events: &Events, known: &Known) -> Option<Events> {
+    let seen = |tail: &HotRange| position(&known.seen, tail.shard);
+    let is_hot = events.tails.iter().all(|tail| tail.trimmed <= seen(tail));
+    (is_hot && events.lake_changed == known.lake_changed)
+        .then(|| events.hot_from(events.tails.iter().map(seen)))
 }
 
 /// The ends of the events in both tiers.

@@ -72,15 +72,16 @@ pub(super) struct Failure {
 
 impl From<QueryError> for Failure {
     fn from(error: QueryError) -> Self {
-        // Errors of the lake name files, so they are hidden from tenants like internal ones.
-        let kind = if matches!(error, QueryError::Lake(_)) {
-            ErrorKind::Internal
+        // Errors of the lake name files, which tenants must not see.
+        let message = if matches!(error, QueryError::Lake(_)) {
+            tracing::warn!(%error, "a part of another node's query failed");
+            "another node cannot read the lake; its log has the cause".to_owned()
         } else {
-            error.kind()
+            error.to_string()
         };
         Self {
-            kind,
-            message: error.to_string(),
+            kind: error.kind(),
+            message,
         }
     }
 }

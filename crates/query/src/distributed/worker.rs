@@ -7,7 +7,7 @@ use datafusion::execution::TaskContext;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
-use watershed_lake::Pinned;
+use watershed_lake::{Freshness, Pinned};
 use watershed_memory::Purpose;
 use watershed_schema::TenantId;
 
@@ -167,7 +167,12 @@ impl Work {
             self.engine.hot.tails(tenant, None).await?;
         }
         Ok(match &self.engine.lake {
-            Some(lake) if self.terms.reads_lake => Box::pin(lake.view(tenant)).await?.tables,
+            Some(lake) if self.terms.reads_lake => {
+                // The coordinator names the files, so any snapshot will do.
+                Box::pin(lake.recent_view(tenant, &Freshness::default()))
+                    .await?
+                    .tables
+            }
             _ => Vec::new(),
         })
     }

@@ -10,6 +10,8 @@ use futures::future::BoxFuture;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
+use watershed_lake::LakeError;
+use watershed_lake::storage::health;
 use watershed_memory::Purpose;
 
 use super::Engine;
@@ -18,6 +20,8 @@ use crate::runtime::{Scope, threads};
 
 /// The time that a query waits for one of the running queries to end.
 const QUEUE_WAIT: Duration = Duration::from_secs(5);
+/// The interval at which a queued query ends a running one while the lake is stalled.
+const EVICTION_WAIT: Duration = Duration::from_secs(1);
 /// The time that a query has to finish when the node shuts down.
 const SHUTDOWN_GRACE: Duration = Duration::from_millis(500);
 
@@ -73,7 +77,7 @@ impl Engine {
             task,
             scope: Arc::clone(&scope),
         };
-        let shutdown = self.shutdown.clone();
+        let (shutdown, eviction) = (self.shutdown.clone(), Arc::clone(&self.eviction));
         let supervisor = tokio::spawn(async move {
             let mut work = work;
             let shutting_down = async {
@@ -88,14 +92,28 @@ impl Engine {
                 sleep_until(start + spill_deadline).await;
                 spill_deadline
             };
-            tokio::select! {
+            let result = tokio::select! {
                 biased;
                 deadline = expired => Err(QueryError::Deadline { ms: deadline.as_millis() }),
                 () = shutting_down => Err(QueryError::ShuttingDown),
                 result = &mut work.task => {
                     result.map_err(QueryError::internal)?.map_err(|error| work.scope.cause_of(error))
                 }
-            }
+                () = eviction.notified(), if purpose == Purpose::Query => Err(lake_unavailable()),
+            };
+            result.map_err(|error| {
+                work.scope.reloads_after(&error);
+                match error {
+                    QueryError::Deadline { .. }
+                    | QueryError::SearchIncomplete(_)
+                    | QueryError::Busy { .. }
+                        if health::is_failing() =>
+                    {
+                        lake_unavailable()
+                    }
+                    other => other,
+                }
+            })
         });
         Running { supervisor, scope }
     }
@@ -137,10 +155,22 @@ impl Engine {
 
     /// Waits until fewer than the maximum number of queries are running.
     pub(crate) async fn admit(&self) -> Result<OwnedSemaphorePermit, QueryError> {
-        let slot = timeout(QUEUE_WAIT, Arc::clone(&self.slots).acquire_owned()).await;
-        let busy = QueryError::Busy {
+        let mut slot = std::pin::pin!(Arc::clone(&self.slots).acquire_owned());
+        for _ in 0..QUEUE_WAIT.as_secs() / EVICTION_WAIT.as_secs() {
+            if let Ok(slot) = timeout(EVICTION_WAIT, &mut slot).await {
+                return slot.map_err(QueryError::internal);
+            }
+            if health::is_stalled() {
+                self.eviction.notify_one();
+            }
+        }
+        Err(QueryError::Busy {
             limit: self.concurrency,
-        };
-        slot.ok().and_then(Result::ok).ok_or(busy)
+        })
     }
+}
+
+fn lake_unavailable() -> QueryError {
+    let reason = "its bucket or catalog refuses requests or does not respond; retry later, or read only the last minutes";
+    LakeError::Unavailable(reason.to_owned()).into()
 }

@@ -15,7 +15,7 @@ use watershed_series::{Metric, Stored};
 use super::groups;
 use super::index::{Detail, Known, Part, Run};
 use super::source::{Batches, Source, add_rows};
-use crate::runtime::TRIMMED_ATTEMPTS;
+use crate::runtime::{Scope, TRIMMED_ATTEMPTS};
 use crate::scan::events::Events;
 use crate::series_cache::{Cached, MetricSettings};
 use crate::{Engine, QueryError};
@@ -73,6 +73,7 @@ impl Reader {
             .await
             {
                 Err(error) if error.is_trimmed() && attempts < TRIMMED_ATTEMPTS => attempts += 1,
+                Err(error) if Scope::current().reloads_after(&error) => {}
                 result => return result,
             }
         }

@@ -13,7 +13,6 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use crate::runtime::check_cancelled;
 use crate::scan::events::Events;
-use crate::scan::lake::file_filter;
 use crate::scan::lake::tenant_file::TenantFile;
 use crate::scan::predicates::Predicates;
 use crate::{HotRange, QueryError, scan};
@@ -48,13 +47,9 @@ impl Source {
             event_types: vec![kind],
             ..Predicates::default()
         };
-        let mut files = Vec::new();
-        for (table, pinned) in events.tables().iter().enumerate() {
-            let found = pinned
-                .files(&file_filter(&events.tenant, &predicates))
-                .await?;
-            files.extend(found.into_iter().map(|file| (table, file)));
-        }
+        let mut events = events.select(&predicates).await?;
+        let mut files = events.take_files();
+        let events = &Arc::new(events);
         files.sort_by_key(|(_, file)| file.statistics.range(Column::Timestamp));
         let hot = events
             .ranges

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::time::Instant;
 
 use hashlink::LruCache;
 use parking_lot::Mutex;
@@ -25,6 +26,10 @@ pub(crate) struct Known {
     pub(crate) seen: Watermark,
     /// The lake as it was then. `None` before the first reading.
     pub(crate) lake: Option<Version>,
+    /// That of the events of the last complete reading.
+    pub(crate) lake_changed: Option<Instant>,
+    /// The sum of the positions below which the hot tier's retention had deleted events.
+    pub(crate) expired: u64,
 }
 
 #[derive(Debug)]
@@ -55,6 +60,8 @@ impl LinkCache {
             links: Arc::new(links),
             seen: Watermark::new(),
             lake: None,
+            lake_changed: None,
+            expired: 0,
         }
     }
 

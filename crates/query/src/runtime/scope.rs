@@ -5,11 +5,12 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 
 use arrow::array::{Array, ArrayRef};
 use datafusion::common::{DataFusionError, Result, exec_err, internal_err};
 use parking_lot::Mutex;
+use watershed_lake::Lake;
 use watershed_memory::{Exhausted, MemoryBudget, Purpose, Reservation};
 use watershed_schema::NodeId;
 
@@ -70,6 +71,9 @@ pub(crate) struct Scope {
     /// The last refusal of an operator's memory.
     pub(super) refusal: Mutex<Option<Refusal>>,
     pub(crate) placement: Mutex<Placement>,
+    /// The lake, once the query has pinned it.
+    pub(crate) lake: OnceLock<Lake>,
+    has_reloaded: AtomicBool,
 }
 
 /// The nodes that the next attempt of a query may use.
@@ -132,6 +136,8 @@ impl Scope {
             failure: Mutex::default(),
             refusal: Mutex::default(),
             placement: Mutex::default(),
+            lake: OnceLock::new(),
+            has_reloaded: AtomicBool::new(false),
         })
     }
 
@@ -298,6 +304,14 @@ impl Scope {
         error
     }
 
+    /// After the query's first error of the lake, drops the shared tables, which may name files or
+    /// credentials that have expired. Returns whether another attempt may help.
+    pub(crate) fn reloads_after(&self, error: &QueryError) -> bool {
+        matches!(error, QueryError::Lake(_))
+            && !self.has_reloaded.swap(true, Relaxed)
+            && self.lake.get().is_some_and(Lake::forget_tables)
+    }
+
     /// The error to report for a query that ended with `error`.
     pub(crate) fn cause_of(&self, error: QueryError) -> QueryError {
         match (self.failure.lock().take(), *self.refusal.lock(), error) {
@@ -312,7 +326,7 @@ impl Scope {
 }
 
 /// Decides whether a query that has not sent a row starts again: against a newer snapshot when
-/// its rows were trimmed from the hot tier, with smaller batches when its rows are very wide,
+/// its rows were trimmed or its files are gone, with smaller batches when its rows are very wide,
 /// with spill files when its operators were refused memory, or on fewer nodes.
 pub(crate) struct Attempts {
     scope: Arc<Scope>,
@@ -343,6 +357,9 @@ impl Attempts {
         if error.is_trimmed() {
             self.trimmed += 1;
             return self.trimmed < TRIMMED_ATTEMPTS;
+        }
+        if self.scope.reloads_after(error) {
+            return true;
         }
         if self.should_spill(error) {
             self.scope.start_spilling();

@@ -1,7 +1,9 @@
 //! The table `events` of one tenant at one moment: the lake below the watermark, the hot tier from there on.
 
+mod tiers;
+
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::Instant;
 
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use async_trait::async_trait;
@@ -11,14 +13,16 @@ use datafusion::error::{DataFusionError, Result};
 use datafusion::logical_expr::{Expr, TableProviderFilterPushDown, TableScan, TableType};
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::union::UnionExec;
-use watershed_lake::{FileToRead, Lake, Pinned, View};
+use watershed_lake::{FileToRead, Pinned, View};
 use watershed_schema::arrow::schema_of;
-use watershed_schema::{Column, Seq, TenantId};
+use watershed_schema::{Column, TenantId};
 
 use super::predicates::Predicates;
 use super::{hot, lake};
 use crate::hot::TIER;
-use crate::{HotRange, HotTier, Progress, QueryError};
+use crate::{HotRange, HotTier, Progress};
+
+pub(crate) use tiers::LAG_EVENTS_MAX;
 
 /// The events that a query sees.
 #[derive(Clone, Debug)]
@@ -29,10 +33,14 @@ pub(crate) struct Events {
     /// The positions of the hot tier when the query began.
     pub(crate) tails: Vec<HotRange>,
     pub(crate) pinned: Option<View>,
+    /// While it is set, `ranges` and `pinned` are not known yet; [`Events::select`] settles them.
+    pub(crate) pending: Option<tiers::Pending>,
+    /// A time after the last change of the shards' archived events.
+    pub(crate) lake_changed: Option<Instant>,
     /// The amount read so far.
     pub(crate) progress: Progress,
     /// Restricts the scan to these files of each table.
-    files: Option<Vec<Vec<FileToRead>>>,
+    pub(crate) files: Option<Vec<Vec<FileToRead>>>,
     schema: SchemaRef,
 }
 
@@ -59,6 +67,14 @@ impl Events {
         }
     }
 
+    /// Takes the files that [`Events::select`] has found, each with the index of its table.
+    pub(crate) fn take_files(&mut self) -> Vec<(usize, FileToRead)> {
+        let tables = self.files.take().into_iter().flatten().enumerate();
+        tables
+            .flat_map(|(table, files)| files.into_iter().map(move |file| (table, file)))
+            .collect()
+    }
+
     /// Scans both tiers. The result may contain rows that do not satisfy the conditions.
     pub(crate) async fn plan(
         &self,
@@ -67,8 +83,13 @@ impl Events {
         predicates: &Predicates,
         parquet_filters: &[Expr],
     ) -> Result<Arc<dyn ExecutionPlan>> {
-        let mut parts = Vec::new();
-        for (table, pinned) in self.tables().iter().enumerate() {
+        let external = |error| DataFusionError::External(Box::new(error));
+        let mut selected = match self.files {
+            Some(_) => self.clone(),
+            None => self.select(predicates).await.map_err(external)?,
+        };
+        let (files, mut parts) = (selected.files.take().unwrap_or_default(), Vec::new());
+        for (pinned, files) in selected.tables().iter().zip(files) {
             let scan = lake::Scan {
                 pinned,
                 tenant: &self.tenant,
@@ -76,14 +97,8 @@ impl Events {
                 schema,
                 progress: &self.progress,
             };
-            let part = match &self.files {
-                Some(files) => {
-                    scan.plan_files(state, files[table].clone(), parquet_filters)
-                        .await
-                }
-                None => scan.plan(state, parquet_filters).await,
-            };
-            parts.extend(part.map_err(|error| DataFusionError::External(Box::new(error)))?);
+            let part = scan.plan_files(state, files, parquet_filters).await;
+            parts.extend(part.map_err(external)?);
         }
         let scan = hot::Scan {
             hot: &self.hot,
@@ -92,93 +107,31 @@ impl Events {
             schema,
             progress: &self.progress,
         };
-        parts.push(scan.plan(&self.ranges));
+        parts.push(scan.plan(&selected.ranges));
         UnionExec::try_new(parts)
     }
 
-    /// Hot tails first, the snapshots after: what is archived in between is in both and cut off by the watermark.
-    /// With a `trace`, only the shards that may hold it.
-    pub(crate) async fn pin(
-        tenant: &TenantId,
-        trace: Option<&str>,
-        hot: &Arc<dyn HotTier>,
-        lake: Option<&Lake>,
-    ) -> Result<Self, QueryError> {
-        let tails = hot.tails(tenant, trace).await?;
-        let pinned = match lake {
-            Some(lake) => view(lake, tenant, hot.as_ref(), &tails).await?,
-            None => None,
-        };
-        let watermark = |range: &HotRange| {
-            pinned
-                .as_ref()
-                .and_then(|pinned| pinned.watermark.get(&range.shard).copied())
-        };
-        let from = |range: HotRange| HotRange {
-            trimmed: watermark(&range)
-                .unwrap_or(Seq::FIRST)
-                .max(hot.expired(range.shard)),
-            ..range
-        };
-        let ranges = tails
-            .iter()
-            .copied()
-            .map(from)
-            .filter(|range| range.trimmed < range.to)
-            .collect();
-        Ok(Self {
+    fn empty(tenant: &TenantId, hot: &Arc<dyn HotTier>) -> Self {
+        Self {
             tenant: tenant.clone(),
             hot: Arc::clone(hot),
-            ranges,
-            tails,
-            pinned,
+            ranges: Vec::new(),
+            tails: Vec::new(),
+            pinned: None,
+            pending: None,
+            lake_changed: None,
             progress: Progress::default(),
-            files: None,
-            schema: full_schema(),
-        })
-    }
-
-    /// The lake of one moment, and nothing of the hot tier.
-    pub(crate) fn past(tenant: &TenantId, hot: &Arc<dyn HotTier>, pinned: View) -> Self {
-        let (ranges, tails, progress) = (Vec::new(), Vec::new(), Progress::default());
-        let (tenant, hot) = (tenant.clone(), Arc::clone(hot));
-        Self {
-            tenant,
-            hot,
-            ranges,
-            tails,
-            pinned: Some(pinned),
-            progress,
             files: None,
             schema: full_schema(),
         }
     }
-}
 
-/// The time after which a query checks whether it can do without the catalog.
-const CATALOG_SLOW: Duration = Duration::from_secs(2);
-
-/// Pins the lake. Returns `None` if it is unavailable and has no events of these shards anyway.
-async fn view(
-    lake: &Lake,
-    tenant: &TenantId,
-    hot: &dyn HotTier,
-    tails: &[HotRange],
-) -> Result<Option<View>, QueryError> {
-    let mut view = Box::pin(lake.view(tenant));
-    let failure = match tokio::time::timeout(CATALOG_SLOW, &mut view).await {
-        Ok(Err(error)) if error.is_retryable() => Some(error),
-        Ok(result) => return Ok(Some(result?)),
-        Err(_elapsed) => None,
-    };
-    let mut is_all_hot = !tails.is_empty();
-    for tail in tails {
-        is_all_hot = is_all_hot && hot.has_all_events(tail.shard).await;
-    }
-    match failure {
-        _ if is_all_hot => Ok(None),
-        Some(error) => Err(error.into()),
-        None => Ok(Some(view.await?)),
+    /// The lake of one moment, and nothing of the hot tier.
+    pub(crate) fn past(tenant: &TenantId, hot: &Arc<dyn HotTier>, pinned: View) -> Self {
+        Self {
+            pinned: Some(pinned),
+            ..Self::empty(tenant, hot)
+        }
     }
 }
 

@@ -50,13 +50,14 @@ use source::TenantSource;
 /// A scan of each of these snapshots, all in one; `None` when no file of any can hold a wanted row.
 pub(crate) async fn plan<'a>(
     tables: &'a [Pinned],
+    files: Vec<Vec<FileToRead>>,
     scan: impl Fn(&'a Pinned) -> Scan<'a>,
     state: &dyn Session,
     filters: &[Expr],
 ) -> Result<Option<Arc<dyn ExecutionPlan>>, QueryError> {
     let mut parts = Vec::new();
-    for pinned in tables {
-        parts.extend(scan(pinned).plan(state, filters).await?);
+    for (pinned, files) in tables.iter().zip(files) {
+        parts.extend(scan(pinned).plan_files(state, files, filters).await?);
     }
     union(parts)
 }
@@ -82,20 +83,7 @@ pub(crate) struct Scan<'a> {
 }
 
 impl Scan<'_> {
-    /// `None` when no file can hold a wanted row.
-    pub(crate) async fn plan(
-        &self,
-        state: &dyn Session,
-        filters: &[Expr],
-    ) -> Result<Option<Arc<dyn ExecutionPlan>>, QueryError> {
-        let files = self
-            .pinned
-            .files(&file_filter(self.tenant, self.predicates))
-            .await?;
-        self.plan_files(state, files, filters).await
-    }
-
-    /// The same of these files alone.
+    /// A scan of these files; `None` if there are none.
     pub(crate) async fn plan_files(
         &self,
         state: &dyn Session,
@@ -289,6 +277,7 @@ pub(crate) fn file_filter(tenant: &TenantId, predicates: &Predicates) -> FileFil
         event_types,
         tenant,
         ids: ids.clone(),
+        not_null: predicates.not_null.clone(),
     }
 }
 

@@ -24,8 +24,8 @@ use super::conditions::{Conditions, OnError};
 use super::overlap::Overlap;
 use super::shape::{Rank, Shape};
 use crate::HotRange;
+use crate::scan::hot;
 use crate::scan::predicates::Predicates;
-use crate::scan::{hot, lake};
 use crate::session::{Executable, Planner};
 
 /// Hot batches are combined into one source until it has this many events.
@@ -65,30 +65,25 @@ pub(super) struct Sources {
 }
 
 impl Sources {
-    pub(super) async fn list(planner: Planner, shape: Shape) -> Result<Self> {
-        let (events, predicates) = (&shape.events, Predicates::of(&shape.filters));
+    pub(super) async fn list(planner: Planner, mut shape: Shape) -> Result<Self> {
+        let predicates = Predicates::of(&shape.filters);
+        shape.events = shape.events.select(&predicates).await.map_err(external)?;
+        let (files, events) = (shape.events.take_files(), &shape.events);
         let hot = events
             .ranges
             .iter()
             .map(|range| hot_runs(&shape, &predicates, *range));
         let mut sorted: Vec<_> = try_join_all(hot).await?.into_iter().flatten().collect();
-        let filter = lake::file_filter(&events.tenant, &predicates);
-        for (table, pinned) in events.tables().iter().enumerate() {
-            for file in pinned
-                .files(&filter)
-                .await
-                .map_err(|error| external(crate::QueryError::from(error)))?
-            {
-                let (min_us, max_us) = file
-                    .statistics
-                    .range(Column::Timestamp)
-                    .unwrap_or((i64::MIN, i64::MAX));
-                let best_possible = best_possible(&shape, &predicates, min_us, max_us);
-                sorted.push(Source {
-                    best_possible,
-                    data: Data::Lake { table, file },
-                });
-            }
+        for (table, file) in files {
+            let (min_us, max_us) = file
+                .statistics
+                .range(Column::Timestamp)
+                .unwrap_or((i64::MIN, i64::MAX));
+            let best_possible = best_possible(&shape, &predicates, min_us, max_us);
+            sorted.push(Source {
+                best_possible,
+                data: Data::Lake { table, file },
+            });
         }
         sorted.sort_by_key(|source| Reverse(source.best_possible));
         let mut bytes_before = vec![0];

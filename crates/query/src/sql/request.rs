@@ -8,7 +8,6 @@ use datafusion::execution::SessionState;
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::prelude::{DataFrame, SQLOptions, SessionContext};
 use tokio::sync::OwnedSemaphorePermit;
-use watershed_lake::View;
 use watershed_memory::{Purpose, Reservation};
 use watershed_schema::TenantId;
 
@@ -176,12 +175,12 @@ impl Request {
         }
         let reads = |name| tables.iter().any(|table| table.table() == name);
         // A statement that does not read `events` works while the hot tier is unavailable.
-        let mut pinned = None;
         if reads(EVENTS) || reads(PERSONS) {
-            pinned = self.register_events(session).await?;
+            self.register_events(session).await?;
         }
+        // A shared table may lack the snapshot that the statement names.
+        let mut pinned = None;
         if let Some(lake) = &self.engine.lake
-            && pinned.is_none()
             && reads(EVENTS_AT)
         {
             pinned = Some(lake.view(&self.tenant).await?);
@@ -243,13 +242,11 @@ impl Request {
         registered.map(drop).map_err(failed)
     }
 
-    /// Pins the tenant's events as the table `events`. Returns the snapshots of the lake.
-    async fn register_events(&self, session: &SessionContext) -> Result<Option<View>, QueryError> {
+    /// Pins the tenant's events as the table `events`.
+    async fn register_events(&self, session: &SessionContext) -> Result<(), QueryError> {
         let Engine { hot, lake, .. } = &self.engine;
         let events = Events::pin(&self.tenant, None, hot, lake.as_deref()).await?;
-        let pinned = events.pinned.clone();
         let registered = session.register_table(EVENTS, Arc::new(events));
-        registered.map_err(|error| self.failure(error))?;
-        Ok(pinned)
+        registered.map(drop).map_err(|error| self.failure(error))
     }
 }

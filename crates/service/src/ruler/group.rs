@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use watershed_access::Refusal;
 use watershed_actors::{ObjectError, ObjectKey};
@@ -12,8 +12,8 @@ use watershed_alerts::{Group, GroupState, Notification, Phase, Rule, RuleState, 
 use watershed_schema::TenantId;
 use watershed_schema::limits::OBJECT_VALUE_BYTES_MAX;
 
-use super::Lanes;
 use super::jobs::{self, Evaluated};
+use super::{Lanes, Signals};
 use crate::Service;
 use crate::alerts::{BATCH_MAX, CHECKPOINT_MS, Evaluator, SLOW_MS, now_ms};
 use crate::objects::{RULE_STATE, RULES, SILENCE};
@@ -72,7 +72,7 @@ pub(super) async fn run(
     tenant: TenantId,
     name: String,
     lanes: Arc<Lanes>,
-    wake: Arc<Notify>,
+    signals: Arc<Signals>,
 ) {
     let mut runner = Runner {
         evaluator: Arc::new(Evaluator::new(&service, tenant.clone())),
@@ -91,7 +91,7 @@ pub(super) async fn run(
         running: BTreeSet::new(),
         failures: BTreeMap::new(),
     };
-    if let Err(error) = Box::pin(runner.run(&wake)).await {
+    if let Err(error) = Box::pin(runner.run(&signals)).await {
         runner.jobs.abort_all();
         let (tenant, group) = (runner.tenant.as_str(), &runner.name);
         if let ObjectError::Full(_) | ObjectError::Invalid(_) = error {
@@ -107,7 +107,7 @@ impl Runner {
         &self.evaluator.service
     }
 
-    async fn run(&mut self, wake: &Notify) -> Result<(), ObjectError> {
+    async fn run(&mut self, signals: &Signals) -> Result<(), ObjectError> {
         let (objects, tenant, name) = (
             self.service().parts.node.objects().clone(),
             self.tenant.clone(),
@@ -126,6 +126,9 @@ impl Runner {
         self.read_inputs()?;
         loop {
             self.tidy();
+            let states = self.rules.iter().map(|rule| &self.state.rules[&rule.key]);
+            let due_ms = states.map(|state| self.group.next_ms(state.done_ms)).min();
+            signals.due_ms.store(due_ms.unwrap_or(i64::MAX), Relaxed);
             let is_empty = self.group_version == Some(0) && self.state == GroupState::default();
             // A new group's state is reserved just before its rules are stored.
             if is_empty && now_ms() > self.saved_ms + CHECKPOINT_MS {
@@ -170,7 +173,7 @@ impl Runner {
                         self.take(done.map_err(|error| ObjectError::Invalid(error.to_string()))?);
                     }
                 }
-                () = wake.notified() => self.read_inputs()?,
+                () = signals.wake.notified() => self.read_inputs()?,
                 () = tokio::time::sleep(pause) => {}
             }
         }

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, timeout};
 use watershed_access::Refusal;
 use watershed_alerts::{EVENT_NAME, Phase, Rule, Sample, Transition};
+use watershed_lake::storage::health;
 use watershed_panels::rfc3339;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
@@ -19,6 +20,8 @@ const PERSON_LABELS: [(&str, &str); 3] = [
     ("actor_id", "actor_id"),
     ("anonymous_id", "anonymous_id"),
 ];
+
+const STALL_CHECK: Duration = Duration::from_millis(500);
 
 /// The result of one rule, and the milliseconds that its query took.
 pub(super) type Evaluated = (Arc<Rule>, Result<Vec<Sample>, Refusal>, i64);
@@ -41,8 +44,14 @@ pub(super) async fn evaluate(
     {
         Ok(results) => results,
         Err(_late) => {
-            let _kept = permit.ok().filter(|_| is_slow);
-            work.await
+            let mut kept = permit.ok().filter(|_| is_slow);
+            loop {
+                // A rule that waits for the lake must not hold up those that do without it.
+                drop(kept.take_if(|_| health::is_stalled()));
+                if let Ok(results) = timeout(STALL_CHECK, &mut work).await {
+                    break results;
+                }
+            }
         }
     };
     let took_ms = i64::try_from(began.elapsed().as_millis()).unwrap_or(i64::MAX);

@@ -68,8 +68,7 @@ async fn node_starts_and_serves_while_the_catalog_hangs_or_is_down() {
     let node = world.node(dir.path(), &[PATIENT]);
     send(&node, 1).await;
     let client = node.client().await;
-    let refused = client.query(COUNT).await.expect_err("no partial result");
-    assert!(refused.to_string().contains("catalog"), "{refused}");
+    assert_eq!(number(&client, COUNT).await, 20, "no partial result");
     until("the status has the reason", async || {
         client
             .status()
