@@ -112,7 +112,7 @@ pub struct Config {
     pub cluster_tls_ca_file: PathBuf,
     /// Failure domain. Replicas of a shard are placed in different zones where possible.
     pub zone: String,
-    /// Number of shards, 1 to 1024; fixed when the cluster is founded. If it is not set, a node with `join` takes the cluster's.
+    /// Number of shards, 1 to 1024; fixed when the cluster is founded. If it is not set, a node takes that of its data folder, its cluster or the lake that it adopts.
     pub shards: u16,
     /// Tenants that are spread over all shards by trace. A tenant stays spread after it is removed from the list.
     pub high_volume_tenants: Vec<String>,

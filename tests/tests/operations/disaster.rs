@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use watershed_client::{Client, Filter, Start};
 use watershed_test_support::servers::{Moto, Rustberg};
 use watershed_tests::otlp::{Exporter, spans};
-use watershed_tests::{answered, curl, number, until};
+use watershed_tests::{answered, curl, until};
 
 use crate::catalog::use_bucket;
 use crate::fleet::{Fleet, Node, assert_contains};
@@ -32,6 +32,12 @@ async fn client_of(node: &Node, tenant: &str) -> Client {
     node.client().await.with_tenant(tenant).expect("a tenant")
 }
 
+/// Shards are unavailable for moments while their replicas move to the joining nodes.
+async fn rows(client: &Client, sql: &str) -> u64 {
+    let batches = answered(async || client.query(sql).await).await;
+    batches.iter().map(|batch| batch.num_rows() as u64).sum()
+}
+
 async fn archive(node: &Node, batch: u64) {
     for tenant in TENANTS {
         let mut exporter = Exporter::connect(&node.grpc()).await.with_tenant(tenant);
@@ -40,8 +46,8 @@ async fn archive(node: &Node, batch: u64) {
     }
     for tenant in TENANTS {
         let client = client_of(node, tenant).await;
-        let hot = "SELECT count(*) FROM events WHERE _tier = 'hot'";
-        until("archiving", async || number(&client, hot).await == 0).await;
+        let hot = "SELECT id FROM events WHERE _tier = 'hot'";
+        until("archiving", async || rows(&client, hot).await == 0).await;
     }
 }
 
@@ -102,8 +108,8 @@ async fn assert_back(fleet: &mut Fleet, revoked: &str) {
     archive(&fleet.nodes[1], 1).await;
     for (tenant, node) in TENANTS.into_iter().zip(fleet.nodes.iter().cycle()) {
         let client = client_of(node, tenant).await;
-        let rows = number(&client, "SELECT count(*) FROM events").await;
-        assert_eq!(rows.cast_unsigned(), 2 * BATCH, "{tenant}");
+        let stored = rows(&client, "SELECT id FROM events").await;
+        assert_eq!(stored, 2 * BATCH, "{tenant}");
         let mut stream = client.subscribe(Filter::default(), Start::Earliest);
         let mut ids = BTreeSet::new();
         while (ids.len() as u64) < 2 * BATCH {
@@ -116,7 +122,7 @@ async fn assert_back(fleet: &mut Fleet, revoked: &str) {
                     .all(|(_, event)| ids.insert(event.id))
             );
         }
-        let dashboards = client.objects().list("dashboard").await.expect("a list");
+        let dashboards = answered(async || client.objects().list("dashboard").await).await;
         assert_eq!(dashboards.len(), usize::from(tenant == "north"));
         assert_eq!(node.get("/v1/status").status, 401);
         let header = format!("x-api-key: {revoked}");
