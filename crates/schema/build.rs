@@ -95,7 +95,11 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     )?;
     let mut config = prost_build::Config::new();
     config.bytes(["."]).include_file("protos.rs");
-    config.btree_map([".watershed.v1.RuleStatus", ".watershed.v1.Alert"]);
+    config.btree_map([
+        ".watershed.v1.RuleStatus",
+        ".watershed.v1.Alert",
+        ".watershed.v1.PeerAnswer",
+    ]);
     // These messages have the same form in gRPC and in JSON.
     for message in REQUESTS {
         config.type_attribute(

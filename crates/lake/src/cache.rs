@@ -26,7 +26,7 @@ use crate::cache::filter_cache::{FilterCache, Key};
 use crate::cache::folder::Folder;
 use crate::cache::lookups::{FoundRows, RowLookup};
 use crate::format::bloom::{BLOCK_BYTES, OfColumn, OfFile};
-use crate::manifest_entry::Entry;
+use crate::manifest_entry::{Entries, Entry};
 
 /// The default size.
 pub const CACHE_BYTES_DEFAULT: usize = 64 << 20;
@@ -48,7 +48,7 @@ pub(crate) struct Cache {
     pub(crate) footers: Kept<String, Arc<ParquetMetaData>>,
     pub(crate) filters: Kept<(String, &'static str), Arc<OfColumn>>,
     pub(crate) manifest_lists: Kept<String, Arc<[ManifestFile]>>,
-    pub(crate) manifests: Kept<String, Arc<[Entry]>>,
+    pub(crate) manifests: Kept<String, Arc<Entries>>,
     pub(crate) lookups: Kept<RowLookup, FoundRows>,
     pub(crate) blocks: Blocks,
     pub(crate) disk: Option<Arc<FilterCache>>,
@@ -73,8 +73,8 @@ impl Cache {
         });
         let filters = Kept::builder()
             .weigher(|(path, _): &(String, &str), of: &Arc<OfColumn>| weight(path, bytes_of(of)));
-        let manifests = Kept::builder().weigher(|path: &String, entries: &Arc<[Entry]>| {
-            weight(path, entries.iter().map(Entry::memory_bytes).sum())
+        let manifests = Kept::builder().weigher(|path: &String, entries: &Arc<Entries>| {
+            weight(path, entries.live.iter().map(Entry::memory_bytes).sum())
         });
         // The newest list is the one in use, however often the older ones were read.
         let manifest_lists = Kept::builder()

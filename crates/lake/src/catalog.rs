@@ -1,6 +1,7 @@
 //! Catalog commits that iceberg-rust's transactions cannot express.
 
 pub(crate) mod pinned;
+pub(crate) mod refs;
 
 use std::fmt::{self, Debug};
 use std::sync::Arc;

@@ -21,10 +21,11 @@ use uuid::Uuid;
 use watershed_schema::{Epoch, Seq, ShardId};
 
 use crate::catalog::pinned::PinnedCatalog;
+use crate::catalog::refs::main_retention;
 use crate::maintenance::compact::{Joined, joined};
 use crate::maintenance::expire::gone;
 use crate::table::{COMMIT_ID, EPOCH, EventTable, WATERMARK, fence, fit, watermark_of};
-use crate::{Lake, LakeError, Staged, StagedFile, Watermark, storage::backoff};
+use crate::{Lake, LakeError, Pinned, Staged, StagedFile, Watermark, storage::backoff};
 
 /// The files of `[from_seq, to_seq)` of a shard.
 #[derive(Clone, Debug)]
@@ -90,16 +91,35 @@ impl Lake {
     /// [`LakeError::Fenced`], [`LakeError::NotContiguous`] and [`LakeError::Mixed`] are final. [`LakeError::Iceberg`] means
     /// unknown: come again with the same `commit_id`.
     pub async fn commit(&self, request: &CommitRequest) -> Result<Committed, LakeError> {
+        self.commit_on(None, request).await
+    }
+
+    /// The same, with the first attempt on the shared table as it was `loaded`.
+    ///
+    /// # Errors
+    /// As [`Lake::commit`].
+    pub async fn commit_on(
+        &self,
+        mut loaded: Option<Pinned>,
+        request: &CommitRequest,
+    ) -> Result<Committed, LakeError> {
         unmixed(&request.ranges)?;
-        (|| self.attempt(request))
+        (|| self.attempt(loaded.take(), request))
             .retry(backoff::commit())
             .when(LakeError::is_retryable)
             .await
     }
 
-    async fn attempt(&self, request: &CommitRequest) -> Result<Committed, LakeError> {
+    async fn attempt(
+        &self,
+        loaded: Option<Pinned>,
+        request: &CommitRequest,
+    ) -> Result<Committed, LakeError> {
         self.prepare().await?;
-        let mut shared = self.shared.load().await?;
+        let mut shared = match loaded {
+            Some(pinned) => pinned.table,
+            None => self.shared.load().await?,
+        };
         if let Some(done) = applied(&shared, request.commit_id) {
             return Ok(done);
         }
@@ -147,14 +167,18 @@ impl EventTable {
             .into_iter()
             .fold(properties, |action, (key, value)| action.set(key, value));
         let transaction = properties.apply(transaction)?;
+        let guard = main_retention(table.metadata())?.and(self.updates.clone());
         let catalog = PinnedCatalog {
             inner: Arc::clone(&self.catalog),
             table,
-            guard: None,
+            guard,
         };
         let done = transaction.commit(&catalog).await?;
         // Only the table that was loaded has the vended credentials.
         gone::delete(catalog.table.file_io(), replaced).await;
+        if catalog.guard.is_some() {
+            return self.load().await;
+        }
         Ok(done)
     }
 }

@@ -3,9 +3,13 @@
 pub(crate) mod compact;
 pub(crate) mod delete;
 pub(crate) mod expire;
+mod marks;
 pub(crate) mod orphans;
 pub(crate) mod referenced;
 mod repair;
+pub(crate) mod round;
+
+use std::time::Instant;
 
 use watershed_schema::Epoch;
 
@@ -13,122 +17,193 @@ use crate::partitioning::Partitioning;
 use crate::table::erasure;
 use crate::{
     Compacted, CompactionLimits, DeleteFilter, Deleted, EventTable, Expired, Lake, LakeError,
-    Logged, OrphanRule, Orphans, SnapshotInfo, SnapshotRetention, Workers,
+    Logged, OrphanRule, Orphans, Progress, Round, SnapshotInfo, SnapshotRetention, Workers,
 };
 
-/// Tables that one call of [`Lake::compact`] changes.
-const COMPACTED_TABLES_MAX: usize = 8;
-
 impl Lake {
-    /// Whether files with deleted rows may remain, so that orphans should be removed after each expiry.
+    /// Whether the snapshots before a deletion have expired, so that only orphans may still have its rows.
     ///
     /// # Errors
     /// When the catalog or the storage fails.
-    pub async fn is_erasing(&self) -> Result<bool, LakeError> {
+    pub async fn is_erasure_due(&self) -> Result<bool, LakeError> {
         let tables = self.pin_all().await?;
         Ok(tables
             .iter()
-            .any(|pinned| erasure::recorded(pinned.table.metadata()).next().is_some()))
+            .any(|pinned| !erasure::expired(pinned.table.metadata()).is_empty()))
     }
 
-    /// Runs a round of compaction in each table, up to one that has much to do; `None` when there is
-    /// nothing to gain in any.
+    /// Runs a round of compaction as the only writer.
     ///
     /// # Errors
-    /// As [`EventTable::compact`].
+    /// As [`Lake::compact_in`].
     pub async fn compact(
         &self,
         limits: &CompactionLimits,
         epoch: Epoch,
     ) -> Result<Option<Compacted>, LakeError> {
-        self.compact_on(&Workers::default(), limits, epoch).await
+        let workers = Workers::default();
+        self.compact_in(
+            &Round::exclusive(&workers, limits, epoch),
+            &mut Progress::default(),
+        )
+        .await
     }
 
-    /// The same, with the merges spread over `workers`.
+    /// Replaces small files by longer ones; `None` when there is nothing to gain. Files that were
+    /// archived after a job's first round are left to the next job. Decoding and encoding are work for a
+    /// thread of its own. A dropped call leaves files that no snapshot names.
     ///
     /// # Errors
-    /// As [`EventTable::compact`]. The failure of another node only leaves its files for the next round.
-    pub async fn compact_on(
+    /// [`LakeError::Overtaken`] when another writer came first and [`LakeError::Fenced`]: nothing is changed.
+    /// [`LakeError::NotCompactable`] for a table that others have given deletes, or a catalog without [`crate::Updates`].
+    /// [`LakeError::Iceberg`] may mean unknown: the next round sees what is the case.
+    pub async fn compact_in(
         &self,
-        workers: &Workers,
-        limits: &CompactionLimits,
-        epoch: Epoch,
+        round: &Round<'_>,
+        progress: &mut Progress,
     ) -> Result<Option<Compacted>, LakeError> {
-        let (mut all, mut failed, mut tables) = (None::<Compacted>, None, 0);
+        let (mut all, mut failed, started) = (None::<Compacted>, None, Instant::now());
         for table in self.tables().await? {
-            match table.compact_on(workers, limits, epoch).await {
-                Ok(None) => {}
-                Ok(Some(done)) => {
-                    tables += 1;
-                    let sum = all.insert(all.unwrap_or_default().and(done));
-                    sum.has_more |= tables == COMPACTED_TABLES_MAX
-                        || sum.bytes_before >= limits.target_bytes / 8;
-                    if sum.has_more {
-                        return Ok(all);
-                    }
+            let progress = progress.tables.entry(table.name().to_owned()).or_default();
+            if progress.is_compacted {
+                continue;
+            }
+            if let Some(sum) = all
+                .as_mut()
+                .filter(|_| started.elapsed() > round.deadline / 2)
+            {
+                sum.has_more = true;
+                break;
+            }
+            match Box::pin(table.compact(round, progress)).await {
+                Ok(done) => {
+                    progress.is_compacted = done.is_none_or(|done| !done.has_more);
+                    all = all.into_iter().chain(done).reduce(Compacted::and);
                 }
                 Err(error) => failed = failed.or(Some(error)),
             }
         }
-        failed.map_or(Ok(all), Err)
+        failed
+            .filter(|_| all.is_none_or(|all| !all.has_more))
+            .map_or(Ok(all), Err)
     }
 
-    /// Takes these rows away, as far as the limits go; `None` when there are none. Called again until then, all are gone
-    /// that were in the lake when it began.
+    /// Runs a round of deletion as the only writer.
     ///
     /// # Errors
-    /// As [`EventTable::delete`].
+    /// As [`Lake::compact_in`].
     pub async fn delete(
         &self,
-        delete_filter: &DeleteFilter,
+        filter: &DeleteFilter,
         limits: &CompactionLimits,
         epoch: Epoch,
     ) -> Result<Option<Deleted>, LakeError> {
-        let mut failed = None;
-        for table in self
-            .tables()
-            .await?
-            .into_iter()
-            .filter(|table| may_hold(table, delete_filter))
-        {
-            match table.delete(delete_filter, limits, epoch).await {
-                Ok(None) => {}
-                Ok(done) => return Ok(done),
-                Err(error) => failed = failed.or(Some(error)),
-            }
-        }
-        failed.map_or(Ok(None), Err)
+        let workers = Workers::default();
+        self.delete_in(
+            &Round::exclusive(&workers, limits, epoch),
+            filter,
+            &mut Progress::default(),
+        )
+        .await
     }
 
-    /// Expires snapshots that are no longer needed; `None` if there are none.
+    /// Takes these rows away, as far as the round's limits go; `None` when there are none. `progress`
+    /// belongs to this one filter.
     ///
     /// # Errors
-    /// As [`EventTable::expire`].
+    /// As [`Lake::compact_in`], once the other tables are done.
+    pub async fn delete_in(
+        &self,
+        round: &Round<'_>,
+        filter: &DeleteFilter,
+        progress: &mut Progress,
+    ) -> Result<Option<Deleted>, LakeError> {
+        let (mut all, mut failed, mut tables) = (None, None, self.tables().await?);
+        tables.retain(|table| may_hold(table, filter));
+        progress
+            .tables
+            .retain(|name, _| tables.iter().any(|table| table.name() == name));
+        for table in tables {
+            let sweep = &mut progress
+                .tables
+                .entry(table.name().to_owned())
+                .or_default()
+                .sweep;
+            match Box::pin(table.delete(round, filter, progress.id.as_deref(), sweep)).await {
+                Ok(done) => all = all.into_iter().chain(done).reduce(Deleted::and),
+                Err(error) => {
+                    sweep.files_left = sweep.files_left.max(1);
+                    failed = failed.or(Some(error));
+                }
+            }
+        }
+        failed.filter(|_| all.is_none()).map_or(Ok(all), Err)
+    }
+
+    /// Runs a round of expiry as the only writer.
+    ///
+    /// # Errors
+    /// As [`Lake::expire_in`].
     pub async fn expire(
         &self,
         retention: &SnapshotRetention,
         epoch: Epoch,
     ) -> Result<Option<Expired>, LakeError> {
-        let (mut all, mut failed) = (None, None);
+        let (workers, limits) = (Workers::default(), CompactionLimits::default());
+        self.expire_in(&Round::exclusive(&workers, &limits, epoch), retention)
+            .await
+    }
+
+    /// Expires snapshots that are no longer needed; `None` if there are none. Other branches and
+    /// tags keep their snapshots.
+    ///
+    /// # Errors
+    /// [`LakeError::Overtaken`] when another commit needs what was to go and [`LakeError::Fenced`]: nothing is changed.
+    /// [`LakeError::NotCompactable`] for a table whose `gc.enabled` is off, or a catalog without [`crate::Updates`].
+    /// [`LakeError::Iceberg`] may mean unknown: then no file is deleted.
+    pub async fn expire_in(
+        &self,
+        round: &Round<'_>,
+        retention: &SnapshotRetention,
+    ) -> Result<Option<Expired>, LakeError> {
+        let (mut all, mut failed) = (None::<Expired>, None);
         for table in self.tables().await? {
-            match table.expire(retention, epoch).await {
-                Ok(done) => {
-                    if let Some(Expired {
-                        snapshots,
-                        files,
-                        files_left,
-                    }) = done
-                    {
-                        let sum = all.get_or_insert(Expired::default());
-                        sum.snapshots += snapshots;
-                        sum.files += files;
-                        sum.files_left += files_left;
-                    }
+            match Box::pin(table.expire(round, retention)).await {
+                Ok(None) => {}
+                Ok(Some(done)) => {
+                    let sum = all.get_or_insert_default();
+                    sum.snapshots += done.snapshots;
+                    sum.files += done.files;
+                    sum.undeleted.extend(done.undeleted);
+                    sum.has_more |= done.has_more;
                 }
                 Err(error) => failed = failed.or(Some(error)),
             }
         }
         failed.map_or(Ok(all), Err)
+    }
+
+    /// Tries again to delete [`Expired::undeleted`] files, and returns those that still stay. Files
+    /// outside the tables' locations are left alone: after a restore they are another lake's.
+    ///
+    /// # Errors
+    /// When the catalog fails.
+    pub async fn delete_again(&self, paths: &[String]) -> Result<Vec<String>, LakeError> {
+        let mut left = Vec::new();
+        for pinned in self.pin_all().await? {
+            let folder = format!(
+                "{}/",
+                pinned.table.metadata().location().trim_end_matches('/')
+            );
+            let inside = Vec::from_iter(
+                paths
+                    .iter()
+                    .filter(|path| path.starts_with(&folder))
+                    .cloned(),
+            );
+            left.extend(expire::gone::delete(pinned.table.file_io(), inside).await.1);
+        }
+        Ok(left)
     }
 
     /// Removes files under the tables that no snapshot names, no metadata and nothing in the shards' logs.
@@ -176,11 +251,11 @@ impl Lake {
     /// # Errors
     /// [`LakeError::UnknownTable`]; when the catalog or the storage fails.
     pub async fn table(&self, name: &str) -> Result<EventTable, LakeError> {
+        if name.is_empty() || name == self.shared.name() {
+            return Ok(self.shared.clone());
+        }
         let tables = self.tables().await?;
-        if let Some(table) = tables
-            .iter()
-            .find(|table| name.is_empty() || table.name() == name)
-        {
+        if let Some(table) = tables.iter().find(|table| table.name() == name) {
             return Ok(table.clone());
         }
         let known = tables

@@ -1,8 +1,13 @@
 //! A file as its manifest describes it, in the compact form that is cached.
 
+mod avro;
+mod decode;
+
 use std::sync::Arc;
 
-use iceberg::spec::{DataContentType, DataFile, DataFileFormat, PartitionSpec, Struct};
+use iceberg::spec::{
+    DataContentType, DataFile, DataFileFormat, ManifestEntry, PartitionSpec, Struct,
+};
 use watershed_schema::Column;
 
 use crate::FileStatistics;
@@ -24,10 +29,20 @@ pub struct FileToRead {
     pub statistics: Arc<FileStatistics>,
 }
 
-/// A live manifest entry.
+/// The content of a manifest.
 #[derive(Debug)]
+pub(crate) struct Entries {
+    pub(crate) live: Vec<Entry>,
+    /// Whether the entry of a removed file still has values of that file.
+    pub(crate) has_stale_bounds: bool,
+}
+
+/// A live manifest entry.
+#[derive(Clone, Debug)]
 pub(crate) struct Entry {
     pub(crate) file: FileToRead,
+    /// The sequence number of the snapshot that added the file.
+    pub(crate) sequence: i64,
     pub(crate) partition: String,
     pub(crate) partition_values: Struct,
     pub(crate) is_parquet: bool,
@@ -46,6 +61,7 @@ impl Entry {
                 owner: statistics.only_value(Column::Ns).map(Arc::from),
                 statistics,
             },
+            sequence: i64::MAX,
             partition: folder(spec, file.partition()),
             partition_values: file.partition().clone(),
             is_parquet: file.file_format() == DataFileFormat::Parquet,
@@ -66,4 +82,10 @@ pub(crate) fn is_repairable(file: &DataFile) -> bool {
     file.content_type() == DataContentType::Data
         && file.file_format() == DataFileFormat::Parquet
         && needs_repair(file)
+}
+
+/// Whether the entry of a removed file still has values of that file.
+pub(crate) fn has_stale_bounds(entry: &ManifestEntry) -> bool {
+    let file = entry.data_file();
+    !(entry.is_alive() || file.lower_bounds().is_empty() && file.upper_bounds().is_empty())
 }

@@ -125,6 +125,19 @@ impl Partitioning {
         self.of_hour(i32::try_from(at_us.div_euclid(HOUR_US)).ok()?)
     }
 
+    /// The first microsecond of a partition.
+    pub(crate) fn start_us(self, value: i32) -> Option<i64> {
+        let day = match self {
+            Self::Hour => return i64::from(value).checked_mul(3_600_000_000),
+            Self::Day => date(value)?,
+            Self::Month => {
+                let month = value.rem_euclid(12).unsigned_abs() + 1;
+                NaiveDate::from_ymd_opt(1970 + value.div_euclid(12), month, 1)?
+            }
+        };
+        Some(day.and_hms_opt(0, 0, 0)?.and_utc().timestamp_micros())
+    }
+
     fn of_hour(self, hour: i32) -> Option<i32> {
         self.of_finer(Self::Hour, hour)
     }
@@ -204,6 +217,23 @@ pub(crate) struct Partition {
 }
 
 impl Partition {
+    /// The partition with these values; `None` for a spec of another engine.
+    pub(crate) fn of(spec: &PartitionSpec, values: &Struct) -> Option<Self> {
+        use iceberg::spec::PrimitiveLiteral::{Int, String};
+        let [
+            Some(Literal::Primitive(Int(value))),
+            Some(Literal::Primitive(String(event_type))),
+        ] = values.fields()
+        else {
+            return None;
+        };
+        let (by, value) = (Partitioning::of_spec(spec)?, *value);
+        Some(Self {
+            period: Period { by, value },
+            event_type: event_type.clone(),
+        })
+    }
+
     /// Its spec and its values in the table.
     pub(crate) fn in_table<'a>(
         &self,

@@ -12,7 +12,8 @@
 pub(crate) mod field_names;
 pub(crate) mod footer;
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
+use std::ops::Bound;
 
 use iceberg::spec::{DataFile, Datum, PrimitiveLiteral};
 use watershed_schema::{Column, Kind};
@@ -113,6 +114,13 @@ impl FileStatistics {
             })
     }
 
+    /// False only if no row has one of these values.
+    pub(crate) fn may_contain_any(&self, column: Column, values: &BTreeSet<String>) -> bool {
+        let lower = self.text_bounds(column).and_then(|of| of.lower.as_deref());
+        let from = (Bound::Included(lower.unwrap_or("")), Bound::Unbounded);
+        (values.range::<str, _>(from).next()).is_some_and(|least| self.may_contain(column, least))
+    }
+
     /// The value that every row has.
     #[must_use]
     pub fn only_value(&self, column: Column) -> Option<&str> {
@@ -140,6 +148,19 @@ impl FileStatistics {
         let known = self.nulls.get(usize::from(column.id()) - 1);
         known.copied().unwrap_or(Nulls::Possible)
     }
+}
+
+/// Decodes a bound of a column whose bounds are kept.
+pub(crate) fn kept_bound(field_id: i32, bytes: &[u8]) -> Option<Datum> {
+    let column = Column::from_id(field_id.try_into().ok()?)?;
+    if TEXTS.contains(&column) {
+        return str::from_utf8(bytes).ok().map(Datum::string);
+    }
+    let short = || bytes.try_into().ok().map(i32::from_le_bytes).map(i64::from);
+    let number = bytes.try_into().ok().map(i64::from_le_bytes).or_else(short);
+    number
+        .filter(|_| NUMBERS.contains(&column))
+        .map(Datum::long)
 }
 
 fn number(bounds: &HashMap<i32, Datum>, column: Column) -> Option<i64> {

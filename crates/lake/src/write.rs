@@ -30,8 +30,8 @@ use crate::table::fit;
 use crate::table::own::table_name;
 use crate::write::data_file::ParquetFile;
 use crate::write::part_file::PartFile;
-use crate::write::rows::{Part, RowPosition};
-use crate::{EventTable, FileName, Lake, LakeError, Rows};
+use crate::write::rows::{Blocks, Part, RowPosition};
+use crate::{EventTable, FileName, Lake, LakeError, Pinned, Rows, schema};
 
 /// Rows that a merge moves at a time.
 pub(crate) const SLICE_ROWS: usize = 4_096;
@@ -53,7 +53,36 @@ pub struct Staged {
     pub own: BTreeMap<String, Vec<StagedFile>>,
 }
 
+/// A file outside every table. A committer of any release since 0.1.1 takes it for lost, and writes
+/// the rows of its range again.
+const RESERVATION: &str = r#"{"file_path":"/reserved","file_size_in_bytes":0}"#;
+
 impl Staged {
+    /// The same tables without files.
+    #[must_use]
+    pub fn emptied(&self) -> Self {
+        let own = self.own.keys().map(|tenant| (tenant.clone(), Vec::new()));
+        Self {
+            shared: Vec::new(),
+            own: own.collect(),
+        }
+    }
+
+    /// The entry of a shard's log in place of files that also have rows of other shards.
+    #[must_use]
+    pub fn reservation(&self) -> Self {
+        Self {
+            shared: vec![StagedFile(RESERVATION.to_owned())],
+            ..self.emptied()
+        }
+    }
+
+    /// Whether this is a [`Staged::reservation`].
+    #[must_use]
+    pub fn is_reservation(&self) -> bool {
+        self.shared.iter().any(|file| file.0 == RESERVATION)
+    }
+
     /// Files for all tables.
     pub fn all(&self) -> impl Iterator<Item = &StagedFile> {
         self.shared.iter().chain(self.own.values().flatten())
@@ -67,7 +96,8 @@ impl Lake {
     /// # Errors
     /// When a row is damaged or storage fails; files already written stay, as orphans.
     pub async fn write(&self, rows: &Rows, epoch: Epoch) -> Result<Staged, LakeError> {
-        self.write_named(rows, epoch, None).await
+        self.write_named(None, std::slice::from_ref(rows), epoch, None)
+            .await
     }
 
     /// The same under names that no file has: for rows of a run of which others may be in files already.
@@ -75,16 +105,43 @@ impl Lake {
     /// # Errors
     /// As [`Lake::write`].
     pub async fn write_apart(&self, rows: &Rows, epoch: Epoch) -> Result<Staged, LakeError> {
-        self.write_named(rows, epoch, Some(Uuid::now_v7())).await
+        self.write_named(
+            None,
+            std::slice::from_ref(rows),
+            epoch,
+            Some(Uuid::now_v7()),
+        )
+        .await
+    }
+
+    /// Writes the runs of several shards into the same files, which must be committed with all of
+    /// the runs at once. `shared` is the shared table as it was just loaded.
+    ///
+    /// # Errors
+    /// As [`Lake::write`].
+    pub async fn write_together(
+        &self,
+        shared: &Pinned,
+        runs: &[Rows],
+        epoch: Epoch,
+    ) -> Result<Staged, LakeError> {
+        let is_complete = schema::dropped(shared.table.metadata().current_schema()).is_none();
+        let loaded = is_complete.then(|| shared.table.clone());
+        self.write_named(loaded, runs, epoch, Some(Uuid::now_v7()))
+            .await
     }
 
     async fn write_named(
         &self,
-        rows: &Rows,
+        loaded: Option<Table>,
+        runs: &[Rows],
         epoch: Epoch,
         apart: Option<Uuid>,
     ) -> Result<Staged, LakeError> {
         self.prepare().await?;
+        let Some(rows) = runs.first() else {
+            return Ok(Staged::default());
+        };
         let name = FileName {
             shard: rows.shard,
             from_seq: rows.from_seq,
@@ -92,31 +149,39 @@ impl Lake {
             epoch,
             apart,
         };
-        let (mut left, mut own) = (rows.clone(), BTreeMap::new());
+        let (mut left, mut own) = (runs.to_vec(), BTreeMap::new());
         for tenant in &self.listed {
-            let theirs = left.of(tenant);
-            left.blocks.retain(|(_, batch)| batch.tenant() != tenant);
+            let theirs = Vec::from_iter(left.iter().map(|run| run.of(tenant)));
+            for run in &mut left {
+                run.blocks.retain(|(_, batch)| batch.tenant() != tenant);
+            }
             let table = self.shared.beside(&table_name(tenant)?, tenant.clone());
-            let files = if theirs.blocks.is_empty() {
-                Vec::new()
-            } else {
-                table.write(&theirs, name).await?
-            };
-            own.insert(tenant.as_str().to_owned(), files);
+            own.insert(
+                tenant.as_str().to_owned(),
+                table.write(None, &theirs, name).await?,
+            );
         }
-        let shared = if left.blocks.is_empty() {
-            Vec::new()
-        } else {
-            self.shared.write(&left, name).await?
-        };
+        let shared = self.shared.write(loaded, &left, name).await?;
         fail::fail_point!("lake::after_parquet");
         Ok(Staged { shared, own })
     }
 }
 
 impl EventTable {
-    async fn write(&self, rows: &Rows, name: FileName) -> Result<Vec<StagedFile>, LakeError> {
-        let table = self.load_complete().await?;
+    async fn write(
+        &self,
+        loaded: Option<Table>,
+        runs: &[Rows],
+        name: FileName,
+    ) -> Result<Vec<StagedFile>, LakeError> {
+        if runs.iter().all(|run| run.blocks.is_empty()) {
+            return Ok(Vec::new());
+        }
+        let table = match loaded {
+            Some(table) => table,
+            None => self.load_complete().await?,
+        };
+        let rows = &Blocks::of(runs);
         fit::check_identity(table.metadata())?;
         fit::check_required(table.metadata().current_schema())?;
         let (finest, coarsest) = self.spans(&table)?;
@@ -141,7 +206,7 @@ async fn write_part(
     table: &Table,
     storage: &Files,
     partition: Partition,
-    rows: &Rows,
+    rows: &Blocks<'_>,
     part: &Part,
     name: FileName,
 ) -> Result<Vec<DataFile>, LakeError> {

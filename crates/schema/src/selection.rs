@@ -1,11 +1,9 @@
-//! The rows of a tenant that a deletion removes.
+//! A part of the Rust client's API since release 0.1.2. Nodes use [`crate::DeletedRows`].
 
 use std::collections::BTreeSet;
 
+use crate::deleted_rows::IMPORT_PREFIX;
 use crate::{Column, EventType, Placeholders, proto};
-
-/// The start of `workflow_id` in imported rows; the name of the import follows.
-const IMPORT_PREFIX: &str = "import:";
 
 /// Rows of one tenant.
 #[derive(Clone, Debug, PartialEq, Eq)]

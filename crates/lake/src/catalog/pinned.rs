@@ -4,21 +4,23 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use iceberg::TableRequirement;
 use iceberg::spec::MAIN_BRANCH;
 use iceberg::table::Table;
 use iceberg::{
     Catalog, Error, ErrorKind, Namespace, NamespaceIdent, Result, TableCommit, TableCreation,
     TableIdent,
 };
+use iceberg::{TableRequirement, TableUpdate};
 
+use super::refs::main_retention;
 use crate::Updates;
 
 #[derive(Debug)]
 pub(crate) struct PinnedCatalog {
     pub(crate) inner: Arc<dyn Catalog>,
     pub(crate) table: Table,
-    /// Set for transactions without a snapshot, to add the requirements that iceberg-rust omits for them.
+    /// Set for transactions without a snapshot, to add the requirements that iceberg-rust omits for them,
+    /// and for a branch with settings, which it would drop.
     /// Such a commit returns the pinned table.
     pub(crate) guard: Option<Arc<dyn Updates>>,
 }
@@ -49,7 +51,14 @@ impl Catalog for PinnedCatalog {
             None => self.inner.update_table(commit).await,
             Some(guard) => {
                 let requirements = [unchanged(&self.table), commit.take_requirements()].concat();
-                let updates = commit.take_updates();
+                let mut updates = commit.take_updates();
+                for update in &mut updates {
+                    if let TableUpdate::SetSnapshotRef { reference, .. } = update
+                        && let Some(retention) = main_retention(self.table.metadata())?
+                    {
+                        reference.retention = retention;
+                    }
+                }
                 let result = guard
                     .update(commit.identifier(), requirements, updates)
                     .await;

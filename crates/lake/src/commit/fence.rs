@@ -63,7 +63,7 @@ impl Lake {
 }
 
 impl EventTable {
-    async fn hold(&self, epoch: Epoch) -> Result<(), LakeError> {
+    pub(crate) async fn hold(&self, epoch: Epoch) -> Result<(), LakeError> {
         let table = match self.load().await {
             // A dropped table accepts no commits and must not block the others.
             Err(error) if self.tenant.is_some() && error.is_no_table() => return Ok(()),

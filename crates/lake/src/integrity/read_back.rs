@@ -1,26 +1,50 @@
 //! Checks in the storage, past all caches, that the files of the current snapshots exist and have
 //! their recorded length.
 
-use std::collections::BTreeSet;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use iceberg::spec::Operation;
+use iceberg::spec::{ManifestFile, Operation, Snapshot};
 use object_store::ObjectStoreExt as _;
 use watershed_schema::Epoch;
 
-use super::{archived_below, has_live_files, watermark_at};
+use super::{archived_below, watermark_at};
 use crate::maintenance::compact::files::Written;
 use crate::maintenance::compact::live;
 use crate::maintenance::compact::replace::Replacement;
 use crate::storage::failed;
-use crate::{Lake, LakeError, Pinned, Watermark};
+use crate::{CompactionLimits, Lake, LakeError, Pinned, Round, Watermark, Workers};
 
 const REQUESTS_AT_ONCE: usize = 16;
+/// The files of [`Extent::Newest`].
+const NEWEST_FILES: usize = 32;
+/// From this many files on, listing a bucket is cheaper than a request for each.
+const LISTED_FILES_MIN: usize = 256;
+
+/// The files to check.
+#[derive(Clone, Copy, Debug)]
+pub enum Extent<'a> {
+    /// All.
+    All,
+    /// A few of the last commits.
+    Newest,
+    /// Those that may hold the rows between two positions.
+    Rows {
+        /// The first row of each shard.
+        from: &'a Watermark,
+        /// The end of each shard's rows.
+        to: &'a Watermark,
+        /// The rows that were archived within this time after them are included.
+        ahead: Duration,
+    },
+}
 
 /// The result of reading the lake back.
 #[derive(Clone, Debug)]
 pub struct ReadBack {
-    /// The watermark of the snapshots that were checked.
+    /// The end of the rows that were checked.
     pub watermark: Watermark,
     /// Files that are missing or have another length.
     pub missing: BTreeSet<String>,
@@ -39,29 +63,41 @@ pub fn describe_missing(missing: &BTreeSet<String>) -> Option<String> {
 }
 
 impl Lake {
-    /// Checks the files that may hold rows from `since` on, or all files.
+    /// Checks files of all tables.
     ///
     /// # Errors
     /// When the catalog or the storage fails.
-    pub async fn read_back(&self, since: Option<&Watermark>) -> Result<ReadBack, LakeError> {
-        let mut result = self.read_back_once(since).await?;
+    pub async fn read_back(&self, extent: Extent<'_>) -> Result<ReadBack, LakeError> {
+        let mut result = self.read_back_once(extent).await?;
         if !result.missing.is_empty() {
             // The snapshot may have been replaced and expired during the check.
-            result = self.read_back_once(since).await?;
+            result = self.read_back_once(extent).await?;
         }
         Ok(result)
     }
 
-    async fn read_back_once(&self, since: Option<&Watermark>) -> Result<ReadBack, LakeError> {
-        let (mut tables, mut missing) = (self.pin_all().await?, BTreeSet::new());
-        for table in &tables {
-            missing.extend(table.missing_files(since).await?);
+    async fn read_back_once(&self, extent: Extent<'_>) -> Result<ReadBack, LakeError> {
+        let (tables, mut missing) = (self.pin_all().await?, BTreeSet::new());
+        let mut watermark = tables[0].watermark.clone();
+        if let Extent::Rows { to, ahead, .. } = extent {
+            watermark = tables[0].watermark_after(to, ahead).unwrap_or(watermark);
         }
-        let shared = tables.swap_remove(0);
+        for table in &tables {
+            let extent = match extent {
+                Extent::Rows { from, ahead, .. } => Extent::Rows {
+                    from,
+                    to: &watermark,
+                    ahead,
+                },
+                other => other,
+            };
+            missing.extend(table.missing_files(extent).await?);
+        }
+        let is_local = super::local_path(tables[0].table.metadata().location()).is_some();
         Ok(ReadBack {
-            is_local: super::local_path(shared.table.metadata().location()).is_some(),
-            watermark: shared.watermark,
+            watermark,
             missing,
+            is_local,
         })
     }
 
@@ -72,17 +108,22 @@ impl Lake {
     pub async fn drop_missing_files(&self, epoch: Epoch) -> Result<(), LakeError> {
         for table in self.tables().await? {
             let pinned = table.pin().await?;
-            let missing = pinned.missing_files(None).await?;
+            let missing = pinned.missing_files(Extent::All).await?;
             if missing.is_empty() {
                 continue;
             }
-            let written = Written::new(&pinned.table, "compacted", &table.files);
-            let listed = live::manifests(&pinned.table, &table.files).await?;
-            let replacement =
-                Replacement::new(&pinned.table, listed, missing.clone(), Vec::new(), &written);
-            let next = replacement.snapshot(Operation::Delete).await?;
-            table
-                .publish(table.updates()?, &next, Some(epoch), &written)
+            let replacement = Replacement {
+                table: &pinned.table,
+                written: &Written::new(&pinned.table, "compacted", &table.files),
+                operation: Operation::Delete,
+                manifests: live::holding(&pinned, &missing).await?,
+                replaced: missing.clone(),
+                added: Vec::new(),
+                erased: None,
+                mark: None,
+            };
+            let (workers, limits) = (Workers::default(), CompactionLimits::default());
+            Box::pin(replacement.commit(&table, &Round::exclusive(&workers, &limits, epoch)))
                 .await?;
             for file in missing {
                 tracing::error!(
@@ -96,15 +137,11 @@ impl Lake {
 }
 
 impl Pinned {
-    /// Lists the files of the current snapshot that are missing or have another length. With
-    /// `since`, files are skipped that were committed when no listed shard was past its position.
+    /// Lists the files of the current snapshot that are missing or have another length.
     ///
     /// # Errors
     /// When the storage fails.
-    pub async fn missing_files(
-        &self,
-        since: Option<&Watermark>,
-    ) -> Result<BTreeSet<String>, LakeError> {
+    pub async fn missing_files(&self, extent: Extent<'_>) -> Result<BTreeSet<String>, LakeError> {
         let Some(snapshot) = self.table.metadata().current_snapshot() else {
             return Ok(BTreeSet::new());
         };
@@ -118,29 +155,70 @@ impl Pinned {
                 return Ok(BTreeSet::from([path.to_owned()]));
             }
         }
-        let floor = since.and_then(|since| self.last_commit_below(since));
-        let mut missing = BTreeSet::new();
-        let list = self.table.manifest_list_reader(snapshot).load().await?;
-        for manifest in list.entries() {
-            if !has_live_files(manifest) || Some(manifest.sequence_number) <= floor {
-                continue;
-            }
-            if self.length(&manifest.manifest_path).await?.is_none() {
-                missing.insert(manifest.manifest_path.clone());
-                continue;
-            }
-            let loaded = self.table.manifest_reader().read(manifest).await?;
-            let files = loaded
-                .entries()
-                .iter()
-                .filter(|entry| {
-                    entry.is_alive() && entry.file_sequence_number.or(Some(i64::MAX)) > floor
-                })
-                .map(|entry| (entry.file_path().to_owned(), entry.file_size_in_bytes()))
-                .collect();
-            missing.extend(self.missing_of(files).await?);
+        let (mut manifests, mut floor) = (self.manifests().await?.to_vec(), None);
+        if let Extent::Rows { from, to, .. } = extent {
+            floor = self.last_commit_below(from);
+            manifests.retain(|one| {
+                Some(one.sequence_number) > floor && !self.is_appended_after(one, to)
+            });
         }
+        manifests.sort_by_key(|one| Reverse(one.sequence_number));
+        let (mut missing, mut files) = (BTreeSet::new(), Vec::new());
+        for manifest in manifests {
+            if self.length(&manifest.manifest_path).await?.is_none() {
+                missing.insert(manifest.manifest_path);
+                continue;
+            }
+            let entries = self.entries(&manifest).await?;
+            let new = entries
+                .live
+                .iter()
+                .filter(|entry| Some(entry.sequence) > floor);
+            files.extend(new.map(|entry| (entry.file.path.clone(), entry.file.size)));
+            if matches!(extent, Extent::Newest) && files.len() >= NEWEST_FILES {
+                files.truncate(NEWEST_FILES);
+                break;
+            }
+        }
+        if matches!(extent, Extent::All) && files.len() >= LISTED_FILES_MIN {
+            files = self.unlisted(files).await?;
+        }
+        missing.extend(self.missing_of(files).await?);
         Ok(missing)
+    }
+
+    /// The files that a listing of the table's data does not confirm. A bucket may refuse to list.
+    async fn unlisted(&self, files: Vec<(String, u64)>) -> Result<Vec<(String, u64)>, LakeError> {
+        let location = self.table.metadata().location().trim_end_matches('/');
+        let (data, mut left) = (self.place(&format!("{location}/data"))?, BTreeMap::new());
+        for (path, bytes) in files {
+            let place = self.place(&path)?;
+            left.insert((place.bucket, place.key, bytes), (path, bytes));
+        }
+        let mut listing = data.store.list(Some(&data.key));
+        while let Some(Ok(file)) = listing.next().await {
+            left.remove(&(data.bucket.clone(), file.location, file.size));
+        }
+        Ok(left.into_values().collect())
+    }
+
+    /// The watermark at the time `ahead` after the table reached `to`.
+    fn watermark_after(&self, to: &Watermark, ahead: Duration) -> Option<Watermark> {
+        let snapshots = || self.table.metadata().snapshots();
+        let reached = snapshots().filter(|one| has_reached(one, to));
+        let reached_ms = reached.map(|one| one.timestamp_ms()).min()?;
+        let end_ms = reached_ms.saturating_add(ahead.as_millis().try_into().ok()?);
+        let early = snapshots().filter(|one| one.timestamp_ms() <= end_ms);
+        watermark_at(early.max_by_key(|one| one.sequence_number())?)
+    }
+
+    /// Whether the archiver wrote the manifest when the table had all rows before `to` already.
+    fn is_appended_after(&self, manifest: &ManifestFile, to: &Watermark) -> bool {
+        let metadata = self.table.metadata();
+        let parent = (metadata.snapshot_by_id(manifest.added_snapshot_id))
+            .filter(|one| one.summary().operation == Operation::Append && has_reached(one, to))
+            .and_then(|one| metadata.snapshot_by_id(one.parent_snapshot_id()?));
+        parent.is_some_and(|parent| has_reached(parent, to))
     }
 
     /// The Iceberg sequence number of the last snapshot without rows from `since` on.
@@ -178,4 +256,11 @@ impl Pinned {
             Err(error) => Err(failed(path, error).into()),
         }
     }
+}
+
+fn has_reached(snapshot: &Snapshot, to: &Watermark) -> bool {
+    watermark_at(snapshot).is_some_and(|at| {
+        to.iter()
+            .all(|(shard, seq)| archived_below(&at, *shard) >= *seq)
+    })
 }

@@ -1,8 +1,8 @@
 //! Compaction: merges small files, also those of sparse hours and days, and settles the files of past
 //! periods, without changing any row.
 //!
-//! The new snapshot carries over the watermark, epoch and commit id, and is committed only on top
-//! of the one that was read. Replaced files remain for readers of older snapshots.
+//! The new snapshot carries over the watermark, epoch and commit id.
+//! Replaced files remain for readers of older snapshots.
 
 mod column;
 mod encode;
@@ -12,14 +12,16 @@ mod join;
 pub(crate) mod live;
 pub(crate) mod manifests;
 mod memory;
-mod merge;
+pub(crate) mod merge;
 pub(crate) mod order;
 mod pick;
 mod place;
 mod publish;
 pub(crate) mod reader;
+mod remote;
 pub(crate) mod replace;
 pub(crate) mod rewrite;
+mod scope;
 mod source;
 pub(crate) mod summary;
 mod target;
@@ -29,19 +31,23 @@ use std::collections::BTreeSet;
 use std::thread;
 
 use iceberg::spec::Operation;
-use watershed_schema::Epoch;
 
+use crate::maintenance::marks::{ENTRIES_WORTH_A_MARK, Mark};
+use crate::maintenance::round::TableProgress;
 use crate::manifest_entry::Entry;
-use crate::read::manifests::spec_of;
 use crate::table::fence;
-use crate::{EventTable, LakeError};
+use crate::{EventTable, LakeError, Pinned, Round};
 
 pub(crate) use join::{Joined, joined};
 pub use workers::{Mergers, Workers};
 
 use files::Written;
+use merge::{Merger, Task};
 use replace::Replacement;
-use workers::{Merged, Round};
+use scope::Scope;
+use workers::Merged;
+
+const JOB: &str = "compaction";
 
 /// The limits of one compaction round, for each node that merges.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -130,93 +136,100 @@ impl Compacted {
 }
 
 impl EventTable {
-    /// Replaces small files by longer ones, once; `None` when there is nothing to gain. Decoding and encoding are work for
-    /// a thread of its own. A dropped call leaves files that no snapshot names.
-    ///
-    /// # Errors
-    /// [`LakeError::Overtaken`] when another commit came first and [`LakeError::Fenced`]: nothing is changed.
-    /// [`LakeError::NotCompactable`] for a table that others have given deletes, or a catalog without [`crate::Updates`].
-    /// [`LakeError::Iceberg`] may mean unknown: the next round sees what is the case.
-    pub async fn compact(
+    /// Runs a round of [`crate::Lake::compact_in`] in this table.
+    pub(crate) async fn compact(
         &self,
-        limits: &CompactionLimits,
-        epoch: Epoch,
+        round: &Round<'_>,
+        progress: &mut TableProgress,
     ) -> Result<Option<Compacted>, LakeError> {
-        self.compact_on(&Workers::default(), limits, epoch).await
-    }
-
-    /// The same, with the merges spread over `workers`.
-    pub(crate) async fn compact_on(
-        &self,
-        workers: &Workers,
-        limits: &CompactionLimits,
-        epoch: Epoch,
-    ) -> Result<Option<Compacted>, LakeError> {
-        let updates = self.updates()?;
-        let table = self.load_complete().await?;
-        fence(&table, epoch)?;
-        let mut files = Vec::new();
-        let manifests = live::rewritable(&table, &self.files).await?;
-        let (finest, coarsest) = self.spans(&table)?;
-        for (manifest, entries) in &manifests {
-            let spec = spec_of(&table, manifest)?;
-            let classified = |entry| place::classified(entry, spec, finest);
-            files.extend(entries.iter().filter_map(classified));
-        }
+        self.updates()?;
+        let pinned = Pinned::current(self.load_complete().await?, &self.files)?;
+        fence(&pinned.table, round.epoch)?;
+        let all = live::rewritable(&pinned).await?;
+        let (mut manifests, has_more_manifests) = manifests::to_merge(&pinned.table, &all);
+        let ((finest, coarsest), limits) = (self.spans(&pinned.table)?, round.limits);
         let now_us = chrono::Utc::now().timestamp_micros();
-        let nodes = workers.available();
+        let CompactionLimits {
+            target_bytes,
+            decoded_bytes_max,
+            ..
+        } = limits;
+        let mark = Mark {
+            rule: format!(
+                "{} {} {target_bytes} {decoded_bytes_max}",
+                finest.as_str(),
+                coarsest.as_str()
+            ),
+            sequence: *progress.horizon.get_or_insert(pinned.sequence()),
+            at_us: now_us,
+        };
+        let marks = Mark::read(&pinned.table, JOB, &mark.rule);
+        let mut scope = Scope::between(&pinned, all, finest, marks.first(), &mark).await?;
+        let (mark, nodes) = (
+            mark.property(&pinned.table, JOB)?,
+            round.workers.available(),
+        );
         let pick = |files| {
             let partitions = place::placed(files, coarsest, limits.target_bytes, now_us);
             pick::round(partitions, limits, nodes.len())
         };
-        let groups = pick(files.clone());
-        if groups.is_empty() {
+        let groups = pick(scope.files.clone());
+        if groups.is_empty() && manifests.is_empty() {
+            if scope.past_files > ENTRIES_WORTH_A_MARK {
+                round.in_turn(self.store_mark(&pinned.table, mark)).await?;
+            }
             return Ok(None);
         }
         let spans = groups.iter().map(|group| group.partition.period.by);
-        let snapshot_id = table.metadata().current_snapshot_id();
-        let table = self.with_specs(table, spans.collect()).await?;
-        if table.metadata().current_snapshot_id() != snapshot_id {
-            return Err(LakeError::Overtaken);
-        }
-        let written = Written::new(&table, "compacted", &self.files);
-        let round = Round {
-            of: self,
-            table: &table,
+        let table = &self.with_specs(pinned.table, spans.collect()).await?;
+        let written = &Written::new(table, "compacted", &self.files);
+        let tasks = groups
+            .iter()
+            .map(|group| Task::of(table, group))
+            .collect::<Result<_, _>>()?;
+        let merger = Merger {
+            table,
             limits,
-            written: &written,
+            written,
+            filter: None,
         };
-        let merged = match workers.merge(&round, groups, &nodes).await {
-            Ok(merged) => merged,
-            Err(error) => return Err(written.remove_after(error).await),
-        };
-        let round = Compacted::of(&merged);
+        let merged = round
+            .workers
+            .merge(&merger, tasks, &nodes, round.deadline)
+            .await?;
+        let done = Compacted::of(&merged);
         let (mut replaced, mut added) = (BTreeSet::new(), Vec::new());
-        for (group, file) in merged.files {
-            let (spec, _) = group.partition.in_table(table.metadata())?;
-            added.extend(file.map(|file| (spec.clone(), file)));
-            replaced.extend(group.files.into_iter().map(|file| file.path));
+        for (task, file) in merged.files {
+            added.extend(file.map(|file| (task.spec, file)));
+            replaced.extend(task.files.into_iter().map(|file| file.path));
         }
-        if replaced.is_empty() {
-            // The nodes that failed are left out of the next round.
-            return Ok(Some(Compacted {
-                has_more: true,
-                ..round
-            }));
-        }
-        files.retain(|(_, file)| !replaced.contains(&file.path));
+        scope
+            .files
+            .retain(|(_, file)| !replaced.contains(&file.path));
         for (spec, file) in &added {
-            files.extend(place::classified(&Entry::of(file, spec), spec, finest));
+            scope
+                .files
+                .extend(place::classified(&Entry::of(file, spec), spec, finest));
         }
-        let has_more = !pick(files).is_empty();
-        let next = match Replacement::new(&table, manifests, replaced, added, &written)
-            .snapshot(Operation::Replace)
-            .await
-        {
-            Ok(next) => next,
-            Err(error) => return Err(written.remove_after(error).await),
-        };
-        self.publish(updates, &next, Some(epoch), &written).await?;
-        Ok(Some(Compacted { has_more, ..round }))
+        let has_more = has_more_manifests || !pick(scope.files).is_empty();
+        scope
+            .listed
+            .retain(|(_, entries)| live::lists_any(&entries.live, &replaced));
+        manifests.extend(scope.listed.into_iter().map(|(manifest, _)| manifest));
+        // Otherwise all tasks were on nodes that failed, which are left out of the next round.
+        if !manifests.is_empty() {
+            let replacement = Replacement {
+                table,
+                written,
+                operation: Operation::Replace,
+                manifests,
+                replaced,
+                added,
+                erased: None,
+                mark: (!has_more).then_some(mark),
+            };
+            Box::pin(replacement.commit(self, round)).await?;
+        }
+        Ok(Some(Compacted { has_more, ..done }))
     }
 }

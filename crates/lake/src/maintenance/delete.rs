@@ -1,28 +1,32 @@
 //! Copy-on-write deletion and retention: files are dropped, or rewritten without the matching rows.
 //!
-//! Statistics decide first, then the few columns of the filter; only files that match in part are
-//! decoded fully. A rewritten file keeps its partition and grade. Replaced files are deleted when their
-//! snapshots expire ([`erasure`]).
+//! Only files that match in part are decoded fully. A rewritten file keeps its partition and grade.
+//! Replaced files are deleted when their snapshots expire ([`erasure`]).
 
 mod delete_filter;
-mod rewrite;
+mod rows;
+mod stored;
+mod sweep;
 
 use std::collections::BTreeSet;
+use std::time::Instant;
 
-use iceberg::spec::{DataFile, Operation, PartitionSpecRef, Struct};
-use iceberg::table::Table;
-use watershed_schema::Epoch;
+use iceberg::spec::{DataFile, Operation};
 
-use crate::maintenance::compact::files::Written;
-use crate::maintenance::compact::live::{self, Listed, LiveFile};
+use crate::maintenance::compact::files::{Written, grade_of};
+use crate::maintenance::compact::live::{self, LiveFile};
+use crate::maintenance::compact::merge::{Merger, Task};
 use crate::maintenance::compact::replace::Replacement;
+use crate::maintenance::marks::Mark;
 use crate::read::manifests::spec_of;
 use crate::table::{erasure, fence};
-use crate::{CompactionLimits, EventTable, LakeError};
+use crate::{EventTable, LakeError, Pinned, Round};
 
 pub use delete_filter::DeleteFilter;
+pub(crate) use rows::matching_rows;
+pub(crate) use sweep::Sweep;
 
-use delete_filter::Verdict;
+use sweep::Budget;
 
 /// The result of a round.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -39,139 +43,156 @@ pub struct Deleted {
     pub bytes_after: u64,
 }
 
-/// A file with rows that go.
-struct Hit {
-    file: LiveFile,
-    spec: PartitionSpecRef,
-    partition: Struct,
-    /// The filter as it applies to this file.
-    filter: DeleteFilter,
-    /// Rows that go.
-    rows: u64,
+impl Deleted {
+    fn of(task: &Task, file: Option<&DataFile>) -> Self {
+        Self {
+            rows: task.rows_deleted,
+            files_before: 1,
+            files_after: file.iter().len(),
+            bytes_before: task.bytes(),
+            bytes_after: file.map_or(0, DataFile::file_size_in_bytes),
+        }
+    }
+
+    /// The result of both.
+    pub(crate) fn and(self, other: Self) -> Self {
+        Self {
+            rows: self.rows + other.rows,
+            files_before: self.files_before + other.files_before,
+            files_after: self.files_after + other.files_after,
+            bytes_before: self.bytes_before + other.bytes_before,
+            bytes_after: self.bytes_after + other.bytes_after,
+        }
+    }
 }
 
 impl EventTable {
-    /// Takes these rows away, as far as the limits go; `None` when there are none. Called again until then, all are gone
-    /// that were in the lake when it began.
-    ///
-    /// # Errors
-    /// As [`EventTable::compact`].
-    pub async fn delete(
+    /// Runs a round of [`crate::Lake::delete_in`] in this table.
+    pub(crate) async fn delete(
         &self,
-        delete_filter: &DeleteFilter,
-        limits: &CompactionLimits,
-        epoch: Epoch,
+        round: &Round<'_>,
+        filter: &DeleteFilter,
+        id: Option<&str>,
+        sweep: &mut Sweep,
     ) -> Result<Option<Deleted>, LakeError> {
-        let updates = self.updates()?;
-        let table = self.load_complete().await?;
-        fence(&table, epoch)?;
-        let manifests = live::rewritable(&table, &self.files).await?;
-        let hits = hits(&table, &manifests, delete_filter, limits).await?;
-        let tenant = match delete_filter {
-            DeleteFilter::Tenant { ns, .. } => Some(ns.as_str()),
-            DeleteFilter::Older { .. } => None,
+        self.updates()?;
+        let pinned = Pinned::current(self.load_complete().await?, &self.files)?;
+        let table = &pinned.table;
+        fence(table, round.epoch)?;
+        let (job, erased) = match filter {
+            DeleteFilter::Tenant { ns, .. } => ("deletion", Some(ns.as_str())),
+            DeleteFilter::Older { .. } => ("retention", None),
         };
-        let is_needed = match tenant {
-            Some(tenant) if hits.is_empty() => erasure::has_remains(&table, tenant).await?,
-            _ => !hits.is_empty(),
-        };
-        if !is_needed {
-            return Ok(None);
+        let mark = filter.mark(id);
+        let marks =
+            (mark.as_ref()).map_or_else(Vec::new, |mark| Mark::read(table, job, &mark.rule));
+        sweep.list(&pinned, filter, &marks).await?;
+        let written = &Written::new(table, "compacted", &self.files);
+        let (mut done, mut replaced, mut added) = (Deleted::default(), BTreeSet::new(), Vec::new());
+        for (task, file) in Box::pin(rewrite_next(&pinned, round, filter, sweep, written)).await? {
+            done = done.and(Deleted::of(&task, file.as_ref()));
+            sweep
+                .examined
+                .extend(file.iter().map(|file| (file.file_path().to_owned(), 0)));
+            added.extend(file.map(|file| (task.spec, file)));
+            replaced.extend(task.files.into_iter().map(|file| file.path));
         }
-        let written = Written::new(&table, "compacted", &self.files);
-        let (round, added) = match rewritten(&table, &hits, limits, &written).await {
-            Ok(done) => done,
-            Err(error) => return Err(written.remove_after(error).await),
+        let left = sweep
+            .open()
+            .filter(|(_, entry)| !replaced.contains(&entry.file.path));
+        let left = Vec::from_iter(left.map(|(_, entry)| entry.sequence));
+        sweep.files_left = left.len();
+        let sequence = left
+            .iter()
+            .min()
+            .map_or(pinned.sequence(), |first| first - 1);
+        // A deletion's mark is of no use after its end.
+        let mark = mark.filter(|_| erased.is_none() || !left.is_empty());
+        let mark = mark
+            .map(|mark| Mark { sequence, ..mark }.property(table, job))
+            .transpose()?;
+        let changed = sweep
+            .manifests
+            .values()
+            .filter(|of| of.has_stale_bounds || live::lists_any(&of.files, &replaced));
+        let manifests = Vec::from_iter(changed.map(|of| of.manifest.clone()));
+        let needs_snapshot = match erased {
+            Some(tenant) if replaced.is_empty() && left.is_empty() => {
+                !manifests.is_empty() || erasure::has_remains(table, tenant).await?
+            }
+            _ => !replaced.is_empty(),
         };
-        let operation = if added.is_empty() {
-            Operation::Delete
-        } else {
-            Operation::Overwrite
-        };
-        let taken: BTreeSet<String> = hits.into_iter().map(|hit| hit.file.path).collect();
-        let next = match Replacement::new(&table, manifests, taken, added, &written)
-            .erasing(tenant)
-            .snapshot(operation)
-            .await
-        {
-            Ok(next) => next,
-            Err(error) => return Err(written.remove_after(error).await),
-        };
-        self.publish(updates, &next, Some(epoch), &written).await?;
-        Ok((round.files_before > 0).then_some(round))
-    }
-}
-
-/// Files with rows that go, as many as a round may touch.
-async fn hits(
-    table: &Table,
-    manifests: &[Listed],
-    delete_filter: &DeleteFilter,
-    limits: &CompactionLimits,
-) -> Result<Vec<Hit>, LakeError> {
-    let (mut hits, mut bytes_left) = (Vec::new(), limits.bytes_max);
-    for (manifest, entries) in manifests {
-        let spec = spec_of(table, manifest)?;
-        for entry in entries.iter() {
-            let (file, statistics) = (LiveFile::of(entry), &entry.file.statistics);
-            let filter = delete_filter.for_file(statistics);
-            let rows = match filter.verdict(statistics) {
-                Verdict::None => 0,
-                Verdict::All => file.rows,
-                Verdict::Some => rewrite::gone(table, &file.path, file.bytes, &filter)
-                    .await?
-                    .count_set_bits() as u64,
+        // The new files come after this round's mark.
+        let is_unrecorded = std::mem::replace(&mut sweep.is_unrecorded, !added.is_empty());
+        if needs_snapshot {
+            let operation = if added.is_empty() {
+                Operation::Delete
+            } else {
+                Operation::Overwrite
             };
-            if rows == 0 {
-                continue;
-            }
-            let is_written = rows < file.rows;
-            if hits.len() >= limits.files_max
-                || is_written && !hits.is_empty() && file.bytes > bytes_left
-            {
-                return Ok(hits);
-            }
-            bytes_left = bytes_left.saturating_sub(if is_written { file.bytes } else { 0 });
-            hits.push(Hit {
-                file,
-                spec: spec.clone(),
-                partition: entry.partition_values.clone(),
-                filter,
-                rows,
-            });
+            let replacement = Replacement {
+                table,
+                written,
+                operation,
+                manifests,
+                replaced,
+                added,
+                erased,
+                mark,
+            };
+            Box::pin(replacement.commit(self, round)).await?;
+        } else if let Some(mark) = mark.filter(|_| is_unrecorded) {
+            round.in_turn(self.store_mark(table, mark)).await?;
         }
+        Ok((done.files_before > 0 || !left.is_empty()).then_some(done))
     }
-    Ok(hits)
 }
 
-/// The files in place of those that were hit, each of the spec of the one it comes from.
-async fn rewritten(
-    table: &Table,
-    hits: &[Hit],
-    limits: &CompactionLimits,
+/// Finds the next files with rows to delete, and returns those that are done, each with its successor.
+async fn rewrite_next(
+    pinned: &Pinned,
+    round: &Round<'_>,
+    filter: &DeleteFilter,
+    sweep: &mut Sweep,
     written: &Written,
-) -> Result<(Deleted, Vec<(PartitionSpecRef, DataFile)>), LakeError> {
-    let (mut round, mut added) = (Deleted::default(), Vec::new());
-    for hit in hits {
-        round.files_before += 1;
-        round.bytes_before += hit.file.bytes;
-        round.rows += hit.rows;
-        if hit.rows == hit.file.rows {
-            continue;
+) -> Result<Vec<(Task, Option<DataFile>)>, LakeError> {
+    let (table, limits, nodes) = (&pinned.table, round.limits, round.workers.available());
+    let budget = Budget {
+        hits: limits.files_max.saturating_mul(nodes.len()),
+        bytes: limits.bytes_max.saturating_mul(nodes.len() as u64),
+        end: Instant::now() + round.deadline / 6,
+    };
+    let (mut done, mut tasks) = (Vec::new(), Vec::new());
+    for hit in sweep.search(pinned, filter, budget).await? {
+        let task = Task {
+            files: vec![LiveFile::of(&hit.entry)],
+            spec: spec_of(table, &hit.manifest)?.clone(),
+            grade: grade_of(&hit.entry.file.path),
+            rows_deleted: hit.rows,
+            newest_us: sweep::newest_us(&hit.entry),
+            partition: hit.entry.partition_values,
+        };
+        if task.rows_deleted == task.rows() {
+            done.push((task, None));
+        } else {
+            tasks.push(task);
         }
-        let rewritten = rewrite::without(table, hit, limits, written).await?;
-        let files: Vec<DataFile> = rewritten.into_iter().map(|one| one.file).collect();
-        let kept: u64 = files.iter().map(DataFile::record_count).sum();
-        if kept + hit.rows != hit.file.rows {
-            let (path, rows) = (&hit.file.path, hit.file.rows);
-            return Err(LakeError::NotCompactable(format!(
-                "{path} has {rows} rows: {} go, {kept} were kept",
-                hit.rows
-            )));
-        }
-        round.files_after += files.len();
-        round.bytes_after += files.iter().map(DataFile::file_size_in_bytes).sum::<u64>();
-        added.extend(files.into_iter().map(|file| (hit.spec.clone(), file)));
     }
-    Ok((round, added))
+    fail::fail_point!("lake::after_search");
+    let merger = Merger {
+        table,
+        limits,
+        written,
+        filter: Some(filter),
+    };
+    match round
+        .workers
+        .merge(&merger, tasks, &nodes, round.deadline)
+        .await
+    {
+        Ok(merged) => done.extend(merged.files),
+        Err(error) if done.is_empty() => return Err(error),
+        Err(error) => tracing::debug!(%error, "files wait for the next round"),
+    }
+    Ok(done)
 }

@@ -14,8 +14,9 @@ use iceberg::table::Table;
 use watershed_schema::Epoch;
 
 use crate::catalog::pinned::unchanged;
+use crate::catalog::refs::refs;
 use crate::table::fence;
-use crate::{EventTable, LakeError, Updates, storage::backoff};
+use crate::{EventTable, LakeError, Round, Updates, storage::backoff};
 
 /// Which snapshots stay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,39 +29,53 @@ pub struct SnapshotRetention {
     pub count_max: usize,
 }
 
+/// The snapshots that one round expires.
+const SNAPSHOTS_MAX: usize = 1_024;
+
 /// The result of a round.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Expired {
     /// Snapshots.
     pub snapshots: usize,
-    /// Files that no other snapshot names, data and metadata.
+    /// Deleted files that no other snapshot names, data and metadata.
     pub files: usize,
-    /// Files among them that could not be deleted: orphans.
-    pub files_left: usize,
+    /// The files that could not be deleted.
+    pub undeleted: Vec<String>,
+    /// Whether more snapshots are due.
+    pub has_more: bool,
 }
 
 impl EventTable {
-    /// Expires snapshots that are no longer needed; `None` if there are none. Other branches and
-    /// tags keep their snapshots.
-    ///
-    /// # Errors
-    /// [`LakeError::Overtaken`] when another commit needs what was to go and [`LakeError::Fenced`]: nothing is changed.
-    /// [`LakeError::NotCompactable`] for a table whose `gc.enabled` is off, or a catalog without [`Updates`].
-    /// [`LakeError::Iceberg`] may mean unknown: then no file is deleted.
-    pub async fn expire(
+    /// Runs a round of [`crate::Lake::expire_in`] in this table.
+    pub(crate) async fn expire(
         &self,
+        round: &Round<'_>,
         retention: &SnapshotRetention,
-        epoch: Epoch,
     ) -> Result<Option<Expired>, LakeError> {
         let updates = self.updates()?;
         let table = self.load().await?;
-        fence(&table, epoch)?;
-        let plan = plan(&table, retention)?;
+        fence(&table, round.epoch)?;
+        let mut plan = plan(&table, retention)?;
         if plan.is_empty() {
             return Ok(None);
         }
+        let has_more = plan.len() > SNAPSHOTS_MAX;
+        plan.sort_by_key(|id| {
+            table
+                .metadata()
+                .snapshot_by_id(*id)
+                .map(|one| one.sequence_number())
+        });
+        plan.truncate(SNAPSHOTS_MAX);
         let gone = gone::Gone::of(&table, &plan).await?;
-        self.forget(updates, &plan, retention, epoch).await?;
+        round
+            .in_turn(Box::pin(self.forget(
+                updates,
+                &plan,
+                retention,
+                round.epoch,
+            )))
+            .await?;
         fail::fail_point!("lake::after_expire");
         let now = self.load().await?;
         if plan
@@ -71,11 +86,12 @@ impl EventTable {
                 "snapshots that were removed are there again".to_owned(),
             ));
         }
-        let (files, files_left) = gone.delete(&now).await?;
+        let (files, undeleted) = gone.delete(&now).await?;
         Ok(Some(Expired {
             snapshots: plan.len(),
             files,
-            files_left,
+            undeleted,
+            has_more,
         }))
     }
 
@@ -130,7 +146,7 @@ impl EventTable {
 
 fn plan(table: &Table, retention: &SnapshotRetention) -> Result<Vec<i64>, LakeError> {
     collectable(table)?;
-    let refs = history::refs(table.metadata())?;
+    let refs = refs(table.metadata())?;
     Ok(history::unneeded(
         table.metadata(),
         &refs,
@@ -157,10 +173,12 @@ pub(crate) fn collectable(table: &Table) -> Result<(), LakeError> {
 
 fn changes(table: &Table, plan: &[i64]) -> Vec<TableUpdate> {
     let metadata = table.metadata();
-    let mut changes = vec![TableUpdate::RemoveSnapshots {
-        snapshot_ids: plan.to_vec(),
-    }];
+    let mut changes = Vec::new();
     for snapshot_id in plan.iter().copied() {
+        // Catalogs on Iceberg Java up to 1.8 take one id in an update.
+        changes.push(TableUpdate::RemoveSnapshots {
+            snapshot_ids: vec![snapshot_id],
+        });
         if metadata.statistics_for_snapshot(snapshot_id).is_some() {
             changes.push(TableUpdate::RemoveStatistics { snapshot_id });
         }

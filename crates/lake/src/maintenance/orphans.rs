@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::time::Duration;
 
+use futures::{StreamExt as _, stream};
 use iceberg::table::Table;
 use object_store::ObjectStoreExt as _;
 use object_store::path::Path;
@@ -23,7 +24,7 @@ use crate::format::side_files::dead_letter_path;
 use crate::maintenance::expire::collectable;
 use crate::storage::ObjectLocation;
 use crate::table::erasure;
-use crate::table::fence;
+use crate::table::{epoch_of, fence};
 use crate::{EventTable, LakeError, StagedFile, maintenance::referenced};
 
 use abandoned::Abandoned;
@@ -31,6 +32,7 @@ use listing::Listing;
 
 /// The maximum number of file names reported.
 const LISTED_MAX: usize = 100;
+const CONCURRENT_DELETES: usize = 32;
 
 /// The definition of an orphan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -89,8 +91,14 @@ impl EventTable {
         tables: &[Self],
         epoch: Epoch,
     ) -> Result<Orphans, LakeError> {
-        let table = self.load().await?;
+        let mut table = self.load().await?;
         fence(&table, epoch)?;
+        let is_erasing = erasure::recorded(table.metadata()).next().is_some();
+        if is_erasing && !rule.dry_run && epoch_of(&table)? < epoch {
+            // An earlier committer must not commit files that are removed as abandoned.
+            Box::pin(self.hold(epoch)).await?;
+            table = self.load().await?;
+        }
         collectable(&table)?;
         let mut names = Names::new(self, &table)?;
         for file in &logged.files {
@@ -103,9 +111,10 @@ impl EventTable {
         for other in tables.iter().filter(|other| other.ident != self.ident) {
             names.of_other(&other.load().await?).await?;
         }
-        let abandoned = match erasure::recorded(table.metadata()).count() {
-            0 => None,
-            _ => Abandoned::of(&table, &self.files).await?,
+        let abandoned = if is_erasing {
+            Abandoned::of(&table, &self.files).await?
+        } else {
+            None
         };
         let listing = Listing {
             root: &names.root,
@@ -147,13 +156,21 @@ impl EventTable {
 }
 
 async fn remove(root: &ObjectLocation, found: Vec<(Path, u64)>) -> usize {
-    let mut left = 0;
-    for (key, _) in found {
-        match root.store.delete(&key).await {
-            Ok(()) | Err(object_store::Error::NotFound { .. }) => {}
+    let one = |(key, _): (Path, u64)| async move { (root.store.delete(&key).await, key) };
+    let (mut left, mut failures) = (found.len(), 0);
+    let mut deletions = stream::iter(found)
+        .map(one)
+        .buffer_unordered(CONCURRENT_DELETES);
+    while failures < CONCURRENT_DELETES
+        && let Some((done, key)) = deletions.next().await
+    {
+        match done {
+            Ok(()) | Err(object_store::Error::NotFound { .. }) => left -= 1,
             Err(error) => {
-                tracing::warn!(%key, %error, "an orphan stays");
-                left += 1;
+                if failures == 0 {
+                    tracing::warn!(%key, %error, "cannot delete an orphan");
+                }
+                failures += 1;
             }
         }
     }

@@ -2,27 +2,40 @@
 
 use std::collections::BTreeMap;
 
+use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use iceberg::spec::{ManifestFile, SnapshotRef};
+use iceberg::spec::{ManifestFile, ManifestList, PartitionSpec, SnapshotRef};
 use iceberg::table::Table;
 
 use crate::LakeError;
+use crate::manifest_entry::Entries;
+use crate::read::manifests::spec_of;
 
 /// Lists or manifests that are read at a time.
-const READS: usize = 8;
+const READS: usize = 32;
+
+/// The manifest lists of these snapshots, in any order.
+pub(crate) fn lists<'a>(
+    table: &Table,
+    snapshots: impl IntoIterator<Item = &'a SnapshotRef>,
+) -> BoxStream<'static, iceberg::Result<ManifestList>> {
+    let readers = Vec::from_iter(
+        snapshots
+            .into_iter()
+            .map(|snapshot| table.manifest_list_reader(snapshot)),
+    );
+    stream::iter(readers)
+        .map(|reader| async move { reader.load().await })
+        .buffer_unordered(READS)
+        .boxed()
+}
 
 /// Manifests of all these snapshots, by path.
 pub(crate) async fn manifests(
     table: &Table,
     snapshots: impl IntoIterator<Item = &SnapshotRef>,
 ) -> Result<BTreeMap<String, ManifestFile>, LakeError> {
-    let readers: Vec<_> = snapshots
-        .into_iter()
-        .map(|snapshot| table.manifest_list_reader(snapshot))
-        .collect();
-    let mut lists = stream::iter(readers)
-        .map(|reader| async move { reader.load().await })
-        .buffer_unordered(READS);
+    let mut lists = lists(table, snapshots);
     let mut found = BTreeMap::new();
     while let Some(list) = lists.try_next().await? {
         found.extend(
@@ -41,15 +54,15 @@ pub(crate) async fn files(
     mut each: impl FnMut(&str),
 ) -> Result<(), LakeError> {
     let manifests: Vec<_> = manifests.into_iter().cloned().collect();
-    let load =
-        |manifest: ManifestFile| async move { table.manifest_reader().read(&manifest).await };
+    // The spec of an old manifest may have been removed, and paths do not depend on it.
+    let load = |manifest: ManifestFile| async move {
+        let unknown = PartitionSpec::unpartition_spec();
+        let spec = spec_of(table, &manifest).map_or(&unknown, |spec| spec);
+        Entries::read(table, &manifest, spec).await
+    };
     let mut loaded = stream::iter(manifests).map(load).buffer_unordered(READS);
-    while let Some(manifest) = loaded.try_next().await? {
-        manifest
-            .entries()
-            .iter()
-            .filter(|entry| entry.is_alive())
-            .for_each(|entry| each(entry.file_path()));
+    while let Some(entries) = loaded.try_next().await? {
+        entries.live.iter().for_each(|entry| each(&entry.file.path));
     }
     Ok(())
 }

@@ -14,6 +14,7 @@ use super::compact::files::Written;
 use super::compact::manifests::Manifests;
 use super::compact::replace::{Next, new_snapshot_id};
 use super::compact::summary::Changes;
+use super::marks::{ENTRIES_WORTH_A_MARK, Mark};
 use crate::manifest_entry::is_repairable;
 use crate::read::manifests::spec_of;
 use crate::storage::backoff;
@@ -21,6 +22,7 @@ use crate::table::fit;
 use crate::write::data_file::ParquetFile;
 use crate::{EventTable, Lake, LakeError, Pinned};
 
+const JOB: &str = "bounds";
 /// A commit takes no further manifest once it has this many files.
 const FILES_PER_COMMIT: usize = 256;
 const CONCURRENT_READS: usize = 8;
@@ -74,11 +76,20 @@ impl EventTable {
     async fn repair_batch(&self, corrections: &mut Corrections) -> Result<usize, LakeError> {
         let pinned = self.pin().await?;
         let (mut affected, mut unchanged, mut files) = (Vec::new(), Vec::new(), 0);
+        let clean = Mark::read(&pinned.table, JOB, "")
+            .first()
+            .map(|mark| mark.sequence);
+        let mut entries_read = 0;
         for manifest in pinned.manifests().await?.iter() {
             let before = files;
-            if files < FILES_PER_COMMIT {
+            if files < FILES_PER_COMMIT && Some(manifest.sequence_number) > clean {
                 let entries = pinned.entries(manifest).await?;
-                files += entries.iter().filter(|entry| entry.needs_repair).count();
+                entries_read += entries.live.len();
+                files += entries
+                    .live
+                    .iter()
+                    .filter(|entry| entry.needs_repair)
+                    .count();
             }
             if files > before {
                 &mut affected
@@ -88,6 +99,14 @@ impl EventTable {
             .push(manifest.clone());
         }
         if files == 0 {
+            if entries_read > ENTRIES_WORTH_A_MARK {
+                let mark = Mark {
+                    sequence: pinned.sequence(),
+                    ..Mark::default()
+                };
+                self.store_mark(&pinned.table, mark.property(&pinned.table, JOB)?)
+                    .await?;
+            }
             return Ok(0);
         }
         fit::check_format(pinned.table.metadata())?;

@@ -40,7 +40,7 @@ impl Lake {
 
 impl Pinned {
     /// Removes the files that have none of the ids.
-    pub(super) async fn by_bloom_filters(
+    pub(crate) async fn by_bloom_filters(
         &self,
         files: Vec<FileToRead>,
         ids: &[(Column, Vec<String>)],

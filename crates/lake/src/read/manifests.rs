@@ -12,7 +12,7 @@ use watershed_schema::Column;
 
 use super::{FileFilter, Pinned};
 use crate::cache::counted;
-use crate::manifest_entry::Entry;
+use crate::manifest_entry::{Entries, Entry};
 use crate::{FileStatistics, LakeError, Partitioning};
 
 const CONCURRENT_READS: usize = 32;
@@ -27,6 +27,34 @@ pub(crate) fn spec_of<'a>(
     spec.ok_or_else(|| LakeError::Foreign(format!("it has no partition spec {id}")))
 }
 
+/// Inclusive bounds of the timestamps in a manifest's files, by its partition summary.
+pub(crate) fn times_of(table: &Table, manifest: &ManifestFile) -> (i64, i64) {
+    let known = || {
+        let by = Partitioning::of_spec(spec_of(table, manifest).ok()?)?;
+        let time = manifest.partitions.as_deref()?.first()?;
+        let [first, last] = [&time.lower_bound, &time.upper_bound].map(|bound| {
+            Some(i32::from_le_bytes(
+                bound.as_ref()?.as_slice().try_into().ok()?,
+            ))
+        });
+        Some((
+            by.start_us(first?)?,
+            by.start_us(last?.checked_add(1)?)? - 1,
+        ))
+    };
+    known().unwrap_or((i64::MIN, i64::MAX))
+}
+
+/// The number of live entries, if the list has it.
+pub(crate) fn files_of(manifest: &ManifestFile) -> usize {
+    let counts = manifest
+        .added_files_count
+        .zip(manifest.existing_files_count);
+    counts.map_or(usize::from(u16::MAX), |(added, existing)| {
+        added as usize + existing as usize
+    })
+}
+
 impl Pinned {
     /// Applies `select` to the entries that may match the filter.
     pub(crate) async fn select<T: Send>(
@@ -37,7 +65,9 @@ impl Pinned {
         let manifests = self.manifests().await?;
         let mut reads = Vec::new();
         for manifest in manifests.iter() {
-            if filter.may_match_manifest(manifest, spec_of(&self.table, manifest)?) {
+            if filter.overlaps(times_of(&self.table, manifest))
+                && filter.may_match_types(manifest, spec_of(&self.table, manifest)?)
+            {
                 reads.push(self.entries(manifest).boxed());
             }
         }
@@ -45,6 +75,7 @@ impl Pinned {
             (stream::iter(reads).buffered(CONCURRENT_READS), Vec::new());
         while let Some(entries) = reads.try_next().await? {
             let matching = entries
+                .live
                 .iter()
                 .filter(|entry| filter.may_match(&entry.file.statistics));
             selected.extend(matching.filter_map(&select));
@@ -72,30 +103,31 @@ impl Pinned {
         Ok(manifests)
     }
 
-    pub(crate) async fn entries(&self, manifest: &ManifestFile) -> Result<Arc<[Entry]>, LakeError> {
+    pub(crate) async fn entries(&self, manifest: &ManifestFile) -> Result<Arc<Entries>, LakeError> {
         let (cache, path) = (&self.files.cache().manifests, &manifest.manifest_path);
         if let Some(entries) = counted("manifests", cache.get(path).await) {
             return Ok(entries);
         }
         let spec = spec_of(&self.table, manifest)?;
-        let decoded = self.table.manifest_reader().read(manifest).await?;
-        let entries: Arc<[_]> = (decoded.entries().iter())
-            .filter(|entry| entry.is_alive())
-            .map(|entry| Entry::of(entry.data_file(), spec))
-            .collect();
+        let entries = Arc::new(Entries::read(&self.table, manifest, spec).await?);
         cache.insert(path.clone(), Arc::clone(&entries)).await;
         Ok(entries)
     }
 }
 
 impl FileFilter {
+    fn overlaps(&self, (first, last): (i64, i64)) -> bool {
+        self.from_us.is_none_or(|from| from <= last) && self.to_us.is_none_or(|to| first < to)
+    }
+
     fn may_match(&self, file: &FileStatistics) -> bool {
         let any_of =
             |column, values: &[String]| values.iter().any(|value| file.may_contain(column, value));
-        let is_in_range = file.range(Column::Timestamp).is_none_or(|(first, last)| {
-            self.from_us.is_none_or(|from| from <= last) && self.to_us.is_none_or(|to| first < to)
-        });
+        let is_in_range = file
+            .range(Column::Timestamp)
+            .is_none_or(|times| self.overlaps(times));
         is_in_range
+            && !self.not_null.iter().any(|column| file.is_all_null(*column))
             && (self.event_types.is_empty() || any_of(Column::EventType, &self.event_types))
             && self
                 .tenant
@@ -108,19 +140,12 @@ impl FileFilter {
     }
 
     /// Compares the filter with the partition summaries of the manifest list.
-    fn may_match_manifest(&self, manifest: &ManifestFile, spec: &PartitionSpec) -> bool {
-        let (Some(by), Some([time, kind])) =
+    fn may_match_types(&self, manifest: &ManifestFile, spec: &PartitionSpec) -> bool {
+        let (Some(_), Some([_, kind])) =
             (Partitioning::of_spec(spec), manifest.partitions.as_deref())
         else {
             return true;
         };
-        let [first, last] = [&time.lower_bound, &time.upper_bound].map(|bound| {
-            Some(i32::from_le_bytes(
-                bound.as_ref()?.as_slice().try_into().ok()?,
-            ))
-        });
-        let from = self.from_us.and_then(|us| by.value(us));
-        let to = self.to_us.and_then(|us| by.value(us.saturating_sub(1)));
         let may_contain = |name: &String| {
             kind.lower_bound
                 .iter()
@@ -130,8 +155,6 @@ impl FileFilter {
                     .iter()
                     .all(|upper| name.as_bytes() <= upper.as_slice())
         };
-        from.zip(last).is_none_or(|(from, last)| from <= last)
-            && to.zip(first).is_none_or(|(to, first)| first <= to)
-            && (self.event_types.is_empty() || self.event_types.iter().any(may_contain))
+        self.event_types.is_empty() || self.event_types.iter().any(may_contain)
     }
 }

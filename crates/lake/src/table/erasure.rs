@@ -6,11 +6,12 @@
 use std::collections::BTreeSet;
 
 use iceberg::TableUpdate;
-use iceberg::spec::{ManifestEntry, Operation, Snapshot, TableMetadata};
+use iceberg::spec::{Operation, Snapshot, TableMetadata};
 use iceberg::table::Table;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::catalog::pinned::unchanged;
+use crate::manifest_entry::has_stale_bounds;
 use crate::{EventTable, LakeError};
 
 /// The prefix of the table property, and of the same entry in the deletion's snapshot summary.
@@ -26,6 +27,15 @@ pub(crate) fn recorded(metadata: &TableMetadata) -> impl Iterator<Item = (&Strin
     (metadata.properties().iter())
         .filter(|(key, _)| key.starts_with(ERASED))
         .filter_map(|(key, number)| Some((key, number.parse().ok()?)))
+}
+
+/// The properties of the deletions that no snapshot precedes.
+pub(crate) fn expired(metadata: &TableMetadata) -> Vec<String> {
+    let oldest = metadata.snapshots().map(|one| one.sequence_number()).min();
+    recorded(metadata)
+        .filter(|(_, number)| oldest.is_none_or(|oldest| *number <= oldest))
+        .map(|(key, _)| key.clone())
+        .collect()
 }
 
 /// Whether a snapshot is older than the tenant's last deletion.
@@ -46,12 +56,6 @@ pub(crate) fn removes_rows(snapshot: &Snapshot) -> bool {
 pub(crate) fn is_of_others(snapshot: &Snapshot, tenant: &str) -> bool {
     let (mut keys, ours) = (snapshot.summary().additional_properties.keys(), key(tenant));
     keys.any(|key| key.starts_with(ERASED) && *key != ours)
-}
-
-/// Whether the entry of a removed file still has values of that file.
-pub(crate) fn has_stale_bounds(entry: &ManifestEntry) -> bool {
-    let file = entry.data_file();
-    !(entry.is_alive() || file.lower_bounds().is_empty() && file.upper_bounds().is_empty())
 }
 
 /// Whether rows of the tenant that the current snapshot lacks may still be readable in its history
@@ -75,7 +79,12 @@ pub(crate) async fn has_remains(table: &Table, tenant: &str) -> Result<bool, Lak
         return Ok(true);
     }
     let list = table.manifest_list_reader(current).load().await?;
-    for manifest in list.entries().iter().filter(|one| one.has_deleted_files()) {
+    // The deletion itself reads the manifests that have live files.
+    let emptied = list
+        .entries()
+        .iter()
+        .filter(|one| !one.has_added_files() && !one.has_existing_files());
+    for manifest in emptied {
         let loaded = table.manifest_reader().read(manifest).await?;
         if loaded.entries().iter().any(|entry| has_stale_bounds(entry)) {
             return Ok(true);
@@ -88,12 +97,7 @@ impl EventTable {
     /// Removes the records of deletions that no snapshot precedes. After a concurrent commit they
     /// stay until the next call.
     pub(crate) async fn finish_erasures(&self, table: &Table) {
-        let metadata = table.metadata();
-        let oldest = metadata.snapshots().map(|one| one.sequence_number()).min();
-        let removals: Vec<String> = recorded(metadata)
-            .filter(|(_, number)| oldest.is_none_or(|oldest| *number <= oldest))
-            .map(|(key, _)| key.clone())
-            .collect();
+        let removals = expired(table.metadata());
         let Some(updates) = self.updates.as_deref().filter(|_| !removals.is_empty()) else {
             return;
         };

@@ -77,7 +77,9 @@ async fn marks_stay_and_the_archive_goes_on() {
         .expect("compacts")
         .expect("something");
     assert_eq!(world.marks().await, marks, "of the snapshot");
-    assert_eq!(world.properties().await, properties, "of the table");
+    let mut now = world.properties().await;
+    assert!(now.remove("watershed.clean.compaction").is_some());
+    assert_eq!(now, properties, "of the table");
     assert_eq!(
         world.counts().await,
         [("replace", 4, 28, 4, 8)],

@@ -86,7 +86,7 @@ async fn old_snapshots_go_with_the_files_that_only_they_named() {
         .await
         .expect("expires")
         .expect("something");
-    assert_eq!((done.snapshots, done.files_left), (3, 0));
+    assert_eq!((done.snapshots, done.undeleted.len()), (3, 0));
     assert_eq!(
         on_disk(&world),
         named(&world).await,
@@ -264,9 +264,9 @@ async fn a_refused_or_half_heard_expiry_is_done_once() {
                 done,
                 Some(Expired {
                     snapshots: 3,
-                    files_left: 0,
+                    ref undeleted,
                     ..
-                })
+                }) if undeleted.is_empty()
             ),
             "{parts}: {done:?}"
         );

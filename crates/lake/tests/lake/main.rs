@@ -1,5 +1,6 @@
 //! The lake over real catalogs and stores. Tests with process-wide state have their own binaries.
 
+mod ageing;
 mod commit;
 mod compaction;
 mod compaction_rest;

@@ -17,6 +17,7 @@ pub(crate) struct Predicates {
     pub(crate) keys: Vec<u64>,
     pub(crate) names: Vec<u64>,
     pub(crate) actors: Vec<u64>,
+    pub(crate) not_null: Vec<Column>,
     /// For each of these columns, one of the values.
     pub(crate) ids: Vec<(Column, Vec<String>)>,
 }
@@ -64,6 +65,9 @@ impl Predicates {
                     }
                 }
             }
+            Expr::IsNotNull(tested) => self
+                .not_null
+                .extend(column(tested).and_then(Column::from_name)),
             Expr::InList(InList {
                 expr,
                 list,

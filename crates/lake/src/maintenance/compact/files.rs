@@ -12,6 +12,7 @@ use uuid::Uuid;
 use crate::LakeError;
 use crate::format::encoding::Grade;
 use crate::format::paths::Folders;
+use crate::maintenance::expire::gone;
 use crate::storage::Files;
 
 /// The prefix of a settled file's name, which is the only record of its grade.
@@ -24,6 +25,12 @@ pub(crate) fn grade_of(path: &str) -> Grade {
         Some((SETTLED, _)) => Grade::Settled,
         _ => Grade::Fresh,
     }
+}
+
+/// Whether maintenance has written a data file.
+pub(super) fn is_rewritten(path: &str) -> bool {
+    let name = path.rsplit('/').next().unwrap_or(path);
+    matches!(name.split_once('-'), Some((SETTLED | "compacted", _)))
 }
 
 /// The files that a round has written. Their names contain its UUID.
@@ -93,11 +100,7 @@ impl Written {
 
     /// Removes all of it: only for a round that is no part of any snapshot, and never will be.
     pub(crate) async fn remove_after(&self, error: LakeError) -> LakeError {
-        for path in self.paths() {
-            if let Err(error) = self.io.delete(&path).await {
-                tracing::warn!(path, %error, "cannot delete a file of a failed merge, leaving it to orphan removal");
-            }
-        }
+        gone::delete(&self.io, self.paths()).await;
         error
     }
 }

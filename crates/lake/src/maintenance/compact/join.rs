@@ -1,5 +1,5 @@
-//! Merges the small files of one commit into one per partition. Each shard stages its own files, so
-//! sixteen quiet shards would otherwise add sixteen files a minute.
+//! Merges the small files of one commit into one per partition. Busy shards stage their own files,
+//! each with a small one for every rare event type.
 //!
 //! Files that cannot be merged are committed as they are.
 
@@ -9,8 +9,9 @@ use iceberg::spec::{DataFile, PartitionSpec};
 use iceberg::table::Table;
 
 use super::files::Written;
+use super::merge::{Merger, Task};
 use super::pick::{self, Group};
-use super::{CompactionLimits, merge, place};
+use super::{CompactionLimits, place};
 use crate::Partitioning;
 use crate::format::encoding::Grade;
 use crate::manifest_entry::Entry;
@@ -46,8 +47,15 @@ pub(crate) async fn joined(
     let groups = groups(table.metadata().default_partition_spec(), &files, finest);
     let written = Written::new(table, "joined", stored);
     let mut added = Vec::new();
+    let merger = Merger {
+        table,
+        limits: &LIMITS,
+        written: &written,
+        filter: None,
+    };
     for group in &groups {
-        match merge::rewrite(table, group, &LIMITS, &written).await {
+        let merging = async { merger.run(&Task::of(table, group)?).await };
+        match merging.await {
             Ok(done) => added.extend(done.map(|done| done.file)),
             Err(error) => {
                 let error = written.remove_after(error).await;

@@ -3,12 +3,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
+use futures::stream::BoxStream;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 use iceberg::spec::ManifestFile;
-use iceberg::table::Table;
 
-use crate::manifest_entry::Entry;
-use crate::storage::Files;
+use crate::manifest_entry::{Entries, Entry};
 use crate::table::fit;
 use crate::{LakeError, Pinned};
 
@@ -32,41 +31,44 @@ impl LiveFile {
     }
 }
 
-/// A manifest and its live entries.
-pub(crate) type Listed = (ManifestFile, Arc<[Entry]>);
+/// A manifest and its entries.
+pub(crate) type Listed = (ManifestFile, Arc<Entries>);
 
-/// The manifests of the current snapshot that have live entries.
-pub(crate) async fn manifests(table: &Table, files: &Files) -> Result<Vec<Listed>, LakeError> {
-    let pinned = Pinned::current(table.clone(), files)?;
-    let manifests = pinned.manifests().await?;
-    let reads = Vec::from_iter(manifests.iter().map(|one| pinned.entries(one).boxed()));
-    let entries: Vec<_> = stream::iter(reads)
-        .buffered(CONCURRENT_READS)
-        .try_collect()
-        .await?;
-    Ok(manifests.iter().cloned().zip(entries).collect())
-}
-
-/// The same, if the table's files can be rewritten.
-pub(crate) async fn rewritable(table: &Table, files: &Files) -> Result<Vec<Listed>, LakeError> {
-    fit::check_format(table.metadata())?;
-    let manifests = manifests(table, files).await?;
-    for (manifest, _) in &manifests {
-        fit::check_deletes(manifest)?;
-    }
-    Ok(manifests)
-}
-
-/// Whether the current snapshot holds one of these files, data or manifest.
-pub(crate) async fn holds_any(
-    table: &Table,
-    files: &Files,
-    paths: &BTreeSet<String>,
-) -> Result<bool, LakeError> {
-    let holds = |(manifest, entries): &Listed| {
-        paths.contains(&manifest.manifest_path) || lists_any(entries, paths)
+/// Reads manifests concurrently.
+pub(crate) fn read(
+    pinned: &Pinned,
+    manifests: Vec<ManifestFile>,
+) -> BoxStream<'_, Result<Listed, LakeError>> {
+    let one = move |manifest: ManifestFile| async move {
+        let entries = pinned.entries(&manifest).await?;
+        Ok((manifest, entries))
     };
-    Ok(manifests(table, files).await?.iter().any(holds))
+    stream::iter(manifests)
+        .map(one)
+        .buffered(CONCURRENT_READS)
+        .boxed()
+}
+
+/// The manifests that have live entries, if the table's files can be rewritten.
+pub(crate) async fn rewritable(pinned: &Pinned) -> Result<Vec<ManifestFile>, LakeError> {
+    fit::check_format(pinned.table.metadata())?;
+    let manifests = pinned.manifests().await?;
+    manifests.iter().try_for_each(fit::check_deletes)?;
+    Ok(manifests.to_vec())
+}
+
+/// The manifests of the snapshot that are among these files or list one of them.
+pub(crate) async fn holding(
+    pinned: &Pinned,
+    paths: &BTreeSet<String>,
+) -> Result<Vec<ManifestFile>, LakeError> {
+    let (mut listed, mut found) = (read(pinned, pinned.manifests().await?.to_vec()), Vec::new());
+    while let Some((manifest, entries)) = listed.try_next().await? {
+        if paths.contains(&manifest.manifest_path) || lists_any(&entries.live, paths) {
+            found.push(manifest);
+        }
+    }
+    Ok(found)
 }
 
 pub(crate) fn lists_any(entries: &[Entry], paths: &BTreeSet<String>) -> bool {

@@ -1,147 +1,146 @@
-//! One merge: a group of files becomes one file, on this node or as a job for another.
+//! The unit of all rewriting: some files become one, perhaps without the rows of a filter.
 
-use iceberg::spec::{
-    DataFile, FormatVersion, deserialize_data_file_from_json, serialize_data_file_to_json,
-};
+use std::time::Instant;
+
+use futures::{FutureExt as _, StreamExt as _, stream};
+use iceberg::spec::{DataFile, PartitionSpecRef, Struct};
 use iceberg::table::Table;
-use watershed_schema::proto::{PeerMerge, PeerMergeInput};
+use parking_lot::Mutex;
+use tokio::sync::Semaphore;
 
 use super::CompactionLimits;
 use super::files::Written;
 use super::live::LiveFile;
+use super::order::Order;
 use super::pick::Group;
 use super::rewrite::{Rewrite, Rewritten};
 use crate::format::encoding::Grade;
-use crate::partitioning::{Partition, Period};
-use crate::{EventTable, Lake, LakeError};
+use crate::maintenance::delete::matching_rows;
+use crate::{DeleteFilter, LakeError};
 
-/// Files without rows, which other engines may write, become none.
-pub(super) async fn rewrite(
-    table: &Table,
-    group: &Group,
-    limits: &CompactionLimits,
-    written: &Written,
-) -> Result<Option<Rewritten>, LakeError> {
-    let (spec, partition) = group.partition.in_table(table.metadata())?;
-    let rewrite = Rewrite::open(table, &group.files, limits, written).await?;
-    let order = rewrite.merged().await?;
-    let done = rewrite.write(&order, spec, partition, group.grade).await?;
-    check_rows(group, done.as_ref().map(|done| &done.file))?;
-    Ok(done)
+/// Small tasks mostly wait for the store, so this many run at a time.
+const CONCURRENT_TASKS: usize = 16;
+/// Opening a file costs about as much as merging this many bytes.
+const FILE_COST_BYTES: u64 = 64 << 10;
+
+/// Files that become one.
+#[derive(Clone, Debug)]
+pub(crate) struct Task {
+    /// With a filter, a single one.
+    pub(crate) files: Vec<LiveFile>,
+    pub(crate) spec: PartitionSpecRef,
+    pub(crate) partition: Struct,
+    pub(crate) grade: Grade,
+    pub(crate) rows_deleted: u64,
+    /// For [`DeleteFilter::for_file`].
+    pub(crate) newest_us: Option<i64>,
 }
 
-/// Counts a compaction's merge as work of this node.
-pub(super) fn count(group: &Group) {
-    metrics::counter!("watershed_compaction_bytes_merged_total").increment(group.bytes());
-}
-
-/// Compares the new file with the manifests, so that a merge never loses rows.
-fn check_rows(group: &Group, file: Option<&DataFile>) -> Result<(), LakeError> {
-    let (before, after) = (group.rows(), file.map_or(0, DataFile::record_count));
-    if before == after {
-        return Ok(());
+impl Task {
+    pub(super) fn of(table: &Table, group: &Group) -> Result<Self, LakeError> {
+        let (spec, partition) = group.partition.in_table(table.metadata())?;
+        Ok(Self {
+            files: group.files.clone(),
+            spec: spec.clone(),
+            partition,
+            grade: group.grade,
+            rows_deleted: 0,
+            newest_us: None,
+        })
     }
-    let first = group.files.first().map_or("", |file| file.path.as_str());
-    Err(LakeError::NotCompactable(format!(
-        "{after} rows were read of {before} in {} files, {first} first",
-        group.files.len()
-    )))
-}
 
-pub(super) fn job(of: &EventTable, table: &Table, group: &Group) -> PeerMerge {
-    let input = |file: &LiveFile| PeerMergeInput {
-        path: file.path.clone(),
-        bytes: file.bytes,
-        rows: file.rows,
-    };
-    let Partition { period, event_type } = &group.partition;
-    PeerMerge {
-        table: of.name().to_owned(),
-        snapshot_id: table.metadata().current_snapshot_id().unwrap_or_default(),
-        schema_id: table.metadata().current_schema_id(),
-        span: period.by.as_str().to_owned(),
-        period: period.value,
-        event_type: event_type.clone(),
-        settles: group.grade == Grade::Settled,
-        inputs: group.files.iter().map(input).collect(),
+    pub(crate) fn bytes(&self) -> u64 {
+        self.files.iter().map(|file| file.bytes).sum()
     }
-}
 
-fn group_of(job: &PeerMerge) -> Result<Group, LakeError> {
-    let file = |input: &PeerMergeInput| LiveFile {
-        path: input.path.clone(),
-        bytes: input.bytes,
-        rows: input.rows,
-    };
-    let by = job.span.parse().map_err(|_unknown| {
-        LakeError::NotCompactable(format!("no partition spans a {:?}", job.span))
-    })?;
-    Ok(Group {
-        partition: Partition {
-            period: Period {
-                by,
-                value: job.period,
-            },
-            event_type: job.event_type.clone(),
-        },
-        files: job.inputs.iter().map(file).collect(),
-        grade: if job.settles {
-            Grade::Settled
-        } else {
-            Grade::Fresh
-        },
-    })
-}
+    pub(crate) fn rows(&self) -> u64 {
+        self.files.iter().map(|file| file.rows).sum()
+    }
 
-/// The file that another node has made of a group.
-pub(super) fn read_result(
-    table: &Table,
-    group: &Group,
-    json: &str,
-) -> Result<Option<DataFile>, LakeError> {
-    let (metadata, kind) = (table.metadata(), group.partition.period.by.staged_type()?);
-    let (spec, _) = group.partition.in_table(metadata)?;
-    let read =
-        || deserialize_data_file_from_json(json, spec.spec_id(), &kind, metadata.current_schema());
-    let file = (!json.is_empty()).then(read).transpose()?;
-    check_rows(group, file.as_ref())?;
-    Ok(file)
-}
+    pub(super) fn cost_bytes(&self) -> u64 {
+        self.bytes() + self.files.len() as u64 * FILE_COST_BYTES
+    }
 
-impl Lake {
-    /// Merges files for the committer, and returns the new file as Iceberg's JSON, or nothing for no rows. It changes no table.
-    ///
-    /// # Errors
-    /// [`LakeError::Overtaken`] if the table is not as the job expects; when the catalog or the storage fails.
-    pub async fn merge(
-        &self,
-        job: &PeerMerge,
-        limits: &CompactionLimits,
-    ) -> Result<String, LakeError> {
-        let (of, group) = (self.table(&job.table).await?, group_of(job)?);
-        let load = async || {
-            let table = of.load().await?;
-            let metadata = table.metadata();
-            let is_expected = metadata.current_snapshot_id() == Some(job.snapshot_id)
-                && metadata.current_schema_id() == job.schema_id;
-            is_expected.then_some(table).ok_or(LakeError::Overtaken)
-        };
-        let table = load().await?;
-        let written = Written::new(&table, "compacted", &of.files);
-        let merging = async {
-            let Some(Rewritten { file, .. }) = rewrite(&table, &group, limits, &written).await?
-            else {
-                return Ok(String::new());
-            };
-            count(&group);
-            // If the committer has given up meanwhile, the file may have rows that are deleted by now.
-            load().await?;
-            let kind = group.partition.period.by.staged_type()?;
-            Ok(serialize_data_file_to_json(file, &kind, FormatVersion::V2)?)
-        };
-        match merging.await {
-            Ok(json) => Ok(json),
-            Err(error) => Err(written.remove_after(error).await),
+    /// Compares the new file with the manifests, so that no other row is ever lost.
+    pub(super) fn check_rows(&self, file: Option<&DataFile>) -> Result<(), LakeError> {
+        let before = self.rows().saturating_sub(self.rows_deleted);
+        let after = file.map_or(0, DataFile::record_count);
+        if before == after {
+            return Ok(());
         }
+        let first = self.files.first().map_or("", |file| file.path.as_str());
+        Err(LakeError::NotCompactable(format!(
+            "{after} rows were read of {before} in {} files, {first} first",
+            self.files.len()
+        )))
+    }
+}
+
+/// The context of a round's tasks.
+pub(crate) struct Merger<'a> {
+    pub(crate) table: &'a Table,
+    pub(crate) limits: &'a CompactionLimits,
+    pub(crate) written: &'a Written,
+    pub(crate) filter: Option<&'a DeleteFilter>,
+}
+
+impl Merger<'_> {
+    /// Files without rows, which other engines may write, become none.
+    pub(super) async fn run(&self, task: &Task) -> Result<Option<Rewritten>, LakeError> {
+        let rewrite = Rewrite::open(self.table, &task.files, self.limits, self.written).await?;
+        let order = match (self.filter, task.files.as_slice()) {
+            (Some(filter), [file]) => {
+                let filter = filter.for_file(task.newest_us);
+                Order::without(
+                    &matching_rows(self.table, self.written.files(), file, &filter).await?,
+                )
+            }
+            _ => rewrite.merged().await?,
+        };
+        let done = rewrite
+            .write(&order, &task.spec, task.partition.clone(), task.grade)
+            .await?;
+        task.check_rows(done.as_ref().map(|done| &done.file))?;
+        Ok(done)
+    }
+
+    /// Runs the first task, and the others that can start before `end`. Returns those that succeeded
+    /// by their index, and the first error.
+    pub(super) async fn run_until(
+        &self,
+        tasks: &[Task],
+        end: Instant,
+    ) -> (Vec<(usize, Option<Rewritten>)>, Option<LakeError>) {
+        let bytes_max = u32::try_from(self.limits.decoded_bytes_max / 8)
+            .unwrap_or(u32::MAX)
+            .max(1);
+        let (space, failure) = (Semaphore::new(bytes_max as usize), Mutex::new(None));
+        let one = |at: usize| {
+            let (task, space, failure) = (&tasks[at], &space, &failure);
+            async move {
+                let bytes = u32::try_from(task.cost_bytes()).unwrap_or(u32::MAX);
+                let _space = space.acquire_many(bytes.min(bytes_max)).await;
+                if at > 0 && Instant::now() >= end {
+                    return None;
+                }
+                match self.run(task).await {
+                    Ok(done) => {
+                        metrics::counter!("watershed_compaction_bytes_merged_total")
+                            .increment(task.bytes());
+                        Some((at, done))
+                    }
+                    Err(error) => {
+                        failure.lock().get_or_insert(error);
+                        None
+                    }
+                }
+            }
+            .boxed()
+        };
+        let done = stream::iter(0..tasks.len())
+            .map(one)
+            .buffer_unordered(CONCURRENT_TASKS);
+        let done: Vec<_> = done.collect().await;
+        (done.into_iter().flatten().collect(), failure.into_inner())
     }
 }

@@ -17,7 +17,7 @@ const LONGEST_TO_REST_MAX: u64 = 2;
 const TINY_SHARE: u64 = 512;
 /// A file with fewer rows gains too little from being settled alone.
 const SETTLED_ROWS_MIN: u64 = 8_192;
-/// Groups of a round, for each node. Each takes several round trips to the store, and commits wait for the round.
+/// Groups of a round, for each node. Each takes several round trips to the store.
 const GROUPS_MAX: usize = 64;
 
 /// Each input of a merge holds a page of the column that is worked on, about so long, or all of the file where that is shorter.
@@ -34,10 +34,6 @@ pub(super) struct Group {
 impl Group {
     pub(super) fn bytes(&self) -> u64 {
         self.files.iter().map(|file| file.bytes).sum()
-    }
-
-    pub(super) fn rows(&self) -> u64 {
-        self.files.iter().map(|file| file.rows).sum()
     }
 }
 

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use iceberg::spec::{Literal, PartitionSpec, PrimitiveLiteral};
+use iceberg::spec::PartitionSpec;
 use watershed_schema::Column;
 
 use super::live::LiveFile;
@@ -13,7 +13,7 @@ use crate::manifest_entry::Entry;
 use crate::partitioning::{Partition, Partitioning, Period};
 
 /// A period is closed this long after its end: most late events have arrived by then.
-const CLOSED_AFTER_US: i64 = 5 * 60 * 1_000_000;
+pub(super) const CLOSED_AFTER_US: i64 = 5 * 60 * 1_000_000;
 /// A period is sparse if its files total less than this fraction of the target length.
 const SPARSE_SHARE: u64 = 64;
 
@@ -32,21 +32,15 @@ pub(super) fn classified(
     spec: &PartitionSpec,
     finest: Partitioning,
 ) -> Option<(Partition, LiveFile)> {
-    use PrimitiveLiteral::{Int, String};
-    let by = Partitioning::of_spec(spec).filter(|_| entry.is_parquet)?;
-    let [
-        Some(Literal::Primitive(Int(value))),
-        Some(Literal::Primitive(String(event_type))),
-    ] = entry.partition_values.fields()
-    else {
-        return None;
-    };
+    let Partition {
+        period: listed,
+        event_type,
+    } = Partition::of(spec, &entry.partition_values).filter(|_| entry.is_parquet)?;
     let bounds = entry.file.statistics.range(Column::Timestamp);
     let period = bounds.and_then(|(first, last)| Period::containing(first, last, finest));
-    let listed = Period { by, value: *value };
     let partition = Partition {
-        period: period.or_else(|| listed.within(by.max(finest)))?,
-        event_type: event_type.clone(),
+        period: period.or_else(|| listed.within(listed.by.max(finest)))?,
+        event_type,
     };
     Some((partition, LiveFile::of(entry)))
 }

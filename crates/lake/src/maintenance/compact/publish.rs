@@ -1,6 +1,6 @@
 //! The snapshot of a compaction becomes the table's, or never will.
 //!
-//! Outcomes may be unknown: every attempt looks for the snapshot first. Files are removed only once the table has moved on
+//! Outcomes may be unknown: every further attempt looks for the snapshot first. Files are removed only once the table has moved on
 //! without it, for then the requirement (main is at the snapshot that was read) can never be met again.
 
 use std::collections::BTreeSet;
@@ -13,7 +13,7 @@ use super::files::Written;
 use super::live;
 use super::replace::Next;
 use crate::table::fence;
-use crate::{EventTable, LakeError, Updates, storage::backoff};
+use crate::{EventTable, LakeError, Pinned, Updates, storage::backoff};
 
 /// The outcome so far.
 enum State {
@@ -31,7 +31,11 @@ impl EventTable {
         epoch: Option<Epoch>,
         written: &Written,
     ) -> Result<(), LakeError> {
-        let attempt = || self.try_publish(updates, next, epoch, written);
+        let mut is_retry = false;
+        let attempt = || {
+            let is_retry = std::mem::replace(&mut is_retry, true);
+            self.try_publish(updates, next, epoch, written, is_retry)
+        };
         match attempt
             .retry(backoff::commit())
             .when(LakeError::is_retryable)
@@ -48,12 +52,15 @@ impl EventTable {
         next: &Next,
         epoch: Option<Epoch>,
         written: &Written,
+        is_retry: bool,
     ) -> Result<(), LakeError> {
-        let table = self.load().await?;
-        match state(&table, next, written).await? {
-            State::Applied => return Ok(()),
-            State::Overtaken => return Err(LakeError::Overtaken),
-            State::Pending => epoch.map_or(Ok(()), |epoch| fence(&table, epoch))?,
+        if is_retry {
+            let table = self.load().await?;
+            match state(&table, next, written).await? {
+                State::Applied => return Ok(()),
+                State::Overtaken => return Err(LakeError::Overtaken),
+                State::Pending => epoch.map_or(Ok(()), |epoch| fence(&table, epoch))?,
+            }
         }
         fail::fail_point!("lake::before_replace");
         let (requirements, changes) = next.commit();
@@ -76,9 +83,10 @@ async fn state(table: &Table, next: &Next, written: &Written) -> Result<State, L
     }
     // It may have been applied and have expired since: then its files are in the snapshots that followed.
     let files: BTreeSet<String> = written.paths().into_iter().collect();
-    Ok(if live::holds_any(table, written.files(), &files).await? {
-        State::Applied
-    } else {
+    let pinned = Pinned::current(table.clone(), written.files())?;
+    Ok(if live::holding(&pinned, &files).await?.is_empty() {
         State::Overtaken
+    } else {
+        State::Applied
     })
 }

@@ -1,41 +1,46 @@
 //! A snapshot that replaces files, for which iceberg-rust has no transaction.
 //!
 //! Manifests that list a replaced file are rewritten: that entry as deleted, the others as
-//! existing, with their sequence numbers. Nothing is visible before [`super::publish`].
+//! existing, with their sequence numbers. Only the manifest list depends on the parent snapshot, so
+//! the replacement can be committed after later appends.
 
 use std::collections::{BTreeSet, HashMap};
 
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use iceberg::spec::{
-    DataFile, MAIN_BRANCH, Manifest, ManifestContentType, ManifestEntryRef, ManifestFile,
-    ManifestListWriter, Operation, PartitionSpecRef, Snapshot, SnapshotReference,
-    SnapshotRetention, Summary,
+    DataFile, MAIN_BRANCH, Manifest, ManifestFile, ManifestListWriter, Operation, PartitionSpecRef,
+    Snapshot, SnapshotReference, SnapshotRetention, Summary,
 };
 use iceberg::table::Table;
 use iceberg::{TableRequirement, TableUpdate};
 use uuid::Uuid;
 
 use super::files::Written;
-use super::live::{self, Listed};
 use super::manifests::Manifests;
 use super::summary::Changes;
-use crate::LakeError;
 use crate::catalog::pinned::unchanged;
-use crate::read::manifests::spec_of;
-use crate::table::erasure;
+use crate::catalog::refs::main_retention;
+use crate::read::manifests::{files_of, spec_of, times_of};
+use crate::table::{erasure, fence, fit};
+use crate::{EventTable, LakeError, Round};
 
 /// Manifests that are read ahead; a decoded one takes up to 10 MB.
 const DECODED_MANIFESTS_MAX: usize = 8;
 
 /// Files that take the place of others.
 pub(crate) struct Replacement<'a> {
-    table: &'a Table,
-    listed: Vec<Listed>,
-    replaced: BTreeSet<String>,
-    added: Vec<(PartitionSpecRef, DataFile)>,
-    written: &'a Written,
-    /// The tenant whose rows are deleted.
-    erased: Option<&'a str>,
+    /// The table that it was planned on.
+    pub(crate) table: &'a Table,
+    pub(crate) written: &'a Written,
+    pub(crate) operation: Operation,
+    /// The manifests to rewrite. They list all of `replaced`.
+    pub(crate) manifests: Vec<ManifestFile>,
+    pub(crate) replaced: BTreeSet<String>,
+    pub(crate) added: Vec<(PartitionSpecRef, DataFile)>,
+    /// The tenant whose last deletion this is.
+    pub(crate) erased: Option<&'a str>,
+    /// The table property with the job's progress.
+    pub(crate) mark: Option<(String, String)>,
 }
 
 /// A snapshot whose files are written, and which no table has yet.
@@ -43,6 +48,7 @@ pub(crate) struct Next {
     pub(crate) snapshot: Snapshot,
     requirements: Vec<TableRequirement>,
     properties: HashMap<String, String>,
+    retention: SnapshotRetention,
 }
 
 impl Next {
@@ -72,7 +78,7 @@ impl Next {
             .with_sequence_number(sequence_number)
             .with_summary(Summary {
                 operation,
-                additional_properties: changes.summary(),
+                additional_properties: changes.summary(table),
             })
             .with_schema_id(metadata.current_schema_id())
             // A clock that goes back must not make the history do so.
@@ -86,12 +92,14 @@ impl Next {
             snapshot,
             requirements: unchanged(table),
             properties: changes.properties.clone(),
+            retention: main_retention(metadata)?
+                .unwrap_or(SnapshotRetention::branch(None, None, None)),
         })
     }
 
     /// The requirements and updates for the catalog.
     pub(crate) fn commit(&self) -> (Vec<TableRequirement>, Vec<TableUpdate>) {
-        let retention = SnapshotRetention::branch(None, None, None);
+        let retention = self.retention.clone();
         let mut updates = vec![
             TableUpdate::AddSnapshot {
                 snapshot: self.snapshot.clone(),
@@ -111,97 +119,130 @@ impl Next {
 }
 
 impl<'a> Replacement<'a> {
-    /// `listed` are the manifests of the table's current snapshot, and `replaced` some of their
-    /// files; `added` come in their place.
-    pub(crate) fn new(
-        table: &'a Table,
-        listed: Vec<Listed>,
-        replaced: BTreeSet<String>,
-        added: Vec<(PartitionSpecRef, DataFile)>,
-        written: &'a Written,
-    ) -> Self {
-        Self {
-            table,
-            listed,
-            replaced,
-            added,
-            written,
-            erased: None,
+    /// Writes the manifests, and then commits them in the round's turn.
+    pub(crate) async fn commit(
+        mut self,
+        to: &EventTable,
+        round: &Round<'_>,
+    ) -> Result<(), LakeError> {
+        let (id, mut changes) = (new_snapshot_id(self.table), Changes::new(self.table));
+        let (updates, written) = (to.updates()?, self.written);
+        let manifests = match self.rewrite_manifests(id, &mut changes).await {
+            Ok(manifests) => manifests,
+            Err(error) => return Err(written.remove_after(error).await),
+        };
+        fail::fail_point!("lake::before_turn");
+        let commit = Box::pin(async {
+            match self.on_current(to, round, id, manifests, changes).await {
+                Ok(next) => to
+                    .publish(updates, &next, Some(round.epoch), written)
+                    .await
+                    .map(Ok),
+                Err(unsent) => Ok(Err(unsent)),
+            }
+        });
+        match round.in_turn(commit).await? {
+            Ok(()) => Ok(()),
+            Err(unsent) => Err(written.remove_after(unsent).await),
         }
     }
 
-    /// Records the snapshot as the tenant's last deletion.
-    pub(crate) fn erasing(self, erased: Option<&'a str>) -> Self {
-        Self { erased, ..self }
+    /// The snapshot as a child of the one that is current now.
+    async fn on_current(
+        self,
+        to: &EventTable,
+        round: &Round<'_>,
+        id: i64,
+        mut manifests: Vec<ManifestFile>,
+        mut changes: Changes<'_>,
+    ) -> Result<Next, LakeError> {
+        let now = to.pin().await?;
+        fence(&now.table, round.epoch)?;
+        let (before, metadata) = (self.table.metadata(), now.table.metadata());
+        let mut rewritten =
+            BTreeSet::from_iter(self.manifests.iter().map(|one| &one.manifest_path));
+        for manifest in now.manifests().await?.iter() {
+            if !self.added.is_empty() {
+                // Delete files would not apply to the new data files.
+                fit::check_deletes(manifest)?;
+            }
+            if !rewritten.remove(&manifest.manifest_path) {
+                manifests.push(manifest.clone());
+            }
+        }
+        // Once the planned snapshot has expired, the new files may have been removed as orphans.
+        let has_expired =
+            (before.current_snapshot_id()).is_some_and(|id| metadata.snapshot_by_id(id).is_none());
+        if has_expired
+            || !rewritten.is_empty()
+            || metadata.format_version() != before.format_version()
+        {
+            return Err(LakeError::Overtaken);
+        }
+        let number = metadata.next_sequence_number().to_string();
+        (changes.properties).extend(self.erased.map(|tenant| (erasure::key(tenant), number)));
+        let mut next = Next::write(
+            &now.table,
+            id,
+            manifests,
+            self.operation,
+            &changes,
+            self.written,
+        )
+        .await?;
+        next.properties.extend(self.mark);
+        Ok(next)
     }
 
-    /// Writes the manifests and the manifest list.
-    pub(crate) async fn snapshot(mut self, operation: Operation) -> Result<Next, LakeError> {
-        let id = new_snapshot_id(self.table);
-        let mut changes = Changes::new(self.table);
-        if let Some(tenant) = self.erased {
-            let number = self.table.metadata().next_sequence_number();
-            changes
-                .properties
-                .insert(erasure::key(tenant), number.to_string());
+    async fn rewrite_manifests(
+        &mut self,
+        id: i64,
+        changes: &mut Changes<'a>,
+    ) -> Result<Vec<ManifestFile>, LakeError> {
+        let table = self.table;
+        (self.manifests)
+            .sort_by_cached_key(|one| (times_of(table, one), one.manifest_path.clone()));
+        self.manifests
+            .dedup_by(|a, b| a.manifest_path == b.manifest_path);
+        let reads = Vec::from_iter(
+            self.manifests
+                .iter()
+                .map(|one| read(table, one.clone()).boxed()),
+        );
+        let mut reads = stream::iter(reads).buffered(DECODED_MANIFESTS_MAX);
+        let mut rewritten = Manifests::new(table, self.written, id);
+        let mut added = Vec::from_iter(&self.added);
+        while let Some((manifest, entries)) = reads.try_next().await? {
+            let spec = spec_of(table, &manifest)?;
+            rewritten.reserve(files_of(&manifest)).await?;
+            for entry in entries.entries().iter().filter(|entry| entry.is_alive()) {
+                if !self.replaced.remove(entry.file_path()) {
+                    rewritten.existing(entry, spec).await?;
+                    continue;
+                }
+                changes.removed(entry.data_file(), spec);
+                rewritten.deleted(entry, spec).await?;
+                // A new file is listed where its partition was, so manifests keep their range of time.
+                let partition = entry.data_file().partition();
+                if let Some(at) = (added.iter())
+                    .position(|(of, file)| of == spec && file.partition() == partition)
+                {
+                    rewritten.added(added.remove(at).1.clone(), spec).await?;
+                }
+            }
         }
-        let manifests = self
-            .manifests(id, operation != Operation::Replace, &mut changes)
-            .await?;
         if let Some(missing) = self.replaced.first() {
             return Err(LakeError::NotCompactable(format!(
                 "the snapshot that was read does not list {missing}"
             )));
         }
-        Next::write(self.table, id, manifests, operation, &changes, self.written).await
-    }
-
-    /// The new snapshot's manifests. Removes the files that they list from `replaced`.
-    async fn manifests(
-        &mut self,
-        id: i64,
-        removes_rows: bool,
-        changes: &mut Changes<'a>,
-    ) -> Result<Vec<ManifestFile>, LakeError> {
-        let (table, mut kept, mut reads) = (self.table, Vec::new(), Vec::new());
-        for (manifest, entries) in std::mem::take(&mut self.listed) {
-            // The cache has no entries of removed files, whose bounds a deletion must clear.
-            let may_be_stale = removes_rows
-                && manifest.content == ManifestContentType::Data
-                && manifest.has_deleted_files();
-            if may_be_stale || live::lists_any(&entries, &self.replaced) {
-                reads.push(read(table, manifest).boxed());
-            } else {
-                kept.push(manifest);
-            }
+        for (spec, file) in added {
+            rewritten.added(file.clone(), spec).await?;
         }
-        let mut reads = stream::iter(reads).buffered(DECODED_MANIFESTS_MAX);
-        let mut rewritten = Manifests::new(table, self.written, id);
-        while let Some((manifest, entries)) = reads.try_next().await? {
-            let alive = entries.entries().iter().filter(|entry| entry.is_alive());
-            let is_stale = (entries.entries().iter()).any(|entry| erasure::has_stale_bounds(entry));
-            let is_replaced = |entry: &ManifestEntryRef| self.replaced.contains(entry.file_path());
-            if !is_stale && !alive.clone().any(is_replaced) {
-                kept.push(manifest);
-                continue;
-            }
-            let spec = spec_of(self.table, &manifest)?;
-            for entry in alive {
-                if self.replaced.remove(entry.file_path()) {
-                    changes.removed(entry.data_file(), spec);
-                    rewritten.deleted(entry, spec).await?;
-                } else {
-                    rewritten.existing(entry, spec).await?;
-                }
-            }
+        for (spec, file) in &self.added {
+            changes.added(file, spec);
         }
-        for (spec, file) in std::mem::take(&mut self.added) {
-            changes.added(&file, &spec);
-            rewritten.added(file, &spec).await?;
-        }
-        let mut manifests = rewritten.finish().await?;
-        manifests.append(&mut kept);
-        Ok(manifests)
+        rewritten.finish().await
     }
 }
 

@@ -61,10 +61,10 @@ impl<'a> Changes<'a> {
         );
     }
 
-    pub(crate) fn summary(&self) -> HashMap<String, String> {
+    /// The summary of a child of the current snapshot of `table`.
+    pub(crate) fn summary(&self, table: &Table) -> HashMap<String, String> {
         let mut summary = self.collector.build();
-        let parent = self
-            .table
+        let parent = table
             .metadata()
             .current_snapshot()
             .map(|snapshot| snapshot.summary());
@@ -83,7 +83,7 @@ impl<'a> Changes<'a> {
             }
         }
         // Readers go by the properties, and the commit id is looked for in both.
-        let kept = self.table.metadata().properties();
+        let kept = table.metadata().properties();
         let marks = [WATERMARK, EPOCH, COMMIT_ID]
             .into_iter()
             .filter_map(|mark| Some((mark.to_owned(), kept.get(mark)?.clone())));

@@ -1,23 +1,27 @@
 //! The rows to delete, evaluated on statistics and on rows. No I/O.
 
-use std::collections::BTreeMap;
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
 
 use arrow::array::{Array as _, AsArray as _, BooleanArray, RecordBatch, StringArray};
 use arrow::datatypes::TimestampMicrosecondType;
 use arrow::error::ArrowError;
-use watershed_schema::{Column, EventType, Selection};
+use serde::{Deserialize, Serialize};
+use watershed_schema::{Column, DeletedRows, EventType};
+use xxhash_rust::xxh3::xxh3_64;
 
 use crate::FileStatistics;
+use crate::maintenance::marks::Mark;
 
 /// Rows that go.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DeleteFilter {
     /// Rows of one tenant.
     Tenant {
         /// The tenant.
         ns: String,
         /// Its rows.
-        rows: Selection,
+        rows: DeletedRows,
     },
     /// Rows that are older than their tenant keeps them. A file that also has newer rows loses only
     /// whole hours, so that it is rewritten at most once an hour.
@@ -40,23 +44,101 @@ pub(super) enum Verdict {
 
 const HOUR_US: i64 = 3_600_000_000;
 
+/// An end that some rows of the file follow is rounded down to an hour.
+fn rounded(end_us: i64, newest_us: Option<i64>) -> i64 {
+    if newest_us.is_none_or(|newest| end_us <= newest) {
+        end_us.saturating_sub(end_us.rem_euclid(HOUR_US))
+    } else {
+        end_us
+    }
+}
+
 impl DeleteFilter {
-    /// The filter that applies to a file: an end that some of its rows follow is rounded down to an hour.
-    pub(super) fn for_file(&self, file: &FileStatistics) -> Self {
-        let newest_us = file.range(Column::Timestamp).map(|(_, newest)| newest);
-        let mut filter = self.clone();
-        if let Self::Older {
+    /// The filter that applies to a file with this newest timestamp.
+    pub(crate) fn for_file(&self, newest_us: Option<i64>) -> Cow<'_, Self> {
+        self.with_ends(|end| rounded(end, newest_us))
+    }
+
+    fn with_ends(&self, change: impl Fn(i64) -> i64) -> Cow<'_, Self> {
+        let Self::Older {
             than_us,
             of_tenants,
-        } = &mut filter
-        {
-            for end in of_tenants.values_mut().chain([than_us]).flatten() {
-                if newest_us.is_none_or(|newest| *end <= newest) {
-                    *end = end.saturating_sub(end.rem_euclid(HOUR_US));
-                }
-            }
+        } = self
+        else {
+            return Cow::Borrowed(self);
+        };
+        let changed = of_tenants
+            .iter()
+            .map(|(name, end)| (name.clone(), end.map(&change)));
+        Cow::Owned(Self::Older {
+            than_us: than_us.map(&change),
+            of_tenants: changed.collect(),
+        })
+    }
+
+    fn ends(&self) -> BTreeSet<i64> {
+        match self {
+            Self::Tenant { .. } => BTreeSet::new(),
+            Self::Older {
+                than_us,
+                of_tenants,
+            } => of_tenants
+                .values()
+                .chain([than_us])
+                .flatten()
+                .copied()
+                .collect(),
         }
-        filter
+    }
+
+    /// The mark of this filter, for no file yet. Filters of retention that differ only by the passing of
+    /// time have the same rule; a deletion's is its `id`.
+    pub(super) fn mark(&self, id: Option<&str>) -> Option<Mark> {
+        let at_us = self.ends().pop_last().unwrap_or(0);
+        let rule = match self {
+            Self::Tenant { .. } => id?.to_owned(),
+            Self::Older { .. } => {
+                let ages = self.with_ends(|end| end.saturating_sub(at_us));
+                format!("{:016x}", xxh3_64(&serde_json::to_vec(&ages).ok()?))
+            }
+        };
+        Some(Mark {
+            rule,
+            sequence: 0,
+            at_us,
+        })
+    }
+
+    /// Whether a row between these times may have expired since a mark of the same rule. The times
+    /// are those of a file, or whole hours around several.
+    pub(super) fn has_passed(&self, (oldest_us, newest_us): (i64, i64), since: &Mark) -> bool {
+        let ends = self.ends();
+        let elapsed_us = ends.last().map_or(0, |now| now.saturating_sub(since.at_us));
+        ends.into_iter().any(|end| {
+            let [before, now] =
+                [end.saturating_sub(elapsed_us), end].map(|end| rounded(end, Some(newest_us)));
+            before < now && before <= newest_us && oldest_us < now
+        })
+    }
+
+    /// Whether a manifest with rows between these times must be read. A deletion reads all, because
+    /// their entries of removed files may have values of its rows.
+    pub(super) fn concerns(&self, times: (i64, i64), sequence: i64, marks: &[Mark]) -> bool {
+        let ends = self.ends();
+        let is_clean = |mark: &Mark| sequence <= mark.sequence && !self.has_passed(times, mark);
+        matches!(self, Self::Tenant { .. })
+            || ends
+                .range(times.0..)
+                .next()
+                .is_some_and(|end| *end <= times.1 || !marks.iter().any(is_clean))
+    }
+
+    /// The columns and values by which rows of a file may match; none if they match in another way.
+    pub(super) fn keys(&self, file: &FileStatistics) -> Vec<(Column, &BTreeSet<String>)> {
+        match self {
+            Self::Tenant { rows, .. } => keys_in(file, rows),
+            Self::Older { .. } => Vec::new(),
+        }
     }
 
     pub(super) fn verdict(&self, file: &FileStatistics) -> Verdict {
@@ -145,22 +227,22 @@ fn unfit(column: Column) -> ArrowError {
     ))
 }
 
-fn of_tenant(file: &FileStatistics, ns: &str, rows: &Selection) -> Verdict {
-    let may_be_in = |column: &Column| {
-        let values = rows.values();
-        values.iter().any(|value| file.may_contain(*column, value))
-    };
-    let may_match = match rows {
-        Selection::All => true,
-        Selection::Replays(..)
-            if !file.may_contain(Column::EventType, EventType::Replay.as_str()) =>
-        {
-            false
-        }
-        _ => rows.keys().iter().any(may_be_in),
-    };
+fn keys_in<'a>(
+    file: &FileStatistics,
+    rows: &'a DeletedRows,
+) -> Vec<(Column, &'a BTreeSet<String>)> {
+    let has_replays = file.may_contain(Column::EventType, EventType::Replay.as_str());
+    let mut keys = rows.keys();
+    keys.retain(|(column, values)| {
+        (has_replays || *column != Column::SessionId) && file.may_contain_any(*column, values)
+    });
+    keys
+}
+
+fn of_tenant(file: &FileStatistics, ns: &str, rows: &DeletedRows) -> Verdict {
+    let may_match = *rows == DeletedRows::All || !keys_in(file, rows).is_empty();
     // Statistics do not show that no row has a user.
-    let all_match = !matches!(rows, Selection::Anonymous(..) | Selection::Replays(..))
+    let all_match = !matches!(rows, DeletedRows::Persons { .. })
         && rows.matches(|column| file.only_value(column));
     if !(file.may_contain(Column::Ns, ns) && may_match) {
         Verdict::None
@@ -301,10 +383,14 @@ mod tests {
             of_tenants: BTreeMap::from([("short".to_owned(), Some(short))]),
         };
         let file = bounds(texts("a", "a", false), None, 3 * HOUR_US);
-        let filter = older(2 * HOUR_US + 7, 3 * HOUR_US + 1).for_file(&file);
+        let filter = older(2 * HOUR_US + 7, 3 * HOUR_US + 1)
+            .for_file(Some(3 * HOUR_US))
+            .into_owned();
         assert_eq!(filter, older(2 * HOUR_US, 3 * HOUR_US + 1));
         assert_eq!(filter.verdict(&file), Verdict::Some);
-        let first_hour = older(HOUR_US - 1, 0).for_file(&file);
+        let first_hour = older(HOUR_US - 1, 0)
+            .for_file(Some(3 * HOUR_US))
+            .into_owned();
         assert_eq!(first_hour.verdict(&file), Verdict::None);
     }
 
@@ -317,7 +403,7 @@ mod tests {
                 than_us: Some(50),
                 of_tenants: of_tenants.clone(),
             };
-            filter.for_file(&file).verdict(&file)
+            filter.for_file(Some(newest)).verdict(&file)
         };
         assert_eq!(verdict("a", "a", 49), Verdict::All);
         assert_eq!(verdict("a", "a", 50), Verdict::None);

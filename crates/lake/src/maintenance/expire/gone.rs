@@ -1,33 +1,65 @@
 //! The files of snapshots that are to go, less what those that stay name.
+//!
+//! Most of the history is not read. A commit of ours names only its parent's files and new ones, so it
+//! needs no look while its parent stays. A manifest that all of the expiring snapshots have lists none
+//! of the files of their other manifests.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use futures::{StreamExt as _, stream};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 use iceberg::io::FileIO;
 use iceberg::spec::SnapshotRef;
 use iceberg::table::Table;
 
+use crate::table::EPOCH;
 use crate::{LakeError, maintenance::referenced};
 
 /// Deletions that are on their way at a time.
-const DELETES: usize = 8;
+const DELETES: usize = 32;
 
 pub(super) struct Gone {
     /// Lists, manifests and statistics.
     metadata: BTreeSet<String>,
     data: BTreeSet<String>,
+    /// The manifests that list none of `data`.
+    unrelated: BTreeSet<String>,
+}
+
+/// The snapshots that stay and may name a file of one that goes without their parent doing so.
+fn witnesses<'a>(table: &'a Table, going: &[i64]) -> Vec<&'a SnapshotRef> {
+    let going = BTreeSet::from_iter(going);
+    let stays = |id: i64| !going.contains(&id) && table.metadata().snapshot_by_id(id).is_some();
+    let is_covered = |one: &SnapshotRef| {
+        one.summary().additional_properties.contains_key(EPOCH)
+            && one.parent_snapshot_id().is_some_and(stays)
+    };
+    table
+        .metadata()
+        .snapshots()
+        .filter(|one| stays(one.snapshot_id()) && !is_covered(one))
+        .collect()
 }
 
 impl Gone {
     /// Collects the files of these snapshots before they expire.
     pub(super) async fn of(table: &Table, ids: &[i64]) -> Result<Self, LakeError> {
-        let snapshots = ids
-            .iter()
-            .filter_map(|id| table.metadata().snapshot_by_id(*id))
-            .collect::<Vec<_>>();
-        let stay = manifests_of_others(table, ids).await?;
-        let mut manifests = referenced::manifests(table, snapshots.iter().copied()).await?;
-        manifests.retain(|path, _| !stay.contains(path));
+        let snapshots = Vec::from_iter(
+            ids.iter()
+                .filter_map(|id| table.metadata().snapshot_by_id(*id)),
+        );
+        let stay = referenced::manifests(table, witnesses(table, ids)).await?;
+        let (mut manifests, mut uses) = (BTreeMap::new(), BTreeMap::<String, usize>::new());
+        let mut lists = referenced::lists(table, snapshots.iter().copied());
+        while let Some(list) = lists.try_next().await? {
+            for manifest in list.consume_entries() {
+                if stay.contains_key(&manifest.manifest_path) {
+                    *uses.entry(manifest.manifest_path).or_default() += 1;
+                } else {
+                    manifests.insert(manifest.manifest_path.clone(), manifest);
+                }
+            }
+        }
+        uses.retain(|_, count| *count == snapshots.len());
         let mut data = BTreeSet::new();
         referenced::files(table, manifests.values(), |path| {
             data.insert(path.to_owned());
@@ -53,13 +85,21 @@ impl Gone {
                     .map(|file| file.statistics_path.clone()),
             );
         }
-        Ok(Self { metadata, data })
+        Ok(Self {
+            metadata,
+            data,
+            unrelated: uses.into_keys().collect(),
+        })
     }
 
-    /// Deletes what the table as it is `now` does not name: how many files, and how many could not be deleted.
-    pub(super) async fn delete(mut self, now: &Table) -> Result<(usize, usize), LakeError> {
-        let manifests = referenced::manifests(now, now.metadata().snapshots()).await?;
-        referenced::files(now, manifests.values(), |path| {
+    /// Deletes what the table as it is `now` does not name: how many files, and those that could not be deleted.
+    pub(super) async fn delete(mut self, now: &Table) -> Result<(usize, Vec<String>), LakeError> {
+        let manifests = referenced::manifests(now, witnesses(now, &[])).await?;
+        let related =
+            Vec::from_iter(manifests.values().filter(|one| {
+                !self.data.is_empty() && !self.unrelated.contains(&one.manifest_path)
+            }));
+        referenced::files(now, related, |path| {
             self.data.remove(path);
         })
         .await?;
@@ -70,36 +110,31 @@ impl Gone {
         // Data first, so that the metadata still lists the remains of an interrupted deletion.
         let (data, left) = delete(now.file_io(), self.data).await;
         let (metadata, more_left) = delete(now.file_io(), self.metadata).await;
-        Ok((data + metadata, left + more_left))
+        Ok((data + metadata, [left, more_left].concat()))
     }
 }
 
-async fn manifests_of_others(table: &Table, ids: &[i64]) -> Result<BTreeSet<String>, LakeError> {
-    let ids: BTreeSet<i64> = ids.iter().copied().collect();
-    let others = table
-        .metadata()
-        .snapshots()
-        .filter(|snapshot: &&SnapshotRef| !ids.contains(&snapshot.snapshot_id()));
-    Ok(referenced::manifests(table, others)
-        .await?
-        .into_keys()
-        .collect())
-}
-
-/// Deletes files: how many were, and how many could not be.
-pub(crate) async fn delete(io: &FileIO, paths: impl IntoIterator<Item = String>) -> (usize, usize) {
-    let one = |path: String| async move {
-        let done = io.delete(&path).await;
-        done.inspect_err(
-            |error| tracing::warn!(path, %error, "cannot delete an unreferenced file, leaving it to orphan removal"),
-        )
-        .is_ok()
-    };
-    let done: Vec<bool> = stream::iter(paths)
-        .map(one)
-        .buffer_unordered(DELETES)
-        .collect()
-        .await;
-    let deleted = done.iter().filter(|done| **done).count();
-    (deleted, done.len() - deleted)
+/// Deletes files: how many were, and those that could not be.
+pub(crate) async fn delete(
+    io: &FileIO,
+    paths: impl IntoIterator<Item = String>,
+) -> (usize, Vec<String>) {
+    let one = |path: String| async move { io.delete(&path).await.err().map(|error| (path, error)) };
+    let mut paths = Vec::from_iter(paths);
+    let (count, mut failed) = (paths.len(), Vec::new());
+    // An outage would take `retry_timeout` for each batch.
+    while !paths.is_empty() && failed.len() < DELETES {
+        let batch = paths.split_off(paths.len().saturating_sub(DELETES));
+        let done: Vec<_> = stream::iter(batch)
+            .map(one)
+            .buffer_unordered(DELETES)
+            .collect()
+            .await;
+        failed.extend(done.into_iter().flatten());
+    }
+    if let Some((path, error)) = failed.first() {
+        tracing::warn!(files = failed.len() + paths.len(), path, %error, "cannot delete unreferenced files");
+    }
+    let left = Vec::from_iter(failed.into_iter().map(|(path, _)| path).chain(paths));
+    (count - left.len(), left)
 }

@@ -8,23 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use iceberg::spec::{MAIN_BRANCH, SnapshotReference, SnapshotRetention as OfRef, TableMetadata};
 
 use super::SnapshotRetention;
-use crate::LakeError;
 use crate::table::erasure::removes_rows;
-
-/// Branches and tags by name. The `iceberg` crate keeps them to itself, but writes them.
-pub(crate) fn refs(
-    metadata: &TableMetadata,
-) -> Result<BTreeMap<String, SnapshotReference>, LakeError> {
-    let mut written = serde_json::to_value(metadata)?;
-    let refs = written
-        .get_mut("refs")
-        .map(serde_json::Value::take)
-        .filter(|refs| !refs.is_null());
-    Ok(refs
-        .map(serde_json::from_value)
-        .transpose()?
-        .unwrap_or_default())
-}
 
 /// The ids of the snapshots that are no longer needed, sorted.
 pub(super) fn unneeded(
@@ -33,7 +17,7 @@ pub(super) fn unneeded(
     retention: &SnapshotRetention,
     now_ms: i64,
 ) -> Vec<i64> {
-    let retention = joined(retention, refs.get(MAIN_BRANCH));
+    let retention = joined(retention, metadata, refs.get(MAIN_BRANCH));
     let oldest_ms =
         now_ms.saturating_sub(i64::try_from(retention.age.as_millis()).unwrap_or(i64::MAX));
     let mut kept: BTreeSet<i64> = metadata.current_snapshot_id().into_iter().collect();
@@ -76,20 +60,27 @@ pub(crate) fn held_by(
     lineage(metadata, reference.snapshot_id).take(count)
 }
 
-/// The main branch's own retention settings apply too.
-fn joined(ours: &SnapshotRetention, main: Option<&SnapshotReference>) -> SnapshotRetention {
-    let Some(OfRef::Branch {
-        min_snapshots_to_keep,
-        max_snapshot_age_ms,
-        ..
-    }) = main.map(|main| &main.retention)
-    else {
-        return *ours;
+/// The main branch's own retention settings apply too. Table properties are their defaults.
+fn joined(
+    ours: &SnapshotRetention,
+    metadata: &TableMetadata,
+    main: Option<&SnapshotReference>,
+) -> SnapshotRetention {
+    let (count, age_ms) = match main.map(|main| &main.retention) {
+        Some(OfRef::Branch {
+            min_snapshots_to_keep,
+            max_snapshot_age_ms,
+            ..
+        }) => (min_snapshots_to_keep.map(i64::from), *max_snapshot_age_ms),
+        _ => (None, None),
     };
-    let count = min_snapshots_to_keep
+    let property = |name: &str| metadata.properties().get(name)?.trim().parse().ok();
+    let count = count
+        .or_else(|| property("history.expire.min-snapshots-to-keep"))
         .and_then(|count| usize::try_from(count).ok())
         .unwrap_or(0);
-    let age_ms = max_snapshot_age_ms
+    let age_ms = age_ms
+        .or_else(|| property("history.expire.max-snapshot-age-ms"))
         .and_then(|age| u64::try_from(age).ok())
         .unwrap_or(0);
     SnapshotRetention {
@@ -127,6 +118,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
+    use crate::catalog::refs::refs;
 
     const HOUR_MS: i64 = 3_600_000;
 

@@ -1,7 +1,7 @@
 //! Unreferenced files of Watershed's own writers that no later commit can use.
 //!
 //! A merge or a commit is based on the snapshot that was current before it wrote its files, and
-//! fails once another one is committed. A staged range fails once the watermark is past its start.
+//! fails once that one has expired. A staged range fails once the watermark is past its start.
 //! Times are compared on the store's clock only.
 
 use chrono::{DateTime, Utc};

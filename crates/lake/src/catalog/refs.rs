@@ -1,0 +1,29 @@
+//! The branches and tags of a table. The `iceberg` crate keeps them to itself, but writes them.
+
+use std::collections::BTreeMap;
+
+use iceberg::spec::{MAIN_BRANCH, SnapshotReference, SnapshotRetention, TableMetadata};
+use serde::Deserialize;
+
+#[derive(Deserialize)]
+struct Written {
+    refs: Option<BTreeMap<String, SnapshotReference>>,
+}
+
+/// Branches and tags by name.
+pub(crate) fn refs(
+    metadata: &TableMetadata,
+) -> serde_json::Result<BTreeMap<String, SnapshotReference>> {
+    let written: Written = serde_json::from_slice(&serde_json::to_vec(metadata)?)?;
+    Ok(written.refs.unwrap_or_default())
+}
+
+/// The settings that another engine has given the branch `main`. Each commit must repeat them.
+pub(crate) fn main_retention(
+    metadata: &TableMetadata,
+) -> serde_json::Result<Option<SnapshotRetention>> {
+    let retention = refs(metadata)?
+        .remove(MAIN_BRANCH)
+        .map(|main| main.retention);
+    Ok(retention.filter(|set| *set != SnapshotRetention::branch(None, None, None)))
+}

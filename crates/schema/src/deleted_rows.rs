@@ -1,0 +1,122 @@
+//! The rows of a tenant that a deletion removes.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{Column, EventType, Placeholders, proto};
+
+/// The start of `workflow_id` in imported rows; the name of the import follows.
+pub(crate) const IMPORT_PREFIX: &str = "import:";
+
+/// Rows of one tenant.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum DeletedRows {
+    /// All.
+    All,
+    /// Those with one of these as `actor_id` or `anonymous_id`.
+    Actors(BTreeSet<String>),
+    /// Those with one of these as `workflow_id`.
+    Workflows(BTreeSet<String>),
+    /// Those of persons.
+    Persons {
+        /// Selects by `actor_id`.
+        users: BTreeSet<String>,
+        /// Selects rows without a user.
+        anonymous_ids: BTreeSet<String>,
+        /// Selects replay events without a user.
+        sessions: BTreeSet<String>,
+        /// The values of `actor_id` that name no user.
+        placeholders: Vec<String>,
+    },
+}
+
+impl DeletedRows {
+    /// The selection of a request.
+    #[must_use]
+    pub fn of(request: &proto::PeerDeleteFilter) -> Self {
+        let ids = request.more_actors.iter().chain([&request.actor]).cloned();
+        match &request.person {
+            Some(person) => Self::Persons {
+                users: ids.collect(),
+                anonymous_ids: person.anonymous_ids.iter().cloned().collect(),
+                sessions: person.session_ids.iter().cloned().collect(),
+                placeholders: person.placeholders.clone(),
+            },
+            None if request.is_import => {
+                Self::Workflows(ids.map(|name| format!("{IMPORT_PREFIX}{name}")).collect())
+            }
+            None if request.actor.is_empty() && request.more_actors.is_empty() => Self::All,
+            None => Self::Actors(ids.collect()),
+        }
+    }
+
+    /// Every selected row has one of the values in its column, unless all rows are selected.
+    #[must_use]
+    pub fn keys(&self) -> Vec<(Column, &BTreeSet<String>)> {
+        let mut keys = match self {
+            Self::All => Vec::new(),
+            Self::Actors(ids) => vec![(Column::ActorId, ids), (Column::AnonymousId, ids)],
+            Self::Workflows(ids) => vec![(Column::WorkflowId, ids)],
+            Self::Persons {
+                users,
+                anonymous_ids,
+                sessions,
+                ..
+            } => vec![
+                (Column::ActorId, users),
+                (Column::AnonymousId, anonymous_ids),
+                (Column::SessionId, sessions),
+            ],
+        };
+        keys.retain(|(_, values)| !values.is_empty());
+        keys
+    }
+
+    /// The columns that [`Self::matches`] reads.
+    #[must_use]
+    pub fn columns(&self) -> &'static [Column] {
+        match self {
+            Self::All => &[],
+            Self::Actors(_) => &[Column::ActorId, Column::AnonymousId],
+            Self::Workflows(_) => &[Column::WorkflowId],
+            Self::Persons { .. } => &[
+                Column::ActorId,
+                Column::AnonymousId,
+                Column::SessionId,
+                Column::EventType,
+            ],
+        }
+    }
+
+    /// Whether the row with these texts is selected.
+    pub fn matches<'a>(&self, text: impl Fn(Column) -> Option<&'a str>) -> bool {
+        let is_in =
+            |column, ids: &BTreeSet<String>| text(column).is_some_and(|id| ids.contains(id));
+        match self {
+            Self::All => true,
+            Self::Actors(ids) => is_in(Column::ActorId, ids) || is_in(Column::AnonymousId, ids),
+            Self::Workflows(ids) => is_in(Column::WorkflowId, ids),
+            Self::Persons {
+                users,
+                anonymous_ids,
+                sessions,
+                placeholders,
+            } => {
+                let is_linked = is_in(Column::AnonymousId, anonymous_ids)
+                    || text(Column::EventType) == Some(EventType::Replay.as_str())
+                        && is_in(Column::SessionId, sessions);
+                let is_no_user = |id| Placeholders::new(placeholders).contains(id);
+                is_in(Column::ActorId, users)
+                    || is_linked && text(Column::ActorId).is_none_or(is_no_user)
+            }
+        }
+    }
+}
+
+impl From<Option<String>> for DeletedRows {
+    /// An actor's rows, or all.
+    fn from(actor: Option<String>) -> Self {
+        actor.map_or(Self::All, |id| Self::Actors([id].into()))
+    }
+}
