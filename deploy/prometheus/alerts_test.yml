@@ -179,6 +179,18 @@ tests:
               runbook: docs/monitoring/WatershedDeadLetters.md
   - interval: 1m
     input_series:
+      - { series: 'watershed_maintenance_failing_jobs{job="watershed"}', values: 0+0x20 1+0x20 }
+    alert_rule_test:
+      - { alertname: WatershedMaintenanceFailing, eval_time: 30m }
+      - alertname: WatershedMaintenanceFailing
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: { job: watershed, severity: warning }
+            exp_annotations:
+              summary: Maintenance of the lake keeps failing
+              runbook: docs/monitoring/WatershedMaintenanceFailing.md
+  - interval: 1m
+    input_series:
       - { series: 'watershed_requests_refused_total{reason="unavailable",job="watershed"}', values: 0+0x20 0+60x20 }
     alert_rule_test:
       - { alertname: WatershedWritesRefused, eval_time: 21m }

@@ -1,14 +1,16 @@
 //! The archiver actor: committed events become data files, data files become a snapshot, exactly once.
 //!
 //! The steps are: rows to Parquet, a `Staged` entry in the shard's log, the Iceberg commit, an `Archived`
-//! entry. The lake's watermark shows what it has, so a crash between any two steps needs no repair. Each
-//! shard's leader stages; the control group's leader is the only committer, and its term is the epoch.
+//! entry. The lake's watermark shows what it has, so a crash between any two steps needs no repair. A
+//! shard's leader stages, or the committer does so for it ([`flush`]).
+//! The control group's leader is the only committer, and its term is the epoch.
 
 mod check;
 mod commit;
 mod committer;
 mod dead_letters;
 mod error;
+mod flush;
 mod maintenance;
 mod merging;
 mod read_back;
@@ -25,9 +27,9 @@ use backon::{BackoffBuilder as _, ExponentialBackoff, ExponentialBuilder};
 use parking_lot::Mutex;
 use ractor::rpc::CallResult;
 use ractor::{Actor, ActorCell, ActorProcessingErr, ActorRef, RpcReplyPort};
-use tokio::sync::mpsc;
 use tokio::task::JoinSet;
-use watershed_lake::{Lake, Workers};
+use watershed_cluster::OBJECTS_REVISION;
+use watershed_lake::Lake;
 use watershed_schema::proto::{PeerDeleteFilter, Purged, Replayed, UpkeepStep};
 use watershed_schema::{Epoch, Seq, ShardId};
 
@@ -40,8 +42,9 @@ pub use error::ArchiveError;
 pub(crate) use reconcile::replace_lost_shards;
 
 use check::LakeCheck;
-use maintenance::{Job, Rounds, STEPS_MAX, Steps};
-use merging::{Merger, OtherNodes};
+use commit::Waiting;
+use maintenance::{Mandate, Scheduler, Shared};
+use merging::Merger;
 
 const TICK: Duration = Duration::from_secs(1);
 const BACKOFF_MAX: Duration = Duration::from_secs(60);
@@ -50,6 +53,11 @@ const LOW_DISK_BACKOFF_MAX: Duration = Duration::from_secs(4);
 const ROUNDS_PER_WARNING: u32 = 60;
 /// The lake is checked before every commit, and at least this often.
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
+/// The same for a member whose catalog may charge for requests.
+const REMOTE_CHECK_INTERVAL: Duration = Duration::from_secs(600);
+/// Full file sets of busy shards wait for each other at most this long, after a burst of commits.
+const COMMIT_GAP_MAX: Duration = Duration::from_secs(10);
+const COMMIT_BURST: u32 = 8;
 /// Consecutive failed rounds after which requested maintenance fails instead of waiting.
 const FAILURES_BEFORE_REFUSAL: u32 = 3;
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -69,8 +77,6 @@ pub(crate) enum ArchiverMessage {
     Purge(Vec<String>, RpcReplyPort<Result<Vec<Purged>, ArchiveError>>),
     /// Remove rows from dead letters. It runs after any replay in progress, so no row returns.
     Forget(PeerDeleteFilter, RpcReplyPort<Vec<UpkeepStep>>),
-    /// Run these jobs in order; the reply says whether this node accepts them.
-    Maintenance(Vec<Job>, Steps, RpcReplyPort<Result<(), MaintenanceError>>),
 }
 
 impl ractor::Message for ArchiverMessage {}
@@ -94,7 +100,13 @@ pub(crate) struct Archiver {
     due: Due,
     /// For each shard, the start of the refused run and the number of attempts.
     refused: BTreeMap<ShardId, (Seq, u32)>,
-    maintenance: Rounds,
+    maintenance: Arc<Shared>,
+    clock: flush::Clock,
+    /// Whether the last common files came to nothing, so that the next flush is left to the leaders.
+    is_refused: bool,
+    /// The average time between commits that no flush demands, and when those so far are paid off.
+    commit_gap: Duration,
+    commits_paid_at: Instant,
     /// Consecutive failed rounds.
     failures: u32,
     backoff: ExponentialBackoff,
@@ -149,9 +161,6 @@ impl Actor for ArchiverActor {
             ArchiverMessage::Forget(delete_filter, reply) => {
                 drop(reply.send(Box::pin(archiver.forget(&delete_filter)).await));
             }
-            ArchiverMessage::Maintenance(jobs, steps, reply) => {
-                drop(reply.send(archiver.request_maintenance(jobs, &steps)));
-            }
         }
         Ok(())
     }
@@ -161,7 +170,6 @@ impl Actor for ArchiverActor {
         _: ActorRef<ArchiverMessage>,
         archiver: &mut Archiver,
     ) -> Result<(), ActorProcessingErr> {
-        archiver.maintenance.end().await;
         // Otherwise the lease expires by itself.
         drop(tokio::time::timeout(RELEASE_TIMEOUT, Box::pin(archiver.check.release())).await);
         Ok(())
@@ -190,11 +198,10 @@ impl Archiver {
         self.failures += 1;
         metrics::counter!("watershed_archive_failures_total").increment(1);
         backlog.failed(error.to_string());
-        // Collects a round that has ended or is overdue.
-        self.maintenance.hold_commits().await;
         if self.failures >= FAILURES_BEFORE_REFUSAL {
-            self.maintenance
-                .refuse_requested(&format!("maintenance waits while archiving fails: {error}"));
+            self.maintenance.set(Mandate::Refuse(format!(
+                "maintenance waits while archiving fails: {error}"
+            )));
         }
         if self.lake.check_folder().is_err() || matches!(error, ArchiveError::Folder(_)) {
             // Looking for the folder costs nothing, so there is no backoff.
@@ -215,8 +222,13 @@ impl Archiver {
     }
 
     async fn check_lake(&mut self) -> Result<(), ArchiveError> {
+        let interval = if self.lake.has_local_catalog() || self.check.has_lease() {
+            CHECK_INTERVAL
+        } else {
+            REMOTE_CHECK_INTERVAL
+        };
         let is_current =
-            self.check.storage.is_lake_verified() && self.checked_at.elapsed() < CHECK_INTERVAL;
+            self.check.storage.is_lake_verified() && self.checked_at.elapsed() < interval;
         if is_current && self.lake.check_folder().is_ok() {
             return Ok(());
         }
@@ -225,8 +237,7 @@ impl Archiver {
             return Ok(());
         };
         if !matches!(error, ArchiveError::Lake(_)) {
-            self.maintenance.end().await;
-            self.maintenance.refuse_requested(&error.to_string());
+            self.maintenance.set(Mandate::Refuse(error.to_string()));
         }
         Err(error)
     }
@@ -239,44 +250,84 @@ impl Archiver {
             dead_letters::recover(&self.shards, &self.lake).await?;
         }
         self.recovered = commits;
-        // A shard that cannot go on does not hold up the others.
-        let mut staged = Ok(());
-        for shard in self.shards.clone() {
-            if let Some(replica) = shard.leading() {
-                staged = staged.and(self.stage(&shard, &replica, everything).await);
-            }
-        }
-        if !commits || everything {
-            self.maintenance.end().await;
-        }
         if !commits {
-            self.maintenance
-                .refuse_requested("this node is no longer the committer");
+            return self.stage_led(everything, &[]).await;
         }
-        if !commits || self.maintenance.hold_commits().await {
-            return staged;
-        }
-        let committed = commit::commit(&self.check, self.epoch()).await;
-        self.maintenance
-            .count_snapshots(*committed.as_ref().unwrap_or(&0));
-        staged.and(committed)?;
-        self.maintenance.begin_if_due(self.epoch());
+        let epoch = self.epoch();
+        self.stage_and_commit(everything, epoch).await?;
+        self.maintenance.set(Mandate::Work(epoch));
         Ok(())
     }
 
-    fn request_maintenance(
+    /// Stages the shards that this node leads. One that cannot go on does not hold up the others.
+    async fn stage_led(
         &mut self,
-        jobs: Vec<Job>,
-        steps: &Steps,
-    ) -> Result<(), MaintenanceError> {
-        if !self.control.is_leader() {
-            return Err(MaintenanceError::NotCommitter {
-                committer: self.control.me_and_leader().1,
-            });
+        everything: bool,
+        except: &[&Waiting],
+    ) -> Result<(), ArchiveError> {
+        let mut staged = Ok(());
+        for shard in self.shards.clone() {
+            if let Some(replica) = shard.leading()
+                && except.iter().all(|of| of.shard.id() != shard.id())
+            {
+                staged = staged.and(self.stage(&shard, &replica, everything).await);
+            }
         }
-        jobs.into_iter()
-            .for_each(|job| self.maintenance.request(job, steps.clone()));
-        Ok(())
+        staged
+    }
+
+    async fn stage_and_commit(
+        &mut self,
+        everything: bool,
+        epoch: Epoch,
+    ) -> Result<(), ArchiveError> {
+        let (mut waiting, mut result) = Waiting::of(&self.shards).await;
+        let quiet = self.clock.quiet_if_due(&waiting, self.due.rows);
+        let (is_flush, mut quiet) = (everything || quiet.is_some(), quiet.unwrap_or_default());
+        let is_disk_low = self.check.storage.space().is_low();
+        // Release 0.1.0 does not understand reservations.
+        let has_old_nodes = self.control.view().minimum.revision < OBJECTS_REVISION;
+        let is_own = matches!(quiet[..], [only] if only.shard.leading().is_some());
+        if everything
+            || is_disk_low
+            || has_old_nodes
+            || is_own
+            || self.failures > 0
+            || self.is_refused
+        {
+            quiet.clear();
+        }
+        self.is_refused &= !is_flush;
+        result = self.stage_led(is_flush, &quiet).await.and(result);
+        let quiet = Vec::from_iter(quiet.iter().map(|of| of.shard.id()));
+        for of in waiting
+            .iter_mut()
+            .filter(|of| !quiet.contains(&of.shard.id()))
+        {
+            if let Some(replica) = of.shard.leading() {
+                of.ranges = replica.staged();
+            }
+        }
+        let is_early = self.commits_paid_at > Instant::now() + self.commit_gap * COMMIT_BURST;
+        let has_files = waiting.iter().any(|of| !of.ranges.is_empty());
+        if quiet.is_empty() && (!has_files || is_early && !is_flush && !is_disk_low) {
+            return result;
+        }
+        let (maintenance, since) = (Arc::clone(&self.maintenance), Instant::now());
+        let _turn = maintenance.commits.lock().await;
+        metrics::histogram!("watershed_archive_commit_wait_seconds").record(since.elapsed());
+        let pinned = self.check.run().await?;
+        self.checked_at = Instant::now();
+        if !is_early {
+            self.commits_paid_at = self.commits_paid_at.max(since) + self.commit_gap;
+        }
+        let of_shard = |id: &ShardId| waiting.iter().find(|of| of.shard.id() == *id);
+        let quiet = Vec::from_iter(quiet.iter().filter_map(of_shard));
+        let together = Box::pin(self.stage_together(&pinned, &quiet)).await?;
+        self.is_refused |= together.is_empty() && !quiet.is_empty();
+        maintenance
+            .count_snapshots(commit::commit(&self.check, pinned, &waiting, together, epoch).await?);
+        result
     }
 
     /// The one committer is the control group's leader; its term fences older ones.
@@ -288,7 +339,8 @@ impl Archiver {
 /// The archiver of a node.
 pub(crate) struct ArchiverHandle {
     actor: ActorRef<ArchiverMessage>,
-    /// Trimming, and the checks of the lake.
+    maintenance: Arc<Shared>,
+    /// Maintenance, trimming, and the checks of the lake.
     tasks: Mutex<JoinSet<()>>,
     shards: Vec<ShardHandle>,
     control: ControlHandle,
@@ -312,13 +364,7 @@ impl ArchiverHandle {
             ..
         } = *settings;
         dead_letters::report_legacy_folder(&settings.data_dir);
-        let others = OtherNodes::new(control.clone(), &settings.maintenance);
-        let maintenance = Rounds::new(
-            Arc::clone(&lake),
-            Workers::new(Arc::new(others)),
-            shards.clone(),
-            settings.maintenance.clone(),
-        );
+        let (maintenance, clock) = (Arc::<Shared>::default(), flush::Clock::new(interval));
         let check = LakeCheck {
             lake: Arc::clone(&lake),
             shards: shards.clone(),
@@ -331,15 +377,22 @@ impl ArchiverHandle {
             shards: shards.clone(),
             control: control.clone(),
             lake: Arc::clone(&lake),
-            // The interval ends at the commit, so files are started earlier.
             due: Due {
-                interval: interval - interval / 12,
+                interval: clock.fallback(),
                 rows,
                 bytes,
                 attempts,
             },
             refused: BTreeMap::new(),
-            maintenance,
+            maintenance: Arc::clone(&maintenance),
+            clock,
+            is_refused: false,
+            commit_gap: if lake.has_local_catalog() {
+                Duration::ZERO
+            } else {
+                COMMIT_GAP_MAX.min(interval / 6)
+            },
+            commits_paid_at: Instant::now(),
             failures: 0,
             backoff: backoff(),
             retry_at: Instant::now(),
@@ -352,11 +405,20 @@ impl ArchiverHandle {
         let mut tasks = JoinSet::new();
         tasks.spawn(check.clone().trim(settings.hot_retention));
         tasks.spawn(check.clone().watch(settings.maintenance.expiry_interval));
-        tasks.spawn(check.audit());
+        tasks.spawn(check.clone().audit());
         let (actor, _joined) =
             ArchiverActor::spawn_linked(None, ArchiverActor, archiver, supervisor.clone()).await?;
+        let scheduler = Scheduler::new(
+            &check,
+            &control,
+            &actor,
+            &maintenance,
+            &settings.maintenance,
+        );
+        tasks.spawn(scheduler.run());
         Ok(Self {
             actor,
+            maintenance,
             tasks: Mutex::new(tasks),
             shards,
             control,
@@ -377,14 +439,6 @@ impl ArchiverHandle {
             .map_err(|error| MaintenanceError::Failed(error.to_string()))
     }
 
-    async fn delete_from_dead_letters(
-        &self,
-        delete_filter: PeerDeleteFilter,
-    ) -> Result<Vec<UpkeepStep>, MaintenanceError> {
-        self.called(|reply| ArchiverMessage::Forget(delete_filter, reply))
-            .await
-    }
-
     async fn called<T: Send + 'static>(
         &self,
         message: impl FnOnce(RpcReplyPort<T>) -> ArchiverMessage,
@@ -397,18 +451,6 @@ impl ArchiverHandle {
         }
     }
 
-    /// Runs jobs on this node's archiver.
-    async fn jobs(&self, jobs: Vec<Job>) -> Result<Vec<UpkeepStep>, MaintenanceError> {
-        let (steps, mut receiver) = mpsc::channel(STEPS_MAX);
-        self.called(|reply| ArchiverMessage::Maintenance(jobs, steps, reply))
-            .await??;
-        let mut done = Vec::new();
-        while let Some(step) = receiver.recv().await {
-            done.push(step);
-        }
-        Ok(done)
-    }
-
     pub(crate) async fn flush(&self) -> bool {
         matches!(
             self.actor.call(ArchiverMessage::Flush, None).await,
@@ -419,6 +461,7 @@ impl ArchiverHandle {
     pub(crate) async fn stop(&self) {
         let mut tasks = std::mem::take(&mut *self.tasks.lock());
         tasks.shutdown().await;
+        self.maintenance.close().await;
         crate::supervisor::join(&self.actor).await;
     }
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use watershed_cluster::{ControlView, Group, due_groups, group_name};
-use watershed_schema::proto::NodeState;
+use watershed_schema::proto::{MaintenanceJob, NodeState};
 use watershed_schema::{GroupId, NodeId, ShardId};
 
 use crate::control::ControlHandle;
@@ -290,6 +290,23 @@ impl Health {
             .chain(degraded)
             .chain(awaited)
             .chain(full)
+            .collect()
+    }
+
+    /// One line for each maintenance job that keeps failing. The reasons may name other tenants' tables.
+    #[must_use]
+    pub fn failing_jobs(&self, with_reasons: bool) -> Vec<String> {
+        let describe = |job: MaintenanceJob| {
+            let reason = if with_reasons {
+                job.failed.as_str()
+            } else {
+                "an operator can see the reason"
+            };
+            format!("lake maintenance keeps failing: {}: {reason}", job.job)
+        };
+        crate::jobs::failing(&self.view)
+            .into_iter()
+            .map(describe)
             .collect()
     }
 }

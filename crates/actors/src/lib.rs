@@ -17,6 +17,7 @@ mod error;
 mod gateway;
 mod health;
 mod ingest;
+mod jobs;
 mod key_log;
 mod local;
 mod members;

@@ -93,7 +93,7 @@ impl Operator {
             minimum_version: release_name(&health.view.minimum.version).to_owned(),
             next_step: self.next_step(&replicas).unwrap_or_default(),
             outages: health.outages(),
-            warnings: health.warnings(),
+            warnings: [health.warnings(), health.failing_jobs(true)].concat(),
             nodes,
             replicas,
         }

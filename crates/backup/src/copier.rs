@@ -122,6 +122,9 @@ impl<'a> Copier<'a> {
         };
         let now = Instant::now();
         self.attempted = now;
+        // The first start with a catalog that limits its commits takes a while.
+        let is_verified = self.node.storage().is_lake_verified();
+        let patience = if is_verified { WARN_AFTER } else { INTERVAL };
         let warning = match result.context("the lake did not respond").flatten() {
             Ok(version) => {
                 // A write of the previous leader, or one that timed out, may still be on its way.
@@ -135,7 +138,7 @@ impl<'a> Copier<'a> {
                 self.stored = Some(version);
                 None
             }
-            Err(error) => (now - *self.failing_since.get_or_insert(began) >= WARN_AFTER)
+            Err(error) => (now - *self.failing_since.get_or_insert(began) >= patience)
                 .then(|| format!("keys and stored objects are not copied to the lake: {error:#}")),
         };
         self.node.storage().warn_of_control_copy(warning);

@@ -81,7 +81,7 @@ impl LakeCheck {
         Ok(pinned)
     }
 
-    fn has_lease(&self) -> bool {
+    pub(super) fn has_lease(&self) -> bool {
         !self.claimant.owner.folder_id.is_empty()
     }
 

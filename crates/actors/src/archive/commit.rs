@@ -1,11 +1,12 @@
 //! Commits the staged ranges of all shards as one snapshot, then records that in the shards' logs.
 
+use futures::future::join_all;
 use uuid::Uuid;
 use watershed_lake::integrity::archived_below;
 use watershed_lake::{
     CommitRequest, Committed, Lake, Pinned, Staged, StagedRange, Watermark, steps,
 };
-use watershed_schema::Epoch;
+use watershed_schema::{Epoch, Positions};
 
 use super::check::LakeCheck;
 use super::{ArchiveError, stage};
@@ -25,32 +26,75 @@ pub(super) async fn recover(shards: &[ShardHandle], lake: &Lake) -> Result<(), A
     Ok(())
 }
 
+/// A shard's unarchived ranges, as its leader reports them.
+pub(super) struct Waiting {
+    pub(super) shard: ShardHandle,
+    pub(super) positions: Positions,
+    pub(super) ranges: Vec<StagedFiles>,
+}
+
+impl Waiting {
+    /// Asks all shards. One without a leader is an error, but does not hold up the others.
+    pub(super) async fn of(shards: &[ShardHandle]) -> (Vec<Self>, Result<(), ArchiveError>) {
+        let (mut all, mut result) = (Vec::new(), Ok(()));
+        let reports = join_all(Vec::from_iter(shards.iter().map(ShardHandle::staged))).await;
+        for (shard, report) in shards.iter().cloned().zip(reports) {
+            match report {
+                Ok((positions, ranges)) => all.push(Self {
+                    shard,
+                    positions,
+                    ranges,
+                }),
+                Err(error) => result = Err(error.into()),
+            }
+        }
+        (all, result)
+    }
+
+    pub(super) fn unstaged(&self) -> u64 {
+        self.positions
+            .tail()
+            .0
+            .saturating_sub(self.positions.staged().0)
+    }
+}
+
 /// Commits every staged range: in one commit, unless there are too many files or `lake.own_tables`
-/// changed between two ranges. Returns the number of commits.
-pub(super) async fn commit(check: &LakeCheck, epoch: Epoch) -> Result<usize, ArchiveError> {
-    let mut staged = Vec::new();
-    for shard in &check.shards {
-        let (_, ranges) = shard.staged().await?;
-        staged.extend(ranges.into_iter().map(|range| (shard, range)));
-    }
-    if staged.is_empty() {
-        return Ok(0);
-    }
-    let pinned = check.run().await?;
-    let (watermark, mut ranges) = (known(&pinned), Vec::new());
-    for (shard, mut range) in staged {
+/// changed between two ranges. The ranges of `together` are of other shards than those staged, and
+/// stay in one commit. Returns the number of commits.
+pub(super) async fn commit(
+    check: &LakeCheck,
+    pinned: Pinned,
+    shards: &[Waiting],
+    together: Vec<StagedRange>,
+    epoch: Epoch,
+) -> Result<usize, ArchiveError> {
+    let (mut watermark, mut ranges) = (known(&pinned), Vec::new());
+    for Waiting {
+        shard,
+        ranges: staged,
+        ..
+    } in shards
+    {
         let archived = archived_below(&watermark, shard.id());
-        if range.to_seq > archived {
+        for mut range in staged.clone() {
             // A node that has no lake yet may have extended the expired range since its commit.
             if *range.files == Staged::default() {
                 range.from_seq = range.from_seq.max(archived);
             }
-            ranges.push(with_files(check, &pinned, shard, &range, epoch).await?);
+            if range.to_seq > archived {
+                ranges.push(with_files(check, &pinned, shard, &range, epoch).await?);
+            }
         }
     }
-    let commits = Vec::from_iter(steps(ranges).into_iter().flat_map(with_few_files));
-    let count = commits.len();
+    let mut commits = Vec::from_iter(steps(ranges).into_iter().flat_map(with_few_files));
+    match commits.first_mut() {
+        Some(first) => first.extend(together),
+        None => commits.extend((!together.is_empty()).then_some(together)),
+    }
+    let (count, mut loaded) = (commits.len(), Some(pinned));
     for ranges in commits {
+        watermark.extend(ranges.iter().map(|range| (range.shard, range.to_seq)));
         let request = CommitRequest {
             ranges,
             replayed: Staged::default(),
@@ -58,15 +102,14 @@ pub(super) async fn commit(check: &LakeCheck, epoch: Epoch) -> Result<usize, Arc
             commit_id: Uuid::now_v7(),
         };
         let ranges = request.ranges.len();
-        let snapshot = committed(&check.lake, request)
+        let snapshot = committed(&check.lake, loaded.take(), request)
             .await?
             .snapshot_id
             .unwrap_or_default();
         fail::fail_point!("archive::before_archived");
         tracing::debug!(snapshot, ranges, "committed");
     }
-    let watermark = check.lake.watermark().await?;
-    for shard in &check.shards {
+    for Waiting { shard, .. } in shards {
         if record_archived(shard, &watermark).await? {
             fail::fail_point!("archive::after_archived");
         }
@@ -103,7 +146,9 @@ async fn with_files(
     let files = if check.lake.holds_staged(pinned, &range.files).await? {
         Staged::clone(&range.files)
     } else {
-        tracing::warn!(shard = %shard.id(), %from_seq, %to_seq, "staged files are not in the lake, writing them again");
+        if !range.files.is_reservation() {
+            tracing::warn!(shard = %shard.id(), %from_seq, %to_seq, "staged files are not in the lake, writing them again");
+        }
         Box::pin(stage::write_again(&check.lake, shard, range, epoch)).await?
     };
     Ok(StagedRange {
@@ -117,11 +162,12 @@ async fn with_files(
 /// Runs on a background thread, because a commit merges small files.
 pub(super) async fn committed(
     lake: &Lake,
+    loaded: Option<Pinned>,
     request: CommitRequest,
 ) -> Result<Committed, ArchiveError> {
     let (lake, runtime) = (lake.clone(), tokio::runtime::Handle::current());
     let done = background::run("commit", move || {
-        runtime.block_on(Box::pin(lake.commit(&request)))
+        runtime.block_on(Box::pin(lake.commit_on(loaded, &request)))
     })
     .await;
     Ok(done.map_err(ArchiveError::Thread)??)

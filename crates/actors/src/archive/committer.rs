@@ -1,31 +1,34 @@
 //! Forwards maintenance and deletion requests from any node to the committer, in one long call.
 //!
 //! A deletion makes every node stage, checks that the lake has everything that was committed at the time of
-//! the request, removes the rows from dead letters, and then from the lake. Replays run in the committer's
-//! actor, too, so a concurrent one is in the lake by then. A deposed committer changes no dead letter,
+//! the request, and then becomes a stored job. If the committer changes, the request is sent to the next one.
+//! Dead letters are cleaned and replayed in the committer's actor, one after the other. A deposed committer changes no dead letter,
 //! because the log compares file names, and its replay either precedes the deletion or is fenced.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, join_all};
 use prost::Message as _;
-use watershed_lake::DeleteFilter;
+use watershed_schema::proto::peer_refusal::Reason;
 use watershed_schema::proto::{
     PeerAnswer, PeerDeleteFilter, PeerMaintenance, PurgeDeadLettersRequest, Purged,
     ReplayDeadLettersRequest, Replayed, UpkeepStep,
 };
-use watershed_schema::{NodeId, Selection, Seq, ShardId};
+use watershed_schema::{NodeId, Seq, ShardId};
 
 use super::ArchiverHandle;
-use super::maintenance::Job;
+use super::maintenance::Kind;
 use crate::Method;
 use crate::route::RequestError;
 
 /// A round of maintenance has its own deadline; there may be many.
-const MAINTENANCE_DEADLINE: Duration = Duration::from_secs(1_800);
+const MAINTENANCE_DEADLINE: Duration = Duration::from_secs(24 * 3_600);
+/// The time for which an interrupted deletion looks for a committer that continues it, and how often.
+const RESUME_DEADLINE: Duration = Duration::from_secs(60);
+const INTERRUPTIONS_MAX: u32 = 16;
 /// The committer may be about to change.
 const LOOK_DEADLINE: Duration = Duration::from_secs(5);
 /// Time for a node to write all its unstaged events.
@@ -40,6 +43,9 @@ pub enum MaintenanceError {
         /// The committer, if this node knows it.
         committer: Option<NodeId>,
     },
+    /// The committer changed or stopped meanwhile.
+    #[error("{0}; the outcome is unknown, and a deletion that has started continues by itself")]
+    Interrupted(String),
     #[error("{0}")]
     Failed(String),
     #[error("node {node}: {reason}")]
@@ -50,6 +56,10 @@ impl MaintenanceError {
     fn may_be_elsewhere(&self) -> bool {
         matches!(self, Self::NotCommitter { .. })
     }
+}
+
+fn interrupted() -> MaintenanceError {
+    MaintenanceError::Interrupted("the committer has changed or is stopping".to_owned())
 }
 
 impl ArchiverHandle {
@@ -72,13 +82,38 @@ impl ArchiverHandle {
         &self,
         delete_filter: PeerDeleteFilter,
     ) -> Result<Vec<UpkeepStep>, MaintenanceError> {
-        Ok(self
-            .at_committer(PeerMaintenance {
-                delete: Some(delete_filter),
-                ..PeerMaintenance::default()
-            })
-            .await?
-            .steps)
+        let mut request = PeerMaintenance::default();
+        if delete_filter.more_actors.is_empty() {
+            request.delete = Some(delete_filter);
+        } else {
+            (request.delete_many, request.dry_run) = (Some(delete_filter), true);
+        }
+        let (mut interruptions, mut last) = (0, None);
+        let steps = loop {
+            match (self.at_committer(request.clone()).await, last.take()) {
+                (Ok(answer), _) => break answer.steps,
+                (Err(error @ MaintenanceError::Interrupted(_)), _) => {
+                    interruptions += 1;
+                    last = Some((error, Instant::now()));
+                }
+                (Err(error), None) => return Err(error),
+                (Err(_), earlier) => last = earlier,
+            }
+            let gives_up =
+                interruptions > INTERRUPTIONS_MAX || self.control.route().local.is_stopping();
+            if let Some((error, _)) =
+                last.take_if(|(_, at)| gives_up || at.elapsed() > RESUME_DEADLINE)
+            {
+                return Err(error);
+            }
+            tokio::time::sleep(super::TICK).await;
+        };
+        if request.dry_run && steps.iter().all(|step| step.job != Kind::Deletion.as_str()) {
+            return Err(MaintenanceError::Failed(
+                "the committer runs release 0.1.2 or older, which deletes one id at a time: nothing is deleted".to_owned(),
+            ));
+        }
+        Ok(steps)
     }
 
     /// Replays dead letters; all if `names` is empty.
@@ -131,6 +166,7 @@ impl ArchiverHandle {
         if leader == route.me {
             return self.maintenance_here(request).await;
         }
+        let is_deletion = request.delete.is_some() || request.delete_many.is_some();
         let answer = route
             .request(
                 leader,
@@ -140,11 +176,15 @@ impl ArchiverHandle {
             )
             .await;
         answer.map_err(|error| match error {
+            RequestError::Refused(refusal)
+                if refusal.reason() == Reason::Stopped && is_deletion =>
+            {
+                interrupted()
+            }
             error if error.is_elsewhere() => MaintenanceError::NotCommitter { committer: None },
-            RequestError::Unknown(reason) => MaintenanceError::Elsewhere {
-                node: leader,
-                reason: format!("{reason}; the outcome is unknown"),
-            },
+            RequestError::Unknown(reason) => {
+                MaintenanceError::Interrupted(format!("node {leader}: {reason}"))
+            }
             error => MaintenanceError::Elsewhere {
                 node: leader,
                 reason: error.to_string(),
@@ -171,6 +211,10 @@ impl ArchiverHandle {
             PeerMaintenance {
                 delete: Some(delete_filter),
                 ..
+            }
+            | PeerMaintenance {
+                delete_many: Some(delete_filter),
+                ..
             } => done.steps = self.delete_here(delete_filter).await?,
             PeerMaintenance {
                 replay: Some(replay),
@@ -186,14 +230,25 @@ impl ArchiverHandle {
 
     /// Runs the jobs, and adds a failed step for each problem of the tables.
     async fn maintain_here(&self, dry_run: bool) -> Result<Vec<UpkeepStep>, MaintenanceError> {
-        let mut jobs = if dry_run {
-            Vec::new()
+        let kinds: &[Kind] = if dry_run {
+            &[Kind::Orphans { dry_run: true }]
         } else {
-            vec![Job::Compaction, Job::Expiry]
+            &Kind::REGULAR
         };
-        jobs.push(Job::Orphans { dry_run });
-        let mut steps = self.jobs(jobs).await?;
-        let problems = Box::pin(self.lake.problems()).await;
+        let mut steps = Vec::new();
+        for kind in kinds {
+            steps.extend(
+                self.maintenance
+                    .request(*kind, None)
+                    .await
+                    .ok_or_else(interrupted)?,
+            );
+        }
+        // Most lakes have no retention.
+        steps.retain(|step| {
+            step.job != Kind::Retention.as_str() || step.rows_removed > 0 || !step.failed.is_empty()
+        });
+        let problems = Box::pin(self.lake.problems(Duration::ZERO)).await;
         let problems = problems.unwrap_or_else(|error| vec![error.to_string()]);
         steps.extend(problems.into_iter().map(|failed| UpkeepStep {
             job: "check".to_owned(),
@@ -203,8 +258,7 @@ impl ArchiverHandle {
         Ok(steps)
     }
 
-    /// Archives everything first. Dead letters are cleaned before the lake, so that no later replay brings
-    /// rows back.
+    /// Archives everything first.
     async fn delete_here(
         &self,
         delete_filter: PeerDeleteFilter,
@@ -219,20 +273,10 @@ impl ArchiverHandle {
             )));
         }
         self.all_archived(&wanted, &refused).await?;
-        let selections = Selection::all_of(&delete_filter);
-        let ns = delete_filter.tenant.clone();
-        let dead_letters = self.delete_from_dead_letters(delete_filter).await?;
-        let mut steps = Vec::new();
-        for rows in selections {
-            let ns = ns.clone();
-            let job = Job::Deletion(DeleteFilter::Tenant { ns, rows });
-            steps.extend(self.jobs(vec![job]).await?);
-            // The next selection would delete what a retry needs to find these rows.
-            if (steps.iter().chain(&dead_letters)).any(|step| !step.failed.is_empty()) {
-                break;
-            }
-        }
-        steps.extend(dead_letters);
+        let job = self
+            .maintenance
+            .request(Kind::Deletion, Some(delete_filter));
+        let steps = job.await.ok_or_else(interrupted)?;
         if !self.control.others().is_empty() {
             // Until then another node may not know of the deletion.
             tokio::time::sleep(crate::shard::ERASURE_LEASE).await;

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use futures::future::try_join_all;
 use watershed_lake::{GivenUp, Lake, LakeError, Rows, Staged};
-use watershed_schema::Selection;
+use watershed_schema::DeletedRows;
 use watershed_schema::proto::{DeadLetter, PeerDeleteFilter, Purged, Replayed, UpkeepStep};
 use watershed_schema::{Column, Row, Term, Value};
 
@@ -71,9 +71,12 @@ impl Archiver {
         let (found, unknown) = self
             .named(if names.is_empty() { None } else { Some(names) })
             .await?;
-        self.maintenance.end().await;
         // A dead letter exists once its run is staged, but can be replayed only after that run is committed.
-        commit::commit(&self.check, self.epoch()).await?;
+        let _turn = self.maintenance.commits.lock().await;
+        let (waiting, answered) = commit::Waiting::of(&self.shards).await;
+        answered?;
+        let pinned = self.check.run().await?;
+        commit::commit(&self.check, pinned, &waiting, Vec::new(), self.epoch()).await?;
         let mut replayed = Vec::new();
         for (shard, dead_letter) in found {
             let refused = self
@@ -260,14 +263,12 @@ async fn change(
 
 /// Returns a test for the rows to delete. A row that cannot be read passes it.
 pub(super) fn matcher(delete_filter: &PeerDeleteFilter) -> impl Fn(&Row<'_>) -> bool + Sync {
-    let selections = Selection::all_of(delete_filter);
+    let rows = DeletedRows::of(delete_filter);
     move |row| {
         let text = |column| row.get(column).ok().flatten().and_then(Value::as_str);
         let is_unreadable = |column: &Column| row.get(*column).is_err();
-        let selects =
-            |rows: &Selection| rows.matches(text) || rows.keys().iter().any(is_unreadable);
         (text(Column::Ns) == Some(&delete_filter.tenant) || is_unreadable(&Column::Ns))
-            && selections.iter().any(selects)
+            && (rows.matches(text) || rows.keys().iter().any(|(key, _)| is_unreadable(key)))
     }
 }
 

@@ -1,7 +1,8 @@
 //! Both ends of the call by which the committer has another node merge files.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use prost::Message as _;
@@ -43,14 +44,10 @@ impl Mergers for OtherNodes {
             .collect()
     }
 
-    fn time_limit(&self) -> Duration {
-        self.time_limit
-    }
-
-    async fn merge(&self, node: NodeId, job: PeerMerge) -> Result<String, String> {
+    async fn merge(&self, node: NodeId, job: PeerMerge) -> Result<BTreeMap<u32, String>, String> {
         let (route, body) = (self.control.route(), job.encode_to_vec().into());
         let answer = route.request_node(node, Method::Merge, body, self.time_limit);
-        Ok(answer.await.map_err(|error| error.to_string())?.merged)
+        Ok(answer.await.map_err(|error| error.to_string())?.rewritten)
     }
 }
 
@@ -73,10 +70,12 @@ impl Merger {
         }
     }
 
-    /// Returns the new file, or the reason why there is none.
-    pub(crate) async fn merge(&self, job: PeerMerge) -> Result<String, String> {
+    /// Returns the new files, or the reason why there are none.
+    pub(crate) async fn merge(&self, job: PeerMerge) -> Result<BTreeMap<u32, String>, String> {
         let (lake, limits) = (Arc::clone(&self.lake), self.limits);
         let (_waiting, abandoned) = oneshot::channel::<()>();
+        // The tasks that have started by then need the rest of the time.
+        let end = Instant::now() + self.time_limit / 2;
         let merging = async {
             let turn = Arc::clone(&self.turn).lock_owned().await;
             let work = Box::pin(async move {
@@ -84,7 +83,7 @@ impl Merger {
                 tokio::select! {
                     biased;
                     _ = abandoned => Err("the merge was stopped".to_owned()),
-                    done = lake.merge(&job, &limits) => done.map_err(|error| error.to_string()),
+                    done = lake.merge(&job, &limits, end) => done.map_err(|error| error.to_string()),
                 }
             });
             let runtime = tokio::runtime::Handle::current();

@@ -175,7 +175,7 @@ impl LakeCheck {
             epoch,
             commit_id: Uuid::now_v7(),
         };
-        super::commit::committed(&self.lake, request)
+        super::commit::committed(&self.lake, None, request)
             .await
             .map(drop)
     }

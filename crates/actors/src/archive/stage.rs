@@ -179,7 +179,7 @@ pub(super) async fn write_apart(
 }
 
 /// Columns and Parquet are CPU work that no acknowledgement waits for.
-async fn on_thread(
+pub(super) async fn on_thread(
     lake: &Arc<Lake>,
     work: impl AsyncFnOnce(&Lake) -> Result<Staged, LakeError> + Send + 'static,
 ) -> Result<Staged, ArchiveError> {

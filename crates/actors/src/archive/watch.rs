@@ -12,6 +12,8 @@ use crate::storage::Topic;
 /// The shortest pause between checks. A catalog server may charge for each request.
 const LOCAL_PAUSE: Duration = Duration::from_secs(2);
 const REMOTE_PAUSE: Duration = Duration::from_secs(30);
+/// The age up to which a table that this node has loaded anyway is checked instead.
+const REMOTE_AGE_MAX: Duration = Duration::from_secs(600);
 /// The pause as a multiple of the time that a check took, and its limit.
 const PAUSE_FACTOR: u32 = 50;
 const PAUSE_MAX: Duration = Duration::from_secs(60);
@@ -25,6 +27,11 @@ impl LakeCheck {
         let mut prune_in = prune_interval.min(FIRST_MAX);
         let is_local = self.lake.has_local_catalog();
         let shortest = if is_local { LOCAL_PAUSE } else { REMOTE_PAUSE };
+        let age_max = if is_local {
+            Duration::ZERO
+        } else {
+            REMOTE_AGE_MAX
+        };
         let (mut pruned_at, mut pause) = (Instant::now(), shortest);
         loop {
             sleep(pause).await;
@@ -32,7 +39,7 @@ impl LakeCheck {
                 continue;
             }
             let started = Instant::now();
-            match Box::pin(self.lake.problems()).await {
+            match Box::pin(self.lake.problems(age_max)).await {
                 Ok(problems) => {
                     let warning = (!problems.is_empty()).then(|| problems.join("\n"));
                     self.storage.warn(Topic::Tables, warning);

@@ -106,6 +106,7 @@ pub(super) fn of_maintenance(error: MaintenanceError) -> PeerRefusal {
             leader: committer.map_or(0, |node| node.0),
             ..refusal(Reason::NotLeader, error)
         },
+        MaintenanceError::Interrupted(_) => refusal(Reason::Stopped, error),
         MaintenanceError::Failed(_) | MaintenanceError::Elsewhere { .. } => {
             refusal(Reason::Busy, error)
         }

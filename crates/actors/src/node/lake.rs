@@ -1,7 +1,9 @@
 //! A node's operations on the lake.
 
 use watershed_lake::Rows;
-use watershed_schema::proto::{DeadLetter, PeerDeleteFilter, Purged, Replayed, UpkeepStep};
+use watershed_schema::proto::{
+    DeadLetter, MaintenanceJob, PeerDeleteFilter, Purged, Replayed, UpkeepStep,
+};
 use watershed_schema::{Seq, ShardId, TenantId};
 
 use super::Node;
@@ -115,7 +117,7 @@ impl Node {
     }
 
     /// Makes the committer delete rows of a tenant, including all that are
-    /// committed now and those in dead letters. Failed steps show where rows may remain.
+    /// committed now and those in dead letters. After a failed step the deletion is retried in the background.
     ///
     /// # Errors
     /// When there is no lake or no committer, or committed events cannot be archived. Nothing is deleted
@@ -125,6 +127,14 @@ impl Node {
         filter: PeerDeleteFilter,
     ) -> Result<Vec<UpkeepStep>, MaintenanceError> {
         self.archiver()?.delete(filter).await
+    }
+
+    /// A tenant's unfinished deletions as this node knows them, oldest first.
+    #[must_use]
+    pub fn deletions(&self, tenant: &TenantId) -> Vec<MaintenanceJob> {
+        let mut jobs = crate::jobs::all(&self.cluster());
+        jobs.retain(|job| job.tenant == tenant.as_str());
+        jobs
     }
 
     fn archiver(&self) -> Result<&ArchiverHandle, MaintenanceError> {

@@ -26,7 +26,7 @@ pub struct Maintenance {
     pub tenant_retention: BTreeMap<String, Option<Duration>>,
     /// The interval at which retention is applied; none: never.
     pub retention_interval: Option<Duration>,
-    /// Longest time of a round that writes files: commits wait for it.
+    /// The time after which a round commits what it has finished.
     pub deadline: Duration,
 }
 
