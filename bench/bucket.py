@@ -91,6 +91,7 @@ class Connection(socketserver.StreamRequestHandler):
         method, path, _ = lines[0].decode().split()
         self.server.count("LIST" if "list-type=" in path else "DELETE" if "?delete" in path else method, 1)
         self.server.count("requests", 1)
+        self.server.count("data_file_reads", method == "GET" and path.endswith(".parquet"))
         return b"".join([*lines, line, self.rfile.read(length)])
 
     def copy_responses(self, upstream: socket.socket) -> None:
