@@ -16,6 +16,10 @@ pub enum Deletion<'a> {
     Actor(&'a str),
     /// The rows of the import with this name.
     Import(&'a str),
+    /// Up to 10 000 persons. Each file is rewritten once for all of them.
+    Persons(&'a [String]),
+    /// Up to 10 000 actors.
+    Actors(&'a [String]),
 }
 
 impl Deletion<'_> {
@@ -26,6 +30,14 @@ impl Deletion<'_> {
         let (name, field, id) = match self {
             Self::All => {
                 request.all_rows = true;
+                return Ok(request);
+            }
+            Self::Persons(ids) => {
+                request.persons = ids.to_vec();
+                return Ok(request);
+            }
+            Self::Actors(ids) => {
+                request.actors = ids.to_vec();
                 return Ok(request);
             }
             Self::Person(id) => ("person", &mut request.person, id),
@@ -51,8 +63,23 @@ impl Client {
         let done = match rows {
             Deletion::All | Deletion::Actor(_) => service.delete_rows(request).await,
             Deletion::Person(_) | Deletion::Import(_) => service.delete(request).await,
+            Deletion::Persons(_) | Deletion::Actors(_) => service.delete_many(request).await,
         };
         Ok(done?.into_inner().steps)
+    }
+
+    /// The tenant's unfinished deletions with their progress, oldest first.
+    ///
+    /// # Errors
+    /// [`Error::Status`].
+    pub async fn deletions(&self) -> Result<Vec<proto::MaintenanceJob>, Error> {
+        let request = proto::ListDeletionsRequest {};
+        Ok(self
+            .lake_service()
+            .list_deletions(request)
+            .await?
+            .into_inner()
+            .deletions)
     }
 
     /// Counts the rows that [`Client::delete`] would delete.

@@ -75,8 +75,8 @@ pub use watershed_schema::proto::{
 pub use watershed_schema::proto::{
     CountRowsToDeleteResponse, DeadLetter, DeadLetterRow, DescribeClusterResponse,
     DescribeLakeResponse, Event, Filter, GapReason, LakeFile, LakePartition, LakeRange,
-    LakeSnapshot, ListFilesResponse, NodeStatus, Object, OnLag, Purged, Replayed, ReplicaStatus,
-    ShardStatus, StatusResponse, UpkeepStep,
+    LakeSnapshot, ListFilesResponse, MaintenanceJob, NodeStatus, Object, OnLag, Purged, Replayed,
+    ReplicaStatus, ShardStatus, StatusResponse, UpkeepStep,
 };
 pub use watershed_schema::{self as schema, Column};
 pub use {arrow, bytes, futures, metrics, serde_json, tonic, tracing, tracing_subscriber};

@@ -1,29 +1,37 @@
 //! The deletion of a tenant's rows, and their count.
 
+use std::collections::BTreeSet;
+use std::time::Duration;
+
 use arrow::array::{Array as _, AsArray as _, RecordBatch};
 use arrow::datatypes::Int64Type;
 use futures::{TryFutureExt as _, TryStreamExt as _};
 use watershed_access::{Access, Caller, Refusal};
 use watershed_query::Param;
 use watershed_schema::proto::{self, PeerDeleteFilter, PeerPerson};
-use watershed_schema::{Column, Selection};
+use watershed_schema::{Column, DeletedRows};
 
 use crate::Service;
 use crate::failure::Failures;
 use crate::sql::Statement;
 
 const COUNT_ATTEMPTS: usize = 3;
-/// The most anonymous ids, and the most sessions, of a person to delete.
+/// The most actors or persons of one deletion.
+const SUBJECTS_MAX: usize = 10_000;
+/// The most anonymous ids, and the most sessions, of a person to delete; and of many.
 const IDS_MAX: usize = 20_000;
+const ALL_IDS_MAX: usize = 200_000;
+/// The queries of a deletion read the tenant's whole history.
+const QUERY_DEADLINE: Duration = Duration::from_secs(3_600);
 
 /// The rows of a tenant that a caller wants deleted.
 #[derive(Clone, Debug)]
 pub enum RowsToDelete {
     All,
-    /// An `actor_id` or an `anonymous_id`.
-    Actor(String),
-    /// A `person_id`.
-    Person(String),
+    /// Values of `actor_id` or `anonymous_id`.
+    Actors(Vec<String>),
+    /// Values of `person_id`.
+    Persons(Vec<String>),
     /// The name of an import.
     Import(String),
 }
@@ -35,10 +43,14 @@ impl Service {
         caller: &Caller,
         rows: RowsToDelete,
     ) -> Result<proto::DeleteRowsResponse, Refusal> {
+        let audit = |name: &str, ids: &[String]| match ids {
+            [id] => caller.audit_detail(name, id.clone()),
+            _ => caller.audit_detail(&format!("{name}s"), ids.len()),
+        };
         match &rows {
             RowsToDelete::All => caller.audit_detail("actor", None::<String>),
-            RowsToDelete::Actor(id) => caller.audit_detail("actor", id.clone()),
-            RowsToDelete::Person(id) => caller.audit_detail("person", id.clone()),
+            RowsToDelete::Actors(ids) => audit("actor", ids),
+            RowsToDelete::Persons(ids) => audit("person", ids),
             RowsToDelete::Import(name) => caller.audit_detail("import", name.clone()),
         }
         let (filter, failures) = (self.filter(caller, rows).await?, Failures::of(caller));
@@ -63,6 +75,19 @@ impl Service {
             }
         }
         Ok(proto::DeleteRowsResponse { steps })
+    }
+
+    /// The unfinished deletions of the caller's tenant.
+    pub fn list_deletions(&self, caller: &Caller) -> Result<proto::ListDeletionsResponse, Refusal> {
+        let mut deletions = self
+            .parts
+            .node
+            .deletions(&caller.tenant_for(Access::Admin)?);
+        for job in &mut deletions {
+            job.failed = Failures::of(caller)
+                .disclose("the deletion failed", std::mem::take(&mut job.failed));
+        }
+        Ok(proto::ListDeletionsResponse { deletions })
     }
 
     /// Counts what [`Service::delete_rows`] would delete. It uses a query on this node, so that no
@@ -100,76 +125,104 @@ impl Service {
     ) -> Result<PeerDeleteFilter, Refusal> {
         let tenant = caller.tenant_for(Access::Admin)?.as_str().to_owned();
         let is_import = matches!(rows, RowsToDelete::Import(_));
-        let (actor, person) = match rows {
-            RowsToDelete::All => (String::new(), None),
-            RowsToDelete::Actor(id) | RowsToDelete::Import(id) => (id, None),
-            RowsToDelete::Person(id) => {
-                let person = Box::pin(self.person(caller, &id)).await?;
-                (id, Some(person))
+        let (mut ids, person) = match rows {
+            RowsToDelete::All => (Vec::new(), None),
+            RowsToDelete::Import(name) => (vec![name], None),
+            RowsToDelete::Actors(ids) => (checked("actors", ids)?, None),
+            RowsToDelete::Persons(ids) => {
+                let ids = checked("persons", ids)?;
+                let person = Box::pin(self.linked(caller, &ids)).await?;
+                (ids, Some(person))
             }
         };
         Ok(PeerDeleteFilter {
             tenant,
-            actor,
+            actor: ids.pop().unwrap_or_default(),
             person,
             is_import,
+            more_actors: ids,
         })
     }
 
-    /// The anonymous ids that were ever linked to a person, and their sessions.
-    async fn person(&self, caller: &Caller, id: &str) -> Result<PeerPerson, Refusal> {
+    /// The anonymous ids that were ever linked to the persons, and their sessions.
+    async fn linked(&self, caller: &Caller, persons: &[String]) -> Result<PeerPerson, Refusal> {
         let placeholders = self.engine.placeholders();
-        if placeholders.contains(id) {
+        if let Some(id) = persons.iter().find(|id| placeholders.contains(id)) {
             return Err(Refusal::Invalid(format!(
                 "person: {id:?} is a placeholder and names no person; its rows can be deleted as an actor's"
             )));
         }
-        let ids = async |what: &str, select: &str| {
-            let sql = format!("SELECT DISTINCT id FROM ({select}) LIMIT {}", IDS_MAX + 1);
-            let mut ids = Vec::new();
-            self.each_batch(caller, sql, vec![id], |batch| {
+        let (list, limit) = (
+            parameters(0, persons.len()),
+            ALL_IDS_MAX.min(IDS_MAX * persons.len()),
+        );
+        let ids = async |what: &str, select: String| {
+            let sql = format!("SELECT DISTINCT id FROM ({select}) LIMIT {}", limit + 1);
+            let (mut ids, params) = (Vec::new(), persons.iter().map(String::as_str).collect());
+            self.each_batch(caller, sql, params, |batch| {
                 let found = batch.column(0).as_string::<i32>().iter().flatten();
                 ids.extend(found.map(str::to_owned));
             })
             .await?;
-            if ids.len() >= IDS_MAX {
-                return Err(Refusal::Invalid(format!(
-                    "person: {id:?} has {IDS_MAX} or more {what}, which is the limit; delete it as an actor"
-                )));
+            if ids.len() >= limit {
+                return Err(Refusal::Invalid(match persons {
+                    [id] => format!(
+                        "person: {id:?} has {limit} or more {what}, which is the limit; delete it as an actor"
+                    ),
+                    _ => format!(
+                        "persons: they have {limit} or more {what}, which is the limit; delete fewer at a time"
+                    ),
+                }));
             }
             ids.retain(|id| !placeholders.contains(id));
+            ids.sort_unstable();
             Ok(ids)
         };
-        let linked = "SELECT anonymous_id AS id FROM events WHERE person_id = $1 UNION ALL \
-            SELECT json_get(data, 'previousId') FROM events \
-            WHERE event_type = 'track' AND event_name = 'alias' AND actor_id = $1";
-        let sessions = "SELECT session_id AS id FROM events WHERE person_id = $1";
+        // Files without the column are not read.
+        let of_persons = |column: &str| {
+            format!(
+                "SELECT {column} AS id FROM events WHERE {column} IS NOT NULL AND person_id IN ({list})"
+            )
+        };
+        let linked = format!(
+            "{} UNION ALL SELECT json_get(data, 'previousId') FROM events \
+             WHERE event_type = 'track' AND event_name = 'alias' AND actor_id IN ({list})",
+            of_persons("anonymous_id")
+        );
         Ok(PeerPerson {
             anonymous_ids: ids("anonymous ids", linked).await?,
-            session_ids: ids("sessions", sessions).await?,
+            session_ids: ids("sessions", of_persons("session_id")).await?,
             placeholders: placeholders.ids().to_vec(),
         })
     }
 
-    /// A query counts the candidates by the columns that decide, and the selections decide.
+    /// A query counts the candidates by the columns that decide, and the selection decides.
     async fn count_by_tier(
         &self,
         caller: &Caller,
         filter: &PeerDeleteFilter,
     ) -> Result<proto::CountRowsToDeleteResponse, Refusal> {
-        let selections = Selection::all_of(filter);
-        let (mut columns, mut candidates, mut params) = (Vec::new(), Vec::new(), Vec::new());
-        for rows in &selections {
-            let first = params.len() + 1;
-            params.extend(rows.values());
-            let list = Vec::from_iter((first..=params.len()).map(|at| format!("${at}"))).join(", ");
-            let keys = rows.keys().iter().filter(|_| !list.is_empty());
-            candidates.extend(keys.map(|key| format!("{} IN ({list})", key.name())));
-            columns.extend(rows.columns().iter().copied().map(Column::name));
+        let rows = DeletedRows::of(filter);
+        let (mut candidates, mut params) = (Vec::new(), Vec::new());
+        for (key, values) in rows.keys() {
+            if values.len() > IDS_MAX {
+                candidates.push(format!("{} IS NOT NULL", key.name()));
+            } else {
+                candidates.push(format!(
+                    "{} IN ({})",
+                    key.name(),
+                    parameters(params.len(), values.len())
+                ));
+                params.extend(values.iter().map(String::as_str));
+            }
         }
-        columns.push("_tier");
-        columns.sort_unstable();
-        columns.dedup();
+        let columns = Vec::from_iter(
+            rows.columns()
+                .iter()
+                .copied()
+                .map(Column::name)
+                .chain(["_tier"]),
+        );
         if candidates.is_empty() {
             candidates.push("true".to_owned());
         }
@@ -184,7 +237,7 @@ impl Service {
                     let texts = batch.column_by_name(name)?.as_string::<i32>();
                     texts.is_valid(row).then(|| texts.value(row))
                 };
-                if (selections.iter()).any(|rows| rows.matches(|column| text(column.name()))) {
+                if rows.matches(|column| text(column.name())) {
                     match text("_tier") {
                         Some("lake") => counted.lake_rows += count.unsigned_abs(),
                         _ => counted.hot_rows += count.unsigned_abs(),
@@ -211,10 +264,33 @@ impl Service {
                 .collect(),
             ..Statement::default()
         };
-        let mut batches = self.execute(caller, statement).await?.batches;
+        let patient = self.with_engine((*self.engine).clone().with_deadline(QUERY_DEADLINE));
+        let mut batches = patient.execute(caller, statement).await?.batches;
         while let Some(batch) = batches.try_next().await? {
             take(&batch);
         }
         Ok(())
     }
+}
+
+/// `$3, $4` for two parameters after two others.
+fn parameters(before: usize, count: usize) -> String {
+    Vec::from_iter((before + 1..=before + count).map(|at| format!("${at}"))).join(", ")
+}
+
+/// The distinct ids in order. No id, or an empty one, would select all rows.
+fn checked(field: &str, ids: Vec<String>) -> Result<Vec<String>, Refusal> {
+    let ids = BTreeSet::from_iter(ids);
+    if ids.first().is_none_or(String::is_empty) {
+        return Err(Refusal::Invalid(format!(
+            "{field}: an id must not be empty"
+        )));
+    }
+    if ids.len() > SUBJECTS_MAX {
+        return Err(Refusal::Invalid(format!(
+            "{field}: has {} ids, limit {SUBJECTS_MAX}",
+            ids.len()
+        )));
+    }
+    Ok(ids.into_iter().collect())
 }

@@ -24,7 +24,7 @@ impl Service {
             });
         Ok(proto::StatusResponse {
             outages: health.outages(),
-            warnings: health.warnings(),
+            warnings: [health.warnings(), health.failing_jobs(caller.is_operator())].concat(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             shards: node.replicas().iter().map(shard_status).collect(),
             node: me.0,
@@ -84,7 +84,7 @@ impl Service {
             0 => String::new(),
             count => format!("{count} dead letters: watershed lake dead-letters list\n"),
         };
-        let storage = lines(node.storage().warnings());
+        let storage = lines(node.storage().warnings()) + &lines(health.failing_jobs(true));
         let access = lines(self.parts.auth.warning().into_iter().collect());
         Ok(format!(
             "{cluster}{drained}{failing}{dead_letters}{storage}{access}"
@@ -123,6 +123,8 @@ impl Service {
             .failing()
             .map_or(0.0, |failing| failing.since.elapsed().as_secs_f64());
         metrics::gauge!("watershed_archive_failing_seconds").set(failing);
+        let failing_jobs = node.operator().health().failing_jobs(false).len();
+        metrics::gauge!("watershed_maintenance_failing_jobs").set(failing_jobs as f64);
         metrics::gauge!("watershed_dead_letters").set(node.dead_letter_count() as f64);
         for shard in node.replicas() {
             let (id, positions) = (shard.id().to_string(), shard.positions());

@@ -2,9 +2,10 @@
 
 mod contents;
 mod dead_letters;
+mod deletion;
 
 use clap::{Args, Subcommand};
-use watershed_client::{CountRowsToDeleteResponse, Deletion, UpkeepStep};
+use watershed_client::UpkeepStep;
 
 use super::settings;
 use crate::Target;
@@ -21,7 +22,8 @@ pub(crate) const EXAMPLES: &str = "Examples:
   watershed lake dead-letters purge 0-32769-65537
   watershed lake maintain --dry-run
   watershed lake delete --tenant acme --person user-17 --dry-run
-  watershed lake delete --tenant acme --person user-17";
+  watershed lake delete --tenant acme --person user-17 --person user-18
+  watershed lake deletions --tenant acme";
 
 #[derive(Args)]
 pub(crate) struct Flags {
@@ -36,7 +38,7 @@ enum What {
     /// Manage rows that the lake refused. Queries do not see them until they are replayed.
     #[command(subcommand)]
     DeadLetters(dead_letters::Action),
-    /// Run compaction, snapshot expiry and orphan cleanup now. They also run automatically.
+    /// Run retention, compaction, snapshot expiry and orphan cleanup now. They also run automatically.
     Maintain {
         #[command(flatten)]
         target: Target,
@@ -44,15 +46,20 @@ enum What {
         #[arg(long)]
         dry_run: bool,
     },
-    /// Delete the rows of a tenant, a person, an actor or an import. Their files are removed after `lake.snapshot_retention`.
+    /// Delete the rows of a tenant, of persons, of actors or of an import. Their files are removed after `lake.snapshot_retention`.
     Delete {
         #[command(flatten)]
         target: Target,
         #[command(flatten)]
-        rows: Rows,
+        rows: deletion::Rows,
         /// Only count the rows.
         #[arg(long)]
         dry_run: bool,
+    },
+    /// List a tenant's unfinished deletions.
+    Deletions {
+        #[command(flatten)]
+        target: Target,
     },
     /// Move the tables from the configured REST catalog to the cluster's own. Stop all nodes first.
     MoveCatalog {
@@ -64,21 +71,6 @@ enum What {
     },
 }
 
-/// Without any of these: all rows of the tenant.
-#[derive(Args)]
-#[group(multiple = false)]
-struct Rows {
-    /// A user with their anonymous events and replays, or an anonymous id that is not linked.
-    #[arg(long, value_name = "ID")]
-    person: Option<String>,
-    /// The rows with this `actor_id` or `anonymous_id`, without following links.
-    #[arg(long, value_name = "ID")]
-    actor: Option<String>,
-    /// The rows of an import, as `watershed import --list` names it.
-    #[arg(long, value_name = "NAME")]
-    import: Option<String>,
-}
-
 pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
     match flags.what {
         What::Contents(what) => contents::run(what).await,
@@ -87,7 +79,8 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
             target,
             rows,
             dry_run,
-        } => delete(&target, &rows, dry_run).await,
+        } => print_steps(&deletion::run(&target, rows, dry_run).await?),
+        What::Deletions { target } => deletion::list(&target).await,
         What::MoveCatalog {
             warehouse,
             settings,
@@ -105,37 +98,6 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
             print_steps(&target.connect().await?.maintain(dry_run).await?)
         }
     }
-}
-
-async fn delete(target: &Target, rows: &Rows, dry_run: bool) -> Result<(), Failure> {
-    if target.tenant.is_none() {
-        return Err(Failure::usage(
-            "--tenant must be given: there is no default for deletion",
-        ));
-    }
-    let (flag, id, deletion) = match (&rows.person, &rows.actor, &rows.import) {
-        (Some(id), ..) => ("--person", Some(id), Deletion::Person(id)),
-        (_, Some(id), _) => ("--actor", Some(id), Deletion::Actor(id)),
-        (.., Some(name)) => ("--import", Some(name), Deletion::Import(name)),
-        _ => ("", None, Deletion::All),
-    };
-    if id.is_some_and(String::is_empty) {
-        return Err(Failure::usage(&format!("{flag} must not be empty")));
-    }
-    let client = target.connect().await?;
-    if !dry_run {
-        return print_steps(&client.delete(deletion).await?);
-    }
-    let CountRowsToDeleteResponse {
-        lake_rows,
-        hot_rows,
-        dead_letter_rows,
-    } = client.count_deleted_by(deletion).await?;
-    out::data(&format!(
-        "{} rows would be deleted: {lake_rows} in the lake, {hot_rows} in the hot tier, {dead_letter_rows} in dead letters\n",
-        lake_rows + hot_rows + dead_letter_rows
-    ))?;
-    Ok(())
 }
 
 /// Prints one line for each step, followed by its file names.

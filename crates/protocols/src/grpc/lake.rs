@@ -67,9 +67,32 @@ impl LakeService for Api {
         &self,
         request: Request<proto::DeleteRowsRequest>,
     ) -> Result<Response<proto::DeleteRowsResponse>, Status> {
-        let rows = rows_to_delete(&request).map_err(status)?;
+        let wanted = request.get_ref();
+        if !(wanted.actors.is_empty() && wanted.persons.is_empty()) {
+            let message = "actors, persons: only the call DeleteMany takes them";
+            return Err(status(Refusal::Invalid(message.to_owned())));
+        }
+        delete(&self.0, request).await
+    }
+
+    async fn delete_many(
+        &self,
+        request: Request<proto::DeleteRowsRequest>,
+    ) -> Result<Response<proto::DeleteRowsResponse>, Status> {
+        let wanted = request.get_ref();
+        if wanted.actors.is_empty() && wanted.persons.is_empty() {
+            let message = "actors, persons: one of them must have an id";
+            return Err(status(Refusal::Invalid(message.to_owned())));
+        }
+        delete(&self.0, request).await
+    }
+
+    async fn list_deletions(
+        &self,
+        request: Request<proto::ListDeletionsRequest>,
+    ) -> Result<Response<proto::ListDeletionsResponse>, Status> {
         let (caller, _) = split(request);
-        respond(Box::pin(self.0.delete_rows(&caller, rows)).await)
+        respond(self.0.list_deletions(&caller))
     }
 
     async fn count_rows_to_delete(
@@ -106,6 +129,15 @@ impl LakeService for Api {
     }
 }
 
+async fn delete(
+    service: &watershed_service::Service,
+    request: Request<proto::DeleteRowsRequest>,
+) -> Result<Response<proto::DeleteRowsResponse>, Status> {
+    let rows = rows_to_delete(&request).map_err(status)?;
+    let (caller, _) = split(request);
+    respond(Box::pin(service.delete_rows(&caller, rows)).await)
+}
+
 fn rows_to_delete(request: &Request<proto::DeleteRowsRequest>) -> Result<RowsToDelete, Refusal> {
     let wanted = request.get_ref();
     // The command line and the Rust client of 0.1.0 select all rows by sending no actor. They have
@@ -113,9 +145,13 @@ fn rows_to_delete(request: &Request<proto::DeleteRowsRequest>) -> Result<RowsToD
     let is_earlier_client = (request.metadata().get("user-agent"))
         .is_some_and(|agent| agent.as_bytes().starts_with(b"tonic/"));
     let given = |id: &String| Some(id.clone()).filter(|id| !id.is_empty());
+    let one = |id| given(id).map(|id| vec![id]);
+    let many = |ids: &[String]| (!ids.is_empty()).then(|| ids.to_vec());
     let fields = [
-        ("actor", given(&wanted.actor).map(RowsToDelete::Actor)),
-        ("person", given(&wanted.person).map(RowsToDelete::Person)),
+        ("actor", one(&wanted.actor).map(RowsToDelete::Actors)),
+        ("person", one(&wanted.person).map(RowsToDelete::Persons)),
+        ("actors", many(&wanted.actors).map(RowsToDelete::Actors)),
+        ("persons", many(&wanted.persons).map(RowsToDelete::Persons)),
         ("import", given(&wanted.import).map(RowsToDelete::Import)),
         ("all_rows", wanted.all_rows.then_some(RowsToDelete::All)),
     ];

@@ -166,6 +166,8 @@ const TABLE: &[Endpoint] = &[
     rpc("/watershed.v1.AlertService/TestRules", Query),
     rpc("/watershed.v1.LakeService/DeleteRows", Admin).audited("rows.deleted"),
     rpc("/watershed.v1.LakeService/Delete", Admin).audited("rows.deleted"),
+    rpc("/watershed.v1.LakeService/DeleteMany", Admin).audited("rows.deleted"),
+    rpc("/watershed.v1.LakeService/ListDeletions", Admin),
     rpc("/watershed.v1.LakeService/CountRowsToDelete", Admin),
     rpc("/watershed.v1.LakeService/ListDeadLetters", ClusterAdmin),
     rpc("/watershed.v1.LakeService/GetDeadLetter", ClusterAdmin),
