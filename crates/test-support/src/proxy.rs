@@ -185,7 +185,7 @@ async fn serve(mut client: TcpStream, state: &State) -> io::Result<()> {
                 .await;
         }
         Some(Fault::Anonymous) => {
-            request = without_header(&request, &requested.body, "authorization:")
+            request = without_header(&request, &requested.body, "authorization:");
         }
         Some(Fault::CutBefore) => return Ok(()),
         Some(Fault::Held(ref gate)) => gate.acquire().await.expect("stays open").forget(),

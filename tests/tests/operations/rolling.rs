@@ -80,7 +80,7 @@ async fn upgrade_with_the_clusters_catalog_keeps_events_keys_and_objects() {
     archived(&fleet.nodes[0]).await;
     for index in 0..3 {
         restart(&mut fleet, index, &mut batches, |node| {
-            node.binary = binary()
+            node.binary = binary();
         })
         .await;
         archived(&fleet.nodes[index]).await;
