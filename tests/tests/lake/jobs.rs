@@ -48,7 +48,7 @@ async fn archived(server: &Server) {
         client
             .status()
             .await
-            .unwrap()
+            .expect("a status")
             .shards
             .iter()
             .all(|shard| shard.archived_seq == shard.tail_seq)

@@ -35,7 +35,7 @@ async fn add(world: &World, hour: i64, tenants: &[&str]) {
         .lake
         .watermark()
         .await
-        .unwrap()
+        .expect("succeeds")
         .get(&OURS)
         .unwrap_or(&Seq::FIRST);
     let mut batch = BatchBuilder::new(TenantId::default(), 0);
@@ -50,7 +50,7 @@ async fn add(world: &World, hour: i64, tenants: &[&str]) {
     }
     let (to_seq, blocks) = (
         Seq(from_seq.0 + tenants.len() as u64),
-        vec![(from_seq, Arc::new(batch.finish().unwrap()))],
+        vec![(from_seq, Arc::new(batch.finish().expect("succeeds")))],
     );
     world
         .commit_rows(
@@ -77,7 +77,7 @@ async fn paths(world: &World) -> BTreeSet<String> {
 async fn without<T>(paths: &BTreeSet<String>, work: impl Future<Output = T>) -> T {
     let rename = |from: &str, to: &str| {
         for path in paths.iter().map(|path| path.trim_start_matches("file://")) {
-            std::fs::rename(format!("{path}{from}"), format!("{path}{to}")).unwrap();
+            std::fs::rename(format!("{path}{from}"), format!("{path}{to}")).expect("succeeds");
         }
     };
     rename("", ".hidden");
@@ -100,7 +100,7 @@ async fn retain(world: &World, tenant: &str, hour: i64) -> u64 {
         .lake
         .delete(&filter, &CompactionLimits::default(), EPOCH)
         .await
-        .unwrap()
+        .expect("succeeds")
     {
         rows += done.rows;
     }
@@ -298,7 +298,7 @@ async fn settings_of_the_branch_survive_commits_and_properties_are_their_default
             .port
             .update(world.table().await.identifier(), Vec::new(), vec![change])
             .await
-            .unwrap()
+            .unwrap();
     };
     let expired = async || {
         let nothing = SnapshotRetention {

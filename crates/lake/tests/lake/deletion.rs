@@ -107,7 +107,7 @@ async fn delete(world: &World, delete_filter: &DeleteFilter) -> Deleted {
 
 /// Deletes and compares with a filter of the same rows here.
 async fn check(delete_filter: &DeleteFilter, goes: impl Fn(&Row) -> bool) {
-    let world = archived().await;
+    let world = Box::pin(archived()).await;
     let (before, marks, pinned) = (
         rows(&world.table().await).await,
         world.marks().await,
@@ -118,7 +118,7 @@ async fn check(delete_filter: &DeleteFilter, goes: impl Fn(&Row) -> bool) {
         !stays.is_empty() && stays.len() < before.len(),
         "it is about some"
     );
-    let done = delete(&world, delete_filter).await;
+    let done = Box::pin(delete(&world, delete_filter)).await;
     assert_eq!(done.rows, (before.len() - stays.len()) as u64);
     assert_eq!(rows(&world.table().await).await, stays);
     assert_eq!(

@@ -108,6 +108,13 @@ spec:
           annotations:
             summary: The lake has rejected events
             runbook: docs/monitoring/WatershedDeadLetters.md
+        - alert: WatershedMaintenanceFailing
+          expr: watershed_maintenance_failing_jobs > 0
+          for: 15m
+          labels: { severity: warning }
+          annotations:
+            summary: Maintenance of the lake keeps failing
+            runbook: docs/monitoring/WatershedMaintenanceFailing.md
         - alert: WatershedWritesRefused
           expr: rate(watershed_requests_refused_total{reason=~"unavailable|overloaded|internal"}[5m]) > 0.1
           for: 10m
