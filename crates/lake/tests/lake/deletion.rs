@@ -122,9 +122,7 @@ async fn check(delete_filter: &DeleteFilter, goes: impl Fn(&Row) -> bool) {
     assert_eq!(done.rows, (before.len() - stays.len()) as u64);
     assert_eq!(rows(&world.table().await).await, stays);
     assert_eq!(
-        world
-            .lake
-            .delete(delete_filter, &limits(), EPOCH)
+        Box::pin(world.lake.delete(delete_filter, &limits(), EPOCH))
             .await
             .expect("looks"),
         None,

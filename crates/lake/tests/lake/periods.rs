@@ -8,7 +8,7 @@ use std::process::Command;
 
 use iceberg::ErrorKind;
 use serde_json::{Value, json};
-use watershed_lake::{CompactionLimits, DeleteFilter, LakeError, Partitioning, StagedFile};
+use watershed_lake::{CompactionLimits, DeleteFilter, Partitioning, StagedFile};
 use watershed_test_support::commit_port::Fault;
 use watershed_test_support::lake::request;
 use watershed_test_support::target;
@@ -146,8 +146,9 @@ async fn commit_while_compaction_adds_a_spec_is_kept() {
     model.allow(Partitioning::Month);
     model.world.port.plan([Fault::Overtaken(rival)]);
     let limits = CompactionLimits::default();
-    let lost = model.world.lake.compact(&limits, EPOCH).await;
-    assert!(matches!(lost, Err(LakeError::Overtaken)), "{lost:?}");
+    let done = model.world.lake.compact(&limits, EPOCH).await.unwrap();
+    assert_eq!(done.unwrap().files_before, 2);
+    assert_eq!(model::stored(&model.world.lake).await.len(), 3);
     model.compact(&limits).await;
     assert_eq!(model::stored(&model.world.lake).await.len(), 3);
 }
