@@ -33,7 +33,8 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Starts `count` nodes with their data under `dir`; returns when all of them are ready.
+    /// Starts `count` nodes with their data under `dir`; returns when all of them serve requests.
+    /// Until the cluster has [settled](Self::settled), the loss of one node can stop a shard.
     ///
     /// # Panics
     /// When one does not start.

@@ -106,6 +106,7 @@ async fn any_node_takes_maintenance_to_the_committer_and_deletion_reaches_every_
         3,
         &[("WATERSHED_LAKE_OWN_TABLES", "acme,initech")],
     );
+    cluster.settled(0).await;
     for run in 0..2 {
         send(&cluster, run).await;
         archived(&cluster).await;

@@ -108,6 +108,7 @@ async fn nodes_with_different_lists_archive_each_row_once() {
     let dir = tempfile::tempdir().expect("a folder");
     let environment = [&[SPREAD][..], &TRIMS].concat();
     let mut cluster = Cluster::start_each_with(dir.path(), LIST, &BEFORE, &environment);
+    cluster.settled(0).await;
     let mut runs = 0;
     for place in [0, 1, 2] {
         send(&cluster, place, runs).await;

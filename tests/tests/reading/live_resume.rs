@@ -210,6 +210,7 @@ async fn another_node_goes_on_where_one_was_killed() {
         3,
         &[("WATERSHED_HIGH_VOLUME_TENANTS", "default")],
     );
+    cluster.settled(0).await;
     let mut seen = Seen::default();
     send(
         (0..3)

@@ -55,6 +55,7 @@ async fn each_event_arrives_once_across_cuts_shards_and_nodes() {
     let dir = tempfile::tempdir().unwrap();
     let mut cluster =
         Cluster::start_with(dir.path(), 3, &[("WATERSHED_HIGH_VOLUME_TENANTS", "acme")]);
+    cluster.settled(0).await;
     let sender = client(&cluster, 0, "acme").await;
     let send = async |numbers: std::ops::Range<u32>| {
         let event = |n: u32| {
