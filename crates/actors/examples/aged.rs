@@ -60,7 +60,7 @@ impl Generator {
                 row.str(Column::EventName, &format!("{kind} {}", random.u32(..20)));
                 row.int(Column::Timestamp, at_us + step);
                 row.str(Column::ServiceName, &format!("service-{}", random.u32(..8)));
-                row.str(
+                row.json(
                     Column::Attributes,
                     &format!(
                         r#"{{"route":"/items/{}","plan":{}}}"#,

@@ -22,24 +22,25 @@ pub enum Deletion<'a> {
     Actors(&'a [String]),
 }
 
+enum Request {
+    One(proto::DeleteRowsRequest),
+    Many(proto::DeleteManyRequest),
+}
+
 impl Deletion<'_> {
     /// An empty id is never sent, because a node of an earlier release would delete all rows. It
     /// would also ignore `person` and `import`, so these come with a call that it does not have.
-    fn request(self) -> Result<proto::DeleteRowsRequest, Error> {
+    fn request(self) -> Result<Request, Error> {
+        let many =
+            |actors, persons| Ok(Request::Many(proto::DeleteManyRequest { actors, persons }));
         let mut request = proto::DeleteRowsRequest::default();
         let (name, field, id) = match self {
             Self::All => {
                 request.all_rows = true;
-                return Ok(request);
+                return Ok(Request::One(request));
             }
-            Self::Persons(ids) => {
-                request.persons = ids.to_vec();
-                return Ok(request);
-            }
-            Self::Actors(ids) => {
-                request.actors = ids.to_vec();
-                return Ok(request);
-            }
+            Self::Persons(ids) => return many(Vec::new(), ids.to_vec()),
+            Self::Actors(ids) => return many(ids.to_vec(), Vec::new()),
             Self::Person(id) => ("person", &mut request.person, id),
             Self::Actor(id) => ("actor", &mut request.actor, id),
             Self::Import(id) => ("import", &mut request.import, id),
@@ -49,7 +50,7 @@ impl Deletion<'_> {
             return Err(Error::local(tonic::Status::invalid_argument(message)));
         }
         id.clone_into(field);
-        Ok(request)
+        Ok(Request::One(request))
     }
 }
 
@@ -60,10 +61,12 @@ impl Client {
     /// [`Error::Status`], also for an empty id; a failed round is reported in its step.
     pub async fn delete(&self, rows: Deletion<'_>) -> Result<Vec<proto::UpkeepStep>, Error> {
         let (mut service, request) = (self.lake_service(), rows.request()?);
-        let done = match rows {
-            Deletion::All | Deletion::Actor(_) => service.delete_rows(request).await,
-            Deletion::Person(_) | Deletion::Import(_) => service.delete(request).await,
-            Deletion::Persons(_) | Deletion::Actors(_) => service.delete_many(request).await,
+        let done = match (request, rows) {
+            (Request::One(request), Deletion::All | Deletion::Actor(_)) => {
+                service.delete_rows(request).await
+            }
+            (Request::One(request), _) => service.delete(request).await,
+            (Request::Many(request), _) => service.delete_many(request).await,
         };
         Ok(done?.into_inner().steps)
     }
@@ -91,7 +94,11 @@ impl Client {
         rows: Deletion<'_>,
     ) -> Result<proto::CountRowsToDeleteResponse, Error> {
         let (mut service, request) = (self.lake_service(), rows.request()?);
-        Ok(service.count_rows_to_delete(request).await?.into_inner())
+        let counts = match request {
+            Request::One(request) => service.count_rows_to_delete(request).await,
+            Request::Many(request) => service.count_many_to_delete(request).await,
+        };
+        Ok(counts?.into_inner())
     }
 
     /// Deletes the rows of one actor, or with `None` all rows of the tenant.

@@ -219,7 +219,7 @@ async fn list_without_ids_or_with_too_many_deletes_nothing() {
         Vec::from_iter((0..10_001).map(|n| format!("user-{n}"))),
     );
     for (ids, reason) in [
-        (&[][..], "must have an id"),
+        (&[][..], "must have ids"),
         (&[String::new()], "must not be empty"),
         (&many, "limit 10000"),
     ] {

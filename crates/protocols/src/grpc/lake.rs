@@ -67,24 +67,27 @@ impl LakeService for Api {
         &self,
         request: Request<proto::DeleteRowsRequest>,
     ) -> Result<Response<proto::DeleteRowsResponse>, Status> {
-        let wanted = request.get_ref();
-        if !(wanted.actors.is_empty() && wanted.persons.is_empty()) {
-            let message = "actors, persons: only the call DeleteMany takes them";
-            return Err(status(Refusal::Invalid(message.to_owned())));
-        }
-        delete(&self.0, request).await
+        let rows = rows_to_delete(&request).map_err(status)?;
+        let (caller, _) = split(request);
+        respond(Box::pin(self.0.delete_rows(&caller, rows)).await)
     }
 
     async fn delete_many(
         &self,
-        request: Request<proto::DeleteRowsRequest>,
+        request: Request<proto::DeleteManyRequest>,
     ) -> Result<Response<proto::DeleteRowsResponse>, Status> {
-        let wanted = request.get_ref();
-        if wanted.actors.is_empty() && wanted.persons.is_empty() {
-            let message = "actors, persons: one of them must have an id";
-            return Err(status(Refusal::Invalid(message.to_owned())));
-        }
-        delete(&self.0, request).await
+        let (caller, request) = split(request);
+        let rows = many_to_delete(request).map_err(status)?;
+        respond(Box::pin(self.0.delete_rows(&caller, rows)).await)
+    }
+
+    async fn count_many_to_delete(
+        &self,
+        request: Request<proto::DeleteManyRequest>,
+    ) -> Result<Response<proto::CountRowsToDeleteResponse>, Status> {
+        let (caller, request) = split(request);
+        let rows = many_to_delete(request).map_err(status)?;
+        respond(Box::pin(self.0.count_rows_to_delete(&caller, rows)).await)
     }
 
     async fn list_deletions(
@@ -129,13 +132,14 @@ impl LakeService for Api {
     }
 }
 
-async fn delete(
-    service: &watershed_service::Service,
-    request: Request<proto::DeleteRowsRequest>,
-) -> Result<Response<proto::DeleteRowsResponse>, Status> {
-    let rows = rows_to_delete(&request).map_err(status)?;
-    let (caller, _) = split(request);
-    respond(Box::pin(service.delete_rows(&caller, rows)).await)
+fn many_to_delete(wanted: proto::DeleteManyRequest) -> Result<RowsToDelete, Refusal> {
+    match (wanted.actors.len(), wanted.persons.len()) {
+        (1.., 0) => Ok(RowsToDelete::Actors(wanted.actors)),
+        (0, 1..) => Ok(RowsToDelete::Persons(wanted.persons)),
+        (actors, persons) => Err(Refusal::Invalid(format!(
+            "actors, persons: exactly one of them must have ids; they have {actors} and {persons}"
+        ))),
+    }
 }
 
 fn rows_to_delete(request: &Request<proto::DeleteRowsRequest>) -> Result<RowsToDelete, Refusal> {
@@ -146,12 +150,9 @@ fn rows_to_delete(request: &Request<proto::DeleteRowsRequest>) -> Result<RowsToD
         .is_some_and(|agent| agent.as_bytes().starts_with(b"tonic/"));
     let given = |id: &String| Some(id.clone()).filter(|id| !id.is_empty());
     let one = |id| given(id).map(|id| vec![id]);
-    let many = |ids: &[String]| (!ids.is_empty()).then(|| ids.to_vec());
     let fields = [
         ("actor", one(&wanted.actor).map(RowsToDelete::Actors)),
         ("person", one(&wanted.person).map(RowsToDelete::Persons)),
-        ("actors", many(&wanted.actors).map(RowsToDelete::Actors)),
-        ("persons", many(&wanted.persons).map(RowsToDelete::Persons)),
         ("import", given(&wanted.import).map(RowsToDelete::Import)),
         ("all_rows", wanted.all_rows.then_some(RowsToDelete::All)),
     ];

@@ -169,6 +169,7 @@ const TABLE: &[Endpoint] = &[
     rpc("/watershed.v1.LakeService/DeleteMany", Admin).audited("rows.deleted"),
     rpc("/watershed.v1.LakeService/ListDeletions", Admin),
     rpc("/watershed.v1.LakeService/CountRowsToDelete", Admin),
+    rpc("/watershed.v1.LakeService/CountManyToDelete", Admin),
     rpc("/watershed.v1.LakeService/ListDeadLetters", ClusterAdmin),
     rpc("/watershed.v1.LakeService/GetDeadLetter", ClusterAdmin),
     rpc("/watershed.v1.LakeService/ReplayDeadLetters", ClusterAdmin).audited("dead_letters.replayed"),
