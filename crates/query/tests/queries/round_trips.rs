@@ -108,6 +108,15 @@ async fn requests_of_scans_searches_and_lookups_overlap_and_are_not_repeated() {
     assert!(rounds.count >= FILES / 8, "{rounds:?}");
 }
 
+/// Files that one partition has read ahead and another has taken must not fill the window.
+#[tokio::test(flavor = "multi_thread")]
+async fn read_ahead_lasts_through_many_more_files_than_requests() {
+    let bucket = Bucket::filled().await;
+    let engine = bucket.engine(4, None).await;
+    let (_, rounds) = bucket.store.rounds_of(rows(&engine, "acme", SUM)).await;
+    assert!(rounds.count <= FILES / 4 + 4, "{rounds:?}");
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn error_and_limit_of_a_scan_end_its_read_ahead() {
     let bucket = Bucket::filled().await;

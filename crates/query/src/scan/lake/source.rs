@@ -106,8 +106,12 @@ impl FileSource for TenantSource {
         self.parquet.table_schema()
     }
 
+    /// Each partition calls this when it starts. They take files from one queue, so they share the read-ahead.
     fn with_batch_size(&self, rows: usize) -> Arc<dyn FileSource> {
-        self.around(self.parquet.with_batch_size(rows))
+        Arc::new(Self {
+            parquet: self.parquet.with_batch_size(rows),
+            ..self.clone()
+        })
     }
 
     fn filter(&self) -> Option<Arc<dyn PhysicalExpr>> {
