@@ -63,21 +63,29 @@ pub fn describe_missing(missing: &BTreeSet<String>) -> Option<String> {
 }
 
 impl Lake {
-    /// Checks files of all tables.
+    /// Checks files of all tables. For [`Extent::Rows`], tables that were loaded within `ahead` will do.
     ///
     /// # Errors
     /// When the catalog or the storage fails.
     pub async fn read_back(&self, extent: Extent<'_>) -> Result<ReadBack, LakeError> {
-        let mut result = self.read_back_once(extent).await?;
+        if let Extent::Rows { to, ahead, .. } = extent
+            && !self.has_local_catalog()
+            && let Ok(found) = Self::read_back_of(self.pin_all_recent(ahead).await?, extent).await
+            && found.missing.is_empty()
+            && covers(&found.watermark, to)
+        {
+            return Ok(found);
+        }
+        let mut result = Self::read_back_of(self.pin_all().await?, extent).await?;
         if !result.missing.is_empty() {
             // The snapshot may have been replaced and expired during the check.
-            result = self.read_back_once(extent).await?;
+            result = Self::read_back_of(self.pin_all().await?, extent).await?;
         }
         Ok(result)
     }
 
-    async fn read_back_once(&self, extent: Extent<'_>) -> Result<ReadBack, LakeError> {
-        let (tables, mut missing) = (self.pin_all().await?, BTreeSet::new());
+    async fn read_back_of(tables: Vec<Pinned>, extent: Extent<'_>) -> Result<ReadBack, LakeError> {
+        let mut missing = BTreeSet::new();
         let mut watermark = tables[0].watermark.clone();
         if let Extent::Rows { to, ahead, .. } = extent {
             watermark = tables[0].watermark_after(to, ahead).unwrap_or(watermark);
@@ -259,8 +267,10 @@ impl Pinned {
 }
 
 fn has_reached(snapshot: &Snapshot, to: &Watermark) -> bool {
-    watermark_at(snapshot).is_some_and(|at| {
-        to.iter()
-            .all(|(shard, seq)| archived_below(&at, *shard) >= *seq)
-    })
+    watermark_at(snapshot).is_some_and(|at| covers(&at, to))
+}
+
+fn covers(at: &Watermark, to: &Watermark) -> bool {
+    to.iter()
+        .all(|(shard, seq)| archived_below(at, *shard) >= *seq)
 }

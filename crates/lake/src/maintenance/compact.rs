@@ -183,10 +183,17 @@ impl EventTable {
         let spans = groups.iter().map(|group| group.partition.period.by);
         let table = &self.with_specs(pinned.table, spans.collect()).await?;
         let written = &Written::new(table, "compacted", &self.files);
-        let tasks = groups
+        let tasks: Vec<_> = groups
             .iter()
             .map(|group| Task::of(table, group))
             .collect::<Result<_, _>>()?;
+        let is_small = tasks.iter().map(Task::cost_bytes).sum::<u64>() < target_bytes / 4;
+        // Each further node would load the table twice from a catalog that may charge for it.
+        let mergers = if is_small && self.files.guard().is_none() {
+            &nodes[..1]
+        } else {
+            &nodes
+        };
         let merger = Merger {
             table,
             limits,
@@ -195,7 +202,7 @@ impl EventTable {
         };
         let merged = round
             .workers
-            .merge(&merger, tasks, &nodes, round.deadline)
+            .merge(&merger, tasks, mergers, round.deadline)
             .await?;
         let done = Compacted::of(&merged);
         let (mut replaced, mut added) = (BTreeSet::new(), Vec::new());

@@ -51,6 +51,12 @@ impl Service {
 /// Logs one line per interval for the whole process: vended credentials make many clients.
 fn log_failure(host: &str, reason: &dyn std::fmt::Display) {
     static LOG: Mutex<(Option<Instant>, u64)> = Mutex::new((None, 0));
+    static FAILED_AT: Mutex<Option<Instant>> = Mutex::new(None);
+    let last = FAILED_AT.lock().replace(Instant::now());
+    // A single failure is ordinary, as when the server has closed an idle connection.
+    if last.is_none_or(|at| at.elapsed() >= 2 * LOG_INTERVAL) {
+        return tracing::debug!(host, %reason, "a request to the object store failed");
+    }
     let (logged_at, failures) = &mut *LOG.lock();
     *failures += 1;
     if logged_at.is_none_or(|at| at.elapsed() >= LOG_INTERVAL) {

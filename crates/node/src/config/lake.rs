@@ -157,7 +157,7 @@ impl Default for LakeConfig {
             request_timeout: DurationSetting::from_secs(30),
             connect_timeout: DurationSetting::from_secs(5),
             compaction: true,
-            compaction_interval: DurationSetting::from_secs(300),
+            compaction_interval: DurationSetting::from_secs(600),
             compaction_target: SizeSetting(128 << 20),
             compaction_memory: SizeSetting(64 << 20),
             // A commit a minute is 1 440 snapshots a day, and each commit writes the list of all that stay.
