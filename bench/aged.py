@@ -21,7 +21,7 @@ from node import Node, print_report, serve
 TENANT = ["--tenant", "tenant-0"]
 LAST_HOUR = "SELECT event_name, count(*) FROM events WHERE timestamp > now() - interval '1 hour' GROUP BY 1"
 COMMITS = 10
-# Days, and snapshots: a day of flushes and compactions makes 1 728, and 2 000 are kept at most.
+# Days, and snapshots: a day of flushes and compactions makes about 1 700, and 2 000 are kept at most.
 LAKES = {"day": (1, 1_728), "year": (365, 2_000)}
 
 
@@ -107,7 +107,8 @@ def main(binary: str, generator: str, root: str, sessions: str = "30") -> None:
         with serve_bucket(folder / "bucket") as bucket:
             report[name] = everyday(binary, folder, bucket)
     with serve_bucket(folder / "bucket") as bucket:
-        report["one person"] = erase(binary, folder, bucket, range(1))
+        # An id in the middle, which the files' bounds do not rule out.
+        report["one person"] = erase(binary, folder, bucket, range(4_242, 4_243))
         report["1000 persons"] = erase(binary, folder, bucket, range(1_000, 2_000))
         report["retention"] = retain(binary, folder, bucket)
     print_report(report)

@@ -27,7 +27,6 @@ const HOUR_US: i64 = 3_600_000_000;
 const DAY_US: i64 = 24 * HOUR_US;
 const EPOCH: Epoch = Epoch(1);
 const ROWS_OF_EACH_TYPE: i64 = 10;
-/// As with the default intervals.
 const FLUSHES_PER_COMPACTION: i64 = 5;
 
 struct Generator {
