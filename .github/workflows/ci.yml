@@ -23,6 +23,8 @@ jobs:
     env:
       CARGO_TARGET_DIR: /var/cache/watershed
       CARGO_INCREMENTAL: "0"
+      # The runners have cgroup v2, and Prometheus's test scripts are not in this repository.
+      TEST_WITHOUT: kubernetes,promqltest
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-node@v4
@@ -32,7 +34,7 @@ jobs:
         with:
           # The test clients, without the build output, which is too large for a cache.
           path: /var/cache/watershed/foreign
-          key: foreign-${{ hashFiles('tests/foreign/**/package.json', 'tests/foreign/*.txt', 'xtask/src/prepare.rs') }}
+          key: foreign-${{ hashFiles('tests/foreign/**/package.json', 'tests/foreign/*.txt', 'xtask/src/prepare.rs', 'xtask/src/prepare/*') }}
       - run: apt-get update && apt-get install --yes --no-install-recommends python3-venv procps
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: .ci/run

@@ -18,7 +18,8 @@ const HELP: &str = "cargo xtask <task>
   test     the gate; --all adds the long suites, --ci fails if a prerequisite is missing
   lint     format, tidy, licences, JavaScript, Python, clippy
   tidy     project rules: layers, terms, links
-  prepare  installs the clients of all tests, if absent
+  prepare  installs the gate's programs into the target folder; --all adds those of the long suites
+           --system installs Debian's packages on the machine instead, and needs root
   package  packages the client crate and builds its example outside the workspace
   dist     builds the archive, .deb, container image, checksums and SBOM
   fix      formats and applies clippy's suggestions
@@ -29,7 +30,7 @@ fn main() -> ExitCode {
     let done = match task.as_str() {
         "lint" => lint(),
         "tidy" => tidy(),
-        "prepare" => prepare::prepare(&root(), true),
+        "prepare" => prepare::task(&root(), std::env::args().skip(2)),
         "test" => test::Options::parse(std::env::args().skip(2))
             .and_then(|options| test::run(&root(), options)),
         "dist" => dist::run(&root(), std::env::args().skip(2)),

@@ -1,31 +1,46 @@
-//! Installs the programs that tests need: pinned Python environments, an Iceberg REST catalog, Kubernetes and node modules, in
-//! the target folder; and programs of Debian: a browser, PostgreSQL with wal2json, MariaDB, Java.
+//! Installs the programs that tests need into the target folder: Python environments, node modules,
+//! servers and Kubernetes. Only [`system`] changes anything else.
 
-pub(crate) mod alertmanager;
-pub(crate) mod jaeger;
 pub(crate) mod kubernetes;
-pub(crate) mod prometheus;
+pub(crate) mod system;
+pub(crate) mod unpacked;
 
+use std::ffi::OsStr;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::Context as _;
 
-use crate::process::output;
+use unpacked::{ALERTMANAGER, JAEGER, NGINX, PROMETHEUS, SEAWEEDFS};
+
+/// Runs `cargo xtask prepare`.
+pub(crate) fn task(root: &Path, flags: impl Iterator<Item = String>) -> anyhow::Result<()> {
+    let (mut all, mut is_system) = (false, false);
+    for flag in flags {
+        match flag.as_str() {
+            "--all" => all = true,
+            "--system" => is_system = true,
+            _ => anyhow::bail!("usage: cargo xtask prepare [--all] [--system]"),
+        }
+    }
+    if is_system {
+        system::install(root, all)
+    } else {
+        prepare(root, all)
+    }
+}
 
 /// Installs what is absent or was pinned otherwise; with `all`, also for the long suites.
 pub(crate) fn prepare(root: &Path, all: bool) -> anyhow::Result<()> {
     let folder = target(root).join("foreign");
     // `test` finds and reports the programs that remain missing.
-    if Path::new("/usr/bin/apt-get").exists()
-        && output(Command::new("id").arg("-u"))? == "0\n"
-        && let Err(error) = debian(all)
-            .and_then(|()| prometheus::install(root))
-            .and_then(|()| unpack(root, "nginx", &nginx_path(root)))
-            .and_then(|()| alertmanager::install(root))
-            .and_then(|()| jaeger::install(root))
-            .and_then(|()| kubernetes::install(root))
+    let long = [NGINX, JAEGER, SEAWEEDFS].into_iter().filter(|_| all);
+    let servers = [PROMETHEUS, ALERTMANAGER].into_iter().chain(long);
+    let results = servers.map(|server| server.install(root));
+    for error in results
+        .chain([kubernetes::install(root)])
+        .filter_map(Result::err)
     {
         crate::report(&format!("{error:#}"));
     }
@@ -85,10 +100,8 @@ pub(crate) fn python(root: &Path) -> anyhow::Result<()> {
 fn environment(pins: &Path, folder: &Path) -> anyhow::Result<()> {
     install(pins, folder, || {
         run(Command::new("python3").args(["-m", "venv"]).arg(folder))?;
-        run(
-            Command::new(folder.join("bin/python")).args(["-m", "pip", "install", "--quiet", "uv"])
-        )?;
-        let mut uv = Command::new(folder.join("bin/uv"));
+        run(installer(folder.join("bin/python")).args(["-m", "pip", "install", "--quiet", "uv"]))?;
+        let mut uv = installer(folder.join("bin/uv"));
         run(uv
             .args(["pip", "install", "--quiet", "--python"])
             .arg(folder.join("bin/python"))
@@ -97,22 +110,35 @@ fn environment(pins: &Path, folder: &Path) -> anyhow::Result<()> {
     })
 }
 
-/// Unpacks a package of Debian for one program; installing it would start a service.
-fn unpack(root: &Path, package: &str, program: &Path) -> anyhow::Result<()> {
-    if program.exists() {
-        return Ok(());
-    }
-    let folder = target(root).join("foreign").join(package);
-    fs::create_dir_all(&folder)?;
-    let script =
-        "apt-get update -qq && apt-get download -qq \"$0\" && dpkg-deb -x *.deb . && rm *.deb";
-    run(Command::new("sh")
-        .args(["-c", script, package])
-        .current_dir(folder))
+/// A package manager whose caches and logs stay in the target folder.
+fn installer(program: impl AsRef<OsStr>) -> Command {
+    let (mut command, cache) = (
+        Command::new(program),
+        target(&crate::root()).join("downloads"),
+    );
+    command
+        .env("XDG_CACHE_HOME", &cache)
+        .env("npm_config_cache", cache.join("npm"))
+        .env("npm_config_update_notifier", "false");
+    command
 }
 
-pub(crate) fn nginx_path(root: &Path) -> PathBuf {
-    target(root).join("foreign/nginx/usr/sbin/nginx")
+/// The same for micromamba, which writes to the home folder whatever its settings.
+fn conda(program: impl AsRef<OsStr>) -> Command {
+    let (mut command, home) = (
+        Command::new(program),
+        target(&crate::root()).join("downloads"),
+    );
+    let settings = std::env::home_dir().map(|own| own.join(".condarc"));
+    command
+        .envs(
+            settings
+                .filter(|file| file.exists())
+                .map(|file| ("CONDARC", file)),
+        )
+        .envs(["HOME", "XDG_CACHE_HOME"].map(|name| (name, &home)))
+        .env("MAMBA_ROOT_PREFIX", home.join("mamba"));
+    command
 }
 
 /// The REST catalog of the tests. Its build takes 13 minutes of one core.
@@ -144,89 +170,10 @@ fn cargo_install(arguments: &[&str], folder: &Path) -> anyhow::Result<()> {
 pub(crate) fn node(pins: &Path, folder: &Path) -> anyhow::Result<()> {
     install(pins, folder, || {
         fs::copy(pins, folder.join("package.json"))?;
-        run(Command::new("npm")
+        run(installer("npm")
             .args(["install", "--no-audit", "--no-fund", "--silent"])
             .current_dir(folder))
     })
-}
-
-/// A program from Debian's packages.
-pub(crate) struct Program {
-    /// The files that tests use.
-    files: &'static [&'static str],
-    pub(crate) packages: &'static [&'static str],
-    /// Only the long suites need it.
-    is_long: bool,
-}
-
-impl Program {
-    /// Whether the selected tests need it and it is absent.
-    pub(crate) fn is_wanted(&self, all: bool) -> bool {
-        (all || !self.is_long) && !self.files.iter().all(|file| Path::new(file).exists())
-    }
-}
-
-pub(crate) const IPROUTE: Program = Program {
-    files: &["/usr/bin/ip", "/usr/bin/pgrep", "/usr/bin/openssl"],
-    packages: &["iproute2", "procps", "openssl"],
-    is_long: false,
-};
-/// Playwright's own browser would have to be downloaded.
-pub(crate) const CHROMIUM: Program = Program {
-    files: &["/usr/bin/chromium"],
-    packages: &["chromium", "fonts-dejavu-core"],
-    is_long: false,
-};
-pub(crate) const POSTGRESQL: Program = Program {
-    files: &[
-        "/usr/lib/postgresql/15/bin/postgres",
-        "/usr/lib/postgresql/15/lib/wal2json.so",
-    ],
-    packages: &["postgresql-15", "postgresql-15-wal2json"],
-    is_long: false,
-};
-/// The packages without `core` would start a service.
-pub(crate) const MARIADB: Program = Program {
-    files: &["/usr/sbin/mariadbd", "/usr/bin/mariadb"],
-    packages: &["mariadb-server-core", "mariadb-client-core"],
-    is_long: true,
-};
-pub(crate) const JAVA: Program = Program {
-    files: &["/usr/bin/java"],
-    packages: &["openjdk-17-jre-headless"],
-    is_long: true,
-};
-/// The compiler runs a program from its source file.
-pub(crate) const JDBC: Program = Program {
-    files: &["/usr/bin/javac", "/usr/share/java/postgresql.jar"],
-    packages: &["openjdk-17-jdk-headless", "libpostgresql-jdbc-java"],
-    is_long: true,
-};
-pub(crate) const PACKAGING: Program = Program {
-    files: &[
-        "/usr/bin/umoci",
-        "/usr/bin/systemd-sysusers",
-        "/usr/bin/zstd",
-    ],
-    packages: &["umoci", "systemd", "zstd"],
-    is_long: true,
-};
-
-fn debian(all: bool) -> anyhow::Result<()> {
-    let packages: Vec<&str> = [
-        IPROUTE, CHROMIUM, POSTGRESQL, MARIADB, JAVA, JDBC, PACKAGING,
-    ]
-    .iter()
-    .filter(|program| program.is_wanted(all))
-    .flat_map(|program| program.packages.iter().copied())
-    .collect();
-    if packages.is_empty() {
-        return Ok(());
-    }
-    run(Command::new("apt-get").args(["update", "-qq"]))?;
-    let install = ["install", "-y", "-qq", "--no-install-recommends"];
-    run(Command::new("apt-get").args(install).args(&packages))
-        .with_context(|| format!("packages of Debian are missing: {packages:?}"))
 }
 
 /// Records what was installed.

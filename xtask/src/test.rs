@@ -24,7 +24,7 @@ const GATE_TENANTS_REQUESTS: &str = "20";
 pub(crate) struct Options {
     /// Adds the long suites.
     all: bool,
-    /// A missing prerequisite is a failure, and the listed tests are retried.
+    /// A missing prerequisite is a failure unless `TEST_WITHOUT` names it, and the listed tests are retried.
     ci: bool,
 }
 
@@ -46,8 +46,10 @@ impl Options {
 pub(crate) fn run(root: &Path, options: Options) -> anyhow::Result<()> {
     let mut steps = Steps::default();
     let missing = install_and_build(root, options, &mut steps)?;
-    if options.ci && !missing.is_empty() {
-        let reasons = Vec::from_iter(missing.iter().map(|one| one.reason.as_str()));
+    let without = std::env::var("TEST_WITHOUT").unwrap_or_default();
+    let required = (missing.iter()).filter(|one| without.split(',').all(|name| name != one.name));
+    let reasons = Vec::from_iter(required.map(|one| format!("{}: {}", one.name, one.reason)));
+    if options.ci && !reasons.is_empty() {
         anyhow::bail!("prerequisites are missing:\n  {}", reasons.join("\n  "));
     }
     steps.run("doc tests", || {
@@ -70,7 +72,7 @@ pub(crate) fn run(root: &Path, options: Options) -> anyhow::Result<()> {
         runner.env("TENANTS_REQUESTS", GATE_TENANTS_REQUESTS);
     }
     let status = runner.status().context("cannot run nextest")?;
-    for Missing { reason, tests } in &missing {
+    for Missing { reason, tests, .. } in &missing {
         let mut list = nextest(root, "list", options)?;
         let names = output(list.args(["--cargo-quiet", "--message-format=human", "-E", tests]))?;
         crate::report(&format!(

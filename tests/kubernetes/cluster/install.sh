@@ -7,9 +7,8 @@ mkdir -p bin debian images
 [ -d conda ] || micromamba create --quiet --yes --prefix "$PWD/conda" --override-channels --channel conda-forge \
   kubernetes-server=1.34.3 kubernetes-client=1.34.3 etcd=3.4.16 coredns=1.8.4 cni-plugins=1.3.0 seaweedfs=4.18
 # Debian 12 keeps these at containerd 1.6, runc 1.1 and nftables 1.0.
-apt-get update -qq
-apt-get download -qq containerd runc nftables libnftables1 libnftnl11 libjansson4 libxtables12 libmnl0 libedit2 libbsd0 libseccomp2
-for package in *.deb; do dpkg-deb --extract "$package" debian && rm "$package"; done
+"$scripts/../../foreign/debian.sh" debian bookworm \
+  containerd runc nftables libnftables1 libnftnl11 libjansson4 libxtables12 libmnl0 libedit2 libbsd0 libseccomp2
 
 for name in etcd kube-{apiserver,controller-manager,scheduler,proxy} kubelet kubectl coredns weed; do ln -sf "../conda/bin/$name" bin/; done
 for name in containerd containerd-shim-runc-v2 ctr; do ln -sf "../debian/usr/bin/$name" bin/; done

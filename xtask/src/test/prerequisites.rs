@@ -4,10 +4,13 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::prepare::{self, Program, alertmanager, jaeger, kubernetes, prometheus};
+use crate::prepare::system::{self, Program};
+use crate::prepare::{kubernetes, unpacked};
 
 /// Tests that cannot run here.
 pub(super) struct Missing {
+    /// The prerequisite, as `TEST_WITHOUT` names it.
+    pub(super) name: &'static str,
     pub(super) reason: String,
     /// A filter in nextest's syntax.
     pub(super) tests: &'static str,
@@ -16,6 +19,8 @@ pub(super) struct Missing {
 /// Tests that create namespaces or mount file systems.
 const NEED_ROOT: &str = "binary(smoke) | test(#documented::*) | test(#packages::*)
     | binary(alerts) & test(#faults::*)
+    | test(#full::*) | test(=retention::size_limit_frees_a_full_disk_and_reads_never_fail)
+    | test(=disk::backup_to_a_read_only_folder_names_the_path_and_the_cause)
     | test(=disk::node_killed_on_a_full_disk_starts_and_frees_space)
     | test(=disk::retry_is_recognised_after_early_trimming_and_a_restart)
     | test(=disk::write_that_waits_for_space_has_an_unknown_outcome)
@@ -33,28 +38,33 @@ const NEED_CHROMIUM: &str = "(binary(console) - test(=api) - test(=logic))
 const NEED_POSTGRESQL: &str = "test(#channel_binding::*) | test(#databases::*) | test(#shop::*)
     | binary(ingest) & (test(#debezium::*) | test(#postgres::*) | test(#pump::*))
     | binary(reading) & test(#postgres::*)
-    | binary(console) & test(=shop)
+    | binary(console) & (test(=connect) | test(=shop))
     | test(=tls::pump_follows_sslmode_and_sends_with_key_over_tls)";
 const NEED_JAVA: &str = "binary(ingest) & test(#debezium::*) | test(#debezium_mysql::*)
     | test(=databases::debezium_values_look_as_in_the_database)";
 const NEED_PROMETHEUS: &str = "test(=alerts::promtool_passes_and_each_alert_has_a_test_and_a_page)
     | test(=promtool::live_rules_agree) | test(=promtool::random_rules_over_the_past_agree)
-    | test(=promtool::templates_agree)
+    | test(=promtool::templates_agree) | binary(promql) & (test(#programs::*) | test(#random::*))
     | test(=management::api_of_prometheus_has_the_responses_of_prometheus)
     | test(=prometheus::real_prometheus_writes_with_both_versions)";
+const NEED_ALERTMANAGER: &str = "binary(console) & test(=shop)
+    | test(=formats::alertmanagers_get_alerts_and_webhooks_get_their_format)";
+const NEED_SEAWEEDFS: &str = "test(#engines::*)
+    | test(=catalogs::table_bucket_of_seaweedfs_keeps_rows_its_owner_and_dead_letters)
+    | test(=catalogs::client_of_google_keeps_the_lake_and_a_backup)";
 
 const PROGRAMS: &[(&Program, &str)] = &[
-    (&prepare::IPROUTE, NEED_ROOT),
-    (&prepare::CHROMIUM, NEED_CHROMIUM),
-    (&prepare::POSTGRESQL, NEED_POSTGRESQL),
-    (&prepare::JAVA, NEED_JAVA),
+    (&system::IPROUTE, NEED_ROOT),
+    (&system::CHROMIUM, NEED_CHROMIUM),
+    (&system::POSTGRESQL, NEED_POSTGRESQL),
+    (&system::JAVA, NEED_JAVA),
     (
-        &prepare::JDBC,
+        &system::JDBC,
         "test(=postgres::jdbc_reads_metadata_and_rows)",
     ),
-    (&prepare::MARIADB, "test(#debezium_mysql::*)"),
+    (&system::MARIADB, "test(#debezium_mysql::*)"),
     (
-        &prepare::PACKAGING,
+        &system::PACKAGING,
         "test(#packages::*) | test(#upgrade::*) & binary(kubernetes)",
     ),
 ];
@@ -62,64 +72,62 @@ const PROGRAMS: &[(&Program, &str)] = &[
 /// Looks at the machine after `prepare` has installed what it could.
 pub(super) fn missing(root: &Path, all: bool) -> Vec<Missing> {
     let mut missing = Vec::new();
-    if let Some(error) = namespace_error() {
-        missing.push(Missing {
-            reason: format!("namespaces and mounts need root on Linux ({error})"),
-            tests: NEED_ROOT,
-        });
-    }
-    if let Some(lack) = namespace_error().or_else(|| kubernetes::lack(root)) {
-        missing.push(Missing {
-            reason: format!("Kubernetes cannot run here: {lack}"),
-            tests: "binary(kubernetes) - test(#manifests::*)",
-        });
-    }
-    if !jaeger::is_installed(root) {
-        missing.push(Missing {
-            reason: "Jaeger UI is installed with micromamba, after Debian's packages".to_owned(),
-            tests: "test(=jaeger::ui_shows_search_trace_and_dependencies)",
-        });
-    }
+    let mut add = |name, reason: Option<String>, tests| {
+        missing.extend(reason.map(|reason| Missing {
+            name,
+            reason,
+            tests,
+        }));
+    };
+    let no_root = namespace_error()
+        .map(|error| format!("namespaces and mounts need root on Linux ({error})"));
+    add("root", no_root.clone(), NEED_ROOT);
+    let lack = no_root.or_else(|| kubernetes::lack(root));
+    add(
+        "kubernetes",
+        lack.map(|lack| format!("Kubernetes cannot run here: {lack}")),
+        "binary(kubernetes) - test(#manifests::*)",
+    );
     let scripts = std::env::var_os("TEST_PROMQL")
         .map_or_else(|| root.join("../shared/data/promqltest"), PathBuf::from);
-    if !scripts.exists() {
-        missing.push(Missing {
-            reason: format!("Prometheus's test scripts are not in {}", scripts.display()),
-            tests: "test(=conformance::scripts_of_prometheus_pass_except_as_listed)",
-        });
-    }
+    add(
+        "promqltest",
+        (!scripts.exists()).then(|| {
+            format!(
+                "Prometheus's test scripts are not in {}: set TEST_PROMQL",
+                scripts.display()
+            )
+        }),
+        "test(=conformance::scripts_of_prometheus_pass_except_as_listed)",
+    );
+    let flag = if all { " --all" } else { "" };
+    let absent = |names: &str| {
+        format!(
+            "{names} must be installed: as root on Debian 12, run `cargo xtask prepare --system{flag}`"
+        )
+    };
     for (program, tests) in PROGRAMS {
-        if program.is_wanted(all) {
-            let packages = program.packages.join(" ");
-            missing.push(Missing {
-                reason: format!("Debian 12's packages are not installed: {packages}"),
-                tests,
-            });
-        }
+        let reason = program
+            .is_wanted(all)
+            .then(|| absent(&program.packages.join(", ")));
+        add(program.packages[0], reason, tests);
     }
-    for (name, is_installed, tests) in [
+    let reason = (!system::has_templates()).then(|| absent("Alertmanager's templates"));
+    add(unpacked::ALERTMANAGER.name, reason, NEED_ALERTMANAGER);
+    let long = [
+        (unpacked::SEAWEEDFS, NEED_SEAWEEDFS),
+        (unpacked::NGINX, "binary(console) & test(=proxy)"),
         (
-            "Prometheus",
-            prometheus::is_installed(root),
-            NEED_PROMETHEUS,
+            unpacked::JAEGER,
+            "test(=jaeger::ui_shows_search_trace_and_dependencies)",
         ),
-        (
-            "Alertmanager",
-            alertmanager::is_installed(root),
-            "test(=formats::alertmanagers_get_alerts_and_webhooks_get_their_format)
-            | binary(console) & test(=shop)",
-        ),
-        (
-            "nginx",
-            prepare::nginx_path(root).exists(),
-            "binary(console) & test(=proxy)",
-        ),
-    ] {
-        if !is_installed {
-            let reason =
-                format!("{name} is unpacked from Debian's package, which needs apt and root");
-            missing.push(Missing { reason, tests });
-        }
+    ];
+    let gate = [
+        (unpacked::PROMETHEUS, NEED_PROMETHEUS),
+        (unpacked::ALERTMANAGER, NEED_ALERTMANAGER),
+    ];
+    for (server, tests) in gate.into_iter().chain(long.into_iter().filter(|_| all)) {
+        add(server.name, server.lack(root), tests);
     }
     missing
 }

@@ -33,6 +33,7 @@ pub(super) fn provide(root: &Path) -> anyhow::Result<Vec<Missing>> {
             && let Err(error) = build(root, commit, &file)
         {
             missing.push(Missing {
+                name: "releases",
                 reason: format!(
                     "{} is absent and cannot be built: {error:#}",
                     file.display()
@@ -43,6 +44,7 @@ pub(super) fn provide(root: &Path) -> anyhow::Result<Vec<Missing>> {
     }
     if !folder.join(BOUNDS_SAMPLE).exists() {
         missing.push(Missing {
+            name: "releases",
             reason: format!("{BOUNDS_SAMPLE} is not in {}", folder.display()),
             tests: NEED_BOUNDS_SAMPLE,
         });

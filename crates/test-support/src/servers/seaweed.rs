@@ -51,7 +51,7 @@ impl Seaweed {
         let addresses = PORTS
             .map(|_| TcpListener::bind(("127.0.0.1", 0)).expect("a free port"))
             .map(|listener| listener.local_addr().expect("an address"));
-        let mut command = Command::new(foreign("kubernetes/bin/weed"));
+        let mut command = Command::new(foreign("seaweedfs/bin/weed"));
         command
             .args([
                 "server",

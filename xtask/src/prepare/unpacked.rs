@@ -1,0 +1,87 @@
+//! Servers that are unpacked from the packages of Debian and conda-forge into the target folder.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use super::{conda, run, target};
+
+/// A folder below `foreign`.
+pub(crate) struct Unpacked {
+    pub(crate) name: &'static str,
+    source: Source,
+    /// The file that is unpacked last.
+    program: &'static str,
+}
+
+enum Source {
+    /// A suite and its packages.
+    Debian(&'static str, &'static [&'static str]),
+    CondaForge(&'static str),
+}
+
+pub(crate) const NGINX: Unpacked = Unpacked {
+    name: "nginx",
+    source: Source::Debian("bookworm", &["nginx"]),
+    program: "usr/sbin/nginx",
+};
+pub(crate) const ALERTMANAGER: Unpacked = Unpacked {
+    name: "prometheus-alertmanager",
+    source: Source::Debian("bookworm", &["prometheus-alertmanager"]),
+    program: "usr/bin/prometheus-alertmanager",
+};
+/// These builds also run on Debian 12, whose Prometheus 2 has other query results and no remote write 2.0.
+pub(crate) const PROMETHEUS: Unpacked = Unpacked {
+    name: "prometheus",
+    source: Source::Debian("sid", &["prometheus", "promtool", "victoria-metrics"]),
+    program: "usr/bin/vmalert",
+};
+/// For the build of Jaeger UI that it serves.
+pub(crate) const JAEGER: Unpacked = Unpacked {
+    name: "jaeger",
+    source: Source::CondaForge("jaeger-query=1.31.0"),
+    program: "bin/jaeger-query",
+};
+pub(crate) const SEAWEEDFS: Unpacked = Unpacked {
+    name: "seaweedfs",
+    source: Source::CondaForge("seaweedfs=4.18"),
+    program: "bin/weed",
+};
+
+impl Unpacked {
+    pub(super) fn folder(&self, root: &Path) -> PathBuf {
+        target(root).join("foreign").join(self.name)
+    }
+
+    /// The way to get it, if it is absent.
+    pub(crate) fn lack(&self, root: &Path) -> Option<String> {
+        let source = match self.source {
+            Source::Debian(..) => "Debian: it needs apt with the sources of Debian 12",
+            Source::CondaForge(_) => "conda-forge: put micromamba on the PATH",
+        };
+        let is_installed = self.folder(root).join(self.program).exists();
+        (!is_installed).then(|| format!("{} comes from {source}", self.name))
+    }
+
+    pub(super) fn install(&self, root: &Path) -> anyhow::Result<()> {
+        if self.lack(root).is_none() {
+            return Ok(());
+        }
+        let folder = self.folder(root);
+        if folder.exists() {
+            fs::remove_dir_all(&folder)?;
+        }
+        match self.source {
+            Source::Debian(suite, packages) => {
+                run(Command::new(root.join("tests/foreign/debian.sh"))
+                    .arg(folder)
+                    .arg(suite)
+                    .args(packages))
+            }
+            Source::CondaForge(package) => run(conda("micromamba")
+                .args(["create", "--quiet", "--yes", "--no-deps", package])
+                .args(["--override-channels", "--channel=conda-forge", "--prefix"])
+                .arg(folder)),
+        }
+    }
+}
