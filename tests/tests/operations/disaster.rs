@@ -216,3 +216,46 @@ async fn adoption_takes_routing_keys_and_objects_from_the_lake() {
     fleet.set("auth", "on");
     assert_back(&mut fleet, &revoked).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn unfinished_deletion_continues_after_the_restore() {
+    let (moto, mut fleet) = (Moto::start(), Fleet::new(1).await);
+    use_bucket(&mut fleet, &moto);
+    "deletion::after_dead_letters=pause".clone_into(&mut fleet.nodes[0].fail_points);
+    start(&mut fleet).await;
+    archive(&fleet.nodes[0], 0).await;
+    let client = client_of(&fleet.nodes[0], "north").await;
+    let deletion = client.clone();
+    let deletion = tokio::spawn(async move { deletion.delete_rows(None).await });
+    until("it is stored", async || {
+        !client.deletions().await.unwrap().is_empty()
+    })
+    .await;
+    // The second write begins after the record.
+    for name in ["first", "second"] {
+        let before = copies(&fleet);
+        client
+            .objects()
+            .put("dashboard", name, 0, "title: Sales")
+            .await
+            .unwrap();
+        until("the next copy", async || copies(&fleet) != before).await;
+    }
+    assert_eq!(rows(&client, "SELECT id FROM events").await, BATCH);
+    let node = &mut fleet.nodes[0];
+    node.kill();
+    deletion.await.unwrap().unwrap_err();
+    fs::remove_dir_all(node.setting("data_dir")).unwrap();
+    node.fail_points.clear();
+
+    node.cli(&["restore", "--from-lake"], 0);
+    start(&mut fleet).await;
+    let client = client_of(&fleet.nodes[0], "north").await;
+    until("the deletion ends", async || {
+        client.deletions().await.unwrap().is_empty()
+    })
+    .await;
+    assert_eq!(rows(&client, "SELECT id FROM events").await, 0);
+    let neighbour = client_of(&fleet.nodes[0], "south").await;
+    assert_eq!(rows(&neighbour, "SELECT id FROM events").await, BATCH);
+}

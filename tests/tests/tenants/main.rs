@@ -8,7 +8,7 @@
 //! * timings: `ingested_at`, `batch_id`, `complete_to`, versions of stored objects, and `Duration` in
 //!   `EXPLAIN ANALYZE`
 //! * positions: `_shard`, `_seq`, resume tokens, `coverage.shards`, and where messages end
-//! * progress reports
+//! * progress reports, and whether an error comes before the status or breaks the body
 //! * the order of rows without `ORDER BY`, and which error is reported if several rows fail
 
 mod events;
@@ -43,10 +43,20 @@ async fn compare(worlds: &[World; 2], grammar: &mut Grammar, tier: &str, count: 
         // Only a value of the tenant's own may fail a request.
         let is_error = alone.starts_with(responses::ERROR);
         failed += u64::from(is_error);
-        if alone != shared
+        let is_broken = |response: &str| response.contains(responses::BROKEN);
+        let is_own_error = |response: &str| {
+            response.starts_with(responses::ERROR)
+                && (is_broken(response) || response.contains("'mistake'"))
+        };
+        let are_alike = if is_broken(&alone) || is_broken(&shared) {
+            is_own_error(&alone) && is_own_error(&shared)
+        } else {
+            alone == shared
+        };
+        if !are_alike
             || shared.contains(SECRET)
             || shared.contains(&dir[1..])
-            || (is_error && !alone.contains("'mistake'"))
+            || (is_error && !is_own_error(&alone))
         {
             differences.push(format!(
                 "{request:?}\n  alone:  {alone:.700}\n  shared: {shared:.700}"
@@ -82,6 +92,12 @@ async fn responses_are_the_same(mut worlds: [World; 2], seed: u64, count: u64) {
         world.send_own(Stage::Second).await;
     }
     compare(&worlds, &mut grammar, "both tiers", count).await;
+    for nodes in worlds.iter().map(|world| &world.nodes) {
+        let distributed = nodes
+            .iter()
+            .map(|node| node.metric("watershed_peer_partials_total"));
+        assert_eq!(distributed.sum::<f64>() > 0.0, nodes.len() > 1);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -18,6 +18,8 @@ use crate::world::World;
 
 /// The start of the text for a failed request.
 pub(crate) const ERROR: &str = "error";
+/// An error without a reason; the bytes that came before it follow.
+pub(crate) const BROKEN: &str = "broken body:";
 const TIMINGS_AND_POSITIONS: &[&str] = &[
     "ingested_at",
     "batch_id",
@@ -102,17 +104,16 @@ fn grpc<T>(result: Result<T, Error>) -> Result<T, String> {
 
 /// On a busy machine, an error can come after the status has been sent. It then only breaks the body.
 async fn body(request: RequestBuilder) -> Result<Vec<u8>, String> {
-    for _ in 0..10 {
-        let copy = request.try_clone().expect("no stream");
-        let response = copy.send().await.expect("a response");
-        let status = response.status();
-        match response.bytes().await {
-            Ok(body) if status.is_success() => return Ok(body.into()),
-            Ok(body) => return Err(format!("{status} {}", String::from_utf8_lossy(&body))),
-            Err(_broken) => {}
+    let mut response = request.send().await.expect("a response");
+    let (status, mut body) = (response.status(), Vec::new());
+    loop {
+        match response.chunk().await {
+            Ok(Some(chunk)) => body.extend(chunk),
+            Ok(None) if status.is_success() => return Ok(body),
+            Ok(None) => return Err(format!("{status} {}", String::from_utf8_lossy(&body))),
+            Err(_) => return Err(format!("{BROKEN} {}", String::from_utf8_lossy(&body))),
         }
     }
-    panic!("ten bodies were broken");
 }
 
 fn json(body: &[u8]) -> Value {

@@ -187,8 +187,10 @@ async fn archive_with_vended_credentials(edit: fn(&mut Value)) -> Vec<ProxiedReq
         "the metadata service was contacted"
     );
     let requests = requests.lock().clone();
-    let deletes =
-        |request: &ProxiedRequest| request.method == "DELETE" || request.path.contains("?delete");
+    let deletes = |request: &ProxiedRequest| {
+        (request.method == "DELETE" || request.path.contains("?delete"))
+            && (request.path.clone() + &String::from_utf8_lossy(&request.body)).contains(".parquet")
+    };
     assert!(requests.iter().any(deletes), "joined files are deleted");
     requests
 }
