@@ -26,7 +26,10 @@ pub(crate) async fn run<T: Send + 'static>(
 
 /// About a quarter of the share of others where the processor is short, all of it where it is not: sched(7), niceness 6.
 fn step_back() {
+    #[cfg(target_os = "linux")]
     let policy = ThreadSchedulePolicy::Normal(NormalThreadSchedulePolicy::Batch);
+    #[cfg(not(target_os = "linux"))]
+    let policy = ThreadSchedulePolicy::Normal(NormalThreadSchedulePolicy::Other);
     let set = |priority| set_thread_priority_and_policy(thread_native_id(), priority, policy);
     let share = ThreadPriorityValue::try_from(PRIORITY).map(ThreadPriority::Crossplatform);
     if !share.is_ok_and(|share| set(share).is_ok()) {

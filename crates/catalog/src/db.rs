@@ -14,6 +14,7 @@ const BUSY_AGAIN: Duration = Duration::from_millis(10);
 /// A checkpoint after each commit keeps the main file current even if its write-ahead log is lost.
 const LAYOUT: &str = "
 PRAGMA synchronous = FULL;
+PRAGMA fullfsync = ON;
 PRAGMA wal_autocheckpoint = 1;
 CREATE TABLE IF NOT EXISTS iceberg_tables (
     catalog_name VARCHAR(255) NOT NULL,

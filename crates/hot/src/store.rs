@@ -302,6 +302,8 @@ fn prepare(connection: &Connection) -> Result<(), HotError> {
     }
     connection.pragma_update(None, "journal_mode", "WAL")?;
     connection.pragma_update(None, "synchronous", "FULL")?;
+    // On macOS, a plain fsync leaves the data in the drive's cache.
+    connection.pragma_update(None, "fullfsync", "ON")?;
     // Zeroes deleted rows in pages that are written anyway.
     connection.pragma_update(None, "secure_delete", "FAST")?;
     connection.pragma_update(None, "journal_size_limit", WAL_BYTES_MAX)?;

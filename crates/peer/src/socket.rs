@@ -12,7 +12,7 @@ use tokio::time::timeout;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use crate::DialError;
-use crate::limits::{CONNECT_DEADLINE, KEEPALIVE_IDLE, KEEPALIVE_INTERVAL, UNACKNOWLEDGED_MAX};
+use crate::limits::{CONNECT_DEADLINE, KEEPALIVE_IDLE, KEEPALIVE_INTERVAL};
 use crate::tls::{Identity, name_of};
 
 const BACKLOG: i32 = 1024;
@@ -60,7 +60,9 @@ fn tune(stream: &TcpStream) -> io::Result<()> {
             .with_interval(KEEPALIVE_INTERVAL),
     )?;
     // Without it a frozen or partitioned peer is not noticed for minutes.
-    socket.set_tcp_user_timeout(Some(UNACKNOWLEDGED_MAX))
+    #[cfg(target_os = "linux")]
+    socket.set_tcp_user_timeout(Some(crate::limits::UNACKNOWLEDGED_MAX))?;
+    Ok(())
 }
 
 /// A plain or a TLS stream.
