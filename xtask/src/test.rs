@@ -46,7 +46,8 @@ impl Options {
 pub(crate) fn run(root: &Path, options: Options) -> anyhow::Result<()> {
     let mut steps = Steps::default();
     let missing = install_and_build(root, options, &mut steps)?;
-    let without = std::env::var("TEST_WITHOUT").unwrap_or_default();
+    let without = std::env::var_os("TEST_WITHOUT").unwrap_or_default();
+    let without = without.to_string_lossy();
     let required = (missing.iter()).filter(|one| without.split(',').all(|name| name != one.name));
     let reasons = Vec::from_iter(required.map(|one| format!("{}: {}", one.name, one.reason)));
     if options.ci && !reasons.is_empty() {

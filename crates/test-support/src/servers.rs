@@ -22,7 +22,7 @@ fn foreign(name: &str) -> PathBuf {
     let path = crate::target().join("foreign").join(name);
     assert!(
         path.exists(),
-        "{} is missing: run `cargo xtask prepare`",
+        "{} is missing: run `cargo xtask prepare --all`",
         path.display()
     );
     path
