@@ -21,14 +21,17 @@ from node import Node, print_report, serve
 TENANT = ["--tenant", "tenant-0"]
 LAST_HOUR = "SELECT event_name, count(*) FROM events WHERE timestamp > now() - interval '1 hour' GROUP BY 1"
 COMMITS = 10
+RETENTION = 'lake.tenant_retention.tenant-17 = "335d"'
 # Days, and snapshots: a day of flushes and compactions makes about 1 700, and 2 000 are kept at most.
 LAKES = {"day": (1, 1_728), "year": (365, 2_000)}
 
 
-def start(binary: str, folder: Path, bucket: Bucket, *settings: str) -> AbstractContextManager[Node]:
+def start(binary: str, folder: Path, bucket: Bucket, *settings: str, toml: str = "") -> AbstractContextManager[Node]:
     """Starts a node with empty caches. The generated hours are small, and would otherwise be merged into days."""
     shutil.rmtree(folder / "node/lake-cache", ignore_errors=True)
-    return serve(binary, folder / "node", [*bucket.settings, "lake.partition_max=hour", *settings])
+    file = folder / "settings.toml"
+    file.write_text(toml)
+    return serve(binary, folder / "node", [*bucket.settings, "lake.partition_max=hour", *settings], flags=[f"--config={file}"])
 
 
 def generate(binary: str, generator: str, folder: Path, size: tuple[int, int], sessions: str) -> None:
@@ -85,10 +88,10 @@ def data_files(folder: Path) -> set[Path]:
 
 
 def retain(binary: str, folder: Path, bucket: Bucket) -> dict[str, Any]:
-    """One tenant keeps a week. The second run follows a restart, with nothing to do."""
+    """One tenant keeps eleven months. The second run follows a restart, with nothing to do."""
     report: dict[str, Any] = {}
     for run in ["first", "second"]:
-        with start(binary, folder, bucket, "lake.tenant_retention.tenant-17=7d", "lake.retention_interval=10s", "lake.compaction=false") as node:
+        with start(binary, folder, bucket, "lake.retention_interval=10s", "lake.compaction=false", toml=RETENTION) as node:
             time.sleep(5)
             with bucket.measure(node) as report[run]:
                 if run == "first":

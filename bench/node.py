@@ -85,9 +85,14 @@ class Node(Server):
 
 @contextmanager
 def serve(
-    binary: str, folder: str | Path, settings: list[str], environment: dict[str, str] | None = None, launcher: Sequence[str] = ()
+    binary: str,
+    folder: str | Path,
+    settings: list[str],
+    environment: dict[str, str] | None = None,
+    launcher: Sequence[str] = (),
+    flags: Sequence[str] = (),
 ) -> Iterator[Node]:
-    command = [*launcher, binary, "serve", f"--data-dir={folder}", *(f"--set={setting}" for setting in ADDRESSES + settings)]
+    command = [*launcher, binary, "serve", *flags, f"--data-dir={folder}", *(f"--set={setting}" for setting in ADDRESSES + settings)]
     with tempfile.NamedTemporaryFile("r") as log, open(log.name, "w") as output:
         with subprocess.Popen(command, stderr=output, env=os.environ | (environment or {})) as process:
             try:
