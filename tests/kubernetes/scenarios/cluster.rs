@@ -109,7 +109,7 @@ impl Cluster {
     /// Imports an image on every machine.
     pub(crate) fn import(&self, archive: &str) {
         self.sh(&format!(
-            "seq 3 | xargs -P 3 -I N on.sh N ctr --namespace k8s.io images import $(realpath {archive})"
+            "seq 3 | xargs -P 3 -I % on.sh % ctr --namespace k8s.io images import $(realpath {archive})"
         ));
     }
 
