@@ -275,6 +275,11 @@ impl Doctor<'_> {
             );
             return Ok(tables);
         };
+        // First, because positions in another owner's lake say nothing about this folder.
+        if !is_moved {
+            let owner = shared.lake_owner().await?;
+            survey.expected.check_owner(owner.as_ref())?;
+        }
         self.positions(shared, survey)?;
         if is_moved {
             self.report(
@@ -284,9 +289,6 @@ impl Doctor<'_> {
             );
             return Ok(Vec::new());
         }
-        survey
-            .expected
-            .check_owner(shared.lake_owner().await?.as_ref())?;
         self.report(Severity::Ok, "catalog", name);
         Ok(tables)
     }
