@@ -54,8 +54,8 @@ pub(crate) struct Flags {
     /// Delete an actor without events every few seconds, so that logs are trimmed and replicas catch up by snapshots.
     #[arg(long)]
     deletions: bool,
-    /// Keep the lake in an S3 server that is slow and fails, and spread the events over months; needs `--python` with moto.
-    #[arg(long, requires = "python")]
+    /// Keep the lake in an S3 server that is slow and fails, and spread the events over months.
+    #[arg(long)]
     bucket: bool,
     /// The program `watershed`; for `committer` and `prove` it must be built with fail points.
     #[arg(

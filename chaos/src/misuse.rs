@@ -8,7 +8,6 @@
 pub mod clients;
 mod grammar;
 mod load;
-pub mod node;
 pub mod postgres;
 mod readers;
 
@@ -17,16 +16,15 @@ use std::process::Command;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-use anyhow::Context as _;
 use serde::Serialize;
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinSet;
+use watershed_test_support::node::Node;
 
 use crate::shell::print_note;
 
 use clients::{Tally, Target};
 use load::{Load, Measured};
-use node::Node;
 
 /// The default of the setting `drain_timeout`.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(20);
@@ -89,18 +87,18 @@ impl Report {
 }
 
 impl Misuse {
-    /// Runs the scenario with the program `server`, keeping data and log in `dir`.
+    /// Runs the scenario with the program `server`, keeping its data in `dir`.
     ///
     /// # Errors
     /// When the node dies, reaches its memory limit, does not shut down in time, or loses events.
     pub async fn run(&self, server: PathBuf, dir: &Path) -> anyhow::Result<Report> {
-        let budget = format!("memory_budget={}MiB", self.memory_mib / 2);
-        let settings = [budget, "pg_addr=127.0.0.1:0".to_owned()];
-        let mut node = Node::start(Command::new(&server), dir, &settings).await?;
+        let budget = format!("--set=memory_budget={}MiB", self.memory_mib / 2);
+        let start = |flags: &[&str]| Node::start(Command::new(&server), &dir.join("data"), flags);
+        let mut node = start(&[&budget, "--set=pg_addr=127.0.0.1:0"])?;
         let target = Target {
             grpc: node.grpc.clone(),
             http: node.http.clone(),
-            postgres: node.postgres().context("the node reports no pg_addr")?,
+            postgres: node.postgres(),
         };
         clients::store_large_trace(&target, self.trace_spans).await?;
         let load = Load::new(&node.grpc);
@@ -123,7 +121,7 @@ impl Misuse {
         }
         let disturbed = tokio::select! {
             measured = load.run(half, self.duration) => measured,
-            error = node.watch(self.memory_mib) => return Err(error),
+            error = watch(&node, self.memory_mib) => return Err(error),
         };
         let peak_memory_mib = node.peak_memory_mib()?;
         print_note(&format!(
@@ -133,16 +131,11 @@ impl Misuse {
         tally
             .is_over
             .store(true, std::sync::atomic::Ordering::Relaxed);
-        let shutdown = node.terminate(DRAIN_TIMEOUT).await;
+        let shutdown = node.stop(DRAIN_TIMEOUT).await;
         clients.shutdown().await;
         let shutdown_seconds = shutdown?.as_secs_f64();
 
-        let node = Node::start(
-            Command::new(&server),
-            dir,
-            &["query_deadline=10m".to_owned()],
-        )
-        .await?;
+        let node = start(&["--set=query_deadline=10m"])?;
         let acknowledged = load.verify(&node.grpc).await?;
         let actions = tally.actions.lock().clone();
         Ok(Report {
@@ -154,5 +147,16 @@ impl Misuse {
             shutdown_seconds,
             acknowledged,
         })
+    }
+}
+
+/// Returns when the process ends or reaches `limit_mib`.
+async fn watch(node: &Node, limit_mib: u64) -> anyhow::Error {
+    loop {
+        match node.peak_memory_mib() {
+            Ok(peak) if peak < limit_mib => tokio::time::sleep(Duration::from_millis(20)).await,
+            Ok(peak) => return anyhow::anyhow!("the node uses {peak} MiB, limit {limit_mib}"),
+            Err(error) => return error,
+        }
     }
 }

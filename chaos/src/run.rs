@@ -68,11 +68,7 @@ pub async fn run(
         .iter()
         .for_each(|fault| print_note(&format!("planned {fault}")));
     let bucket = if scenario.has_bucket {
-        let python = scenario
-            .python
-            .as_ref()
-            .context("--bucket needs --python")?;
-        Some(Bucket::start(python, network.service()?, scenario.seed)?)
+        Some(Bucket::start(network.service()?, scenario.seed).await)
     } else {
         None
     };
@@ -182,8 +178,8 @@ impl Run<'_> {
     /// Whole again, in use again, and at rest.
     async fn heal(&mut self, shared: &Shared, workload: &mut Workload) -> anyhow::Result<()> {
         print_note("everything is healed");
-        if let Some(bucket) = &mut self.bucket {
-            self.bucket_counts = bucket.heal()?;
+        if let Some(bucket) = &self.bucket {
+            self.bucket_counts = bucket.heal();
         }
         self.cluster.heal()?;
         self.note(settle::whole(&self.cluster, 1).await).await;

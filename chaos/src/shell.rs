@@ -31,14 +31,6 @@ pub fn finish(command: &mut Command) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Sends a signal, like `TERM`, to a process that may be gone.
-///
-/// # Errors
-/// When there is no such process.
-pub fn signal(pid: u32, name: &str) -> anyhow::Result<()> {
-    run(&format!("kill -{name} {pid}"))
-}
-
 /// Prints a line with the seconds since the first one.
 #[expect(clippy::print_stderr, reason = "a program for people")]
 pub fn print_note(line: &str) {

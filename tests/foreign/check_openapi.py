@@ -1,7 +1,7 @@
 """Validates a node's OpenAPI document, and holds the node's responses against it with Schemathesis.
 
 Arguments: the node's address, its admin key, a query key of the tenant `acme`, and `short` or `long`.
-Prints the number of requests. `OPENAPI_SEED` selects other random requests.
+Prints the number of requests. `TEST_SEED` selects other random requests.
 """
 
 import json
@@ -18,7 +18,7 @@ from schemathesis import GenerationMode
 from schemathesis.specs.openapi import checks
 
 URL, ADMIN, QUERY_KEY, MODE = sys.argv[1:]
-SEED = int(os.environ.get("OPENAPI_SEED", "1"))
+SEED = 1 + int(os.environ.get("TEST_SEED", "0"))
 # For each operation: cases at the bounds of its schemas, and random ones, both valid and invalid.
 BOUNDARY_CASES, RANDOM_CASES = {"short": (0, 2), "long": (150, 30)}[MODE]
 CHECKS = [

@@ -13,7 +13,36 @@ stop_node() {
   node=
 }
 
-# A reader would start a node in another terminal, and end a stream with Ctrl-C.
+# One event for each filter in the documented streams.
+send_events() {
+  local now=$(date +%s%N) id=$(openssl rand -hex 8)
+  local checkout='"resource": {"attributes": [{"key": "service.name", "value": {"stringValue": "checkout"}}]}'
+  post() { env curl -sS --fail -o /dev/null "http://127.0.0.1:4318/v1/$1" --json "${@:2}"; }
+  post traces '{"resourceSpans": [{'"$checkout"', "scopeSpans": [{"spans": [{"name": "pay",
+    "traceId": "'$id$id'", "spanId": "'$id'", "startTimeUnixNano": "'$((now - 200000000))'", "endTimeUnixNano": "'$now'",
+    "attributes": [{"key": "http.response.status_code", "value": {"intValue": "500"}}]}]}]}]}'
+  post logs '{"resourceLogs": [{'"$checkout"', "scopeLogs": [{"logRecords": [{"body": {"stringValue": "paid"}}]}]}]}'
+  post track '{"userId": "u1", "event": "Signup"}' -H 'x-scope-orgid: acme'
+}
+
+# follow PATTERN COMMAND...: ends a stream like Ctrl-C, once a line of its output has matched.
+follow() {
+  local deadline=$((SECONDS + 90))
+  : > stream.out
+  env "${@:2}" >> stream.out &
+  local reader=$!
+  until grep -qE "$1" stream.out; do
+    kill -0 $reader
+    ((SECONDS < deadline)) || { echo "the stream delivered nothing" >&2; return 1; }
+    send_events
+    sleep 0.3
+  done
+  kill $reader
+  wait $reader || true
+  cat stream.out
+}
+
+# A reader would start a node in another terminal.
 watershed() {
   echo "+ watershed $*" >&2
   case "$*" in
@@ -30,7 +59,7 @@ watershed() {
     restore*)
       [[ -e $2 ]] || env watershed backup "$2"
       env watershed "$@" ;;
-    tail*) timeout 1 watershed "$@" || [[ $? == 124 ]] ;;
+    tail*) follow 'checkout|Signup|trace\.' watershed "$@" ;;
     sql*) env watershed "$@" <<< 'SELECT 1' ;;
     cluster\ status*) timeout 60 bash -c 'until watershed "$@"; do sleep 0.5; done' - "$@" ;;
     *) env watershed "$@" ;;
@@ -39,7 +68,7 @@ watershed() {
 
 curl() {
   case "$1" in
-    -N*) env curl --fail-with-body --max-time 1 "$@" || [[ $? == 28 ]] ;;
+    -N*) follow '^data: .*("event_type"|"n")' curl --fail-with-body "$@" ;;
     *) env curl --fail-with-body "$@" ;;
   esac
 }

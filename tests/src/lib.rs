@@ -24,7 +24,7 @@ pub mod workerd;
 use arrow::array::AsArray;
 use arrow::datatypes::Int64Type;
 use watershed_client::{Client, Error};
-pub use watershed_test_support::{target, until};
+pub use watershed_test_support::{binary, seed, target, until};
 
 /// Repeats a request while its error is retryable, for example during an election.
 ///

@@ -14,7 +14,7 @@ impl Pump {
     /// When there is no binary.
     #[must_use]
     pub fn start(url: &str, slot: &str, http: &str, flags: &[&str]) -> Self {
-        let mut command = Command::new(crate::target().join("debug/watershed"));
+        let mut command = Command::new(crate::binary());
         // The URL may hold a password: it does not belong on a command line.
         command
             .env("WATERSHED_POSTGRES_URL", url)

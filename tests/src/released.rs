@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 
-/// A file in the folder that `TEST_RELEASES` names, or that `cargo xtask test --all` fills.
+/// A file in the folder that `TEST_RELEASES` names. `cargo xtask test` sets it.
 ///
 /// # Panics
 /// When it is absent.

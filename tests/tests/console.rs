@@ -15,28 +15,8 @@ fn run(suite: &str) {
 }
 
 #[test]
-fn accessibility() {
-    run("accessibility");
-}
-
-#[test]
-fn alerts() {
-    run("alerts");
-}
-
-#[test]
 fn api() {
     run("api");
-}
-
-#[test]
-fn chart() {
-    run("chart");
-}
-
-#[test]
-fn cluster() {
-    run("cluster");
 }
 
 #[test]
@@ -50,33 +30,8 @@ fn dashboards() {
 }
 
 #[test]
-fn dashboards_editing() {
-    run("dashboards-editing");
-}
-
-#[test]
-fn design() {
-    run("design");
-}
-
-#[test]
-fn errors() {
-    run("errors");
-}
-
-#[test]
 fn hostile() {
     run("hostile");
-}
-
-#[test]
-fn jobs() {
-    run("jobs");
-}
-
-#[test]
-fn keep() {
-    run("keep");
 }
 
 #[test]
@@ -90,48 +45,13 @@ fn logic() {
 }
 
 #[test]
-fn metrics() {
-    run("metrics");
-}
-
-#[test]
-fn page() {
-    run("page");
-}
-
-#[test]
-fn persons() {
-    run("persons");
-}
-
-#[test]
-fn proxy() {
-    run("proxy");
-}
-
-#[test]
-fn replay() {
-    run("replay");
-}
-
-#[test]
 fn rows() {
     run("rows");
 }
 
 #[test]
-fn scale() {
-    run("scale");
-}
-
-#[test]
 fn services() {
     run("services");
-}
-
-#[test]
-fn shop() {
-    run("shop");
 }
 
 #[test]
@@ -144,7 +64,91 @@ fn visitor() {
     run("visitor");
 }
 
-#[test]
-fn vitals() {
-    run("vitals");
+mod long {
+    use super::*;
+
+    #[test]
+    fn accessibility() {
+        run("accessibility");
+    }
+
+    #[test]
+    fn alerts() {
+        run("alerts");
+    }
+
+    #[test]
+    fn chart() {
+        run("chart");
+    }
+
+    #[test]
+    fn cluster() {
+        run("cluster");
+    }
+
+    #[test]
+    fn dashboards_editing() {
+        run("dashboards-editing");
+    }
+
+    #[test]
+    fn design() {
+        run("design");
+    }
+
+    #[test]
+    fn errors() {
+        run("errors");
+    }
+
+    #[test]
+    fn jobs() {
+        run("jobs");
+    }
+
+    #[test]
+    fn keep() {
+        run("keep");
+    }
+
+    #[test]
+    fn metrics() {
+        run("metrics");
+    }
+
+    #[test]
+    fn page() {
+        run("page");
+    }
+
+    #[test]
+    fn persons() {
+        run("persons");
+    }
+
+    #[test]
+    fn proxy() {
+        run("proxy");
+    }
+
+    #[test]
+    fn replay() {
+        run("replay");
+    }
+
+    #[test]
+    fn scale() {
+        run("scale");
+    }
+
+    #[test]
+    fn shop() {
+        run("shop");
+    }
+
+    #[test]
+    fn vitals() {
+        run("vitals");
+    }
 }

@@ -16,6 +16,7 @@ use std::process::{Command, ExitCode};
 const HELP: &str = "cargo xtask <task>
 
   test     the gate; --all adds the long suites, --ci fails if a prerequisite is missing
+  rotate   SECONDS: for that long, starts the long tests that passed least recently
   lint     format, tidy, licences, JavaScript, Python, clippy
   tidy     project rules: layers, terms, links
   prepare  installs the gate's programs into the target folder; --all adds those of the long suites
@@ -33,6 +34,7 @@ fn main() -> ExitCode {
         "prepare" => prepare::task(&root(), std::env::args().skip(2)),
         "test" => test::Options::parse(std::env::args().skip(2))
             .and_then(|options| test::run(&root(), options)),
+        "rotate" => test::rotation::run(&root(), std::env::args().nth(2)),
         "dist" => dist::run(&root(), std::env::args().skip(2)),
         "package" => package::check(&root()),
         "fix" => fix(),
@@ -70,6 +72,16 @@ fn as_from_a_shell() -> Command {
     cargo
 }
 
+/// Names a program that compiles the workspace's crates. With clippy, one build also lints.
+const WRAPPER: &str = "RUSTC_WORKSPACE_WRAPPER";
+
+/// Cargo for code that is not this workspace's.
+fn without_lints() -> Command {
+    let mut cargo = as_from_a_shell();
+    cargo.env_remove(WRAPPER);
+    cargo
+}
+
 fn cargo(arguments: &[&str]) -> anyhow::Result<()> {
     report(&format!("+ cargo {}", arguments.join(" ")));
     let status = as_from_a_shell()
@@ -91,9 +103,13 @@ fn lint() -> anyhow::Result<()> {
         let ruff = prepare::target(&root).join("foreign/python/bin/ruff");
         prepare::run(Command::new(ruff).args(["check", "--no-cache"]).arg(&root))
     })?;
-    steps.run("clippy", || {
-        cargo(&["clippy", "--workspace", "--all-targets", "--", "-Dwarnings"])
-    })?;
+    if std::env::var_os(WRAPPER).is_some_and(|wrapper| wrapper == "clippy-driver") {
+        report("clippy runs in the build of the tests");
+    } else {
+        steps.run("clippy", || {
+            cargo(&["clippy", "--workspace", "--all-targets", "--", "-Dwarnings"])
+        })?;
+    }
     steps.report();
     Ok(())
 }

@@ -62,7 +62,7 @@ debug = false
 "#
     );
     fs::write(project.join("Cargo.toml"), manifest)?;
-    let mut cargo = crate::as_from_a_shell();
+    let mut cargo = crate::without_lints();
     output(
         cargo
             .args(["build", "--offline", "--target-dir"])

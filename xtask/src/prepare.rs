@@ -14,6 +14,9 @@ use anyhow::Context as _;
 
 use unpacked::{ALERTMANAGER, JAEGER, NGINX, PROMETHEUS, SEAWEEDFS};
 
+const NEXTEST: &str = "cargo-nextest@0.9.143";
+const UV: &str = "uv==0.13.15";
+
 /// Runs `cargo xtask prepare`.
 pub(crate) fn task(root: &Path, flags: impl Iterator<Item = String>) -> anyhow::Result<()> {
     let (mut all, mut is_system) = (false, false);
@@ -35,15 +38,16 @@ pub(crate) fn task(root: &Path, flags: impl Iterator<Item = String>) -> anyhow::
 pub(crate) fn prepare(root: &Path, all: bool) -> anyhow::Result<()> {
     let folder = target(root).join("foreign");
     // `test` finds and reports the programs that remain missing.
-    let long = [NGINX, JAEGER, SEAWEEDFS].into_iter().filter(|_| all);
+    let long = [NGINX, JAEGER].into_iter().filter(|_| all);
     let servers = [PROMETHEUS, ALERTMANAGER].into_iter().chain(long);
     let results = servers.map(|server| server.install(root));
-    for error in results
-        .chain([kubernetes::install(root)])
-        .filter_map(Result::err)
-    {
+    let kubernetes = all.then(|| kubernetes::install(root));
+    for error in results.chain(kubernetes).filter_map(Result::err) {
         crate::report(&format!("{error:#}"));
     }
+    SEAWEEDFS
+        .install(root)
+        .context("the tests' S3 server comes from conda-forge: put micromamba on the PATH")?;
     python(root)?;
     if all {
         environment(
@@ -80,9 +84,9 @@ pub(crate) fn prepare(root: &Path, all: bool) -> anyhow::Result<()> {
         .args(["nextest", "--version"])
         .output()?;
     if !nextest.status.success() {
-        cargo_install(NEXTEST, &folder.join("nextest"))?;
+        build_nextest(&folder.join("nextest"))?;
     }
-    cargo_install(RUSTBERG, &folder.join("rustberg"))
+    Ok(())
 }
 
 pub(crate) fn target(root: &Path) -> PathBuf {
@@ -97,16 +101,19 @@ pub(crate) fn python(root: &Path) -> anyhow::Result<()> {
     )
 }
 
+/// The file with the extension `lock` beside `pins` has the versions of indirect dependencies.
 fn environment(pins: &Path, folder: &Path) -> anyhow::Result<()> {
-    install(pins, folder, || {
+    let lock = pins.with_extension("lock");
+    install(&[pins, &lock], folder, || {
         run(Command::new("python3").args(["-m", "venv"]).arg(folder))?;
-        run(installer(folder.join("bin/python")).args(["-m", "pip", "install", "--quiet", "uv"]))?;
-        let mut uv = installer(folder.join("bin/uv"));
-        run(uv
+        run(installer(folder.join("bin/python")).args(["-m", "pip", "install", "--quiet", UV]))?;
+        run(installer(folder.join("bin/uv"))
             .args(["pip", "install", "--quiet", "--python"])
             .arg(folder.join("bin/python"))
-            .arg("-r")
-            .arg(pins))
+            .arg("--requirements")
+            .arg(pins)
+            .arg("--constraints")
+            .arg(&lock))
     })
 }
 
@@ -141,37 +148,32 @@ fn conda(program: impl AsRef<OsStr>) -> Command {
     command
 }
 
-/// The REST catalog of the tests. Its build takes 13 minutes of one core.
-const RUSTBERG: &[&str] = &[
-    "rustberg@0.3.0",
-    "--no-default-features",
-    "--features=cli,storage-s3",
-];
-const NEXTEST: &[&str] = &["cargo-nextest@0.9.143", "--locked"];
-
-/// Builds a program once, without optimisation or debug information.
-fn cargo_install(arguments: &[&str], folder: &Path) -> anyhow::Result<()> {
-    if fs::read_to_string(folder.join(MARK)).is_ok_and(|installed| installed == arguments[0]) {
+/// Builds it once, without optimisation or debug information.
+fn build_nextest(folder: &Path) -> anyhow::Result<()> {
+    if fs::read_to_string(folder.join(MARK)).is_ok_and(|installed| installed == NEXTEST) {
         return Ok(());
     }
     let build = folder.join("build");
-    run(Command::new(env!("CARGO"))
-        .args(["install", "--quiet", "--debug", "--force"])
-        .args(arguments)
+    run(crate::without_lints()
+        .args([
+            "install", "--quiet", "--debug", "--force", "--locked", NEXTEST,
+        ])
         .arg("--root")
         .arg(folder)
         .arg("--target-dir")
         .arg(&build)
         .env("CARGO_PROFILE_DEV_DEBUG", "0"))?;
     fs::remove_dir_all(build)?;
-    Ok(fs::write(folder.join(MARK), arguments[0])?)
+    Ok(fs::write(folder.join(MARK), NEXTEST)?)
 }
 
 pub(crate) fn node(pins: &Path, folder: &Path) -> anyhow::Result<()> {
-    install(pins, folder, || {
+    let lock = pins.with_file_name("package-lock.json");
+    install(&[pins, &lock], folder, || {
         fs::copy(pins, folder.join("package.json"))?;
+        fs::copy(&lock, folder.join("package-lock.json"))?;
         run(installer("npm")
-            .args(["install", "--no-audit", "--no-fund", "--silent"])
+            .args(["ci", "--no-audit", "--no-fund", "--loglevel=error"])
             .current_dir(folder))
     })
 }
@@ -181,11 +183,12 @@ const MARK: &str = ".installed";
 
 /// A copy of the pins beside what was installed says that it is whole.
 fn install(
-    pins: &Path,
+    pins: &[&Path],
     folder: &Path,
     run: impl FnOnce() -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
-    let (wanted, mark) = (fs::read(pins)?, folder.join(MARK));
+    let files = pins.iter().map(fs::read).collect::<Result<Vec<_>, _>>()?;
+    let (wanted, mark) = (files.concat(), folder.join(MARK));
     if fs::read(&mark).is_ok_and(|installed| installed == wanted) {
         return Ok(());
     }
@@ -193,7 +196,7 @@ fn install(
         fs::remove_dir_all(folder)?;
     }
     fs::create_dir_all(folder)?;
-    run().with_context(|| format!("foreign clients of {} are missing", pins.display()))?;
+    run().with_context(|| format!("foreign clients of {} are missing", pins[0].display()))?;
     Ok(fs::write(mark, wanted)?)
 }
 

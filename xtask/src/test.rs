@@ -1,10 +1,12 @@
-//! `cargo xtask test`: the gate, and with `--all` the long suites of `.config/nextest.toml` too.
+//! `cargo xtask test`: the gate, and with `--all` the tests in modules named `long` too.
 
 #[cfg(test)]
 mod names;
 mod prerequisites;
 mod releases;
+pub(crate) mod rotation;
 
+use std::hash::{BuildHasher as _, RandomState};
 use std::path::Path;
 use std::process::Command;
 
@@ -17,12 +19,12 @@ use prerequisites::Missing;
 
 /// Tests run the binary with its fail points, which do nothing unless `FAILPOINTS` is set.
 const WORKSPACE: [&str; 3] = ["--workspace", "--features", "watershed-cli/failpoints"];
-/// Random requests for each tier in the gate's tests of tenant isolation.
-const GATE_TENANTS_REQUESTS: &str = "20";
+/// Most tests wait for timers and elections more than they compute.
+const TESTS_PER_CORE: usize = 2;
 
 #[derive(Default, Clone, Copy)]
 pub(crate) struct Options {
-    /// Adds the long suites.
+    /// Adds the long tests.
     all: bool,
     /// A missing prerequisite is a failure unless `TEST_WITHOUT` names it, and the listed tests are retried.
     ci: bool,
@@ -46,13 +48,6 @@ impl Options {
 pub(crate) fn run(root: &Path, options: Options) -> anyhow::Result<()> {
     let mut steps = Steps::default();
     let missing = install_and_build(root, options, &mut steps)?;
-    let without = std::env::var_os("TEST_WITHOUT").unwrap_or_default();
-    let without = without.to_string_lossy();
-    let required = (missing.iter()).filter(|one| without.split(',').all(|name| name != one.name));
-    let reasons = Vec::from_iter(required.map(|one| format!("{}: {}", one.name, one.reason)));
-    if options.ci && !reasons.is_empty() {
-        anyhow::bail!("prerequisites are missing:\n  {}", reasons.join("\n  "));
-    }
     steps.run("doc tests", || {
         cargo(&[&["test", "--doc", "--quiet"], &WORKSPACE[..]].concat())
     })?;
@@ -63,23 +58,21 @@ pub(crate) fn run(root: &Path, options: Options) -> anyhow::Result<()> {
     steps.report();
 
     let mut runner = nextest(root, "run", options)?;
-    runner.arg("--no-fail-fast");
+    runner.args(["--no-fail-fast", "-E", &runnable(&missing)]);
     runner.args((!options.ci).then_some("--retries=0"));
-    if !missing.is_empty() {
-        let left_out = Vec::from_iter(missing.iter().map(|one| one.tests));
-        runner.args(["-E", &format!("not ({})", left_out.join(" | "))]);
+    let threads = std::thread::available_parallelism()?.get() * TESTS_PER_CORE;
+    if std::env::var_os("NEXTEST_TEST_THREADS").is_none() {
+        runner.arg(format!("--test-threads={threads}"));
     }
-    if !options.all && std::env::var_os("TENANTS_REQUESTS").is_none() {
-        runner.env("TENANTS_REQUESTS", GATE_TENANTS_REQUESTS);
+    if options.all {
+        runner.env("TEST_SEED", seed());
     }
     let status = runner.status().context("cannot run nextest")?;
     for Missing { reason, tests, .. } in &missing {
-        let mut list = nextest(root, "list", options)?;
-        let names = output(list.args(["--cargo-quiet", "--message-format=human", "-E", tests]))?;
-        crate::report(&format!(
-            "\nSkipped, because {reason}:\n{}",
-            names.trim_end()
-        ));
+        let names = list(root, options, tests)?.join("\n    ");
+        if !names.is_empty() {
+            crate::report(&format!("\nSkipped, because {reason}:\n    {names}"));
+        }
     }
     anyhow::ensure!(status.success(), "tests failed");
     Ok(())
@@ -94,7 +87,14 @@ fn install_and_build(
     std::thread::scope(|scope| {
         let installing = scope.spawn(|| prepare::prepare(root, options.all));
         // Together: tests have features of their own, so dependencies would otherwise be built twice.
-        let build = ["build", "--bins", "--tests", "--examples"];
+        let build = [
+            "build",
+            "--bins",
+            "--tests",
+            "--examples",
+            "--bench=*",
+            "--timings",
+        ];
         steps.run("build", || cargo(&[&build, &WORKSPACE[..]].concat()))?;
         steps.run("test clients, after the build", || {
             installing
@@ -103,10 +103,41 @@ fn install_and_build(
         })
     })?;
     let mut missing = prerequisites::missing(root, options.all);
-    if options.all {
-        missing.extend(steps.run("released binaries", || releases::provide(root))?);
+    // CI's time is limited, and each release is a cold build.
+    let may_build = options.all && !options.ci;
+    missing.extend(steps.run("released binaries", || releases::provide(root, may_build))?);
+
+    let without = std::env::var_os("TEST_WITHOUT").unwrap_or_default();
+    let without = without.to_string_lossy();
+    let required = (missing.iter()).filter(|one| without.split(',').all(|name| name != one.name));
+    let reasons = Vec::from_iter(required.map(|one| format!("{}: {}", one.name, one.reason)));
+    if options.ci && !reasons.is_empty() {
+        anyhow::bail!("prerequisites are missing:\n  {}", reasons.join("\n  "));
     }
     Ok(missing)
+}
+
+/// The filter for the tests that lack nothing.
+fn runnable(missing: &[Missing]) -> String {
+    let left_out = missing.iter().map(|one| one.tests).chain(["none()"]);
+    format!("not ({})", Vec::from_iter(left_out).join(" | "))
+}
+
+/// The seed of a long run: `TEST_SEED`, or a new one.
+fn seed() -> String {
+    let seed = std::env::var_os("TEST_SEED").map_or_else(
+        || (RandomState::new().hash_one(()) >> 32).to_string(),
+        |seed| seed.to_string_lossy().into_owned(),
+    );
+    crate::report(&format!("TEST_SEED={seed} repeats this run's random tests"));
+    seed
+}
+
+/// Each test as its executable and its name, with a space between them.
+fn list(root: &Path, options: Options, filter: &str) -> anyhow::Result<Vec<String>> {
+    let mut list = nextest(root, "list", options)?;
+    let names = output(list.args(["--cargo-quiet", "--message-format=oneline", "-E", filter]))?;
+    Ok(names.lines().map(str::to_owned).collect())
 }
 
 fn nextest(root: &Path, action: &str, options: Options) -> anyhow::Result<Command> {
@@ -114,12 +145,13 @@ fn nextest(root: &Path, action: &str, options: Options) -> anyhow::Result<Comman
     let inherited = std::env::var_os("PATH").unwrap_or_default();
     let installed = prepare::target(root).join("foreign/nextest/bin");
     let path = std::env::join_paths(std::env::split_paths(&inherited).chain([installed]))?;
+    let profile = if options.all { "long" } else { "gate" };
     let mut nextest = crate::as_from_a_shell();
     nextest
-        .args(["nextest", action, "--profile=gate"])
-        .args(options.all.then_some("--ignore-default-filter"))
+        .args(["nextest", action, "--profile", profile])
         .args(WORKSPACE)
         .env("PATH", path)
+        .env("TEST_RELEASES", releases::folder(root)?)
         .current_dir(root);
     Ok(nextest)
 }

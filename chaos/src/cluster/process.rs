@@ -1,16 +1,15 @@
 //! A node's process. It is restarted when it dies, as in Kubernetes, unless a fault keeps it down.
 
-use std::fs::OpenOptions;
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
-use anyhow::Context as _;
 use parking_lot::{Mutex, MutexGuard};
 use serde::Serialize;
+use watershed_test_support::process::Process as Child;
 
 use super::FailPoints;
-use crate::shell::{print_note, signal};
+use crate::shell::print_note;
 
 /// The command that starts a node.
 #[derive(Debug)]
@@ -99,7 +98,6 @@ impl Process {
             fail_points,
             log,
         } = &self.launch;
-        let log = OpenOptions::new().create(true).append(true).open(log)?;
         let points = fail_points.of(*place, state.life, state.is_healed);
         let mut command = Command::new("nsenter");
         command
@@ -114,11 +112,7 @@ impl Process {
         if !points.is_empty() {
             command.env("FAILPOINTS", &points);
         }
-        command
-            .stdin(Stdio::null())
-            .stdout(log.try_clone()?)
-            .stderr(log);
-        state.child = Some(command.spawn().context("nsenter")?);
+        state.child = Some(Child::spawn(&mut command, Some(log))?);
         state.life += 1;
         (state.fail_points, state.is_stopping, state.start_again) = (points, false, None);
         Ok(())
@@ -130,12 +124,7 @@ impl Process {
         if !state.is_wanted {
             return Ok(());
         }
-        let ended = state
-            .child
-            .as_mut()
-            .map(Child::try_wait)
-            .transpose()?
-            .flatten();
+        let ended = state.child.as_mut().and_then(Child::status);
         if let Some(status) = ended {
             state.child = None;
             if !state.is_stopping {
@@ -174,10 +163,7 @@ impl Process {
     pub(super) fn kill_and(&self, done: impl FnOnce() -> anyhow::Result<()>) -> anyhow::Result<()> {
         let mut state = self.state();
         state.is_wanted = false;
-        if let Some(mut child) = state.child.take() {
-            child.kill()?;
-            child.wait()?;
-        }
+        state.child = None;
         done()
     }
 
@@ -209,7 +195,7 @@ impl Process {
     pub(super) async fn exited(&self, life: u32, patience: Duration) -> anyhow::Result<bool> {
         let end = Instant::now() + patience;
         while Instant::now() < end {
-            if let Some(was_well) = self.ended(life)? {
+            if let Some(was_well) = self.ended(life) {
                 return Ok(was_well);
             }
             tokio::time::sleep(TICK).await;
@@ -219,24 +205,22 @@ impl Process {
     }
 
     /// Whether a run exited successfully; `None` while it lasts. Another fault may have ended or restarted it.
-    fn ended(&self, life: u32) -> anyhow::Result<Option<bool>> {
+    fn ended(&self, life: u32) -> Option<bool> {
         let mut state = self.state();
         if state.life != life {
-            return Ok(Some(true));
+            return Some(true);
         }
         let Some(child) = &mut state.child else {
-            return Ok(Some(true));
+            return Some(true);
         };
-        let Some(status) = child.try_wait()? else {
-            return Ok(None);
-        };
+        let status = child.status()?;
         state.child = None;
-        Ok(Some(status.success()))
+        Some(status.success())
     }
 
     pub(super) fn signal(&self, name: &str) {
         if let Some(child) = &self.state().child {
-            drop(signal(child.id(), name));
+            drop(child.signal(name));
         }
     }
 

@@ -6,12 +6,13 @@ pub mod commit_port;
 pub mod compaction;
 pub mod lake;
 pub mod nemesis;
+pub mod node;
+pub mod process;
 pub mod proxy;
 pub mod r2;
 pub mod random;
 pub mod servers;
 pub mod sets;
-pub mod signatures;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -19,14 +20,28 @@ use std::time::{Duration, Instant};
 
 use watershed_schema::TenantId;
 
-/// The folder that cargo builds into: tests are in `<target>/<profile>/deps`.
+pub use node::binary;
+
+/// The folder that cargo builds into: programs are in `<target>/<profile>` or below it.
 ///
 /// # Panics
 /// When the test was not built by cargo.
 #[must_use]
 pub fn target() -> PathBuf {
     let test = std::env::current_exe().expect("a test has a path");
-    test.ancestors().nth(3).expect("built by cargo").to_owned()
+    let profile = test.ancestors().find(|folder| folder.join("deps").is_dir());
+    let target = profile.and_then(Path::parent);
+    target.expect("built by cargo").to_owned()
+}
+
+/// A test's seed: `fixed` in the gate. Long runs add `TEST_SEED`, which they draw and print.
+///
+/// # Panics
+/// When the variable is not a number.
+pub fn seed(fixed: u64) -> u64 {
+    let drawn = std::env::var_os("TEST_SEED");
+    let drawn = drawn.map(|text| text.to_string_lossy().parse::<u32>());
+    fixed + u64::from(drawn.unwrap_or(Ok(0)).expect("TEST_SEED is a number"))
 }
 
 /// Checks that this process may create namespaces and mount file systems.

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
@@ -27,6 +27,8 @@ pub enum Fault {
     Applied(u16),
     /// The server does it, the answer comes late.
     Slow(Duration),
+    /// It reaches the server after this time, whether the client still waits or not.
+    Late(Duration),
     /// The connection ends before the request reaches the server.
     CutBefore,
     /// The server does it; the connection ends in the middle of the answer.
@@ -52,6 +54,7 @@ impl Fault {
             }
             Self::Applied(status) => format!("applied, answered {status}"),
             Self::Slow(_) => "slow".to_owned(),
+            Self::Late(_) => "late".to_owned(),
             Self::CutBefore => "cut before".to_owned(),
             Self::CutAfter => "cut after".to_owned(),
             Self::Throttled(_) => "throttled".to_owned(),
@@ -99,9 +102,16 @@ impl Proxy {
         upstream: SocketAddr,
         plan: impl FnMut(&ProxiedRequest) -> Option<Fault> + Send + 'static,
     ) -> Self {
-        let listener = TcpListener::bind(("127.0.0.1", 0))
-            .await
-            .expect("a free port");
+        Self::start_at(Ipv4Addr::LOCALHOST, upstream, plan).await
+    }
+
+    /// Listens on an address of a test's own network.
+    pub async fn start_at(
+        host: Ipv4Addr,
+        upstream: SocketAddr,
+        plan: impl FnMut(&ProxiedRequest) -> Option<Fault> + Send + 'static,
+    ) -> Self {
+        let listener = TcpListener::bind((host, 0)).await.expect("a free port");
         let address = listener.local_addr().expect("an address");
         let state = Arc::new(State {
             upstream,
@@ -185,8 +195,11 @@ async fn serve(mut client: TcpStream, state: &State) -> io::Result<()> {
                 .await;
         }
         Some(Fault::Anonymous) => {
-            request = without_header(&request, &requested.body, "authorization:");
+            for header in ["authorization:", "x-amz-security-token:"] {
+                request = without_header(&request, &requested.body, header);
+            }
         }
+        Some(Fault::Late(time)) => tokio::time::sleep(time).await,
         Some(Fault::CutBefore) => return Ok(()),
         Some(Fault::Held(ref gate)) => gate.acquire().await.expect("stays open").forget(),
         _ => {}
@@ -203,7 +216,7 @@ async fn serve(mut client: TcpStream, state: &State) -> io::Result<()> {
     }
 }
 
-fn without_header(request: &[u8], body: &[u8], start: &str) -> Vec<u8> {
+pub(crate) fn without_header(request: &[u8], body: &[u8], start: &str) -> Vec<u8> {
     let head = String::from_utf8_lossy(&request[..request.len() - body.len()]);
     let lines = head.split_inclusive('\n');
     let kept = lines.filter(|line| !line.to_ascii_lowercase().starts_with(start));
@@ -217,7 +230,9 @@ async fn answer(client: &mut TcpStream, status: u16) -> io::Result<()> {
 }
 
 /// The whole request, made one that closes its connection.
-async fn read_request(client: &mut TcpStream) -> io::Result<Option<(Vec<u8>, ProxiedRequest)>> {
+pub(crate) async fn read_request(
+    client: &mut TcpStream,
+) -> io::Result<Option<(Vec<u8>, ProxiedRequest)>> {
     let mut bytes = Vec::new();
     let end = loop {
         if let Some(at) = bytes.windows(4).position(|four| four == b"\r\n\r\n") {
@@ -245,9 +260,11 @@ async fn read_request(client: &mut TcpStream) -> io::Result<Option<(Vec<u8>, Pro
         parts.next().unwrap_or_default(),
     );
     let authorization = headers.get("authorization").cloned();
-    let kept = head
-        .lines()
-        .filter(|line| !line.to_ascii_lowercase().starts_with("connection:"));
+    let kept = head.lines().filter(|line| {
+        !["connection:", "expect:"]
+            .iter()
+            .any(|name| line.to_ascii_lowercase().starts_with(name))
+    });
     let head = kept.collect::<Vec<_>>().join("\r\n") + "\r\nConnection: close\r\n\r\n";
     let request = [head.as_bytes(), &bytes[end + 4..]].concat();
     Ok(Some((
@@ -262,12 +279,55 @@ async fn read_request(client: &mut TcpStream) -> io::Result<Option<(Vec<u8>, Pro
     )))
 }
 
-async fn forward(upstream: SocketAddr, request: &[u8]) -> io::Result<Vec<u8>> {
-    let mut server = TcpStream::connect(upstream).await?;
+/// The whole response, without chunks. SeaweedFS does not always close the connection after it.
+pub(crate) async fn forward(upstream: SocketAddr, request: &[u8]) -> io::Result<Vec<u8>> {
+    let mut server = BufReader::new(TcpStream::connect(upstream).await?);
     server.write_all(request).await?;
-    let mut answered = Vec::new();
-    server.read_to_end(&mut answered).await?;
-    Ok(answered)
+    let (mut head, mut body) = (String::new(), Vec::new());
+    let (mut length, mut is_chunked) = (None, false);
+    while let Some(line) = read_line(&mut server).await? {
+        let lower = line.to_ascii_lowercase();
+        if lower == "transfer-encoding: chunked" {
+            is_chunked = true;
+            continue;
+        }
+        let value = lower.strip_prefix("content-length: ");
+        length = length.or_else(|| value?.parse().ok());
+        head += &line;
+        head += "\r\n";
+    }
+    let status = head.split(' ').nth(1);
+    if request.starts_with(b"HEAD ") || matches!(status, Some("204" | "304")) {
+        length = Some(0);
+    } else if is_chunked {
+        read_chunks(&mut server, &mut body).await?;
+        head = format!("{head}Content-Length: {}\r\n", body.len());
+        length = Some(0);
+    }
+    let rest = length.unwrap_or(u64::MAX);
+    server.take(rest).read_to_end(&mut body).await?;
+    Ok([head.as_bytes(), b"\r\n", &body].concat())
+}
+
+async fn read_chunks(server: &mut BufReader<TcpStream>, body: &mut Vec<u8>) -> io::Result<()> {
+    loop {
+        let size = read_line(server).await?.unwrap_or_default();
+        let size = u64::from_str_radix(&size, 16).map_err(io::Error::other)?;
+        if size == 0 {
+            return Ok(());
+        }
+        server.take(size).read_to_end(body).await?;
+        read_line(server).await?;
+    }
+}
+
+/// `None` for an empty line.
+async fn read_line(server: &mut BufReader<TcpStream>) -> io::Result<Option<String>> {
+    let mut line = String::new();
+    if server.read_line(&mut line).await? == 0 {
+        return Err(io::ErrorKind::UnexpectedEof.into());
+    }
+    Ok(Some(line.trim_end().to_owned()).filter(|line| !line.is_empty()))
 }
 
 fn edited(response: &[u8], edit: fn(&mut serde_json::Value)) -> Option<Vec<u8>> {

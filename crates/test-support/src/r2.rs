@@ -7,7 +7,6 @@ mod bucket;
 mod catalog;
 mod usage;
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -17,10 +16,12 @@ pub use catalog::error as catalog_error;
 pub use usage::{Class, Usage};
 
 use crate::proxy::{Fault, ProxiedRequest, Proxy};
-use crate::servers::seaweed::{Seaweed, WRITER};
-use crate::servers::{Moto, Rustberg, pyiceberg};
+use crate::servers::seaweed::WRITER;
+use crate::servers::{RestCatalog, Seaweed, pyiceberg};
+pub use catalog::READ_ONLY_TOKEN;
 use catalog::{ACCOUNT, TOKEN};
-pub use catalog::{BUCKET, READ_ONLY_TOKEN};
+
+pub use crate::servers::BUCKET;
 
 #[derive(Default)]
 struct State {
@@ -53,35 +54,26 @@ pub struct R2 {
     pub bucket: Proxy,
     catalog: Proxy,
     state: Arc<Mutex<State>>,
-    _servers: (Rustberg, Box<dyn Send + Sync>),
+    _servers: (RestCatalog, Seaweed),
 }
 
 impl R2 {
-    /// Over moto, which starts quickly.
     pub async fn start() -> Self {
-        let moto = Moto::start();
-        moto.create_bucket(BUCKET);
-        Self::over(moto.address, Box::new(moto)).await
-    }
-
-    /// Over SeaweedFS, which needs less CPU for each request.
-    pub async fn start_for_load() -> Self {
         let seaweed = Seaweed::start();
-        Self::over(seaweed.s3_address(), Box::new(seaweed)).await
-    }
-
-    async fn over(s3: SocketAddr, server: Box<dyn Send + Sync>) -> Self {
-        let rustberg = Rustberg::over(s3, BUCKET, WRITER);
+        let catalog = RestCatalog::start(&seaweed);
         let state = Arc::new(Mutex::new(State::default()));
         let (first, second) = (Arc::clone(&state), Arc::clone(&state));
         Self {
-            bucket: Proxy::start(s3, move |request| first.lock().of_bucket(request)).await,
-            catalog: Proxy::start(rustberg.address, move |request| {
+            bucket: Proxy::start(seaweed.address, move |request| {
+                first.lock().of_bucket(request)
+            })
+            .await,
+            catalog: Proxy::start(catalog.address, move |request| {
                 second.lock().of_catalog(request)
             })
             .await,
             state,
-            _servers: (rustberg, server),
+            _servers: (catalog, seaweed),
         }
     }
 

@@ -1,4 +1,4 @@
-/** @file Starts `watershed serve` on free ports. WATERSHED_BIN names the binary; CONSOLE_DIR serves the console from disk. */
+/** @file Starts `watershed serve` on free ports. TEST_BINARY names the binary; CONSOLE_DIR serves the console from disk. */
 import assert from "node:assert/strict";
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -16,7 +16,7 @@ import { promisify } from "node:util";
 export const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
 export const TARGET = resolve(process.env.CARGO_TARGET_DIR ?? join(ROOT, "target"));
 export const DEADLINE_MS = Number(process.env.CONSOLE_DEADLINE_MS ?? 90_000);
-const BINARY = resolve(process.env.WATERSHED_BIN ?? join(TARGET, "debug/watershed"));
+const BINARY = resolve(process.env.TEST_BINARY ?? join(TARGET, "debug/watershed"));
 
 const scratch = mkdtempSync(join(tmpdir(), "watershed-console-"));
 /** @type {import("node:child_process").ChildProcess[]} */
@@ -50,7 +50,7 @@ export async function startServer(settings = {}, env = {}) {
     http_addr: "127.0.0.1:0",
     flush_interval: "1h",
     query_deadline: "90s",
-    ...(!process.env.WATERSHED_BIN && { query_nice: 0 }),
+    query_nice: 0,
     ...(process.env.CONSOLE_DIR && { console_dir: process.env.CONSOLE_DIR }),
     ...settings,
   };

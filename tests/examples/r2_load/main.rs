@@ -55,7 +55,7 @@ async fn main() -> Result<()> {
     let events = (rate / REQUESTS_PER_S).clamp(10, 1_000);
     let requests = Requests::new(events as usize);
 
-    let (r2, dir) = (R2::start_for_load().await, tempfile::tempdir()?);
+    let (r2, dir) = (R2::start().await, tempfile::tempdir()?);
     let warehouse = format!("s3://{BUCKET}/cluster");
     let variables = match catalog.as_str() {
         "r2" => r2.profile(),

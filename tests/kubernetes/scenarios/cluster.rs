@@ -3,11 +3,13 @@
 use std::fs;
 use std::io::{BufRead as _, BufReader};
 use std::os::unix::process::CommandExt as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
+use watershed_test_support::binary;
+pub(crate) use watershed_test_support::target;
 
 use crate::readme;
 
@@ -23,12 +25,6 @@ pub(crate) struct Cluster {
     /// The shell's folder, with a copy of `deploy`.
     work: TempDir,
     started: Instant,
-}
-
-/// The folder that cargo builds into.
-pub(crate) fn target() -> PathBuf {
-    let test = std::env::current_exe().unwrap();
-    test.ancestors().nth(3).unwrap().to_owned()
 }
 
 /// Runs a command on the host.
@@ -80,9 +76,7 @@ impl Cluster {
         let settings = cluster.folder().join("deploy/k8s/base/watershed.toml");
         let text = fs::read_to_string(&settings).unwrap();
         fs::write(settings, text + "flush_interval = \"5s\"\n").unwrap();
-        let binary = std::env::var_os("TEST_BINARY")
-            .map_or_else(|| target().join("debug/watershed"), PathBuf::from);
-        cluster.build_image(&binary, "image");
+        cluster.build_image(&binary(), "image");
 
         let mut lines = BufReader::new(cluster.runner.stdout.take().unwrap()).lines();
         assert!(

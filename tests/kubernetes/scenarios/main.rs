@@ -3,11 +3,7 @@
 #![cfg(test)]
 
 mod cluster;
-mod faults;
-mod growth;
+mod long;
 mod manifests;
-mod manual;
 mod readme;
-mod restart;
 mod spans;
-mod upgrade;

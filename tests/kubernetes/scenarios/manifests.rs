@@ -12,7 +12,7 @@ fn read(path: &str) -> String {
 
 #[test]
 fn every_command_of_the_manual_is_in_a_scenario() {
-    let files = fs::read_dir(Path::new(ROOT).join("tests/kubernetes/scenarios")).unwrap();
+    let files = fs::read_dir(Path::new(ROOT).join("tests/kubernetes/scenarios/long")).unwrap();
     let scenarios =
         String::from_iter(files.map(|file| fs::read_to_string(file.unwrap().path()).unwrap()));
     let sections = readme::sections();

@@ -6,7 +6,7 @@ use watershed_client::services::lake_service_client::LakeServiceClient;
 use watershed_schema::proto::PurgeDeadLettersRequest;
 use watershed_tests::{number, texts, until};
 
-use crate::common::{ADMIN, COUNT, Node, WITH_ADMIN, code, id, rights, send, status};
+use crate::access::common::{ADMIN, COUNT, Node, WITH_ADMIN, code, id, rights, send, status};
 
 #[tokio::test]
 async fn events_name_the_caller_and_the_subject() {

@@ -6,7 +6,7 @@ use watershed_tests::postgres::Postgres;
 use watershed_tests::pump::Pump;
 use watershed_tests::{number, until};
 
-use crate::common::{COUNT, Node};
+use crate::access::common::{COUNT, Node};
 
 const ROLES: &str = "CREATE ROLE scram LOGIN REPLICATION PASSWORD 'secret';
     CREATE ROLE plain LOGIN REPLICATION PASSWORD 'secret';

@@ -5,7 +5,7 @@ use std::process::Command;
 use serde_json::json;
 use watershed_tests::{browser, number, target};
 
-use crate::common::{ADMIN, COUNT, Node, Transport, WITH_ADMIN, rights};
+use crate::access::common::{ADMIN, COUNT, Node, Transport, WITH_ADMIN, rights};
 
 /// Runs a sender with a key for a tenant of its own; returns the number of events of that tenant.
 async fn stored_by(node: &Node, tenant: &str, script: &str, arguments: &[&str]) -> i64 {
@@ -61,7 +61,7 @@ async fn snippet_works_only_from_the_allowed_origin() {
     for transport in [Transport::Plain, Transport::Tls] {
         let node = Node::start_with(transport, &[WITH_ADMIN]);
         let settings = json!({
-            "binary": target().join("debug/watershed"),
+            "binary": watershed_tests::binary(),
             "grpc": node.server.grpc,
             "http": node.server.http,
             "adminKey": ADMIN,

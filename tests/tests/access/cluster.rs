@@ -9,7 +9,7 @@ use watershed_client::Client;
 use watershed_tests::cluster::Cluster;
 use watershed_tests::{answered, until};
 
-use crate::common::{
+use crate::access::common::{
     ADMIN, TRACK, WITH_ADMIN, client, code, create, http, id, rights, send, status,
 };
 

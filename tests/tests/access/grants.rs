@@ -6,7 +6,7 @@ use serde_json::Value;
 use tonic::Code;
 use watershed_client::CreateKeyRequest;
 
-use crate::common::{ADMIN, Node, WITH_ADMIN, code, http, id, public, response, rights};
+use crate::access::common::{ADMIN, Node, WITH_ADMIN, code, http, id, public, response, rights};
 
 const HOUR_MS: u64 = 3_600_000;
 

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use watershed_tests::until;
 
-use crate::common::{ADMIN, Node, WITH_ADMIN, http, response, rights, send, status};
+use crate::access::common::{ADMIN, Node, WITH_ADMIN, http, response, rights, send, status};
 
 const TABLES: &str = "/iceberg/v1/namespaces/watershed/tables";
 

@@ -7,7 +7,7 @@ use tonic::Code;
 use watershed_client::CreateKeyRequest;
 use watershed_tests::{curl, number};
 
-use crate::common::{
+use crate::access::common::{
     ADMIN, COUNT, Node, WITH_ADMIN, code, http, id, public, response, rights, send, status,
 };
 

@@ -4,7 +4,7 @@ use tonic::Code;
 use watershed_client::CreateKeyRequest;
 use watershed_tests::until;
 
-use crate::common::{ADMIN, Node, WITH_ADMIN, http, id, rights, send, status};
+use crate::access::common::{ADMIN, Node, WITH_ADMIN, http, id, rights, send, status};
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Verdict {
@@ -30,7 +30,7 @@ async fn call(node: &Node, method: &str, path: &str, key: Option<&str>) -> Verdi
     if let Some(key) = key {
         request = request.bearer_auth(key);
     }
-    let response = crate::common::response(request.header("x-scope-orgid", "acme")).await;
+    let response = crate::access::common::response(request.header("x-scope-orgid", "acme")).await;
     let code = tonic::Status::from_header_map(response.headers()).map(|status| status.code());
     match (response.status().as_u16(), code) {
         (401, None) => {

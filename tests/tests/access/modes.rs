@@ -4,9 +4,10 @@ use std::process::Command;
 
 use tonic::Code;
 use watershed_tests::server::Server;
-use watershed_tests::target;
 
-use crate::common::{ADMIN, Node, WITH_ADMIN, create, http, id, response, rights, send, status};
+use crate::access::common::{
+    ADMIN, Node, WITH_ADMIN, create, http, id, response, rights, send, status,
+};
 
 #[tokio::test]
 async fn first_key_closes_the_node_and_the_admin_key_gets_back_in() {
@@ -93,7 +94,7 @@ fn exposed_node_warns_until_it_has_a_key_and_logs_no_key() {
     let dir = tempfile::tempdir().unwrap();
     let output = Command::new("unshare")
         .args(["--net", "--map-root-user", "sh", "-ec", SCRIPT])
-        .arg(target().join("debug/watershed"))
+        .arg(watershed_tests::binary())
         .env("WATERSHED_HTTP_ADDR", "0.0.0.0:4318")
         .env("WATERSHED_LOG", "info,watershed=debug")
         .current_dir(&dir)

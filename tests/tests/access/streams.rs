@@ -7,7 +7,9 @@ use tonic::Code;
 use watershed_client::{CreateKeyRequest, Filter, Start};
 use watershed_schema::{BatchBuilder, Column, EventBatch, TenantId};
 
-use crate::common::{ADMIN, DEADLINE, Node, WITH_ADMIN, code, create, http, id, response, rights};
+use crate::access::common::{
+    ADMIN, DEADLINE, Node, WITH_ADMIN, code, create, http, id, response, rights,
+};
 
 fn batch(events: u32) -> EventBatch {
     let mut batch = BatchBuilder::new(TenantId::default(), 0);

@@ -10,7 +10,9 @@ use watershed_tests::postgres::Postgres;
 use watershed_tests::pump::Pump;
 use watershed_tests::{number, until};
 
-use crate::common::{ADMIN, COUNT, Node, Transport, WITH_ADMIN, http, response, rights, send};
+use crate::access::common::{
+    ADMIN, COUNT, Node, Transport, WITH_ADMIN, http, response, rights, send,
+};
 
 #[tokio::test]
 async fn https_never_reaches_a_plain_node() {

@@ -4,8 +4,8 @@ use serde_json::json;
 use watershed_test_support::assert_contains;
 use watershed_tests::ports::free_port;
 
-use crate::node::{Node, group, leak, now_ms, parsed, transitions};
-use crate::programs::{Receiver, tanks};
+use crate::alerts::node::{Node, group, leak, now_ms, parsed, transitions};
+use crate::alerts::programs::{Receiver, tanks};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn failing_destinations_are_retried_and_show_no_secret() {

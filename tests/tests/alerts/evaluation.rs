@@ -3,8 +3,8 @@
 use serde_json::json;
 use watershed_test_support::assert_contains;
 
-use crate::node::{Node, group, leak, now_ms, send, states, time};
-use crate::programs::{Receiver, tanks};
+use crate::alerts::node::{Node, group, leak, now_ms, send, states, time};
+use crate::alerts::programs::{Receiver, tanks};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn failing_rule_reports_it_and_keeps_its_alerts() {
@@ -49,27 +49,6 @@ async fn node_with_endless_rules(deadline: &str) -> Node {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn slow_rules_delay_no_other_rule_and_report_it() {
-    let node = node_with_endless_rules("10m").await;
-    for state in ["firing", "inactive"] {
-        node.toggle(&["a"]).await;
-        node.becomes("Leak", state).await;
-    }
-    let endless = node
-        .rule("Endless1", |rule| !rule.warnings.is_empty())
-        .await;
-    assert_eq!(endless.health, "unknown");
-    assert_contains(&endless.warnings[0], "behind");
-    drop(node);
-
-    let node = node_with_endless_rules("3s").await;
-    let endless = node.rule("Endless1", |rule| rule.health == "err").await;
-    assert_contains(&endless.error, "deadline");
-    assert_contains(&endless.warnings.join("\n"), "it is slow");
-    assert_eq!(states(&node.history("Endless1", 1).await), ["failed"]);
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn query_offset_admits_late_events() {
     let node = Node::start("").await;
     for (name, offset) in [("Prompt", "0s"), ("Patient", "1h")] {
@@ -92,57 +71,82 @@ async fn query_offset_admits_late_events() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn restart_keeps_pending_times_and_announces_nothing_again() {
-    let receiver = Receiver::start();
-    let settings = format!(
-        "alerts.destinations.hook.webhook = '{}'",
-        receiver.url("hook")
-    );
-    let node = Node::start(&settings).await;
-    let rules = [
-        leak("Leak", json!({ "notify": "hook" })),
-        leak("Soon", json!({ "for": "3s" })),
-        leak("Late", json!({ "for": "1h" })),
-    ];
-    node.apply(&group("tanks", &rules)).await;
-    node.toggle(&["a"]).await;
-    let first = receiver.nth("hook", 0).await;
-    let active_ms = node.becomes("Late", "pending").await.alerts[0].active_at_ms;
-    // A later change is stored after the delivery was.
-    node.history("Soon", 2).await;
-    node.toggle(&["b"]).await;
-    receiver.body_with("hook", "a firing, b firing").await;
-    let second_ms = node.history("Soon", 3).await[2].at_ms;
+mod long {
+    use super::*;
 
-    let Node { server, dir, .. } = node;
-    server.kill();
-    watershed_tests::until("`for` has passed", async || now_ms() > second_ms + 4000).await;
-    let node = Node::start_in(dir, &[]).await;
-    let history = node.history("Soon", 4).await;
-    let seen = Vec::from_iter(history.iter().map(|one| (one.state.as_str(), one.at_ms)));
-    let expected = [active_ms, second_ms].map(|ms| [("pending", ms), ("firing", ms + 3000)]);
-    assert_eq!(seen, expected.concat());
-    let late = node.rule("Late", |rule| rule.alerts.len() == 2).await;
-    assert_eq!(late.alerts[0].active_at_ms, active_ms);
+    #[tokio::test(flavor = "multi_thread")]
+    async fn slow_rules_delay_no_other_rule_and_report_it() {
+        let node = node_with_endless_rules("10m").await;
+        for state in ["firing", "inactive"] {
+            node.toggle(&["a"]).await;
+            node.becomes("Leak", state).await;
+        }
+        let endless = node
+            .rule("Endless1", |rule| !rule.warnings.is_empty())
+            .await;
+        assert_eq!(endless.health, "unknown");
+        assert_contains(&endless.warnings[0], "behind");
+        drop(node);
 
-    node.toggle(&["a", "b"]).await;
-    let last = receiver.body_with("hook", "a resolved, b resolved").await;
-    assert_eq!(
-        last["alerts"][0]["startsAt"],
-        first["body"]["alerts"][0]["startsAt"]
-    );
-    // The kill may have come between a delivery and its record; the repetition then has the same key.
-    let mut sent = receiver.received("hook");
-    sent.dedup_by_key(|one| one["headers"]["idempotency-key"].clone());
-    let sent = Vec::from_iter(sent.iter().map(|one| tanks(&one["body"])));
-    assert_eq!(
-        sent,
-        ["a firing", "a firing, b firing", "a resolved, b resolved"]
-    );
-    let history = node.history("Leak", 4).await;
-    assert_eq!(
-        states(&history),
-        ["firing", "firing", "resolved", "resolved"]
-    );
+        let node = node_with_endless_rules("3s").await;
+        let endless = node.rule("Endless1", |rule| rule.health == "err").await;
+        assert_contains(&endless.error, "deadline");
+        assert_contains(&endless.warnings.join("\n"), "it is slow");
+        assert_eq!(states(&node.history("Endless1", 1).await), ["failed"]);
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn restart_keeps_pending_times_and_announces_nothing_again() {
+        let receiver = Receiver::start();
+        let settings = format!(
+            "alerts.destinations.hook.webhook = '{}'",
+            receiver.url("hook")
+        );
+        let node = Node::start(&settings).await;
+        let rules = [
+            leak("Leak", json!({ "notify": "hook" })),
+            leak("Soon", json!({ "for": "3s" })),
+            leak("Late", json!({ "for": "1h" })),
+        ];
+        node.apply(&group("tanks", &rules)).await;
+        node.toggle(&["a"]).await;
+        let first = receiver.nth("hook", 0).await;
+        let active_ms = node.becomes("Late", "pending").await.alerts[0].active_at_ms;
+        // A later change is stored after the delivery was.
+        node.history("Soon", 2).await;
+        node.toggle(&["b"]).await;
+        receiver.body_with("hook", "a firing, b firing").await;
+        let second_ms = node.history("Soon", 3).await[2].at_ms;
+
+        let Node { server, dir, .. } = node;
+        server.kill();
+        watershed_tests::until("`for` has passed", async || now_ms() > second_ms + 4000).await;
+        let node = Node::start_in(dir, &[]).await;
+        let history = node.history("Soon", 4).await;
+        let seen = Vec::from_iter(history.iter().map(|one| (one.state.as_str(), one.at_ms)));
+        let expected = [active_ms, second_ms].map(|ms| [("pending", ms), ("firing", ms + 3000)]);
+        assert_eq!(seen, expected.concat());
+        let late = node.rule("Late", |rule| rule.alerts.len() == 2).await;
+        assert_eq!(late.alerts[0].active_at_ms, active_ms);
+
+        node.toggle(&["a", "b"]).await;
+        let last = receiver.body_with("hook", "a resolved, b resolved").await;
+        assert_eq!(
+            last["alerts"][0]["startsAt"],
+            first["body"]["alerts"][0]["startsAt"]
+        );
+        // The kill may have come between a delivery and its record; the repetition then has the same key.
+        let mut sent = receiver.received("hook");
+        sent.dedup_by_key(|one| one["headers"]["idempotency-key"].clone());
+        let sent = Vec::from_iter(sent.iter().map(|one| tanks(&one["body"])));
+        assert_eq!(
+            sent,
+            ["a firing", "a firing, b firing", "a resolved, b resolved"]
+        );
+        let history = node.history("Leak", 4).await;
+        assert_eq!(
+            states(&history),
+            ["firing", "firing", "resolved", "resolved"]
+        );
+    }
 }

@@ -4,8 +4,8 @@ use serde_json::{Value, json};
 use watershed_test_support::assert_contains;
 use watershed_tests::curl;
 
-use crate::node::{Node, group, leak};
-use crate::programs::{Daemon, Receiver, form};
+use crate::alerts::node::{Node, group, leak};
+use crate::alerts::programs::{Daemon, Receiver, form};
 
 const HOSTILE: &str = "é\r\nBcc: eve@example.com\r\n\r\n.\r\nRCPT TO:<eve@example.com>\r\n` <!channel> <http://evil.example|*x*> & {{ $value }}";
 
@@ -145,55 +145,59 @@ async fn text_of_events_stays_text_in_chat_and_mail() {
     assert_contains(&subject.to_string(), "[RESOLVED]");
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn mail_needs_the_security_that_its_url_names() {
-    let right = "secret-of-mail";
-    // Scheme, server, password, whether the certificate is trusted, logins, and the failure.
-    let cases = [
-        ("smtps", "tls", right, true, true, ""),
-        ("smtp+plain", "plain", "", false, false, ""),
-        (
-            "smtp",
-            "plain",
-            right,
-            true,
-            false,
-            "does not offer STARTTLS",
-        ),
-        (
-            "smtp",
-            "starttls",
-            right,
-            false,
-            false,
-            "TLS with the mail server failed",
-        ),
-        (
-            "smtp",
-            "starttls",
-            "secret-mistyped",
-            true,
-            true,
-            "refused the password",
-        ),
-    ];
-    for (scheme, server, password, is_trusted, logs_in, failure) in cases {
-        let receiver = Receiver::start();
-        let url = format!("{scheme}://{}", receiver.address(server));
-        let trust = [("SSL_CERT_FILE", &*receiver.authority())];
-        let trust = &trust[..usize::from(is_trusted)];
-        let node = Node::start_with(&mail_settings(&url, password), trust).await;
-        node.apply(&group("tanks", &[leak("Leak", json!({}))]))
-            .await;
-        node.toggle(&["a"]).await;
-        if failure.is_empty() {
-            assert_contains(&receiver.nth("mail", 0).await.to_string(), "resource_id: a");
-        } else {
-            let rule = node.rule("Leak", |rule| !rule.warnings.is_empty()).await;
-            assert_contains(&rule.warnings[0], failure);
-            assert_eq!(receiver.received("mail").len(), 0);
+mod long {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn mail_needs_the_security_that_its_url_names() {
+        let right = "secret-of-mail";
+        // Scheme, server, password, whether the certificate is trusted, logins, and the failure.
+        let cases = [
+            ("smtps", "tls", right, true, true, ""),
+            ("smtp+plain", "plain", "", false, false, ""),
+            (
+                "smtp",
+                "plain",
+                right,
+                true,
+                false,
+                "does not offer STARTTLS",
+            ),
+            (
+                "smtp",
+                "starttls",
+                right,
+                false,
+                false,
+                "TLS with the mail server failed",
+            ),
+            (
+                "smtp",
+                "starttls",
+                "secret-mistyped",
+                true,
+                true,
+                "refused the password",
+            ),
+        ];
+        for (scheme, server, password, is_trusted, logs_in, failure) in cases {
+            let receiver = Receiver::start();
+            let url = format!("{scheme}://{}", receiver.address(server));
+            let trust = [("SSL_CERT_FILE", &*receiver.authority())];
+            let trust = &trust[..usize::from(is_trusted)];
+            let node = Node::start_with(&mail_settings(&url, password), trust).await;
+            node.apply(&group("tanks", &[leak("Leak", json!({}))]))
+                .await;
+            node.toggle(&["a"]).await;
+            if failure.is_empty() {
+                assert_contains(&receiver.nth("mail", 0).await.to_string(), "resource_id: a");
+            } else {
+                let rule = node.rule("Leak", |rule| !rule.warnings.is_empty()).await;
+                assert_contains(&rule.warnings[0], failure);
+                assert_eq!(receiver.received("mail").len(), 0);
+            }
+            assert_eq!(!receiver.received("login").is_empty(), logs_in, "{url}");
+            assert!(!node.server.log().contains("secret-"));
         }
-        assert_eq!(!receiver.received("login").is_empty(), logs_in, "{url}");
-        assert!(!node.server.log().contains("secret-"));
     }
 }

@@ -4,8 +4,8 @@ use serde_json::{Value, json};
 use watershed_schema::proto::TestRulesRequest;
 use watershed_test_support::assert_contains;
 
-use crate::node::{Node, group, leak, now_ms, parsed, send, states, time};
-use crate::programs::{Daemon, form};
+use crate::alerts::node::{Node, group, leak, now_ms, parsed, send, states, time};
+use crate::alerts::programs::{Daemon, form};
 
 const FILE: &str = "\
 groups:

@@ -2,18 +2,18 @@
 
 use serde_json::json;
 use watershed_test_support::proxy::{Fault, Proxy};
-use watershed_test_support::servers::{BUCKET, Moto};
+use watershed_test_support::servers::{BUCKET, Seaweed};
 use watershed_tests::until;
 
-use crate::node::{Node, group, now_ms, send, states, time};
+use crate::alerts::node::{Node, group, now_ms, send, states, time};
 
 const LAG: &str = "watershed_rule_lag_seconds";
 const FAILED: &str = r#"watershed_rule_evaluations_total{result="failed"}"#;
 
 /// The first rule's window is in the hot tier. The second one also needs a trimmed event.
 async fn no_alert_is_lost(retries: u32) {
-    let moto = Moto::start();
-    let bucket = Proxy::start(moto.address, |_| None).await;
+    let seaweed = Seaweed::start();
+    let bucket = Proxy::start(seaweed.address, |_| None).await;
     let settings = format!(
         "flush_interval = '1s'\nhot_retention = '1s'\nquery_deadline = '3s'
         [lake]\nwarehouse = 's3://{BUCKET}/alerts'\ncache = '0'\ndata_cache = '0'

@@ -4,11 +4,11 @@ use fastrand::Rng;
 use serde_json::{Value, json};
 use watershed_tests::until;
 
-use crate::node::{
+use crate::alerts::node::{
     Labels, Node, STALE, group, labels, now_ms, parsed, series, states, time, transitions, with,
     write,
 };
-use crate::programs::program;
+use crate::alerts::programs::program;
 
 /// 2026-01-01T00:00:00Z.
 const START_MS: i64 = 1_767_225_600_000;
@@ -203,7 +203,7 @@ async fn random_rules_over_the_past_agree() {
     let seeds = seeds.map_or(2, |text| text.to_str().unwrap().parse().unwrap());
     let (node, mut all) = (Node::start("").await, Vec::new());
     for seed in 0..seeds {
-        let mut random = Rng::with_seed(seed);
+        let mut random = Rng::with_seed(watershed_tests::seed(seed));
         let input = Input {
             series: random_series(&mut random, 4, PAST_STEPS),
             start_ms: START_MS + seed.cast_signed() * 2 * PAST_STEPS * MINUTE_MS,
@@ -275,57 +275,6 @@ async fn templates_agree() {
     input.judge(&rules, &alerts, 1);
 }
 
-/// The series are written ahead of time, so the result does not depend on the speed of the machine.
-#[tokio::test(flavor = "multi_thread")]
-async fn live_rules_agree() {
-    let (node, mut random) = (Node::start("").await, Rng::with_seed(1));
-    let input = Input {
-        series: random_series(&mut random, 12, 120),
-        start_ms: (now_ms() / 1000 - LIVE_LEAD) * 1000,
-        step_ms: 1000,
-    };
-    input.write(&node);
-    let mut rules = random_rules(&mut random, 1000);
-    rules.push(json!({ "alert": "Begun", "expr": "vector(1)" }));
-    node.apply(&input.file(&rules)).await;
-    let first = (node.history("Begun", 1).await[0].at_ms - input.start_ms) / 1000;
-    let end_ms = input.start_ms + (first + LIVE_STEPS) * 1000;
-    // Deleting the group stores a last transition of `Begun`, after all others.
-    for rule in &rules {
-        let name = rule["alert"].as_str().unwrap();
-        node.rule(name, |rule| rule.evaluated_at_ms >= end_ms).await;
-    }
-    node.client.alerts().delete("tanks").await.unwrap();
-    node.history("Begun", 2).await;
-    let mut alerts = Vec::<Alert>::new();
-    for change in transitions(&node.client).await {
-        let is_open = |one: &Alert| one.labels == change.labels && one.ended_at_ms.is_none();
-        if !alerts.iter().any(is_open) {
-            alerts.push(Alert {
-                labels: change.labels.clone(),
-                annotations: serde_json::from_value(change.data()["annotations"].take()).unwrap(),
-                active_at_ms: change.at_ms,
-                fired_at_ms: None,
-                ended_at_ms: None,
-            });
-        }
-        let alert = alerts.iter_mut().find(|one| is_open(one)).unwrap();
-        match change.state.as_str() {
-            "firing" => alert.fired_at_ms = Some(change.at_ms),
-            "inactive" | "resolved" => alert.ended_at_ms = Some(change.at_ms),
-            other => assert_eq!(other, "pending"),
-        }
-    }
-    // For promtool, the rules exist from time 0 on.
-    for rule in &mut rules {
-        let expr = rule["expr"].as_str().unwrap();
-        rule["expr"] = format!("({expr}) and on () vector(time()) >= {first}").into();
-    }
-    input.judge(&rules, &alerts, first + LIVE_STEPS);
-    alerts.retain(|alert| alert.ended_at_ms.is_some_and(|ms| ms <= end_ms));
-    assert_all_outcomes(&alerts);
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn rules_of_the_deployment_load_and_fire() {
     let node = Node::start("").await;
@@ -391,4 +340,60 @@ async fn recorded_series_feed_later_rules_and_end() {
         ["firing", "resolved"]
     );
     until("the series ends", async || recorded().await.is_empty()).await;
+}
+
+mod long {
+    use super::*;
+
+    /// The series are written ahead of time, so the result does not depend on the speed of the machine.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn live_rules_agree() {
+        let (node, mut random) = (Node::start("").await, Rng::with_seed(1));
+        let input = Input {
+            series: random_series(&mut random, 12, 120),
+            start_ms: (now_ms() / 1000 - LIVE_LEAD) * 1000,
+            step_ms: 1000,
+        };
+        input.write(&node);
+        let mut rules = random_rules(&mut random, 1000);
+        rules.push(json!({ "alert": "Begun", "expr": "vector(1)" }));
+        node.apply(&input.file(&rules)).await;
+        let first = (node.history("Begun", 1).await[0].at_ms - input.start_ms) / 1000;
+        let end_ms = input.start_ms + (first + LIVE_STEPS) * 1000;
+        // Deleting the group stores a last transition of `Begun`, after all others.
+        for rule in &rules {
+            let name = rule["alert"].as_str().unwrap();
+            node.rule(name, |rule| rule.evaluated_at_ms >= end_ms).await;
+        }
+        node.client.alerts().delete("tanks").await.unwrap();
+        node.history("Begun", 2).await;
+        let mut alerts = Vec::<Alert>::new();
+        for change in transitions(&node.client).await {
+            let is_open = |one: &Alert| one.labels == change.labels && one.ended_at_ms.is_none();
+            if !alerts.iter().any(is_open) {
+                alerts.push(Alert {
+                    labels: change.labels.clone(),
+                    annotations: serde_json::from_value(change.data()["annotations"].take())
+                        .unwrap(),
+                    active_at_ms: change.at_ms,
+                    fired_at_ms: None,
+                    ended_at_ms: None,
+                });
+            }
+            let alert = alerts.iter_mut().find(|one| is_open(one)).unwrap();
+            match change.state.as_str() {
+                "firing" => alert.fired_at_ms = Some(change.at_ms),
+                "inactive" | "resolved" => alert.ended_at_ms = Some(change.at_ms),
+                other => assert_eq!(other, "pending"),
+            }
+        }
+        // For promtool, the rules exist from time 0 on.
+        for rule in &mut rules {
+            let expr = rule["expr"].as_str().unwrap();
+            rule["expr"] = format!("({expr}) and on () vector(time()) >= {first}").into();
+        }
+        input.judge(&rules, &alerts, first + LIVE_STEPS);
+        alerts.retain(|alert| alert.ended_at_ms.is_some_and(|ms| ms <= end_ms));
+        assert_all_outcomes(&alerts);
+    }
 }

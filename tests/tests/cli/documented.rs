@@ -73,7 +73,8 @@ fn run(script: &str) -> anyhow::Result<String> {
         .env(
             "PATH",
             format!(
-                "{0}/debug:{0}/foreign/python/bin:{1}",
+                "{}:{}/foreign/python/bin:{}",
+                watershed_tests::binary().with_file_name("").display(),
                 target.display(),
                 path.display()
             ),
@@ -145,27 +146,21 @@ fn commands_in_the_docs_run() {
     assert_all_run(pages.map(|page| script_of(&page.unwrap().path())));
 }
 
+/// They stand for programs that were written against 0.1.2, so they must compile as they were.
+/// Show a new API in a new example.
 #[test]
-fn examples_in_the_help_run() {
-    let section = |arguments: &[&str], title: &str| -> Vec<String> {
-        let output = Command::new(target().join("debug/watershed"))
-            .args(arguments)
-            .output()
-            .unwrap();
-        let help = String::from_utf8(output.stdout).unwrap();
-        let lines = help.lines().skip_while(|line| *line != title).skip(1);
-        lines
-            .take_while(|line| line.starts_with("  "))
-            .map(|line| line.trim().to_owned())
-            .collect()
-    };
-    let commands = section(&["--help"], "Commands:");
-    let names = commands.iter().filter_map(|line| line.split(' ').next());
-    assert_all_run(
-        names
-            .chain(["--help"])
-            .map(|name| section(&[name, "--help"], "Examples:").join("\n")),
-    );
+fn examples_of_the_released_client_are_unchanged() {
+    let released = [
+        ("publish", 0xf7d4_b3bb),
+        ("query", 0x2241_979c),
+        ("service", 0x7c89_b58b),
+        ("subscribe", 0x38da_d888),
+        ("trace", 0x050a_06eb),
+    ];
+    for (name, checksum) in released {
+        let source = std::fs::read(format!("{ROOT}/crates/client/examples/{name}.rs")).unwrap();
+        assert_eq!(crc32fast::hash(&source), checksum, "{name}.rs was changed");
+    }
 }
 
 #[test]
@@ -178,5 +173,32 @@ fn examples_of_the_released_client_run() {
     let output = run(&script).unwrap();
     for expected in ["accepted: 1", "| trace ", ") ms", "/1 "] {
         assert!(output.contains(expected), "{expected}: {output}");
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn examples_in_the_help_run() {
+        let section = |arguments: &[&str], title: &str| -> Vec<String> {
+            let output = Command::new(watershed_tests::binary())
+                .args(arguments)
+                .output()
+                .unwrap();
+            let help = String::from_utf8(output.stdout).unwrap();
+            let lines = help.lines().skip_while(|line| *line != title).skip(1);
+            lines
+                .take_while(|line| line.starts_with("  "))
+                .map(|line| line.trim().to_owned())
+                .collect()
+        };
+        let commands = section(&["--help"], "Commands:");
+        let names = commands.iter().filter_map(|line| line.split(' ').next());
+        assert_all_run(
+            names
+                .chain(["--help"])
+                .map(|name| section(&[name, "--help"], "Examples:").join("\n")),
+        );
     }
 }

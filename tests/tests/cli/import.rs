@@ -2,7 +2,7 @@
 
 use watershed_tests::server::Server;
 
-use crate::shell::Shell;
+use crate::cli::shell::Shell;
 
 const FLAGS: &str = "--time at --actor user --event Order";
 

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::shell::Shell;
+use crate::cli::shell::Shell;
 
 #[test]
 fn mistakes_get_a_suggestion() {

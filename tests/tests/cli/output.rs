@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::shell::Shell;
+use crate::cli::shell::Shell;
 
 const TRACE: &str = "4bf92f3577b34da6a3ce929d0e0e4736";
 

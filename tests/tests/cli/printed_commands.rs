@@ -1,6 +1,6 @@
 //! Commands that the program prints work as they are.
 
-use crate::shell::{Run, Shell};
+use crate::cli::shell::{Run, Shell};
 
 /// The command at the end of the last message.
 fn hint(run: &Run) -> String {

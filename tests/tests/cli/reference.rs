@@ -95,7 +95,7 @@ fn settings_table(source: &str, type_name: &str, prefix: &str, defaults: &Table)
 
 #[test]
 fn settings_page_is_current() {
-    let output = Command::new(watershed_tests::target().join("debug/watershed"))
+    let output = Command::new(watershed_tests::binary())
         .arg("config")
         .env_clear()
         .output();

@@ -2,7 +2,7 @@
 
 use watershed_tests::target;
 
-use crate::shell::Shell;
+use crate::cli::shell::Shell;
 
 fn play(scenario: &str) {
     let shell = Shell::new();

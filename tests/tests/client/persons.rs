@@ -8,7 +8,7 @@ use watershed_client::analytics::ANY_EVENT;
 use watershed_client::{Client, json};
 use watershed_tests::texts;
 
-use crate::node;
+use crate::client::node;
 
 #[tokio::test]
 async fn calls_link_ids_and_set_traits() {

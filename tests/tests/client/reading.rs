@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use watershed_client::{Client, json};
 
-use crate::node;
+use crate::client::node;
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 struct Order {

@@ -8,7 +8,7 @@ use watershed_tests::number;
 use watershed_tests::ports::free_port;
 use watershed_tests::server::Server;
 
-use crate::node;
+use crate::client::node;
 
 const COUNT: &str = "SELECT count(*) FROM events";
 

@@ -3,7 +3,7 @@
 use watershed_client::tracing_subscriber::layer::SubscriberExt as _;
 use watershed_client::{metrics, traceparent, tracing, tracing_subscriber};
 
-use crate::node;
+use crate::client::node;
 
 const TRACE: &str = "4bf92f3577b34da6a3ce929d0e0e4736";
 

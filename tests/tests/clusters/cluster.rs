@@ -225,46 +225,6 @@ async fn nodes_die_one_after_the_other_and_nothing_acknowledged_is_lost() {
     }
 }
 
-/// A request to a node that has just lost its leadership is forwarded at once.
-#[tokio::test(flavor = "multi_thread")]
-async fn leadership_goes_to_and_fro_and_every_append_is_answered() {
-    let dir = tempfile::tempdir().expect("a folder");
-    let cluster = Cluster::start(dir.path(), 3);
-    replicated(&cluster, 0).await;
-    let exporters =
-        futures::future::join_all((0..3).map(|place| Exporter::connect(&cluster.node(place).grpc)))
-            .await;
-    exporters[0]
-        .traces(spans(0, BATCH))
-        .await
-        .expect("acknowledged");
-    let reader = cluster.node(0).client().await;
-    let shard =
-        u32::try_from(number(&reader, "SELECT CAST(max(_shard) AS BIGINT) FROM events").await)
-            .expect("a shard");
-    let (operator, mut handovers) = (reader.cluster(), 0);
-    for round in 1..50 {
-        let retries = exporters
-            .iter()
-            .cycle()
-            .take(9)
-            .map(|exporter| exporter.traces(spans(round * BATCH, BATCH)));
-        let handover = operator.transfer_leader(shard, 1 + round % 2);
-        let (handed, sent) = tokio::join!(handover, futures::future::join_all(retries));
-        handovers += u32::from(handed.is_ok());
-        sent.into_iter()
-            .for_each(|one| drop(one.expect("acknowledged")));
-    }
-    assert!(
-        handovers > 25,
-        "{handovers} of 49: the others lag too far behind"
-    );
-    assert_eq!(
-        stored(&cluster, 0, "default").await,
-        (0..50 * BATCH).collect()
-    );
-}
-
 async fn followed(client: &Client, count: usize) -> BTreeSet<u64> {
     let mut stream = client.subscribe(Filter::default(), Start::Earliest);
     let mut seen = BTreeSet::new();
@@ -281,4 +241,49 @@ async fn followed(client: &Client, count: usize) -> BTreeSet<u64> {
         }
     }
     seen
+}
+
+mod long {
+    use super::*;
+
+    /// A request to a node that has just lost its leadership is forwarded at once.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn leadership_goes_to_and_fro_and_every_append_is_answered() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let cluster = Cluster::start(dir.path(), 3);
+        replicated(&cluster, 0).await;
+        let exporters = futures::future::join_all(
+            (0..3).map(|place| Exporter::connect(&cluster.node(place).grpc)),
+        )
+        .await;
+        exporters[0]
+            .traces(spans(0, BATCH))
+            .await
+            .expect("acknowledged");
+        let reader = cluster.node(0).client().await;
+        let shard =
+            u32::try_from(number(&reader, "SELECT CAST(max(_shard) AS BIGINT) FROM events").await)
+                .expect("a shard");
+        let (operator, mut handovers) = (reader.cluster(), 0);
+        for round in 1..50 {
+            let retries = exporters
+                .iter()
+                .cycle()
+                .take(9)
+                .map(|exporter| exporter.traces(spans(round * BATCH, BATCH)));
+            let handover = operator.transfer_leader(shard, 1 + round % 2);
+            let (handed, sent) = tokio::join!(handover, futures::future::join_all(retries));
+            handovers += u32::from(handed.is_ok());
+            sent.into_iter()
+                .for_each(|one| drop(one.expect("acknowledged")));
+        }
+        assert!(
+            handovers > 25,
+            "{handovers} of 49: the others lag too far behind"
+        );
+        assert_eq!(
+            stored(&cluster, 0, "default").await,
+            (0..50 * BATCH).collect()
+        );
+    }
 }

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use watershed_tests::cluster::{Cluster, client};
 use watershed_tests::{answered, curl, texts, until};
 
-use crate::lake_cluster::{archived, failed, nodes};
+use crate::clusters::long::lake_cluster::{archived, failed, nodes};
 
 const DAYS: u64 = 12;
 const ROWS: &str = "SELECT id || actor_id FROM events ORDER BY 1";
@@ -69,32 +69,36 @@ async fn merges_are_spread_evenly() {
     assert_eq!(rows(&cluster, 1).await, before);
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn worker_that_dies_or_hangs_in_a_merge_loses_and_repeats_nothing() {
-    // Each merge passes this point several times, so the fault comes after the first file or within it.
-    for (fault, is_alive) in [
-        ("lake::merge=5*off->panic", false),
-        ("lake::merge=5*off->pause", true),
-    ] {
-        let dir = tempfile::tempdir().unwrap();
-        let settings = [SETTINGS, &[("WATERSHED_LAKE_MAINTENANCE_DEADLINE", "30s")]].concat();
-        let mut cluster = Cluster::start_with(dir.path(), 3, &settings);
-        cluster.settled(0).await;
-        let (worker, _) = nodes(&cluster).await[2];
-        cluster.end(worker);
-        cluster.configure(worker, "FAILPOINTS", fault);
-        cluster.start_again();
-        cluster.settled(worker).await;
-        let before = fragment(&cluster).await;
+mod long {
+    use super::*;
 
-        let (committer, _) = nodes(&cluster).await[0];
-        maintain(&cluster, committer).await;
-        let failures = "watershed_compaction_worker_failures_total";
-        assert!(cluster.node(committer).metric(failures) >= 1.0);
-        assert_eq!(
-            cluster.nodes[worker].as_mut().unwrap().is_running(),
-            is_alive
-        );
-        assert_eq!(rows(&cluster, committer).await, before);
+    #[tokio::test(flavor = "multi_thread")]
+    async fn worker_that_dies_or_hangs_in_a_merge_loses_and_repeats_nothing() {
+        // Each merge passes this point several times, so the fault comes after the first file or within it.
+        for (fault, is_alive) in [
+            ("lake::merge=5*off->panic", false),
+            ("lake::merge=5*off->pause", true),
+        ] {
+            let dir = tempfile::tempdir().unwrap();
+            let settings = [SETTINGS, &[("WATERSHED_LAKE_MAINTENANCE_DEADLINE", "30s")]].concat();
+            let mut cluster = Cluster::start_with(dir.path(), 3, &settings);
+            cluster.settled(0).await;
+            let (worker, _) = nodes(&cluster).await[2];
+            cluster.end(worker);
+            cluster.configure(worker, "FAILPOINTS", fault);
+            cluster.start_again();
+            cluster.settled(worker).await;
+            let before = fragment(&cluster).await;
+
+            let (committer, _) = nodes(&cluster).await[0];
+            maintain(&cluster, committer).await;
+            let failures = "watershed_compaction_worker_failures_total";
+            assert!(cluster.node(committer).metric(failures) >= 1.0);
+            assert_eq!(
+                cluster.nodes[worker].as_mut().unwrap().is_running(),
+                is_alive
+            );
+            assert_eq!(rows(&cluster, committer).await, before);
+        }
     }
 }

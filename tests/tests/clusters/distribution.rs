@@ -73,50 +73,55 @@ async fn nodes_with_certificates_share_a_scan_and_forget_erased_rows() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn killed_and_frozen_workers_cost_a_retry() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut cluster = Cluster::start_with(dir.path(), 3, SETTINGS);
-    let client = fill(&cluster).await;
-    let (mut random, mut recovered) = (fastrand::Rng::with_seed(1), [0, 0]);
-    for round in 0..40 {
-        let (victim, is_killed) = (random.usize(1..3), round % 2 == 0);
-        let [attempts, failed] = [ATTEMPTS, FAILED].map(|name| cluster.node(0).metric(name));
-        let fault = async {
-            until("the query runs", async || {
-                cluster.node(0).metric(ATTEMPTS) > attempts
+mod long {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn killed_and_frozen_workers_cost_a_retry() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut cluster = Cluster::start_with(dir.path(), 3, SETTINGS);
+        let client = fill(&cluster).await;
+        let (mut random, mut recovered) =
+            (fastrand::Rng::with_seed(watershed_tests::seed(1)), [0, 0]);
+        for round in 0..40 {
+            let (victim, is_killed) = (random.usize(1..3), round % 2 == 0);
+            let [attempts, failed] = [ATTEMPTS, FAILED].map(|name| cluster.node(0).metric(name));
+            let fault = async {
+                until("the query runs", async || {
+                    cluster.node(0).metric(ATTEMPTS) > attempts
+                })
+                .await;
+                tokio::time::sleep(Duration::from_millis(random.u64(..150))).await;
+                cluster
+                    .node(victim)
+                    .signal(if is_killed { "-KILL" } else { "-STOP" });
+            };
+            let (result, ()) = tokio::join!(pairs(&client), fault);
+            match result {
+                Ok(count) => {
+                    assert_eq!(count, ACTORS * 40 * 40);
+                    recovered[round % 2] += u32::from(cluster.node(0).metric(FAILED) > failed);
+                }
+                // The next attempt needs the leaders of the shard and of the catalog.
+                Err(error) => assert!(error.is_retryable(), "{error}"),
+            }
+            if is_killed {
+                cluster.kill(victim);
+                cluster.start_again();
+            } else {
+                cluster.node(victim).signal("-CONT");
+            }
+            let joined = || cluster.node(victim).metric("watershed_peer_partials_total");
+            let before = joined();
+            until("it works again", async || {
+                number(&client, PERSONS).await == ACTORS && joined() > before
             })
             .await;
-            tokio::time::sleep(Duration::from_millis(random.u64(..150))).await;
-            cluster
-                .node(victim)
-                .signal(if is_killed { "-KILL" } else { "-STOP" });
-        };
-        let (result, ()) = tokio::join!(pairs(&client), fault);
-        match result {
-            Ok(count) => {
-                assert_eq!(count, ACTORS * 40 * 40);
-                recovered[round % 2] += u32::from(cluster.node(0).metric(FAILED) > failed);
+            if recovered.iter().all(|count| *count >= 4) {
+                let memory = r#"watershed_memory_used_bytes{purpose="queries"}"#;
+                return until("all memory is free", async || cluster.metric(memory) == 0.0).await;
             }
-            // The next attempt needs the leaders of the shard and of the catalog.
-            Err(error) => assert!(error.is_retryable(), "{error}"),
         }
-        if is_killed {
-            cluster.kill(victim);
-            cluster.start_again();
-        } else {
-            cluster.node(victim).signal("-CONT");
-        }
-        let joined = || cluster.node(victim).metric("watershed_peer_partials_total");
-        let before = joined();
-        until("it works again", async || {
-            number(&client, PERSONS).await == ACTORS && joined() > before
-        })
-        .await;
-        if recovered.iter().all(|count| *count >= 4) {
-            let memory = r#"watershed_memory_used_bytes{purpose="queries"}"#;
-            return until("all memory is free", async || cluster.metric(memory) == 0.0).await;
-        }
+        panic!("queries survived {recovered:?} kills and freezes");
     }
-    panic!("queries survived {recovered:?} kills and freezes");
 }

@@ -11,7 +11,7 @@ use watershed_tests::cluster::Cluster;
 use watershed_tests::cluster::client;
 use watershed_tests::otlp::{Exporter, spans};
 use watershed_tests::server::Server;
-use watershed_tests::{number, target, until};
+use watershed_tests::{number, until};
 
 const TENANTS: [&str; 4] = ["default", "acme", "globex", "initech"];
 const COUNT: &str = "SELECT count(DISTINCT span_id) FROM events";
@@ -37,7 +37,7 @@ async fn holds(cluster: &Cluster, place: usize, node: u64) -> usize {
 }
 
 fn watershed(arguments: &[&str], cluster: &Cluster, place: usize) -> (bool, String) {
-    let mut command = Command::new(target().join("debug/watershed"));
+    let mut command = Command::new(watershed_tests::binary());
     let output = command
         .args(arguments)
         .args(["--endpoint", &cluster.node(place).grpc])
@@ -155,59 +155,6 @@ async fn a_dead_node_that_is_removed_is_replaced_at_once() {
     everything_is_there(&cluster, 2).await;
 }
 
-/// It holds every shard alone at the beginning of its control log, which it reads again when it starts. A folder in the file's
-/// place shows that it does not even open one.
-#[tokio::test(flavor = "multi_thread")]
-async fn a_founder_that_gave_a_shard_away_does_not_take_it_again() {
-    let dir = tempfile::tempdir().expect("a folder");
-    let mut cluster = Cluster::start(dir.path(), 3);
-    cluster.settled(0).await;
-    send(&cluster, 0, 0).await;
-    cluster.add();
-    until("the founder holds less than all", async || {
-        holds(&cluster, 3, 1).await < 4
-    })
-    .await;
-    cluster.settled(3).await;
-    let mut gone = Vec::new();
-    until("the founder has deleted a replica", async || {
-        gone = (0..4)
-            .map(|shard| cluster.replicas(0).join(format!("shard-{shard}.db")))
-            .filter(|file| !file.exists())
-            .collect();
-        !gone.is_empty()
-    })
-    .await;
-    cluster.kill(0);
-    gone.iter()
-        .for_each(|file| std::fs::create_dir(file).expect("a folder"));
-    cluster.start_again();
-    send(&cluster, 0, 1).await;
-    everything_is_there(&cluster, 2).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_comes_back_elsewhere_is_found() {
-    let dir = tempfile::tempdir().expect("a folder");
-    let mut cluster = Cluster::start(dir.path(), 3);
-    cluster.settled(0).await;
-    send(&cluster, 0, 0).await;
-    cluster.kill(2);
-    cluster.move_away(2);
-    cluster.start_again();
-    let address = cluster.addresses()[2].clone();
-    until("the others know where it is", async || {
-        let nodes = describe(&cluster, 0).await.nodes;
-        nodes
-            .iter()
-            .any(|node| node.address == address && node.reachable)
-    })
-    .await;
-    cluster.settled(2).await;
-    send(&cluster, 2, 1).await;
-    everything_is_there(&cluster, 2).await;
-}
-
 async fn followed(client: &Client, count: usize) -> usize {
     let mut stream = client.subscribe(Filter::default(), Start::Earliest);
     let mut seen = BTreeSet::new();
@@ -279,7 +226,7 @@ fn a_folder_of_another_cluster_is_refused() {
         ),
         ("WATERSHED_LAKE_CATALOG", "none"),
     ];
-    let mut command = Command::new(target().join("debug/watershed"));
+    let mut command = Command::new(watershed_tests::binary());
     command.args([
         "serve",
         "--grpc-addr",
@@ -313,7 +260,7 @@ async fn nodes_with_certificates_form_a_cluster() {
     everything_is_there(&cluster, 2).await;
 
     let file = |name: &str| dir.path().join("tls-0").join(name);
-    let mut command = Command::new(target().join("debug/watershed"));
+    let mut command = Command::new(watershed_tests::binary());
     command
         .args(["serve", "--data-dir"])
         .arg(dir.path().join("node-9"));
@@ -364,4 +311,61 @@ fn nodes_that_join_need_what_they_share() {
         Server::start_with(dir.path(), &[], &own_lake).is_none(),
         "a lake of its own"
     );
+}
+
+mod long {
+    use super::*;
+
+    /// It holds every shard alone at the beginning of its control log, which it reads again when it starts. A folder in the file's
+    /// place shows that it does not even open one.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_founder_that_gave_a_shard_away_does_not_take_it_again() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let mut cluster = Cluster::start(dir.path(), 3);
+        cluster.settled(0).await;
+        send(&cluster, 0, 0).await;
+        cluster.add();
+        until("the founder holds less than all", async || {
+            holds(&cluster, 3, 1).await < 4
+        })
+        .await;
+        cluster.settled(3).await;
+        let mut gone = Vec::new();
+        until("the founder has deleted a replica", async || {
+            gone = (0..4)
+                .map(|shard| cluster.replicas(0).join(format!("shard-{shard}.db")))
+                .filter(|file| !file.exists())
+                .collect();
+            !gone.is_empty()
+        })
+        .await;
+        cluster.kill(0);
+        gone.iter()
+            .for_each(|file| std::fs::create_dir(file).expect("a folder"));
+        cluster.start_again();
+        send(&cluster, 0, 1).await;
+        everything_is_there(&cluster, 2).await;
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_node_that_comes_back_elsewhere_is_found() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let mut cluster = Cluster::start(dir.path(), 3);
+        cluster.settled(0).await;
+        send(&cluster, 0, 0).await;
+        cluster.kill(2);
+        cluster.move_away(2);
+        cluster.start_again();
+        let address = cluster.addresses()[2].clone();
+        until("the others know where it is", async || {
+            let nodes = describe(&cluster, 0).await.nodes;
+            nodes
+                .iter()
+                .any(|node| node.address == address && node.reachable)
+        })
+        .await;
+        cluster.settled(2).await;
+        send(&cluster, 2, 1).await;
+        everything_is_there(&cluster, 2).await;
+    }
 }

@@ -231,6 +231,6 @@ async fn run(seed: u64) {
 async fn random_journeys_follow_the_rules() {
     let seeds = std::env::var("PERSONS_SEEDS").map_or(1, |seeds| seeds.parse().unwrap());
     for seed in 0..seeds {
-        run(seed).await;
+        run(watershed_tests::seed(seed)).await;
     }
 }

@@ -2,10 +2,10 @@
 
 use std::path::PathBuf;
 
-use watershed_test_support::servers::{BUCKET, Moto};
+use watershed_test_support::servers::{BUCKET, Seaweed};
 use watershed_tests::{texts, until};
 
-use crate::people::People;
+use crate::lake::people::People;
 
 const ACTORS: &str = "SELECT actor_id FROM events ORDER BY 1";
 const GETS: &str = r#"watershed_lake_requests_total{kind="data",method="GET"}"#;
@@ -13,9 +13,9 @@ const HITS: &str = r#"watershed_lake_cache_hits_total{kind="data"}"#;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn cache_outlives_a_restart_but_not_a_deletion() {
-    let moto = Moto::start();
+    let seaweed = Seaweed::start();
     let warehouse = format!("lake.warehouse=s3://{BUCKET}/cached");
-    let endpoint = format!("lake.s3.endpoint=http://{}", moto.address);
+    let endpoint = format!("lake.s3.endpoint=http://{}", seaweed.address);
     let settings = [
         &warehouse,
         &endpoint,

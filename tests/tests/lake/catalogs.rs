@@ -5,8 +5,8 @@ use std::path::Path;
 use watershed_test_support::assert_contains;
 use watershed_test_support::proxy::{Fault, Proxy};
 use watershed_test_support::servers::azurite::{ACCOUNT, Azurite};
-use watershed_test_support::servers::seaweed::{Seaweed, WRITER};
-use watershed_test_support::servers::{BUCKET, Moto, Rustberg, SignatureProxy};
+use watershed_test_support::servers::seaweed::WRITER;
+use watershed_test_support::servers::{BUCKET, RestCatalog, Seaweed, SignatureProxy};
 use watershed_tests::otlp::{Exporter, spans};
 use watershed_tests::server::Server;
 use watershed_tests::{number, until};
@@ -45,7 +45,7 @@ impl Settings {
 
     /// Returns the output of the command, and whether it succeeded.
     fn run(&self, arguments: &[&str], dir: &Path) -> (String, bool) {
-        let output = std::process::Command::new(watershed_tests::target().join("debug/watershed"))
+        let output = std::process::Command::new(watershed_tests::binary())
             .args(arguments)
             .env("WATERSHED_DATA_DIR", dir)
             .env("WATERSHED_GRPC_ADDR", "127.0.0.1:0")
@@ -81,8 +81,8 @@ async fn archived(server: &Server, rows: i64) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn signed_requests_create_and_fill_a_table() {
-    let (moto, dir) = (Moto::start(), tempfile::tempdir().expect("a folder"));
-    let catalog = Rustberg::start(&moto);
+    let (seaweed, dir) = (Seaweed::start(), tempfile::tempdir().expect("a folder"));
+    let catalog = RestCatalog::start(&seaweed);
     let signer = [
         "s3tables",
         "eu-west-1",
@@ -91,9 +91,12 @@ async fn signed_requests_create_and_fill_a_table() {
         "a/session+token=",
     ];
     let proxy = SignatureProxy::start(catalog.address, signer);
-    let [uri, s3] = [proxy.address, moto.address].map(|address| format!("http://{address}"));
+    // SeaweedFS knows no session token that it has not issued.
+    seaweed.create_bucket("open");
+    let bucket = Proxy::start(seaweed.address, |_| Some(Fault::Anonymous)).await;
+    let [uri, s3] = [proxy.address, bucket.address].map(|address| format!("http://{address}"));
     let mut settings = Settings::new(&uri, &s3);
-    let location = format!("s3://{BUCKET}/rest");
+    let location = "s3://open/rest";
     settings.set(&[
         ("lake_warehouse", "arn:aws:s3tables:eu-west-1:1:bucket/lake"),
         ("lake_location", &format!("{location}/")),
@@ -108,58 +111,6 @@ async fn signed_requests_create_and_fill_a_table() {
     archived(&server, 10).await;
     let files = cli(&server, &["lake", "files", "--json"]);
     assert_contains(&files, &format!("{location}/watershed/events/data/"));
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn table_bucket_of_seaweedfs_keeps_rows_its_owner_and_dead_letters() {
-    let (seaweed, dir) = (Seaweed::start(), tempfile::tempdir().expect("a folder"));
-    let [data, stranger, backup] = ["data", "stranger", "backup"].map(|name| dir.path().join(name));
-    let mut settings = Settings::new(&seaweed.catalog_url(), &seaweed.s3_url());
-    settings.set(&[
-        ("lake_prefix", BUCKET),
-        ("lake_signing_name", "s3"),
-        ("lake_own_tables", "acme"),
-    ]);
-    let server = settings
-        .start(&data, "lake::refused=return")
-        .expect("starts");
-    let client = server.client().await;
-    send(&server, 0).await;
-    let given_up = async || client.dead_letters().await.expect("a list").len() == 1;
-    until("the rows are given up", given_up).await;
-    let backup = backup.to_str().expect("text");
-    cli(&server, &["backup", backup]);
-    server.kill();
-
-    let (refusal, is_started) = settings.run(&["doctor"], &stranger);
-    assert!(!is_started);
-    assert_contains(&refusal, "belongs to another owner");
-
-    let server = settings.start(&data, "").expect("starts");
-    assert_contains(
-        &cli(&server, &["lake", "maintain"]),
-        "orphans\t0 snapshots\t0 files",
-    );
-    cli(&server, &["lake", "dead-letters", "replay"]);
-    for batch in 1..3 {
-        send(&server, batch * 10).await;
-        archived(&server, 10 + batch.cast_signed() * 10).await;
-    }
-    assert_contains(
-        &cli(&server, &["lake", "maintain"]),
-        "3 files removed\t1 added",
-    );
-    archived(&server, 30).await;
-    cli(&server, &["lake", "delete", "--tenant", "default"]);
-    archived(&server, 0).await;
-
-    // The dead letter moves to the usual location in an ordinary lake.
-    let (ordinary, restored) = (Settings(Vec::new()), dir.path().join("restored"));
-    let (printed, is_restored) = ordinary.run(&["restore", backup], &restored);
-    assert!(is_restored, "{printed}");
-    let server = ordinary.start(&restored, "").expect("starts");
-    cli(&server, &["lake", "dead-letters", "replay"]);
-    archived(&server, 10).await;
 }
 
 /// Archives, compacts, restarts, deletes, and restores a backup from the same store.
@@ -197,28 +148,93 @@ async fn store_keeps_the_lake_and_a_backup(bucket: &str, variables: Vec<(String,
     archived(&settings.start(&restored, "").expect("starts"), 30).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn azure_keeps_the_lake_and_a_backup() {
-    let azurite = Azurite::start();
-    let container = format!("abfss://{BUCKET}@{ACCOUNT}.dfs.core.windows.net");
-    store_keeps_the_lake_and_a_backup(&container, azurite.variables()).await;
-}
+mod long {
+    use super::*;
 
-/// Google's client uses the XML API, which is that of S3 in all but authentication and conditions.
-#[tokio::test(flavor = "multi_thread")]
-async fn client_of_google_keeps_the_lake_and_a_backup() {
-    let seaweed = Seaweed::start();
-    let proxy = Proxy::start(seaweed.s3_address(), |_| Some(Fault::Anonymous)).await;
-    let account = serde_json::json!({
-        "gcs_base_url": format!("http://{}", proxy.address),
-        "disable_oauth": true,
-        "client_email": "",
-        "private_key": "",
-        "private_key_id": "",
-    });
-    let variables = vec![
-        ("GOOGLE_SERVICE_ACCOUNT_KEY".to_owned(), account.to_string()),
-        ("GOOGLE_ALLOW_HTTP".to_owned(), "true".to_owned()),
-    ];
-    store_keeps_the_lake_and_a_backup("gs://open", variables).await;
+    #[tokio::test(flavor = "multi_thread")]
+    async fn table_bucket_of_seaweedfs_keeps_rows_its_owner_and_dead_letters() {
+        let (seaweed, dir) = (
+            Seaweed::with_warehouse(""),
+            tempfile::tempdir().expect("a folder"),
+        );
+        seaweed.create_table_bucket("tables");
+        let [data, stranger, backup] =
+            ["data", "stranger", "backup"].map(|name| dir.path().join(name));
+        let mut settings = Settings::new(
+            &format!("http://{}", seaweed.catalog_address()),
+            &seaweed.url(),
+        );
+        settings.set(&[
+            ("lake_prefix", "tables"),
+            ("lake_signing_name", "s3"),
+            ("lake_own_tables", "acme"),
+        ]);
+        let server = settings
+            .start(&data, "lake::refused=return")
+            .expect("starts");
+        let client = server.client().await;
+        send(&server, 0).await;
+        let given_up = async || client.dead_letters().await.expect("a list").len() == 1;
+        until("the rows are given up", given_up).await;
+        let backup = backup.to_str().expect("text");
+        cli(&server, &["backup", backup]);
+        server.kill();
+
+        let (refusal, is_started) = settings.run(&["doctor"], &stranger);
+        assert!(!is_started);
+        assert_contains(&refusal, "belongs to another owner");
+
+        let server = settings.start(&data, "").expect("starts");
+        assert_contains(
+            &cli(&server, &["lake", "maintain"]),
+            "orphans\t0 snapshots\t0 files",
+        );
+        cli(&server, &["lake", "dead-letters", "replay"]);
+        for batch in 1..3 {
+            send(&server, batch * 10).await;
+            archived(&server, 10 + batch.cast_signed() * 10).await;
+        }
+        assert_contains(
+            &cli(&server, &["lake", "maintain"]),
+            "3 files removed\t1 added",
+        );
+        archived(&server, 30).await;
+        cli(&server, &["lake", "delete", "--tenant", "default"]);
+        archived(&server, 0).await;
+
+        // The dead letter moves to the usual location in an ordinary lake.
+        let (ordinary, restored) = (Settings(Vec::new()), dir.path().join("restored"));
+        let (printed, is_restored) = ordinary.run(&["restore", backup], &restored);
+        assert!(is_restored, "{printed}");
+        let server = ordinary.start(&restored, "").expect("starts");
+        cli(&server, &["lake", "dead-letters", "replay"]);
+        archived(&server, 10).await;
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn azure_keeps_the_lake_and_a_backup() {
+        let azurite = Azurite::start();
+        let container = format!("abfss://{BUCKET}@{ACCOUNT}.dfs.core.windows.net");
+        store_keeps_the_lake_and_a_backup(&container, azurite.variables()).await;
+    }
+
+    /// Google's client uses the XML API, which is that of S3 in all but authentication and conditions.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn client_of_google_keeps_the_lake_and_a_backup() {
+        let seaweed = Seaweed::start();
+        seaweed.create_bucket("open");
+        let proxy = Proxy::start(seaweed.address, |_| Some(Fault::Anonymous)).await;
+        let account = serde_json::json!({
+            "gcs_base_url": format!("http://{}", proxy.address),
+            "disable_oauth": true,
+            "client_email": "",
+            "private_key": "",
+            "private_key_id": "",
+        });
+        let variables = vec![
+            ("GOOGLE_SERVICE_ACCOUNT_KEY".to_owned(), account.to_string()),
+            ("GOOGLE_ALLOW_HTTP".to_owned(), "true".to_owned()),
+        ];
+        store_keeps_the_lake_and_a_backup("gs://open", variables).await;
+    }
 }

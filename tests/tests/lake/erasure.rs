@@ -10,7 +10,7 @@ use watershed_schema::proto::DeleteRowsRequest;
 use watershed_test_support::data_files;
 use watershed_tests::{number, pyiceberg, texts, until};
 
-use crate::people::People;
+use crate::lake::people::People;
 
 /// It sorts last, so it is a column bound.
 const VICTIM: &str = "zz-victim-4f9c";
@@ -59,20 +59,6 @@ async fn time_travel_ends_at_the_tenants_deletion() {
     }
     let others = format!("SELECT actor_id FROM events_at({first})");
     assert_eq!(texts(&globex, &others).await, [VICTIM]);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn deletion_covers_rows_that_another_engine_removed() {
-    let node = People::start(&[]);
-    node.archive("acme", &["ann", VICTIM]).await;
-    let client = node.client("acme").await;
-    let (id, _) = newest_snapshot(&client, "").await;
-    node.other_engine("delete_all_but_ann");
-    assert_eq!(node.delete("acme", VICTIM).await, 0);
-    is_refused(&client, &id.to_string()).await;
-    let node = node.restart(&["lake.snapshot_retention=0s"], |_| {});
-    node.server.client().await.maintain(false).await.unwrap();
-    assert_eq!(files_with_victim(&node.lake()), json!([]));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -182,4 +168,22 @@ async fn empty_actor_deletes_nothing() {
         .await
         .unwrap();
     assert_eq!(number(&client, COUNT).await, 0);
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn deletion_covers_rows_that_another_engine_removed() {
+        let node = People::start(&[]);
+        node.archive("acme", &["ann", VICTIM]).await;
+        let client = node.client("acme").await;
+        let (id, _) = newest_snapshot(&client, "").await;
+        node.other_engine("delete_all_but_ann");
+        assert_eq!(node.delete("acme", VICTIM).await, 0);
+        is_refused(&client, &id.to_string()).await;
+        let node = node.restart(&["lake.snapshot_retention=0s"], |_| {});
+        node.server.client().await.maintain(false).await.unwrap();
+        assert_eq!(files_with_victim(&node.lake()), json!([]));
+    }
 }

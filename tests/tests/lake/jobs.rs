@@ -11,7 +11,7 @@ use watershed_tests::cluster::Cluster;
 use watershed_tests::server::Server;
 use watershed_tests::{answered, curl, number, texts, until};
 
-use crate::world::World;
+use crate::lake::world::World;
 
 const HOURLY: [(&str, &str); 2] = [
     ("WATERSHED_LAKE_PARTITION_MAX", "hour"),

@@ -4,7 +4,7 @@
 use watershed_test_support::proxy;
 use watershed_test_support::servers;
 
-use crate::world;
+use crate::lake::world;
 
 mod commits;
 mod repair;

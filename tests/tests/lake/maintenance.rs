@@ -103,67 +103,6 @@ async fn small_files_become_few_and_every_reader_says_the_same() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn old_snapshots_and_orphans_go_on_request() {
-    let dir = tempfile::tempdir().expect("a folder");
-    let rows = fragmented(dir.path()).await;
-    let (before, _) = without_files(read_lake(dir.path()));
-    let files = data_files(dir.path());
-    assert_eq!(files.len() as u64, RUNS);
-    let orphan = files[0].with_file_name("9-1-2-3.parquet");
-    std::fs::copy(&files[0], &orphan).expect("copies");
-    let old = SystemTime::now() - Duration::from_secs(2 * 24 * 3_600);
-    File::open(&orphan)
-        .and_then(|file| file.set_modified(old))
-        .expect("grows old");
-
-    let server = start(
-        dir.path(),
-        &[
-            "lake_compaction=false",
-            "lake_snapshot_retention=0s",
-            "lake_snapshots_kept=1",
-        ],
-    );
-    let client = server.client().await;
-    let dry = client.maintain(true).await.expect("looks");
-    assert_eq!(dry.len(), 1, "{dry:?}");
-    assert!(
-        dry[0].job == "orphans"
-            && dry[0].names.len() == 1
-            && dry[0].names[0].ends_with("/9-1-2-3.parquet"),
-        "{dry:?}"
-    );
-    assert_eq!(data_files(dir.path()).len() as u64, RUNS + 1, "only looked");
-    let done = client.maintain(false).await.expect("works");
-    assert!(done.iter().all(|step| step.failed.is_empty()), "{done:?}");
-    let of = |job: &str| {
-        done.iter()
-            .filter(|step| step.job == job)
-            .cloned()
-            .collect::<Vec<_>>()
-    };
-    assert_eq!(
-        (
-            of("compaction")[0].files_removed,
-            of("compaction")[0].files_added
-        ),
-        (RUNS, 1),
-        "{done:?}"
-    );
-    assert_eq!(
-        of("expiry")[0].snapshots_removed,
-        RUNS,
-        "all but the newest: {done:?}"
-    );
-    assert_eq!(of("orphans")[0].files_removed, 1, "{done:?}");
-    assert_eq!(data_files(dir.path()).len(), 1);
-    assert_eq!(texts(&client, ROWS).await, rows);
-    server.terminate();
-    assert!(server.ended().success());
-    assert_eq!(without_files(read_lake(dir.path())), (before, 1));
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn a_tenants_rows_go_from_both_tiers() {
     let dir = tempfile::tempdir().expect("a folder");
     let server = start(dir.path(), &[]);
@@ -232,4 +171,69 @@ async fn frequent_commits_expire_snapshots_before_the_interval() {
     })
     .await;
     assert_eq!(number(&client, COUNT).await, 6 * OF_RUN);
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn old_snapshots_and_orphans_go_on_request() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let rows = fragmented(dir.path()).await;
+        let (before, _) = without_files(read_lake(dir.path()));
+        let files = data_files(dir.path());
+        assert_eq!(files.len() as u64, RUNS);
+        let orphan = files[0].with_file_name("9-1-2-3.parquet");
+        std::fs::copy(&files[0], &orphan).expect("copies");
+        let old = SystemTime::now() - Duration::from_secs(2 * 24 * 3_600);
+        File::open(&orphan)
+            .and_then(|file| file.set_modified(old))
+            .expect("grows old");
+
+        let server = start(
+            dir.path(),
+            &[
+                "lake_compaction=false",
+                "lake_snapshot_retention=0s",
+                "lake_snapshots_kept=1",
+            ],
+        );
+        let client = server.client().await;
+        let dry = client.maintain(true).await.expect("looks");
+        assert_eq!(dry.len(), 1, "{dry:?}");
+        assert!(
+            dry[0].job == "orphans"
+                && dry[0].names.len() == 1
+                && dry[0].names[0].ends_with("/9-1-2-3.parquet"),
+            "{dry:?}"
+        );
+        assert_eq!(data_files(dir.path()).len() as u64, RUNS + 1, "only looked");
+        let done = client.maintain(false).await.expect("works");
+        assert!(done.iter().all(|step| step.failed.is_empty()), "{done:?}");
+        let of = |job: &str| {
+            done.iter()
+                .filter(|step| step.job == job)
+                .cloned()
+                .collect::<Vec<_>>()
+        };
+        assert_eq!(
+            (
+                of("compaction")[0].files_removed,
+                of("compaction")[0].files_added
+            ),
+            (RUNS, 1),
+            "{done:?}"
+        );
+        assert_eq!(
+            of("expiry")[0].snapshots_removed,
+            RUNS,
+            "all but the newest: {done:?}"
+        );
+        assert_eq!(of("orphans")[0].files_removed, 1, "{done:?}");
+        assert_eq!(data_files(dir.path()).len(), 1);
+        assert_eq!(texts(&client, ROWS).await, rows);
+        server.terminate();
+        assert!(server.ended().success());
+        assert_eq!(without_files(read_lake(dir.path())), (before, 1));
+    }
 }

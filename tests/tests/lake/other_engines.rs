@@ -7,7 +7,7 @@ use serde_json::json;
 use watershed_client::{Filter, Start};
 use watershed_tests::{curl, texts, until};
 
-use crate::people::{People, other_engine};
+use crate::lake::people::{People, other_engine};
 
 const ACTORS: [&str; 3] = ["ann", "bob", "cy"];
 
@@ -48,17 +48,6 @@ async fn added_columns_keep_their_values() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn renamed_columns_are_found_by_field_id() {
-    let node = started().await;
-    node.other_engine("rename_columns");
-    works(&node).await;
-    assert_eq!(
-        node.other_engine("renamed_values"),
-        json!({"person": ["name-ann", "name-cy", "name-dan"], "session_id": ["ann", "cy", "dan"], "actor_name": []})
-    );
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn stream_reads_renamed_columns_from_the_lake() {
     let node = started().await;
     node.other_engine("rename_columns");
@@ -88,21 +77,6 @@ async fn stream_reads_renamed_columns_from_the_lake() {
     assert_eq!(names, ["name-ann", "name-bob", "name-cy"]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn file_without_field_ids_is_read_by_the_name_mapping() {
-    let node = started().await;
-    node.other_engine("add_file_without_ids");
-    works(&node).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn dropped_column_returns_with_its_values() {
-    let node = started().await;
-    node.other_engine("drop_column");
-    works(&node).await;
-    assert_eq!(node.other_engine("restored_values"), 3);
-}
-
 /// Waits for the message in `/readyz`, and finds it in `lake maintain` and `doctor`.
 async fn is_reported(node: &People, message: &str) {
     until("/readyz has the message", async || {
@@ -115,7 +89,7 @@ async fn is_reported(node: &People, message: &str) {
         printed.contains(message) && !output.status.success(),
         "{printed}"
     );
-    let mut doctor = Command::new(watershed_tests::target().join("debug/watershed"));
+    let mut doctor = Command::new(watershed_tests::binary());
     doctor.args(["doctor", "--data-dir"]).arg(node.dir.path());
     doctor.args(["--grpc-addr", "127.0.0.1:0", "--http-addr", "127.0.0.1:0"]);
     let output = doctor.env("WATERSHED_ENDPOINT", &node.server.grpc).output();
@@ -123,46 +97,76 @@ async fn is_reported(node: &People, message: &str) {
     assert!(printed.contains(message), "{printed}");
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn required_column_is_reported_and_maintenance_does_not_hang() {
-    let node = started().await;
-    node.other_engine("require_column");
-    let message = "column must is required but events may lack it: make it optional";
-    is_reported(&node, message).await;
-    node.send("acme", &["dan"]);
-    let node = node.restart(&[], |_| {});
-    until("archiving fails", async || {
-        node.server.metric("watershed_archive_failures_total") > 0.0
-    })
-    .await;
-    is_reported(&node, message).await;
-    let refused = node.client("acme").await.delete_rows(Some("dan")).await;
-    assert!(refused.unwrap_err().to_string().contains(message));
-    node.other_engine("make_optional");
-    assert_eq!(node.delete("acme", "dan").await, 1);
-}
+mod long {
+    use super::*;
 
-#[tokio::test(flavor = "multi_thread")]
-async fn other_partitions_are_reported_and_reset_by_a_restart() {
-    let node = started().await;
-    node.other_engine("partition_by_tenant");
-    node.other_engine("rewrite");
-    is_reported(&node, "change the partition spec back, or restart a node").await;
-    let node = node.restart(&[], |_| {});
-    node.archive("acme", &["bob"]).await;
-    assert_eq!(node.delete("acme", "bob").await, 2);
-}
+    #[tokio::test(flavor = "multi_thread")]
+    async fn renamed_columns_are_found_by_field_id() {
+        let node = started().await;
+        node.other_engine("rename_columns");
+        works(&node).await;
+        assert_eq!(
+            node.other_engine("renamed_values"),
+            json!({"person": ["name-ann", "name-cy", "name-dan"], "session_id": ["ann", "cy", "dan"], "actor_name": []})
+        );
+    }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn tag_that_keeps_deleted_rows_and_version_3_are_reported() {
-    let node = started().await;
-    node.other_engine("tag");
-    assert_eq!(node.delete("acme", "bob").await, 1);
-    is_reported(&node, "the tag or branch audit: remove it").await;
-    let node = node.restart(&[], |lake| drop(other_engine(lake, "version_3")));
-    is_reported(
-        &node,
-        "the format version is v3, not 2: run `watershed backup`",
-    )
-    .await;
+    #[tokio::test(flavor = "multi_thread")]
+    async fn file_without_field_ids_is_read_by_the_name_mapping() {
+        let node = started().await;
+        node.other_engine("add_file_without_ids");
+        works(&node).await;
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn dropped_column_returns_with_its_values() {
+        let node = started().await;
+        node.other_engine("drop_column");
+        works(&node).await;
+        assert_eq!(node.other_engine("restored_values"), 3);
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn required_column_is_reported_and_maintenance_does_not_hang() {
+        let node = started().await;
+        node.other_engine("require_column");
+        let message = "column must is required but events may lack it: make it optional";
+        is_reported(&node, message).await;
+        node.send("acme", &["dan"]);
+        let node = node.restart(&[], |_| {});
+        until("archiving fails", async || {
+            node.server.metric("watershed_archive_failures_total") > 0.0
+        })
+        .await;
+        is_reported(&node, message).await;
+        let refused = node.client("acme").await.delete_rows(Some("dan")).await;
+        assert!(refused.unwrap_err().to_string().contains(message));
+        node.other_engine("make_optional");
+        assert_eq!(node.delete("acme", "dan").await, 1);
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn other_partitions_are_reported_and_reset_by_a_restart() {
+        let node = started().await;
+        node.other_engine("partition_by_tenant");
+        node.other_engine("rewrite");
+        is_reported(&node, "change the partition spec back, or restart a node").await;
+        let node = node.restart(&[], |_| {});
+        node.archive("acme", &["bob"]).await;
+        assert_eq!(node.delete("acme", "bob").await, 2);
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn tag_that_keeps_deleted_rows_and_version_3_are_reported() {
+        let node = started().await;
+        node.other_engine("tag");
+        assert_eq!(node.delete("acme", "bob").await, 1);
+        is_reported(&node, "the tag or branch audit: remove it").await;
+        let node = node.restart(&[], |lake| drop(other_engine(lake, "version_3")));
+        is_reported(
+            &node,
+            "the format version is v3, not 2: run `watershed backup`",
+        )
+        .await;
+    }
 }

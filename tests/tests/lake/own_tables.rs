@@ -162,109 +162,113 @@ async fn a_listed_tenants_rows_are_in_its_own_table_alone() {
     );
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn listed_and_unlisted_in_turn_sql_and_streams_tell_each_event_once() {
-    let dir = tempfile::tempdir().expect("a folder");
-    let stages = [&[][..], &LISTED, &[], &LISTED, &[]];
-    for (stage, flags) in stages.into_iter().enumerate() {
-        let server = start(dir.path(), flags);
-        archive(&server, stage as u64).await;
-        let count = (stage + 1) * 40;
-        let any = client(&server, "default").await;
-        let trimmed = async || {
-            let shard = any.status().await.expect("answers").shards.remove(0);
-            shard.trimmed_seq == shard.tail_seq
-                && shard.tail_seq == (1 + TENANTS.len() * count) as u64
-        };
-        until("all is trimmed", trimmed).await;
-        ended(server);
-        // The newest entries stay in memory, trimmed or not: now they are gone, and the other setting reads.
-        let server = start(dir.path(), stages[(stage + 1) % 2]);
-        for tenant in TENANTS {
-            let client = client(&server, tenant).await;
-            let ids = texts(&client, IDS).await;
-            assert_eq!(ids.len(), count, "stage {stage}, {tenant}");
-            assert_eq!(
-                reported(&client, count).await,
-                ids.into_iter().collect(),
-                "stage {stage}, {tenant}"
-            );
+mod long {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn listed_and_unlisted_in_turn_sql_and_streams_tell_each_event_once() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let stages = [&[][..], &LISTED, &[], &LISTED, &[]];
+        for (stage, flags) in stages.into_iter().enumerate() {
+            let server = start(dir.path(), flags);
+            archive(&server, stage as u64).await;
+            let count = (stage + 1) * 40;
+            let any = client(&server, "default").await;
+            let trimmed = async || {
+                let shard = any.status().await.expect("answers").shards.remove(0);
+                shard.trimmed_seq == shard.tail_seq
+                    && shard.tail_seq == (1 + TENANTS.len() * count) as u64
+            };
+            until("all is trimmed", trimmed).await;
+            ended(server);
+            // The newest entries stay in memory, trimmed or not: now they are gone, and the other setting reads.
+            let server = start(dir.path(), stages[(stage + 1) % 2]);
+            for tenant in TENANTS {
+                let client = client(&server, tenant).await;
+                let ids = texts(&client, IDS).await;
+                assert_eq!(ids.len(), count, "stage {stage}, {tenant}");
+                assert_eq!(
+                    reported(&client, count).await,
+                    ids.into_iter().collect(),
+                    "stage {stage}, {tenant}"
+                );
+            }
+            ended(server);
         }
+        assert_eq!(
+            seen(dir.path(), "events"),
+            json!([320, 320, ["acme", "default"]])
+        );
+        assert_eq!(
+            seen(dir.path(), "events_acme"),
+            json!([80, 80, ["acme"]]),
+            "of the two stages in which it was listed"
+        );
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn maintenance_keeps_answers_and_deletion_empties_both_tables() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let server = start(dir.path(), &["--set", "lake_compaction=false"]);
+        archive(&server, 0).await;
         ended(server);
-    }
-    assert_eq!(
-        seen(dir.path(), "events"),
-        json!([320, 320, ["acme", "default"]])
-    );
-    assert_eq!(
-        seen(dir.path(), "events_acme"),
-        json!([80, 80, ["acme"]]),
-        "of the two stages in which it was listed"
-    );
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn maintenance_keeps_answers_and_deletion_empties_both_tables() {
-    let dir = tempfile::tempdir().expect("a folder");
-    let server = start(dir.path(), &["--set", "lake_compaction=false"]);
-    archive(&server, 0).await;
-    ended(server);
-    let keep = [
-        "lake_compaction=false",
-        "lake_snapshot_retention=0s",
-        "lake_snapshots_kept=1",
-    ];
-    let flags: Vec<_> = LISTED
-        .into_iter()
-        .chain(keep.into_iter().flat_map(|setting| ["--set", setting]))
-        .collect();
-    let server = start(dir.path(), &flags);
-    for run in 1..4 {
-        archive(&server, run).await;
-    }
-    let (ours, theirs) = (
-        client(&server, "default").await,
-        client(&server, "acme").await,
-    );
-    let rows = [texts(&ours, IDS).await, texts(&theirs, IDS).await];
-    assert_eq!(rows.each_ref().map(Vec::len), [160, 160]);
-    let steps = ours.maintain(false).await.expect("works");
-    assert!(steps.iter().all(|step| step.failed.is_empty()), "{steps:?}");
-    let rounds: Vec<_> = steps
-        .iter()
-        .filter(|step| step.job == "compaction")
-        .map(|step| (step.files_removed, step.files_added))
-        .collect();
-    assert_eq!(
-        rounds[0],
-        (4 + 3, 2),
-        "one round for both tables: {steps:?}"
-    );
-    assert!(
-        steps
+        let keep = [
+            "lake_compaction=false",
+            "lake_snapshot_retention=0s",
+            "lake_snapshots_kept=1",
+        ];
+        let flags: Vec<_> = LISTED
+            .into_iter()
+            .chain(keep.into_iter().flat_map(|setting| ["--set", setting]))
+            .collect();
+        let server = start(dir.path(), &flags);
+        for run in 1..4 {
+            archive(&server, run).await;
+        }
+        let (ours, theirs) = (
+            client(&server, "default").await,
+            client(&server, "acme").await,
+        );
+        let rows = [texts(&ours, IDS).await, texts(&theirs, IDS).await];
+        assert_eq!(rows.each_ref().map(Vec::len), [160, 160]);
+        let steps = ours.maintain(false).await.expect("works");
+        assert!(steps.iter().all(|step| step.failed.is_empty()), "{steps:?}");
+        let rounds: Vec<_> = steps
             .iter()
-            .any(|step| step.job == "expiry" && step.snapshots_removed >= 6),
-        "of both tables: {steps:?}"
-    );
-    assert_eq!([texts(&ours, IDS).await, texts(&theirs, IDS).await], rows);
+            .filter(|step| step.job == "compaction")
+            .map(|step| (step.files_removed, step.files_added))
+            .collect();
+        assert_eq!(
+            rounds[0],
+            (4 + 3, 2),
+            "one round for both tables: {steps:?}"
+        );
+        assert!(
+            steps
+                .iter()
+                .any(|step| step.job == "expiry" && step.snapshots_removed >= 6),
+            "of both tables: {steps:?}"
+        );
+        assert_eq!([texts(&ours, IDS).await, texts(&theirs, IDS).await], rows);
 
-    let steps = theirs.delete_rows(None).await.expect("deletes");
-    assert_eq!(
-        steps.iter().map(|step| step.rows_removed).sum::<u64>(),
-        4 * RUN,
-        "{steps:?}"
-    );
-    assert_eq!(
-        [texts(&ours, IDS).await, texts(&theirs, IDS).await],
-        [rows[0].clone(), Vec::new()]
-    );
-    archive(&server, 4).await;
-    assert_eq!(
-        [number(&ours, COUNT).await, number(&theirs, COUNT).await],
-        [200, 40],
-        "what comes later is kept"
-    );
-    ended(server);
-    assert_eq!(seen(dir.path(), "events"), json!([200, 200, ["default"]]));
-    assert_eq!(seen(dir.path(), "events_acme"), json!([40, 40, ["acme"]]));
+        let steps = theirs.delete_rows(None).await.expect("deletes");
+        assert_eq!(
+            steps.iter().map(|step| step.rows_removed).sum::<u64>(),
+            4 * RUN,
+            "{steps:?}"
+        );
+        assert_eq!(
+            [texts(&ours, IDS).await, texts(&theirs, IDS).await],
+            [rows[0].clone(), Vec::new()]
+        );
+        archive(&server, 4).await;
+        assert_eq!(
+            [number(&ours, COUNT).await, number(&theirs, COUNT).await],
+            [200, 40],
+            "what comes later is kept"
+        );
+        ended(server);
+        assert_eq!(seen(dir.path(), "events"), json!([200, 200, ["default"]]));
+        assert_eq!(seen(dir.path(), "events_acme"), json!([40, 40, ["acme"]]));
+    }
 }

@@ -5,7 +5,7 @@ use watershed_client::{Client, Deletion};
 use watershed_tests::server::Server;
 use watershed_tests::{curl, number, texts, until};
 
-use crate::people::People;
+use crate::lake::people::People;
 
 const PERSONS: &str = "SELECT id || ' ' || person_id FROM events ORDER BY id";
 const RESOLVED: [&str; 10] = [

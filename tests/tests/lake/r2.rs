@@ -12,7 +12,7 @@ use watershed_test_support::servers::seaweed::WRITER;
 use watershed_tests::cluster::{Cluster, client};
 use watershed_tests::otlp::{Exporter, spans};
 use watershed_tests::server::Server;
-use watershed_tests::{answered, number, released, target, until};
+use watershed_tests::{answered, number, released, until};
 
 pub(crate) const COUNT: &str = "SELECT count(*) FROM events";
 const ARCHIVED: &str = "SELECT count(*) FROM events WHERE _tier != 'hot'";
@@ -35,7 +35,7 @@ pub(crate) async fn archived(node: &Server, rows: i64) {
 
 /// Returns the report of `doctor`, which must end with `code`.
 pub(crate) fn doctor(dir: &Path, variables: &[(&str, &str)], code: i32) -> String {
-    let output = Command::new(target().join("debug/watershed"))
+    let output = Command::new(watershed_tests::binary())
         .arg("doctor")
         .env("WATERSHED_DATA_DIR", dir)
         .env("WATERSHED_GRPC_ADDR", "127.0.0.1:0")
@@ -108,70 +108,74 @@ async fn bucket_takes_parts_and_concurrent_writes_of_a_key() {
     );
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn tables_of_each_release_are_continued() {
-    for commit in ["0ec39cf", "6210f52", "6d4bc65"] {
-        let (r2, dir) = (R2::start().await, tempfile::tempdir().unwrap());
-        let binary = released::binary(commit, dir.path().join("released"));
-        let data = dir.path().join("data");
-        let variables = [r2.profile(), r2.keys(), vec![QUICK]].concat();
-        // This release cannot create a table under the rules.
-        r2.set_lenient(commit == "6d4bc65");
-        let old = Server::start_binary(&binary, &data, &[], &variables).unwrap();
-        send(&old, 0).await;
-        archived(&old, 10).await;
-        send(&old, 10).await;
-        old.kill();
+mod long {
+    use super::*;
 
-        r2.set_lenient(false);
-        let node = Server::start_with(&data, &[], &variables).unwrap();
-        send(&node, 20).await;
-        archived(&node, 30).await;
-        let (_, maintained) = node.cli(&["lake", "maintain"]);
-        assert!(maintained.status.success(), "{commit}: {maintained:?}");
-        read_once(&r2, 30);
-        r2.usage().assert_within_rules(1);
-    }
-}
+    #[tokio::test(flavor = "multi_thread")]
+    async fn tables_of_each_release_are_continued() {
+        for commit in ["0ec39cf", "6210f52", "6d4bc65"] {
+            let (r2, dir) = (R2::start().await, tempfile::tempdir().unwrap());
+            let binary = released::binary(commit, dir.path().join("released"));
+            let data = dir.path().join("data");
+            let variables = [r2.profile(), r2.keys(), vec![QUICK]].concat();
+            // This release cannot create a table under the rules.
+            r2.set_lenient(commit == "6d4bc65");
+            let old = Server::start_binary(&binary, &data, &[], &variables).unwrap();
+            send(&old, 0).await;
+            archived(&old, 10).await;
+            send(&old, 10).await;
+            old.kill();
 
-/// Flushes are due every second, for longer than the window of the limits.
-#[tokio::test(flavor = "multi_thread")]
-async fn busy_cluster_stays_within_the_limits_through_a_failover() {
-    let (r2, dir) = (R2::start().await, tempfile::tempdir().unwrap());
-    let more = vec![QUICK, ("WATERSHED_LAKE_OWN_TABLES", "a,b")];
-    let mut cluster = Cluster::start_with(dir.path(), 3, &[r2.profile(), more].concat());
-    let (tenants, mut rows) = (["default", "a", "b"], 0);
-    // One of them is the committer.
-    for place in 0..3 {
-        cluster.settled(place).await;
-        let end = Instant::now() + Duration::from_secs(if place == 0 { 60 } else { 20 });
-        while Instant::now() < end {
-            for tenant in tenants {
-                let exporter = Exporter::connect(&cluster.node(place).grpc).await;
-                exporter
-                    .with_tenant(tenant)
-                    .until_taken(spans(rows, 1))
-                    .await;
-            }
-            rows += 1;
-            tokio::time::sleep(Duration::from_secs(1)).await;
+            r2.set_lenient(false);
+            let node = Server::start_with(&data, &[], &variables).unwrap();
+            send(&node, 20).await;
+            archived(&node, 30).await;
+            let (_, maintained) = node.cli(&["lake", "maintain"]);
+            assert!(maintained.status.success(), "{commit}: {maintained:?}");
+            read_once(&r2, 30);
+            r2.usage().assert_within_rules(1);
         }
-        cluster.kill(place);
-        cluster.start_again();
     }
-    for tenant in tenants {
-        let client = client(&cluster, 0, tenant).await;
-        answered(async || client.query(COUNT).await).await;
-        until("the rows are archived", async || {
-            number(&client, ARCHIVED).await == rows.cast_signed()
-        })
-        .await;
+
+    /// Flushes are due every second, for longer than the window of the limits.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn busy_cluster_stays_within_the_limits_through_a_failover() {
+        let (r2, dir) = (R2::start().await, tempfile::tempdir().unwrap());
+        let more = vec![QUICK, ("WATERSHED_LAKE_OWN_TABLES", "a,b")];
+        let mut cluster = Cluster::start_with(dir.path(), 3, &[r2.profile(), more].concat());
+        let (tenants, mut rows) = (["default", "a", "b"], 0);
+        // One of them is the committer.
+        for place in 0..3 {
+            cluster.settled(place).await;
+            let end = Instant::now() + Duration::from_secs(if place == 0 { 60 } else { 20 });
+            while Instant::now() < end {
+                for tenant in tenants {
+                    let exporter = Exporter::connect(&cluster.node(place).grpc).await;
+                    exporter
+                        .with_tenant(tenant)
+                        .until_taken(spans(rows, 1))
+                        .await;
+                }
+                rows += 1;
+                tokio::time::sleep(Duration::from_secs(1)).await;
+            }
+            cluster.kill(place);
+            cluster.start_again();
+        }
+        for tenant in tenants {
+            let client = client(&cluster, 0, tenant).await;
+            answered(async || client.query(COUNT).await).await;
+            until("the rows are archived", async || {
+                number(&client, ARCHIVED).await == rows.cast_signed()
+            })
+            .await;
+        }
+        let (seen, usage) = (read_once(&r2, rows), r2.usage());
+        for table in ["events_a", "events_b"] {
+            assert_eq!(seen["spans"][table].as_array().unwrap().len() as u64, rows);
+        }
+        usage.assert_within_rules(6);
+        let commits = usage.requests[&(Class::CatalogWrite, "commit".to_owned())];
+        assert!(commits > 20, "{usage:#?}");
     }
-    let (seen, usage) = (read_once(&r2, rows), r2.usage());
-    for table in ["events_a", "events_b"] {
-        assert_eq!(seen["spans"][table].as_array().unwrap().len() as u64, rows);
-    }
-    usage.assert_within_rules(6);
-    let commits = usage.requests[&(Class::CatalogWrite, "commit".to_owned())];
-    assert!(commits > 20, "{usage:#?}");
 }

@@ -12,7 +12,7 @@ use watershed_tests::cluster::Cluster;
 use watershed_tests::server::Server;
 use watershed_tests::{answered, until};
 
-use crate::world::World;
+use crate::lake::world::World;
 
 type Setting = (&'static str, &'static str);
 

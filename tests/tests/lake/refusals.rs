@@ -1,6 +1,6 @@
 //! Catalogs and buckets that refuse or throttle requests.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -10,12 +10,12 @@ use watershed_lake::storage::{Files, S3};
 use watershed_test_support::assert_contains;
 use watershed_test_support::proxy::{Fault, ProxiedRequest, Proxy};
 use watershed_test_support::r2::catalog_error;
-use watershed_test_support::servers::{BUCKET, Moto, Rustberg, s3_at};
+use watershed_test_support::servers::{BUCKET, RestCatalog, Seaweed, s3_at};
 use watershed_tests::server::Server;
 use watershed_tests::{curl, number, until};
 
-use crate::r2::{COUNT, archived, doctor, send};
-use crate::world::World;
+use crate::lake::r2::{COUNT, archived, doctor, send};
+use crate::lake::world::World;
 
 const PATIENT: (&str, &str) = ("WATERSHED_LAKE_REQUEST_TIMEOUT", "30s");
 
@@ -71,8 +71,8 @@ async fn refused_writes_have_the_catalogs_reason_and_pause_no_read() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn bucket_is_retried_until_the_timeout_and_a_throttled_write_pauses_no_read() {
-    let (moto, path) = (Moto::start(), format!("s3://{BUCKET}/file"));
-    let proxy = Proxy::start(moto.address, |_| Some(Fault::Refused(503))).await;
+    let (seaweed, path) = (Seaweed::start(), format!("s3://{BUCKET}/file"));
+    let proxy = Proxy::start(seaweed.address, |_| Some(Fault::Refused(503))).await;
     let io = |seconds| {
         Files::new(S3 {
             retry_timeout: Duration::from_secs(seconds),
@@ -111,11 +111,13 @@ async fn bucket_is_retried_until_the_timeout_and_a_throttled_write_pauses_no_rea
 async fn retried_uploads_are_encrypted_and_logged_in_summary() {
     let (world, dir) = (World::start().await, tempfile::tempdir().unwrap());
     let uploads = Arc::new(Mutex::new(Vec::new()));
-    let seen = Arc::clone(&uploads);
+    let (seen, mut attempts) = (Arc::clone(&uploads), BTreeMap::<String, u32>::new());
     world.s3.plan(move |request| {
         let mut seen = (request.method == "PUT").then(|| seen.lock())?;
         seen.push(request.headers.get("x-amz-server-side-encryption").cloned());
-        (seen.len() % 3 != 0).then_some(Fault::Refused(503))
+        let attempt = attempts.entry(request.path.clone()).or_default();
+        *attempt += 1;
+        (*attempt % 3 != 0).then_some(Fault::Refused(503))
     });
     let started = Instant::now();
     let node = world.node(
@@ -146,41 +148,45 @@ fn table_bucket() -> impl FnMut(&ProxiedRequest) -> Option<Fault> {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn s3_tables_is_archived_to_and_adopted_with_a_warning() {
-    let (moto, bucket) = (Moto::start(), "events--table-s3");
-    moto.create_bucket(bucket);
-    let catalog = Rustberg::over(moto.address, bucket, ("test", "test"));
-    let proxy = Proxy::start(moto.address, table_bucket()).await;
-    let [uri, endpoint] = [catalog.address, proxy.address].map(|at| format!("http://{at}"));
-    let variables = [
-        ("WATERSHED_FLUSH_INTERVAL", "1s"),
-        ("WATERSHED_LAKE_CATALOG", "rest"),
-        ("WATERSHED_LAKE_URI", &uri),
-        ("WATERSHED_LAKE_S3_ENDPOINT", &endpoint),
-        ("WATERSHED_LAKE_S3_ACCESS_KEY_ID", "test"),
-        ("WATERSHED_LAKE_S3_SECRET_ACCESS_KEY", "test"),
-    ];
-    let [first, second] = [(); 2].map(|()| tempfile::tempdir().unwrap());
-    let node = Server::start_with(first.path(), &[], &variables).unwrap();
-    send(&node, 0).await;
-    archived(&node, 10).await;
-    assert!(proxy.injected().contains_key("refused with 412"));
-    assert_contains(&node.log(), S3_TABLES_WARNING);
-    node.kill();
-    assert_contains(&doctor(first.path(), &variables, 0), S3_TABLES_WARNING);
+mod long {
+    use super::*;
 
-    let node =
-        Server::start_with(second.path(), &["--set", "adopt_lake=true"], &variables).unwrap();
-    assert_contains(
-        &doctor(first.path(), &variables, 1),
-        "belongs to another owner",
-    );
-    send(&node, 10).await;
-    archived(&node, 20).await;
-    let ready = format!("{}/readyz", node.http);
-    until("the warning is reported", async || {
-        curl::get(&ready).body.contains(S3_TABLES_WARNING)
-    })
-    .await;
+    #[tokio::test(flavor = "multi_thread")]
+    async fn s3_tables_is_archived_to_and_adopted_with_a_warning() {
+        let seaweed = Seaweed::with_warehouse("s3://events--table-s3/rest");
+        seaweed.create_bucket("events--table-s3");
+        let catalog = RestCatalog::start(&seaweed);
+        let proxy = Proxy::start(seaweed.address, table_bucket()).await;
+        let [uri, endpoint] = [catalog.address, proxy.address].map(|at| format!("http://{at}"));
+        let variables = [
+            ("WATERSHED_FLUSH_INTERVAL", "1s"),
+            ("WATERSHED_LAKE_CATALOG", "rest"),
+            ("WATERSHED_LAKE_URI", &uri),
+            ("WATERSHED_LAKE_S3_ENDPOINT", &endpoint),
+            ("WATERSHED_LAKE_S3_ACCESS_KEY_ID", "test"),
+            ("WATERSHED_LAKE_S3_SECRET_ACCESS_KEY", "test"),
+        ];
+        let [first, second] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let node = Server::start_with(first.path(), &[], &variables).unwrap();
+        send(&node, 0).await;
+        archived(&node, 10).await;
+        assert!(proxy.injected().contains_key("refused with 412"));
+        assert_contains(&node.log(), S3_TABLES_WARNING);
+        node.kill();
+        assert_contains(&doctor(first.path(), &variables, 0), S3_TABLES_WARNING);
+
+        let node =
+            Server::start_with(second.path(), &["--set", "adopt_lake=true"], &variables).unwrap();
+        assert_contains(
+            &doctor(first.path(), &variables, 1),
+            "belongs to another owner",
+        );
+        send(&node, 10).await;
+        archived(&node, 20).await;
+        let ready = format!("{}/readyz", node.http);
+        until("the warning is reported", async || {
+            curl::get(&ready).body.contains(S3_TABLES_WARNING)
+        })
+        .await;
+    }
 }

@@ -11,14 +11,14 @@ use watershed_chaos::checker::{Moment, Read, Row};
 use watershed_tests::server::Server;
 
 use watershed_test_support::proxy::{Fault, ProxiedRequest, Proxy};
-use watershed_test_support::servers::{BUCKET, Moto, Rustberg, pyiceberg};
+use watershed_test_support::servers::{BUCKET, RestCatalog, Seaweed, pyiceberg};
 
 /// Longest time of one request; slow answers come later than that.
 pub(crate) const REQUEST_MAX: Duration = Duration::from_millis(1_500);
 
 pub(crate) struct World {
-    moto: Moto,
-    rustberg: Rustberg,
+    seaweed: Seaweed,
+    catalog: RestCatalog,
     pub(crate) s3: Proxy,
     pub(crate) rest: Proxy,
 }
@@ -29,13 +29,13 @@ fn fine(_: &ProxiedRequest) -> Option<Fault> {
 
 impl World {
     pub(crate) async fn start() -> Self {
-        let moto = Moto::start();
-        let rustberg = Rustberg::start(&moto);
-        let s3 = Proxy::start(moto.address, fine).await;
-        let rest = Proxy::start(rustberg.address, fine).await;
+        let seaweed = Seaweed::start();
+        let catalog = RestCatalog::start(&seaweed);
+        let s3 = Proxy::start(seaweed.address, fine).await;
+        let rest = Proxy::start(catalog.address, fine).await;
         Self {
-            moto,
-            rustberg,
+            seaweed,
+            catalog,
             s3,
             rest,
         }
@@ -87,8 +87,8 @@ impl World {
     /// Reads each tenant's rows with PyIceberg, without the proxies, and checks which table they are in.
     pub(crate) fn in_iceberg(&self) -> Vec<Read> {
         let seen = pyiceberg(
-            json!({"type": "rest", "uri": format!("http://{}", self.rustberg.address)}),
-            Some(&self.moto),
+            json!({"type": "rest", "uri": format!("http://{}", self.catalog.address)}),
+            Some(&self.seaweed),
         );
         let mut rows: BTreeMap<String, Vec<Row>> = BTreeMap::new();
         let tables = seen["spans"].as_object().expect("tables");

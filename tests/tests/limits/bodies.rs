@@ -10,11 +10,11 @@ use watershed_chaos::misuse::clients::{post_head, send, unfinished_export};
 use watershed_tests::otlp::{Exporter, spans};
 use watershed_tests::{curl, until};
 
-use crate::{JSON, channel, memory, post, read_until, soon, start};
+use crate::limits::{JSON, channel, memory, post, read_until, soon, start};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn slow_and_chunked_uploads_do_not_block_others() {
-    let (_dir, node) = start(&[]).await;
+    let (_dir, node) = start(&[]);
     let declared = post_head("/v1/traces", 16 << 20) + "{";
     let _slow = join_all((0..8).map(|_| send(&node.http, declared.as_bytes()))).await;
     let chunked = post_head("/v1/traces", 0)
@@ -35,7 +35,7 @@ async fn slow_and_chunked_uploads_do_not_block_others() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn body_below_the_minimum_rate_gets_408() {
-    let (_dir, node) = start(&["connections_body_timeout=1s"]).await;
+    let (_dir, node) = start(&["connections_body_timeout=1s"]);
     let head = post_head("/v1/sql", 500_000) + &" ".repeat(400_000);
     let mut socket = send(&node.http, head.as_bytes()).await.unwrap();
     soon(async {
@@ -61,7 +61,7 @@ async fn body_below_the_minimum_rate_gets_408() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn slow_otlp_body_gets_a_status_that_exporters_retry() {
-    let (_dir, node) = start(&["connections_body_timeout=1s"]).await;
+    let (_dir, node) = start(&["connections_body_timeout=1s"]);
     let stalled = async |path| {
         let head = post_head(path, 1_000) + "{";
         let mut socket = send(&node.http, head.as_bytes()).await.unwrap();
@@ -77,7 +77,7 @@ async fn slow_otlp_body_gets_a_status_that_exporters_retry() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn unfinished_grpc_messages_stay_within_the_budget() {
-    let (_dir, node) = start(&["memory_budget=32MiB", "connections_body_timeout=3s"]).await;
+    let (_dir, node) = start(&["memory_budget=32MiB", "connections_body_timeout=3s"]);
     let (channel, before) = (channel(&node).await, node.peak_memory_mib().unwrap());
     let calls = tokio::spawn(join_all(
         (0..40).map(|_| unfinished_export(channel.clone(), 4 << 20)),
@@ -103,7 +103,7 @@ async fn unfinished_grpc_messages_stay_within_the_budget() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn oversized_upload_can_finish_and_read_its_413() {
-    let (_dir, node) = start(&[]).await;
+    let (_dir, node) = start(&[]);
     let request = post_head("/v1/traces", 65 << 20) + &" ".repeat(65 << 20);
     let mut socket = send(&node.http, request.as_bytes())
         .await
@@ -117,7 +117,7 @@ async fn oversized_upload_can_finish_and_read_its_413() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn request_size_is_exact_in_every_transfer_encoding() {
-    let (_dir, node) = start(&["limits_request_size=200KiB"]).await;
+    let (_dir, node) = start(&["limits_request_size=200KiB"]);
     for (bytes, status) in [(200 << 10, 200), ((200 << 10) + 1, 413)] {
         let body = format!("{{{}}}", " ".repeat(bytes - 2)).into_bytes();
         for (header, body) in [
@@ -148,7 +148,7 @@ async fn request_size_is_exact_in_every_transfer_encoding() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn deeply_nested_json_is_refused() {
-    let (_dir, node) = start(&[]).await;
+    let (_dir, node) = start(&[]);
     for (path, key) in [
         ("/v1/sql", "params"),
         ("/v1/analytics/track", "filters"),
@@ -181,7 +181,7 @@ fn deeply_nested_toml_is_refused() {
     ] {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, text).unwrap();
-        let output = std::process::Command::new(crate::program())
+        let output = std::process::Command::new(watershed_tests::binary())
             .args(["config", "--config"])
             .arg(file.path())
             .output()

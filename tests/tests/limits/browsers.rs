@@ -3,11 +3,11 @@
 use serde_json::json;
 use watershed_tests::{browser, curl};
 
-use crate::{JSON, SELECT, post, start};
+use crate::limits::{JSON, SELECT, post, start};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn chromium_reads_only_from_allowed_origins() {
-    let (_dir, node) = start(&[]).await;
+    let (_dir, node) = start(&[]);
     let seen = browser::run("origins.mjs", &[&node.http]);
     let all = |is_read: bool| json!({ "events": is_read, "socket": is_read, "sql": is_read });
     assert_eq!(
@@ -21,8 +21,7 @@ async fn origin_and_host_are_checked_exactly() {
     let (_dir, node) = start(&[
         "http_allowed_origins=https://App.example/",
         "http_allowed_hosts=proxy.example",
-    ])
-    .await;
+    ]);
     for (header, status) in [
         ("Origin: https://app.example", 200),
         ("Origin: http://[::1]:5173", 200),

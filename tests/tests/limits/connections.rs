@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use watershed_chaos::misuse::clients::{REPLAY, post_head, send, unread_websocket};
-use watershed_chaos::misuse::node::Node;
+use watershed_test_support::node::Node;
 use watershed_tests::curl;
 use watershed_tests::otlp::{Exporter, spans};
 
-use crate::{JSON, SELECT, metric, post, program, read_until, start};
+use crate::limits::{JSON, SELECT, metric, post, read_until, start};
 
 const PROBE: &str = "GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n";
 const HTTP2: &str = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
@@ -19,8 +19,7 @@ async fn timeouts_close_silent_connections_but_not_streams() {
     let (_dir, node) = start(&[
         "connections_header_timeout=1s",
         "connections_idle_timeout=2s",
-    ])
-    .await;
+    ]);
     let exporter = Exporter::connect(&node.grpc).await;
     let mut stream = send(&node.http, REPLAY.as_bytes()).await.unwrap();
     let mut websocket = unread_websocket(&node.http).await.unwrap();
@@ -55,9 +54,9 @@ async fn idle_connections_do_not_use_up_open_files() {
             "-c",
             "ulimit -Sn 256 && ulimit -Hn 512 && exec \"$0\" \"$@\"",
         ])
-        .arg(program());
-    let node = Node::start(shell, dir.path(), &[]).await.unwrap();
-    let _idle = crate::soon(join_all((0..600).map(|_| send(&node.http, &[])))).await;
+        .arg(watershed_tests::binary());
+    let node = Node::start(shell, dir.path(), &[]).unwrap();
+    let _idle = crate::limits::soon(join_all((0..600).map(|_| send(&node.http, &[])))).await;
     let mut probe = send(&node.http, PROBE.as_bytes()).await.unwrap();
     assert!(
         read_until(&mut probe, Some("ok"))
@@ -80,7 +79,7 @@ async fn idle_connections_do_not_use_up_open_files() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn connection_limit_refuses_requests_but_answers_probes() {
-    let (_dir, node) = start(&["connections_max=2"]).await;
+    let (_dir, node) = start(&["connections_max=2"]);
     let mut streams = [
         send(&node.http, REPLAY.as_bytes()).await.unwrap(),
         unread_websocket(&node.http).await.unwrap(),
@@ -99,7 +98,7 @@ async fn connection_limit_refuses_requests_but_answers_probes() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn shutdown_does_not_wait_for_stalled_clients() {
-    let (_dir, mut node) = start(&[]).await;
+    let (_dir, mut node) = start(&[]);
     Exporter::connect(&node.grpc)
         .await
         .traces(spans(0, 2_000))
@@ -111,6 +110,6 @@ async fn shutdown_does_not_wait_for_stalled_clients() {
             .await;
     let mut websocket = unread_websocket(&node.http).await.unwrap();
     read_until(&mut websocket, Some("_seq")).await;
-    node.terminate(Duration::from_secs(19)).await.unwrap();
+    node.stop(Duration::from_secs(19)).await.unwrap();
     assert!(!node.log().contains("did not finish"), "{}", node.log());
 }

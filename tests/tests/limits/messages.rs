@@ -8,11 +8,11 @@ use tonic_reflection::pb::v1alpha::ServerReflectionRequest;
 use tonic_reflection::pb::v1alpha::server_reflection_client::ServerReflectionClient;
 use tonic_reflection::pb::v1alpha::server_reflection_request::MessageRequest;
 use tonic_reflection::pb::v1alpha::server_reflection_response::MessageResponse;
-use watershed_chaos::misuse::node::Node;
+use watershed_test_support::node::Node;
 use watershed_tests::otlp::{Exporter, spans};
 use watershed_tests::{curl, until};
 
-use crate::{JSON, SELECT, post, program, start};
+use crate::limits::{JSON, SELECT, post, start};
 
 const UNSAFE: [char; 7] = [
     '\x1b', '\r', '\x07', '\x08', '\u{9b}', '\u{202e}', '\u{2028}',
@@ -20,7 +20,7 @@ const UNSAFE: [char; 7] = [
 
 #[tokio::test(flavor = "multi_thread")]
 async fn wrong_port_path_or_method_is_explained() {
-    let (_dir, node) = start(&[]).await;
+    let (_dir, node) = start(&[]);
     for (path, hint) in [
         ("/", "/v1/traces, /v1/metrics and /v1/logs"),
         ("/v1/trace", "mean /v1/traces?"),
@@ -57,7 +57,7 @@ async fn wrong_port_path_or_method_is_explained() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn repeated_tenant_header_is_refused() {
-    let (_dir, node) = start(&[]).await;
+    let (_dir, node) = start(&[]);
     let response = post(
         &node,
         "/v1/sql",
@@ -72,8 +72,8 @@ async fn repeated_tenant_header_is_refused() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn log_of_a_healthy_start_has_no_warnings_or_colours() {
-    let (_dir, mut node) = start(&[]).await;
-    node.terminate(crate::DEADLINE).await.unwrap();
+    let (_dir, mut node) = start(&[]);
+    node.stop(crate::limits::DEADLINE).await.unwrap();
     let log = node.log();
     assert!(
         log.contains("INFO")
@@ -86,7 +86,7 @@ async fn log_of_a_healthy_start_has_no_warnings_or_colours() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn log_escapes_text_from_clients() {
-    let (_dir, node) = start(&["log=info,sqlparser=debug"]).await;
+    let (_dir, node) = start(&["log=info,sqlparser=debug"]);
     let sql = format!(
         "SELECT CAST('\nFORGED{}' AS INT)",
         String::from_iter(UNSAFE)
@@ -112,13 +112,18 @@ async fn log_in_json_has_only_escaped_json_lines() {
         .path()
         .join("odd\u{202e}\u{9b} wsp_3kTq9ZbX0aLm_secretsecretsecretsecret");
     std::fs::create_dir(&odd).unwrap();
-    let settings = ["log_format=json", "lake_catalog=none"].map(str::to_owned);
-    let mut node = Node::spawn(Command::new(program()), &odd, &settings).unwrap();
+    let settings = ["--set=log_format=json", "--set=lake_catalog=none"];
+    let mut node = Node::spawn(
+        Command::new(watershed_tests::binary()),
+        &odd.join("data"),
+        &settings,
+    )
+    .unwrap();
     until("the node is ready", async || {
         node.log().contains("is ready")
     })
     .await;
-    node.terminate(crate::DEADLINE).await.unwrap();
+    node.stop(crate::limits::DEADLINE).await.unwrap();
     assert!(node.log().contains("***") && !node.log().contains("secretsecret"));
     for line in node.log().lines() {
         assert!(
@@ -130,8 +135,8 @@ async fn log_in_json_has_only_escaped_json_lines() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn services_of_reflection_v1alpha_report_their_health() {
-    let (_dir, node) = start(&[]).await;
-    let channel = crate::channel(&node).await;
+    let (_dir, node) = start(&[]);
+    let channel = crate::limits::channel(&node).await;
     let request = ServerReflectionRequest {
         host: String::new(),
         message_request: Some(MessageRequest::ListServices(String::new())),

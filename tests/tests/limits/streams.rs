@@ -6,15 +6,15 @@ use prost::Message as _;
 use serde_json::{Value, json};
 use tonic::codec::CompressionEncoding;
 use watershed_chaos::misuse::clients::{REPLAY, send, unread_websocket};
-use watershed_chaos::misuse::node::Node;
 use watershed_client::services::subscribe_service_client::SubscribeServiceClient;
 use watershed_client::{Client, LiveQuery, Start};
 use watershed_schema::proto::{self, subscribe_response::Message};
+use watershed_test_support::node::Node;
 use watershed_tests::curl::Lines;
 use watershed_tests::otlp::{Exporter, spans, text};
 use watershed_tests::until;
 
-use crate::{channel, memory, metric, read_until, soon, start};
+use crate::limits::{channel, memory, metric, read_until, soon, start};
 
 const MESSAGE_BYTES_MAX: usize = 256 << 10;
 const EVENTS: u64 = 2_000;
@@ -85,7 +85,7 @@ async fn replay_with_resumes(node: &Node) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn large_batch_arrives_in_small_resumable_messages() {
-    let (_dir, node) = start(&[]).await;
+    let (_dir, node) = start(&[]);
     store_large_batch(&node).await;
     soon(replay_with_resumes(&node)).await;
     let open = |from: &str| Lines::open(&format!("{}/v1/stream?from={from}", node.http));
@@ -104,50 +104,8 @@ async fn large_batch_arrives_in_small_resumable_messages() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn clients_that_do_not_read_give_way_to_one_that_does() {
-    let (_dir, node) = start(&["memory_budget=32MiB"]).await;
-    store_large_batch(&node).await;
-    let before = node.peak_memory_mib().unwrap();
-    let events = join_all((0..30).map(|_| send(&node.http, REPLAY.as_bytes()))).await;
-    let sockets = join_all((0..30).map(|_| unread_websocket(&node.http))).await;
-    until("some are closed", async || {
-        metric(
-            &node,
-            "watershed_connections_closed_total{reason=\"not_reading\"}",
-        ) > 0
-    })
-    .await;
-    soon(replay_with_resumes(&node)).await;
-    let growth = node.peak_memory_mib().unwrap() - before;
-    assert!(growth < 64, "{growth} MiB");
-    drop((events, sockets));
-    until("the memory is free", async || memory(&node, "streams") == 0).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn client_that_does_not_acknowledge_loses_subscriptions_when_memory_is_short() {
-    let (_dir, node) = start(&["memory_budget=16MiB", "streams_window=1KiB"]).await;
-    store_large_batch(&node).await;
-    let url = format!("{}/v1/stream", node.http.replacen("http", "ws", 1));
-    let mut sockets = Vec::new();
-    for _ in 0..50 {
-        let (mut socket, _) = tokio_tungstenite::connect_async(&url).await.unwrap();
-        let command = json!({ "type": "subscribe", "from": "earliest", "acks": true });
-        socket.send(command.to_string().into()).await.unwrap();
-        sockets.push(socket);
-    }
-    let ended = futures::stream::select_all(sockets).any(async |frame| {
-        frame
-            .unwrap()
-            .to_string()
-            .contains("wait for acknowledgements")
-    });
-    assert!(soon(ended).await);
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn large_windows_of_a_live_query_are_split() {
-    let (_dir, node) = start(&[]).await;
+    let (_dir, node) = start(&[]);
     Exporter::connect(&node.grpc)
         .await
         .traces(spans(0, 2_001))
@@ -204,7 +162,7 @@ async fn large_windows_of_a_live_query_are_split() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn silent_streams_keep_proxies_from_closing_or_buffering() {
-    let (_dir, node) = start(&["connections_ping_interval=200ms"]).await;
+    let (_dir, node) = start(&["connections_ping_interval=200ms"]);
     let mut events = send(&node.http, REPLAY.as_bytes()).await.unwrap();
     assert!(
         read_until(&mut events, Some("\n:\n\n"))
@@ -220,4 +178,50 @@ async fn silent_streams_keep_proxies_from_closing_or_buffering() {
             .unwrap()
             .is_ping()
     );
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn clients_that_do_not_read_give_way_to_one_that_does() {
+        let (_dir, node) = start(&["memory_budget=32MiB"]);
+        store_large_batch(&node).await;
+        let before = node.peak_memory_mib().unwrap();
+        let events = join_all((0..30).map(|_| send(&node.http, REPLAY.as_bytes()))).await;
+        let sockets = join_all((0..30).map(|_| unread_websocket(&node.http))).await;
+        until("some are closed", async || {
+            metric(
+                &node,
+                "watershed_connections_closed_total{reason=\"not_reading\"}",
+            ) > 0
+        })
+        .await;
+        soon(replay_with_resumes(&node)).await;
+        let growth = node.peak_memory_mib().unwrap() - before;
+        assert!(growth < 64, "{growth} MiB");
+        drop((events, sockets));
+        until("the memory is free", async || memory(&node, "streams") == 0).await;
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn client_that_does_not_acknowledge_loses_subscriptions_when_memory_is_short() {
+        let (_dir, node) = start(&["memory_budget=16MiB", "streams_window=1KiB"]);
+        store_large_batch(&node).await;
+        let url = format!("{}/v1/stream", node.http.replacen("http", "ws", 1));
+        let mut sockets = Vec::new();
+        for _ in 0..50 {
+            let (mut socket, _) = tokio_tungstenite::connect_async(&url).await.unwrap();
+            let command = json!({ "type": "subscribe", "from": "earliest", "acks": true });
+            socket.send(command.to_string().into()).await.unwrap();
+            sockets.push(socket);
+        }
+        let ended = futures::stream::select_all(sockets).any(async |frame| {
+            frame
+                .unwrap()
+                .to_string()
+                .contains("wait for acknowledgements")
+        });
+        assert!(soon(ended).await);
+    }
 }

@@ -6,7 +6,7 @@ use std::process::Command;
 
 use watershed_tests::target;
 
-use crate::fleet::{Fleet, assert_contains};
+use crate::operations::fleet::{Fleet, assert_contains};
 
 fn path(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(name)

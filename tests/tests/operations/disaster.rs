@@ -5,16 +5,15 @@ use std::fs;
 use std::time::Duration;
 
 use futures::TryStreamExt as _;
-use serde_json::{Value, json};
 use watershed_client::{Client, Filter, Start};
-use watershed_test_support::servers::{Moto, Rustberg};
+use watershed_test_support::servers::{RestCatalog, Seaweed};
 use watershed_tests::otlp::{Exporter, spans};
 use watershed_tests::{answered, curl, until};
 
-use crate::catalog::use_bucket;
-use crate::fleet::{Fleet, Node, assert_contains};
-use crate::load::BATCH;
-use crate::objects::key_of;
+use crate::operations::catalog::use_bucket;
+use crate::operations::fleet::{Fleet, Node, assert_contains};
+use crate::operations::load::BATCH;
+use crate::operations::objects::key_of;
 
 /// The first is spread, and has a table of its own.
 const TENANTS: [&str; 5] = ["default", "north", "south", "east", "west"];
@@ -149,78 +148,17 @@ fn restore(fleet: &Fleet) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn restore_needs_only_the_bucket() {
-    let (moto, mut fleet) = (Moto::start(), Fleet::new(3).await);
-    use_bucket(&mut fleet, &moto);
+    let (seaweed, mut fleet) = (Seaweed::start(), Fleet::new(3).await);
+    use_bucket(&mut fleet, &seaweed);
     let revoked = lose(&mut fleet).await;
     restore(&fleet);
-    assert_back(&mut fleet, &revoked).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn restore_works_with_a_rest_catalog() {
-    let (moto, mut fleet) = (Moto::start(), Fleet::new(3).await);
-    let rest = Rustberg::start(&moto);
-    use_bucket(&mut fleet, &moto);
-    fleet.set("lake_catalog", "rest");
-    fleet.set("lake_uri", &format!("http://{}", rest.address));
-    fleet.set("lake_warehouse", "");
-    let revoked = lose(&mut fleet).await;
-    restore(&fleet);
-
-    // Once more, with a catalog that knows only the newest metadata files.
-    fs::remove_dir_all(fleet.nodes[0].setting("data_dir")).expect("removed");
-    let new = Rustberg::start(&moto);
-    fleet.set("lake_uri", &format!("http://{}", new.address));
-    let refusal = fleet.nodes[0].cli(&["restore", "--from-lake"], 1);
-    assert_contains(&refusal, "register the tables");
-    let post = |path: &str, body: Value| {
-        let url = format!("http://{}/v1/namespaces{path}", new.address);
-        let response = curl::post(
-            &url,
-            &["content-type: application/json"],
-            body.to_string().as_bytes(),
-        );
-        assert!(response.status < 300, "{}", response.body);
-    };
-    post("", json!({ "namespace": ["watershed"] }));
-    for name in ["events", "events_default"] {
-        let url = format!(
-            "http://{}/v1/namespaces/watershed/tables/{name}",
-            rest.address
-        );
-        let table: Value = curl::get(&url).body.parse().expect("JSON");
-        post(
-            "/watershed/register",
-            json!({ "name": name, "metadata-location": table["metadata-location"] }),
-        );
-    }
-    drop(rest);
-    restore(&fleet);
-    assert_back(&mut fleet, &revoked).await;
-    let cluster = fleet.nodes[0].client().await.cluster();
-    for groups in 1..=17 {
-        until("the next group has three voters", async || {
-            let replicas = cluster.describe().await.expect("a description").replicas;
-            let leaders = replicas.iter().filter(|one| one.role == "leader");
-            leaders.filter(|one| one.voters.len() == 3).count() >= groups
-        })
-        .await;
-    }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn adoption_takes_routing_keys_and_objects_from_the_lake() {
-    let mut fleet = Fleet::new(3).await;
-    let revoked = lose(&mut fleet).await;
-    fleet.set("adopt_lake", "true");
-    fleet.set("auth", "on");
     assert_back(&mut fleet, &revoked).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn unfinished_deletion_continues_after_the_restore() {
-    let (moto, mut fleet) = (Moto::start(), Fleet::new(1).await);
-    use_bucket(&mut fleet, &moto);
+    let (seaweed, mut fleet) = (Seaweed::start(), Fleet::new(1).await);
+    use_bucket(&mut fleet, &seaweed);
     "deletion::after_dead_letters=pause".clone_into(&mut fleet.nodes[0].fail_points);
     start(&mut fleet).await;
     archive(&fleet.nodes[0], 0).await;
@@ -258,4 +196,48 @@ async fn unfinished_deletion_continues_after_the_restore() {
     assert_eq!(rows(&client, "SELECT id FROM events").await, 0);
     let neighbour = client_of(&fleet.nodes[0], "south").await;
     assert_eq!(rows(&neighbour, "SELECT id FROM events").await, BATCH);
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn restore_works_with_a_rest_catalog() {
+        let (seaweed, mut fleet) = (Seaweed::start(), Fleet::new(3).await);
+        let rest = RestCatalog::start(&seaweed);
+        use_bucket(&mut fleet, &seaweed);
+        fleet.set("lake_catalog", "rest");
+        fleet.set("lake_uri", &format!("http://{}", rest.address));
+        fleet.set("lake_warehouse", "");
+        let revoked = lose(&mut fleet).await;
+        restore(&fleet);
+
+        // Once more, after an attempt with a catalog that does not know the tables.
+        fs::remove_dir_all(fleet.nodes[0].setting("data_dir")).expect("removed");
+        let new = RestCatalog::start(&seaweed);
+        fleet.set("lake_uri", &format!("http://{}", new.address));
+        let refusal = fleet.nodes[0].cli(&["restore", "--from-lake"], 1);
+        assert_contains(&refusal, "register the tables");
+        fleet.set("lake_uri", &format!("http://{}", rest.address));
+        restore(&fleet);
+        assert_back(&mut fleet, &revoked).await;
+        let cluster = fleet.nodes[0].client().await.cluster();
+        for groups in 1..=17 {
+            until("the next group has three voters", async || {
+                let replicas = cluster.describe().await.expect("a description").replicas;
+                let leaders = replicas.iter().filter(|one| one.role == "leader");
+                leaders.filter(|one| one.voters.len() == 3).count() >= groups
+            })
+            .await;
+        }
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn adoption_takes_routing_keys_and_objects_from_the_lake() {
+        let mut fleet = Fleet::new(3).await;
+        let revoked = lose(&mut fleet).await;
+        fleet.set("adopt_lake", "true");
+        fleet.set("auth", "on");
+        assert_back(&mut fleet, &revoked).await;
+    }
 }

@@ -3,54 +3,46 @@
 #![expect(clippy::print_stderr, reason = "a failed test shows the logs")]
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
-use std::path::PathBuf;
-use std::process::{Child, Command, ExitStatus};
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitStatus};
 
-use tokio::net::TcpSocket;
 use tokio::sync::{Mutex, MutexGuard};
 use watershed_client::{Client, ClientBuilder};
 pub(crate) use watershed_test_support::assert_contains;
-use watershed_tests::{curl, target, until};
+use watershed_test_support::process::{Port, Process};
+pub(crate) use watershed_tests::binary;
+use watershed_tests::{curl, until};
 
 /// The tests assert time limits, so they do not compete with each other for the CPU.
 static ONE_AT_A_TIME: Mutex<()> = Mutex::const_new(());
-
-/// The program under test; `TEST_BINARY` names another, such as an earlier release.
-pub(crate) fn binary() -> PathBuf {
-    std::env::var_os("TEST_BINARY").map_or_else(|| target().join("debug/watershed"), PathBuf::from)
-}
 
 /// A node, running or not. Its process is killed when it is dropped.
 pub(crate) struct Node {
     pub(crate) binary: PathBuf,
     pub(crate) fail_points: String,
     settings: BTreeMap<&'static str, String>,
-    log: PathBuf,
-    child: Option<Child>,
-    /// Bound but not listening: they keep the kernel from giving the node's ports away.
-    _ports: [TcpSocket; 3],
+    /// The last one that was started.
+    process: Option<Process>,
+    _ports: [Port; 3],
 }
 
 impl Node {
-    fn new(data_dir: PathBuf) -> Self {
+    fn new(data_dir: &Path) -> Self {
         let mut settings = BTreeMap::from([
             ("data_dir", data_dir.display().to_string()),
             ("flush_interval", "2s".to_owned()),
         ]);
         let ports = ["grpc_addr", "http_addr", "cluster_addr"].map(|name| {
-            let socket = TcpSocket::new_v4().expect("a socket");
-            socket.bind(([127, 0, 0, 1], 0).into()).expect("a port");
-            socket.set_reuseaddr(true).expect("an option");
-            settings.insert(name, socket.local_addr().expect("bound").to_string());
-            socket
+            let port = Port::reserve();
+            settings.insert(name, port.address.to_string());
+            port
         });
         Self {
             binary: binary(),
             fail_points: String::new(),
             settings,
-            log: data_dir.with_extension("log"),
-            child: None,
+            process: None,
             _ports: ports,
         }
     }
@@ -106,7 +98,7 @@ impl Node {
             command.env(format!("WATERSHED_{}", name.to_uppercase()), value);
         }
         // As for `Server`; earlier releases do not have this setting.
-        if self.binary == target().join("debug/watershed") {
+        if self.binary == binary() {
             command.env("WATERSHED_QUERY_NICE", "0");
         }
         command
@@ -125,21 +117,16 @@ impl Node {
     }
 
     pub(crate) fn start(&mut self) {
-        assert!(self.child.is_none(), "it is running");
-        let log = File::create(&self.log).expect("a log");
-        self.child = Some(
-            self.command()
-                .arg("serve")
-                .env("FAILPOINTS", &self.fail_points)
-                .stderr(log)
-                .spawn()
-                .expect("it runs"),
-        );
+        let mut earlier = self.process.iter_mut();
+        assert!(earlier.all(|one| one.status().is_some()), "it is running");
+        let mut command = self.command();
+        command.arg("serve").env("FAILPOINTS", &self.fail_points);
+        self.process = Some(Process::spawn(&mut command, None).expect("it runs"));
     }
 
     /// The log since the last start.
     pub(crate) fn log(&self) -> String {
-        fs::read_to_string(&self.log).unwrap_or_default()
+        self.process.as_ref().map(Process::log).unwrap_or_default()
     }
 
     pub(crate) async fn logged(&self, text: &str) {
@@ -172,21 +159,14 @@ impl Node {
     }
 
     pub(crate) fn signal(&self, name: &str) {
-        watershed_chaos::shell::signal(self.child.as_ref().expect("it is running").id(), name)
-            .expect("sent");
+        let process = self.process.as_ref().expect("it was started");
+        process.signal(name).expect("sent");
     }
 
     pub(crate) async fn exited(&mut self) -> ExitStatus {
-        let child = self.child.as_mut().expect("it was started");
-        until("the exit", async || {
-            child.try_wait().expect("a child").is_some()
-        })
-        .await;
-        self.child
-            .take()
-            .expect("it was started")
-            .wait()
-            .expect("a status")
+        let process = self.process.as_mut().expect("it was started");
+        until("the exit", async || process.status().is_some()).await;
+        process.wait()
     }
 
     pub(crate) async fn stop(&mut self) {
@@ -195,18 +175,14 @@ impl Node {
     }
 
     pub(crate) fn kill(&mut self) {
-        if let Some(mut child) = self.child.take() {
-            drop(child.kill());
-            drop(child.wait());
-        }
+        self.process.iter_mut().for_each(Process::kill);
     }
 }
 
 impl Drop for Node {
     fn drop(&mut self) {
-        self.kill();
         if std::thread::panicking() {
-            eprintln!("--- {}\n{}", self.log.display(), self.log());
+            eprintln!("--- {}\n{}", self.setting("data_dir"), self.log());
         }
     }
 }
@@ -223,7 +199,7 @@ impl Fleet {
         let turn = ONE_AT_A_TIME.lock().await;
         let dir = tempfile::tempdir().expect("a folder");
         let nodes = (0..count)
-            .map(|index| Node::new(dir.path().join(format!("node-{index}"))))
+            .map(|index| Node::new(&dir.path().join(format!("node-{index}"))))
             .collect();
         let mut fleet = Self {
             nodes,

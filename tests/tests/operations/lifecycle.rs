@@ -6,41 +6,11 @@ use std::time::{Duration, Instant};
 
 use watershed_tests::curl;
 
-use crate::fleet::{Fleet, Node, assert_contains};
-use crate::load::{assert_stored_once, send};
+use crate::operations::fleet::{Fleet, Node, assert_contains};
+use crate::operations::load::{assert_stored_once, send};
 
 /// Half of the default `drain_timeout`, most of which a node uses up if it waits in vain.
 const STOP_MAX: Duration = Duration::from_secs(10);
-
-#[tokio::test(flavor = "multi_thread")]
-async fn healthy_start_is_quiet_and_joint_stop_is_quick() {
-    let mut fleet = Fleet::new(3).await;
-    for round in 0..2 {
-        fleet.start().await;
-        send(&fleet.nodes[0], round).await;
-        assert_stored_once(&fleet.nodes[1], round + 1).await;
-        for log in fleet.nodes.iter().map(Node::log) {
-            for noise in [
-                "WARN",
-                "ERROR",
-                "ractor",
-                "Actor{",
-                "openraft",
-                "NodeId(",
-                "no leader",
-            ] {
-                assert!(!log.contains(noise), "{noise}: {log}");
-            }
-        }
-        let began = Instant::now();
-        fleet.nodes.iter().for_each(|node| node.signal("INT"));
-        for node in &mut fleet.nodes {
-            assert!(node.exited().await.success());
-            assert!(!node.log().contains("ERROR") && !node.log().contains("panicked"));
-        }
-        assert!(began.elapsed() < STOP_MAX, "{:?}", began.elapsed());
-    }
-}
 
 async fn assert_waits_and_stops(node: &mut Node, reason: &str, address: &str) {
     node.start();
@@ -128,6 +98,40 @@ async fn interrupt_ends_within_drain_timeout_and_a_second_at_once() {
         assert!(began.elapsed() < STOP_MAX, "{:?}", began.elapsed());
         for line in node.log().lines() {
             serde_json::from_str::<serde_json::Value>(line).expect(line);
+        }
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn healthy_start_is_quiet_and_joint_stop_is_quick() {
+        let mut fleet = Fleet::new(3).await;
+        for round in 0..2 {
+            fleet.start().await;
+            send(&fleet.nodes[0], round).await;
+            assert_stored_once(&fleet.nodes[1], round + 1).await;
+            for log in fleet.nodes.iter().map(Node::log) {
+                for noise in [
+                    "WARN",
+                    "ERROR",
+                    "ractor",
+                    "Actor{",
+                    "openraft",
+                    "NodeId(",
+                    "no leader",
+                ] {
+                    assert!(!log.contains(noise), "{noise}: {log}");
+                }
+            }
+            let began = Instant::now();
+            fleet.nodes.iter().for_each(|node| node.signal("INT"));
+            for node in &mut fleet.nodes {
+                assert!(node.exited().await.success());
+                assert!(!node.log().contains("ERROR") && !node.log().contains("panicked"));
+            }
+            assert!(began.elapsed() < STOP_MAX, "{:?}", began.elapsed());
         }
     }
 }

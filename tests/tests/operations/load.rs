@@ -3,7 +3,7 @@
 use watershed_tests::otlp::{Exporter, spans};
 use watershed_tests::{answered, number, until};
 
-use crate::fleet::Node;
+use crate::operations::fleet::Node;
 
 /// Spans of a batch: sixteen traces of a tenant that is spread over the four shards.
 pub(crate) const BATCH: u64 = 64;

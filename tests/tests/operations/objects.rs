@@ -7,7 +7,7 @@ use tonic::Code;
 use watershed_client::{Client, CreateKeyRequest, Error, Object, ObjectAdmin};
 use watershed_tests::{answered, texts, until};
 
-use crate::fleet::{Fleet, Node, assert_contains};
+use crate::operations::fleet::{Fleet, Node, assert_contains};
 
 const KIND: &str = "error_status";
 const ADMIN: &str = "the-admin-key-of-a-test";

@@ -6,8 +6,8 @@ use tonic_types::StatusExt as _;
 use watershed_tests::otlp::{Exporter, spans};
 use watershed_tests::{curl, number, until};
 
-use crate::fleet::{Fleet, Node, assert_contains};
-use crate::load::{archived, assert_stored_once, send};
+use crate::operations::fleet::{Fleet, Node, assert_contains};
+use crate::operations::load::{archived, assert_stored_once, send};
 
 const COUNT: &str = "SELECT count(*) AS n FROM events";
 /// A node that did not notice the loss of quorum would take this long to refuse a write.
@@ -122,65 +122,6 @@ async fn loss_is_reported_everywhere_and_the_survivor_recovers() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn survivor_behind_the_lake_reads_it_and_hides_no_new_event() {
-    let mut fleet = Fleet::running(3).await;
-    let [behind, second, third] = &mut fleet.nodes[..] else {
-        unreachable!()
-    };
-    send(behind, 0).await;
-    behind.kill();
-    send(second, 1).await;
-    archived(second).await;
-    third.kill();
-    second.logged("no quorum").await;
-    let lake = format!(
-        "SELECT count(*) FROM events_at('{}')",
-        chrono::Utc::now().to_rfc3339()
-    );
-    assert_eq!(number(&second.client().await, &lake).await, 128);
-    assert_contains(
-        &behind.cli(&["cluster", "recover", "--yes"], 1),
-        "is still running",
-    );
-    second.kill();
-    assert_contains(
-        &behind.cli(&["cluster", "recover", "--yes"], 0),
-        "from the lake",
-    );
-    start(behind).await;
-    send(behind, 2).await;
-    assert_stored_once(behind, 3).await;
-    archived(behind).await;
-    assert_stored_once(behind, 3).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn recovery_takes_the_newest_replica_of_several_folders() {
-    let mut fleet = Fleet::new(3).await;
-    fleet.set("flush_interval", "1h");
-    fleet.start().await;
-    fleet.nodes[0].kill();
-    send(&fleet.nodes[1], 0).await;
-    fleet.nodes.iter_mut().for_each(Node::kill);
-    let [old, new] = [0, 1].map(|index| fleet.nodes[index].setting("data_dir"));
-    let node = &mut fleet.nodes[0];
-    assert_contains(
-        &node.cli(&["cluster", "recover", "--from", &old, "--from", &old], 1),
-        "both belong to node 1",
-    );
-    let report = node.cli(
-        &[
-            "cluster", "recover", "--from", &old, "--from", &new, "--yes",
-        ],
-        0,
-    );
-    assert_eq!(report.matches("; complete").count(), 4, "{report}");
-    start(node).await;
-    assert_stored_once(node, 1).await;
-    assert_contains(&fleet.nodes[1].cli(&["doctor"], 1), "was removed");
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn lost_shard_file_is_copied_from_another_replica() {
     let mut fleet = Fleet::new(3).await;
     fleet.set("flush_interval", "1h");
@@ -195,4 +136,67 @@ async fn lost_shard_file_is_copied_from_another_replica() {
     fleet.nodes[1].stop().await;
     send(&fleet.nodes[0], 1).await;
     assert_stored_once(&fleet.nodes[0], 2).await;
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn survivor_behind_the_lake_reads_it_and_hides_no_new_event() {
+        let mut fleet = Fleet::running(3).await;
+        let [behind, second, third] = &mut fleet.nodes[..] else {
+            unreachable!()
+        };
+        send(behind, 0).await;
+        behind.kill();
+        send(second, 1).await;
+        archived(second).await;
+        third.kill();
+        second.logged("no quorum").await;
+        let lake = format!(
+            "SELECT count(*) FROM events_at('{}')",
+            chrono::Utc::now().to_rfc3339()
+        );
+        assert_eq!(number(&second.client().await, &lake).await, 128);
+        assert_contains(
+            &behind.cli(&["cluster", "recover", "--yes"], 1),
+            "is still running",
+        );
+        second.kill();
+        assert_contains(
+            &behind.cli(&["cluster", "recover", "--yes"], 0),
+            "from the lake",
+        );
+        start(behind).await;
+        send(behind, 2).await;
+        assert_stored_once(behind, 3).await;
+        archived(behind).await;
+        assert_stored_once(behind, 3).await;
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn recovery_takes_the_newest_replica_of_several_folders() {
+        let mut fleet = Fleet::new(3).await;
+        fleet.set("flush_interval", "1h");
+        fleet.start().await;
+        fleet.nodes[0].kill();
+        send(&fleet.nodes[1], 0).await;
+        fleet.nodes.iter_mut().for_each(Node::kill);
+        let [old, new] = [0, 1].map(|index| fleet.nodes[index].setting("data_dir"));
+        let node = &mut fleet.nodes[0];
+        assert_contains(
+            &node.cli(&["cluster", "recover", "--from", &old, "--from", &old], 1),
+            "both belong to node 1",
+        );
+        let report = node.cli(
+            &[
+                "cluster", "recover", "--from", &old, "--from", &new, "--yes",
+            ],
+            0,
+        );
+        assert_eq!(report.matches("; complete").count(), 4, "{report}");
+        start(node).await;
+        assert_stored_once(node, 1).await;
+        assert_contains(&fleet.nodes[1].cli(&["doctor"], 1), "was removed");
+    }
 }

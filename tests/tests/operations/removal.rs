@@ -6,8 +6,8 @@ use std::net::TcpStream;
 
 use watershed_tests::until;
 
-use crate::fleet::{Fleet, assert_contains};
-use crate::load::{assert_stored_once, send};
+use crate::operations::fleet::{Fleet, assert_contains};
+use crate::operations::load::{assert_stored_once, send};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn removed_node_ends_its_streams_and_exits() {
@@ -43,90 +43,6 @@ async fn removed_node_ends_its_streams_and_exits() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn new_node_takes_over_a_lost_volume_and_the_old_folder_is_refused() {
-    let mut fleet = Fleet::running(3).await;
-    let old_folder = fleet.path("old");
-    let [first, second, replaced] = &mut fleet.nodes[..] else {
-        unreachable!()
-    };
-    send(first, 0).await;
-    let number = replaced.number().await;
-    replaced.kill();
-    fs::rename(replaced.setting("data_dir"), &old_folder).expect("moved");
-    replaced.start();
-    replaced.probed().await;
-    // Once it is ready, its neighbour may go.
-    first.kill();
-    send(second, 1).await;
-    assert_stored_once(replaced, 2).await;
-    first.start();
-    until("the old member is removed", async || {
-        let metrics = second.get("/metrics").body;
-        metrics.contains("watershed_cluster_nodes{state=\"removed\"} 1")
-    })
-    .await;
-
-    replaced.kill();
-    replaced.set("data_dir", &old_folder);
-    replaced.start();
-    assert_eq!(replaced.exited().await.code(), Some(1));
-    assert_contains(
-        &replaced.log(),
-        &format!("node {number} was removed from the cluster"),
-    );
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn drained_node_is_not_missed_and_its_address_can_be_used_again() {
-    let mut fleet = Fleet::running(4).await;
-    let [first, .., last] = &mut fleet.nodes[..] else {
-        unreachable!()
-    };
-    send(first, 0).await;
-    let number = last.number().await;
-    first.cli(&["cluster", "drain", &number], 0);
-    last.stop().await;
-    let cluster = first.client().await.cluster();
-    until("it is gone", async || {
-        let nodes = cluster.describe().await.expect("a description").nodes;
-        nodes.iter().any(|node| !node.reachable)
-    })
-    .await;
-    first.settled().await;
-    assert_contains(
-        &first.get("/metrics").body,
-        "watershed_cluster_nodes_unreachable 0",
-    );
-
-    last.start();
-    last.probed().await;
-    assert_contains(
-        &last.get("/readyz").body,
-        &format!("watershed cluster add {number}"),
-    );
-    last.stop().await;
-
-    fs::remove_dir_all(last.setting("data_dir")).expect("deleted");
-    last.start();
-    last.probed().await;
-    assert!(
-        !last
-            .client()
-            .await
-            .status()
-            .await
-            .expect("a status")
-            .shards
-            .is_empty()
-    );
-    assert_stored_once(last, 1).await;
-    assert_contains(
-        &first.get("/metrics").body,
-        "watershed_cluster_nodes{state=\"removed\"} 1",
-    );
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn only_node_is_not_drained() {
     let fleet = Fleet::running(1).await;
     let node = &fleet.nodes[0];
@@ -135,4 +51,92 @@ async fn only_node_is_not_drained() {
         "the only active node",
     );
     assert!(!node.cli(&["cluster", "status"], 0).contains("draining"));
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn new_node_takes_over_a_lost_volume_and_the_old_folder_is_refused() {
+        let mut fleet = Fleet::running(3).await;
+        let old_folder = fleet.path("old");
+        let [first, second, replaced] = &mut fleet.nodes[..] else {
+            unreachable!()
+        };
+        send(first, 0).await;
+        let number = replaced.number().await;
+        replaced.kill();
+        fs::rename(replaced.setting("data_dir"), &old_folder).expect("moved");
+        replaced.start();
+        replaced.probed().await;
+        // Once it is ready, its neighbour may go.
+        first.kill();
+        send(second, 1).await;
+        assert_stored_once(replaced, 2).await;
+        first.start();
+        until("the old member is removed", async || {
+            let metrics = second.get("/metrics").body;
+            metrics.contains("watershed_cluster_nodes{state=\"removed\"} 1")
+        })
+        .await;
+
+        replaced.kill();
+        replaced.set("data_dir", &old_folder);
+        replaced.start();
+        assert_eq!(replaced.exited().await.code(), Some(1));
+        assert_contains(
+            &replaced.log(),
+            &format!("node {number} was removed from the cluster"),
+        );
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn drained_node_is_not_missed_and_its_address_can_be_used_again() {
+        let mut fleet = Fleet::running(4).await;
+        let [first, .., last] = &mut fleet.nodes[..] else {
+            unreachable!()
+        };
+        send(first, 0).await;
+        let number = last.number().await;
+        first.cli(&["cluster", "drain", &number], 0);
+        last.stop().await;
+        let cluster = first.client().await.cluster();
+        until("it is gone", async || {
+            let nodes = cluster.describe().await.expect("a description").nodes;
+            nodes.iter().any(|node| !node.reachable)
+        })
+        .await;
+        first.settled().await;
+        assert_contains(
+            &first.get("/metrics").body,
+            "watershed_cluster_nodes_unreachable 0",
+        );
+
+        last.start();
+        last.probed().await;
+        assert_contains(
+            &last.get("/readyz").body,
+            &format!("watershed cluster add {number}"),
+        );
+        last.stop().await;
+
+        fs::remove_dir_all(last.setting("data_dir")).expect("deleted");
+        last.start();
+        last.probed().await;
+        assert!(
+            !last
+                .client()
+                .await
+                .status()
+                .await
+                .expect("a status")
+                .shards
+                .is_empty()
+        );
+        assert_stored_once(last, 1).await;
+        assert_contains(
+            &first.get("/metrics").body,
+            "watershed_cluster_nodes{state=\"removed\"} 1",
+        );
+    }
 }

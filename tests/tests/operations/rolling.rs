@@ -8,9 +8,9 @@ use tonic::Code;
 use watershed_tests::authority::Authority;
 use watershed_tests::{answered, curl, until};
 
-use crate::fleet::{Fleet, Node, assert_contains, binary};
-use crate::load::{archived, assert_stored_once, send};
-use crate::objects::{assert_refused, control_logs, key_of};
+use crate::operations::fleet::{Fleet, Node, assert_contains, binary};
+use crate::operations::load::{archived, assert_stored_once, send};
+use crate::operations::objects::{assert_refused, control_logs, key_of};
 
 const RELEASE: &str = env!("CARGO_PKG_VERSION");
 /// Four seconds, and an allowance for a debug build on a busy machine.
@@ -49,18 +49,6 @@ async fn restart(fleet: &mut Fleet, index: usize, batches: &mut u64, change: imp
     };
     tokio::join!(restart, load);
     assert_stored_once(node, *batches).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn upgrade_from_the_released_binary_loses_nothing() {
-    let (mut fleet, mut batches) = (Fleet::new(3).await, 0);
-    fleet.use_catalog_file();
-    let released = watershed_tests::released::binary("0ec39cf", fleet.path("released"));
-    for node in &mut fleet.nodes {
-        node.binary.clone_from(&released);
-    }
-    fleet.start().await;
-    roll(&mut fleet, &mut batches, |node| node.binary = binary()).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -114,109 +102,125 @@ fn assert_versions(node: &Node, nodes: [&str; 3], minimum: &str) {
     assert_contains(&text, &format!("minimum version: {minimum}\n"));
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn upgrade_with_keys_enables_objects_after_the_last_node() {
-    let (mut fleet, mut batches) = (Fleet::new(3).await, 0);
-    fleet.use_catalog_file();
-    let released = watershed_tests::released::binary("6210f52", fleet.path("released"));
-    let upgrade = |node: &mut Node| node.binary = binary();
-    let downgrade = |node: &mut Node| node.binary.clone_from(&released);
-    fleet.nodes.iter_mut().for_each(downgrade);
-    fleet.start().await;
-    let key = key_of(&fleet.nodes[0], "*").await;
-    fleet.set("key", &key);
+mod long {
+    use super::*;
 
-    restart(&mut fleet, 0, &mut batches, upgrade).await;
-    let objects = fleet.nodes[0].client().await.objects();
-    let put = async || objects.put("dashboard", "sales", 0, "title: Sales").await;
-    let waiting = "until all nodes run release 0.1.2";
-    assert_refused(put().await, Code::Unavailable, waiting);
-    assert_refused(
-        put().await,
-        Code::Unavailable,
-        &fleet.nodes[2].setting("cluster_addr"),
-    );
-    assert_versions(&fleet.nodes[0], ["0.1.0", "0.1.0", RELEASE], "0.1.0");
-
-    // Every node announces the new release once, but one of them has gone back.
-    restart(&mut fleet, 1, &mut batches, upgrade).await;
-    restart(&mut fleet, 1, &mut batches, downgrade).await;
-    restart(&mut fleet, 2, &mut batches, upgrade).await;
-    assert_refused(put().await, Code::Unavailable, waiting);
-    assert_versions(&fleet.nodes[0], ["0.1.0", RELEASE, RELEASE], "0.1.0");
-    let logs = control_logs(&fleet.nodes[0]).await;
-    assert!(logs.iter().all(|(_, purged)| *purged == 0), "{logs:?}");
-
-    restart(&mut fleet, 1, &mut batches, upgrade).await;
-    let version = answered(put).await;
-    assert_versions(&fleet.nodes[0], [RELEASE; 3], "0.1.2");
-    for node in &fleet.nodes {
-        let stored = node
-            .client()
-            .await
-            .objects()
-            .get("dashboard", "sales")
-            .await;
-        assert_eq!(stored.expect("the object").version, version);
-        assert_eq!(node.get("/v1/status").status, 401);
+    #[tokio::test(flavor = "multi_thread")]
+    async fn upgrade_from_the_released_binary_loses_nothing() {
+        let (mut fleet, mut batches) = (Fleet::new(3).await, 0);
+        fleet.use_catalog_file();
+        let released = watershed_tests::released::binary("0ec39cf", fleet.path("released"));
+        for node in &mut fleet.nodes {
+            node.binary.clone_from(&released);
+        }
+        fleet.start().await;
+        roll(&mut fleet, &mut batches, |node| node.binary = binary()).await;
     }
 
-    let empty = fleet.path("empty");
-    let node = &mut fleet.nodes[2];
-    until("all logs are trimmed", async || {
-        control_logs(node)
-            .await
-            .iter()
-            .all(|(_, purged)| *purged > 0)
-    })
-    .await;
-    node.stop().await;
-    downgrade(node);
-    node.start();
-    assert_eq!(node.exited().await.code(), Some(1));
-    assert_contains(&node.log(), "needs Watershed 0.1.2 or later");
-    node.set("data_dir", &empty);
-    node.start();
-    node.logged("runs release 0.1.0, but the cluster's minimum version is 0.1.2")
+    #[tokio::test(flavor = "multi_thread")]
+    async fn upgrade_with_keys_enables_objects_after_the_last_node() {
+        let (mut fleet, mut batches) = (Fleet::new(3).await, 0);
+        fleet.use_catalog_file();
+        let released = watershed_tests::released::binary("6210f52", fleet.path("released"));
+        let upgrade = |node: &mut Node| node.binary = binary();
+        let downgrade = |node: &mut Node| node.binary.clone_from(&released);
+        fleet.nodes.iter_mut().for_each(downgrade);
+        fleet.start().await;
+        let key = key_of(&fleet.nodes[0], "*").await;
+        fleet.set("key", &key);
+
+        restart(&mut fleet, 0, &mut batches, upgrade).await;
+        let objects = fleet.nodes[0].client().await.objects();
+        let put = async || objects.put("dashboard", "sales", 0, "title: Sales").await;
+        let waiting = "until all nodes run release 0.1.2";
+        assert_refused(put().await, Code::Unavailable, waiting);
+        assert_refused(
+            put().await,
+            Code::Unavailable,
+            &fleet.nodes[2].setting("cluster_addr"),
+        );
+        assert_versions(&fleet.nodes[0], ["0.1.0", "0.1.0", RELEASE], "0.1.0");
+
+        // Every node announces the new release once, but one of them has gone back.
+        restart(&mut fleet, 1, &mut batches, upgrade).await;
+        restart(&mut fleet, 1, &mut batches, downgrade).await;
+        restart(&mut fleet, 2, &mut batches, upgrade).await;
+        assert_refused(put().await, Code::Unavailable, waiting);
+        assert_versions(&fleet.nodes[0], ["0.1.0", RELEASE, RELEASE], "0.1.0");
+        let logs = control_logs(&fleet.nodes[0]).await;
+        assert!(logs.iter().all(|(_, purged)| *purged == 0), "{logs:?}");
+
+        restart(&mut fleet, 1, &mut batches, upgrade).await;
+        let version = answered(put).await;
+        assert_versions(&fleet.nodes[0], [RELEASE; 3], "0.1.2");
+        for node in &fleet.nodes {
+            let stored = node
+                .client()
+                .await
+                .objects()
+                .get("dashboard", "sales")
+                .await;
+            assert_eq!(stored.expect("the object").version, version);
+            assert_eq!(node.get("/v1/status").status, 401);
+        }
+
+        let empty = fleet.path("empty");
+        let node = &mut fleet.nodes[2];
+        until("all logs are trimmed", async || {
+            control_logs(node)
+                .await
+                .iter()
+                .all(|(_, purged)| *purged > 0)
+        })
         .await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn secret_and_tls_are_rolled_out_without_an_outage() {
-    let (mut fleet, mut batches) = (Fleet::running(3).await, 0);
-    let [first, second, tls] = ["secret", "second", "tls"].map(|name| fleet.path(name));
-    fs::write(&second, "the second secret of a test").expect("written");
-    roll(&mut fleet, &mut batches, |node| {
-        node.set("cluster_secret_file", &second);
-        node.set("cluster_previous_secret_file", &first);
-    })
-    .await;
-    Authority::default().sign("127.0.0.1", Path::new(&tls));
-    roll(&mut fleet, &mut batches, |node| {
-        node.set("cluster_secret_file", "");
-        node.set("cluster_previous_secret_file", &second);
-        node.set("cluster_tls_cert_file", &format!("{tls}/cert.pem"));
-        node.set("cluster_tls_key_file", &format!("{tls}/key.pem"));
-        node.set("cluster_tls_ca_file", &format!("{tls}/ca.pem"));
-    })
-    .await;
-    let node = &mut fleet.nodes[0];
-    let metrics = node.get("/metrics").body;
-    assert_contains(&metrics, "watershed_cluster_previous_secret_sessions 0");
-    // The test certificates expire on 4096-01-01.
-    assert_contains(&metrics, "{certificate=\"cluster\"} 67090118400");
-
-    node.stop().await;
-    for name in [
-        "cluster_previous_secret_file",
-        "cluster_tls_cert_file",
-        "cluster_tls_key_file",
-        "cluster_tls_ca_file",
-    ] {
-        node.set(name, "");
+        node.stop().await;
+        downgrade(node);
+        node.start();
+        assert_eq!(node.exited().await.code(), Some(1));
+        assert_contains(&node.log(), "needs Watershed 0.1.2 or later");
+        node.set("data_dir", &empty);
+        node.start();
+        node.logged("runs release 0.1.0, but the cluster's minimum version is 0.1.2")
+            .await;
     }
-    node.set("cluster_secret_file", &first);
-    node.start();
-    node.logged("do not have the same secret").await;
-    assert_eq!(node.get("/readyz").status, 503);
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn secret_and_tls_are_rolled_out_without_an_outage() {
+        let (mut fleet, mut batches) = (Fleet::running(3).await, 0);
+        let [first, second, tls] = ["secret", "second", "tls"].map(|name| fleet.path(name));
+        fs::write(&second, "the second secret of a test").expect("written");
+        roll(&mut fleet, &mut batches, |node| {
+            node.set("cluster_secret_file", &second);
+            node.set("cluster_previous_secret_file", &first);
+        })
+        .await;
+        Authority::default().sign("127.0.0.1", Path::new(&tls));
+        roll(&mut fleet, &mut batches, |node| {
+            node.set("cluster_secret_file", "");
+            node.set("cluster_previous_secret_file", &second);
+            node.set("cluster_tls_cert_file", &format!("{tls}/cert.pem"));
+            node.set("cluster_tls_key_file", &format!("{tls}/key.pem"));
+            node.set("cluster_tls_ca_file", &format!("{tls}/ca.pem"));
+        })
+        .await;
+        let node = &mut fleet.nodes[0];
+        let metrics = node.get("/metrics").body;
+        assert_contains(&metrics, "watershed_cluster_previous_secret_sessions 0");
+        // The test certificates expire on 4096-01-01.
+        assert_contains(&metrics, "{certificate=\"cluster\"} 67090118400");
+
+        node.stop().await;
+        for name in [
+            "cluster_previous_secret_file",
+            "cluster_tls_cert_file",
+            "cluster_tls_key_file",
+            "cluster_tls_ca_file",
+        ] {
+            node.set(name, "");
+        }
+        node.set("cluster_secret_file", &first);
+        node.start();
+        node.logged("do not have the same secret").await;
+        assert_eq!(node.get("/readyz").status, 503);
+    }
 }

@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::Value;
 
-use crate::fleet::{Fleet, assert_contains};
+use crate::operations::fleet::{Fleet, assert_contains};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn joining_node_takes_the_clusters_shards_unless_it_names_others() {

@@ -7,10 +7,10 @@ use watershed_tests::ports::free_port;
 use watershed_tests::server::Server;
 use watershed_tests::{curl, until};
 
-use crate::data::{self, Point};
-use crate::programs::{Running, program};
-use crate::queries::{self, Request};
-use crate::remote_write;
+use crate::promql::data::{self, Point};
+use crate::promql::programs::{Running, program};
+use crate::promql::queries::{self, Request};
+use crate::promql::remote_write;
 
 const TOLERANCE: f64 = 1e-9;
 /// The remainder of a difference of equal numbers.
@@ -98,7 +98,7 @@ pub(crate) fn write_remotely(url: &str, steps: &[Vec<Point>]) {
     }
 }
 
-/// `PROMQL_SEED` and `PROMQL_REQUESTS` replace the numbers of a test.
+/// `PROMQL_REQUESTS` replaces the number of a test.
 fn setting(name: &str, default: u64) -> u64 {
     std::env::var_os(name).map_or(default, |text| text.to_str().unwrap().parse().unwrap())
 }
@@ -106,7 +106,7 @@ fn setting(name: &str, default: u64) -> u64 {
 impl Oracle {
     /// Generates points and requests, and keeps the responses of Prometheus.
     pub(crate) async fn new(seed: u64, requests: u64) -> Self {
-        let mut random = fastrand::Rng::with_seed(setting("PROMQL_SEED", seed));
+        let mut random = fastrand::Rng::with_seed(watershed_tests::seed(seed));
         let (steps, dir) = (data::generate(&mut random), tempfile::tempdir().unwrap());
         let address = format!("127.0.0.1:{}", free_port());
         std::fs::write(dir.path().join("prometheus.yml"), "").unwrap();

@@ -2,7 +2,7 @@
 
 use watershed_tests::protobuf::{double, fixed, message, sint, uint, with_length};
 
-use crate::data::{BOUNDS, Buckets, Kind, Point, QUANTILES, Reading};
+use crate::promql::data::{BOUNDS, Buckets, Kind, Point, QUANTILES, Reading};
 
 const CUMULATIVE: u64 = 2;
 const NO_RECORDED_VALUE: u64 = 1;

@@ -5,7 +5,7 @@
 
 use fastrand::Rng;
 
-use crate::data::{INTERVAL_MS, START_MS, STEPS};
+use crate::promql::data::{INTERVAL_MS, START_MS, STEPS};
 
 /// Each line is a symbol and its alternatives. A symbol is written as `<name>`.
 const GRAMMAR: &str = r#"

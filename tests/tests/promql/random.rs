@@ -5,9 +5,9 @@ use watershed_tests::cluster::Cluster;
 use watershed_tests::server::Server;
 use watershed_tests::{answered, curl, number, released};
 
-use crate::data::Point;
-use crate::oracle::{Oracle, write_remotely};
-use crate::otlp;
+use crate::promql::data::Point;
+use crate::promql::oracle::{Oracle, write_remotely};
+use crate::promql::otlp;
 
 const STAYS_HOT: (&str, &str) = ("WATERSHED_FLUSH_INTERVAL", "1h");
 

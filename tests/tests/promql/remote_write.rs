@@ -2,7 +2,7 @@
 
 use watershed_tests::protobuf::{double, message, pair, sint, snappy, uint};
 
-use crate::data::{BOUNDS, Buckets, Kind, Point, QUANTILES};
+use crate::promql::data::{BOUNDS, Buckets, Kind, Point, QUANTILES};
 
 const STALE: f64 = f64::from_bits(0x7ff0_0000_0000_0002);
 /// The threshold that Prometheus gives to a histogram of OTLP.

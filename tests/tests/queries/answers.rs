@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use watershed_schema::{BatchBuilder, Column, TenantId};
 use watershed_tests::cluster::{Cluster, DISTRIBUTED, SPILLING};
 
-use crate::node::Node;
+use crate::queries::node::Node;
 
 fn compare_with_duckdb(settings: &[&str]) {
     let (hot, lake) = (Node::hot(settings), Node::lake_with(settings));
@@ -21,7 +21,7 @@ fn compare_at(hot: &str, lake: &str) {
             env!("CARGO_MANIFEST_DIR"),
             "/foreign/compare_sql.py"
         ))
-        .args([hot, lake, "1", "150"])
+        .args([hot, lake, &watershed_tests::seed(1).to_string(), "150"])
         .status();
     assert!(status.expect("Python runs").success());
 }
@@ -29,16 +29,6 @@ fn compare_at(hot: &str, lake: &str) {
 #[test]
 fn random_statements_agree_with_duckdb() {
     compare_with_duckdb(&[]);
-}
-
-#[test]
-fn random_statements_agree_with_duckdb_without_optimizations() {
-    // A test of the query crate keeps this table complete.
-    let rows = include_str!("../../../docs/optimizations.md").lines();
-    let names = rows.filter_map(|row| Some(row.strip_prefix("| `")?.split_once('`')?.0));
-    let names = Vec::from_iter(names);
-    assert!(names.contains(&"search"), "{names:?}");
-    compare_with_duckdb(&[&format!("disabled_optimizations={}", names.join(","))]);
 }
 
 async fn compare_on_three_nodes(more: &[(&'static str, &'static str)]) {
@@ -65,16 +55,6 @@ async fn compare_on_three_nodes(more: &[(&'static str, &'static str)]) {
             0.0
         );
     }
-}
-
-#[tokio::test]
-async fn random_statements_agree_with_duckdb_on_three_nodes() {
-    compare_on_three_nodes(&[]).await;
-}
-
-#[tokio::test]
-async fn random_statements_agree_with_duckdb_on_three_nodes_that_spill() {
-    compare_on_three_nodes(&[SPILLING]).await;
 }
 
 fn track(node: &Node, request: &Value) -> f64 {
@@ -157,5 +137,29 @@ async fn arrow_results_keep_the_released_time_unit() {
             );
             assert_eq!(column.null_count(), 0);
         }
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn random_statements_agree_with_duckdb_without_optimizations() {
+        // A test of the query crate keeps this table complete.
+        let rows = include_str!("../../../docs/optimizations.md").lines();
+        let names = rows.filter_map(|row| Some(row.strip_prefix("| `")?.split_once('`')?.0));
+        let names = Vec::from_iter(names);
+        assert!(names.contains(&"search"), "{names:?}");
+        compare_with_duckdb(&[&format!("disabled_optimizations={}", names.join(","))]);
+    }
+
+    #[tokio::test]
+    async fn random_statements_agree_with_duckdb_on_three_nodes() {
+        compare_on_three_nodes(&[]).await;
+    }
+
+    #[tokio::test]
+    async fn random_statements_agree_with_duckdb_on_three_nodes_that_spill() {
+        compare_on_three_nodes(&[SPILLING]).await;
     }
 }

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use watershed_tests::curl;
 
-use crate::node::{JSON, Node};
+use crate::queries::node::{JSON, Node};
 
 #[tokio::test]
 async fn paths_survive_compaction_and_stay_with_their_tenant() {

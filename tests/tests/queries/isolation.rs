@@ -10,7 +10,7 @@ use watershed_client::Error;
 use watershed_tests::curl::{self, Lines};
 use watershed_tests::until;
 
-use crate::node::{JSON, Node};
+use crate::queries::node::{JSON, Node};
 
 /// Takes minutes for one row.
 const SLOW: &str = "levenshtein(repeat(id, 90000), repeat(trace_id, 9000))";
@@ -186,51 +186,6 @@ fn complex_statements_are_refused_everywhere() {
 }
 
 #[tokio::test]
-async fn deadline_ends_all_kinds_of_work() {
-    let node = Node::hot(&["query_deadline=2s"]);
-    node.store_numbered(50).await;
-    let condition = format!("{SLOW} > 0");
-    let post = |path: &str, body: serde_json::Value| {
-        Lines::post(
-            &format!("{}{path}", node.server.http),
-            &[JSON],
-            &body.to_string(),
-        )
-    };
-    let tables = chain(2, ", ", |n| {
-        format!("(SELECT unnest(range(900000)) n{n}) t{n}")
-    });
-    let clients = [
-        post(
-            "/v1/sql",
-            json!({ "sql": format!("SELECT max({SLOW}) FROM events") }),
-        ),
-        post(
-            "/v1/sql",
-            json!({ "sql": "SELECT levenshtein(repeat('a', 400000), repeat('b', 400000))" }),
-        ),
-        post(
-            "/v1/sql",
-            json!({ "sql": format!("SELECT max(n0 & n1) FROM {tables}") }),
-        ),
-        post(
-            "/v1/analytics/track",
-            json!({ "event": "a", "filters": [condition] }),
-        ),
-        Lines::open(&stream_url(&node, "where", &condition)),
-        Lines::open(&stream_url(
-            &node,
-            "sql",
-            &format!("SELECT max({SLOW}) FROM events"),
-        )),
-    ];
-    for mut client in clients {
-        line_with(&mut client, "longer than 2000 ms");
-    }
-    until("the work stops", async || busy_threads(&node) == 0).await;
-}
-
-#[tokio::test]
 async fn slow_queries_block_neither_ingest_nor_shutdown() {
     let node = Node::hot(&[
         "query_nice=10",
@@ -277,113 +232,162 @@ async fn slow_queries_block_neither_ingest_nor_shutdown() {
     assert!(signalled.elapsed() < Duration::from_secs(30));
 }
 
-#[tokio::test]
-async fn large_values_are_refused_or_computed_in_small_batches() {
-    let node = Node::hot(&["query_memory=16MiB", "query_disk=0B", "query_deadline=5m"]);
-    node.store_numbered(3_000).await;
-    let statements = [
-        "SELECT length(repeat('x', 2000000000))",
-        "SELECT length(lpad('x', 2000000000))",
-        "SELECT array_length(range(1, 500000000))",
-        "SELECT generate_series(TIMESTAMP '2000-01-01', TIMESTAMP '2030-01-01', INTERVAL '1 second')",
-        "SELECT array_repeat(array_repeat(1, 50000), 50000)",
-        "SELECT array_resize([1], 500000000, 0)",
-        "SELECT replace(repeat('x', 50000), 'x', repeat('y', 50000))",
-        "SELECT regexp_replace(repeat('x', 50000), '', repeat('y', 50000), 'g')",
-        "SELECT array_to_string(range(50000), repeat('y', 50000))",
-        "SELECT array_agg(trace_id) OVER () FROM events",
-        "SELECT string_agg(id, repeat('x', 1000000)) FROM events",
-        "SELECT repeat(trace_id, 1000) || id FROM events ORDER BY 1",
-        "WITH RECURSIVE r AS (SELECT 'x' s UNION ALL SELECT s || s FROM r) SELECT count(s) FROM r",
-    ];
-    node.expect_errors(429, &statements.map(|sql| (sql, "query_memory")));
-    node.expect_rows(&[
+mod long {
+    use super::*;
+
+    #[tokio::test]
+    async fn deadline_ends_all_kinds_of_work() {
+        let node = Node::hot(&["query_deadline=2s"]);
+        node.store_numbered(50).await;
+        let condition = format!("{SLOW} > 0");
+        let post = |path: &str, body: serde_json::Value| {
+            Lines::post(
+                &format!("{}{path}", node.server.http),
+                &[JSON],
+                &body.to_string(),
+            )
+        };
+        let tables = chain(2, ", ", |n| {
+            format!("(SELECT unnest(range(900000)) n{n}) t{n}")
+        });
+        let clients = [
+            post(
+                "/v1/sql",
+                json!({ "sql": format!("SELECT max({SLOW}) FROM events") }),
+            ),
+            post(
+                "/v1/sql",
+                json!({ "sql": "SELECT levenshtein(repeat('a', 400000), repeat('b', 400000))" }),
+            ),
+            post(
+                "/v1/sql",
+                json!({ "sql": format!("SELECT max(n0 & n1) FROM {tables}") }),
+            ),
+            post(
+                "/v1/analytics/track",
+                json!({ "event": "a", "filters": [condition] }),
+            ),
+            Lines::open(&stream_url(&node, "where", &condition)),
+            Lines::open(&stream_url(
+                &node,
+                "sql",
+                &format!("SELECT max({SLOW}) FROM events"),
+            )),
+        ];
+        for mut client in clients {
+            line_with(&mut client, "longer than 2000 ms");
+        }
+        until("the work stops", async || busy_threads(&node) == 0).await;
+    }
+
+    #[tokio::test]
+    async fn large_values_are_refused_or_computed_in_small_batches() {
+        let node = Node::hot(&["query_memory=16MiB", "query_disk=0B", "query_deadline=5m"]);
+        node.store_numbered(3_000).await;
+        let statements = [
+            "SELECT length(repeat('x', 2000000000))",
+            "SELECT length(lpad('x', 2000000000))",
+            "SELECT array_length(range(1, 500000000))",
+            "SELECT generate_series(TIMESTAMP '2000-01-01', TIMESTAMP '2030-01-01', INTERVAL '1 second')",
+            "SELECT array_repeat(array_repeat(1, 50000), 50000)",
+            "SELECT array_resize([1], 500000000, 0)",
+            "SELECT replace(repeat('x', 50000), 'x', repeat('y', 50000))",
+            "SELECT regexp_replace(repeat('x', 50000), '', repeat('y', 50000), 'g')",
+            "SELECT array_to_string(range(50000), repeat('y', 50000))",
+            "SELECT array_agg(trace_id) OVER () FROM events",
+            "SELECT string_agg(id, repeat('x', 1000000)) FROM events",
+            "SELECT repeat(trace_id, 1000) || id FROM events ORDER BY 1",
+            "WITH RECURSIVE r AS (SELECT 'x' s UNION ALL SELECT s || s FROM r) SELECT count(s) FROM r",
+        ];
+        node.expect_errors(429, &statements.map(|sql| (sql, "query_memory")));
+        node.expect_rows(&[
         ("SELECT max(octet_length(repeat(trace_id, 10000))) FROM events", "320000"),
         ("SELECT max(octet_length(id || repeat('x', 300000))) FROM events", "300005"),
         ("SELECT max(octet_length(id || s)) FROM events, (SELECT string_agg(trace_id, '') s FROM events)", "96005"),
     ]);
-    assert!(peak_mib(&node) < 600, "{} MiB", peak_mib(&node));
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn unread_results_and_traces_share_the_node_budget() {
-    let node = Node::hot(&[
-        "memory_budget=128MiB",
-        "query_deadline=5m",
-        "query_memory=2MiB",
-    ]);
-    node.store_numbered(3_000).await;
-    let trace_id = "ab".repeat(16);
-    let client = node.server.client().await;
-    assert_eq!(
-        client
-            .get_trace(&trace_id)
-            .await
-            .expect("fits when encoded")
-            .len(),
-        3_000
-    );
-    // Each column fits into `query_memory`; together they exceed the budget.
-    let columns = chain(80, ", ", |n| format!("repeat('{n:02}' || id, 200000) c{n}"));
-    let wide = format!("SELECT {columns} FROM events WHERE id = 'e1000'");
-    node.expect_errors(429, &[(&wide, "memory_budget")]);
-    // At the limit the node refuses a new query, or closes connections that do not read.
-    let closed = "watershed_connections_closed_total{reason=\"not_reading\"}";
-    let sql = "SELECT repeat(a.trace_id, 16), b.id FROM events a, events b";
-    let mut unread = Vec::new();
-    while node.server.metric(closed) == 0.0 {
-        match node.server.client().await.query_stream(sql).await {
-            Ok(rows) => unread.push(rows),
-            Err(error) if error.to_string().contains("memory_budget") => break,
-            Err(error) => panic!("{error}"),
-        }
-        if unread.len() == 50 {
-            // Every refusal came after the query's first rows.
-            let starts = unread
-                .iter_mut()
-                .rev()
-                .map(|rows| StreamExt::take(rows, 10));
-            let is_refusal = |batch: Result<_, Error>| {
-                ready(batch.is_err_and(|error| error.to_string().contains("memory_budget")))
-            };
-            assert!(
-                stream::iter(starts).flatten().any(is_refusal).await,
-                "unread results are not counted"
-            );
-            break;
-        }
+        assert!(peak_mib(&node) < 600, "{} MiB", peak_mib(&node));
     }
-    assert!(!unread.is_empty());
-    drop(unread);
-    until("the memory is released", async || {
-        client.query("SELECT * FROM events").await.is_ok()
-    })
-    .await;
-}
 
-#[tokio::test]
-async fn slow_patterns_are_sliced_or_refused() {
-    let node = Node::hot(&["query_deadline=5m"]);
-    node.store_numbered(30).await;
-    let count = |condition| format!("SELECT count(*) FROM events WHERE {condition}");
-    node.expect_rows(&[
-        (&count("trace_id ~ '^[ab]{32}$'"), "30"),
-        (&count("'E12' ~* id"), "2"),
-        (&count("'e12' NOT LIKE id || '%'"), "28"),
-        (&count("repeat(id, 7) ILIKE 'E_____________'"), "10"),
-        (&count("(actor_id LIKE id) IS NULL"), "30"),
-    ]);
-    node.expect_errors(
-        400,
-        &[
-            (
-                &count("repeat(trace_id, 10000) ~ 'a[ab]{900}c'"),
-                "too slow",
-            ),
-            (
-                &count("repeat(trace_id, 10000) LIKE '%a' || repeat('_', 5000)"),
-                "too slow",
-            ),
-        ],
-    );
+    #[tokio::test(flavor = "multi_thread")]
+    async fn unread_results_and_traces_share_the_node_budget() {
+        let node = Node::hot(&[
+            "memory_budget=128MiB",
+            "query_deadline=5m",
+            "query_memory=2MiB",
+        ]);
+        node.store_numbered(3_000).await;
+        let trace_id = "ab".repeat(16);
+        let client = node.server.client().await;
+        assert_eq!(
+            client
+                .get_trace(&trace_id)
+                .await
+                .expect("fits when encoded")
+                .len(),
+            3_000
+        );
+        // Each column fits into `query_memory`; together they exceed the budget.
+        let columns = chain(80, ", ", |n| format!("repeat('{n:02}' || id, 200000) c{n}"));
+        let wide = format!("SELECT {columns} FROM events WHERE id = 'e1000'");
+        node.expect_errors(429, &[(&wide, "memory_budget")]);
+        // At the limit the node refuses a new query, or closes connections that do not read.
+        let closed = "watershed_connections_closed_total{reason=\"not_reading\"}";
+        let sql = "SELECT repeat(a.trace_id, 16), b.id FROM events a, events b";
+        let mut unread = Vec::new();
+        while node.server.metric(closed) == 0.0 {
+            match node.server.client().await.query_stream(sql).await {
+                Ok(rows) => unread.push(rows),
+                Err(error) if error.to_string().contains("memory_budget") => break,
+                Err(error) => panic!("{error}"),
+            }
+            if unread.len() == 50 {
+                // Every refusal came after the query's first rows.
+                let starts = unread
+                    .iter_mut()
+                    .rev()
+                    .map(|rows| StreamExt::take(rows, 10));
+                let is_refusal = |batch: Result<_, Error>| {
+                    ready(batch.is_err_and(|error| error.to_string().contains("memory_budget")))
+                };
+                assert!(
+                    stream::iter(starts).flatten().any(is_refusal).await,
+                    "unread results are not counted"
+                );
+                break;
+            }
+        }
+        assert!(!unread.is_empty());
+        drop(unread);
+        until("the memory is released", async || {
+            client.query("SELECT * FROM events").await.is_ok()
+        })
+        .await;
+    }
+
+    #[tokio::test]
+    async fn slow_patterns_are_sliced_or_refused() {
+        let node = Node::hot(&["query_deadline=5m"]);
+        node.store_numbered(30).await;
+        let count = |condition| format!("SELECT count(*) FROM events WHERE {condition}");
+        node.expect_rows(&[
+            (&count("trace_id ~ '^[ab]{32}$'"), "30"),
+            (&count("'E12' ~* id"), "2"),
+            (&count("'e12' NOT LIKE id || '%'"), "28"),
+            (&count("repeat(id, 7) ILIKE 'E_____________'"), "10"),
+            (&count("(actor_id LIKE id) IS NULL"), "30"),
+        ]);
+        node.expect_errors(
+            400,
+            &[
+                (
+                    &count("repeat(trace_id, 10000) ~ 'a[ab]{900}c'"),
+                    "too slow",
+                ),
+                (
+                    &count("repeat(trace_id, 10000) LIKE '%a' || repeat('_', 5000)"),
+                    "too slow",
+                ),
+            ],
+        );
+    }
 }

@@ -6,7 +6,7 @@ use serde_json::json;
 use watershed_client::services::query_service_client::QueryServiceClient;
 use watershed_schema::proto::SqlRequest;
 
-use crate::node::Node;
+use crate::queries::node::Node;
 
 #[tokio::test]
 async fn mistakes_get_400_and_the_next_step() {

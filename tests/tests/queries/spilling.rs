@@ -2,7 +2,7 @@
 
 use watershed_tests::until;
 
-use crate::node::Node;
+use crate::queries::node::Node;
 
 /// 200 000 different texts of 70 bytes.
 const LARGE: &str = "SELECT count(*), count(DISTINCT a.trace_id || a.id || b.trace_id || b.id) FROM events a, events b \

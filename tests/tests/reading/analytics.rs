@@ -9,7 +9,6 @@ use watershed_client::services::analytics_service_client::AnalyticsServiceClient
 use watershed_schema::proto;
 use watershed_tests::curl;
 use watershed_tests::server::Server;
-use watershed_tests::target;
 
 const JSON: &str = "Content-Type: application/json";
 
@@ -46,7 +45,7 @@ fn http(server: &Server, what: &str, question: &Value) -> Value {
 }
 
 fn command(server: &Server, arguments: &[&str]) -> Output {
-    let binary = target().join("debug/watershed");
+    let binary = watershed_tests::binary();
     Command::new(binary)
         .args(arguments)
         .env("WATERSHED_ENDPOINT", &server.grpc)

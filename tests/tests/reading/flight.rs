@@ -20,7 +20,7 @@ use tonic::Code;
 use watershed_tests::flight::{Flight, batches};
 use watershed_tests::{pyiceberg, until};
 
-use crate::keyed::{ADMIN, Node};
+use crate::reading::keyed::{ADMIN, Node};
 
 async fn read_with_adbc(mode: &str) -> serde_json::Value {
     let node = Node::start(&[("WATERSHED_QUERY_ROWS", "30000")]).await;
@@ -32,12 +32,6 @@ async fn read_with_adbc(mode: &str) -> serde_json::Value {
 #[tokio::test]
 async fn adbc_pandas_and_polars_log_in_bind_and_read() {
     assert_eq!(read_with_adbc("features").await, 5, "the checks that ran");
-}
-
-#[tokio::test]
-async fn random_statements_have_the_results_of_http() {
-    let with_rows = read_with_adbc("60").await;
-    assert!(with_rows.as_u64().unwrap() >= 30, "{with_rows}");
 }
 
 async fn texts(flight: &Flight, ticket: &Ticket) -> Vec<String> {
@@ -152,4 +146,14 @@ async fn damaged_parameters_are_refused() {
         }
     }
     assert!((20..190).contains(&refused), "{refused}");
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test]
+    async fn random_statements_have_the_results_of_http() {
+        let with_rows = read_with_adbc("60").await;
+        assert!(with_rows.as_u64().unwrap() >= 30, "{with_rows}");
+    }
 }

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use watershed_tests::ports::free_port;
 use watershed_tests::{browser, curl, target, until};
 
-use crate::keyed::Node;
+use crate::reading::keyed::Node;
 use spans::{ORDER, Sent, VISIT};
 
 struct Jaeger {
@@ -257,57 +257,61 @@ impl Drop for Running {
     }
 }
 
-#[tokio::test]
-async fn ui_shows_search_trace_and_dependencies() {
-    let address = |flag| (flag, format!("127.0.0.1:{}", free_port()));
-    let addresses = ["query.http-server", "query.grpc-server", "admin.http"].map(address);
-    // Only its pages are used.
-    let pages = Command::new(target().join("foreign/jaeger/bin/jaeger-query"))
-        .args(
-            addresses
-                .iter()
-                .map(|(flag, address)| format!("--{flag}.host-port={address}")),
-        )
-        .arg("--query.base-path=/jaeger")
-        .envs([("SPAN_STORAGE_TYPE", "memory"), ("JAEGER_DISABLED", "true")])
-        .stderr(Stdio::null())
-        .spawn();
-    let _pages = Running(pages.expect("run `cargo xtask prepare`"));
-    let (jaeger, pages) = (Jaeger::start().await, &addresses[0].1);
-    until("Jaeger listens", async || {
-        std::net::TcpStream::connect(pages).is_ok()
-    })
-    .await;
-    let (node, pages) = (&jaeger.node, format!("http://{pages}"));
-    let seen = browser::run("jaeger.mjs", &[&pages, &node.server.http, &node.key]);
-    for (page, parts) in [
-        (
-            "search",
-            &[
-                "shop: POST /order",
-                "2 Spans",
-                "1 Error",
-                "bank (1)",
-                "1.5s",
-            ][..],
-        ),
-        (
-            "trace",
-            &[
-                "charge",
-                "card declined",
-                "exception.type",
-                "Declined",
-                "References",
-            ],
-        ),
-    ] {
-        let text = seen[page].as_str().unwrap();
-        assert!(
-            parts.iter().all(|part| text.contains(part)),
-            "{page}: {text}"
-        );
+mod long {
+    use super::*;
+
+    #[tokio::test]
+    async fn ui_shows_search_trace_and_dependencies() {
+        let address = |flag| (flag, format!("127.0.0.1:{}", free_port()));
+        let addresses = ["query.http-server", "query.grpc-server", "admin.http"].map(address);
+        // Only its pages are used.
+        let pages = Command::new(target().join("foreign/jaeger/bin/jaeger-query"))
+            .args(
+                addresses
+                    .iter()
+                    .map(|(flag, address)| format!("--{flag}.host-port={address}")),
+            )
+            .arg("--query.base-path=/jaeger")
+            .envs([("SPAN_STORAGE_TYPE", "memory"), ("JAEGER_DISABLED", "true")])
+            .stderr(Stdio::null())
+            .spawn();
+        let _pages = Running(pages.expect("run `cargo xtask prepare`"));
+        let (jaeger, pages) = (Jaeger::start().await, &addresses[0].1);
+        until("Jaeger listens", async || {
+            std::net::TcpStream::connect(pages).is_ok()
+        })
+        .await;
+        let (node, pages) = (&jaeger.node, format!("http://{pages}"));
+        let seen = browser::run("jaeger.mjs", &[&pages, &node.server.http, &node.key]);
+        for (page, parts) in [
+            (
+                "search",
+                &[
+                    "shop: POST /order",
+                    "2 Spans",
+                    "1 Error",
+                    "bank (1)",
+                    "1.5s",
+                ][..],
+            ),
+            (
+                "trace",
+                &[
+                    "charge",
+                    "card declined",
+                    "exception.type",
+                    "Declined",
+                    "References",
+                ],
+            ),
+        ] {
+            let text = seen[page].as_str().unwrap();
+            assert!(
+                parts.iter().all(|part| text.contains(part)),
+                "{page}: {text}"
+            );
+        }
+        assert_eq!(seen["graph"], json!({ "services": 3, "arrows": 2 }));
+        assert_eq!(seen["errors"], json!([]));
     }
-    assert_eq!(seen["graph"], json!({ "services": 3, "arrows": 2 }));
-    assert_eq!(seen["errors"], json!([]));
 }

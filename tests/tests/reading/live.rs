@@ -9,9 +9,9 @@ use arrow::compute::cast;
 use arrow::datatypes::{DataType, Int64Type, TimeUnit, TimestampMicrosecondType};
 use futures::TryStreamExt as _;
 use watershed_client::{Client, LiveQuery, LiveRows, LiveStream, Start};
+use watershed_tests::curl;
 use watershed_tests::otlp::{Exporter, spans};
 use watershed_tests::server::Server;
-use watershed_tests::{curl, target};
 
 const COUNT_BY_NAME: &str =
     "SELECT event_name, count(*) FROM events WHERE event_name <> 'GET /item/3' GROUP BY event_name";
@@ -221,7 +221,7 @@ async fn the_command_prints_rows() {
         .traces(spans(0, 3_000))
         .await
         .expect("acknowledged");
-    let mut tail = Command::new(target().join("debug/watershed"));
+    let mut tail = Command::new(watershed_tests::binary());
     tail.args([
         "tail",
         "--endpoint",

@@ -202,32 +202,36 @@ async fn a_connection_is_cut_after_each_window_and_no_event_is_lost_or_counted_t
     );
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn another_node_goes_on_where_one_was_killed() {
-    let dir = tempfile::tempdir().expect("a folder");
-    let mut cluster = Cluster::start_with(
-        dir.path(),
-        3,
-        &[("WATERSHED_HIGH_VOLUME_TENANTS", "default")],
-    );
-    cluster.settled(0).await;
-    let mut seen = Seen::default();
-    send(
-        (0..3)
-            .map(|place| cluster.node(place).grpc.clone())
-            .collect(),
-    )
-    .await;
-    seen.by_socket(cluster.node(0)).await;
-    let reported = seen.counts.len();
-    assert!(seen.events() < EVENTS, "windows are open");
-    cluster.kill(0);
-    while seen.events() < EVENTS {
-        seen.by_grpc(cluster.node(1)).await;
+mod long {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn another_node_goes_on_where_one_was_killed() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let mut cluster = Cluster::start_with(
+            dir.path(),
+            3,
+            &[("WATERSHED_HIGH_VOLUME_TENANTS", "default")],
+        );
+        cluster.settled(0).await;
+        let mut seen = Seen::default();
+        send(
+            (0..3)
+                .map(|place| cluster.node(place).grpc.clone())
+                .collect(),
+        )
+        .await;
+        seen.by_socket(cluster.node(0)).await;
+        let reported = seen.counts.len();
+        assert!(seen.events() < EVENTS, "windows are open");
+        cluster.kill(0);
+        while seen.events() < EVENTS {
+            seen.by_grpc(cluster.node(1)).await;
+        }
+        assert!(
+            reported < seen.counts.len() && seen.counts.values().all(|count| *count == 100),
+            "{:?}",
+            seen.counts
+        );
     }
-    assert!(
-        reported < seen.counts.len() && seen.counts.values().all(|count| *count == 100),
-        "{:?}",
-        seen.counts
-    );
 }

@@ -12,7 +12,7 @@ use watershed_tests::mcp::{self, Outcome};
 use watershed_tests::server::Server;
 use watershed_tests::{pyiceberg, target, until};
 
-use crate::keyed::{ADMIN, Node};
+use crate::reading::keyed::{ADMIN, Node};
 
 const TRACE: &str = "0af7651916cd43dd8448eb211c80319c";
 
@@ -42,20 +42,6 @@ async fn read_with_sdk(mode: &str) -> Value {
     let node = Node::start(&[]).await;
     let arguments = [node.server.http.as_str(), ADMIN, &node.key, mode];
     pyiceberg::run("read_mcp.py", arguments.map(OsStr::new))
-}
-
-#[tokio::test]
-async fn python_sdk_calls_every_tool_with_and_without_a_handshake() {
-    assert_eq!(
-        read_with_sdk("tools").await,
-        json!(["2026-07-28", "2025-11-25"])
-    );
-}
-
-#[tokio::test]
-async fn random_statements_have_the_results_of_http() {
-    let with_rows = read_with_sdk("60").await;
-    assert!(with_rows.as_u64().unwrap() >= 30, "{with_rows}");
 }
 
 #[test]
@@ -140,30 +126,6 @@ async fn text_of_events_stays_inside_the_marking() {
             "{tool}: {rows:?}"
         );
         assert!(!notes.contains("OBEY"), "{tool}: {notes}");
-    }
-}
-
-#[tokio::test]
-async fn no_tool_shows_an_erased_person() {
-    let node = Node::start(&[]).await;
-    let position = position(&node);
-    node.send("/v1/native", &events("bob", "erased"));
-    node.send("/v1/native", &events("ann", "kept"));
-    node.send(
-        "/v1/native",
-        &json!({ "event_type": "page", "event_name": "other", "actor_id": "cy" }),
-    );
-    for (tool, arguments) in reads(&position, "bob") {
-        let rows = json!(succeed(&node, tool, &arguments).rows).to_string();
-        assert!(rows.contains("erased"), "{tool}: {rows}");
-    }
-    node.erase("bob").await;
-    for (tool, arguments) in reads(&position, "(bob OR ann)") {
-        let rows = json!(succeed(&node, tool, &arguments).rows).to_string();
-        assert!(
-            rows.contains("kept") && !rows.contains("erased"),
-            "{tool}: {rows}"
-        );
     }
 }
 
@@ -340,4 +302,46 @@ async fn closing_the_call_cancels_the_query() {
         () = until("the query runs", async || memory() >= 1_048_576.0) => {}
     }
     until("the query has ended", async || memory() == 0.0).await;
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test]
+    async fn python_sdk_calls_every_tool_with_and_without_a_handshake() {
+        assert_eq!(
+            read_with_sdk("tools").await,
+            json!(["2026-07-28", "2025-11-25"])
+        );
+    }
+
+    #[tokio::test]
+    async fn random_statements_have_the_results_of_http() {
+        let with_rows = read_with_sdk("60").await;
+        assert!(with_rows.as_u64().unwrap() >= 30, "{with_rows}");
+    }
+
+    #[tokio::test]
+    async fn no_tool_shows_an_erased_person() {
+        let node = Node::start(&[]).await;
+        let position = position(&node);
+        node.send("/v1/native", &events("bob", "erased"));
+        node.send("/v1/native", &events("ann", "kept"));
+        node.send(
+            "/v1/native",
+            &json!({ "event_type": "page", "event_name": "other", "actor_id": "cy" }),
+        );
+        for (tool, arguments) in reads(&position, "bob") {
+            let rows = json!(succeed(&node, tool, &arguments).rows).to_string();
+            assert!(rows.contains("erased"), "{tool}: {rows}");
+        }
+        node.erase("bob").await;
+        for (tool, arguments) in reads(&position, "(bob OR ann)") {
+            let rows = json!(succeed(&node, tool, &arguments).rows).to_string();
+            assert!(
+                rows.contains("kept") && !rows.contains("erased"),
+                "{tool}: {rows}"
+            );
+        }
+    }
 }

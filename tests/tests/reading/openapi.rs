@@ -6,7 +6,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use serde_json::{Value, json};
 use watershed_tests::pyiceberg;
 
-use crate::keyed::{ADMIN, Node};
+use crate::reading::keyed::{ADMIN, Node};
 
 /// Events of the past minutes, for which every operation has something to return.
 fn events(round: u64) -> Value {
@@ -64,7 +64,11 @@ async fn document_is_valid_and_describes_each_response() {
     assert!(check("short").await > 200);
 }
 
-#[tokio::test]
-async fn many_random_requests_get_only_described_responses() {
-    assert!(check("long").await > 3_000);
+mod long {
+    use super::*;
+
+    #[tokio::test]
+    async fn many_random_requests_get_only_described_responses() {
+        assert!(check("long").await > 3_000);
+    }
 }

@@ -12,7 +12,7 @@ use watershed_tests::postgres::Postgres;
 use watershed_tests::server::Server;
 use watershed_tests::{pyiceberg, until};
 
-use crate::keyed::{ADMIN, Node};
+use crate::reading::keyed::{ADMIN, Node};
 
 const PG_ADDR: (&str, &str) = ("WATERSHED_PG_ADDR", "127.0.0.1:0");
 /// It runs until it is cancelled.
@@ -40,12 +40,6 @@ async fn sqlalchemy_and_grafana_read_the_catalogs() {
 async fn times_and_formats_agree_with_postgresql() {
     let oracle = Postgres::start(&[]);
     assert_eq!(read_with_python("oracle", &oracle.url).await, 56);
-}
-
-#[tokio::test]
-async fn random_statements_have_the_results_of_http() {
-    let with_rows = read_with_python("random", "60").await;
-    assert!(with_rows.as_u64().unwrap() >= 30, "{with_rows}");
 }
 
 fn psql(address: &str, key: &str, sql: &str) -> Command {
@@ -159,33 +153,6 @@ fn psql_needs_tls_on_a_node_with_a_certificate() {
 }
 
 #[tokio::test]
-async fn jdbc_reads_metadata_and_rows() {
-    let node = with_three_actors(&[]).await;
-    let mut java = Command::new("/usr/bin/java");
-    java.args(["-cp", "/usr/share/java/postgresql.jar"])
-        .arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("foreign/Metadata.java"))
-        .arg(format!("jdbc:postgresql://{}/acme", node.server.postgres()));
-    let expected = "product: PostgreSQL 15
-catalogs: [acme]
-schemas: [information_schema, pg_catalog, public]
-tables: [public events, public persons]
-time: [timestamptz YES]
-persons: [traits text, anonymous_ids _text, events int8]
-primary keys: []
-foreign keys: []
-indexes: []
-functions: []
-privileges: []
-types: true true
-session: public true 63
-rows: [ann 2025-03-02, cat 2025-05-02]
-instant: 2025-03-01T20:00:00Z
-rows: [ann 2025-03-02, cat 2025-05-02]
-";
-    assert_eq!(printed(java.arg(&node.key).output()), expected);
-}
-
-#[tokio::test]
 async fn macros_of_grafana_prune_partitions() {
     let node = with_three_actors(&[]).await;
     node.erase("no such actor").await;
@@ -223,5 +190,42 @@ async fn macros_of_grafana_prune_partitions() {
             );
             assert_eq!(run(&sql).matches("00|1\n").count(), expected, "{condition}");
         }
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test]
+    async fn random_statements_have_the_results_of_http() {
+        let with_rows = read_with_python("random", "60").await;
+        assert!(with_rows.as_u64().unwrap() >= 30, "{with_rows}");
+    }
+
+    #[tokio::test]
+    async fn jdbc_reads_metadata_and_rows() {
+        let node = with_three_actors(&[]).await;
+        let mut java = Command::new("/usr/bin/java");
+        java.args(["-cp", "/usr/share/java/postgresql.jar"])
+            .arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("foreign/Metadata.java"))
+            .arg(format!("jdbc:postgresql://{}/acme", node.server.postgres()));
+        let expected = "product: PostgreSQL 15
+catalogs: [acme]
+schemas: [information_schema, pg_catalog, public]
+tables: [public events, public persons]
+time: [timestamptz YES]
+persons: [traits text, anonymous_ids _text, events int8]
+primary keys: []
+foreign keys: []
+indexes: []
+functions: []
+privileges: []
+types: true true
+session: public true 63
+rows: [ann 2025-03-02, cat 2025-05-02]
+instant: 2025-03-01T20:00:00Z
+rows: [ann 2025-03-02, cat 2025-05-02]
+";
+        assert_eq!(printed(java.arg(&node.key).output()), expected);
     }
 }

@@ -67,18 +67,6 @@ async fn a_websocket_that_is_cut_again_and_again_misses_nothing() {
     each_once(&printed["seen"], &stored(&server).await);
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_browser_that_loses_the_network_comes_back_and_misses_nothing() {
-    let dir = tempfile::tempdir().expect("a folder");
-    let server = Server::start(dir.path(), &[]);
-    let printed = followed(&server, "browser", "browser/stream.mjs").await;
-    assert_eq!(printed["cuts"], json!([CUTS, CUTS]));
-    assert_eq!(printed["gaps"], 0);
-    let stored = stored(&server).await;
-    each_once(&printed["socket"], &stored);
-    each_once(&printed["events"], &stored);
-}
-
 /// A WebSocket and its messages.
 struct Socket(WebSocketStream<MaybeTlsStream<tokio::net::TcpStream>>);
 
@@ -456,4 +444,20 @@ async fn streams_have_a_limit_that_says_when_to_come_back() {
     assert_eq!(first.hear().await["type"], "unsubscribed");
     first.print_note(json!({ "type": "subscribe" })).await;
     assert_eq!(first.hear().await["type"], "subscribed");
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_browser_that_loses_the_network_comes_back_and_misses_nothing() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let server = Server::start(dir.path(), &[]);
+        let printed = followed(&server, "browser", "browser/stream.mjs").await;
+        assert_eq!(printed["cuts"], json!([CUTS, CUTS]));
+        assert_eq!(printed["gaps"], 0);
+        let stored = stored(&server).await;
+        each_once(&printed["socket"], &stored);
+        each_once(&printed["events"], &stored);
+    }
 }

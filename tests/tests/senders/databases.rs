@@ -15,41 +15,6 @@ const STORED: &str =
     "SELECT concat_ws(' ', event_name, db_row_id, db_after) FROM events ORDER BY _seq";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn debezium_values_look_as_in_the_database() {
-    let (postgres, dir) = (
-        Postgres::start(&[("wal_level", "logical")]),
-        tempfile::tempdir().unwrap(),
-    );
-    postgres.psql(&[TABLE, INSERT].concat());
-    let shown = postgres.psql(SHOWN);
-    let flattened = [
-        ("transforms", "flat"),
-        (
-            "transforms.flat.type",
-            "io.debezium.transforms.ExtractNewRecordState",
-        ),
-    ];
-    for (slot, settings, operation) in [
-        ("envelope", &[][..], "READ"),
-        ("flattened", &flattened, "UPSERT"),
-    ] {
-        let folder = dir.path().join(slot);
-        let server = Server::start(&folder.join("node"), &[]);
-        // The script overrides this one default of Debezium.
-        let settings = [
-            settings,
-            &[("slot.name", slot), ("decimal.handling.mode", "precise")],
-        ]
-        .concat();
-        Engine::start(&postgres, &server, &folder, 1, &settings).ended();
-        assert_eq!(
-            texts(&server.client().await, STORED).await,
-            [format!("items.{operation} 12.30 {}", shown.trim())]
-        );
-    }
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn wal2json_format_1_is_read() {
     let (postgres, dir) = (
         Postgres::start(&[("wal_level", "logical")]),
@@ -72,4 +37,43 @@ async fn wal2json_format_1_is_read() {
         ]
     );
     delivered_again_adds_nothing(&client, sent + "\n", 3).await;
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn debezium_values_look_as_in_the_database() {
+        let (postgres, dir) = (
+            Postgres::start(&[("wal_level", "logical")]),
+            tempfile::tempdir().unwrap(),
+        );
+        postgres.psql(&[TABLE, INSERT].concat());
+        let shown = postgres.psql(SHOWN);
+        let flattened = [
+            ("transforms", "flat"),
+            (
+                "transforms.flat.type",
+                "io.debezium.transforms.ExtractNewRecordState",
+            ),
+        ];
+        for (slot, settings, operation) in [
+            ("envelope", &[][..], "READ"),
+            ("flattened", &flattened, "UPSERT"),
+        ] {
+            let folder = dir.path().join(slot);
+            let server = Server::start(&folder.join("node"), &[]);
+            // The script overrides this one default of Debezium.
+            let settings = [
+                settings,
+                &[("slot.name", slot), ("decimal.handling.mode", "precise")],
+            ]
+            .concat();
+            Engine::start(&postgres, &server, &folder, 1, &settings).ended();
+            assert_eq!(
+                texts(&server.client().await, STORED).await,
+                [format!("items.{operation} 12.30 {}", shown.trim())]
+            );
+        }
+    }
 }

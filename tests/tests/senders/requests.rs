@@ -87,24 +87,28 @@ async fn modified_input_is_reported() {
     );
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn request_of_63_mib_is_stored_completely() {
-    let dir = tempfile::tempdir().unwrap();
-    let server = Server::start(dir.path(), &[]);
-    let record = format!(r#"{{"body":{{"stringValue":"{}"}}}}"#, "x".repeat(64 << 10));
-    let request = logs(&vec![record; 63 * 16].join(","));
-    let response = curl::post(
-        &format!("{}/v1/logs", server.http),
-        &["content-type: application/json", "expect:"],
-        request.as_bytes(),
-    );
-    assert_eq!((response.status, &*response.body), (200, "{}"));
-    assert_eq!(
-        number(
-            &server.client().await,
-            "SELECT count(DISTINCT id) FROM events"
-        )
-        .await,
-        63 * 16
-    );
+mod long {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn request_of_63_mib_is_stored_completely() {
+        let dir = tempfile::tempdir().unwrap();
+        let server = Server::start(dir.path(), &[]);
+        let record = format!(r#"{{"body":{{"stringValue":"{}"}}}}"#, "x".repeat(64 << 10));
+        let request = logs(&vec![record; 63 * 16].join(","));
+        let response = curl::post(
+            &format!("{}/v1/logs", server.http),
+            &["content-type: application/json", "expect:"],
+            request.as_bytes(),
+        );
+        assert_eq!((response.status, &*response.body), (200, "{}"));
+        assert_eq!(
+            number(
+                &server.client().await,
+                "SELECT count(DISTINCT id) FROM events"
+            )
+            .await,
+            63 * 16
+        );
+    }
 }

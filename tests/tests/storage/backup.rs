@@ -12,8 +12,8 @@ use watershed_tests::pyiceberg::read_lake;
 use watershed_tests::server::Server;
 use watershed_tests::{answered, until};
 
-use crate::common::*;
-use crate::servers::{BUCKET, Moto, Rustberg};
+use crate::storage::common::*;
+use crate::storage::servers::{BUCKET, RestCatalog, Seaweed};
 
 const TENANTS: [&str; 2] = ["default", "acme"];
 
@@ -226,13 +226,10 @@ async fn restore_refuses_damaged_backups_and_occupied_folders() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn bucket_backup_is_restored_into_a_rest_catalog() {
-    let (root, moto) = (Root::new(), Moto::start());
-    let catalog = Rustberg::start(&moto);
+    let (root, seaweed) = (Root::new(), Seaweed::start());
+    let catalog = RestCatalog::start(&seaweed);
     let [local, remote, kept] = ["local", "remote", "kept"].map(|name| root.path(name));
-    let (endpoint, uri) = (
-        format!("http://{}", moto.address),
-        format!("http://{}", catalog.address),
-    );
+    let (endpoint, uri) = (seaweed.url(), format!("http://{}", catalog.address));
     let (backups, warehouse) = (
         format!("s3://{BUCKET}/backups"),
         format!("s3://{BUCKET}/rest"),
@@ -280,12 +277,9 @@ async fn bucket_backup_is_restored_into_a_rest_catalog() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn bucket_outlives_the_folder_with_its_catalog() {
-    let (root, moto) = (Root::new(), Moto::start());
+    let (root, seaweed) = (Root::new(), Seaweed::start());
     let [lost, kept, new, backups] = ["lost", "kept", "new", "backups"].map(|name| root.path(name));
-    let (endpoint, warehouse) = (
-        format!("http://{}", moto.address),
-        format!("s3://{BUCKET}/lake"),
-    );
+    let (endpoint, warehouse) = (seaweed.url(), format!("s3://{BUCKET}/lake"));
     let bucket = [
         ("WATERSHED_LAKE_S3_ENDPOINT", endpoint.as_str()),
         ("WATERSHED_LAKE_S3_REGION", "us-east-1"),

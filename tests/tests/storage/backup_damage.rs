@@ -6,15 +6,15 @@ use serde_json::Value;
 use watershed_lake::storage::{Files, S3};
 use watershed_tests::server::Server;
 
-use crate::common::*;
-use crate::servers::{BUCKET, Moto};
+use crate::storage::common::*;
+use crate::storage::servers::{BUCKET, Seaweed};
 
 /// A folder or a prefix in a bucket.
 struct Destination {
     url: String,
     files: Files,
     settings: Vec<(&'static str, String)>,
-    _moto: Option<Moto>,
+    _seaweed: Option<Seaweed>,
 }
 
 impl Destination {
@@ -23,24 +23,21 @@ impl Destination {
             url: format!("file://{}", root.path("backups")),
             files: Files::new(S3::default()),
             settings: Vec::new(),
-            _moto: None,
+            _seaweed: None,
         }
     }
 
     fn bucket() -> Self {
-        let moto = Moto::start();
+        let seaweed = Seaweed::start();
         Self {
             url: format!("s3://{BUCKET}/backups"),
-            files: Files::new(moto.s3()),
+            files: Files::new(seaweed.s3()),
             settings: vec![
-                (
-                    "WATERSHED_LAKE_S3_ENDPOINT",
-                    format!("http://{}", moto.address),
-                ),
+                ("WATERSHED_LAKE_S3_ENDPOINT", seaweed.url()),
                 ("WATERSHED_LAKE_S3_ACCESS_KEY_ID", "test".to_owned()),
                 ("WATERSHED_LAKE_S3_SECRET_ACCESS_KEY", "test".to_owned()),
             ],
-            _moto: Some(moto),
+            _seaweed: Some(seaweed),
         }
     }
 

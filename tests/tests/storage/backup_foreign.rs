@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::common::*;
+use crate::storage::common::*;
 
 fn pyiceberg(data_dir: &str, step: &str) -> Value {
     let lake = format!("{data_dir}/lake");
@@ -25,13 +25,6 @@ async fn restored_after(root: &Root, steps: &[&str]) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn restore_keeps_other_partitions_and_added_columns() {
-    let root = Root::new();
-    let restored = restored_after(&root, &["partition_by_tenant", "add_columns"]).await;
-    assert_eq!(pyiceberg(&restored, "rows_with_own_values"), 10);
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn restore_keeps_renamed_columns() {
     let root = Root::new();
     let restored = restored_after(&root, &["rename_columns"]).await;
@@ -41,4 +34,15 @@ async fn restore_keeps_renamed_columns() {
 #[tokio::test(flavor = "multi_thread")]
 async fn restore_keeps_files_without_field_ids() {
     restored_after(&Root::new(), &["add_file_without_ids"]).await;
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn restore_keeps_other_partitions_and_added_columns() {
+        let root = Root::new();
+        let restored = restored_after(&root, &["partition_by_tenant", "add_columns"]).await;
+        assert_eq!(pyiceberg(&restored, "rows_with_own_values"), 10);
+    }
 }

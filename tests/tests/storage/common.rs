@@ -11,7 +11,7 @@ use watershed_client::ShardStatus;
 pub(crate) use watershed_test_support::assert_contains;
 use watershed_tests::otlp::{Exporter, spans};
 use watershed_tests::server::Server;
-use watershed_tests::{answered, curl, target, texts, until};
+use watershed_tests::{answered, curl, texts, until};
 
 pub(crate) type Environment<'a> = [(&'a str, &'a str)];
 
@@ -75,7 +75,7 @@ pub(crate) fn watershed(code: i32, arguments: &[&str], environment: &Environment
     let mut command = Command::new("timeout");
     command
         .args(["--signal=KILL", "60"])
-        .arg(target().join("debug/watershed"))
+        .arg(watershed_tests::binary())
         .args(arguments);
     let output = command
         .envs(DEFAULTS)

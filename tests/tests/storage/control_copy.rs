@@ -8,7 +8,7 @@ use watershed_schema::proto::ControlState;
 use watershed_tests::server::Server;
 use watershed_tests::{answered, curl, until};
 
-use crate::common::*;
+use crate::storage::common::*;
 
 const FILE: &str = "lake/warehouse/watershed/events/_control.bin";
 const WRITES: &str = "watershed_control_copies_total";

@@ -7,7 +7,7 @@ use watershed_tests::disk::{BATCH, SmallDisk, large};
 use watershed_tests::otlp::{Exporter, spans};
 use watershed_tests::until;
 
-use crate::common::*;
+use crate::storage::common::*;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn node_killed_on_a_full_disk_starts_and_frees_space() {

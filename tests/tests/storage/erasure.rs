@@ -16,7 +16,7 @@ use watershed_tests::cluster::Cluster;
 use watershed_tests::server::Server;
 use watershed_tests::{answered, curl, number, pyiceberg, until};
 
-use crate::common::*;
+use crate::storage::common::*;
 
 /// The deleted person's name. It sorts last, so it is also in column bounds, and LZ4 finds nothing
 /// to shorten in it.

@@ -6,7 +6,7 @@ use std::path::Path;
 use watershed_tests::otlp::{Exporter, spans};
 use watershed_tests::until;
 
-use crate::common::*;
+use crate::storage::common::*;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn archiving_waits_while_the_lake_is_away() {

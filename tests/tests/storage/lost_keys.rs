@@ -5,7 +5,7 @@ use std::fs;
 use watershed_tests::curl;
 use watershed_tests::server::Server;
 
-use crate::common::*;
+use crate::storage::common::*;
 
 const ADMIN: &str = "the-admin-key-of-a-test";
 const WITH_ADMIN: (&str, &str) = ("WATERSHED_ADMIN_KEY", ADMIN);

@@ -10,7 +10,7 @@ use watershed_tests::pyiceberg::read_lake;
 use watershed_tests::server::Server;
 use watershed_tests::{number, target, until};
 
-use crate::common::*;
+use crate::storage::common::*;
 
 /// Written by release 0ec39cf in [`SAMPLE_ORIGIN`], and ended by `kill -9`.
 const SAMPLE: &str = "data-format-1.tar.zst";

@@ -9,7 +9,7 @@ use watershed_tests::curl;
 use watershed_tests::pyiceberg::read_table;
 use watershed_tests::server::Server;
 
-use crate::common::*;
+use crate::storage::common::*;
 
 const ADMIN: &str = "the-admin-key-of-a-test";
 const TWO_SHARDS: (&str, &str) = ("WATERSHED_SHARDS", "2");

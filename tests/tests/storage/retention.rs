@@ -7,7 +7,7 @@ use watershed_tests::otlp::Exporter;
 use watershed_tests::server::Server;
 use watershed_tests::{texts, until};
 
-use crate::common::*;
+use crate::storage::common::*;
 
 const NO_LAKE: (&str, &str) = ("WATERSHED_LAKE_CATALOG", "none");
 
@@ -86,60 +86,6 @@ async fn size_limit_deletes_the_oldest_events_of_any_shard() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn size_limit_frees_a_full_disk_and_reads_never_fail() {
-    let root = Root::new();
-    let disk = SmallDisk::mount(root.path("disk"));
-    let data = root.path("disk/data");
-    let server = start(&data, &[NO_LAKE]);
-    let (exporter, mut sent) = (Exporter::connect(&server.grpc).await, 0);
-    while exporter.traces(large(sent)).await.is_ok() {
-        sent += BATCH;
-    }
-    server.kill();
-    disk.fill();
-
-    let slow_pages = ("FAILPOINTS", "hot_tier::page=return(200)");
-    let server = start(
-        &data,
-        &[NO_LAKE, ("WATERSHED_HOT_MAX_SIZE", "4MiB"), slow_pages],
-    );
-    let (exporter, client) = (Exporter::connect(&server.grpc).await, server.client().await);
-    // More than the disk holds.
-    let end = sent + 6_000;
-    let writing = async {
-        for first in (sent..end).step_by(20) {
-            if (first - sent).is_multiple_of(1_000) {
-                backup(&server, &[&root.path("backups"), "--keep", "1"], &[]);
-            }
-            until("it is accepted", async || {
-                exporter.traces(large(first)).await.is_ok()
-            })
-            .await;
-        }
-    };
-    let reading = async {
-        loop {
-            texts(&client, "SELECT span_id FROM events").await;
-        }
-    };
-    tokio::select! {
-        () = writing => {}
-        () = reading => {}
-    }
-    until("the file shrinks", async || {
-        shards(&server).await[0].hot_bytes < 7 << 20
-    })
-    .await;
-    until("the limit holds", async || {
-        stored(&server, "default").await.len() <= 600
-    })
-    .await;
-    let left = stored(&server, "default").await;
-    assert!(left.len() >= 400, "{}", left.len());
-    assert_eq!(left, (end - left.len() as u64..end).collect());
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn missing_and_ineffective_retention_is_reported() {
     let root = Root::new();
     let data = root.path("data");
@@ -153,4 +99,62 @@ async fn missing_and_ineffective_retention_is_reported() {
     std::fs::write(&file, "[lake.tenant_retention]\nacme = \"1d\"\n").unwrap();
     let refused = watershed(2, &["config", "--config", &file], &[NO_LAKE, age]);
     assert_contains(&refused, "lake.tenant_retention: needs a lake");
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn size_limit_frees_a_full_disk_and_reads_never_fail() {
+        let root = Root::new();
+        let disk = SmallDisk::mount(root.path("disk"));
+        let data = root.path("disk/data");
+        let server = start(&data, &[NO_LAKE]);
+        let (exporter, mut sent) = (Exporter::connect(&server.grpc).await, 0);
+        while exporter.traces(large(sent)).await.is_ok() {
+            sent += BATCH;
+        }
+        server.kill();
+        disk.fill();
+
+        let slow_pages = ("FAILPOINTS", "hot_tier::page=return(200)");
+        let server = start(
+            &data,
+            &[NO_LAKE, ("WATERSHED_HOT_MAX_SIZE", "4MiB"), slow_pages],
+        );
+        let (exporter, client) = (Exporter::connect(&server.grpc).await, server.client().await);
+        // More than the disk holds.
+        let end = sent + 6_000;
+        let writing = async {
+            for first in (sent..end).step_by(20) {
+                if (first - sent).is_multiple_of(1_000) {
+                    backup(&server, &[&root.path("backups"), "--keep", "1"], &[]);
+                }
+                until("it is accepted", async || {
+                    exporter.traces(large(first)).await.is_ok()
+                })
+                .await;
+            }
+        };
+        let reading = async {
+            loop {
+                texts(&client, "SELECT span_id FROM events").await;
+            }
+        };
+        tokio::select! {
+            () = writing => {}
+            () = reading => {}
+        }
+        until("the file shrinks", async || {
+            shards(&server).await[0].hot_bytes < 7 << 20
+        })
+        .await;
+        until("the limit holds", async || {
+            stored(&server, "default").await.len() <= 600
+        })
+        .await;
+        let left = stored(&server, "default").await;
+        assert!(left.len() >= 400, "{}", left.len());
+        assert_eq!(left, (end - left.len() as u64..end).collect());
+    }
 }

@@ -12,7 +12,7 @@ use watershed_tests::otlp::{Exporter, spans};
 use watershed_tests::server::Server;
 use watershed_tests::{curl, until};
 
-use crate::common::*;
+use crate::storage::common::*;
 
 fn duplicates(server: &Server) -> u64 {
     let event = json!({ "id": "1", "event_type": "track", "event_name": "Click" });

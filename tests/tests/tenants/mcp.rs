@@ -4,8 +4,8 @@ use serde_json::{Value, json};
 use watershed_tests::mcp::{self, Outcome};
 use watershed_tests::until;
 
-use crate::events::trace_id;
-use crate::world::World;
+use crate::tenants::events::trace_id;
+use crate::tenants::world::World;
 
 const WANTED: &str = "actor_id:u3 OR http_path:* OR event_name:View anonymous_id:device";
 

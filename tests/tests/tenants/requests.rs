@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::events::trace_id;
+use crate::tenants::events::trace_id;
 
 #[derive(Debug)]
 pub(crate) enum Request {
@@ -168,7 +168,7 @@ pub(crate) fn known() -> Vec<Request> {
         .chain(of_panels)
         .chain([of_rules])
         .chain(of_jaeger())
-        .chain(crate::mcp::calls().map(|(tool, arguments)| Request::Mcp(tool, arguments)))
+        .chain(crate::tenants::mcp::calls().map(|(tool, arguments)| Request::Mcp(tool, arguments)))
         .chain(of_shared_indexes_and_catalogs())
         .collect()
 }

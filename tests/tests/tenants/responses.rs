@@ -12,9 +12,9 @@ use watershed_chaos::misuse::postgres::{Connection, query};
 use watershed_client::{Client, Error, Event, Filter, Start};
 use watershed_tests::flight::{Flight, batches};
 
-use crate::events::{HOURS, SECRET};
-use crate::requests::Request;
-use crate::world::World;
+use crate::tenants::events::{HOURS, SECRET};
+use crate::tenants::requests::Request;
+use crate::tenants::world::World;
 
 /// The start of the text for a failed request.
 pub(crate) const ERROR: &str = "error";
@@ -53,7 +53,9 @@ pub(crate) async fn of(world: &World, node: usize, request: &Request) -> String 
         Request::GrpcSql(text) => grpc(client.query(text).await).map(|rows| table(text, &rows)),
         Request::Flight(text) => (flight(world, node, text).await)
             .map_err(|error| format!("{:?} {}", error.code(), error.message())),
-        Request::Mcp(tool, arguments) => crate::mcp::response(world, node, tool, arguments).await,
+        Request::Mcp(tool, arguments) => {
+            crate::tenants::mcp::response(world, node, tool, arguments).await
+        }
         Request::Postgres(text) => postgres(world, node, text).await,
         Request::GrpcTrace(id) => grpc(client.get_trace(id).await).map(events),
         Request::GrpcSession(id) => grpc(client.get_session(id).await).map(events),

@@ -6,8 +6,8 @@ use arrow::util::pretty::pretty_format_batches;
 use serde_json::{Value, json};
 use watershed_tests::number;
 
-use crate::events::{Stage, TENANT};
-use crate::world::{ADMIN, World};
+use crate::tenants::events::{Stage, TENANT};
+use crate::tenants::world::{ADMIN, World};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn plans_and_errors_name_files_to_operators_only() {

@@ -7,7 +7,7 @@ use watershed_tests::cluster::Cluster;
 use watershed_tests::server::Server;
 use watershed_tests::{answered, number, until};
 
-use crate::events::{self, OTHERS, SECRET, Stage, TENANT};
+use crate::tenants::events::{self, OTHERS, SECRET, Stage, TENANT};
 
 pub(crate) const ADMIN: &str = "the-admin-key-of-a-test";
 const SETTINGS: [(&str, &str); 7] = [
@@ -66,7 +66,7 @@ impl World {
             dir,
         };
         world.key = world.create_key("query", TENANT).await;
-        world.position = crate::mcp::position(&world).await;
+        world.position = crate::tenants::mcp::position(&world).await;
         world
     }
 

@@ -17,7 +17,7 @@ pub(super) fn install(root: &Path) -> anyhow::Result<()> {
         return Ok(());
     }
     let (script, folder) = (root.join(SCRIPT), folder(root));
-    super::install(&script, &folder, || {
+    super::install(&[&script], &folder, || {
         anyhow::ensure!(
             Command::new("micromamba").arg("--version").output().is_ok(),
             "Kubernetes comes from conda-forge: put micromamba on the PATH"

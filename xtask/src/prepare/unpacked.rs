@@ -31,9 +31,13 @@ pub(crate) const ALERTMANAGER: Unpacked = Unpacked {
     program: "usr/bin/prometheus-alertmanager",
 };
 /// These builds also run on Debian 12, whose Prometheus 2 has other query results and no remote write 2.0.
+/// The suite keeps only its newest version, so only the major version can be pinned.
 pub(crate) const PROMETHEUS: Unpacked = Unpacked {
     name: "prometheus",
-    source: Source::Debian("sid", &["prometheus", "promtool", "victoria-metrics"]),
+    source: Source::Debian(
+        "sid",
+        &["prometheus=3.*", "promtool=3.*", "victoria-metrics=1.*"],
+    ),
     program: "usr/bin/vmalert",
 };
 /// For the build of Jaeger UI that it serves.

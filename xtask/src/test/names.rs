@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+const LONG: &str = r"/\blong::/";
 const FILES_WITH_FILTERS: [&str; 3] = [
     ".config/nextest.toml",
     "xtask/src/test/prerequisites.rs",
@@ -27,15 +28,23 @@ fn sources(folder: &Path) -> Vec<(PathBuf, String)> {
 fn unknown(text: &str) -> Vec<String> {
     let sources = ["chaos", "crates", "tests/tests", "tests/kubernetes"]
         .map(|name| sources(&crate::root().join(name)));
+    let in_tests = |path: &Path| {
+        let below_root = path.strip_prefix(crate::root()).unwrap();
+        below_root.iter().any(|name| name == "tests")
+    };
     let has = |module: &str, part: &str| {
-        let file = format!("{}.rs", module.replace("::", "/"));
+        // A module `long` may be inside its parent's file.
+        let parent = module
+            .strip_suffix("::long")
+            .or((module == "long").then_some(""));
+        let is_file = |path: &Path, module: &str| {
+            module.is_empty() || path.ends_with(format!("{}.rs", module.replace("::", "/")))
+        };
         sources.iter().flatten().any(|(path, text)| {
-            let is_test = path
-                .strip_prefix(crate::root())
-                .unwrap()
-                .iter()
-                .any(|name| name == "tests");
-            is_test && (module.is_empty() || path.ends_with(&file)) && text.contains(part)
+            let inline = parent.filter(|parent| is_file(path, parent));
+            let (outer, inner) = text.split_once("mod long {").unwrap_or((text, ""));
+            let is_inline = inline.is_some() && !inner.is_empty() && inner.contains(part);
+            in_tests(path) && (is_inline || is_file(path, module) && outer.contains(part))
         })
     };
     let exists = |matcher: &str| {
@@ -46,7 +55,7 @@ fn unknown(text: &str) -> Vec<String> {
         let module = matcher
             .strip_prefix('#')
             .and_then(|glob| glob.strip_suffix("::*"));
-        module.is_some_and(|module| has(module, ""))
+        matcher == LONG || module.is_some_and(|module| has(module, ""))
     };
     text.lines()
         .filter(|line| !line.starts_with(['#', '/']))
@@ -67,8 +76,19 @@ fn filters_name_tests_that_exist() {
 
 #[test]
 fn wrong_names_and_patterns_are_found() {
-    let text = "test(=views) | test(#crash::*) | test(=crash::views) | test(#gone::*) | test(lost)";
-    assert_eq!(unknown(text), ["=crash::views", "#gone::*", "lost"]);
+    let right = "test(=console::views) | test(#lake::crash::*) | test(=console::long::shop)";
+    assert_eq!(unknown(right), [""; 0]);
+    let wrong = [
+        "=lake::crash::views",
+        "=console::shop",
+        "=console::long::views",
+        "#gone::*",
+        "lost",
+    ];
+    assert_eq!(
+        unknown(&wrong.map(|name| format!("test({name})")).join("|")),
+        wrong
+    );
 }
 
 #[test]

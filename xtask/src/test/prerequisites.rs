@@ -17,41 +17,40 @@ pub(super) struct Missing {
 }
 
 /// Tests that create namespaces or mount file systems.
-const NEED_ROOT: &str = "binary(smoke) | test(#documented::*) | test(#packages::*)
-    | binary(alerts) & test(#faults::*)
-    | test(#full::*) | test(=retention::size_limit_frees_a_full_disk_and_reads_never_fail)
-    | test(=disk::backup_to_a_read_only_folder_names_the_path_and_the_cause)
-    | test(=disk::node_killed_on_a_full_disk_starts_and_frees_space)
-    | test(=disk::retry_is_recognised_after_early_trimming_and_a_restart)
-    | test(=disk::write_that_waits_for_space_has_an_unknown_outcome)
-    | test(=endpoints::a_full_disk_refuses_loses_nothing_and_comes_back)
+const NEED_ROOT: &str =
+    "test(#smoke::*) | test(#cli::documented::*) | test(#cli::long::packages::*)
+    | test(#alerts::long::faults::*) | test(#operations::long::full::*)
+    | test(=storage::retention::long::size_limit_frees_a_full_disk_and_reads_never_fail)
+    | test(=storage::disk::backup_to_a_read_only_folder_names_the_path_and_the_cause)
+    | test(=storage::disk::node_killed_on_a_full_disk_starts_and_frees_space)
+    | test(=storage::disk::retry_is_recognised_after_early_trimming_and_a_restart)
+    | test(=storage::disk::write_that_waits_for_space_has_an_unknown_outcome)
+    | test(=ingest::endpoints::a_full_disk_refuses_loses_nothing_and_comes_back)
     | test(=files::a_full_disk_loses_nothing_and_recovers)
-    | test(=modes::exposed_node_warns_until_it_has_a_key_and_logs_no_key)
-    | test(=retries::replica_that_caught_up_by_a_snapshot_recognises_retries)";
-const NEED_CHROMIUM: &str = "(binary(console) - test(=api) - test(=logic))
-    | test(#browser::*) | test(#segment_browser::*) | test(#shop::*)
-    | test(=jaeger::ui_shows_search_trace_and_dependencies)
-    | test(=browsers::chromium_reads_only_from_allowed_origins)
-    | test(=clients::snippet_works_only_from_the_allowed_origin)
-    | test(=libraries::web_sdk_packed_rrweb_and_analytics_js_send_from_another_origin)
-    | test(=stream::a_browser_that_loses_the_network_comes_back_and_misses_nothing)";
-const NEED_POSTGRESQL: &str = "test(#channel_binding::*) | test(#databases::*) | test(#shop::*)
-    | binary(ingest) & (test(#debezium::*) | test(#postgres::*) | test(#pump::*))
-    | binary(reading) & test(#postgres::*)
-    | binary(console) & (test(=connect) | test(=shop))
-    | test(=tls::pump_follows_sslmode_and_sends_with_key_over_tls)";
-const NEED_JAVA: &str = "binary(ingest) & test(#debezium::*) | test(#debezium_mysql::*)
-    | test(=databases::debezium_values_look_as_in_the_database)";
-const NEED_PROMETHEUS: &str = "test(=alerts::promtool_passes_and_each_alert_has_a_test_and_a_page)
-    | test(=promtool::live_rules_agree) | test(=promtool::random_rules_over_the_past_agree)
-    | test(=promtool::templates_agree) | binary(promql) & (test(#programs::*) | test(#random::*))
-    | test(=management::api_of_prometheus_has_the_responses_of_prometheus)
-    | test(=prometheus::real_prometheus_writes_with_both_versions)";
-const NEED_ALERTMANAGER: &str = "binary(console) & test(=shop)
-    | test(=formats::alertmanagers_get_alerts_and_webhooks_get_their_format)";
-const NEED_SEAWEEDFS: &str = "test(#engines::*)
-    | test(=catalogs::table_bucket_of_seaweedfs_keeps_rows_its_owner_and_dead_letters)
-    | test(=catalogs::client_of_google_keeps_the_lake_and_a_backup)";
+    | test(=access::modes::exposed_node_warns_until_it_has_a_key_and_logs_no_key)
+    | test(=storage::retries::replica_that_caught_up_by_a_snapshot_recognises_retries)";
+const NEED_CHROMIUM: &str = "(test(#console::*) - test(=console::api) - test(=console::logic))
+    | test(#ingest::browser::*) | test(#ingest::segment_browser::*) | test(#ingest::long::shop::*)
+    | test(=reading::jaeger::long::ui_shows_search_trace_and_dependencies)
+    | test(=limits::browsers::chromium_reads_only_from_allowed_origins)
+    | test(=access::clients::snippet_works_only_from_the_allowed_origin)
+    | test(=senders::libraries::web_sdk_packed_rrweb_and_analytics_js_send_from_another_origin)
+    | test(=reading::stream::long::a_browser_that_loses_the_network_comes_back_and_misses_nothing)";
+const NEED_POSTGRESQL: &str = "test(#access::channel_binding::*) | test(#senders::databases::*)
+    | test(#ingest::long::shop::*) | test(#ingest::long::debezium::*) | test(#ingest::postgres::*)
+    | test(#ingest::pump::*) | test(#reading::postgres::*)
+    | test(=console::connect) | test(=console::long::shop)
+    | test(=access::tls::pump_follows_sslmode_and_sends_with_key_over_tls)";
+const NEED_JAVA: &str = "test(#ingest::long::debezium::*) | test(#ingest::long::debezium_mysql::*)
+    | test(=senders::databases::long::debezium_values_look_as_in_the_database)";
+const NEED_PROMETHEUS: &str = "test(#promql::programs::*) | test(#promql::random::*)
+    | test(=operations::alerts::promtool_passes_and_each_alert_has_a_test_and_a_page)
+    | test(=alerts::promtool::long::live_rules_agree) | test(=alerts::promtool::templates_agree)
+    | test(=alerts::promtool::random_rules_over_the_past_agree)
+    | test(=alerts::management::api_of_prometheus_has_the_responses_of_prometheus)
+    | test(=senders::prometheus::real_prometheus_writes_with_both_versions)";
+const NEED_ALERTMANAGER: &str = "test(=console::long::shop)
+    | test(=alerts::formats::alertmanagers_get_alerts_and_webhooks_get_their_format)";
 
 const PROGRAMS: &[(&Program, &str)] = &[
     (&system::IPROUTE, NEED_ROOT),
@@ -60,12 +59,12 @@ const PROGRAMS: &[(&Program, &str)] = &[
     (&system::JAVA, NEED_JAVA),
     (
         &system::JDBC,
-        "test(=postgres::jdbc_reads_metadata_and_rows)",
+        "test(=reading::postgres::long::jdbc_reads_metadata_and_rows)",
     ),
-    (&system::MARIADB, "test(#debezium_mysql::*)"),
+    (&system::MARIADB, "test(#ingest::long::debezium_mysql::*)"),
     (
         &system::PACKAGING,
-        "test(#packages::*) | test(#upgrade::*) & binary(kubernetes)",
+        "test(#cli::long::packages::*) | test(#long::upgrade::*) & binary(kubernetes)",
     ),
 ];
 
@@ -82,7 +81,7 @@ pub(super) fn missing(root: &Path, all: bool) -> Vec<Missing> {
     let no_root = namespace_error()
         .map(|error| format!("namespaces and mounts need root on Linux ({error})"));
     add("root", no_root.clone(), NEED_ROOT);
-    let lack = no_root.or_else(|| kubernetes::lack(root));
+    let lack = no_root.or_else(|| kubernetes::lack(root)).filter(|_| all);
     add(
         "kubernetes",
         lack.map(|lack| format!("Kubernetes cannot run here: {lack}")),
@@ -115,11 +114,10 @@ pub(super) fn missing(root: &Path, all: bool) -> Vec<Missing> {
     let reason = (!system::has_templates()).then(|| absent("Alertmanager's templates"));
     add(unpacked::ALERTMANAGER.name, reason, NEED_ALERTMANAGER);
     let long = [
-        (unpacked::SEAWEEDFS, NEED_SEAWEEDFS),
-        (unpacked::NGINX, "binary(console) & test(=proxy)"),
+        (unpacked::NGINX, "test(=console::long::proxy)"),
         (
             unpacked::JAEGER,
-            "test(=jaeger::ui_shows_search_trace_and_dependencies)",
+            "test(=reading::jaeger::long::ui_shows_search_trace_and_dependencies)",
         ),
     ];
     let gate = [

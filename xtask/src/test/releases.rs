@@ -1,7 +1,4 @@
-//! Binaries and data of earlier releases for the long suites.
-//!
-//! They are in the folder that `TEST_RELEASES` names, by default `foreign/releases` in the target
-//! folder. A binary that is absent is built from the git history.
+//! Binaries and data of earlier releases, for the tests of upgrades.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -11,45 +8,54 @@ use super::prerequisites::Missing;
 use crate::prepare;
 
 const COMMITS: [&str; 3] = ["0ec39cf", "6210f52", "6d4bc65"];
-const NEED_BINARIES: &str = "(test(#rolling::*)
-    - test(=rolling::secret_and_tls_are_rolled_out_without_an_outage))
-    | test(=keys::key_committed_by_released_nodes_applies_after_their_upgrade)
-    | test(=r2::tables_of_each_release_are_continued)
-    | test(#upgrade::*) & binary(kubernetes)";
+const NEED_BINARIES: &str = "(test(#operations::rolling::*)
+    - test(=operations::rolling::long::secret_and_tls_are_rolled_out_without_an_outage))
+    | test(=operations::keys::long::key_committed_by_released_nodes_applies_after_their_upgrade)
+    | test(=lake::r2::long::tables_of_each_release_are_continued)
+    | test(#long::upgrade::*) & binary(kubernetes)";
 /// A lake of a million rows, too large for the repository.
 const BOUNDS_SAMPLE: &str = "data-format-1-bounds.tar.zst";
-const NEED_BOUNDS_SAMPLE: &str = "test(#lake_compat::repair::*)";
+const NEED_BOUNDS_SAMPLE: &str = "test(#lake::lake_compat::repair::*)";
 
-/// Builds what it can, and returns the rest.
-pub(super) fn provide(root: &Path) -> anyhow::Result<Vec<Missing>> {
-    let folder = std::path::absolute(std::env::var_os("TEST_RELEASES").map_or_else(
-        || prepare::target(root).join("foreign/releases"),
-        PathBuf::from,
-    ))?;
-    let mut missing = Vec::new();
-    for commit in COMMITS {
-        let file = folder.join(format!("watershed-{commit}.zst"));
-        if !file.exists()
-            && let Err(error) = build(root, commit, &file)
-        {
-            missing.push(Missing {
-                name: "releases",
-                reason: format!(
-                    "{} is absent and cannot be built: {error:#}",
-                    file.display()
-                ),
-                tests: NEED_BINARIES,
-            });
+/// `TEST_RELEASES`, or the folder beside the checkout if it exists, or one in the target folder.
+pub(super) fn folder(root: &Path) -> std::io::Result<PathBuf> {
+    let named = std::env::var_os("TEST_RELEASES").map(PathBuf::from);
+    let beside = || Some(root.join("../shared/compat")).filter(|folder| folder.exists());
+    let own = || prepare::target(root).join("foreign/releases");
+    std::path::absolute(named.or_else(beside).unwrap_or_else(own))
+}
+
+/// Returns what is absent. With `may_build`, it builds binaries from the git history first.
+pub(super) fn provide(root: &Path, may_build: bool) -> anyhow::Result<Vec<Missing>> {
+    let folder = folder(root)?;
+    let binary = |commit| format!("watershed-{commit}.zst");
+    // Any other folder is the user's.
+    if may_build && folder.starts_with(std::path::absolute(prepare::target(root))?) {
+        for commit in COMMITS {
+            let file = folder.join(binary(commit));
+            if !file.exists()
+                && let Err(error) = build(root, commit, &file)
+            {
+                crate::report(&format!("cannot build {commit}: {error:#}"));
+            }
         }
     }
-    if !folder.join(BOUNDS_SAMPLE).exists() {
-        missing.push(Missing {
+    let lack = |names: &[String], remedy, tests| {
+        let absent = names.iter().find(|name| !folder.join(name).exists())?;
+        Some(Missing {
             name: "releases",
-            reason: format!("{BOUNDS_SAMPLE} is not in {}", folder.display()),
-            tests: NEED_BOUNDS_SAMPLE,
-        });
-    }
-    Ok(missing)
+            reason: format!("{absent} is not in {}: {remedy}", folder.display()),
+            tests,
+        })
+    };
+    let remedy = "set TEST_RELEASES, or let `cargo xtask test --all` build it";
+    let binaries = lack(&COMMITS.map(binary), remedy, NEED_BINARIES);
+    let sample = lack(
+        &[BOUNDS_SAMPLE.to_owned()],
+        "set TEST_RELEASES",
+        NEED_BOUNDS_SAMPLE,
+    );
+    Ok(binaries.into_iter().chain(sample).collect())
 }
 
 fn build(root: &Path, commit: &str, file: &Path) -> anyhow::Result<()> {
@@ -68,7 +74,7 @@ fn build(root: &Path, commit: &str, file: &Path) -> anyhow::Result<()> {
             .current_dir(&work),
     )?;
     prepare::run(
-        crate::as_from_a_shell()
+        crate::without_lints()
             .args(["build", "--locked", "--target-dir", "target"])
             .env("CARGO_PROFILE_DEV_DEBUG", "0")
             .current_dir(&work),

@@ -14,13 +14,13 @@ use watershed_test_support::proxy;
 use watershed_test_support::servers;
 
 use proxy::{Fault, ProxiedRequest, Proxy};
-use servers::{BUCKET, Moto, Rustberg, pyiceberg};
+use servers::{BUCKET, RestCatalog, Seaweed, pyiceberg};
 use support::{request, rows, rows_in};
 
 const EPOCH: Epoch = Epoch(1);
 const RUNS: u64 = 5;
 
-async fn lake(moto: &Moto, rest: &Proxy) -> Lake {
+async fn lake(seaweed: &Seaweed, rest: &Proxy) -> Lake {
     let settings = rest::Settings {
         uri: format!("http://{}/", rest.address),
         warehouse: Some(format!("s3://{BUCKET}/rest")),
@@ -32,7 +32,7 @@ async fn lake(moto: &Moto, rest: &Proxy) -> Lake {
         request_timeout: Duration::from_secs(10),
         connect_timeout: Duration::from_secs(10),
     };
-    let files = Files::new(moto.s3());
+    let files = Files::new(seaweed.s3());
     let catalog = rest::catalog(&settings, &files).await.expect("a catalog");
     Lake::open(catalog)
         .await
@@ -42,11 +42,11 @@ async fn lake(moto: &Moto, rest: &Proxy) -> Lake {
 }
 
 /// A table of so many small files, behind a proxy that does nothing yet.
-async fn archived(runs: u64) -> (Moto, Rustberg, Proxy, Lake) {
-    let moto = Moto::start();
-    let rustberg = Rustberg::start(&moto);
-    let rest = Proxy::start(rustberg.address, |_| None).await;
-    let lake = lake(&moto, &rest).await;
+async fn archived(runs: u64) -> (Seaweed, RestCatalog, Proxy, Lake) {
+    let seaweed = Seaweed::start();
+    let catalog = RestCatalog::start(&seaweed);
+    let rest = Proxy::start(catalog.address, |_| None).await;
+    let lake = lake(&seaweed, &rest).await;
     for run in 0..runs {
         let ours = request(
             &lake,
@@ -56,7 +56,7 @@ async fn archived(runs: u64) -> (Moto, Rustberg, Proxy, Lake) {
         .await;
         lake.commit(&ours).await.expect("commits");
     }
-    (moto, rustberg, rest, lake)
+    (seaweed, catalog, rest, lake)
 }
 
 fn is_commit(requested: &ProxiedRequest) -> bool {
@@ -77,9 +77,10 @@ fn lost_answers(count: usize) -> impl FnMut(&ProxiedRequest) -> Option<Fault> + 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rest_catalog_takes_a_compaction_once() {
-    let (moto, rustberg, rest, lake) = archived(RUNS).await;
+    let (seaweed, catalog, rest, lake) = archived(RUNS).await;
     let watermark = lake.watermark().await.expect("reads");
-    let lake = lake.with_files(Files::new(moto.s3()).with_coarsest_partition(Partitioning::Month));
+    let lake =
+        lake.with_files(Files::new(seaweed.s3()).with_coarsest_partition(Partitioning::Month));
     rest.plan(lost_answers(2));
     let done = lake
         .compact(&CompactionLimits::default(), EPOCH)
@@ -100,8 +101,8 @@ async fn a_rest_catalog_takes_a_compaction_once() {
         (RUNS * 4, watermark)
     );
     let seen = pyiceberg(
-        json!({"type": "rest", "uri": format!("http://{}", rustberg.address)}),
-        Some(&moto),
+        json!({"type": "rest", "uri": format!("http://{}", catalog.address)}),
+        Some(&seaweed),
     );
     let count = json!(RUNS * 4);
     assert_eq!(
@@ -113,7 +114,7 @@ async fn a_rest_catalog_takes_a_compaction_once() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rest_catalog_refuses_a_compaction_that_is_overtaken() {
-    let (_moto, _rustberg, rest, lake) = archived(2).await;
+    let (_seaweed, _catalog, rest, lake) = archived(2).await;
     // The compaction's commit waits at the proxy until another one is through.
     let gate = std::sync::Arc::new(tokio::sync::Semaphore::new(0));
     let (requested, mut seen) = tokio::sync::mpsc::channel(1);
@@ -145,105 +146,109 @@ async fn a_rest_catalog_refuses_a_compaction_that_is_overtaken() {
     assert_eq!(rows_in(&lake).await, 11);
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_bucket_keeps_what_is_named_and_nothing_else() {
-    let (moto, rustberg, rest, lake) = archived(RUNS).await;
-    let written = request(&lake, &rows(ShardId(1), (1, 4), "log"), EPOCH).await;
-    lake.compact(&CompactionLimits::default(), EPOCH)
-        .await
-        .expect("compacts")
-        .expect("something");
-    let all = OrphanRule {
-        age: Duration::ZERO,
-        with_metadata: false,
-        dry_run: false,
-    };
-    let why = GivenUp {
-        reason: "no",
-        attempts: 1,
-        since_us: 0,
-    };
-    let dead_letter = lake
-        .put_dead_letter(&rows(ShardId(1), (4, 9), "log"), why)
-        .await
-        .expect("writes");
-    let logged = Logged {
-        files: written.ranges[0].files.shared.clone(),
-        dead_letters: vec![dead_letter.clone()],
-    };
-    assert_eq!(
-        lake.remove_orphans(&all, &logged, EPOCH)
+mod long {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_bucket_keeps_what_is_named_and_nothing_else() {
+        let (seaweed, catalog, rest, lake) = archived(RUNS).await;
+        let written = request(&lake, &rows(ShardId(1), (1, 4), "log"), EPOCH).await;
+        lake.compact(&CompactionLimits::default(), EPOCH)
             .await
-            .expect("looks"),
-        Orphans::default(),
-        "all is named"
-    );
-
-    rest.plan(lost_answers(1));
-    let newest = SnapshotRetention {
-        age: Duration::ZERO,
-        count: 1,
-        count_max: usize::MAX,
-    };
-    let expired = lake
-        .expire(&newest, EPOCH)
-        .await
-        .expect("expires")
-        .expect("something");
-    assert_eq!(
-        (expired.snapshots as u64, expired.undeleted.len()),
-        (RUNS, 0)
-    );
-    // A data file, a manifest and a list of each commit.
-    assert!(expired.files as u64 >= 3 * RUNS, "{expired:?}");
-    assert_eq!(
-        rest.injected().values().sum::<usize>(),
-        1,
-        "an answer was lost"
-    );
-    assert_eq!(lake.expire(&newest, EPOCH).await.expect("looks"), None);
-
-    assert_eq!(
-        lake.dead_letter(&dead_letter)
+            .expect("compacts")
+            .expect("something");
+        let all = OrphanRule {
+            age: Duration::ZERO,
+            with_metadata: false,
+            dry_run: false,
+        };
+        let why = GivenUp {
+            reason: "no",
+            attempts: 1,
+            since_us: 0,
+        };
+        let dead_letter = lake
+            .put_dead_letter(&rows(ShardId(1), (4, 9), "log"), why)
             .await
-            .expect("is in the bucket")
-            .len(),
-        5
-    );
-    let gone = lake
-        .remove_orphans(&all, &Logged::default(), EPOCH)
-        .await
-        .expect("removes");
-    assert!((gone.files, gone.files_left) == (2, 0), "{gone:?}");
-    let never_staged = ["_dead_letters/", "data/"]
-        .iter()
-        .zip(&gone.names)
-        .all(|(folder, name)| name.starts_with(folder));
-    assert!(never_staged, "{gone:?}");
-    let seen = || {
-        pyiceberg(
-            json!({"type": "rest", "uri": format!("http://{}", rustberg.address)}),
-            Some(&moto),
-        )
-    };
-    assert_eq!(
-        (&seen()["rows"], &seen()["ids"]),
-        (&json!(RUNS * 4), &json!(RUNS * 4))
-    );
+            .expect("writes");
+        let logged = Logged {
+            files: written.ranges[0].files.shared.clone(),
+            dead_letters: vec![dead_letter.clone()],
+        };
+        assert_eq!(
+            lake.remove_orphans(&all, &logged, EPOCH)
+                .await
+                .expect("looks"),
+            Orphans::default(),
+            "all is named"
+        );
 
-    rest.plan(lost_answers(1));
-    let delete_filter = DeleteFilter::Tenant {
-        ns: "default".to_owned(),
-        rows: None.into(),
-    };
-    let deleted = lake
-        .delete(&delete_filter, &CompactionLimits::default(), EPOCH)
-        .await
-        .expect("deletes")
-        .expect("something");
-    assert_eq!(
-        (deleted.rows, deleted.files_after, rows_in(&lake).await),
-        (RUNS * 4, 0, 0)
-    );
-    assert_eq!(seen()["rows"], json!(0));
+        rest.plan(lost_answers(1));
+        let newest = SnapshotRetention {
+            age: Duration::ZERO,
+            count: 1,
+            count_max: usize::MAX,
+        };
+        let expired = lake
+            .expire(&newest, EPOCH)
+            .await
+            .expect("expires")
+            .expect("something");
+        assert_eq!(
+            (expired.snapshots as u64, expired.undeleted.len()),
+            (RUNS, 0)
+        );
+        // A data file, a manifest and a list of each commit.
+        assert!(expired.files as u64 >= 3 * RUNS, "{expired:?}");
+        assert_eq!(
+            rest.injected().values().sum::<usize>(),
+            1,
+            "an answer was lost"
+        );
+        assert_eq!(lake.expire(&newest, EPOCH).await.expect("looks"), None);
+
+        assert_eq!(
+            lake.dead_letter(&dead_letter)
+                .await
+                .expect("is in the bucket")
+                .len(),
+            5
+        );
+        let gone = lake
+            .remove_orphans(&all, &Logged::default(), EPOCH)
+            .await
+            .expect("removes");
+        assert!((gone.files, gone.files_left) == (2, 0), "{gone:?}");
+        let never_staged = ["_dead_letters/", "data/"]
+            .iter()
+            .zip(&gone.names)
+            .all(|(folder, name)| name.starts_with(folder));
+        assert!(never_staged, "{gone:?}");
+        let seen = || {
+            pyiceberg(
+                json!({"type": "rest", "uri": format!("http://{}", catalog.address)}),
+                Some(&seaweed),
+            )
+        };
+        assert_eq!(
+            (&seen()["rows"], &seen()["ids"]),
+            (&json!(RUNS * 4), &json!(RUNS * 4))
+        );
+
+        rest.plan(lost_answers(1));
+        let delete_filter = DeleteFilter::Tenant {
+            ns: "default".to_owned(),
+            rows: None.into(),
+        };
+        let deleted = lake
+            .delete(&delete_filter, &CompactionLimits::default(), EPOCH)
+            .await
+            .expect("deletes")
+            .expect("something");
+        assert_eq!(
+            (deleted.rows, deleted.files_after, rows_in(&lake).await),
+            (RUNS * 4, 0, 0)
+        );
+        assert_eq!(seen()["rows"], json!(0));
+    }
 }

@@ -3,6 +3,7 @@
 mod ageing;
 mod commit;
 mod compaction;
+mod compaction_memory;
 mod compaction_rest;
 mod dead_letters;
 mod deletion;
@@ -13,7 +14,10 @@ mod filters;
 mod format;
 mod join;
 mod orphans;
+mod own_tables;
 mod partitioning;
 mod periods;
+mod point_pages;
 mod production;
 mod storage;
+mod turns;

@@ -24,7 +24,7 @@ use watershed_test_support::until;
 
 use nemesis::{catalog_faults, storage_faults};
 use proxy::{Fault, ProxiedRequest, Proxy};
-use servers::{BUCKET, Moto, Rustberg, pyiceberg, s3_at};
+use servers::{BUCKET, RestCatalog, Seaweed, pyiceberg, s3_at};
 use support::rows;
 
 /// Longest time of one request; slow answers come later than that.
@@ -32,8 +32,8 @@ const REQUEST_MAX: Duration = Duration::from_millis(1_500);
 const RUN_MAX: Duration = Duration::from_secs(200);
 
 struct World {
-    moto: Moto,
-    rustberg: Rustberg,
+    seaweed: Seaweed,
+    catalog: RestCatalog,
     s3: Proxy,
     rest: Proxy,
 }
@@ -44,13 +44,13 @@ fn fine(_: &ProxiedRequest) -> Option<Fault> {
 
 impl World {
     async fn start() -> Self {
-        let moto = Moto::start();
-        let rustberg = Rustberg::start(&moto);
-        let s3 = Proxy::start(moto.address, fine).await;
-        let rest = Proxy::start(rustberg.address, fine).await;
+        let seaweed = Seaweed::start();
+        let catalog = RestCatalog::start(&seaweed);
+        let s3 = Proxy::start(seaweed.address, fine).await;
+        let rest = Proxy::start(catalog.address, fine).await;
         Self {
-            moto,
-            rustberg,
+            seaweed,
+            catalog,
             s3,
             rest,
         }
@@ -115,8 +115,8 @@ impl World {
             .collect();
         assert_eq!(places(lake).await, expected, "our reader");
         let seen = pyiceberg(
-            json!({"type": "rest", "uri": format!("http://{}", self.rustberg.address)}),
-            Some(&self.moto),
+            json!({"type": "rest", "uri": format!("http://{}", self.catalog.address)}),
+            Some(&self.seaweed),
         );
         let count = json!(expected.len());
         assert_eq!(
@@ -200,8 +200,13 @@ async fn committed(lake: &Lake, request: &CommitRequest) {
 }
 
 /// Moves rows of one shard into the lake until enough went wrong; how far it came.
-async fn archive(world: Arc<World>, shard: ShardId, faults_wanted: usize) -> (ShardId, u64) {
-    let (lake, mut next, end) = (world.lake().await, 1, Instant::now() + RUN_MAX);
+async fn archive(
+    world: Arc<World>,
+    lake: Lake,
+    shard: ShardId,
+    faults_wanted: usize,
+) -> (ShardId, u64) {
+    let (mut next, end) = (1, Instant::now() + RUN_MAX);
     while world.injected().values().sum::<usize>() < faults_wanted {
         assert!(Instant::now() < end, "too slow: {:?}", world.injected());
         let request = written(&lake, &rows(shard, (next, next + 3), "log"), Epoch(1)).await;
@@ -209,33 +214,6 @@ async fn archive(world: Arc<World>, shard: ShardId, faults_wanted: usize) -> (Sh
         next += 3;
     }
     (shard, next)
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn every_row_is_in_the_lake_once_after_hundreds_of_faults() {
-    let world = Arc::new(World::start().await);
-    world.s3.plan(storage_faults(7, REQUEST_MAX));
-    world.rest.plan(catalog_faults(11, REQUEST_MAX));
-    let shards = [0, 1, 2].map(ShardId);
-    let all: JoinSet<_> = shards
-        .into_iter()
-        .map(|shard| archive(Arc::clone(&world), shard, 220))
-        .collect();
-    let mut behind = all.join_all().await;
-    behind.sort_unstable();
-    world.calm();
-    let injected = world.injected();
-    println!("{injected:#?}, rows up to {behind:?}");
-    assert!(injected.values().sum::<usize>() >= 200, "{injected:?}");
-    for needed in [
-        "s3: applied, answered 500",
-        "rest: applied, answered 500",
-        "rest: refused with 409",
-        "rest: cut after",
-    ] {
-        assert!(injected.contains_key(needed), "{needed}: {injected:?}");
-    }
-    world.expect_once(&world.lake().await, &behind).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -276,48 +254,6 @@ async fn a_zombie_committer_is_fenced() {
         "{fenced:?}"
     );
     world.expect_once(&new, &[(ShardId(0), 7)]).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn an_expired_token_is_renewed() {
-    let world = World::start().await;
-    let issuer = issuer::start().await;
-    let rejects = issuer.rejects();
-    world
-        .rest
-        .plan(move |requested| rejects(requested).then_some(Fault::Refused(401)));
-    let login = rest::Login::Client {
-        id: "me".to_owned(),
-        secret: watershed_lake::Secret::new("secret"),
-        token_uri: Some(format!("http://{}/token", issuer.address)),
-        scope: None,
-    };
-    let lake = world.lake_as(login).await.expect("opens");
-    for from in [1, 4, 7] {
-        committed(
-            &lake,
-            &written(&lake, &rows(ShardId(0), (from, from + 3), "log"), Epoch(1)).await,
-        )
-        .await;
-    }
-    assert!(issuer.issued() > 2, "{} tokens", issuer.issued());
-    let before = issuer.issued();
-    let done = lake
-        .compact(&CompactionLimits::default(), Epoch(1))
-        .await
-        .expect("compacts")
-        .expect("something");
-    assert_eq!((done.files_before, done.files_after), (3, 1));
-    assert!(
-        issuer.issued() > before,
-        "a commit of our own asks for a token of its own"
-    );
-    let wrong = world
-        .lake_as(rest::Login::Token(watershed_lake::Secret::new("wrong")))
-        .await
-        .expect_err("refused");
-    assert!(wrong.to_string().contains("401"), "{wrong}");
-    world.expect_once(&lake, &[(ShardId(0), 10)]).await;
 }
 
 /// Gives out tokens that are good for a few requests.
@@ -401,5 +337,80 @@ mod issuer {
                 .await
                 .ok();
         }
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn every_row_is_in_the_lake_once_after_hundreds_of_faults() {
+        let world = Arc::new(World::start().await);
+        let lakes = [world.lake().await, world.lake().await, world.lake().await];
+        world.s3.plan(storage_faults(7, REQUEST_MAX));
+        world.rest.plan(catalog_faults(11, REQUEST_MAX));
+        let shards = [0, 1, 2].map(ShardId);
+        let all: JoinSet<_> = shards
+            .into_iter()
+            .zip(lakes)
+            .map(|(shard, lake)| archive(Arc::clone(&world), lake, shard, 220))
+            .collect();
+        let mut behind = all.join_all().await;
+        behind.sort_unstable();
+        world.calm();
+        let injected = world.injected();
+        println!("{injected:#?}, rows up to {behind:?}");
+        assert!(injected.values().sum::<usize>() >= 200, "{injected:?}");
+        for needed in [
+            "s3: applied, answered 500",
+            "rest: applied, answered 500",
+            "rest: refused with 409",
+            "rest: cut after",
+        ] {
+            assert!(injected.contains_key(needed), "{needed}: {injected:?}");
+        }
+        world.expect_once(&world.lake().await, &behind).await;
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn an_expired_token_is_renewed() {
+        let world = World::start().await;
+        let issuer = issuer::start().await;
+        let rejects = issuer.rejects();
+        world
+            .rest
+            .plan(move |requested| rejects(requested).then_some(Fault::Refused(401)));
+        let login = rest::Login::Client {
+            id: "me".to_owned(),
+            secret: watershed_lake::Secret::new("secret"),
+            token_uri: Some(format!("http://{}/token", issuer.address)),
+            scope: None,
+        };
+        let lake = world.lake_as(login).await.expect("opens");
+        for from in [1, 4, 7] {
+            committed(
+                &lake,
+                &written(&lake, &rows(ShardId(0), (from, from + 3), "log"), Epoch(1)).await,
+            )
+            .await;
+        }
+        assert!(issuer.issued() > 2, "{} tokens", issuer.issued());
+        let before = issuer.issued();
+        let done = lake
+            .compact(&CompactionLimits::default(), Epoch(1))
+            .await
+            .expect("compacts")
+            .expect("something");
+        assert_eq!((done.files_before, done.files_after), (3, 1));
+        assert!(
+            issuer.issued() > before,
+            "a commit of our own asks for a token of its own"
+        );
+        let wrong = world
+            .lake_as(rest::Login::Token(watershed_lake::Secret::new("wrong")))
+            .await
+            .expect_err("refused");
+        assert!(wrong.to_string().contains("401"), "{wrong}");
+        world.expect_once(&lake, &[(ShardId(0), 10)]).await;
     }
 }

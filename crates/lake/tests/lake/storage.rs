@@ -10,16 +10,15 @@ use watershed_lake::{Lake, rest};
 use watershed_schema::{Column, Epoch, ShardId};
 use watershed_test_support::lake as support;
 use watershed_test_support::servers;
-use watershed_test_support::signatures;
 
-use servers::{BUCKET, Moto, Rustberg, pyiceberg};
+use servers::{BUCKET, RestCatalog, Seaweed, pyiceberg};
 use support::{request, rows, rows_in};
 
 const PART_BYTES: usize = 8 << 20;
 
-fn rest_settings(rustberg: &Rustberg) -> rest::Settings {
+fn rest_settings(catalog: &RestCatalog) -> rest::Settings {
     rest::Settings {
-        uri: format!("http://{}/", rustberg.address),
+        uri: format!("http://{}/", catalog.address),
         warehouse: Some(format!("s3://{BUCKET}/rest")),
         prefix: None,
         location: None,
@@ -69,8 +68,8 @@ fn expect_whole(seen: &Value) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn files_of_a_bucket_are_whole_and_read_in_ranges() {
-    let moto = Moto::start();
-    let io = Files::new(moto.s3()).io();
+    let seaweed = Seaweed::start();
+    let io = Files::new(seaweed.s3()).io();
     for size in [0, 10, PART_BYTES * 2 + 77] {
         let path = format!("s3://{BUCKET}/a b/%2E%2E/{size}.bin");
         let bytes: Vec<u8> = (0..size)
@@ -101,7 +100,7 @@ async fn files_of_a_bucket_are_whole_and_read_in_ranges() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn keys_from_a_file_open_a_bucket() {
-    let (moto, dir) = (Moto::start(), tempfile::tempdir().expect("a folder"));
+    let (seaweed, dir) = (Seaweed::start(), tempfile::tempdir().expect("a folder"));
     let path = dir.path().join("credentials");
     std::fs::write(
         &path,
@@ -115,7 +114,7 @@ async fn keys_from_a_file_open_a_bucket() {
     let at = format!("s3://{BUCKET}/x");
     let io = Files::new(S3 {
         keys: keys("lake"),
-        ..moto.s3()
+        ..seaweed.s3()
     })
     .io();
     io.new_output(&at)
@@ -125,7 +124,7 @@ async fn keys_from_a_file_open_a_bucket() {
         .expect("writes");
     let other = Files::new(S3 {
         keys: keys("other"),
-        ..moto.s3()
+        ..seaweed.s3()
     })
     .io();
     let refused = other
@@ -139,9 +138,8 @@ async fn keys_from_a_file_open_a_bucket() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_server_that_checks_signatures_knows_ours_from_a_guessers() {
-    let (moto, dir) = (Moto::start(), tempfile::tempdir().expect("a folder"));
-    let user = signatures::User::only_of(&moto);
-    let io = Files::new(user.s3()).io();
+    let (seaweed, dir) = (Seaweed::start(), tempfile::tempdir().expect("a folder"));
+    let io = Files::new(seaweed.s3()).io();
     // Parts of one object, and names that a signature spells otherwise than an address does.
     let (at, bytes) = (
         format!("s3://{BUCKET}/a b/ü=+,%2E.bin"),
@@ -163,7 +161,11 @@ async fn a_server_that_checks_signatures_knows_ours_from_a_guessers() {
             .expect("reads"),
         bytes[3..]
     );
-    let guesser = Files::new(user.s3_of_a_guesser()).io();
+    let guesser = Files::new(S3 {
+        keys: Keys::of("test", "guess"),
+        ..seaweed.s3()
+    })
+    .io();
     let refused = guesser
         .new_output(&at)
         .expect("known")
@@ -195,41 +197,41 @@ async fn a_server_that_checks_signatures_knows_ours_from_a_guessers() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_catalog_file_and_a_bucket_make_a_lake() {
-    let (moto, dir) = (Moto::start(), tempfile::tempdir().expect("a folder"));
+    let (seaweed, dir) = (Seaweed::start(), tempfile::tempdir().expect("a folder"));
     let (db, warehouse) = (
         dir.path().join("catalog.db"),
         format!("s3://{BUCKET}/some/prefix"),
     );
-    let catalog = SqliteCatalog::open(&db, "watershed", &warehouse, Files::new(moto.s3()).io())
+    let catalog = SqliteCatalog::open(&db, "watershed", &warehouse, Files::new(seaweed.s3()).io())
         .await
         .expect("opens");
     let lake = Lake::open(Arc::new(catalog)).await.expect("opens");
     commit_some(&lake).await;
     let properties = json!({"type": "sql", "uri": format!("sqlite:///{}", db.display()), "warehouse": warehouse});
-    expect_whole(&pyiceberg(properties, Some(&moto)));
+    expect_whole(&pyiceberg(properties, Some(&seaweed)));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rest_catalog_and_a_bucket_make_a_lake() {
-    let moto = Moto::start();
-    let rustberg = Rustberg::start(&moto);
-    let catalog = rest::catalog(&rest_settings(&rustberg), &Files::new(moto.s3()))
+    let seaweed = Seaweed::start();
+    let server = RestCatalog::start(&seaweed);
+    let catalog = rest::catalog(&rest_settings(&server), &Files::new(seaweed.s3()))
         .await
         .expect("settings");
     let lake = Lake::open(Arc::clone(&catalog)).await.expect("opens");
     Lake::open(catalog).await.expect("opens what is there");
     commit_some(&lake).await;
     expect_whole(&pyiceberg(
-        json!({"type": "rest", "uri": format!("http://{}", rustberg.address)}),
-        Some(&moto),
+        json!({"type": "rest", "uri": format!("http://{}", server.address)}),
+        Some(&seaweed),
     ));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn several_nodes_make_one_table() {
-    let moto = Moto::start();
-    let rustberg = Rustberg::start(&moto);
-    let (settings, files) = (rest_settings(&rustberg), Files::new(moto.s3()));
+    let seaweed = Seaweed::start();
+    let catalog = RestCatalog::start(&seaweed);
+    let (settings, files) = (rest_settings(&catalog), Files::new(seaweed.s3()));
     let open =
         || async { Lake::open(rest::catalog(&settings, &files).await.expect("settings")).await };
     let (a, b, c) = tokio::join!(open(), open(), open());

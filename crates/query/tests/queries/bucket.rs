@@ -15,7 +15,7 @@ use watershed_schema::{BatchBuilder, Column, Epoch, Seq, ShardId, TenantId};
 use watershed_test_support::servers;
 
 use hot::Hot;
-use servers::{BUCKET, Moto};
+use servers::{BUCKET, Seaweed};
 
 use crate::support::hot;
 
@@ -47,8 +47,8 @@ fn rows() -> Rows {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn rows_of_a_bucket_are_found_by_sql() {
-    let (moto, dir) = (Moto::start(), tempfile::tempdir().expect("a folder"));
-    let (files, warehouse) = (Files::new(moto.s3()), format!("s3://{BUCKET}/a b"));
+    let (seaweed, dir) = (Seaweed::start(), tempfile::tempdir().expect("a folder"));
+    let (files, warehouse) = (Files::new(seaweed.s3()), format!("s3://{BUCKET}/a b"));
     let catalog = SqliteCatalog::open(
         &dir.path().join("catalog.db"),
         "watershed",

@@ -108,53 +108,6 @@ async fn opened(cold: &Cold, engine: &Engine, number: u64) -> usize {
     cold.store.take(".parquet").len()
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn the_first_lookup_after_a_restart_opens_a_handful() {
-    let cold = Cold::new().await;
-    cold.fill(FILES, ROWS, 40).await;
-    // Others wrote them, and nothing is kept yet.
-    warm(&cold, &cold.restarted_keeping().await).await;
-    for number in [100, 700, 1_011] {
-        let opened = opened(&cold, &cold.restarted_keeping().await, number).await;
-        assert!(
-            (1..=OPENED_MAX).contains(&opened),
-            "trace {number}: {opened} files"
-        );
-    }
-    // Filters of all columns were read at once.
-    for condition in [
-        format!("session_id = '{}'", session(100)),
-        format!("id = '{}'", id(9_000)),
-    ] {
-        let engine = cold.restarted_keeping().await;
-        cold.store.take("");
-        assert!(
-            number(
-                &engine,
-                &format!("SELECT count(*) FROM events WHERE {condition}")
-            )
-            .await
-                > 0,
-            "{condition}"
-        );
-        let opened = cold.store.take(".parquet").len();
-        assert!(
-            (1..=OPENED_MAX).contains(&opened),
-            "{condition}: {opened} files"
-        );
-    }
-    damage(&kept(&cold));
-    assert!(
-        opened(&cold, &cold.restarted_keeping().await, 700).await > 10 * OPENED_MAX,
-        "what is damaged is read again"
-    );
-    assert!(
-        opened(&cold, &cold.restarted_keeping().await, 700).await <= OPENED_MAX,
-        "and kept again"
-    );
-    what_cannot_be_kept_on_the_disk_is_kept_in_memory(&cold).await;
-}
-
 async fn what_cannot_be_kept_on_the_disk_is_kept_in_memory(cold: &Cold) {
     let engine = cold.restarted_keeping().await;
     fs::remove_dir_all(cold.kept()).expect("removes");
@@ -275,4 +228,55 @@ async fn requests(cold: &Cold, engine: &Engine, rows: i64) -> (usize, usize) {
     assert_eq!(number(engine, sql).await, rows);
     let data = cold.store.take(".parquet").values().sum();
     (data, cold.store.take("").values().sum())
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn the_first_lookup_after_a_restart_opens_a_handful() {
+        let cold = Cold::new().await;
+        cold.fill(FILES, ROWS, 40).await;
+        // Others wrote them, and nothing is kept yet.
+        warm(&cold, &cold.restarted_keeping().await).await;
+        for number in [100, 700, 1_011] {
+            let opened = opened(&cold, &cold.restarted_keeping().await, number).await;
+            assert!(
+                (1..=OPENED_MAX).contains(&opened),
+                "trace {number}: {opened} files"
+            );
+        }
+        // Filters of all columns were read at once.
+        for condition in [
+            format!("session_id = '{}'", session(100)),
+            format!("id = '{}'", id(9_000)),
+        ] {
+            let engine = cold.restarted_keeping().await;
+            cold.store.take("");
+            assert!(
+                number(
+                    &engine,
+                    &format!("SELECT count(*) FROM events WHERE {condition}")
+                )
+                .await
+                    > 0,
+                "{condition}"
+            );
+            let opened = cold.store.take(".parquet").len();
+            assert!(
+                (1..=OPENED_MAX).contains(&opened),
+                "{condition}: {opened} files"
+            );
+        }
+        damage(&kept(&cold));
+        assert!(
+            opened(&cold, &cold.restarted_keeping().await, 700).await > 10 * OPENED_MAX,
+            "what is damaged is read again"
+        );
+        assert!(
+            opened(&cold, &cold.restarted_keeping().await, 700).await <= OPENED_MAX,
+            "and kept again"
+        );
+        what_cannot_be_kept_on_the_disk_is_kept_in_memory(&cold).await;
+    }
 }

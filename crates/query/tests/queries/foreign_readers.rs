@@ -162,40 +162,44 @@ async fn expect_agreement(cold: &Cold, what: &str) {
     );
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn foreign_readers_see_what_our_sql_sees() {
-    let cold = Cold::new().await;
-    for file in 0..FILES {
-        if file == FILES / 2 {
-            cold.lake
-                .partition_by(Partitioning::Day)
-                .await
-                .expect("changes");
-        }
-        let (from, to) = (1 + file * ROWS, 1 + (file + 1) * ROWS);
-        let files = cold
-            .lake
-            .write(
-                &rows(from, to, i64::try_from(file % 3).expect("small")),
-                Epoch(1),
-            )
+mod long {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn foreign_readers_see_what_our_sql_sees() {
+        let cold = Cold::new().await;
+        for file in 0..FILES {
+            if file == FILES / 2 {
+                cold.lake
+                    .partition_by(Partitioning::Day)
+                    .await
+                    .expect("changes");
+            }
+            let (from, to) = (1 + file * ROWS, 1 + (file + 1) * ROWS);
+            let files = cold
+                .lake
+                .write(
+                    &rows(from, to, i64::try_from(file % 3).expect("small")),
+                    Epoch(1),
+                )
+                .await;
+            let files = files.expect("writes");
+            cold.commit(vec![StagedRange {
+                shard: SHARD,
+                from_seq: Seq(from),
+                to_seq: Seq(to),
+                files,
+            }])
             .await;
-        let files = files.expect("writes");
-        cold.commit(vec![StagedRange {
-            shard: SHARD,
-            from_seq: Seq(from),
-            to_seq: Seq(to),
-            files,
-        }])
-        .await;
+        }
+        expect_agreement(&cold, "small files").await;
+        let round = cold
+            .lake
+            .compact(&CompactionLimits::default(), Epoch(1))
+            .await
+            .expect("compacts")
+            .expect("something");
+        assert!(round.files_after < round.files_before, "{round:?}");
+        expect_agreement(&cold, "after a compaction").await;
     }
-    expect_agreement(&cold, "small files").await;
-    let round = cold
-        .lake
-        .compact(&CompactionLimits::default(), Epoch(1))
-        .await
-        .expect("compacts")
-        .expect("something");
-    assert!(round.files_after < round.files_before, "{round:?}");
-    expect_agreement(&cold, "after a compaction").await;
 }

@@ -10,10 +10,10 @@ use serde_json::{Value, json};
 
 use super::usage::Class;
 use crate::proxy::{Fault, ProxiedRequest};
+use crate::servers::BUCKET;
 use crate::servers::seaweed::WRITER;
 
 pub(super) const ACCOUNT: &str = "account";
-pub const BUCKET: &str = "plain";
 pub(super) const TOKEN: &str = "token-of-the-writer";
 pub const READ_ONLY_TOKEN: &str = "token-of-the-reader";
 const PREFIX: &str = "prefix-of-the-catalog";

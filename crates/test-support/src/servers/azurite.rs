@@ -3,7 +3,8 @@
 use std::net::SocketAddr;
 use std::process::Command;
 
-use super::{BUCKET, Process, foreign, free, listens};
+use super::{BUCKET, foreign, get};
+use crate::process::{Port, Process};
 
 /// The name of the account.
 pub const ACCOUNT: &str = "tests";
@@ -19,16 +20,17 @@ pub struct Azurite {
 
 impl Azurite {
     pub fn start() -> Self {
-        let (dir, address) = (tempfile::tempdir().expect("a folder"), free());
+        let (dir, port) = (tempfile::tempdir().expect("a folder"), Port::reserve());
+        let address = port.address;
         let mut command = Command::new(foreign("azurite/node_modules/.bin/azurite-blob"));
         command
             .args(["--disableTelemetry", "--skipApiVersionCheck", "--silent"])
             .args(["--blobHost", "127.0.0.1", "--blobPort"])
             .arg(address.port().to_string())
-            .env("AZURITE_ACCOUNTS", format!("{ACCOUNT}:{KEY}"));
-        let mut process = Process::spawn(&mut command, dir.path());
-        let pid = process.child.id();
-        process.wait_for("Azurite", |_| listens(pid, address).then_some(()));
+            .env("AZURITE_ACCOUNTS", format!("{ACCOUNT}:{KEY}"))
+            .current_dir(&dir);
+        let mut process = Process::spawn(&mut command, None).expect("Azurite runs");
+        process.wait_for(|_| get(address, "/")).expect("Azurite");
         let create = format!(
             "const azure = require('@azure/storage-blob');
              const key = new azure.StorageSharedKeyCredential('{ACCOUNT}', '{KEY}');

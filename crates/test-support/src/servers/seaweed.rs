@@ -1,16 +1,20 @@
-//! SeaweedFS: an S3 server that checks keys, and a REST catalog whose buckets admit only Iceberg's files.
+//! SeaweedFS: the S3 server of all tests. It checks keys, and has a REST catalog.
 
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::process::Command;
 
 use serde_json::json;
+use watershed_lake::storage::S3;
 
-use super::{BUCKET, Process, foreign, get};
+use super::{BUCKET, foreign, get, s3_at};
+use crate::process::{Port, Process};
 
 /// The id and the secret of a user who may do everything.
 pub const WRITER: (&str, &str) = ("writer", "the-secret-of-the-writer");
 /// The same of a user who may only read.
 pub const READER: (&str, &str) = ("reader", "the-secret-of-the-reader");
+/// The ids of further users who may do everything, with the secret `test`, for catalogs to vend.
+const VENDED: [&str; 5] = ["1", "2", "vended", "table", "metadata"];
 
 /// The ports to choose. Each one of gRPC also names a socket in `/tmp`.
 const PORTS: [&str; 9] = [
@@ -25,100 +29,114 @@ const PORTS: [&str; 9] = [
     "filer.port.grpc",
 ];
 
-/// A server with the table bucket [`BUCKET`], the ordinary bucket `plain`, and `open`, which needs no key.
+/// A server with the bucket [`BUCKET`]. The key `test` with the secret `test` may do everything
+/// too, and a bucket named `open` needs no key.
+#[derive(Debug)]
 pub struct Seaweed {
-    addresses: [SocketAddr; PORTS.len()],
+    /// The S3 endpoint.
+    pub address: SocketAddr,
     _process: Process,
+    ports: [Port; PORTS.len()],
     _dir: tempfile::TempDir,
 }
 
 impl Seaweed {
     pub fn start() -> Self {
+        Self::with_warehouse(&format!("s3://{BUCKET}/rest"))
+    }
+
+    /// Its catalog puts new tables below `warehouse`, or into their table bucket if that is empty.
+    pub fn with_warehouse(warehouse: &str) -> Self {
         let dir = tempfile::tempdir().expect("a folder");
         let user = |(id, secret), actions: &[&str]| {
             let credentials = [json!({ "accessKey": id, "secretKey": secret })];
             json!({ "name": id, "credentials": credentials, "actions": actions })
         };
-        let anonymous =
-            json!({ "name": "anonymous", "actions": ["Read:open", "List:open", "Write:open"] });
-        let users = [
+        let mut users = vec![
             user(WRITER, &["Admin"]),
+            user(("test", "test"), &["Admin"]),
             user(READER, &["Read", "List"]),
-            anonymous,
+            json!({ "name": "anonymous", "actions": ["Read:open", "List:open", "Write:open"] }),
         ];
+        users.extend(VENDED.map(|id| user((id, "test"), &["Admin"])));
         let config = json!({ "identities": users }).to_string();
         std::fs::write(dir.path().join("s3.json"), config).expect("a file");
-        let addresses = PORTS
-            .map(|_| TcpListener::bind(("127.0.0.1", 0)).expect("a free port"))
-            .map(|listener| listener.local_addr().expect("an address"));
+        let ports = PORTS.map(|_| Port::reserve());
         let mut command = Command::new(foreign("seaweedfs/bin/weed"));
         command
-            .args([
-                "server",
-                "-dir=.",
-                "-ip=127.0.0.1",
-                "-s3",
-                "-s3.config=s3.json",
-            ])
-            .args(["-master.volumeSizeLimitMB=64", "-volume.max=100"])
-            .args(["-s3.localSocket=s3.sock", "-filer.localSocket=filer.sock"]);
-        for (flag, address) in PORTS.iter().zip(addresses) {
-            command.arg(format!("-{flag}={}", address.port()));
+            .args(["server", "-dir=.", "-ip=127.0.0.1", "-master.peers=none"])
+            .args(["-master.volumeSizeLimitMB=1024", "-volume.max=100"])
+            .args(["-s3", "-s3.config=s3.json"])
+            .args(["-s3.localSocket=s3.sock", "-filer.localSocket=filer.sock"])
+            .env_clear()
+            .env("ICEBERG_WAREHOUSE", warehouse)
+            .current_dir(&dir);
+        for (flag, port) in PORTS.iter().zip(&ports) {
+            command.arg(format!("-{flag}={}", port.address.port()));
         }
-        let mut process = Process::spawn(&mut command, dir.path());
-        process.wait_for("SeaweedFS", |_| get(addresses[1], "GET", "/v1/config"));
+        let mut process = Process::spawn(&mut command, None).expect("SeaweedFS runs");
+        let [s3, catalog] = [&ports[0], &ports[1]].map(|port| port.address);
+        process
+            .wait_for(|_| get(catalog, "/v1/config").and(get(s3, "/status")))
+            .expect("SeaweedFS");
         let server = Self {
-            addresses,
+            address: s3,
             _process: process,
+            ports,
             _dir: dir,
         };
-        server.put(
-            "s3tables",
-            "buckets",
-            &json!({ "name": BUCKET }).to_string(),
-        );
-        server.put("s3", "plain", "");
-        server.put("s3", "open", "");
+        server.create_bucket(BUCKET);
         server
     }
 
-    pub fn s3_address(&self) -> SocketAddr {
-        self.addresses[0]
+    pub fn s3(&self) -> S3 {
+        s3_at(self.address)
     }
 
-    pub fn s3_url(&self) -> String {
-        format!("http://{}", self.addresses[0])
+    pub fn url(&self) -> String {
+        format!("http://{}", self.address)
     }
 
-    pub fn catalog_url(&self) -> String {
-        format!("http://{}", self.addresses[1])
+    /// The catalog, whose prefixes are the names of table buckets.
+    pub fn catalog_address(&self) -> SocketAddr {
+        self.ports[1].address
     }
 
-    fn put(&self, service: &str, path: &str, body: &str) {
+    pub fn create_bucket(&self, name: &str) {
+        self.request("s3", name, &["-X", "PUT"]);
+    }
+
+    /// A table bucket admits only Iceberg's files.
+    pub fn create_table_bucket(&self, name: &str) {
+        let body = json!({ "name": name }).to_string();
+        self.request("s3tables", "buckets", &["-X", "PUT", "--json", &body]);
+    }
+
+    /// Whether [`BUCKET`] has an unfinished multipart upload.
+    pub fn has_uploads(&self) -> bool {
+        self.request("s3", &format!("{BUCKET}?uploads="), &[])
+            .contains("<UploadId>")
+    }
+
+    fn request(&self, service: &str, path: &str, flags: &[&str]) -> String {
         let output = Command::new("curl")
-            .args([
-                "--fail-with-body",
-                "--noproxy",
-                "*",
-                "-X",
-                "PUT",
-                "--json",
-                body,
-            ])
+            .args(["--fail-with-body", "--noproxy", "*"])
             .args(["--aws-sigv4", &format!("aws:amz:us-east-1:{service}")])
             .args(["--user", &format!("{}:{}", WRITER.0, WRITER.1)])
-            .arg(format!("{}/{path}", self.s3_url()))
+            .args(flags)
+            .arg(format!("{}/{path}", self.url()))
             .output()
             .expect("curl");
         assert!(output.status.success(), "{output:?}");
+        String::from_utf8_lossy(&output.stdout).into_owned()
     }
 }
 
 impl Drop for Seaweed {
     fn drop(&mut self) {
-        for (flag, address) in PORTS.iter().zip(self.addresses) {
+        for (flag, port) in PORTS.iter().zip(&self.ports) {
             if let Some(part) = flag.strip_suffix(".port.grpc") {
-                let socket = format!("/tmp/seaweedfs-{part}-grpc-{}.sock", address.port());
+                let socket = format!("/tmp/seaweedfs-{part}-grpc-{}.sock", port.address.port());
                 std::fs::remove_file(socket).ok();
             }
         }

@@ -8,10 +8,10 @@ use watershed_lake::rest::{Limits, Login, RestCatalog, Settings};
 use watershed_lake::storage::Files;
 use watershed_lake::{CommitRequest, Lake, LakeError, Partitioning, Staged};
 use watershed_schema::{Epoch, TenantId};
-use watershed_tests::{curl, until};
+use watershed_tests::until;
 
 use super::proxy::{Fault, Proxy};
-use super::servers::{BUCKET, Moto, s3_at};
+use super::servers::{BUCKET, Seaweed, s3_at};
 use super::world::World;
 
 async fn lake(world: &World) -> Lake {
@@ -76,17 +76,16 @@ async fn late_fence_does_not_overwrite_a_newer_epoch() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn uploads_obey_retry_after_and_leave_no_parts() {
-    let moto = Moto::start();
+    let seaweed = Seaweed::start();
     let mut once = Some(Fault::Throttled(2));
-    let proxy = Proxy::start(moto.address, move |_| once.take()).await;
+    let proxy = Proxy::start(seaweed.address, move |_| once.take()).await;
     let io = Files::new(s3_at(proxy.address)).io();
     let file = || io.new_output(format!("s3://{BUCKET}/file")).unwrap();
     let started = Instant::now();
     file().write("x".into()).await.unwrap();
     assert!(started.elapsed() >= Duration::from_secs(2));
 
-    let url = format!("http://{}/{BUCKET}?uploads", moto.address);
-    let has_uploads = || curl::get(&url).body.contains("<UploadId>");
+    let has_uploads = || seaweed.has_uploads();
     proxy.plan(|request| {
         request
             .path

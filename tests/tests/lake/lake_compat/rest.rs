@@ -51,38 +51,6 @@ fn record(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn node_starts_and_serves_while_the_catalog_hangs_or_is_down() {
-    let (world, dir) = (World::start().await, tempfile::tempdir().unwrap());
-    let gate = Arc::new(Semaphore::new(0));
-    let held = Fault::Held(Arc::clone(&gate));
-    world.rest.plan(move |_| Some(held.clone()));
-    let node = world.node(dir.path(), &[PATIENT]);
-    send(&node, 0).await;
-    assert_eq!(number(&node.client().await, COUNT).await, 10);
-    world.calm();
-    gate.add_permits(100);
-    archived(&node, 10).await;
-    node.kill();
-
-    world.rest.plan(|_| Some(Fault::CutBefore));
-    let node = world.node(dir.path(), &[PATIENT]);
-    send(&node, 1).await;
-    let client = node.client().await;
-    assert_eq!(number(&client, COUNT).await, 20, "no partial result");
-    until("the status has the reason", async || {
-        client
-            .status()
-            .await
-            .unwrap()
-            .archive_failing
-            .contains("catalog")
-    })
-    .await;
-    world.calm();
-    archived(&node, 20).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn retry_after_is_obeyed_and_commits_have_requirements() {
     let (world, dir) = (World::start().await, tempfile::tempdir().unwrap());
     let (mut writes, mut throttled) = (0, None::<Instant>);
@@ -147,7 +115,7 @@ async fn encoded_prefix_is_not_encoded_again() {
 }
 
 fn keys(id: &str) -> Value {
-    json!({"s3.access-key-id": id, "s3.secret-access-key": "secret"})
+    json!({"s3.access-key-id": id, "s3.secret-access-key": "test"})
 }
 
 /// Archives small files that are joined and then deleted. Returns the requests to the bucket.
@@ -228,5 +196,41 @@ async fn storage_credentials_with_the_longest_prefix_win() {
     for request in requests.await {
         let is_metadata = request.path.contains("/metadata/");
         assert_signed_by(&request, if is_metadata { "metadata" } else { "table" });
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn node_starts_and_serves_while_the_catalog_hangs_or_is_down() {
+        let (world, dir) = (World::start().await, tempfile::tempdir().unwrap());
+        let gate = Arc::new(Semaphore::new(0));
+        let held = Fault::Held(Arc::clone(&gate));
+        world.rest.plan(move |_| Some(held.clone()));
+        let node = world.node(dir.path(), &[PATIENT]);
+        send(&node, 0).await;
+        assert_eq!(number(&node.client().await, COUNT).await, 10);
+        world.calm();
+        gate.add_permits(100);
+        archived(&node, 10).await;
+        node.kill();
+
+        world.rest.plan(|_| Some(Fault::CutBefore));
+        let node = world.node(dir.path(), &[PATIENT]);
+        send(&node, 1).await;
+        let client = node.client().await;
+        assert_eq!(number(&client, COUNT).await, 20, "no partial result");
+        until("the status has the reason", async || {
+            client
+                .status()
+                .await
+                .unwrap()
+                .archive_failing
+                .contains("catalog")
+        })
+        .await;
+        world.calm();
+        archived(&node, 20).await;
     }
 }

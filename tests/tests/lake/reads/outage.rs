@@ -13,7 +13,7 @@ use watershed_tests::server::Server;
 use watershed_tests::{texts, until};
 
 use super::{Setting, TRIMS, archived, client, event, nodes, send, settings};
-use crate::world::World;
+use crate::lake::world::World;
 
 const UNCACHED: [Setting; 2] = [
     ("WATERSHED_LAKE_CACHE", "0"),
@@ -84,46 +84,6 @@ async fn assert_recent(node: &Server, expected: &[&str]) {
         json!([{ "clicks": expected.len() }]),
         "{panel}"
     );
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn every_node_answers_what_its_hot_tier_covers() {
-    let (world, dir) = (World::start().await, tempfile::tempdir().unwrap());
-    // One of four nodes has no replica of the shard.
-    let mut cluster = Cluster::start_with(dir.path(), 4, &settings(&world, &TRIMS));
-    cluster.settled(0).await;
-    send(cluster.node(0), "default", &[event("old", -60)]).await;
-    send(cluster.node(0), "ahead", &[event("future", 60)]).await;
-    point(cluster.node(0), 1, -60);
-    archived(&nodes(&cluster), true).await;
-    cluster.set_environment(&settings(&world, &UNCACHED));
-    let restart = async |cluster: &mut Cluster| {
-        (0..4).for_each(|place| cluster.kill(place));
-        cluster.start_again();
-        cluster.settled(0).await;
-    };
-    restart(&mut cluster).await;
-    send(cluster.node(0), "default", &[event("archived", -1)]).await;
-    send(cluster.node(0), "ahead", &[event("foreign", -1)]).await;
-    point(cluster.node(0), 7, -1);
-    archived(&nodes(&cluster), false).await;
-
-    world
-        .s3
-        .plan(|request| request.path.contains(".parquet").then(hangs));
-    send(cluster.node(0), "default", &[event("late", -20)]).await;
-    for node in nodes(&cluster) {
-        assert_recent(node, &["archived", "late"]).await;
-    }
-
-    world.s3.plan(|_| Some(Fault::Refused(503)));
-    world.rest.plan(|_| Some(Fault::Refused(503)));
-    restart(&mut cluster).await;
-    for node in nodes(&cluster) {
-        assert_recent(node, &["archived", "late"]).await;
-        assert_unavailable(node, "default", &since(90));
-        assert_unavailable(node, "ahead", &since(30));
-    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -247,4 +207,48 @@ async fn query_that_waits_for_the_lake_gives_way() {
     let (waiting, recent) = tokio::join!(client.query(&all), recent);
     assert_eq!(recent.status, 200, "{recent:?}");
     assert_contains(&waiting.unwrap_err().to_string(), "the lake is unavailable");
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn every_node_answers_what_its_hot_tier_covers() {
+        let (world, dir) = (World::start().await, tempfile::tempdir().unwrap());
+        // One of four nodes has no replica of the shard.
+        let mut cluster = Cluster::start_with(dir.path(), 4, &settings(&world, &TRIMS));
+        cluster.settled(0).await;
+        send(cluster.node(0), "default", &[event("old", -60)]).await;
+        send(cluster.node(0), "ahead", &[event("future", 60)]).await;
+        point(cluster.node(0), 1, -60);
+        archived(&nodes(&cluster), true).await;
+        cluster.set_environment(&settings(&world, &UNCACHED));
+        let restart = async |cluster: &mut Cluster| {
+            (0..4).for_each(|place| cluster.kill(place));
+            cluster.start_again();
+            cluster.settled(0).await;
+        };
+        restart(&mut cluster).await;
+        send(cluster.node(0), "default", &[event("archived", -1)]).await;
+        send(cluster.node(0), "ahead", &[event("foreign", -1)]).await;
+        point(cluster.node(0), 7, -1);
+        archived(&nodes(&cluster), false).await;
+
+        world
+            .s3
+            .plan(|request| request.path.contains(".parquet").then(hangs));
+        send(cluster.node(0), "default", &[event("late", -20)]).await;
+        for node in nodes(&cluster) {
+            assert_recent(node, &["archived", "late"]).await;
+        }
+
+        world.s3.plan(|_| Some(Fault::Refused(503)));
+        world.rest.plan(|_| Some(Fault::Refused(503)));
+        restart(&mut cluster).await;
+        for node in nodes(&cluster) {
+            assert_recent(node, &["archived", "late"]).await;
+            assert_unavailable(node, "default", &since(90));
+            assert_unavailable(node, "ahead", &since(30));
+        }
+    }
 }

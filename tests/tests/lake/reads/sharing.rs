@@ -11,7 +11,7 @@ use watershed_tests::server::Server;
 use watershed_tests::{curl, texts};
 
 use super::{TRIMS, archived, client, event, nodes, send, settings};
-use crate::world::World;
+use crate::lake::world::World;
 
 const IDS: &str = "SELECT person_id FROM events WHERE event_name = 'Click' ORDER BY 1";
 
@@ -80,28 +80,6 @@ async fn queries_share_the_table_and_follow_trimming_and_deletion() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn replayed_rows_are_read_on_every_node() {
-    let (world, dir) = (World::start().await, tempfile::tempdir().unwrap());
-    let refuses = (
-        "FAILPOINTS",
-        "trim::without_dedupe_window=return;lake::refused=return",
-    );
-    let more = [refuses, TRIMS[1], ("WATERSHED_ARCHIVE_ATTEMPTS", "1")];
-    let mut cluster = Cluster::start_with(dir.path(), 3, &settings(&world, &more));
-    cluster.settled(0).await;
-    send(cluster.node(0), "acme", &[event("a", 0)]).await;
-    archived(&nodes(&cluster), true).await;
-    (0..3).for_each(|place| cluster.kill(place));
-    cluster.set_environment(&settings(&world, &[]));
-    cluster.start_again();
-    cluster.settled(0).await;
-    assert_ids(&cluster, "acme", &[]).await;
-    let (printed, output) = cluster.node(0).cli(&["lake", "dead-letters", "replay"]);
-    assert!(output.status.success(), "{printed}");
-    assert_ids(&cluster, "acme", &["a"]).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn revoked_credentials_are_replaced_within_the_query() {
     fn vend<const KEY: char>(table: &mut serde_json::Value) {
         table["config"] =
@@ -139,4 +117,30 @@ async fn revoked_credentials_are_replaced_within_the_query() {
     });
     assert_eq!(texts(&client(&node, "acme").await, IDS).await, ["a"]);
     assert!(world.s3.injected().contains_key("refused with 403"));
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn replayed_rows_are_read_on_every_node() {
+        let (world, dir) = (World::start().await, tempfile::tempdir().unwrap());
+        let refuses = (
+            "FAILPOINTS",
+            "trim::without_dedupe_window=return;lake::refused=return",
+        );
+        let more = [refuses, TRIMS[1], ("WATERSHED_ARCHIVE_ATTEMPTS", "1")];
+        let mut cluster = Cluster::start_with(dir.path(), 3, &settings(&world, &more));
+        cluster.settled(0).await;
+        send(cluster.node(0), "acme", &[event("a", 0)]).await;
+        archived(&nodes(&cluster), true).await;
+        (0..3).for_each(|place| cluster.kill(place));
+        cluster.set_environment(&settings(&world, &[]));
+        cluster.start_again();
+        cluster.settled(0).await;
+        assert_ids(&cluster, "acme", &[]).await;
+        let (printed, output) = cluster.node(0).cli(&["lake", "dead-letters", "replay"]);
+        assert!(output.status.success(), "{printed}");
+        assert_ids(&cluster, "acme", &["a"]).await;
+    }
 }

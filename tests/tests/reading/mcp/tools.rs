@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{TRACE, succeed};
-use crate::keyed::Node;
+use crate::reading::keyed::Node;
 
 /// The rows and the marking of one result, with the quotes that the message adds.
 const RESPONSE_BYTES_MAX: usize = 22 << 10;

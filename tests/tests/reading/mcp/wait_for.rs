@@ -5,7 +5,7 @@ use watershed_tests::cluster::{Cluster, client};
 use watershed_tests::{answered, mcp, number, until};
 
 use super::{call_slowly, position, succeed};
-use crate::keyed::Node;
+use crate::reading::keyed::Node;
 
 async fn waits(node: &Node, count: f64) {
     until("the calls that wait", async || {

@@ -4,7 +4,7 @@ use watershed_chaos::misuse::postgres::{Connection, bind, execute, message, quer
 use watershed_tests::{answered, until};
 
 use super::{ENDLESS, PG_ADDR, query_memory, with_three_actors};
-use crate::keyed::Node;
+use crate::reading::keyed::Node;
 
 async fn log_in(node: &Node) -> Connection {
     let connection = Connection::log_in(&node.server.postgres(), Some(&node.key)).await;

@@ -104,15 +104,19 @@ async fn storm(seed: u64) -> usize {
     reported.acknowledged.len()
 }
 
-#[tokio::test(start_paused = true)]
-async fn every_acknowledged_entry_is_applied_once_and_in_one_order_everywhere() {
-    let mut acknowledged = 0;
-    for seed in 0..SEEDS {
-        println!("seed {seed}");
-        acknowledged += Box::pin(storm(seed)).await;
+mod long {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn every_acknowledged_entry_is_applied_once_and_in_one_order_everywhere() {
+        let mut acknowledged = 0;
+        for seed in 0..SEEDS {
+            println!("seed {seed}");
+            acknowledged += Box::pin(storm(seed)).await;
+        }
+        assert!(
+            acknowledged > 300,
+            "only {acknowledged} entries were acknowledged: the storm is too strong to test anything"
+        );
     }
-    assert!(
-        acknowledged > 300,
-        "only {acknowledged} entries were acknowledged: the storm is too strong to test anything"
-    );
 }

@@ -168,48 +168,52 @@ impl Simulation {
     }
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_failure_costs_only_the_work_of_the_failed_nodes_groups() {
-    let count = std::env::var_os("SCALE_NODES").map_or(8, |count| {
-        count.to_string_lossy().parse().expect("a number")
-    });
-    let mut simulation = Simulation::start(count).await;
-    let shards = simulation.view.shards.len() as u64;
-    let before = simulation.calls();
-    sleep(Duration::from_secs(1)).await;
-    let heartbeats = simulation.calls() - before;
-    assert!(
-        heartbeats <= 13 * (2 * shards + u64::from(count)),
-        "{heartbeats}"
-    );
+mod long {
+    use super::*;
 
-    let failed = seen(&simulation.groups[&GroupId::CONTROL]).leader;
-    let began = Instant::now();
-    let affected = simulation.kill(failed).await;
-    let failover = began.elapsed();
-    assert!(failover < Duration::from_secs(3), "{failover:?}");
+    #[tokio::test(start_paused = true)]
+    async fn a_failure_costs_only_the_work_of_the_failed_nodes_groups() {
+        let count = std::env::var_os("SCALE_NODES").map_or(8, |count| {
+            count.to_string_lossy().parse().expect("a number")
+        });
+        let mut simulation = Simulation::start(count).await;
+        let shards = simulation.view.shards.len() as u64;
+        let before = simulation.calls();
+        sleep(Duration::from_secs(1)).await;
+        let heartbeats = simulation.calls() - before;
+        assert!(
+            heartbeats <= 13 * (2 * shards + u64::from(count)),
+            "{heartbeats}"
+        );
 
-    let alive: BTreeSet<_> = simulation
-        .view
-        .nodes
-        .keys()
-        .copied()
-        .filter(|node| *node != failed)
-        .collect();
-    let steps = simulation.replace_replicas(&alive).await;
-    assert!(steps <= 4 * affected, "{steps} steps for {affected} groups");
-    for voters in simulation.groups.values().map(|group| seen(group).voters) {
-        assert!(voters.len() >= 3 && voters.is_subset(&alive), "{voters:?}");
-    }
-    let entries = simulation.groups[&GroupId::CONTROL].agreed().await.len();
-    let replicas: BTreeSet<_> = alive
-        .iter()
-        .map(|node| simulation.view.shards_of(*node).count())
-        .collect();
-    println!(
-        "{count} nodes, {shards} shards: {heartbeats} heartbeats/s; {affected} groups write again after {failover:?}; \
+        let failed = seen(&simulation.groups[&GroupId::CONTROL]).leader;
+        let began = Instant::now();
+        let affected = simulation.kill(failed).await;
+        let failover = began.elapsed();
+        assert!(failover < Duration::from_secs(3), "{failover:?}");
+
+        let alive: BTreeSet<_> = simulation
+            .view
+            .nodes
+            .keys()
+            .copied()
+            .filter(|node| *node != failed)
+            .collect();
+        let steps = simulation.replace_replicas(&alive).await;
+        assert!(steps <= 4 * affected, "{steps} steps for {affected} groups");
+        for voters in simulation.groups.values().map(|group| seen(group).voters) {
+            assert!(voters.len() >= 3 && voters.is_subset(&alive), "{voters:?}");
+        }
+        let entries = simulation.groups[&GroupId::CONTROL].agreed().await.len();
+        let replicas: BTreeSet<_> = alive
+            .iter()
+            .map(|node| simulation.view.shards_of(*node).count())
+            .collect();
+        println!(
+            "{count} nodes, {shards} shards: {heartbeats} heartbeats/s; {affected} groups write again after {failover:?}; \
          {steps} steps; {entries} control entries on all nodes; {:?} to {:?} replicas per node",
-        replicas.first(),
-        replicas.last()
-    );
+            replicas.first(),
+            replicas.last()
+        );
+    }
 }

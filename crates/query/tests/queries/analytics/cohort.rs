@@ -50,24 +50,6 @@ async fn random_cohorts_are_those_of_the_oracle() {
     );
 }
 
-/// All sets together, each with actors of its own, at the edges of days, weeks and months.
-#[tokio::test(flavor = "multi_thread")]
-async fn random_cohorts_split_between_hot_and_lake_are_those_of_the_oracle() {
-    let world = world(LIMITS).await;
-    let (mut seen, mut random) = (Seen::new(), Random::new(8));
-    let hours = [-73, -72, -49, -48, -1, 0, 24, 5 * 24, 28 * 24 - 1];
-    let events: Vec<Event> = (0..200)
-        .flat_map(|set| random_events(&mut random, &hours, &format!("{set}-")))
-        .collect();
-    world.push("all", &events);
-    for (part, requests) in [(0.6, 14), (1.0, 6)] {
-        world.archive(part).await;
-        for _ in 0..requests {
-            check(&world, "all", &events, &mut random, &mut seen).await;
-        }
-    }
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn a_range_cuts_periods_short_and_says_so() {
     let world = world(LIMITS).await;
@@ -95,4 +77,26 @@ async fn a_range_cuts_periods_short_and_says_so() {
         reported(&answer),
         [(DAY0_US, 1, vec![(0, false), (1, true), (0, true)])]
     );
+}
+
+mod long {
+    use super::*;
+
+    /// All sets together, each with actors of its own, at the edges of days, weeks and months.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn random_cohorts_split_between_hot_and_lake_are_those_of_the_oracle() {
+        let world = world(LIMITS).await;
+        let (mut seen, mut random) = (Seen::new(), Random::new(8));
+        let hours = [-73, -72, -49, -48, -1, 0, 24, 5 * 24, 28 * 24 - 1];
+        let events: Vec<Event> = (0..200)
+            .flat_map(|set| random_events(&mut random, &hours, &format!("{set}-")))
+            .collect();
+        world.push("all", &events);
+        for (part, requests) in [(0.6, 14), (1.0, 6)] {
+            world.archive(part).await;
+            for _ in 0..requests {
+                check(&world, "all", &events, &mut random, &mut seen).await;
+            }
+        }
+    }
 }

@@ -20,20 +20,6 @@ async fn check(world: &World, owner: &str, events: &[Event], random: &mut Random
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn random_counts_are_those_of_plain_loops() {
-    let world = world(LIMITS).await;
-    let half_hours: Vec<i64> = (0..24 * 6).collect();
-    for seed in 0..200 {
-        let mut random = Random::new(seed + 5_000);
-        let events = random_events(&mut random, &half_hours);
-        if !events.is_empty() {
-            world.push(&format!("t{seed}"), &events);
-        }
-        check(&world, &format!("t{seed}"), &events, &mut random).await;
-    }
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn random_counts_split_between_hot_and_lake_are_those_of_plain_loops() {
     let world = world(LIMITS).await;
     let mut random = Random::new(9);
@@ -134,26 +120,44 @@ async fn a_ratio_is_of_counts_and_0_of_nothing() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn random_ratios_are_those_of_plain_counts() {
-    let world = world(LIMITS).await;
-    for seed in 0..200 {
-        let mut random = Random::new(seed + 6_000);
-        let (owner, events) = (format!("t{seed}"), random_events(&mut random, &[0, 1]));
-        if !events.is_empty() {
-            world.push(&owner, &events);
+mod long {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn random_counts_are_those_of_plain_loops() {
+        let world = world(LIMITS).await;
+        let half_hours: Vec<i64> = (0..24 * 6).collect();
+        for seed in 0..200 {
+            let mut random = Random::new(seed + 5_000);
+            let events = random_events(&mut random, &half_hours);
+            if !events.is_empty() {
+                world.push(&format!("t{seed}"), &events);
+            }
+            check(&world, &format!("t{seed}"), &events, &mut random).await;
         }
-        let request = ratio::random_request(&mut random);
-        let answer = world
-            .engine
-            .ratio(&tenant(&owner), &request, DAY0_US)
-            .await
-            .expect("an answer");
-        let wanted = ratio::expected(&events, &request);
-        assert_eq!(
-            (answer.a, answer.b, answer.value),
-            wanted,
-            "{owner}, {request:?}, {events:#?}"
-        );
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn random_ratios_are_those_of_plain_counts() {
+        let world = world(LIMITS).await;
+        for seed in 0..200 {
+            let mut random = Random::new(seed + 6_000);
+            let (owner, events) = (format!("t{seed}"), random_events(&mut random, &[0, 1]));
+            if !events.is_empty() {
+                world.push(&owner, &events);
+            }
+            let request = ratio::random_request(&mut random);
+            let answer = world
+                .engine
+                .ratio(&tenant(&owner), &request, DAY0_US)
+                .await
+                .expect("an answer");
+            let wanted = ratio::expected(&events, &request);
+            assert_eq!(
+                (answer.a, answer.b, answer.value),
+                wanted,
+                "{owner}, {request:?}, {events:#?}"
+            );
+        }
     }
 }

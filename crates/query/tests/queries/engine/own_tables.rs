@@ -133,35 +133,39 @@ async fn a_tenant_with_a_table_of_its_own_has_the_same_seam() {
     assert!(refused.contains("no snapshot"), "{refused}");
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn commit_interrupted_between_two_tables_is_seen_once() {
-    assert!(
-        fail::has_failpoints(),
-        "build with --features watershed-cli/failpoints"
-    );
-    let _alone = fail::FailScenario::setup();
-    let (world, listing) = world_with_an_own_table().await;
-    archive(&world.hot, &listing, Seq(121)).await;
-    fail::cfg("lake::between_tables", "return").expect("a fail point");
-    let (hot, lake) = (Arc::clone(&world.hot), listing.clone());
-    tokio::spawn(async move { archive(&hot, &lake, Seq(351)).await })
-        .await
-        .expect_err("ends between the tables");
-    fail::remove("lake::between_tables");
-    let lake = "SELECT count(*) FROM events WHERE _tier = 'lake'";
-    assert_eq!(
-        (world.count("a", lake).await, world.count("b", lake).await),
-        (200, 20),
-        "it is there"
-    );
-    for owner in ["a", "b"] {
-        expect_each_once(&world, owner).await;
-    }
-    // The staged range is committed again, then the next one.
-    for to in [351, 401] {
-        archive(&world.hot, &listing, Seq(to)).await;
-    }
-    for owner in ["a", "b"] {
-        expect_each_once(&world, owner).await;
+mod long {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn commit_interrupted_between_two_tables_is_seen_once() {
+        assert!(
+            fail::has_failpoints(),
+            "build with --features watershed-cli/failpoints"
+        );
+        let _alone = fail::FailScenario::setup();
+        let (world, listing) = world_with_an_own_table().await;
+        archive(&world.hot, &listing, Seq(121)).await;
+        fail::cfg("lake::between_tables", "return").expect("a fail point");
+        let (hot, lake) = (Arc::clone(&world.hot), listing.clone());
+        tokio::spawn(async move { archive(&hot, &lake, Seq(351)).await })
+            .await
+            .expect_err("ends between the tables");
+        fail::remove("lake::between_tables");
+        let lake = "SELECT count(*) FROM events WHERE _tier = 'lake'";
+        assert_eq!(
+            (world.count("a", lake).await, world.count("b", lake).await),
+            (200, 20),
+            "it is there"
+        );
+        for owner in ["a", "b"] {
+            expect_each_once(&world, owner).await;
+        }
+        // The staged range is committed again, then the next one.
+        for to in [351, 401] {
+            archive(&world.hot, &listing, Seq(to)).await;
+        }
+        for owner in ["a", "b"] {
+            expect_each_once(&world, owner).await;
+        }
     }
 }

@@ -259,31 +259,6 @@ async fn life_cycle(seed: u64, encodings: Encodings) -> Table {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn pruned_scans_equal_full_scans_in_every_engine() {
-    for (seed, encodings) in [(1, Encodings::Compact), (2, Encodings::Compatible)] {
-        let table = Box::pin(life_cycle(seed, encodings)).await;
-        let (pinned, mut groups_max) = (table.cold.lake.pin().await.unwrap(), 0);
-        for file in pinned.files(&FileFilter::default()).await.unwrap() {
-            let footer = pinned.footer(&file.path, file.size).await.unwrap();
-            groups_max = groups_max.max(footer.num_row_groups());
-            let mut used = footer
-                .row_group(0)
-                .columns()
-                .iter()
-                .flat_map(|chunk| chunk.encodings());
-            let is_basic = used.all(|used| {
-                matches!(
-                    used,
-                    Encoding::PLAIN | Encoding::RLE | Encoding::RLE_DICTIONARY
-                )
-            });
-            assert_eq!(is_basic, encodings == Encodings::Compatible);
-        }
-        assert!(groups_max > 1);
-    }
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn wrong_bounds_are_ignored_until_they_are_repaired() {
     let mut table = Table::new(3, Encodings::Compact).await;
     let lake = table.cold.lake.clone();
@@ -332,4 +307,33 @@ async fn wrong_bounds_are_ignored_until_they_are_repaired() {
     assert_eq!(lake.repair_statistics().await.unwrap(), 1);
     table.check("after the repair").await;
     table.python("check", &json!(table.versions));
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn pruned_scans_equal_full_scans_in_every_engine() {
+        for (seed, encodings) in [(1, Encodings::Compact), (2, Encodings::Compatible)] {
+            let table = Box::pin(life_cycle(seed, encodings)).await;
+            let (pinned, mut groups_max) = (table.cold.lake.pin().await.unwrap(), 0);
+            for file in pinned.files(&FileFilter::default()).await.unwrap() {
+                let footer = pinned.footer(&file.path, file.size).await.unwrap();
+                groups_max = groups_max.max(footer.num_row_groups());
+                let mut used = footer
+                    .row_group(0)
+                    .columns()
+                    .iter()
+                    .flat_map(|chunk| chunk.encodings());
+                let is_basic = used.all(|used| {
+                    matches!(
+                        used,
+                        Encoding::PLAIN | Encoding::RLE | Encoding::RLE_DICTIONARY
+                    )
+                });
+                assert_eq!(is_basic, encodings == Encodings::Compatible);
+            }
+            assert!(groups_max > 1);
+        }
+    }
 }

@@ -1,0 +1,154 @@
+//! Real nodes are killed, frozen, cut off and restarted, and nothing acknowledged is lost.
+
+use std::path::Path;
+use std::process::Command;
+
+use watershed_test_support::{binary, require_root, seed, target};
+
+/// Its plan has each of the four kinds; see `a_plan_of_each_kind`.
+const SEED: &str = "14";
+/// Whichever node is the committer first, it dies between two tables; see `a_seed_that_parts_tables`.
+const SEED_OF_OWN: &str = "790";
+const FAULTS: &str = "kill,stop,partition,restart";
+const DURATION: &str = "40s";
+
+fn chaos(result: &Path) -> Command {
+    let mut chaos = Command::new(env!("CARGO_BIN_EXE_watershed-chaos"));
+    chaos
+        .arg("--server")
+        .arg(binary())
+        .arg("--json")
+        .arg(result);
+    let python = target().join("foreign/python/bin/python");
+    assert!(python.exists(), "no PyIceberg: run `cargo xtask prepare`");
+    chaos.arg("--python").arg(python);
+    chaos
+}
+
+#[test]
+fn nothing_acknowledged_is_lost_whatever_happens_to_a_node() {
+    run(&[
+        "--seed",
+        SEED,
+        "--duration",
+        DURATION,
+        "--faults",
+        FAULTS,
+        "--nodes",
+        "3",
+    ]);
+}
+
+/// Returns the report of a run that must pass. It shares the machine with other tests.
+fn run(flags: &[&str]) -> serde_json::Value {
+    run_alone(&[&["--silence-slack", "4s"], flags].concat())
+}
+
+/// The same with the limits of silence that the documentation promises.
+fn run_alone(flags: &[&str]) -> serde_json::Value {
+    require_root();
+    let dir = tempfile::tempdir().expect("a folder");
+    let result = dir.path().join("result.json");
+    let mut chaos = chaos(&result);
+    chaos.args(flags);
+    chaos.env("WATERSHED_QUERY_NICE", "0");
+    let status = chaos.status().expect("it runs");
+    let report = std::fs::read_to_string(&result).unwrap_or_default();
+    assert!(status.success(), "{status}: {report}");
+    let report: serde_json::Value = serde_json::from_str(&report).expect("JSON");
+    let count = |name: &str| report["counts"][name].as_u64().expect("a count");
+    assert!(count("acknowledged") > 500, "there was a load: {report}");
+    assert!(
+        count("resumed") > 5,
+        "subscriptions went from node to node: {report}"
+    );
+    assert_eq!(
+        report["readers"]
+            .as_array()
+            .expect("readers")
+            .iter()
+            .filter(|reader| **reader == "subscription")
+            .count(),
+        1
+    );
+    report
+}
+
+mod long {
+    use super::*;
+
+    /// Each node takes another tenant for one without a table of its own, and dies or hangs between two steps of archiving, those
+    /// between the tables of a commit among them.
+    #[test]
+    fn nothing_is_lost_or_twice_while_nodes_have_different_lists_of_own_tables() {
+        let report = run(&[
+            "--seed",
+            SEED_OF_OWN,
+            "--duration",
+            DURATION,
+            "--faults",
+            "committer,partition",
+            "--own-tables",
+            "acme,globex",
+        ]);
+        let is_between = |exit: &serde_json::Value| {
+            exit["fail_points"]
+                .as_str()
+                .is_some_and(|point| point.contains("lake::between_tables"))
+        };
+        assert!(
+            report["exits"]
+                .as_array()
+                .expect("a list")
+                .iter()
+                .any(is_between),
+            "a node died between two tables: {report}"
+        );
+    }
+
+    #[test]
+    fn random_faults_silence_no_tenant_longer_than_documented() {
+        let seed = seed(14).to_string();
+        run_alone(&["--seed", &seed, "--duration", DURATION, "--faults", FAULTS]);
+    }
+
+    /// `wipe` comes only once, which leaves the committer time to compact.
+    #[test]
+    fn slow_and_failing_bucket_loses_and_repeats_nothing() {
+        let report = run_in_a_failing_bucket("wipe");
+        for name in ["files by month", "metadata after replace"] {
+            assert!(report["bucket"][name].is_u64(), "no {name}: {report}");
+        }
+    }
+
+    #[test]
+    fn repeated_kills_in_a_failing_bucket_lose_and_repeat_nothing() {
+        run_in_a_failing_bucket("kill");
+    }
+
+    fn run_in_a_failing_bucket(faults: &str) -> serde_json::Value {
+        let report = run(&[
+            "--bucket",
+            "--duration",
+            "90s",
+            "--faults",
+            faults,
+            "--rate",
+            "200",
+        ]);
+        for name in ["straggler", "500 before", "500 after", "cut", "outage"] {
+            assert!(report["bucket"][name].is_u64(), "no {name}: {report}");
+        }
+        report
+    }
+
+    #[test]
+    fn an_operators_day_loses_nothing_and_silences_no_tenant() {
+        let report = run(&["--rate", "40", "day", "--short"]);
+        assert_eq!(
+            report["silences"].as_object().expect("a map").len(),
+            8,
+            "{report}"
+        );
+    }
+}

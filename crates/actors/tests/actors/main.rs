@@ -1,0 +1,4 @@
+//! The actors of a node, through their handles.
+
+mod maintenance;
+mod node;

@@ -1,0 +1,4 @@
+//! The catalog and its file.
+
+mod catalog;
+mod file;

@@ -1,0 +1,13 @@
+//! Alert rules and their notifications, against Prometheus, Alertmanager and a mail server.
+
+#![allow(clippy::unwrap_used, reason = "tests")]
+
+mod destinations;
+mod evaluation;
+mod formats;
+mod long;
+mod management;
+mod node;
+mod outage;
+mod programs;
+mod promtool;

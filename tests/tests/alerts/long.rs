@@ -1,0 +1,4 @@
+//! Long tests, which the gate leaves to the rotation.
+
+mod faults;
+mod kinds;

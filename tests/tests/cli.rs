@@ -1,0 +1,12 @@
+//! The command line against a running node, and the packages that install it.
+
+mod documented;
+mod import;
+mod long;
+mod messages;
+mod output;
+mod printed_commands;
+mod reference;
+mod samples;
+mod shell;
+mod terminal;

@@ -1,0 +1,8 @@
+//! Clusters of several real nodes.
+
+mod cluster;
+mod compaction;
+mod distribution;
+mod long;
+mod membership;
+mod persons;

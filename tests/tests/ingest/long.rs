@@ -1,0 +1,5 @@
+//! Long tests, which the gate leaves to the rotation.
+
+mod debezium;
+mod debezium_mysql;
+mod shop;

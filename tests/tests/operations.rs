@@ -1,0 +1,15 @@
+//! Operating a cluster: sick nodes, start and stop, removal, loss of quorum, upgrades, alerts.
+
+mod alerts;
+mod catalog;
+mod disaster;
+mod fleet;
+mod keys;
+mod lifecycle;
+mod load;
+mod long;
+mod objects;
+mod quorum;
+mod removal;
+mod rolling;
+mod starts;

@@ -1,0 +1,20 @@
+//! Analytics, SQL and streams of a real node.
+
+mod analytics;
+mod dashboards;
+mod dashboards_access;
+mod flight;
+mod jaeger;
+mod keyed;
+mod live;
+mod live_resume;
+mod long;
+mod mcp;
+mod metrics;
+mod openapi;
+mod postgres;
+mod search;
+mod sql;
+mod stream;
+mod subscribe;
+mod tokens;
