@@ -96,18 +96,35 @@ impl ControlHandle {
 
     /// The cluster with everything that was decided before now.
     pub(crate) async fn fresh(&self) -> Result<Arc<ControlView>, GroupError> {
+        self.catch_up(|_| false).await?;
+        Ok(self.view())
+    }
+
+    /// Waits until the view has every tenant that was spread before now. A replica whose disk hangs
+    /// applies nothing more, but that set only grows, so its size shows whether it is current.
+    pub(crate) async fn fresh_routing(&self) -> Result<(), GroupError> {
+        self.catch_up(|spread| self.group.is_stalled() && self.spread_tenants() >= spread)
+            .await
+    }
+
+    pub(crate) fn spread_tenants(&self) -> u64 {
+        self.view().spread.len() as u64
+    }
+
+    /// Waits for the leader's last entry, or until `is_enough` accepts its number of spread tenants.
+    async fn catch_up(&self, is_enough: impl Fn(u64) -> bool) -> Result<(), GroupError> {
         let end = Instant::now() + FRESH_DEADLINE;
-        let wanted = Some(self.leaders_index().await?);
-        while self.group.status().applied < wanted {
+        let (wanted, spread) = self.leaders_index().await?;
+        while self.group.status().applied < Some(wanted) && !spread.is_some_and(&is_enough) {
             if Instant::now() > end {
                 return Err(GroupError::NoLeader(FRESH_DEADLINE));
             }
             tokio::time::sleep(LOOK_AGAIN).await;
         }
-        Ok(self.view())
+        Ok(())
     }
 
-    async fn leaders_index(&self) -> Result<Lsn, GroupError> {
+    async fn leaders_index(&self) -> Result<(Lsn, Option<u64>), GroupError> {
         let no_leader = || GroupError::NotLeader { leader: None };
         let attempt = |leader, left| async move {
             if leader == self.route.me {
@@ -115,17 +132,15 @@ impl ControlHandle {
                     confirmed = self.group.read_index() => confirmed?,
                     () = self.group.out_of_contact() => return Err(no_leader()),
                 }
-                return Ok(Lsn(0));
+                return Ok((Lsn(0), None));
             }
             let requested = self
                 .route
                 .request(leader, Method::ReadIndex, Bytes::new(), left)
                 .await;
-            let positions = requested
-                .map_err(|_elsewhere| no_leader())?
-                .positions
-                .unwrap_or_default();
-            Ok(Lsn(positions.tail_seq))
+            let answer = requested.map_err(|_elsewhere| no_leader())?;
+            let last = Lsn(answer.positions.unwrap_or_default().tail_seq);
+            Ok((last, answer.spread_tenants))
         };
         self.route
             .until_led(FRESH_DEADLINE, no_leader, attempt, |_| true)

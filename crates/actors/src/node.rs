@@ -280,10 +280,20 @@ impl Node {
     pub async fn fresh_ring(&self) -> Result<Arc<Ring>, ReadError> {
         self.inner
             .control
-            .fresh()
+            .fresh_routing()
             .await
             .map_err(|error| ReadError::NoLeader(error.to_string()))?;
         Ok(self.ring())
+    }
+
+    /// Waits until this node has all of the control state that was decided before now.
+    ///
+    /// # Errors
+    /// When the control group has no leader, or this node's disk hangs.
+    pub async fn refresh_control(&self) -> Result<(), ReadError> {
+        let view = self.inner.control.fresh().await;
+        view.map(drop)
+            .map_err(|error| ReadError::NoLeader(error.to_string()))
     }
 
     /// Replicas on this node, by shard.

@@ -152,7 +152,7 @@ impl<'a> Copier<'a> {
         let shared = lake.pin().await?;
         let (owner, file) = tokio::try_join!(shared.lake_owner(), shared.read_control())?;
         // Fails on a leader that is cut off, whose state may be older than the file.
-        self.node.fresh_ring().await?;
+        self.node.refresh_control().await?;
         let state = self.state();
         let version = Version::of(&state);
         anyhow::ensure!(
@@ -173,6 +173,8 @@ impl<'a> Copier<'a> {
                 found.cluster_id
             );
         }
+        // The write would create a folder that has disappeared meanwhile.
+        lake.check_folder()?;
         shared.write_control(encode(&state)).await?;
         metrics::counter!("watershed_control_copies_total").increment(1);
         Ok(version)

@@ -111,7 +111,7 @@ impl Job {
         let node = self.source.node.clone();
         let (tables, dead_letters) = self.pin_lake().await?;
         let ends = try_join_all(node.shards().iter().map(ShardHandle::read_index)).await?;
-        node.fresh_ring().await?;
+        node.refresh_control().await?;
         let control = node.cluster().to_proto();
         let shared = tables.first().map(|table| &table.pinned);
         let mut manifest = Manifest {

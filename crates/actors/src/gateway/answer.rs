@@ -166,6 +166,7 @@ impl Gateway {
                 tail_seq,
                 ..PeerPositions::default()
             }),
+            spread_tenants: self.control().map(|control| control.spread_tenants()),
             ..PeerAnswer::default()
         })
     }
