@@ -2,7 +2,7 @@
 
 Usage: aged.py WATERSHED GENERATOR FOLDER [SESSIONS_PER_HOUR]
 
-GENERATOR is the example `aged` of the crate `watershed-actors`. Needs `minio`.
+GENERATOR is the example `aged` of the crate `watershed-actors`.
 """
 
 import json
@@ -34,11 +34,10 @@ def start(binary: str, folder: Path, bucket: Bucket, *settings: str, toml: str =
     return serve(binary, folder / "node", [*bucket.settings, "lake.partition_max=hour", *settings], flags=[f"--config={file}"])
 
 
-def generate(binary: str, generator: str, folder: Path, size: tuple[int, int], sessions: str) -> None:
-    with serve_bucket(folder / "bucket") as bucket:
-        subprocess.run([generator, str(bucket.upstream_port), KEY, f"s3://{NAME}/bench", *map(str, size), sessions], check=True)
-        with start(binary, folder, bucket, "adopt_lake=true", "shards=4"):
-            bucket.wait_until_quiet()
+def generate(binary: str, command: list[str], folder: Path, bucket: Bucket) -> None:
+    subprocess.run(command, check=True)
+    with start(binary, folder, bucket, "adopt_lake=true", "shards=4"):
+        bucket.wait_until_quiet()
 
 
 def commit(node: Node) -> float:
@@ -72,19 +71,15 @@ def erase(binary: str, folder: Path, bucket: Bucket, users: range) -> dict[str, 
     (folder / "ids").write_text("".join(f"user-{number}\n" for number in users))
     command = ["lake", "delete", *TENANT, "--persons-from", str(folder / "ids")]
     with start(binary, folder, bucket, "flush_interval=1s") as node, ThreadPoolExecutor() as pool:
-        before, waits = data_files(folder), []
+        waits = []
         with bucket.measure(node) as result:
             deletion = pool.submit(node.run, *command)
             while not deletion.done():
                 waits.append(commit(node))
-        written = [path.parent for path in data_files(folder) - before if path.name.startswith(("compacted", "settled"))]
+        written = [path.parent for path in map(Path, list(bucket.written)) if path.name.startswith(("compacted", "settled"))]
         result |= {"output": deletion.result().decode().strip(), "peak_mib": node.peak_mib()}
         result |= {"files_written": len(written), "partitions_written": len(set(written))}
         return result | {"longest_time_to_commit_s": round(max(waits), 1), "afterwards": node.run(*command, "--dry-run").decode().strip()}
-
-
-def data_files(folder: Path) -> set[Path]:
-    return set((folder / "bucket" / NAME).glob("bench/*/events/data/*/*/*.parquet"))
 
 
 def retain(binary: str, folder: Path, bucket: Bucket) -> dict[str, Any]:
@@ -105,15 +100,17 @@ def main(binary: str, generator: str, root: str, sessions: str = "30") -> None:
     report: dict[str, Any] = {}
     for name, size in LAKES.items():
         folder = Path(root) / name
-        if not folder.exists():
-            generate(binary, generator, folder, size, sessions)
+        is_new = not folder.exists()
         with serve_bucket(folder / "bucket") as bucket:
+            if is_new:
+                command = [generator, str(bucket.upstream_port), KEY, f"s3://{NAME}/bench", *map(str, size), sessions]
+                generate(binary, command, folder, bucket)
             report[name] = everyday(binary, folder, bucket)
-    with serve_bucket(folder / "bucket") as bucket:
-        # An id in the middle, which the files' bounds do not rule out.
-        report["one person"] = erase(binary, folder, bucket, range(4_242, 4_243))
-        report["1000 persons"] = erase(binary, folder, bucket, range(1_000, 2_000))
-        report["retention"] = retain(binary, folder, bucket)
+            if name == "year":
+                # An id in the middle, which the files' bounds do not rule out.
+                report["one person"] = erase(binary, folder, bucket, range(4_242, 4_243))
+                report["1000 persons"] = erase(binary, folder, bucket, range(1_000, 2_000))
+                report["retention"] = retain(binary, folder, bucket)
     print_report(report)
 
 

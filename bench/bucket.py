@@ -1,41 +1,41 @@
-"""A bucket that responds after 40 ms: MinIO behind a proxy that delays and counts requests. Needs Linux."""
+"""A bucket that responds after 40 ms: SeaweedFS behind a proxy that delays and counts requests.
 
+Needs Linux, and SeaweedFS in the target folder: `cargo xtask prepare`.
+"""
+
+import json
+import os
 import socket
 import socketserver
+import subprocess
 import threading
 import time
 from collections import Counter
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
-from node import Server, serve_other, wait_until
+from node import Server, wait_until
 
 DELAY_S = 0.04
 NAME, REGION, KEY = "lake", "us-east-1", "benchmark"
-MINIO = {
-    "MINIO_ROOT_USER": KEY,
-    "MINIO_ROOT_PASSWORD": KEY,
-    "MINIO_BROWSER": "off",
-    "MINIO_UPDATE": "off",
-    "MINIO_CALLHOME_ENABLE": "off",
-    # Its limit of concurrent requests otherwise depends on the machine's memory.
-    "MINIO_API_REQUESTS_MAX": "1024",
-}
+WEED = Path(os.environ.get("CARGO_TARGET_DIR", Path(__file__).parent.parent / "target")).resolve() / "foreign/seaweedfs/bin/weed"
+PORTS = [f"{part}.port{kind}" for part in ("s3", "master", "volume", "filer") for kind in ("", ".grpc")]
 
 
 class Bucket(socketserver.ThreadingTCPServer):
     daemon_threads = True
     request_queue_size = 1024
 
-    def __init__(self, upstream: Server) -> None:
+    def __init__(self, upstream_port: int) -> None:
         super().__init__(("127.0.0.1", 0), Connection)
-        self.upstream_port = int(upstream.url.rsplit(":", 1)[1])
+        self.upstream_port = upstream_port
         self.url = f"http://127.0.0.1:{self.server_address[1]}"
         self.lock = threading.Lock()
         self.counts: Counter[str] = Counter()
         self.last_request = 0.0
+        self.written: set[str] = set()
         s3 = {"endpoint": self.url, "region": REGION, "access_key_id": KEY, "secret_access_key": KEY}
         self.settings = [f"lake.warehouse=s3://{NAME}/bench", *(f"lake.s3.{name}={value}" for name, value in s3.items())]
 
@@ -54,6 +54,7 @@ class Bucket(socketserver.ThreadingTCPServer):
         result: dict[str, Any] = {}
         with self.lock:
             self.counts.clear()
+            self.written.clear()
         began, cpu_ms = time.monotonic(), server.cpu_ms() if server else 0
         yield result
         result["wall_ms"] = round((time.monotonic() - began) * 1000)
@@ -92,6 +93,8 @@ class Connection(socketserver.StreamRequestHandler):
         self.server.count("LIST" if "list-type=" in path else "DELETE" if "?delete" in path else method, 1)
         self.server.count("requests", 1)
         self.server.count("data_file_reads", method == "GET" and path.endswith(".parquet"))
+        if method == "PUT":
+            self.server.written.add(path)
         return b"".join([*lines, line, self.rfile.read(length)])
 
     def copy_responses(self, upstream: socket.socket) -> None:
@@ -104,21 +107,37 @@ class Connection(socketserver.StreamRequestHandler):
             self.connection.shutdown(socket.SHUT_RDWR)
 
 
-def is_ready(minio: Server) -> bool:
-    with suppress(OSError):
-        minio.call("/minio/health/cluster")
-        return True
-    return False
+def free_ports(count: int) -> list[int]:
+    with ExitStack() as stack:
+        return [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(count)]
+
+
+def can_write(port: int) -> bool:
+    curl = ["curl", "--silent", "--fail", "--noproxy", "*", "--aws-sigv4", f"aws:amz:{REGION}:s3", "--user", f"{KEY}:{KEY}", "-X", "PUT"]
+    # The bucket exists if the folder was used before.
+    subprocess.run([*curl, f"http://127.0.0.1:{port}/{NAME}"], capture_output=True, check=False)
+    return subprocess.run([*curl, f"http://127.0.0.1:{port}/{NAME}/ready"], capture_output=True, check=False).returncode == 0
 
 
 @contextmanager
 def serve_bucket(folder: Path) -> Iterator[Bucket]:
-    (folder / NAME).mkdir(parents=True, exist_ok=True)
-    command = ["minio", "server", "--quiet", "--address=127.0.0.1:0", f"--certs-dir={folder / '.certs'}", str(folder)]
-    with serve_other(command, MINIO) as minio, Bucket(minio) as bucket:
-        wait_until("MinIO is ready", lambda: is_ready(minio))
-        threading.Thread(target=bucket.serve_forever, daemon=True).start()
+    folder.mkdir(parents=True, exist_ok=True)
+    user = {"name": KEY, "credentials": [{"accessKey": KEY, "secretKey": KEY}], "actions": ["Admin"]}
+    (folder / "s3.json").write_text(json.dumps({"identities": [user]}))
+    ports = dict(zip(PORTS, free_ports(len(PORTS)), strict=True))
+    command = [str(WEED), "server", "-dir=.", "-ip=127.0.0.1", "-master.peers=none", "-master.telemetry=false"]
+    command += ["-master.volumeSizeLimitMB=1024", "-volume.max=100", "-volume.preStopSeconds=0"]
+    command += ["-s3", "-s3.config=s3.json", "-s3.port.iceberg=0", *(f"-{flag}={port}" for flag, port in ports.items())]
+    with (folder / "log").open("w") as log, subprocess.Popen(command, cwd=folder, env={}, stdout=log, stderr=log) as weed:
         try:
-            yield bucket
+            wait_until("SeaweedFS is ready", lambda: can_write(ports["s3.port"]) or weed.poll() is not None, 0.3)
+            if weed.poll() is not None:
+                raise SystemExit(f"SeaweedFS has exited: see {log.name}")
+            with Bucket(ports["s3.port"]) as bucket:
+                threading.Thread(target=bucket.serve_forever, daemon=True).start()
+                try:
+                    yield bucket
+                finally:
+                    bucket.shutdown()
         finally:
-            bucket.shutdown()
+            weed.terminate()

@@ -3,7 +3,7 @@
     python bench/dashboards.py target/release/watershed FOLDER [--events 10000000] [--each]
 
 The events are those of debugging.py, and stay in FOLDER; the next run continues them. `first` has empty
-caches. Before each refresh, 30 s of further events are sent. Prints JSON. Needs `minio`.
+caches. Before each refresh, 30 s of further events are sent. Prints JSON.
 """
 
 import argparse

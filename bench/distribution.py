@@ -4,7 +4,7 @@
 
 DIR is the folder that large_queries.py has filled. The queries read its first days, with warm caches
 and default settings but for the deadline and compaction. Reports the faster of two runs.
-Needs root, cgroup v1 and `minio`.
+Needs root and cgroup v1.
 """
 
 import argparse

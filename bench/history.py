@@ -2,7 +2,7 @@
 
     python bench/history.py target/release/watershed INVOICES_CSV
 
-The CSV has the columns InvoiceNo, InvoiceDate, CustomerID, Country, Value and Lines. Prints JSON. Needs `minio`.
+The CSV has the columns InvoiceNo, InvoiceDate, CustomerID, Country, Value and Lines. Prints JSON.
 """
 
 import csv

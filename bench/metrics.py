@@ -306,7 +306,7 @@ if __name__ == "__main__":
     parser.add_argument("--servers", nargs="+", choices=SERVERS, default=SERVERS)
     parser.add_argument("--loads", nargs="+", choices=list(QUERIES), default=list(QUERIES))
     parser.add_argument("--baseline", help="another binary of Watershed, which only stores the loads")
-    parser.add_argument("--bucket", action="store_true", help="also queries a delayed bucket; needs minio")
+    parser.add_argument("--bucket", action="store_true", help="also queries a delayed bucket")
     parser.add_argument("--keep", type=Path, metavar="FOLDER", help="keeps the requests and the servers' data here")
     parser.add_argument("--programs", type=Path, default=TARGET / "foreign/prometheus/usr/bin")
     main(parser.parse_args())

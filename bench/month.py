@@ -4,7 +4,7 @@
     python bench/month.py target/release/watershed DIR [--events N] [--only NAME] [--no-engines]
 
 An empty DIR is filled first: a local lake, and a copy of it in the bucket. The other engines read
-the Iceberg table in the bucket. Prints JSON, and fails if the results differ. Needs `minio`.
+the Iceberg table in the bucket. Prints JSON, and fails if the results differ.
 """
 
 import argparse

@@ -3,7 +3,7 @@
     python bench/rules.py target/release/watershed [--rules 1000] [--kinds promql search]
 
 The events are those of debugging.py, and 5 000 counters every 15 s. The node has default settings
-and a delayed bucket. Each rule reads five minutes, and each group has 20. Prints JSON. Needs `minio`.
+and a delayed bucket. Each rule reads five minutes, and each group has 20. Prints JSON.
 """
 
 import argparse

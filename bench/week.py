@@ -2,7 +2,7 @@
 
     python bench/week.py target/release/watershed [--writer EARLIER_RELEASE]
 
-Each query runs after a restart with an empty cache, and then once more. Prints JSON. Needs `minio`.
+Each query runs after a restart with an empty cache, and then once more. Prints JSON.
 """
 
 import argparse
