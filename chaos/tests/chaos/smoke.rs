@@ -112,10 +112,11 @@ mod long {
         run_alone(&["--seed", &seed, "--duration", DURATION, "--faults", FAULTS]);
     }
 
-    /// `wipe` comes only once, which leaves the committer time to compact.
+    /// `wipe` comes only once, and the load is long: in this bucket a commit can take a minute, and
+    /// a compaction needs two.
     #[test]
     fn slow_and_failing_bucket_loses_and_repeats_nothing() {
-        let report = run_in_a_failing_bucket("wipe");
+        let report = run_in_a_failing_bucket("wipe", "240s");
         for name in ["files by month", "metadata after replace"] {
             assert!(report["bucket"][name].is_u64(), "no {name}: {report}");
         }
@@ -123,14 +124,14 @@ mod long {
 
     #[test]
     fn repeated_kills_in_a_failing_bucket_lose_and_repeat_nothing() {
-        run_in_a_failing_bucket("kill");
+        run_in_a_failing_bucket("kill", "90s");
     }
 
-    fn run_in_a_failing_bucket(faults: &str) -> serde_json::Value {
+    fn run_in_a_failing_bucket(faults: &str, duration: &str) -> serde_json::Value {
         let report = run(&[
             "--bucket",
             "--duration",
-            "90s",
+            duration,
             "--faults",
             faults,
             "--rate",
