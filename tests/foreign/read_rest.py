@@ -42,7 +42,7 @@ def duckdb(url: str, token: str, s3: dict[str, str], table: str) -> list[str]:
 
 
 def clickhouse(url: str, token: str, s3: dict[str, str], table: str) -> list[str]:
-    # Only the long suites install ClickHouse, beside this environment.
+    # Only the long tests install ClickHouse, beside this environment.
     sys.path += glob(os.path.dirname(sys.prefix) + "/clickhouse/lib/python*/site-packages")
     from chdb.session import Session
 

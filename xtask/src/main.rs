@@ -15,11 +15,11 @@ use std::process::{Command, ExitCode};
 
 const HELP: &str = "cargo xtask <task>
 
-  test     the gate; --all adds the long suites, --ci fails if a prerequisite is missing
+  test     the gate; --all adds the long tests, --ci fails if a prerequisite is missing
   rotate   SECONDS: for that long, starts the long tests that passed least recently
   lint     format, tidy, licences, JavaScript, Python, clippy
   tidy     project rules: layers, terms, links
-  prepare  installs the gate's programs into the target folder; --all adds those of the long suites
+  prepare  installs the gate's programs into the target folder; --all adds those of the long tests
            --system installs Debian's packages on the machine instead, and needs root
   package  packages the client crate and builds its example outside the workspace
   dist     builds the archive, .deb, container image, checksums and SBOM

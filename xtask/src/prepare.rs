@@ -34,7 +34,7 @@ pub(crate) fn task(root: &Path, flags: impl Iterator<Item = String>) -> anyhow::
     }
 }
 
-/// Installs what is absent or was pinned otherwise; with `all`, also for the long suites.
+/// Installs what is absent or was pinned otherwise; with `all`, also for the long tests.
 pub(crate) fn prepare(root: &Path, all: bool) -> anyhow::Result<()> {
     let folder = target(root).join("foreign");
     // `test` finds and reports the programs that remain missing.

@@ -120,7 +120,7 @@ pub struct Config {
     pub memory_budget: SizeSetting,
     /// Bytes of requests in flight; more is refused with `RESOURCE_EXHAUSTED`.
     pub budget: SizeSetting,
-    /// Minimum time that archived events stay in the hot tier; at least the deduplication window of ten minutes.
+    /// Age at which archived events leave the hot tier. Whatever the value, they stay for the ten minutes in which retries are recognised, unless a deletion or a full disk removes them.
     pub hot_retention: DurationSetting,
     /// Without a lake: the time since their arrival after which events are deleted. `0s` keeps them.
     pub hot_max_age: DurationSetting,

@@ -37,10 +37,15 @@ export async function startBrowser({ cachesPages = false } = {}) {
   return { page, close };
 }
 
-/** Waits until everything has been loaded and drawn. @param {Page} page */
+/** Waits until everything has been loaded and drawn. A form starts loading in a timer. @param {Page} page */
 export async function idle(page) {
-  await page.waitForFunction(() => !document.querySelector('[aria-busy="true"]'), null, { polling: 50 });
-  await page.evaluate(() => new Promise((done) => requestAnimationFrame(() => setTimeout(done))));
+  const drawn = () => page.evaluate(() => new Promise((done) => requestAnimationFrame(() => setTimeout(done))));
+  const isIdle = () => !document.querySelector('[aria-busy="true"]');
+  await page.waitForFunction(isIdle, null, { polling: 50 });
+  await drawn();
+  if (await page.evaluate(isIdle)) return;
+  await page.waitForFunction(isIdle, null, { polling: 50 });
+  await drawn();
 }
 
 /** Like `idle`, and fails if the page shows an error. @param {Page} page */

@@ -15,7 +15,7 @@ const TEMPLATES: [&str; 2] = [
     "usr/share/prometheus/alertmanager/email.tmpl",
 ];
 
-/// With `all`, also for the long suites.
+/// With `all`, also for the long tests.
 pub(super) fn install(root: &Path, all: bool) -> anyhow::Result<()> {
     debian(all)?;
     ALERTMANAGER.install(root)?;
@@ -40,7 +40,7 @@ pub(crate) struct Program {
     /// The files that tests use.
     files: &'static [&'static str],
     pub(crate) packages: &'static [&'static str],
-    /// Only the long suites need it.
+    /// Only the long tests need it.
     is_long: bool,
 }
 
