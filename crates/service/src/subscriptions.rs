@@ -50,14 +50,14 @@ impl Subscriptions {
         &self,
         request: proto::SubscribeRequest,
     ) -> Result<impl Stream<Item = Result<Message<E>, StreamError>> + Send + use<E>, Refusal> {
-        let opened = self.streams().open(self.tenant.clone(), request).await;
+        let opened = Box::pin(self.streams().open(self.tenant.clone(), request)).await;
         let stream = opened.map_err(|error| self.refusal(error))?;
         Ok(stream.messages(self.streams()))
     }
 
     /// Starts a live query.
     pub async fn live(&self, request: LiveRequest) -> Result<LiveQuery, Refusal> {
-        let opened = self.streams().live(self.tenant.clone(), request).await;
+        let opened = Box::pin(self.streams().live(self.tenant.clone(), request)).await;
         let mut live = opened.map_err(|error| self.refusal(error))?;
         Ok(LiveQuery {
             schema: live.schema(),
