@@ -1,4 +1,4 @@
-//! jemalloc, with its settings and with zeroed memory that stays mapped.
+//! jemalloc, with its settings, a count of each thread's memory, and zeroed memory that stays mapped.
 #![expect(
     unsafe_code,
     reason = "an allocator is an unsafe trait, and jemalloc reads its settings from a named symbol"
@@ -7,6 +7,7 @@
 use std::alloc::{GlobalAlloc, Layout};
 
 use tikv_jemallocator::Jemalloc;
+use watershed_memory::count_allocation;
 
 #[global_allocator]
 static ALLOCATOR: Allocator = Allocator;
@@ -27,18 +28,22 @@ struct Allocator;
 // SAFETY: All blocks come from `Jemalloc`, and go back to it with the caller's arguments.
 unsafe impl GlobalAlloc for Allocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
+        count_allocation(layout.size().cast_signed());
         unsafe { Jemalloc.alloc(layout) }
     }
 
     unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
+        count_allocation(-layout.size().cast_signed());
         unsafe { Jemalloc.dealloc(block, layout) }
     }
 
     unsafe fn realloc(&self, block: *mut u8, layout: Layout, new_size: usize) -> *mut u8 {
+        count_allocation(new_size.cast_signed() - layout.size().cast_signed());
         unsafe { Jemalloc.realloc(block, layout, new_size) }
     }
 
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
+        count_allocation(layout.size().cast_signed());
         if layout.size() > FILLED_BYTES_MAX {
             return unsafe { Jemalloc.alloc_zeroed(layout) };
         }

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use crate::{Exhausted, Purpose};
+use crate::{Exhausted, Purpose, meter};
 
 /// The time that a request waits for memory before it is refused.
 pub const BRIEF_WAIT: Duration = Duration::from_secs(1);
@@ -190,6 +190,11 @@ impl Reservation {
         self.bytes
     }
 
+    fn own(&mut self, bytes: usize) {
+        self.bytes += bytes;
+        meter::reserved(bytes);
+    }
+
     /// Adds `bytes` without waiting.
     ///
     /// # Errors
@@ -213,7 +218,8 @@ impl Reservation {
             });
         }
         state.used_bytes[self.purpose as usize] += bytes;
-        self.bytes += bytes;
+        drop(state);
+        self.own(bytes);
         Ok(())
     }
 
@@ -246,7 +252,7 @@ impl Reservation {
     /// Adds `bytes` even beyond the limit, for memory that is already allocated.
     pub fn force_grow(&mut self, bytes: usize) {
         self.budget.0.lock().used_bytes[self.purpose as usize] += bytes;
-        self.bytes += bytes;
+        self.own(bytes);
     }
 
     /// Returns up to `bytes` to the budget.
@@ -254,6 +260,7 @@ impl Reservation {
         let bytes = bytes.min(self.bytes);
         if bytes > 0 {
             self.bytes -= bytes;
+            meter::released(bytes);
             let mut state = self.budget.0.lock();
             state.used_bytes[self.purpose as usize] -= bytes;
             state.grant();
@@ -326,10 +333,11 @@ impl<'a> Queued<'a> {
 
 impl Drop for Queued<'_> {
     fn drop(&mut self) {
-        let mut state = self.reservation.budget.0.lock();
+        let budget = self.reservation.budget.clone();
+        let mut state = budget.0.lock();
         match state.waiters[self.reservation.purpose as usize].remove(&self.ticket) {
             Some(_) => state.grant(),
-            None => self.reservation.bytes += self.bytes,
+            None => self.reservation.own(self.bytes),
         }
     }
 }

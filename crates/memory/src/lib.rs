@@ -7,10 +7,13 @@
 
 mod budget;
 mod exhausted;
+mod meter;
 mod purpose;
+pub mod request;
 mod system;
 
 pub use budget::{BRIEF_WAIT, MemoryBudget, Reservation, STALLED_AFTER};
 pub use exhausted::Exhausted;
+pub use meter::count_allocation;
 pub use purpose::Purpose;
 pub use system::process_limit_bytes;

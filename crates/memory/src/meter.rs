@@ -1,0 +1,26 @@
+//! The memory that the current thread has allocated without a reservation.
+//!
+//! The allocator adds to it, and reservations subtract from it. Only differences have a meaning.
+
+use std::cell::Cell;
+
+thread_local! {
+    static UNRESERVED: Cell<isize> = const { Cell::new(0) };
+}
+
+/// Counts an allocation, or with a negative size a release. It allocates nothing itself.
+pub fn count_allocation(bytes: isize) {
+    UNRESERVED.set(UNRESERVED.get().wrapping_add(bytes));
+}
+
+pub(crate) fn reserved(bytes: usize) {
+    count_allocation(bytes.cast_signed().wrapping_neg());
+}
+
+pub(crate) fn released(bytes: usize) {
+    count_allocation(bytes.cast_signed());
+}
+
+pub(crate) fn read() -> isize {
+    UNRESERVED.get()
+}
