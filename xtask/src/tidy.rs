@@ -29,13 +29,14 @@ const fn layer(
 const LAYERS: &[Layer] = &[
     layer("schema", &[], &["arrow-array"]),
     layer("memory", &[], &[]),
+    layer("supervision", &[], &[]),
     layer("sample", &[], &["opentelemetry-proto"]),
     layer("visitor", &[], &[]),
     layer("grouping", &[], &[]),
     layer("traces", &[], &[]),
     layer("promql", &[], &["promql-parser"]),
     layer("panels", &["schema", "promql"], &[]),
-    layer("alerts", &["panels", "promql"], &[]),
+    layer("alerts", &["schema", "panels", "promql"], &[]),
     layer("notify", &["panels", "alerts"], &["rustls", "tokio-rustls"]),
     layer("series", &["promql"], &[]),
     layer(
@@ -44,10 +45,14 @@ const LAYERS: &[Layer] = &[
         &["opentelemetry-proto"],
     ),
     layer("import", &["schema", "sources", "visitor"], &["parquet"]),
-    layer("cluster", &["schema"], &["openraft", "hashring"]),
+    layer(
+        "cluster",
+        &["supervision", "schema"],
+        &["openraft", "hashring"],
+    ),
     layer(
         "peer",
-        &["schema"],
+        &["supervision", "schema"],
         &[
             "ractor",
             "ractor_cluster",
@@ -57,7 +62,11 @@ const LAYERS: &[Layer] = &[
             "rcgen",
         ],
     ),
-    layer("hot", &["schema", "sample", "sources"], &["rusqlite"]),
+    layer(
+        "hot",
+        &["supervision", "schema", "sample", "sources"],
+        &["rusqlite"],
+    ),
     layer("catalog", &[], &["rusqlite", "iceberg"]),
     layer(
         "lake",
@@ -74,7 +83,16 @@ const LAYERS: &[Layer] = &[
     ),
     layer(
         "actors",
-        &["schema", "memory", "cluster", "hot", "lake", "catalog"],
+        &[
+            "supervision",
+            "alerts",
+            "schema",
+            "memory",
+            "cluster",
+            "hot",
+            "lake",
+            "catalog",
+        ],
         &["ractor"],
     ),
     layer(
@@ -96,7 +114,15 @@ const LAYERS: &[Layer] = &[
     layer(
         "access",
         &[
-            "schema", "memory", "sources", "cluster", "hot", "lake", "actors", "storage",
+            "supervision",
+            "schema",
+            "memory",
+            "sources",
+            "cluster",
+            "hot",
+            "lake",
+            "actors",
+            "storage",
         ],
         &["aws-lc-rs"],
     ),
@@ -110,8 +136,24 @@ const LAYERS: &[Layer] = &[
     layer(
         "service",
         &[
-            "schema", "memory", "sources", "cluster", "hot", "lake", "query", "actors", "streams",
-            "access", "backup", "grouping", "traces", "promql", "series", "panels", "alerts",
+            "supervision",
+            "schema",
+            "memory",
+            "sources",
+            "cluster",
+            "hot",
+            "lake",
+            "query",
+            "actors",
+            "streams",
+            "access",
+            "backup",
+            "grouping",
+            "traces",
+            "promql",
+            "series",
+            "panels",
+            "alerts",
             "notify",
         ],
         &[],
@@ -128,6 +170,7 @@ const LAYERS: &[Layer] = &[
     layer(
         "node",
         &[
+            "supervision",
             "schema",
             "sample",
             "sources",
@@ -151,6 +194,7 @@ const LAYERS: &[Layer] = &[
     layer(
         "cli",
         &[
+            "memory",
             "schema",
             "sources",
             "node",

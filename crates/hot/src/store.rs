@@ -85,7 +85,10 @@ impl Store {
         let of_thread = Arc::clone(&queue);
         let writer = std::thread::Builder::new()
             .name("hot-writer".to_owned())
-            .spawn(move || writer::run(connection, space, next_seq, &of_thread))
+            .spawn(move || {
+                let write = || writer::run(connection, space, next_seq, &of_thread);
+                watershed_supervision::essential_thread("log-writer", write);
+            })
             .map_err(|error| HotError::Sqlite(error.to_string()))?;
         let writer = Mutex::new(Some(writer));
         Ok(Self {

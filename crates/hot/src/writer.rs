@@ -132,6 +132,7 @@ pub(crate) fn run(
 ) {
     space.step(&connection, true);
     while let Some(group) = queue.take(space.pause()) {
+        watershed_supervision::inject("log-writer");
         let (writes, dones): (Vec<_>, Vec<_>) = group.into_iter().unzip();
         let result = commit(&mut connection, &writes, next_seq)
             .and_then(|reached| space.files.check().map(|()| reached));

@@ -43,7 +43,6 @@ pub struct Fabric {
     directory: Arc<Directory>,
     address: SocketAddr,
     listening: JoinHandle<()>,
-    failed: watch::Receiver<Option<String>>,
 }
 
 impl Fabric {
@@ -74,22 +73,18 @@ impl Fabric {
             return Err(StartError::AlreadyStarted);
         }
         let started = start_actors(config, service, address).await;
-        let (home, failed) = started.inspect_err(|_| IS_STARTED.store(false, Ordering::SeqCst))?;
+        let home = started.inspect_err(|_| IS_STARTED.store(false, Ordering::SeqCst))?;
         if !home.involves_guest(home.me) {
             tracing::info!(node = %home.me, %address, "listening for nodes");
         }
         let directory = Arc::new(Directory::new(Arc::clone(&home)));
-        let listening = tokio::spawn(listener::run(
-            Arc::clone(&home),
-            Arc::clone(&directory),
-            listener,
-        ));
+        let listening = listener::run(Arc::clone(&home), Arc::clone(&directory), listener);
+        let listening = tokio::spawn(watershed_supervision::essential("peer-listener", listening));
         Ok(Self {
             home,
             directory,
             address,
             listening,
-            failed,
         })
     }
 
@@ -103,12 +98,6 @@ impl Fabric {
     #[must_use]
     pub fn boot(&self) -> BootId {
         self.home.boot
-    }
-
-    /// Becomes `Some` when an actor failed, which is a fault of the program: the node should end.
-    #[must_use]
-    pub fn failed(&self) -> watch::Receiver<Option<String>> {
-        self.failed.clone()
     }
 
     /// Returns when an authenticated member has refused this node as removed from the cluster.
@@ -244,15 +233,12 @@ impl Fabric {
     }
 }
 
-type Started = (Arc<LocalNode>, watch::Receiver<Option<String>>);
-
 async fn start_actors(
     config: Config,
     service: Arc<dyn Service>,
     address: SocketAddr,
-) -> Result<Started, StartError> {
-    let (failed, failures) = watch::channel(None);
-    let (root, _) = Root::spawn(None, Root, failed).await?;
+) -> Result<Arc<LocalNode>, StartError> {
+    let (root, _) = Root::spawn(None, Root, ()).await?;
     let (boot, credentials) = (BootId(token()), Credentials::new(&config));
     let (tokens, arrivals) = (Arc::new(Tokens::default()), Arc::new(Arrivals::default()));
     let advertised = config.advertised(address);
@@ -279,7 +265,7 @@ async fn start_actors(
         sessions,
         root: root.get_cell(),
     };
-    Ok((Arc::new(home), failures))
+    Ok(Arc::new(home))
 }
 
 async fn start_library(
@@ -311,7 +297,7 @@ async fn start_library(
     Ok(Server::spawn_linked(None, server, (), root).await?.0)
 }
 
-/// The supervisor of all actors.
+/// The supervisor of the actors that connect nodes. The failure of one ends the node.
 struct Root;
 
 enum Nothing {}
@@ -320,28 +306,21 @@ impl ractor::Message for Nothing {}
 
 impl Actor for Root {
     type Msg = Nothing;
-    type State = watch::Sender<Option<String>>;
-    type Arguments = watch::Sender<Option<String>>;
+    type State = ();
+    type Arguments = ();
 
-    async fn pre_start(
-        &self,
-        _: ActorRef<Nothing>,
-        failed: Self::Arguments,
-    ) -> Result<Self::State, ActorProcessingErr> {
-        Ok(failed)
+    async fn pre_start(&self, _: ActorRef<Nothing>, (): ()) -> Result<(), ActorProcessingErr> {
+        Ok(())
     }
 
     async fn handle_supervisor_evt(
         &self,
         _: ActorRef<Nothing>,
         event: SupervisionEvent,
-        failed: &mut Self::State,
+        (): &mut (),
     ) -> Result<(), ActorProcessingErr> {
         match event {
-            SupervisionEvent::ActorFailed(actor, reason) => {
-                tracing::error!(actor = %actor.get_id(), %reason, "an actor failed");
-                failed.send_replace(Some(reason.to_string()));
-            }
+            SupervisionEvent::ActorFailed(_, reason) => watershed_supervision::fail(reason),
             SupervisionEvent::ActorStarted(_)
             | SupervisionEvent::ActorTerminated(..)
             | SupervisionEvent::ProcessGroupChanged(_)

@@ -116,6 +116,7 @@ impl Actor for Dispatcher {
         Frame(frame, reply): Frame,
         state: &mut State,
     ) -> Result<(), ActorProcessingErr> {
+        watershed_supervision::inject("peer-dispatcher");
         while state.calls.try_join_next().is_some() {}
         let promise = Promise(Some(reply));
         match wire::read(frame.into()) {

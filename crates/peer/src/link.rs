@@ -46,7 +46,8 @@ impl Link {
                 }
             }
             let key = connection.candidate.key;
-            let why = keep(&home, &peer, connection, stopped).await;
+            let session = Box::pin(keep(&home, &peer, connection, stopped));
+            let why = watershed_supervision::essential("peer", session).await;
             peer.session_down(key, why);
         });
         Self { stop, task }

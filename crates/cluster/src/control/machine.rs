@@ -45,6 +45,9 @@ struct Log {
     revision: u32,
     commands: usize,
     bytes: usize,
+    /// Whether it has the value of an object that was replaced or deleted since.
+    has_old_values: bool,
+    is_expired: bool,
 }
 
 impl Log {
@@ -69,6 +72,17 @@ impl Control {
         self.0.lock().failure.clone()
     }
 
+    /// Whether the log or its snapshot has the value of an object that was replaced or deleted since.
+    #[must_use]
+    pub fn has_old_values(&self) -> bool {
+        self.0.lock().log.has_old_values
+    }
+
+    /// Makes the next checkpoint due, however short the log is.
+    pub fn expire(&self) {
+        self.0.lock().log.is_expired = true;
+    }
+
     /// If the log should be trimmed, keeps the current state for a snapshot and returns its position.
     /// The caller purges up to there before it calls again.
     ///
@@ -78,7 +92,8 @@ impl Control {
     pub fn checkpoint(&self) -> Option<Lsn> {
         let mut inner = self.0.lock();
         let (view, log) = (Arc::clone(&inner.view.borrow()), &inner.log);
-        let is_long = log.commands >= LOG_COMMANDS_MAX || log.bytes >= LOG_BYTES_MAX;
+        let is_long =
+            log.is_expired || log.commands >= LOG_COMMANDS_MAX || log.bytes >= LOG_BYTES_MAX;
         let is_due = view.minimum.revision > log.revision || view.minimum.revision > 0 && is_long;
         inner.checkpoint = None;
         let at = inner.applied.filter(|_| is_due)?;
@@ -103,6 +118,8 @@ impl Inner {
             ))
         })?;
         let mut view = ControlView::clone(&self.view.borrow());
+        self.log.has_old_values |=
+            matches!(&command, Command::ObjectChange(change) if change.expected_version > 0);
         let outcome = view.apply(command);
         check_minimum(&view.minimum)?;
         self.view.send_replace(Arc::new(view));

@@ -42,7 +42,9 @@ impl Pulse {
     #[must_use]
     pub fn start() -> Self {
         let beating = Arc::new(Beating::default());
-        tokio::spawn(run(Arc::downgrade(&beating)));
+        let hearts = Arc::downgrade(&beating);
+        let beat = move || run(Weak::clone(&hearts));
+        tokio::spawn(watershed_supervision::restarted("heartbeats", beat));
         Self(beating)
     }
 

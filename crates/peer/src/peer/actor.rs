@@ -83,6 +83,7 @@ impl Actor for PeerActor {
         message: PeerMessage,
         state: &mut State,
     ) -> Result<(), ActorProcessingErr> {
+        watershed_supervision::inject("peer");
         match message {
             PeerMessage::SetAddress(address) => state.set_address(address),
             PeerMessage::Dial => state.dial(),
