@@ -1,12 +1,13 @@
 //! Dashboards and saved searches.
 
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::Panel;
-use crate::document::{Invalid, Span, at_most, invalid, is_default};
+use crate::document::{Invalid, Span, at_most, bounded_list, invalid, is_default};
 
-const PANELS_MAX: usize = 100;
+/// The panels of a dashboard, and of a request.
+pub const PANELS_MAX: usize = 100;
 const VARIABLES_MAX: usize = 16;
 const VALUE_BYTES_MAX: usize = 1_024;
 const REFRESH_MIN: Span = Span(5_000);
@@ -38,8 +39,17 @@ pub struct Dashboard {
     #[serde(skip_serializing_if = "is_default")]
     #[schemars(length(max = VARIABLES_MAX))]
     pub variables: Vec<Variable>,
-    #[schemars(length(max = PANELS_MAX))]
+    #[serde(deserialize_with = "panel_list")]
+    #[schemars(with = "Vec<Panel>", length(max = PANELS_MAX))]
     pub panels: Vec<Panel>,
+}
+
+/// Reads up to [`PANELS_MAX`] panels.
+///
+/// # Errors
+/// For anything else.
+pub fn panel_list<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Panel>, D::Error> {
+    bounded_list(from, "panels", PANELS_MAX)
 }
 
 /// A value that the viewer chooses.
@@ -99,7 +109,6 @@ impl Dashboard {
             "bytes",
             VALUE_BYTES_MAX,
         )?;
-        at_most("panels", self.panels.len(), "entries", PANELS_MAX)?;
         if let Some(refresh) = self.refresh.filter(|refresh| *refresh < REFRESH_MIN) {
             return invalid(format!("refresh: {refresh} is less than {REFRESH_MIN}"));
         }

@@ -2,13 +2,17 @@
 
 use std::borrow::Cow;
 use std::fmt;
+use std::marker::PhantomData;
 
 use chrono::{DateTime, SecondsFormat};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
-use serde::de::{DeserializeOwned, Error as _, SeqAccess, Visitor};
+use serde::de::{DeserializeOwned, Error as _, IgnoredAny, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde_saphyr::budget::BudgetBreach;
 
 const BYTES_MAX: usize = 1 << 20;
+/// The texts of a YAML document, counting those of each alias again.
+const EXPANDED_BYTES_MAX: usize = 4 << 20;
 /// Ten years.
 const SPAN_MS_MAX: i64 = 3_660 * 86_400_000;
 
@@ -51,12 +55,18 @@ pub fn at_most(field: &str, count: usize, unit: &str, limit: usize) -> Result<()
 pub fn read<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Invalid> {
     let text = text_of(bytes)?;
     // YAML forbids some tabs and escapes of JSON.
-    if text.trim_start().starts_with('{')
-        && serde_json::from_str::<serde::de::IgnoredAny>(&text).is_ok()
-    {
+    if text.trim_start().starts_with('{') && serde_json::from_str::<IgnoredAny>(&text).is_ok() {
         return serde_json::from_str(&text).map_err(|error| Invalid(error.to_string()));
     }
-    serde_saphyr::from_str(&text).map_err(|error| Invalid(error.without_snippet().to_string()))
+    let budget = serde_saphyr::budget! { max_total_scalar_bytes: EXPANDED_BYTES_MAX };
+    let parsed =
+        serde_saphyr::from_str_with_options(&text, serde_saphyr::options! { budget: budget });
+    parsed.map_err(|error| match error.budget_breach() {
+        Some(BudgetBreach::ScalarBytes { .. }) => Invalid(format!(
+            "file: with its aliases it has more than {EXPANDED_BYTES_MAX} bytes of text, which is the limit"
+        )),
+        _ => Invalid(error.without_snippet().to_string()),
+    })
 }
 
 /// The text of a file, without its byte order mark.
@@ -111,6 +121,48 @@ pub fn one_or_many<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<String>, D:
         }
     }
     from.deserialize_any(Texts)
+}
+
+/// Reads a list, or null as an empty one. A few bytes of text can stand for a large `T`, so entries
+/// beyond the limit are only counted.
+///
+/// # Errors
+/// For any other value, and for a list that is too long.
+pub fn bounded_list<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
+    from: D,
+    field: &'static str,
+    limit: usize,
+) -> Result<Vec<T>, D::Error> {
+    struct Entries<T>(&'static str, usize, PhantomData<T>);
+
+    impl<'de, T: Deserialize<'de>> Visitor<'de> for Entries<T> {
+        type Value = Vec<T>;
+
+        fn expecting(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+            out.write_str("a list")
+        }
+
+        fn visit_none<E>(self) -> Result<Vec<T>, E> {
+            Ok(Vec::new())
+        }
+
+        fn visit_some<D: Deserializer<'de>>(self, from: D) -> Result<Vec<T>, D::Error> {
+            from.deserialize_seq(self)
+        }
+
+        fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Vec<T>, A::Error> {
+            let Self(field, limit, _) = self;
+            let entries = std::iter::from_fn(|| list.next_element().transpose()).take(limit);
+            let entries: Vec<T> = entries.collect::<Result<_, _>>()?;
+            let mut count = entries.len();
+            while count >= limit && list.next_element::<IgnoredAny>()?.is_some() {
+                count += 1;
+            }
+            at_most(field, count, "entries", limit).map_err(A::Error::custom)?;
+            Ok(entries)
+        }
+    }
+    from.deserialize_option(Entries(field, limit, PhantomData))
 }
 
 /// RFC 3339 in UTC.

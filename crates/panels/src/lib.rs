@@ -8,11 +8,11 @@ mod ready_made;
 #[cfg(test)]
 mod tests;
 
-pub use dashboard::{Dashboard, SavedSearch, Variable, check_variable};
+pub use dashboard::{Dashboard, PANELS_MAX, SavedSearch, Variable, check_variable, panel_list};
 pub use document::{
-    Invalid, Span, at_most, invalid, is_default, one_or_many, one_or_many_schema, read, rfc3339,
-    text_of,
+    Invalid, Span, at_most, bounded_list, invalid, is_default, one_or_many, one_or_many_schema,
+    read, rfc3339, text_of,
 };
-pub use links::{events_link, term};
+pub use links::{encoded, events_link, term};
 pub use panel::{Display, Labels, Panel, Query, QueryKind};
 pub use ready_made::{READY_MADE, ReadyMade};

@@ -36,16 +36,23 @@ pub fn events_link(tenant: &str, search: &str, from_ms: i64, to_ms: i64) -> Stri
         ("&tenant", tenant),
     ];
     for (name, value) in pairs.into_iter().filter(|(_, value)| !value.is_empty()) {
-        link.extend([name, "="]);
-        for byte in value.bytes() {
-            if byte.is_ascii_alphanumeric() || b"-_.:".contains(&byte) {
-                link.push(byte.into());
-            } else {
-                write!(link, "%{byte:02X}").expect("invariant: a string takes any text");
-            }
-        }
+        link.extend([name, "=", &encoded(value, b"-_.:")]);
     }
     link
+}
+
+/// A value for a URL, in which only letters, digits and the signs `kept` stay as they are.
+#[must_use]
+pub fn encoded(value: &str, kept: &[u8]) -> String {
+    let mut out = String::new();
+    for byte in value.bytes() {
+        if byte.is_ascii_alphanumeric() || kept.contains(&byte) {
+            out.push(byte.into());
+        } else {
+            write!(out, "%{byte:02X}").expect("invariant: a string takes any text");
+        }
+    }
+    out
 }
 
 fn is_column(name: &str) -> bool {

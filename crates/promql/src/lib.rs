@@ -25,4 +25,4 @@ pub use plan::Kind;
 pub use query::{Answer, Query, Selector, Value};
 pub use series::{STALE_BITS, Samples, Series};
 pub use steps::Steps;
-pub use syntax::{parse_duration, parse_selector};
+pub use syntax::{Selectors, parse_duration, parse_selector, translate_regex};

@@ -11,6 +11,7 @@ mod prepare;
 mod tokens;
 
 pub use duration::parse_duration;
+pub use pattern::translate as translate_regex;
 use promql_parser::parser::Expr;
 
 pub(crate) use self::duration::DURATION_MS_MAX;
@@ -23,11 +24,38 @@ use crate::{Error, Matcher, Steps};
 /// # Errors
 /// When the text is something else, or exceeds a limit.
 pub fn parse_selector(text: &str) -> Result<Vec<Matcher>, Error> {
-    let (expr, prepared) = prepare::read(text, Steps::instant(0))?;
-    match expr {
-        Expr::VectorSelector(selector) if selector.at.is_none() && selector.offset.is_none() => {
-            prepared.matchers(&selector)
+    Selectors::default().parse(text)
+}
+
+/// Reads selectors whose regular expressions share the memory limit of one query.
+#[derive(Debug, Default)]
+pub struct Selectors {
+    pattern_bytes: usize,
+}
+
+impl Selectors {
+    /// Like [`parse_selector`].
+    ///
+    /// # Errors
+    /// Also when it exceeds the limit together with those before it.
+    pub fn parse(&mut self, text: &str) -> Result<Vec<Matcher>, Error> {
+        let mut prepared = prepare::Prepared::default();
+        prepared.patterns.bytes = self.pattern_bytes;
+        let expr = prepared.read(text, Steps::instant(0));
+        self.pattern_bytes = prepared.patterns.bytes;
+        match expr? {
+            Expr::VectorSelector(selector)
+                if selector.at.is_none() && selector.offset.is_none() =>
+            {
+                prepared.matchers(&selector)
+            }
+            _ => invalid(format!("{:?} is not a plain selector", excerpt(text))),
         }
-        _ => invalid(format!("{:?} is not a plain selector", excerpt(text))),
+    }
+
+    /// The memory that the expressions may take.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        self.pattern_bytes
     }
 }

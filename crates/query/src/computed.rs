@@ -4,22 +4,23 @@
 //! answered for rows of any age.
 
 mod needs;
+mod person_id;
 mod read_links;
 pub(crate) mod row;
 
 use datafusion::common::tree_node::{TreeNode as _, TreeNodeRecursion};
 use datafusion::common::{JoinType, Result};
 use datafusion::functions_aggregate::expr_fn::{array_agg, bool_or, count, max, min};
-use datafusion::logical_expr::{Expr, ExprFunctionExt as _, LogicalPlan, ScalarUDF, when};
+use datafusion::logical_expr::{Expr, ExprFunctionExt as _, LogicalPlan, when};
 use datafusion::prelude::{DataFrame, coalesce, col, lit};
 use watershed_schema::{COMPUTED, Column, EventType, TenantId};
 
 use crate::functions::JSON_GET;
-use crate::persons::{Keys, latest_traits, person_of};
-use crate::scan::events::Events;
+use crate::persons::{Keys, latest_traits};
 use crate::{Engine, QueryError};
 
 pub(crate) use needs::Needs;
+use person_id::Resolver;
 
 const PERSON_ID: &str = "person_id";
 const PERSON: &str = "person";
@@ -54,8 +55,9 @@ impl Engine {
         let of = |error| QueryError::of(error, self.limits.memory_bytes);
         let mut events = events;
         if needs.reads_other_events() {
-            let person = self.person_function(tenant, &events).await?;
-            events = with_persons(events, &person, needs).map_err(of)?;
+            let resolver = Resolver::of(self, tenant, &events).await?;
+            let all = resolver.with_person_id(events);
+            events = all.and_then(|all| with_persons(all, needs)).map_err(of)?;
         }
         let mut added = Vec::new();
         for name in NAMES.iter().filter(|name| needs.has(name)) {
@@ -74,23 +76,8 @@ impl Engine {
         tenant: &TenantId,
         events: DataFrame,
     ) -> Result<DataFrame, QueryError> {
-        let person = self.person_function(tenant, &events).await?;
-        persons(events, &person).map_err(|error| QueryError::of(error, self.limits.memory_bytes))
-    }
-
-    /// The function of `actor_id` and `anonymous_id`, with at least the links of these events.
-    async fn person_function(
-        &self,
-        tenant: &TenantId,
-        events: &DataFrame,
-    ) -> Result<ScalarUDF, QueryError> {
-        let scanned = match events.logical_plan() {
-            LogicalPlan::TableScan(scan) => Events::of(scan),
-            _ => None,
-        };
-        let scanned = scanned.filter(|events| events.tenant == *tenant);
-        let scanned = scanned.ok_or_else(|| QueryError::internal("not a scan of events"))?;
-        Ok(person_of(Box::pin(self.links(scanned)).await?))
+        let resolver = Resolver::of(self, tenant, &events).await?;
+        persons(&resolver).map_err(|error| QueryError::of(error, self.limits.memory_bytes))
     }
 }
 
@@ -139,13 +126,7 @@ fn extended(rows: DataFrame, added: impl IntoIterator<Item = Expr>) -> Result<Da
     rows.select(all)
 }
 
-fn with_person_id(events: DataFrame, person: &ScalarUDF) -> Result<DataFrame> {
-    let ids = vec![column(Column::ActorId), column(Column::AnonymousId)];
-    extended(events, [person.call(ids).alias(PERSON_ID)])
-}
-
-fn with_persons(events: DataFrame, person: &ScalarUDF, needs: &Needs) -> Result<DataFrame> {
-    let all = with_person_id(events, person)?;
+fn with_persons(all: DataFrame, needs: &Needs) -> Result<DataFrame> {
     let latest = |call, key: Expr, json: Expr, keys: &Keys| {
         let calls = all.clone().filter(is_call(call))?;
         calls.aggregate(vec![key.alias(KEY)], vec![merged(json, keys).alias(VALUE)])
@@ -192,9 +173,8 @@ fn joined(events: DataFrame, key: &str, table: DataFrame, added: Expr) -> Result
     both.select(columns)
 }
 
-fn persons(events: DataFrame, person: &ScalarUDF) -> Result<DataFrame> {
-    let null = || lit(datafusion::common::ScalarValue::Utf8(None));
-    let real = |id| person.call(vec![column(id), null()]);
+fn persons(resolver: &Resolver) -> Result<DataFrame> {
+    let real = |id| resolver.real(column(id));
     let ids = array_agg(real(Column::AnonymousId)).distinct();
     let ids = ids
         .filter(real(Column::AnonymousId).is_not_null())
@@ -208,7 +188,7 @@ fn persons(events: DataFrame, person: &ScalarUDF) -> Result<DataFrame> {
         max(column(Column::Timestamp)).alias("last_seen"),
         count(lit(1_i64)).alias("events"),
     ];
-    with_person_id(events, person)?
+    (resolver.with_person_id(resolver.all_time.clone())?)
         .filter(col(PERSON_ID).is_not_null())?
         .aggregate(vec![col(PERSON_ID)], columns)
 }

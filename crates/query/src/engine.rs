@@ -20,6 +20,8 @@ use crate::runtime::{Overflow, cores};
 use crate::series_cache::{MetricSettings, SeriesCache};
 use crate::{Frame, HotTier, Optimization, Progress, SpillSettings, SpillUsage, postgres};
 
+pub(crate) use running::start_for;
+
 /// The default number of queries that run at once, for each core.
 const QUERIES_PER_CORE: usize = 4;
 
@@ -201,6 +203,13 @@ impl Engine {
     #[must_use]
     pub fn queries_using(&self, optimization: Optimization) -> u64 {
         self.switches.queries(optimization)
+    }
+
+    /// The deadline of a query, and that of one that spills.
+    #[must_use]
+    pub fn deadlines(&self) -> [Duration; 2] {
+        let deadline = self.limits.deadline;
+        [deadline, self.spill_deadline.max(deadline)]
     }
 
     /// The memory budget that queries draw on.

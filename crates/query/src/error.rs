@@ -84,14 +84,9 @@ pub enum QueryError {
         /// The limit.
         limit: usize,
     },
-    /// A tenant's links between ids do not fit into memory.
-    #[error(
-        "the links between anonymous ids and users need more than {limit} bytes: raise the setting persons.link_memory, or use the actor unlinked"
-    )]
-    Links {
-        /// The limit.
-        limit: usize,
-    },
+    /// A tenant's links between ids do not fit into memory. The query then joins them.
+    #[error("the links between anonymous ids and users do not fit into persons.link_memory")]
+    Links,
     /// The memory for links is in use.
     #[error(
         "running queries hold the memory for links between ids: retry later, or raise the setting persons.link_memory"
@@ -159,7 +154,7 @@ impl QueryError {
             | Self::Memory { .. }
             | Self::Disk(_)
             | Self::LiveLimit { .. }
-            | Self::Links { .. }
+            | Self::Links
             | Self::Budget(_)
             | Self::Busy { .. } => ErrorKind::ResourceExhausted,
             Self::Deadline { .. } | Self::SearchIncomplete(_) => ErrorKind::DeadlineExceeded,

@@ -17,8 +17,8 @@ pub struct Frame {
     pub step_ms: i64,
     /// An empty value is NULL in SQL, and selects every series in PromQL.
     pub variables: BTreeMap<String, String>,
-    /// Events with this name are left out too.
-    pub hidden_name: Option<&'static str>,
+    /// Events with these names are left out too.
+    pub hidden_names: &'static [&'static str],
 }
 
 /// With one of these, a row may depend on other buckets, or on the ends of the range.

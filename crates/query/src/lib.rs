@@ -69,7 +69,8 @@ pub use nodes::{Connection, DistributionCounts, DistributionSettings, Duplex, No
 pub use optimization::{Optimization, UnknownOptimization};
 pub use progress::Progress;
 pub use runtime::disk::{SpillSettings, SpillUsage};
-pub use runtime::threads::set_query_niceness;
+pub use runtime::threads::{request_threads, set_query_niceness};
+pub use runtime::width::of_batch as batch_bytes;
 pub use search_text::{search_condition, search_field};
 pub use series_cache::MetricSettings;
 pub use sql::{Description, Encoder, Param, ParquetWriter, PlanBuilder, PlanQuery, Rows, SqlQuery};

@@ -19,7 +19,7 @@ use datafusion::logical_expr::{
 };
 
 pub(crate) use cache::{Known, LinkCache};
-pub(crate) use links::Links;
+pub(crate) use links::{ID_BYTES_MAX, Links};
 pub(crate) use presence::{HasPerson, PersonPresence};
 pub(crate) use traits::{Keys, LatestTraits, latest_traits};
 

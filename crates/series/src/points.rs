@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use watershed_promql::{Histogram, Matcher, ResetHint, STALE_BITS, Samples, Series};
+use watershed_promql::{Histogram, Label, Matcher, ResetHint, STALE_BITS, Samples, Series};
 
 use crate::buckets::{self, Parts, Shape};
 use crate::{Merger, Stored};
@@ -145,7 +145,8 @@ impl Points {
                 && table.layout.iter().map(bits).eq(layout.iter().map(bits))
         };
         if !self.tables.last().is_some_and(is_same) {
-            self.bytes += width * SERIES_BYTES;
+            let labels = size_of::<Label>() * self.stored.labels.iter().len();
+            self.bytes += width * (SERIES_BYTES + labels);
             let (layout, columns) = (layout.to_vec(), vec![Vec::new(); width]);
             self.tables.push(Table {
                 layout,

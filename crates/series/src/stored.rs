@@ -225,10 +225,9 @@ impl Stored {
     }
 
     /// The labels of its series that the matchers select. They must pass [`Self::may_match`].
-    #[must_use]
-    pub fn series(&self, matchers: &[Matcher]) -> Vec<Labels> {
+    pub fn series<'a>(&'a self, matchers: &'a [Matcher]) -> impl Iterator<Item = Labels> + 'a {
         let outputs = self.outputs(&self.layout).into_iter();
-        (outputs.filter_map(|(suffix, part)| self.select(suffix, part, matchers))).collect()
+        outputs.filter_map(|(suffix, part)| self.select(suffix, part, matchers))
     }
 
     /// The suffix, and the bound or quantile, of each series of a point with this layout.
@@ -254,13 +253,17 @@ impl Stored {
         mut take: impl FnMut(&str, &str),
     ) {
         let part = self.part().map(|(label, _)| label);
-        let mut take_all =
-            |labels: &Labels| labels.iter().for_each(|(name, value)| take(name, value));
         let is_by_part = matchers.iter().any(|matcher| Some(matcher.name()) == part);
         if part.is_some() && (is_by_part || wanted.is_none() || wanted == part) {
-            return self.series(matchers).iter().for_each(take_all);
+            // The series differ only in their names and in this label.
+            for (labels, number) in self.series(matchers).zip(0..) {
+                let is_new =
+                    |(name, _): &&Label| number == 0 || [Some(NAME), part].contains(&Some(name));
+                (labels.iter().filter(is_new)).for_each(|(name, value)| take(name, value));
+            }
+            return;
         }
-        take_all(&self.labels);
+        (self.labels.iter()).for_each(|(name, value)| take(name, value));
         if wanted.is_none_or(|name| name == NAME) {
             let suffixes = self
                 .part()

@@ -10,7 +10,7 @@ use promql_parser::parser::{
 };
 
 use super::calls;
-use super::prepare::{Prepared, read};
+use super::prepare::Prepared;
 use crate::error::{Result, invalid, unsupported};
 use crate::plan::{Binary, Fold, Grouping, Join, Node, Op, Operator, Rank, Select, Set};
 use crate::steps::{Reach, check_time};
@@ -32,7 +32,8 @@ pub(crate) struct Parsed {
 }
 
 pub(crate) fn parse(text: &str, whole: Steps, lookback_ms: i64) -> Result<Parsed> {
-    let (expr, prepared) = read(text, whole)?;
+    let mut prepared = Prepared::default();
+    let expr = prepared.read(text, whole)?;
     let mut lower = Lower {
         prepared,
         whole,

@@ -13,7 +13,7 @@ const CLASSES_MAX: usize = 256;
 /// Compiles the expressions of one query.
 #[derive(Default)]
 pub(super) struct Patterns {
-    bytes: usize,
+    pub(super) bytes: usize,
     classes: usize,
 }
 
@@ -31,7 +31,7 @@ impl Patterns {
         for size in SIZES_BYTES {
             if self.bytes + size > TOTAL_BYTES_MAX {
                 return refuse(&format!(
-                    "compiled, those of the query exceed the limit of {TOTAL_BYTES_MAX} bytes"
+                    "compiled, it and those before it exceed the limit of {TOTAL_BYTES_MAX} bytes"
                 ));
             }
             match builder.size_limit(size).dfa_size_limit(size).build() {
@@ -51,8 +51,9 @@ impl Patterns {
 }
 
 /// Rewrites what the crate `regex` reads differently: RE2's classes are ASCII, it has `\Q…\E`, and
-/// it takes more signs literally.
-fn translate(text: &str) -> Option<String> {
+/// it takes more signs literally. `None` if the expression is incomplete.
+#[must_use]
+pub fn translate(text: &str) -> Option<String> {
     let (mut out, mut rest, mut depth) = (String::new(), text, 0_usize);
     // The length of `out` at the first member of the open class.
     let mut class: Option<usize> = None;

@@ -38,18 +38,6 @@ pub(super) struct Prepared {
     is_reworded: bool,
 }
 
-pub(super) fn read(text: &str, whole: Steps) -> Result<(Expr, Prepared)> {
-    at_most(TEXT_BYTES_MAX, text.len(), "bytes")?;
-    let mut tokens = Tokens::new(text);
-    check_size(&tokens)?;
-    let mut prepared = Prepared::default();
-    let rewritten = prepared.rewrite(&mut tokens, whole)?;
-    match promql_parser::parser::parse(&rewritten) {
-        Ok(expr) => Ok((expr, prepared)),
-        Err(error) => invalid(format!("parse error: {}", excerpt(&error))),
-    }
-}
-
 fn is_operator(token: &str) -> bool {
     OPERATORS
         .iter()
@@ -79,6 +67,15 @@ fn check_size(tokens: &Tokens<'_>) -> Result {
 }
 
 impl Prepared {
+    pub(super) fn read(&mut self, text: &str, whole: Steps) -> Result<Expr> {
+        at_most(TEXT_BYTES_MAX, text.len(), "bytes")?;
+        let mut tokens = Tokens::new(text);
+        check_size(&tokens)?;
+        let rewritten = self.rewrite(&mut tokens, whole)?;
+        promql_parser::parser::parse(&rewritten)
+            .or_else(|error| invalid(format!("parse error: {}", excerpt(&error))))
+    }
+
     fn rewrite(&mut self, tokens: &mut Tokens<'_>, whole: Steps) -> Result<String> {
         let mut out = String::new();
         // Elsewhere a keyword is the name of a metric or a label.

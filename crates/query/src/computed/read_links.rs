@@ -1,7 +1,7 @@
 //! Reads the links of the events that a node has not seen yet.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use arrow::array::{AsArray as _, RecordBatch};
 use arrow::datatypes::TimestampMicrosecondType;
@@ -21,18 +21,41 @@ use crate::{Engine, HotRange, Progress, QueryError};
 
 /// The reading outlives the query that started it, so a long history is read only once.
 const DEADLINE: Duration = Duration::from_secs(3_600);
+/// Links that did not fit are not read again for this long.
+const OVERFLOW_PAUSE: Duration = Duration::from_secs(3_600);
 
 /// The two kinds of event that link.
 #[derive(Clone, Copy)]
-enum Kind {
+pub(super) enum Kind {
     BothIds,
     Alias,
+}
+
+impl Kind {
+    /// The anonymous id of such an event, and the condition for being one.
+    pub(super) fn parts(self) -> (Expr, Expr) {
+        let column = |column: Column| col(column.name());
+        match self {
+            Self::BothIds => (
+                column(Column::AnonymousId),
+                column(Column::AnonymousId).is_not_null(),
+            ),
+            Self::Alias => (
+                JSON_GET.call(vec![column(Column::Data), lit("previousId")]),
+                (column(Column::EventType).eq(lit(EventType::Track.as_str())))
+                    .and(column(Column::EventName).eq(lit("alias"))),
+            ),
+        }
+    }
 }
 
 impl Engine {
     /// The links of these events, or of later ones too.
     pub(crate) async fn links(&self, mut events: Events) -> Result<Arc<Links>, QueryError> {
         let mut known = self.link_cache.slot(&events.tenant).lock_owned().await;
+        if (known.overflowed).is_some_and(|at| at.elapsed() < OVERFLOW_PAUSE) {
+            return Err(QueryError::Links);
+        }
         let expired = events
             .tails
             .iter()
@@ -66,8 +89,13 @@ impl Engine {
                 match Box::pin(engine.read_links(&events, &mut known)).await {
                     Ok(()) => return Ok(Arc::clone(&known.links)),
                     Err(error) if !error.is_trimmed() && attempts.should_retry(&error) => {}
-                    Err(error @ (QueryError::Links { .. } | QueryError::LinksBusy)) => {
+                    Err(error @ (QueryError::Links | QueryError::LinksBusy)) => {
                         *known = engine.link_cache.empty();
+                        if matches!(error, QueryError::Links) {
+                            let tenant = events.tenant.as_str();
+                            tracing::warn!(tenant, "{error}, so each query reads them again");
+                            known.overflowed = Some(Instant::now());
+                        }
                         return Err(error);
                     }
                     Err(error) => return Err(error),
@@ -144,17 +172,7 @@ impl Engine {
     ) -> Result<(), QueryError> {
         let of = |error| QueryError::of(error, self.limits.memory_bytes);
         let column = |column: Column| col(column.name());
-        let (anonymous, mut condition): (Expr, Expr) = match kind {
-            Kind::BothIds => (
-                column(Column::AnonymousId),
-                column(Column::AnonymousId).is_not_null(),
-            ),
-            Kind::Alias => (
-                JSON_GET.call(vec![column(Column::Data), lit("previousId")]),
-                (column(Column::EventType).eq(lit(EventType::Track.as_str())))
-                    .and(column(Column::EventName).eq(lit("alias"))),
-            ),
-        };
+        let (anonymous, mut condition) = kind.parts();
         if from > Seq::FIRST {
             let from = lit(from.0.cast_signed());
             condition = condition.and(column(Column::Sequence).gt_eq(from));

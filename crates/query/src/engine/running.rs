@@ -12,7 +12,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use watershed_lake::LakeError;
 use watershed_lake::storage::health;
-use watershed_memory::Purpose;
+use watershed_memory::{Purpose, request};
 
 use super::Engine;
 use crate::QueryError;
@@ -55,6 +55,14 @@ impl<T> Drop for CancelOnDrop<T> {
     }
 }
 
+/// The time from which a deadline counts: now, or earlier if less is left of the current request's.
+pub(crate) fn start_for(deadline: Duration) -> Instant {
+    let (now, request) = (Instant::now(), request::Scope::current());
+    let left = request.map_or(deadline, |it| it.deadline().saturating_sub(it.elapsed()));
+    now.checked_sub(deadline.saturating_sub(left))
+        .unwrap_or(now)
+}
+
 impl Engine {
     /// Starts `work`. It ends at the deadline, even if its result is never awaited.
     pub(crate) fn spawn<T: Send + 'static>(
@@ -64,7 +72,8 @@ impl Engine {
         work: impl Future<Output = Result<T, QueryError>> + Send + 'static,
     ) -> Running<T> {
         let work: BoxFuture<'static, _> = Box::pin(work);
-        let (start, spill_deadline) = (Instant::now(), self.spill_deadline.max(deadline));
+        let (start, spill_deadline) = (start_for(deadline), self.spill_deadline.max(deadline));
+        let request = request::Scope::current();
         let scope = Scope::new(
             self.memory.clone(),
             purpose,
@@ -88,6 +97,9 @@ impl Engine {
                 sleep_until(start + deadline).await;
                 if !work.scope.is_spilling() {
                     return deadline;
+                }
+                if let Some(request) = &request {
+                    request.extend(request.elapsed() + spill_deadline - deadline);
                 }
                 sleep_until(start + spill_deadline).await;
                 spill_deadline

@@ -18,21 +18,29 @@ use super::reader::Reader;
 use super::source::Source;
 use super::{Charged, Listing, spans};
 use crate::QueryError;
+use crate::runtime::check_cancelled;
 
 /// The memory of an entry of a set, besides its text.
 const ENTRY_BYTES: usize = 64;
+/// The memory that is added before it is reserved.
+const STEP_BYTES: usize = 1 << 20;
 
-/// The result of a listing, while it grows. Each method returns the memory that it has added.
+type Allowed = Result<(), QueryError>;
+type Allow<'a> = &'a mut dyn FnMut(usize, usize) -> Allowed;
+
+/// The result of a listing, while it grows.
 trait Tally: Send {
+    /// Returns the memory that it has added.
     fn add_series(&mut self, labels: Labels) -> usize;
 
-    /// Adds the selected series of a stored one.
-    fn add_stored(&mut self, stored: &Stored, matchers: &[Matcher]) -> usize {
-        stored
-            .series(matchers)
-            .into_iter()
-            .map(|labels| self.add_series(labels))
-            .sum()
+    /// Adds the selected series of a stored one. One histogram can have millions of labels, so
+    /// `allow` gets the added memory and the number of series after each.
+    fn add_stored(&mut self, stored: &Stored, matchers: &[Matcher], allow: Allow<'_>) -> Allowed {
+        for labels in stored.series(matchers) {
+            let bytes = self.add_series(labels);
+            allow(bytes, self.series())?;
+        }
+        Ok(())
     }
 
     /// Whether it needs only the names of metrics.
@@ -78,7 +86,16 @@ async fn list<T: Tally>(
                 }
                 bytes += 2 * size_of_val(&key);
                 if stored.may_match(matchers) {
-                    bytes += tally.add_stored(stored, matchers);
+                    tally.add_stored(stored, matchers, &mut |more, count| {
+                        check_cancelled().map_err(QueryError::internal)?;
+                        reader.allow_series(count, name_in(matchers))?;
+                        let step = bytes / STEP_BYTES;
+                        bytes += more;
+                        match bytes / STEP_BYTES > step {
+                            true => reader.resize(&memory, bytes),
+                            false => Ok(()),
+                        }
+                    })?;
                 }
                 if let Some(labels) = stored.target.as_ref().filter(|_| has_target)
                     && targets.insert(stored.sender)
@@ -200,12 +217,12 @@ impl Tally for Words {
             .sum()
     }
 
-    fn add_stored(&mut self, stored: &Stored, matchers: &[Matcher]) -> usize {
+    fn add_stored(&mut self, stored: &Stored, matchers: &[Matcher], allow: Allow<'_>) -> Allowed {
         let (mut bytes, label) = (0, self.label.clone());
         stored.each_label(matchers, label.as_deref(), |name, value| {
             bytes += self.add(name, value);
         });
-        bytes
+        allow(bytes, 0)
     }
 
     fn is_of_names(&self) -> bool {

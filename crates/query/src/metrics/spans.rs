@@ -113,7 +113,9 @@ pub(super) async fn labels(
     for family in families(&selector.matchers) {
         let counts = Counts::read(reader, family, selector, 2 * TIME_MS_MAX + 1, &memory).await?;
         let series = counts.series.into_values().flatten();
-        labels.extend(series.flat_map(|(stored, _)| stored.series(&selector.matchers)));
+        labels.extend(
+            series.flat_map(|(stored, _)| Vec::from_iter(stored.series(&selector.matchers))),
+        );
     }
     Ok(labels)
 }

@@ -30,6 +30,8 @@ pub(crate) struct Known {
     pub(crate) lake_changed: Option<Instant>,
     /// The sum of the positions below which the hot tier's retention had deleted events.
     pub(crate) expired: u64,
+    /// The time at which the links did not fit.
+    pub(crate) overflowed: Option<Instant>,
 }
 
 #[derive(Debug)]
@@ -62,6 +64,7 @@ impl LinkCache {
             lake: None,
             lake_changed: None,
             expired: 0,
+            overflowed: None,
         }
     }
 
@@ -81,7 +84,7 @@ impl LinkCache {
         links.count_bytes();
         let limit = self.bytes_max.min(BYTES_MAX);
         if links.bytes() > limit {
-            return Err(QueryError::Links { limit });
+            return Err(QueryError::Links);
         }
         let total = || self.total_bytes.load(Relaxed);
         let mut tenants = self.tenants.lock();

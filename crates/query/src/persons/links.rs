@@ -14,6 +14,8 @@ use xxhash_rust::xxh3::xxh3_128_with_seed;
 
 /// The most bytes of one tenant's links: positions have 32 bits.
 pub(crate) const BYTES_MAX: usize = 3 << 30;
+/// A longer id links nothing, because each link holds the id of its user.
+pub(crate) const ID_BYTES_MAX: usize = 512;
 /// The links that are sent to another node at once.
 const CHUNK_LINKS: usize = 8_192;
 
@@ -101,6 +103,7 @@ impl Links {
     pub(crate) fn lacks(&self, anonymous: &str, user: &str, at_us: i64) -> bool {
         let known = self.owners.get(&self.key(anonymous));
         known.is_none_or(|known| !known.precedes(&self.users, at_us, user))
+            && anonymous.len().max(user.len()) <= ID_BYTES_MAX
             && !(self.placeholders.contains(anonymous) || self.placeholders.contains(user))
     }
 

@@ -11,6 +11,7 @@ use super::tree::{self, constant_text, take, template};
 use super::variables::Variables;
 use super::{array_literal, catalog, to_char};
 use crate::QueryError;
+use crate::error::within;
 
 /// The patterns of texts that a cast reads.
 const ISO_PATTERNS: [&str; 4] = [
@@ -19,6 +20,10 @@ const ISO_PATTERNS: [&str; 4] = [
     "YYYY-MM-DD HH24:MI:SS.MS",
     "YYYY-MM-DD HH24:MI:SS.US",
 ];
+/// The limit for what a translation adds, and the shares of it for a value and for a subquery.
+const ADDED_BYTES_MAX: usize = 8 << 20;
+const VALUE_BYTES: usize = 64;
+const SUBQUERY_BYTES: usize = 8 << 10;
 const NO_TEXT: &str = "CAST(NULL AS TEXT)";
 
 /// Functions that an expression replaces. There are no defaults, indexes or privileges to describe.
@@ -52,10 +57,38 @@ fn definition(function: &str) -> Option<&'static str> {
     })
 }
 
-/// Translates one expression whose parts are translated already.
-pub(super) fn translate(expr: &mut Expr, variables: &Variables) -> Result<(), QueryError> {
+/// Translates one expression whose parts are translated already. `added` is the size of what has
+/// been put into the statement after its own size was checked.
+pub(super) fn translate(
+    expr: &mut Expr,
+    variables: &Variables,
+    added: &mut usize,
+) -> Result<(), QueryError> {
+    let mut grow = |bytes| {
+        *added += bytes;
+        within(
+            *added,
+            ADDED_BYTES_MAX,
+            "bytes of arrays and of the values of functions",
+        )
+    };
+    if let Expr::Cast { expr: value, .. }
+    | Expr::AnyOp { right: value, .. }
+    | Expr::AllOp { right: value, .. } = expr
+        && let Some(text) = constant_text(value).filter(|text| text.trim_start().starts_with('{'))
+    {
+        grow(VALUE_BYTES * text.matches(',').count())?;
+    }
     let translated = match expr {
-        Expr::Function(call) => function(call, variables)?,
+        Expr::Function(call) => {
+            let value = function(call, variables)?;
+            grow(match &value {
+                Some(Expr::Subquery(_)) => SUBQUERY_BYTES,
+                Some(value) => VALUE_BYTES + constant_text(value).map_or(0, |text| text.len()),
+                None => 0,
+            })?;
+            value
+        }
         Expr::Identifier(name) if name.quote_style.is_none() => match &*tree::folded(name) {
             "current_schema" => Some(tree::text("public")),
             _ => None,

@@ -37,6 +37,7 @@ pub(super) fn translate(
         state,
         own_names: HashSet::new(),
         reads_catalog: found.is_break(),
+        added_bytes: 0,
     };
     let visited = VisitMut::visit(statement, &mut translator);
     visited.break_value().map_or(Ok(()), Err)
@@ -48,6 +49,7 @@ struct Translator<'a> {
     /// The names of `WITH` queries.
     own_names: HashSet<String>,
     reads_catalog: bool,
+    added_bytes: usize,
 }
 
 type Flow = ControlFlow<QueryError>;
@@ -113,7 +115,8 @@ impl VisitorMut for Translator<'_> {
         if self.reads_catalog {
             self.simplify(expr);
         }
-        expressions::translate(expr, self.variables).map_or_else(Flow::Break, Flow::Continue)
+        expressions::translate(expr, self.variables, &mut self.added_bytes)
+            .map_or_else(Flow::Break, Flow::Continue)
     }
 
     fn post_visit_select(&mut self, select: &mut Select) -> Flow {

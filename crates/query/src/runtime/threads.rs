@@ -1,7 +1,7 @@
 //! The threads that run SQL, with a lower priority and larger stacks than the node's own.
 //!
 //! The runtimes live as long as the process, so shutdown never waits for them. Streams have their
-//! own, because they should not queue behind long queries.
+//! own, because they should not queue behind long queries. So has the work before and after a query.
 
 use std::any::Any;
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -11,7 +11,7 @@ use datafusion::common::runtime::{JoinSetTracer, set_join_set_tracer};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use rustix::process::{getpriority_process, setpriority_process};
-use tokio::runtime::{Builder, Runtime};
+use tokio::runtime::{Builder, Handle, Runtime};
 use watershed_memory::Purpose;
 
 use super::Scope;
@@ -23,6 +23,7 @@ const STACK_BYTES: usize = 128 << 20;
 static NICENESS: AtomicU8 = AtomicU8::new(0);
 static QUERIES: LazyLock<Runtime> = LazyLock::new(|| start("query"));
 static STREAMS: LazyLock<Runtime> = LazyLock::new(|| start("stream-sql"));
+static REQUESTS: LazyLock<Runtime> = LazyLock::new(|| start("request"));
 
 pub(crate) fn cores() -> usize {
     // Each call of `available_parallelism` reads several cgroup files.
@@ -36,6 +37,12 @@ pub(crate) fn runtime(purpose: Purpose) -> &'static Runtime {
         Purpose::Stream => &STREAMS,
         _ => &QUERIES,
     }
+}
+
+/// The threads that parse requests for reading, convert their results, and evaluate stored rules.
+#[must_use]
+pub fn request_threads() -> &'static Handle {
+    REQUESTS.handle()
 }
 
 /// Lowers the priority of the query threads. It has no effect after the first query of the process.

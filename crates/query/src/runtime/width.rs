@@ -35,9 +35,11 @@ pub(crate) fn of_rows(array: &dyn Array, rows: Range<usize>) -> usize {
             array.as_map().entries(),
             span(array.as_map().offsets(), &rows),
         ),
-        DataType::Struct(_) => {
-            let fields = array.as_struct().columns().iter();
-            fields.map(|field| of_rows(field, rows.clone())).sum()
+        DataType::Struct(fields) => {
+            // Every format of text repeats the names for each value.
+            let names: usize = fields.iter().map(|field| field.name().len()).sum();
+            let values = array.as_struct().columns().iter();
+            names * rows.len() + values.map(|one| of_rows(one, rows.clone())).sum::<usize>()
         }
         DataType::Dictionary(..) => {
             let values = array.as_any_dictionary().values();
@@ -58,7 +60,9 @@ pub(crate) fn of_array(array: &dyn Array) -> usize {
     of_rows(array, 0..array.len())
 }
 
-pub(crate) fn of_batch(batch: &RecordBatch) -> usize {
+/// The bytes of a batch's values when they are copied, with the names in its structs.
+#[must_use]
+pub fn of_batch(batch: &RecordBatch) -> usize {
     batch.columns().iter().map(|column| of_array(column)).sum()
 }
 

@@ -41,6 +41,8 @@ pub(crate) struct Events {
     pub(crate) progress: Progress,
     /// Restricts the scan to these files of each table.
     pub(crate) files: Option<Vec<Vec<FileToRead>>>,
+    /// Whether the range of a panel or a rule does not apply, as for links and the table `persons`.
+    pub(crate) is_of_all_time: bool,
     schema: SchemaRef,
 }
 
@@ -122,6 +124,7 @@ impl Events {
             lake_changed: None,
             progress: Progress::default(),
             files: None,
+            is_of_all_time: false,
             schema: full_schema(),
         }
     }

@@ -11,7 +11,7 @@ use watershed_memory::Purpose;
 use watershed_schema::TenantId;
 
 use super::request::{Request, SqlQuery};
-use super::{opaque, params};
+use super::{framing, opaque, params};
 use crate::semantics::time_units;
 use crate::session::Planner;
 use crate::{Engine, QueryError, search};
@@ -56,7 +56,10 @@ impl Engine {
 
 async fn describe(request: Request) -> Result<Description, QueryError> {
     let _admitted = request.admit().await?;
-    let query = Box::new(Box::pin(request.plan()).await?);
+    let mut query = Box::new(Box::pin(request.plan()).await?);
+    if let Some(frame) = &request.engine.frame {
+        *query = framing::apply(*query, frame).map_err(|error| request.failure(error))?;
+    }
     let params = params::types(query.logical_plan())?;
     let with_unknown_as = |unknown: ScalarValue| {
         let nulls = params

@@ -12,7 +12,6 @@ use datafusion::prelude::{DataFrame, col, lit};
 use watershed_schema::Column;
 use watershed_schema::arrow::UTC;
 
-use super::request::PERSONS;
 use crate::Frame;
 use crate::scan::events::Events;
 
@@ -45,14 +44,14 @@ pub(super) fn apply(planned: DataFrame, frame: &Frame) -> Result<DataFrame> {
     let timestamp = || col(Column::Timestamp.name());
     let mut condition =
         (timestamp().gt(lit(time(frame.from_us)))).and(timestamp().lt_eq(lit(time(frame.to_us))));
-    if let Some(name) = frame.hidden_name {
-        condition = condition.and(col(Column::EventName.name()).not_eq(lit(name)));
+    for name in frame.hidden_names {
+        condition = condition.and(col(Column::EventName.name()).not_eq(lit(*name)));
     }
     let limited = plan.transform_down_with_subqueries(|node| {
         let node = match &node {
-            // The traits of a person may be older than the range.
-            LogicalPlan::SubqueryAlias(alias) if alias.alias.table() == PERSONS => node,
-            LogicalPlan::TableScan(scan) if Events::of(scan).is_some() => {
+            LogicalPlan::TableScan(scan)
+                if Events::of(scan).is_some_and(|it| !it.is_of_all_time) =>
+            {
                 LogicalPlan::Filter(Filter::try_new(condition.clone(), Arc::new(node))?)
             }
             _ => return Ok(Transformed::no(node)),

@@ -21,7 +21,7 @@ use crate::scan::time_travel::{EVENTS_AT, EventsAt};
 use crate::{Engine, QueryError, session};
 
 const EVENTS: &str = "events";
-pub(super) const PERSONS: &str = "persons";
+const PERSONS: &str = "persons";
 /// The memory of a session and an ordinary plan.
 const SESSION_BYTES: usize = 1 << 20;
 /// Longer statements may keep a thread busy for a noticeable time before they run.

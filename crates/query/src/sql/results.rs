@@ -18,6 +18,7 @@ use watershed_memory::{Purpose, Reservation};
 
 use super::request::Request;
 use super::{explain, framing, params};
+use crate::engine::start_for;
 use crate::runtime::{Attempts, Scope, width};
 use crate::semantics::time_units;
 use crate::{Engine, QueryError};
@@ -51,7 +52,7 @@ pub(super) fn start<T: Send + 'static>(
     let running = engine.spawn(
         Purpose::Query,
         deadline,
-        producer.run(request, Instant::now() + deadline),
+        producer.run(request, start_for(deadline) + deadline),
     );
     let state = (pieces, Some(Box::pin(running.result())));
     let pieces = stream::try_unfold(state, |(mut pieces, mut running)| async move {
